@@ -178,15 +178,14 @@ async fn a_reader_leaves_a_node_that_has_no_replica_any_more() {
     cluster.stop().await;
 }
 
-/// Returns the checkpoint files of a node's replicas. A replica with a damaged checkpoint stays
-/// offline.
-fn checkpoints(directory: &Path) -> Vec<PathBuf> {
+/// Returns the segment files of a node.
+fn segments(directory: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
     let found = entries.flat_map(|path| match path.is_dir() {
-        true => checkpoints(&path),
+        true => segments(&path),
         false => vec![path],
     });
-    found.filter(|path| path.ends_with("checkpoint")).collect()
+    found.filter(|path| path.extension().is_some_and(|extension| extension == "segment")).collect()
 }
 
 /// One of three replicas is offline. The partition stays available, but no safety check may count
@@ -208,9 +207,9 @@ async fn offline_replica_is_not_counted() {
 
     let position = offline[1..].parse::<usize>().unwrap();
     cluster.nodes.remove(position).stop().await.unwrap();
-    for checkpoint in checkpoints(&cluster.node_directory(position)) {
-        std::fs::write(checkpoint, [0xff; 64 << 10]).unwrap();
-    }
+    // A foreign checkpoint file in its directory keeps a replica offline.
+    let segment = segments(&cluster.node_directory(position)).remove(0);
+    std::fs::write(segment.with_file_name("checkpoint"), [0xff; 64 << 10]).unwrap();
     let node = cluster.start_node(position).await;
     cluster.nodes.insert(position, node);
 

@@ -12,6 +12,7 @@ use palisade_engine::error::CreateError;
 use palisade_engine::id::{PartitionIndex, StreamId};
 use palisade_engine::offline::{self, OfflineError};
 use palisade_engine::{AppendOptions, Engine, IoChoice, Partition, PartitionId, PartitionSpec};
+use palisade_tests::rows::convert_to_format_1;
 use palisade_tests::world::{name, small_segments};
 use palisade_tests::{
     RealWorld, SimulatedWorld, World, batch, crash_everywhere, crash_in, read_log,
@@ -175,6 +176,8 @@ fn duplicate_name_is_refused_until_one_partition_is_deleted() {
     let (world, backup) = (RealWorld::new(TARGET), RealWorld::new(TARGET));
     let restored = put(&backup, &backup.open(), "s/0", "restored").id();
     let newer = put(&world, &world.open(), "s/0", "newer").id();
+    // Only a partition of format 1 can be moved by itself.
+    convert_to_format_1(&backup);
     let place = |world: &RealWorld| world.directory().join(format!("streams/{}", restored.stream));
     fs::rename(place(&backup), place(&world)).expect("it can be moved");
     let read =
@@ -231,6 +234,11 @@ fn open_removes_the_directories_of_streams_that_were_deleted_before() {
 
     let engine = world.open_as(|config| config.shards = 3).expect("the engine opens");
 
-    assert_eq!(streams_left(&world.directory()), 1);
+    // They are removed in the background.
+    world.run(async {
+        while streams_left(&world.directory()) > 1 {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    });
     assert_eq!(records(&world, &engine, "s/0"), ["kept"]);
 }

@@ -12,7 +12,7 @@ use palisade_tests::{Child, FailureContext, RealWorld, SimulatedWorld, World, ba
 use rustix::process::{Resource, Rlimit, setrlimit};
 
 use crate::TARGET;
-use crate::names::{put, records};
+use crate::names::put;
 
 /// The size of a record that is too large for a pack.
 const NEEDS_A_FILE: usize = 75_000;
@@ -66,19 +66,21 @@ fn append_without_descriptors_returns_an_error_and_the_log_resumes_later() {
 }
 
 #[test]
-fn creation_and_changes_without_descriptors_are_refused() {
+fn first_creation_needs_descriptors_and_later_changes_do_not() {
     let world = SimulatedWorld::new(20);
     let engine = world.open();
-    let log = put(&world, &engine, "s/0", "kept");
+    exhaust(&world, 0);
+    let refused = world.run(engine.open_partition(&name("s/0")));
+    assert!(matches!(refused, Err(CreateError::TooFewFiles { .. })), "{refused:?}");
+    world.storage().clear_faults();
+    let log = put(&world, &engine, "s/0", "trimmed");
     exhaust(&world, 0);
 
-    let created = world.run(engine.open_partition(&name("t/0")));
-    let trimmed = world.run(log.trim(Offset(1)));
+    world.run(engine.open_partition(&name("t/0"))).expect("the table is open");
+    world.run(log.trim(Offset(1))).expect("the table is open");
 
-    assert!(matches!(created, Err(CreateError::TooFewFiles { .. })), "{created:?}");
-    assert!(matches!(trimmed, Err(ChangeError::TooFewFiles { .. })), "{trimmed:?}");
     world.storage().clear_faults();
-    assert_eq!(records(&world, &engine, "s/0"), ["kept"]);
+    assert_eq!(log.watermarks().log_start, Offset(1));
     put(&world, &engine, "t/0", "new");
     world.close(engine);
 }

@@ -4,22 +4,18 @@ use std::path::Path;
 
 use palisade_engine::Durability;
 use palisade_engine::cluster::{GateEvent, PromiseError, UnknownLog};
-use palisade_engine::format::believe_slots;
 use palisade_engine::status::CopyFault;
 use palisade_tests::Cluster;
 use palisade_tests::cluster::PARTITION;
 
+use crate::journals::stored_checkpoint;
 use crate::{append, append_all, check_log};
 
 /// Truncates the last groups off the active segment of a closed log.
 fn truncate_last_groups(cluster: &Cluster, node: usize) {
     let storage = cluster.storage(node);
     let files = storage.files(Path::new("/data/streams"));
-    let checkpoint =
-        files.iter().find(|path| path.ends_with("checkpoint")).expect("the checkpoint exists");
-    let slots = storage.read_file(checkpoint).expect("the read succeeds");
-    let active = believe_slots(&slots).expect("it is intact").checkpoint.active;
-    let active = active.expect("it was not full");
+    let active = stored_checkpoint(cluster, node).active.expect("it was not full");
     let name = active.segment.to_string();
     let is_active = |path: &&std::path::PathBuf| path.to_string_lossy().contains(&name);
     let segment = files.iter().find(is_active).expect("the checkpoint references it");

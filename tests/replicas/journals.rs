@@ -3,22 +3,23 @@
 use std::path::Path;
 use std::time::Duration;
 
-use palisade_engine::format::{Checkpoint, believe_slots};
+use palisade_engine::format::Checkpoint;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::replica::rules::Rules;
 use palisade_engine::{Offset, PartitionSettings};
 use palisade_tests::Cluster;
 use palisade_tests::cluster::PARTITION;
+use palisade_tests::rows::rows_in;
 use palisade_tests::world::small_segments;
 
 use crate::{append_all, check_log};
 
 /// The checkpoint of the replicated partition on a node's disk.
 pub(crate) fn stored_checkpoint(cluster: &Cluster, node: usize) -> Checkpoint {
-    let path = format!("/data/streams/{}/{}/checkpoint", PARTITION.stream, PARTITION.index);
-    let slots = cluster.storage(node).read_file(Path::new(&path)).expect("the checkpoint exists");
-    believe_slots(&slots).expect("it is intact").checkpoint
+    let storage = cluster.storage(node);
+    let read = |path: &Path| storage.read_file(path).expect("the table exists");
+    rows_in(&storage.files(Path::new("/data")), read).remove(&PARTITION).expect("it has a row")
 }
 
 fn stored_epochs(cluster: &Cluster, node: usize) -> Vec<(u32, u64)> {

@@ -106,7 +106,6 @@ fn lost_replica_is_reset_once_it_has_left_the_set() {
         assert!(cluster.engine(1).missing_copies().is_empty());
         assert_eq!(cluster.engine(1).partitions()[0].promised.term(), term.term);
     });
-    // Its promise is as durable as its directory.
     cluster.lose_power(1);
     cluster.start(1);
     assert!(cluster.engine(1).missing_copies().is_empty());
@@ -154,7 +153,6 @@ fn deleted_replicas_are_not_missing() {
     }
 }
 
-/// Without a replica's checkpoint, a node cannot tell which journal frames the replica still needs.
 #[test]
 fn journals_are_retained_for_a_replica_until_its_files_are_back() {
     let cluster = Cluster::crowded(45, 3, Rules::default());

@@ -98,6 +98,8 @@ fn quarantined_records_are_repaired_automatically() {
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
         cluster.elect_and_wait(0, &set).await;
+        // Wait for the checkpoints of the start, or one would vouch for the records.
+        cluster.sleep(Duration::from_secs(1)).await;
         append_all(&cluster.replica(0), 0..10).await;
         cluster.committed_on(&[0, 1, 2], 10).await;
     });

@@ -228,7 +228,7 @@ fn packed_replicas_are_elected_with_few_operations_after_a_crash() {
     drop(engine);
     world.crash(Crash::LoseUnsynced);
     let engine = open(&world);
-    // The first elections create the journal, and the files of the four unshared partitions.
+    // The first elections create the journal.
     assert!(world.run(grant_all(&engine, 5, 4)).iter().all(Result::is_ok));
 
     let before = world.storage().operations();

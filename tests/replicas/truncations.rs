@@ -5,9 +5,9 @@ use std::time::Duration;
 use futures_util::future::join;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::{Durability, Offset, PartitionId, PartitionSettings};
+use palisade_engine::{Durability, Offset, PartitionSettings};
 use palisade_tests::Cluster;
-use palisade_tests::cluster::PARTITION;
+use palisade_tests::rows::table_write;
 use palisade_tests::world::small_segments;
 
 use crate::{append, append_all, check_log};
@@ -47,10 +47,7 @@ fn truncation_of_an_ended_epoch_removes_nothing_from_the_next_one() {
             cluster.until(|| promised() == 3).await;
             cluster.sleep(Duration::from_millis(2)).await;
             let held_up = FaultKind::Delay(Duration::from_millis(80));
-            let PartitionId { stream, index } = PARTITION;
-            let checkpoint = format!("/data/streams/{stream}/{index}/checkpoint");
-            let held_up = Fault::new(DiskOperation::Write, held_up).under(checkpoint);
-            cluster.storage(2).inject(held_up);
+            cluster.storage(2).inject(table_write(held_up));
             let replica = cluster.replica(2);
             let settings = PartitionSettings { segment_bytes: 1 << 20, ..small_segments() };
             let (altered, elected) =

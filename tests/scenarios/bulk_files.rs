@@ -7,6 +7,7 @@ use std::time::Duration;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::{Engine, IoChoice, Partition, offline};
+use palisade_tests::rows::rows_in;
 use palisade_tests::slow_partitions::medium_journal;
 use palisade_tests::{
     Crash, RealWorld, SimulatedWorld, SlowPartitions, World, crash_everywhere, crash_in,
@@ -14,6 +15,9 @@ use palisade_tests::{
 
 use crate::TARGET;
 use crate::packs::files_with;
+
+/// Source: statfs(2).
+const EXT4_MAGIC: rustix::fs::FsWord = 0xef53;
 
 fn open(world: &impl World) -> Engine {
     world.open_as(medium_journal).expect("the engine opens")
@@ -45,6 +49,10 @@ fn medium_batches_are_written_once_and_not_merged() {
             "{metrics:?}"
         );
         assert_eq!((metrics.rewritten_bytes, metrics.promotions), (0, 0));
+        // Without merges, only the periodic saving of rows bounds the work of a recovery.
+        let rows = rows_in(&world.files(), |path| world.read_file(path));
+        let saved: u64 = rows.values().map(|row| row.next_offset.0).sum();
+        assert!(saved > (24 * rounds / 2) as u64, "the rows include {saved} records");
         assert!(files_with(&world, "bulk").len() <= 4, "{:?}", world.files());
         world.run(slow.check(&engine));
         world.close(engine);
@@ -60,9 +68,12 @@ fn real_files_become_packs() {
 
         let (engine, _) = fill(&world, &slow, 100);
 
-        if engine.pack_metrics()[0].in_place_bytes == 0 {
-            assert_eq!(files_with(&world, "bulk"), Vec::<PathBuf>::new());
-            palisade_tests::skipped("bulk files need ext4 with direct I/O");
+        // Blocking I/O is buffered, and copies the batches instead.
+        let kind = rustix::fs::statfs(world.directory()).expect("the directory exists").f_type;
+        if kind != EXT4_MAGIC {
+            palisade_tests::skipped("bulk files need ext4");
+        } else if engine.report().is_ring {
+            assert!(engine.pack_metrics()[0].in_place_bytes > 0, "no bulk file became a pack");
         }
         world.close(engine);
         let report = offline::verify(&world.directory(), None).expect("the scan ends");

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use palisade_engine::error::AppendError;
-use palisade_engine::format::believe_slots;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::{AppendOptions, Engine, Offset, Partition};
+use palisade_tests::rows::only_row;
 use palisade_tests::{SimulatedWorld, World, batch, read_log};
 
 /// Appends ten records, two per segment.
@@ -71,9 +71,7 @@ fn files_that_could_not_be_removed_are_removed_at_the_next_open() {
     world.runtime().run_for(Duration::from_secs(1));
 
     let files = world.files();
-    let checkpoint =
-        files.iter().find(|path| path.ends_with("checkpoint")).expect("the checkpoint exists");
-    let checkpoint = believe_slots(&world.read_file(checkpoint)).expect("it is intact").checkpoint;
+    let checkpoint = only_row(&world);
     let named = checkpoint.closed.iter().map(|closed| closed.segment);
     let named = named.chain(checkpoint.active.iter().map(|active| active.segment));
     let named = named.chain(checkpoint.next.iter().map(|next| next.segment));

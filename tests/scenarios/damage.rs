@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use palisade_engine::error::CreateError;
 use palisade_engine::status::SetAsideReason;
 use palisade_engine::{AppendOptions, Engine, Offset, WallTime};
+use palisade_tests::rows::convert_to_format_1;
 use palisade_tests::world::name;
 use palisade_tests::{
     RealWorld, SegmentFile, SimulatedWorld, Workload, World, batch, read_log, segment_files,
@@ -309,8 +310,7 @@ fn name_of_an_offline_partition_is_refused_until_it_is_restored() {
     let of_first = engine.find(&name("s/0")).expect("it is open").id();
     world.close(engine);
     let directory = format!("{}/{}", of_first.stream, of_first.index);
-    let checkpoint = |path: &PathBuf| path.ends_with(format!("{directory}/checkpoint"));
-    let checkpoint = world.files().into_iter().find(checkpoint).expect("it exists");
+    let checkpoint = convert_to_format_1(&world).remove(0);
     let before = world.read_file(&checkpoint);
     world.overwrite(&checkpoint, 0, &vec![0xff; before.len()]);
 

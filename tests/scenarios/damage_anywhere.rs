@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use palisade_engine::AppendOptions;
 use palisade_engine::error::{AppendError, OpenError, ReadError};
+use palisade_tests::rows::convert_to_format_1;
 use palisade_tests::world::name;
 use palisade_tests::{SimulatedWorld, Workload, World, batch, read_log, segment_files};
 
@@ -160,9 +161,12 @@ pub(crate) fn make_newer(world: &SimulatedWorld, path: &Path, position: u64) {
 }
 
 #[test]
-fn newer_version_of_identity_or_checkpoint_is_refused_with_file_and_versions() {
-    for file in ["identity", "checkpoint"] {
+fn newer_version_of_metadata_is_refused_with_file_and_versions() {
+    for file in ["identity", "a.table", "checkpoint"] {
         let (world, records) = prepared(false);
+        if file == "checkpoint" {
+            convert_to_format_1(&world);
+        }
         let files = world.files();
         let path = files.iter().find(|path| path.ends_with(file)).expect("it exists");
         let before = world.read_file(path);

@@ -9,6 +9,7 @@ use palisade_engine::cluster::Coordinator;
 use palisade_engine::error::OpenError;
 use palisade_engine::id::NodeId;
 use palisade_engine::{AppendOptions, Engine};
+use palisade_tests::rows::convert_to_format_1;
 use palisade_tests::world::name;
 use palisade_tests::{Child, RealWorld, SimulatedWorld, World, batch, read_log, skipped};
 use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
@@ -114,8 +115,8 @@ fn file_in_place_of_a_directory_is_named_in_the_error() {
     match world.open_as(|_| {}) {
         Err(error) => assert!(error.to_string().contains("streams"), "{error}"),
         Ok(engine) => {
-            let created = world.run(engine.open_partition(&name("s/0")));
-            let error = created.expect_err("a file is in the way");
+            let append = world.partition(&engine).append(batch(&["a".into()]), Default::default());
+            let error = world.run(append).expect_err("a file is in the way");
             assert!(error.to_string().contains("streams"), "{error}");
         }
     }
@@ -185,8 +186,7 @@ fn partition_of_a_newer_release_is_refused_before_others_are_changed() {
     // Let the journal's creation finish, because an open would remove an incomplete one.
     world.runtime().run_for(std::time::Duration::from_secs(5));
     world.kill(engine);
-    let checkpoint = world.files().into_iter().rfind(|path| path.ends_with("checkpoint"));
-    let checkpoint = checkpoint.expect("there are three");
+    let checkpoint = convert_to_format_1(&world).pop().expect("there are three");
     let half = world.read_file(&checkpoint).len() as u64 / 2;
     for slot in [0, half] {
         make_newer(&world, &checkpoint, slot);

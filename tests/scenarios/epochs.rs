@@ -1,11 +1,11 @@
 //! L12: truncation of a log that has epochs without data, or an epoch at offset 0.
 
 use palisade_engine::cluster::{Coordinator, Descriptor, Grant, Lease, Member, Policy, ReplicaSet};
-use palisade_engine::format::believe_slots;
 use palisade_engine::id::{NodeId, PartitionIndex, StreamId};
 use palisade_engine::{
     AppendOptions, Engine, Epoch, Offset, Partition, PartitionId, PartitionSpec,
 };
+use palisade_tests::rows::only_row;
 use palisade_tests::world::{name, small_segments};
 use palisade_tests::{RealWorld, SimulatedWorld, World, batch, read_log};
 
@@ -49,10 +49,7 @@ async fn append(partition: &Partition, record: &'static str) -> u64 {
 
 /// The epoch history on disk, as terms and offsets.
 fn stored_epochs(world: &impl World) -> Vec<(u32, u64)> {
-    let files = world.files();
-    let path = files.iter().find(|path| path.ends_with("checkpoint")).expect("one partition");
-    let believed = believe_slots(&world.read_file(path)).expect("a slot is valid");
-    let epochs = believed.checkpoint.epochs;
+    let epochs = only_row(world).epochs;
     epochs.iter().map(|entry| (entry.epoch.term(), entry.start.0)).collect()
 }
 

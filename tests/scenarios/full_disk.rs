@@ -3,7 +3,6 @@
 
 use palisade_engine::cluster::{Coordinator, Descriptor, Grant, Member, Policy, ReplicaSet};
 use palisade_engine::error::{AppendError, ChangeError};
-use palisade_engine::format::believe_slots;
 use palisade_engine::id::{NodeId, PartitionIndex, StreamId};
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
@@ -13,6 +12,7 @@ use palisade_engine::{
 };
 use palisade_tests::mounted::{EXT4, FileSystem, Mounted, XFS};
 use palisade_tests::real::run_real;
+use palisade_tests::rows::{only_row, table_write};
 use palisade_tests::world::{name, small_segments};
 use palisade_tests::{Neighbours, RealWorld, SimulatedWorld, Workload, World, batch, read_log};
 
@@ -84,6 +84,13 @@ fn trim_on_a_full_disk_frees_space() {
     world.close(engine);
 }
 
+/// Makes every write to a table fail, as on a full file system that never overwrites in place.
+fn deny_space_to_the_table(world: &SimulatedWorld) {
+    let snapshot = Fault::new(DiskOperation::Write, FaultKind::NoSpace).with_extension("new");
+    world.storage().inject(snapshot.for_ever());
+    world.storage().inject(table_write(FaultKind::NoSpace).for_ever());
+}
+
 /// Even the reserve is exhausted. The log is unchanged, before and after a restart.
 #[test]
 fn trim_or_truncation_without_space_changes_nothing() {
@@ -99,13 +106,10 @@ fn trim_or_truncation_without_space_changes_nothing() {
         }
         drop(partition);
         world.close(engine);
-        // The first checkpoint after a start goes to a new file. Later ones overwrite existing
-        // blocks.
         let engine = world.open();
         let partition = world.partition(&engine);
         let before = world.run(read_log(&partition)).expect("the read succeeds");
-        let full = Fault::new(DiskOperation::Write, FaultKind::NoSpace).for_ever();
-        world.storage().inject(full.with_extension("new"));
+        deny_space_to_the_table(&world);
 
         let refused = match is_trim {
             true => world.run(partition.trim(Offset(6))),
@@ -137,9 +141,7 @@ fn fill_until_close_fails(world: &SimulatedWorld) -> (Engine, Partition, u64) {
     let partition = world.partition(&engine);
     let append = partition.append(batch(&["first".into()]), AppendOptions::default());
     world.run(append).expect("the disk has space");
-    // Here, only a checkpoint that has outgrown its file is written to a `.new` file.
-    let full = Fault::new(DiskOperation::Write, FaultKind::NoSpace).for_ever();
-    world.storage().inject(full.with_extension("new"));
+    deny_space_to_the_table(world);
     let end = world.run(fill(&partition, &mut Workload::new(23)));
     (engine, partition, end)
 }
@@ -150,10 +152,16 @@ fn partition_is_deleted_while_closing_its_segment_waits_for_space() {
     let world = SimulatedWorld::new(23);
     let (engine, partition, _end) = fill_until_close_fails(&world);
 
-    world.run(engine.delete_partition(partition.id())).expect("deletion needs no space");
+    let refused = world.run(engine.delete_partition(partition.id()));
 
+    assert!(matches!(refused, Err(ChangeError::DiskFull { .. })), "{refused:?}");
     let is_left = |path: &std::path::PathBuf| path.starts_with("/data/streams");
     assert_eq!(world.files().into_iter().find(is_left), None);
+    world.storage().clear_faults();
+    world.run(engine.delete_partition(partition.id())).expect("the row is deleted too");
+    world.kill(engine);
+    let engine = world.open();
+    assert!(engine.partitions().is_empty() && engine.failed_copies().is_empty());
 }
 
 /// A restart writes a checkpoint first. The reserve has space for that one and for the trim's.
@@ -274,8 +282,7 @@ fn alter_refused_on_a_full_disk_succeeds_on_retry() {
     world.close(engine);
     let engine = world.open();
     let partition = world.partition(&engine);
-    let full = Fault::new(DiskOperation::Write, FaultKind::NoSpace).for_ever();
-    world.storage().inject(full.with_extension("new"));
+    deny_space_to_the_table(&world);
     let settings = PartitionSettings { segment_bytes: 1 << 20, ..small_segments() };
 
     let refused = world.run(partition.alter(settings));
@@ -283,10 +290,7 @@ fn alter_refused_on_a_full_disk_succeeds_on_retry() {
     world.storage().clear_faults();
     world.run(partition.alter(settings)).expect("space is free again");
 
-    let path = world.files().into_iter().find(|path| path.ends_with("checkpoint"));
-    let slots = world.read_file(&path.expect("one partition"));
-    let stored = believe_slots(&slots).expect("a slot is valid").checkpoint.settings;
-    assert_eq!(stored.segment_bytes, 1 << 20);
+    assert_eq!(only_row(&world).settings.segment_bytes, 1 << 20);
     drop(partition);
     world.close(engine);
 }

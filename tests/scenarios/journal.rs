@@ -2,6 +2,7 @@
 //! if damaged. A journal error stops every partition of the shard.
 
 use std::ops::ControlFlow;
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -15,7 +16,9 @@ use palisade_engine::status::CopyFault;
 use palisade_engine::{
     AppendOptions, Engine, EngineConfig, Offset, Partition, PartitionId, WallTime, offline,
 };
+use palisade_tests::rows::table_write;
 use palisade_tests::simulated::{DIRECTORY, open_simulated};
+use palisade_tests::slow_partitions::FEW_PARTITIONS;
 use palisade_tests::world::{name, small_segments};
 use palisade_tests::{
     RealWorld, SimulatedWorld, Workload, World, batch, crash_everywhere, crash_in, read_log,
@@ -34,9 +37,21 @@ pub(crate) struct Served {
     pub(crate) acknowledged: Vec<Bytes>,
 }
 
+/// Opens the partitions. The first few of a new directory get segment files, and the others are
+/// packed.
 pub(crate) fn serve(world: &impl World, engine: &Engine) -> Vec<Served> {
     let open = |index| {
         let partition = world.run(engine.open_partition(&name(&format!("s/{index}"))));
+        if let Ok(partition) = &partition
+            && engine.partitions().len() <= FEW_PARTITIONS
+        {
+            // A refused append starts the log, which then stays in its file.
+            let options =
+                AppendOptions { expected_offset: Some(Offset(u64::MAX)), ..Default::default() };
+            world
+                .run(partition.append(batch(&["start".into()]), options))
+                .expect_err("it is refused");
+        }
         Served { partition: partition.expect("the open succeeds"), acknowledged: Vec::new() }
     };
     (0..PARTITIONS).map(open).collect()
@@ -179,11 +194,10 @@ fn partition_that_stops_during_a_journal_write_blocks_no_other() {
         let mut served = serve(&world, &engine);
         let mut workload = Workload::new(seed);
         append_until_journaled(&world, &engine, &mut served, &mut workload, 5);
+        // The trim must be alone in the commit that fails.
+        world.runtime().run_for(Duration::from_secs(1));
         let faulty = served[0].partition.clone();
-        let PartitionId { stream, index } = faulty.id();
-        let checkpoint = format!("{DIRECTORY}/streams/{stream}/{index}/checkpoint");
-        let fault = Fault::new(DiskOperation::Write, FaultKind::Io).under(checkpoint);
-        world.storage().inject(fault);
+        world.storage().inject(table_write(FaultKind::Io));
 
         let appends = served.iter().map(|served| {
             served.partition.append(batch(&["small".into()]), AppendOptions::default())
@@ -221,7 +235,7 @@ fn journal_is_retained_for_an_offline_partition() {
     let acknowledged: Vec<_> = served.into_iter().map(|served| served.acknowledged).collect();
     world.kill(engine);
 
-    let fault = Fault::new(DiskOperation::Read, FaultKind::Io).under("/data/streams");
+    let fault = Fault::new(DiskOperation::Read, FaultKind::Io).with_extension("segment");
     world.storage().inject(fault);
     let engine = world.open();
     assert_eq!(engine.report().set_aside.len(), 1, "{:?}", engine.report());
@@ -245,7 +259,10 @@ fn journal_is_created_when_a_second_partition_appends() {
     let world = SimulatedWorld::new(71);
     let engine = world.open();
     let mut workload = Workload::new(71);
-    let mut served = serve(&world, &engine);
+    let mut served = ["s/0", "s/1"].map(|text| Served {
+        partition: world.run(engine.open_partition(&name(text))).expect("the open succeeds"),
+        acknowledged: Vec::new(),
+    });
     let journals = || {
         world.runtime().run_for(std::time::Duration::from_secs(5));
         let is_journal =
@@ -383,10 +400,9 @@ fn offline_partition_retains_one_journal_across_repeated_crashes() {
     let acknowledged = served.swap_remove(0).acknowledged;
     drop(served);
     world.kill(engine);
-    let checkpoint = format!("{DIRECTORY}/streams/{stream}/{index}/checkpoint");
-    let checkpoint = std::path::Path::new(&checkpoint);
-    let before = world.read_file(checkpoint);
-    world.overwrite(checkpoint, 0, &vec![0xff; before.len()]);
+    let directory = format!("{DIRECTORY}/streams/{stream}/{index}");
+    let (directory, elsewhere) = (Path::new(&directory), Path::new("/elsewhere"));
+    world.storage().move_away(directory, elsewhere).expect("the partition has files");
 
     for _ in 0..3 {
         let engine = world.open();
@@ -403,7 +419,7 @@ fn offline_partition_retains_one_journal_across_repeated_crashes() {
         world.kill(engine);
     }
 
-    world.overwrite(checkpoint, 0, &before);
+    world.storage().move_away(elsewhere, directory).expect("the path is free");
     let engine = world.open();
     let log = world.run(read_log(&world.partition(&engine))).expect("the read succeeds");
     assert!(log.whole() == acknowledged);

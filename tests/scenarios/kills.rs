@@ -3,9 +3,9 @@
 
 use std::path::{Path, PathBuf};
 
-use palisade_engine::format::believe_slots;
 use palisade_engine::{AppendOptions, Engine};
 use palisade_tests::real::run_real;
+use palisade_tests::rows::only_row;
 use palisade_tests::world::name;
 use palisade_tests::{Child, RealWorld, Workload, World, batch, read_log};
 
@@ -98,7 +98,7 @@ fn l7_killed_recovery_is_repeated() {
     drop(partition);
     let mut recovered = 0;
     let mut last = engine;
-    for changes in 0..6 {
+    for changes in 0..8 {
         world.kill(last);
         let child = Child::start("kills::child_recovers_until_it_is_killed", world.directory());
         assert_eq!(child.next(), "opening");
@@ -109,9 +109,7 @@ fn l7_killed_recovery_is_repeated() {
             seen = changed;
         }
         drop(child.kill());
-        let files = world.files();
-        let checkpoint = files.iter().find(|path| path.ends_with("checkpoint")).expect("it exists");
-        let left = believe_slots(&world.read_file(checkpoint)).expect("a slot is valid").checkpoint;
+        let left = only_row(&world);
 
         let engine = world.open();
 

@@ -19,6 +19,7 @@ mod epochs;
 mod full_disk;
 mod holes;
 mod idle_partitions;
+mod imports;
 mod indexes;
 mod journal;
 mod journal_damage;

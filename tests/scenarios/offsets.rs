@@ -1,28 +1,20 @@
 //! L32: offsets beyond 2^31 and 2^32 in one segment, and positions that could exceed 4 GiB.
 
 use bytes::Bytes;
-use palisade_engine::format::{SlotWrite, believe_slots, place_checkpoint};
 use palisade_engine::{AppendOptions, Offset, Partition, PartitionSettings, Read};
+use palisade_tests::rows::{checkpoint_file, convert_to_format_1, only_row};
 use palisade_tests::{Neighbours, RealWorld, SimulatedWorld, Workload, World, batch, read_log};
 
 use crate::TARGET;
 
 /// Makes an empty log begin at `start`, as if everything below had been trimmed.
 fn begin_at(world: &impl World, start: u64) {
-    let files = world.files();
-    let path = files.iter().find(|path| path.ends_with("checkpoint")).expect("one partition");
-    let mut checkpoint = believe_slots(&world.read_file(path)).expect("a slot is valid").checkpoint;
+    let mut checkpoint = only_row(world);
     assert!(checkpoint.active.is_none() && checkpoint.closed.is_empty());
-    checkpoint.sequence += 1;
     checkpoint.log_start = Offset(start);
     checkpoint.committed = Offset(start);
     checkpoint.next_offset = Offset(start);
-    match place_checkpoint(&checkpoint, world.read_file(path).len() as u64) {
-        SlotWrite::InPlace { slots } => {
-            slots.iter().for_each(|slot| world.overwrite(path, slot.position.0, &slot.bytes));
-        }
-        SlotWrite::NewFile { .. } => unreachable!("a small checkpoint fits its slot"),
-    }
+    world.overwrite(&convert_to_format_1(world)[0], 0, &checkpoint_file(&checkpoint));
 }
 
 fn lookups_are_exact(world: &impl World, start: u64, is_crowded: bool) {

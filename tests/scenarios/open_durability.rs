@@ -9,7 +9,7 @@ use palisade_tests::{SimulatedWorld, World, batch};
 
 const BATCHES: usize = 3;
 
-/// Few partitions have checkpoint files, and many have rows.
+/// Few partitions have segment files, and many are packed.
 const FEW: usize = 3;
 const MANY: usize = 70;
 
@@ -30,8 +30,8 @@ async fn fill(engine: &Engine, count: usize) {
 
 /// Returns a machine whose process was killed at `operation` while it trimmed cleanly closed logs.
 /// The result is deterministic. It is `None` if the trims finished first.
-fn killed_while_trimming(count: usize, operation: u64) -> Option<SimulatedWorld> {
-    let world = SimulatedWorld::new(operation);
+fn killed_while_trimming(count: usize, operation: u64, seed: u64) -> Option<SimulatedWorld> {
+    let world = SimulatedWorld::new(seed);
     let engine = world.open();
     world.run(fill(&engine, count));
     world.close(engine);
@@ -61,28 +61,27 @@ fn open_and_lose_power(world: &SimulatedWorld, count: usize) -> Vec<Offset> {
 
 /// Checks that the log starts exposed by an open survive a power cut. Returns how many trims would
 /// have been lost if the open had synced nothing, or `None` if the kill came too late.
-fn trims_at_stake(count: usize, operation: u64) -> Option<usize> {
-    let _name = FailureContext::new(format!("{count} partitions, killed at operation {operation}"));
-    let world = killed_while_trimming(count, operation)?;
+fn trims_at_stake(count: usize, operation: u64, seed: u64) -> Option<usize> {
+    let _name = FailureContext::new(format!(
+        "{count} partitions, seed {seed}, killed at operation {operation}"
+    ));
+    let world = killed_while_trimming(count, operation, seed)?;
     let shown = open_and_lose_power(&world, count);
     assert_eq!(open_and_lose_power(&world, count), shown, "a visible trim was lost");
 
-    let twin = killed_while_trimming(count, operation).expect("the run is deterministic");
+    let twin = killed_while_trimming(count, operation, seed).expect("the run is deterministic");
     twin.crash(Crash::LoseUnsynced);
     let kept = open_and_lose_power(&twin, count);
     Some(shown.iter().zip(&kept).filter(|(shown, kept)| shown != kept).count())
 }
 
 #[test]
-fn l6_state_exposed_by_opening_few_partitions_survives_a_power_cut() {
-    let at_stake: usize = (1..).map_while(|operation| trims_at_stake(FEW, operation)).sum();
-    assert!(at_stake > 0, "every trim was durable before the open");
-}
-
-#[test]
-fn l6_state_exposed_by_opening_many_partitions_survives_a_power_cut() {
-    let at_stake: usize = (1..).map_while(|operation| trims_at_stake(MANY, operation)).sum();
-    assert!(at_stake > 0, "every trim was durable before the open");
+fn l6_state_exposed_by_an_open_survives_a_power_cut() {
+    for count in [FEW, MANY] {
+        let sweep = |seed| (1..).map_while(move |at| trims_at_stake(count, at, seed));
+        let at_stake: usize = (0..4).flat_map(sweep).sum();
+        assert!(at_stake > 0, "every trim of {count} was durable before the open");
+    }
 }
 
 /// A process is killed during its second truncation, and its writes may land while the next process

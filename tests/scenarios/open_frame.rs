@@ -8,8 +8,8 @@ use futures_util::future::join_all;
 use palisade_engine::engine::Append;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::{AppendOptions, Engine, Offset, PartitionId};
-use palisade_tests::simulated::DIRECTORY;
+use palisade_engine::{AppendOptions, Engine, Offset};
+use palisade_tests::rows::table_write;
 use palisade_tests::{Crash, FailureContext, SimulatedWorld, Workload, World, batch, read_log};
 
 use crate::journal::{Served, append_everywhere, append_until_journaled, serve};
@@ -105,9 +105,7 @@ fn close_writes_and_acknowledges_the_open_frame() {
 fn open_frame_is_still_written_after_one_of_its_partitions_stops() {
     let world = SimulatedWorld::new(2);
     let mut held = Held::new(&world);
-    let PartitionId { stream, index } = held.served[1].partition.id();
-    let checkpoint = format!("{DIRECTORY}/streams/{stream}/{index}/checkpoint");
-    world.storage().inject(Fault::new(DiskOperation::Write, FaultKind::Io).under(checkpoint));
+    world.storage().inject(table_write(FaultKind::Io));
 
     assert!(world.run(held.served[1].partition.trim(Offset(1))).is_err());
 

@@ -1,13 +1,11 @@
 //! L6, L7, L8: records served after recovery are never lost, recovery itself may crash, and new
 //! files are durable.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
-use palisade_engine::format::{Checkpoint, believe_slots};
-use palisade_engine::io::disk::DiskOperation;
-use palisade_engine::io::simulated::{Fault, FaultKind};
+use palisade_engine::io::simulated::FaultKind;
 use palisade_engine::{AppendOptions, EngineConfig, Offset};
+use palisade_tests::rows::{only_row, rows_in, table_write};
 use palisade_tests::simulated::{DIRECTORY, open_simulated};
 use palisade_tests::{
     Crash, SimulatedWorld, Workload, World, batch, crash_everywhere, crash_in, read_log,
@@ -74,26 +72,21 @@ fn l6_l8_acknowledged_or_served_records_survive_a_crash_at_every_operation() {
     });
 }
 
-fn checkpoint_path(world: &SimulatedWorld) -> PathBuf {
-    let checkpoints = |path: &PathBuf| path.file_name().is_some_and(|name| name == "checkpoint");
-    world.files().into_iter().find(checkpoints).expect("there is a partition")
-}
-
-/// The checkpoint that the next open will load.
-fn checkpoint(world: &SimulatedWorld) -> Checkpoint {
-    let slots = world.read_file(&checkpoint_path(world));
-    believe_slots(&slots).expect("a slot is valid").checkpoint
-}
-
 /// L7: recovery crashes at each of its operations. The log stays unclean until recovery has written
 /// its single checkpoint.
 #[test]
 fn l7_crash_during_recovery_leaves_the_log_unclean() {
-    for first in [40, 50, 60] {
+    let is_unclean = |operation: &u64| {
+        let world = SimulatedWorld::new(1);
+        crashed(&world, *operation, Crash::LoseUnsynced).expect("the workload is still running");
+        rows_in(&world.files(), |path| world.read_file(path)).values().any(|row| !row.clean)
+    };
+    let started = (1..).find(is_unclean).expect("the log starts");
+    for first in [started + 10, started + 20, started + 30] {
         crash_everywhere(|world, operation, crash| {
             let mut tracker =
                 crashed(world, first, Crash::Mixed).expect("the workload is still running");
-            let before = checkpoint(world);
+            let before = only_row(world);
             assert!(!before.clean);
             crash_in(world, operation);
             let is_crashed = world.run_to_crash(async { drop(world.run_open().await) });
@@ -104,7 +97,7 @@ fn l7_crash_during_recovery_leaves_the_log_unclean() {
             // A write of the killed process may land late. Only after that is the checkpoint
             // stable.
             world.runtime().run_for(Duration::from_secs(1));
-            let after = checkpoint(world);
+            let after = only_row(world);
 
             let engine = world.open();
 
@@ -145,9 +138,8 @@ fn group_lost_before_a_roll_is_reported_even_if_the_next_segment_starts_with_a_l
     append(6);
     // Let the next segment be preallocated. No later checkpoint reaches the device.
     world.runtime().run_for(Duration::from_secs(5));
-    let named = checkpoint(&world).next.expect("it is created").segment;
-    let hang = Fault::new(DiskOperation::Write, FaultKind::Hang);
-    world.storage().inject(hang.under(checkpoint_path(&world)).for_ever());
+    let named = only_row(&world).next.expect("it is created").segment;
+    world.storage().inject(table_write(FaultKind::Hang).for_ever());
     append(16);
     assert_eq!(partition.watermarks().durable.0, 22);
     world.kill(engine);
@@ -156,7 +148,7 @@ fn group_lost_before_a_roll_is_reported_even_if_the_next_segment_starts_with_a_l
     let mut files = segment_files(&world);
     files.sort_by_key(|file| file.offsets().start);
     let [active, next] = &files[..] else { panic!("one roll: {} files", files.len()) };
-    assert_eq!(checkpoint(&world).next.map(|next| next.segment), Some(named));
+    assert_eq!(only_row(&world).next.map(|next| next.segment), Some(named));
     let peeked_to = next.groups[0].positions.start + PEEKED_BYTES;
     assert!(next.end_position() > peeked_to + 2 * PEEKED_BYTES);
     let lost = active.groups.last().expect("it is full");

@@ -187,8 +187,7 @@ fn read_without_a_file_descriptor_returns_busy() {
     world.close(engine);
 }
 
-/// A closing engine waits for descriptors, but not forever. The next open recovers the partitions
-/// that it could not mark clean.
+/// The table is open already, so a close needs no new descriptor.
 #[test]
 fn close_without_file_descriptors_completes_and_loses_nothing() {
     let world = SimulatedWorld::new(50);
@@ -201,7 +200,7 @@ fn close_without_file_descriptors_completes_and_loses_nothing() {
 
     let report = world.run(engine.close()).expect("it completes");
 
-    assert_eq!(report.unclean.len(), 1);
+    assert_eq!(report.unclean, []);
     drop(engine);
     world.storage().clear_faults();
     let engine = world.open();
@@ -226,7 +225,12 @@ fn open_without_file_descriptors_times_out() {
             world.close(engine);
         }
         let full = Fault::new(DiskOperation::Open, FaultKind::OpenFiles).for_ever();
-        world.storage().inject(full.under("/data/streams"));
+        // Only recovery opens a segment.
+        world.storage().inject(full.under(if is_killed {
+            "/data/streams"
+        } else {
+            "/data/shared"
+        }));
 
         let refused = world.open_as(|_| {}).expect_err("no file can be opened");
 

@@ -4,12 +4,9 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 use palisade_engine::error::{AppendError, OpenError, ReadError};
-use palisade_engine::io::disk::DiskOperation;
-use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::{
-    AppendOptions, Durability, Engine, IoChoice, Offset, PartitionId, Read, Wait,
-};
-use palisade_tests::simulated::DIRECTORY;
+use palisade_engine::io::simulated::FaultKind;
+use palisade_engine::{AppendOptions, Durability, Engine, IoChoice, Offset, Read, Wait};
+use palisade_tests::rows::table_write;
 use palisade_tests::world::name;
 use palisade_tests::{RealWorld, SimulatedWorld, Workload, World, batch, read_log};
 
@@ -218,9 +215,8 @@ fn partition_that_failed_to_close_cleanly_is_reported_by_the_engine() {
     let partition = world.partition(&engine);
     let append = partition.append(batch(&["kept".into()]), AppendOptions::default());
     world.run(append).expect("no fault occurs");
-    let PartitionId { stream, index } = partition.id();
-    let checkpoint = format!("{DIRECTORY}/streams/{stream}/{index}/checkpoint");
-    world.storage().inject(Fault::new(DiskOperation::Write, FaultKind::Io).under(checkpoint));
+    world.runtime().run_for(std::time::Duration::from_secs(1));
+    world.storage().inject(table_write(FaultKind::Io));
 
     let closed = world.run(partition.close_partition());
     assert!(closed.is_err(), "{closed:?}");

@@ -1,5 +1,5 @@
-//! The table survives damage in one place, takes in checkpoint files, and follows a change in the
-//! number of shards.
+//! The table survives damage in one place, takes commits on a full disk, and follows a change in
+//! the number of shards.
 
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use palisade_tests::{Crash, SimulatedWorld, SlowPartitions, World, crash_everywh
 
 use crate::packs::{files_with, fill, open};
 
-async fn open_shards(world: &SimulatedWorld, shards: usize) -> Engine {
+pub(crate) async fn open_shards(world: &SimulatedWorld, shards: usize) -> Engine {
     let mut config = EngineConfig::new(DIRECTORY);
     small_journal(&mut config);
     (config.seed, config.settings) = (Some(world.storage().operations()), small_segments());
@@ -93,10 +93,9 @@ fn engine_does_not_open_without_its_shared_directory() {
 fn identity_locks_out_older_releases_once_there_is_a_table() {
     let (world, identity) = (SimulatedWorld::new(3), Path::new(DIRECTORY).join("identity"));
     let engine = open(&world);
-    world.run(SlowPartitions::new(0, 1).open(&engine));
     assert_eq!(world.read_file(&identity)[4], 1);
 
-    world.run(SlowPartitions::new(1, 1).open(&engine));
+    world.partition(&engine);
 
     assert_eq!(world.read_file(&identity)[4], 2);
 }
@@ -151,41 +150,64 @@ fn change_of_the_shard_count_survives_a_crash_at_any_step() {
     }
 }
 
-/// Two shards with three partitions each write what release 0.1.0 would. One shard then finds six
-/// checkpoint files.
+/// The table has no packs, and nothing else shows that its partitions existed.
 #[test]
-fn import_of_checkpoint_files_survives_a_crash_at_any_step() {
-    crash_everywhere(crash_in_import);
-}
+fn table_that_is_gone_is_not_taken_for_an_empty_one() {
+    for gone in ["shared", "shared/1.2", "shared/1.2/0", "shared/1.2/1"] {
+        let world = SimulatedWorld::new(7);
+        let engine = world.run(open_shards(&world, 2));
+        world.run(SlowPartitions::new(2, 1).open(&engine));
+        world.close(engine);
 
-/// With this seed, the first process's last checkpoint write lands after the import has read the
-/// file, and the second process is killed before it removes the file.
-#[test]
-fn import_survives_a_late_write_to_a_checkpoint_file() {
-    assert!(crash_in_import(&SimulatedWorld::new(27_059), 59, Crash::Kill));
-}
+        world.remove_tree(&Path::new(DIRECTORY).join(gone));
 
-fn crash_in_import(world: &SimulatedWorld, operation: u64, crash: Crash) -> bool {
-    let slow = SlowPartitions::new(6, 500);
-    let engine = world.run(open_shards(world, 2));
-    let open_one = |index| world.run(engine.open_partition(&SlowPartitions::name(index)));
-    let partitions: Vec<_> = (0..6).map(|index| open_one(index).expect("it opens")).collect();
-    world.run(slow.append_rounds(&partitions, 4));
-    if operation.is_multiple_of(2) {
-        world.close(engine.clone());
+        let environments = (0..2).map(|_| world.machine().environment(4 << 20)).collect();
+        let opened = world.run(open_simulated(environments, EngineConfig::new(DIRECTORY)));
+        let error = opened.expect_err(gone).to_string();
+        assert!(error.contains("/data/shared") && error.contains("missing"), "{error}");
     }
-    world.crash(crash);
-    assert_eq!(files_with(world, "table").len(), 0);
-    crash_in(world, operation);
+}
 
-    let has_crashed = world.run_to_crash(async { drop(open_shards(world, 1).await) });
+/// Lets another program take every free block.
+pub(crate) fn take_all_space(world: &SimulatedWorld) {
+    world.storage().set_capacity_bytes(1 << 30);
+    let space = world.storage().space();
+    world.storage().set_capacity_bytes(space.total_bytes - space.available_bytes);
+}
 
-    world.crash(crash);
-    let engine = world.run(open_shards(world, 1));
-    let (files, report) = (world.files(), engine.report());
-    assert!(!files.iter().any(|path| path.ends_with("checkpoint")), "{files:?}, {report:?}");
-    world.run(async { slow.append_rounds(&slow.open(&engine).await, 1).await });
-    world.crash(Crash::Mixed);
-    world.run(slow.check(&open(world)));
-    has_crashed
+/// Each commit takes a block, so these trims use up the table's zeros several times.
+#[test]
+fn trims_go_on_without_a_free_block() {
+    let (world, slow) = (SimulatedWorld::new(8), SlowPartitions::new(1, 10));
+    let (_engine, partitions) = fill(&world, &slow, 300);
+    take_all_space(&world);
+
+    (1..300).for_each(|to| world.run(slow.trim(&partitions[0], to)));
+
+    world.crash(Crash::LoseUnsynced);
+    world.storage().set_capacity_bytes(1 << 30);
+    assert_eq!(world.partition(&open(&world)).watermarks().log_start.0, 299);
+}
+
+/// The snapshot of the open takes the space of one copy of the table.
+#[test]
+fn open_without_a_free_block_allows_a_trim_and_survives_a_crash_at_any_step() {
+    crash_everywhere(|world, operation, crash| {
+        let slow = SlowPartitions::new(2, 10);
+        let (engine, _) = fill(world, &slow, 4);
+        world.close(engine);
+        take_all_space(world);
+        crash_in(world, operation);
+
+        let has_crashed = world.run_to_crash(async {
+            let engine = open_shards(world, 1).await;
+            slow.trim(&slow.open(&engine).await[0], 2).await;
+        });
+
+        world.crash(crash);
+        let engine = open(world);
+        world.run(slow.check(&engine));
+        world.run(slow.trim(&world.partition(&engine), 3));
+        has_crashed
+    });
 }

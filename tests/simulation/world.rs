@@ -12,7 +12,7 @@ use futures_util::future::{Either, select};
 use palisade_engine::error::{OpenError, ReadError};
 use palisade_engine::io::simulated::{PowerLoss, SimulatedMachine, SimulatedRuntime};
 use palisade_engine::{Engine, EngineConfig, Offset, Partition, PartitionId, PartitionName, Read};
-use palisade_tests::simulated::{open_simulated, share_from_the_start};
+use palisade_tests::simulated::open_simulated;
 
 use crate::model::{Found, FoundBatch, Model};
 
@@ -132,10 +132,11 @@ impl World {
     async fn open_engine(&self) -> Result<Engine, OpenError> {
         let environments: Vec<_> =
             (0..self.shards).map(|_| self.machine.environment(ARENA_BYTES)).collect();
+        let mut config = self.config();
         if self.seed & PACKED != 0 {
-            share_from_the_start(&environments[0].disk).await?;
+            config.rules = config.rules.packing_few_partitions();
         }
-        open_simulated(environments, self.config()).await
+        open_simulated(environments, config).await
     }
 
     /// Crashes the run.

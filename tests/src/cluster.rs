@@ -28,7 +28,6 @@ use palisade_engine::{
     AppendOptions, Engine, EngineConfig, Epoch, Partition, PartitionId, PartitionSpec,
 };
 
-use crate::simulated::share_from_the_start;
 use crate::workload::batch;
 use crate::world::{name, small_segments};
 
@@ -205,11 +204,11 @@ impl Cluster {
         config.rules = self.rules;
         config.coordinator = Some(Coordinator { node: *id, cluster: 7 });
         change(&mut config);
+        if self.neighbourhood == Neighbourhood::Packed {
+            config.rules = config.rules.packing_few_partitions();
+        }
         let opened = self.run(async {
             let environment = machine.environment(arena_bytes.get());
-            if self.neighbourhood == Neighbourhood::Packed {
-                share_from_the_start(&environment.disk).await.expect("the disk has space");
-            }
             let engine =
                 Engine::open_on(vec![environment], config).await.expect("the engine opens");
             let address = self.address(node);

@@ -13,6 +13,7 @@ pub mod log;
 pub mod mounted;
 pub mod neighbours;
 pub mod real;
+pub mod rows;
 pub mod simulated;
 pub mod simulation;
 pub mod slow_partitions;

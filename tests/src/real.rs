@@ -103,6 +103,17 @@ impl World for RealWorld {
         let file = fs::File::options().write(true).open(path).expect("the file exists");
         file.set_len(length_bytes).expect("the file can be resized");
     }
+
+    fn create_file(&self, path: &Path, bytes: &[u8]) {
+        let directory = path.parent().expect("a file has a directory");
+        fs::create_dir_all(directory)
+            .and_then(|()| fs::write(path, bytes))
+            .expect("it is writable");
+    }
+
+    fn remove_tree(&self, path: &Path) {
+        fs::remove_dir_all(path).expect("the directory exists");
+    }
 }
 
 /// Runs a future on this thread, and panics on a timeout.

@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use futures_util::future::{Either, LocalBoxFuture, select};
 use palisade_engine::error::OpenError;
-use palisade_engine::id::Position;
+use palisade_engine::id::{BLOCK_BYTES, Position};
 use palisade_engine::io::Environment;
-use palisade_engine::io::disk::{Disk, DiskError};
+use palisade_engine::io::arena::Arena;
+use palisade_engine::io::disk::{Disk, DiskError, DiskFile, OpenMode};
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::{
     PowerLoss, SimulatedDisk, SimulatedMachine, SimulatedRuntime, SimulatedStorage,
@@ -33,18 +34,6 @@ pub fn open_simulated(
     config: EngineConfig,
 ) -> LocalBoxFuture<'static, Result<Engine, OpenError>> {
     Box::pin(Engine::open_on(environments, config))
-}
-
-/// Creates `shared/` in the data directory, so that even the first partitions get rows and are
-/// packed.
-///
-/// # Errors
-///
-/// An injected fault.
-pub async fn share_from_the_start(disk: &SimulatedDisk) -> Result<(), DiskError> {
-    let directory = Path::new(DIRECTORY);
-    disk.create_directory(directory).await?;
-    disk.create_directory(&directory.join("shared")).await
 }
 
 const ARENA_BYTES: usize = 8 << 20;
@@ -197,6 +186,30 @@ impl World for SimulatedWorld {
 
     fn set_length(&self, path: &Path, length_bytes: u64) {
         self.storage().cut(path, length_bytes).expect("the file exists");
+    }
+
+    fn create_file(&self, path: &Path, bytes: &[u8]) {
+        let disk = self.storage().disk(Arena::map(BLOCK_BYTES).expect("one block can be mapped"));
+        let directories: Vec<_> = path.ancestors().skip(1).collect();
+        let created: Result<(), DiskError> = self.run(async {
+            for directory in directories.iter().rev().skip(1) {
+                disk.create_directory(directory).await?;
+            }
+            let file = disk.open(path, OpenMode::CreateNew).await?;
+            file.set_length(bytes.len() as u64).await?;
+            file.sync().await?;
+            for directory in &directories {
+                disk.sync_directory(directory).await?;
+            }
+            Ok(())
+        });
+        created.expect("the file is new");
+        self.overwrite(path, 0, bytes);
+    }
+
+    fn remove_tree(&self, path: &Path) {
+        let elsewhere = format!("/removed-{}", self.runs.replace(self.runs.get() + 1));
+        self.storage().move_away(path, Path::new(&elsewhere)).expect("the directory exists");
     }
 }
 

@@ -14,8 +14,8 @@ use crate::log::{Damage, read_log};
 use crate::workload::batch;
 use crate::world::name;
 
-/// The partitions of a shard that get checkpoint files, before the others get rows.
-pub const UNSHARED_PARTITIONS: usize = 4;
+/// A shard with at most this many partitions packs none of them.
+pub const FEW_PARTITIONS: usize = 4;
 
 /// Makes the journal so small that a few appends fill a pack, and a few packs make a merge.
 pub fn small_journal(config: &mut EngineConfig) {
@@ -57,10 +57,10 @@ impl SlowPartitions {
         record.into()
     }
 
-    /// Opens the partitions that were not deleted, after enough others to make these get rows.
+    /// Opens the partitions that were not deleted, after enough others to make these packed.
     pub async fn open(&self, engine: &Engine) -> Vec<Partition> {
-        for index in 0..UNSHARED_PARTITIONS * engine.config().shards {
-            engine.open_partition(&name(&format!("unshared/{index}"))).await.expect("it opens");
+        for index in 0..FEW_PARTITIONS * engine.config().shards {
+            engine.open_partition(&name(&format!("empty/{index}"))).await.expect("it opens");
         }
         let open = async |index| engine.open_partition(&Self::name(index)).await.expect("it opens");
         let is_kept = |index: &usize| self.required[*index].get().is_some();

@@ -33,6 +33,12 @@ pub trait World {
     /// Truncates or extends a file, bypassing the engine.
     fn set_length(&self, path: &Path, length_bytes: u64);
 
+    /// Durably creates a file and its directories, bypassing the engine.
+    fn create_file(&self, path: &Path, bytes: &[u8]);
+
+    /// Removes a directory with all its content, bypassing the engine.
+    fn remove_tree(&self, path: &Path);
+
     /// Opens the engine, and panics if that fails.
     fn open(&self) -> Engine {
         self.open_as(|_| {}).expect("the engine opens")

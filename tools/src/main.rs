@@ -79,6 +79,7 @@ async fn run_log(command: &LogCommand, json: bool) -> anyhow::Result<Outcome> {
     match command {
         LogCommand::Append(args) => log::append::run(args, json).await,
         LogCommand::Read(args) => log::read::run(args, json),
+        LogCommand::Delete(args) => log::delete::run(args, json).await,
         LogCommand::Kept { path } => log::kept::run(path, json),
         LogCommand::Show(args) => log::show::run(args, json),
         LogCommand::Verify(args) => log::verify::run(args, json),

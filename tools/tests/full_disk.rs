@@ -3,13 +3,14 @@
 use std::fs::File;
 use std::io::Write;
 use std::os::unix::fs::symlink;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use palisade_sidecar::client::{
     AppendOptions, ClientError, DataClient, DataClientConfig, DataError, RecordBatch,
 };
 use palisade_tests::mounted::{EXT4, FileSystem, Mounted};
+use palisade_tests::real::files_below;
 
 use crate::harness::{Cluster, TIMEOUT};
 
@@ -40,20 +41,30 @@ fn node_on_a_full_disk_serves_reads_and_refuses_appends() {
     assert_eq!(cluster.palisade(&["v1"], &["stream", "create", "orders"]).code, 0);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let config = DataClientConfig::new(vec![cluster.address("n1")]);
-    let client = DataClient::new(DataClientConfig { deadline: TIMEOUT, ..config });
-    runtime.block_on(append(&client, b"before")).unwrap();
+    let connect = || DataClient::new(DataClientConfig { deadline: TIMEOUT, ..config.clone() });
+    runtime.block_on(append(&connect(), b"before")).unwrap();
 
     cluster.terminate("n1");
     let filler = disk.path().join("filler");
     fill(&filler);
     cluster.start("n1");
+    // The table takes the space of one of its old copies, and the segment has room.
+    runtime.block_on(append(&connect(), b"full")).unwrap();
+
+    cluster.terminate("n1");
+    let is_copy = |path: &PathBuf| path.ends_with("b.table");
+    let copies = files_below(&disk.path().join("shared")).into_iter().filter(is_copy);
+    copies.for_each(|copy| std::fs::remove_file(copy).unwrap());
+    fill(&disk.path().join("more"));
+    cluster.start("n1");
     cluster.until("the status says that the disk is full", || {
         cluster.status("v1")["failed_copies"]["first"][0]["fault"] == "disk-full"
     });
 
+    let client = connect();
     let read = runtime.block_on(client.read("orders", 0, 0, 1 << 20, Duration::ZERO)).unwrap();
     let records: Vec<_> = read.batches.iter().flat_map(|batch| batch.records()).collect();
-    assert_eq!(records, [(0, &b"before"[..])]);
+    assert_eq!(records, [(0, &b"before"[..]), (1, &b"full"[..])]);
     let refused = runtime.block_on(append(&client, b"during"));
     assert!(matches!(refused, Err(ClientError::Data(DataError::DiskFull { .. }))), "{refused:?}");
     let found = cluster.palisade(&["v1"], &["doctor"]).json.to_string();

@@ -216,20 +216,34 @@ fn directory_in_use_is_refused_with_its_own_exit_code() {
 }
 
 #[test]
-fn partition_that_lost_its_checkpoint_is_not_hidden_by_a_new_one() {
+fn partition_that_lost_its_files_keeps_its_name_until_it_is_deleted() {
     let scratch = scratch();
-    let directory = scratch.path().join("d");
+    let (directory, kept) = (scratch.path().join("d"), scratch.path().join("kept"));
     append(&directory, b"one\n");
     let partition = largest_segment(&directory).parent().unwrap().to_owned();
-    std::fs::rename(partition.join("checkpoint"), scratch.path().join("kept")).unwrap();
+    let log = |more: &[&str]| {
+        let arguments = [&["log", more[0], directory.to_str().unwrap()], &more[1..]].concat();
+        palisade(&arguments, b"").status.code()
+    };
+    std::fs::rename(&partition, &kept).unwrap();
 
     let refused = append(&directory, b"two\n");
 
     assert_eq!(refused.status.code(), Some(3), "{refused:?}");
     let text = String::from_utf8_lossy(&refused.stderr).into_owned();
-    assert!(text.contains(partition.file_name().unwrap().to_str().unwrap()), "{text}");
-    std::fs::rename(scratch.path().join("kept"), partition.join("checkpoint")).unwrap();
+    assert!(text.contains(partition.to_str().unwrap()), "{text}");
+    assert_eq!(log(&["verify"]), Some(1));
+    std::fs::rename(&kept, &partition).unwrap();
     assert_eq!(read(&directory, &[]).stdout, b"one\n");
+
+    std::fs::write(partition.join("checkpoint"), "foreign").unwrap();
+    assert_eq!(log(&["delete", "s/0"]), Some(3), "the files of an offline partition are kept");
+    std::fs::rename(&partition, &kept).unwrap();
+    assert_eq!(log(&["delete", "s/1"]), Some(1));
+    assert_eq!(log(&["delete", "s/0"]), Some(0));
+    assert_eq!(log(&["verify"]), Some(0));
+    append(&directory, b"three\n");
+    assert_eq!(read(&directory, &[]).stdout, b"three\n");
 }
 
 #[test]
@@ -311,14 +325,14 @@ fn repair_does_what_recovery_does_and_says_what_is_lost() {
 }
 
 /// After a failed write, the user has to read the log to learn what it holds. The failure is
-/// injected with a file size limit that was large enough for the previous run.
+/// injected with a file size limit that is large enough for the table, but not for the records.
 #[test]
 fn append_with_an_unknown_outcome_exits_with_four() {
     let scratch = scratch();
     let directory = scratch.path().join("d");
     append(&directory, b"one\n");
     let script = format!(
-        "trap '' XFSZ; ulimit -f 200; exec {} log append {} s/0",
+        "trap '' XFSZ; ulimit -f 600; exec {} log append {} s/0",
         env!("CARGO_BIN_EXE_palisade"),
         directory.display()
     );

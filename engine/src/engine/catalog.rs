@@ -154,7 +154,10 @@ impl Catalog {
     /// Removes a deleted partition. Returns whether its stream id is now unused; the catalog never
     /// chooses that stream id again.
     pub(super) fn remove(&mut self, id: &PartitionId) -> bool {
-        self.missing.remove(id);
+        if self.missing.remove(id) {
+            self.offline.retain(|(offline, _)| offline != id);
+            self.deleted.insert(*id);
+        }
         if let Some(record) = self.by_id.remove(id) {
             self.release_name(&record.name, id);
             self.deleted.insert(*id);
@@ -204,7 +207,8 @@ impl Catalog {
 
     /// Lists the offline replicas, each with its fault.
     pub(super) fn failed(&self) -> Vec<(PartitionId, CopyFault)> {
-        let offline = self.offline.iter().map(|(id, _)| (*id, CopyFault::SetAside));
+        let offline = self.offline.iter().filter(|(id, _)| !self.missing.contains(id));
+        let offline = offline.map(|(id, _)| (*id, CopyFault::SetAside));
         let open = self.records().filter_map(|record| Some((record.id, record.status.fault()?)));
         let missing = self.missing().iter().map(|id| (*id, CopyFault::Missing));
         offline.chain(missing).chain(open).collect()

@@ -14,7 +14,7 @@ use crate::format::{DirectoryMode, FormatError, IDENTITY, Identity};
 use crate::id::{BLOCK_BYTES, NodeId, Position, StorageId};
 use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode, WriteMode};
 use crate::partition::STREAMS;
-use crate::shared::SHARED;
+use crate::shared::{Layout, SHARED};
 
 /// An exclusive lock that keeps other engines out of the data directory until it is dropped.
 #[derive(Debug)]
@@ -158,8 +158,7 @@ pub(super) async fn claim<D: Disk>(
     } else {
         let identity = decode(&path, &found)?;
         check(identity, config)?;
-        // A cluster node learns from its replica lists which partitions are missing.
-        if Identity::announces_shared(&found) && config.coordinator.is_none() {
+        if Identity::announces_shared(&found) {
             require_shared(disk, directory).await?;
         }
         identity
@@ -179,15 +178,19 @@ fn decode(path: &Path, bytes: &[u8]) -> Result<Identity, OpenError> {
     })
 }
 
+/// Fails if the tables are gone, because all partitions and their promises would be gone unnoticed.
 async fn require_shared<D: Disk>(disk: &D, directory: &Path) -> Result<(), DiskError> {
-    match disk.list(&directory.join(SHARED)).await {
-        Err(error) if error.is_missing() => {
-            let text = "the tables and packs are missing; restore this directory, or create it \
-                        empty to go on without their partitions";
-            Err(DiskError { source: io::Error::new(io::ErrorKind::NotFound, text), ..error })
-        }
-        listed => listed.map(drop),
+    let path = directory.join(SHARED);
+    let entries = match disk.list(&path).await {
+        Err(error) if error.is_missing() => Vec::new(),
+        listed => listed?,
+    };
+    if entries.iter().any(|entry| Layout::parse(&entry.name).is_some()) {
+        return Ok(());
     }
+    let text = "the tables and packs are missing; restore them, or start with an empty data \
+                directory";
+    Err(disk_error(DiskOperation::List, &path, io::Error::new(io::ErrorKind::NotFound, text)))
 }
 
 /// Syncs the ancestors of `directory`. The directory and some of its ancestors may have just been
@@ -218,8 +221,7 @@ fn allocate_block<D: Disk>(disk: &D, path: &Path) -> Result<crate::io::arena::Ex
 
 async fn has_streams<D: Disk>(disk: &D, directory: &Path) -> Result<bool, DiskError> {
     let entries = disk.list(directory).await?;
-    let has = |name| entries.iter().any(|entry| entry.name == name);
-    Ok(has(STREAMS) || (has(SHARED) && !disk.list(&directory.join(SHARED)).await?.is_empty()))
+    Ok(entries.iter().any(|entry| entry.name == STREAMS || entry.name == SHARED))
 }
 
 fn new_identity(config: &EngineConfig, storage: StorageId) -> Identity {

@@ -115,7 +115,8 @@ impl Engine {
     /// Deletes a partition and its files. Succeeds if the partition does not exist.
     ///
     /// The engine never deletes a partition on its own. A stream's directory is removed with its
-    /// last partition.
+    /// last partition. A partition whose files are [missing](super::OpenReport::missing) can be
+    /// deleted too, which frees its name.
     ///
     /// # Errors
     ///

@@ -32,7 +32,7 @@ use crate::shard::{
     EndOnDrop, Mailbox, PartitionOpened, Request, Shard, ShardCounters, ShardKey, ShardOpened,
     ShardSetup, shard_of,
 };
-use crate::shared::{FileIo, reshard};
+use crate::shared::{FileIo, ParentSyncs, reshard};
 
 /// The report of what the engine found and recovered when it opened.
 #[derive(Clone, Debug, Default)]
@@ -43,7 +43,7 @@ pub struct OpenReport {
     pub partitions: Vec<PartitionOpened>,
     /// Partitions that could not be opened, and orphaned files. None of them was deleted.
     pub set_aside: Vec<SetAside>,
-    /// Replicas whose files are gone. They are offline; see [`Engine::missing_copies`].
+    /// Partitions whose files are gone. They are offline; see [`Engine::missing_copies`].
     pub missing: Vec<PartitionId>,
     /// Faults in the earlier journals that recovery needed. Records that were lost as a result are
     /// listed in the reports of their partitions.
@@ -294,7 +294,7 @@ struct Plan {
     failed_syncs: Arc<FailedSyncs>,
     shards: Vec<ShardHandle>,
     counters: Vec<Arc<ShardCounters>>,
-    table_creation: Arc<tokio::sync::Mutex<()>>,
+    table_creation: Arc<tokio::sync::Mutex<ParentSyncs>>,
     seed: u64,
     opened_at_once: usize,
     environment: EnvironmentType,
@@ -442,7 +442,7 @@ impl Plan {
         Ok(answer)
     }
 
-    /// Lets each shard forget its deleted partitions of the streams that no shard has any more.
+    /// Lets each shard remove what is left of the streams that no shard has any more.
     fn forget_deleted_streams(&self, deleted: Vec<BTreeSet<StreamId>>, catalog: &Catalog) {
         for (shard, mut streams) in self.shards.iter().zip(deleted) {
             streams.retain(|stream| !catalog.has_stream(*stream));
@@ -457,13 +457,13 @@ impl Plan {
         &self,
         report: &OpenReport,
         journals: Vec<JournalId>,
-        promise_batches: Vec<PathBuf>,
+        imported: Vec<PathBuf>,
     ) {
-        if !journals.is_empty() || !promise_batches.is_empty() {
+        if !journals.is_empty() || !imported.is_empty() {
             let faults = report.journal_faults.iter().filter(|fault| fault.kind.is_damage());
             let kept: BTreeSet<_> = faults.map(|fault| fault.journal).collect();
             let (damaged, whole) = journals.into_iter().partition(|id| kept.contains(id));
-            let retire = Request::RemoveOldJournals { damaged, whole, promise_batches };
+            let retire = Request::RemoveOldJournals { damaged, whole, imported };
             // If the shard has already ended, the next open removes these files.
             let _ = self.shards[0].mailbox.send(retire);
         }
@@ -483,17 +483,16 @@ impl Plan {
         let mut journals = first.map(|shard| shard.stale_journals.clone()).unwrap_or_default();
         let mut promise_batches =
             first.map(|shard| shard.stale_promise_batches.clone()).unwrap_or_default();
-        let mut lists = first.map(|shard| shard.stale_lists.clone()).unwrap_or_default();
-        // Keep all earlier journals and promise batches if a replica is missing, because its files
-        // may come back and need any of them. Partitions that had no space for their checkpoint
-        // need them too.
-        let keeps_all =
-            opened.iter().any(|shard| !shard.missing.is_empty() || shard.keeps_old_journals);
+        let is_imported = opened.iter().all(|shard| !shard.is_import_postponed);
+        let lists = first.filter(|_| is_imported).map(|shard| shard.replica_lists.clone());
+        // Partitions that had no space for their checkpoint need all journals and promise batches.
+        let keeps_all = opened.iter().any(|shard| shard.keeps_old_journals);
         let random = self.stream_ids(opened.iter().any(|shard| shard.had_streams));
         let mut deleted_streams = Vec::new();
         for shard in opened {
             records.extend(shard.records);
-            deleted_streams.push(shard.deleted.iter().map(|id| id.stream).collect::<BTreeSet<_>>());
+            let streams = shard.deleted.iter().map(|id| id.stream).chain(shard.empty_streams);
+            deleted_streams.push(streams.collect::<BTreeSet<_>>());
             catalog.add_deleted(shard.deleted);
             shard.missing.iter().for_each(|id| catalog.add_missing(*id));
             report.missing.extend(shard.missing);
@@ -521,15 +520,15 @@ impl Plan {
         }
         report.partitions.sort_by_key(|partition| partition.id);
         report.missing.sort_unstable();
-        // Likewise, keep the promise batches: they may hold the promise of an offline partition.
-        if !report.set_aside.is_empty() || keeps_all {
+        // The promise batches may hold the promise of an offline or missing partition.
+        if !report.set_aside.is_empty() || !report.missing.is_empty() || keeps_all {
             promise_batches.clear();
         }
         if keeps_all {
             journals.clear();
         }
-        promise_batches.append(&mut lists);
-        self.remove_old_files(&report, journals, promise_batches);
+        let imported = [promise_batches, lists.unwrap_or_default()].concat();
+        self.remove_old_files(&report, journals, imported);
         let shared = EngineShared {
             random: Mutex::new(random),
             environment: self.environment,

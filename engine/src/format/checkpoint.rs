@@ -246,6 +246,12 @@ pub struct Checkpoint {
 }
 
 impl Checkpoint {
+    /// Returns whether any segment of the log is a file.
+    pub(crate) fn has_segment_files(&self) -> bool {
+        self.active.is_some_and(|active| !active.is_packed())
+            || self.closed.iter().any(|closed| !closed.is_packed())
+    }
+
     /// Returns whether `segment` is one of the closed, active or next segments.
     #[must_use]
     pub fn names(&self, segment: SegmentId) -> bool {

@@ -17,6 +17,7 @@
 //! | 3 | pack | id, sequence, runs, summary bytes, data start, end, first, last time; covered |
 //! | 4 | removed pack | id |
 //! | 5 | covered packs | the sequence below which all packs are covered |
+//! | 6 | lost replica | partition 16 + 4; the highest loss generation that it may have promised |
 
 use super::envelope::Envelope;
 use super::error::{FormatError, Structure};
@@ -29,6 +30,9 @@ const ENVELOPE: Envelope = Envelope::of_payload(Structure::Table, *b"PTBL", 1);
 
 /// The size of the smallest entry.
 const ENTRY_BYTES_MIN: usize = 9;
+
+/// The size of the largest entry, without the checkpoint of a row.
+pub(crate) const ENTRY_BYTES_MAX: usize = 66;
 
 /// No position or size in a valid pack reaches this, so sums of them cannot overflow.
 const PACK_BYTES_MAX: u64 = 1 << 48;
@@ -52,6 +56,8 @@ pub(crate) enum TableEntry<'a> {
     PackRemoved(PackId),
     /// The packs below this sequence are covered.
     Covered(u64),
+    /// A replica without a row, and the highest loss generation that it may have promised.
+    Lost(PartitionId, u64),
 }
 
 /// Entries that take effect together.
@@ -117,6 +123,10 @@ impl<'a> TableEntry<'a> {
                 fields.raw(checkpoint);
             }
             TableEntry::Deleted(partition) => of_partition(2, partition),
+            TableEntry::Lost(partition, loss_generation) => {
+                of_partition(6, partition);
+                fields.u64(*loss_generation);
+            }
             TableEntry::Pack(pack) => {
                 let PackEntry { id, sequence, runs, summary_bytes, data, times, .. } = pack;
                 fields.u8(3);
@@ -147,6 +157,7 @@ impl<'a> TableEntry<'a> {
             3 => TableEntry::Pack(decode_pack(fields)?),
             4 => TableEntry::PackRemoved(PackId(fields.u64()?)),
             5 => TableEntry::Covered(fields.u64()?),
+            6 => TableEntry::Lost(decode_partition(fields)?, fields.u64()?),
             other => return Err(fields.refuse("entry kind", u64::from(other))),
         })
     }

@@ -7,7 +7,7 @@ use super::tables::Tables;
 use super::task::{OfflineError, Task};
 use crate::format::IDENTITY;
 use crate::format::{BelievedCheckpoint, DirectoryMode, Identity, SlotsError, believe_slots};
-use crate::id::{BLOCK_BYTES, PartitionName, Position};
+use crate::id::{BLOCK_BYTES, PartitionId, PartitionName, Position};
 use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode};
 use crate::io::runtime::Runtime;
 use crate::partition::{CHECKPOINT, list_streams};
@@ -20,6 +20,24 @@ pub struct DirectoryContents {
     pub identity: Identity,
     /// The partitions, sorted by name. Those with an unreadable checkpoint come last.
     pub partitions: Vec<PartitionContents>,
+}
+
+impl DirectoryContents {
+    /// Returns the id of the partition with this name, or with this id written as a name.
+    /// `directory` is the path for error messages.
+    ///
+    /// # Errors
+    ///
+    /// [`OfflineError::UnknownPartition`] or [`OfflineError::AmbiguousName`].
+    #[expect(clippy::missing_panics_doc, reason = "only a readable checkpoint is found")]
+    pub fn id_of(
+        &self,
+        directory: &Path,
+        name: &PartitionName,
+    ) -> Result<PartitionId, OfflineError> {
+        let found = find(self, directory, name)?.checkpoint.as_ref();
+        Ok(found.expect("a partition with a name has a checkpoint").checkpoint.partition)
+    }
 }
 
 /// One partition in a data directory.

@@ -187,7 +187,7 @@ impl fmt::Display for FaultKind {
                 write!(f, "damaged; the table's other copy is used, and the next open repairs it")
             }
             FaultKind::Missing => {
-                write!(f, "gone; this node's replica is offline until the directory is restored")
+                write!(f, "gone; the partition is offline until the directory is restored")
             }
             FaultKind::CopyListUnreadable { reason } => {
                 write!(f, "replica list unreadable: {reason}")

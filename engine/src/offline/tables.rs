@@ -39,6 +39,8 @@ pub(super) struct Tables<D: Disk> {
     doubts: BTreeMap<PartitionId, DamagedRange>,
     /// The directories that a deletion has not removed yet.
     pub(super) deleted: Vec<PathBuf>,
+    /// The replicas that the tables list as lost.
+    pub(super) lost: Vec<PartitionId>,
     pub(super) damaged_copies: Vec<PathBuf>,
 }
 
@@ -48,10 +50,10 @@ impl<D: Disk> Tables<D> {
         io: FileIo<D>,
         data_directory: &Path,
     ) -> Result<(Tables<D>, Vec<PartitionContents>), OfflineError> {
-        let layout = Layout::find(&io, data_directory).await?.flatten();
-        let (shards, shard_of, doubts, deleted, damaged_copies) = Default::default();
+        let layout = Layout::find(&io, data_directory).await?;
+        let (shards, shard_of, doubts, deleted, lost, damaged_copies) = Default::default();
         let reader = PackReader::new(io);
-        let mut tables = Tables { reader, shards, shard_of, doubts, deleted, damaged_copies };
+        let mut tables = Tables { reader, shards, shard_of, doubts, deleted, lost, damaged_copies };
         let mut partitions = Vec::new();
         let shards =
             layout.iter().flat_map(|it| (0..it.shards).map(|at| it.shard(data_directory, at)));
@@ -75,6 +77,7 @@ impl<D: Disk> Tables<D> {
             tables
                 .deleted
                 .extend(table.deleted.iter().map(|id| partition_directory(data_directory, id)));
+            tables.lost.extend(table.lost.keys());
             tables.damaged_copies.extend(table.damaged_copy);
             let packs =
                 table.packs.into_iter().map(|it| Rc::new(Pack::new(&directory, it))).collect();
@@ -142,7 +145,7 @@ impl Task for CountShards {
         runtime: Rc<dyn Runtime>,
         directory: &Path,
     ) -> Result<Option<usize>, OfflineError> {
-        let layout = Layout::find(&FileIo::new(&disk, &runtime, None), directory).await?.flatten();
+        let layout = Layout::find(&FileIo::new(&disk, &runtime, None), directory).await?;
         Ok(layout.map(|layout| layout.shards as usize))
     }
 }

@@ -184,28 +184,6 @@ fn recovery_rebuilds_a_damaged_header_of_the_active_segment() {
     assert!(!report.has_damage(), "{report:?}");
 }
 
-/// Both slots are written before the file gets its name, so an empty slot has been wiped.
-#[test]
-fn wiped_slot_of_a_checkpoint_is_damage() {
-    for half in [0, 1] {
-        let world = World::new(4);
-        let (engine, partitions) = world.open(1);
-        drop(partitions);
-        world.runtime.block_on(engine.close()).unwrap();
-        let path = world.run_task(Inspect).unwrap().partitions[0].checkpoint_path();
-        let storage = world.machine.storage();
-        let slot_bytes = storage.read_file(&path).unwrap().len() / 2;
-        let position = Position((half * slot_bytes) as u64);
-        assert!(!world.run_task(Verify { only: None }).unwrap().has_damage());
-
-        storage.corrupt(&path, position, &vec![0; slot_bytes]).unwrap();
-
-        let report = world.run_task(Verify { only: None }).unwrap();
-        let kinds: Vec<_> = report.partitions[0].faults.iter().map(|fault| &fault.kind).collect();
-        assert!(matches!(kinds[..], [FaultKind::CheckpointSlot { .. }]), "{kinds:?}");
-    }
-}
-
 /// The writes of a killed process may still be only in the page cache.
 #[test]
 fn records_read_from_a_journal_survive_a_power_cut() {

@@ -135,7 +135,7 @@ impl Task for Verify {
             report.partitions.push(walked);
         }
         if self.only.is_none() {
-            let missing = missing_copies(&disk, directory, &report.partitions).await?;
+            let missing = missing_copies(&disk, directory, &tables, &report.partitions).await?;
             report.partitions.extend(missing);
         }
         for path in tables.damaged_copies {
@@ -153,10 +153,11 @@ pub(super) fn journal_of(checkpoint: &Checkpoint) -> Option<JournalMark> {
     checkpoint.journal.filter(|_| !checkpoint.clean)
 }
 
-/// Returns a report for each replica that is in the node's list of replicas but not in `found`.
+/// Returns a report for each replica that a table or a replica list names, and `found` lacks.
 async fn missing_copies<D: Disk>(
     disk: &D,
     directory: &Path,
+    tables: &Tables<D>,
     found: &[PartitionReport],
 ) -> Result<Vec<PartitionReport>, OfflineError> {
     let gone = |path: PathBuf, kind| PartitionReport {
@@ -171,10 +172,16 @@ async fn missing_copies<D: Disk>(
         }
         Err(ReplicaListError::Disk(error)) => return Err(error.into()),
     };
-    let places = listed.keys().map(|id| partition_directory(directory, id));
+    let ids: BTreeSet<_> = listed.keys().chain(&tables.lost).collect();
+    let places = ids.into_iter().map(|id| partition_directory(directory, id));
     let found: BTreeSet<_> = found.iter().map(|found| &found.path).collect();
-    let missing = places.filter(|path| !found.contains(path));
+    let missing = places.filter(|path| !found.contains(path) && !tables.deleted.contains(path));
     Ok(missing.map(|path| gone(path, FaultKind::Missing)).collect())
+}
+
+/// Returns whether a partition's directory is missing or empty.
+async fn is_gone<D: Disk>(disk: &D, directory: &Path) -> bool {
+    disk.list(directory).await.map_or_else(|error| error.is_missing(), |found| found.is_empty())
 }
 
 async fn verify_partition<D: Disk>(
@@ -190,6 +197,11 @@ async fn verify_partition<D: Disk>(
         report: PartitionReport::new(partition.path.clone(), partition.name()),
     };
     match &partition.checkpoint {
+        Ok(found)
+            if found.checkpoint.has_segment_files() && is_gone(disk, &partition.path).await =>
+        {
+            walk.fault(partition.path.clone(), None, FaultKind::Missing);
+        }
         Ok(BelievedCheckpoint { checkpoint, damaged }) => {
             if let Some(damaged) = damaged {
                 let reason = damaged.to_string();

@@ -20,7 +20,7 @@ use crate::io::transport::Transport;
 use crate::partition::fencing::admission_clock::AdmissionClock;
 use crate::partition::fencing::gate::GateState;
 use crate::partition::lifecycle::retention_scheduler::RetentionScheduler;
-use crate::partition::store::packs::shared_store::{SharedPlace, SharedStore};
+use crate::partition::store::packs::shared_store::SharedStore;
 use crate::partition::store::shard_store::ShardStore;
 use crate::partition::write::pipeline::SpareQueues;
 use crate::resources::{
@@ -28,7 +28,7 @@ use crate::resources::{
     MemoryBudget, ReadQueue, ReadQueueLimits, ResourceWaits, RunQueue, ShardLimits, ShardMember,
     WatchLists,
 };
-use crate::shared::{FileIo, Reclaim};
+use crate::shared::{FileIo, Reclaim, ShardDirectory};
 
 /// The environment and the resources that the partitions of one shard share. `L` is the type of a
 /// partition's log.
@@ -68,7 +68,7 @@ impl<D: Disk, L: ShardMember> ShardContext<D, L> {
     #[expect(clippy::too_many_arguments, reason = "each argument is a separate part of the shard")]
     pub(crate) fn new<T: Transport>(
         environment: &Environment<D, T>,
-        (directory, place): (PathBuf, SharedPlace),
+        (directory, place): (PathBuf, ShardDirectory),
         identity: Identity,
         gate: Arc<GateState>,
         limits: ShardLimits,

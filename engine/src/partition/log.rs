@@ -124,11 +124,6 @@ impl<D: Disk> PartitionLog<D> {
         self.id
     }
 
-    /// The loss generation, which rises with each unclean election.
-    pub(crate) fn loss_generation(&self) -> u64 {
-        self.state.borrow().fence.loss_generation()
-    }
-
     /// The partition's name.
     pub(crate) fn name(&self) -> &PartitionName {
         &self.name

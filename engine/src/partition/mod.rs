@@ -52,10 +52,9 @@ pub(crate) use log::PartitionLog;
 pub use replication::lag_meter::ReplicaLag;
 pub use sequencing::watermarks::Watermarks;
 pub(crate) use store::{
-    CHECKPOINT, FoundPartition, LIST_EXTENSION, MapSource, OpenLogError, REPLICA_LISTS_DIRECTORY,
-    ReplicaListError, SET_ASIDE, STREAMS, SharedPlace, find_partitions, list_streams,
-    listed_replicas, lists_in, parse_kept_name, partition_directory, read_list, remove_stream,
-    replace_file, segment_read_error,
+    CHECKPOINT, FoundPartition, MapSource, OpenLogError, ReplicaListError, SET_ASIDE, STREAMS,
+    find_partitions, list_streams, listed_replicas, parse_kept_name, partition_directory,
+    remove_stream, replica_lists, segment_read_error,
 };
 pub(crate) use write::batch::{AppendBatch, Reserved};
 pub(crate) use write::pipeline::AppendReply;

@@ -83,6 +83,7 @@ impl StorageRule {
 pub struct Rules {
     disabled: Option<Rule>,
     disabled_storage_rule: Option<StorageRule>,
+    packs_few_partitions: bool,
 }
 
 impl Rules {
@@ -96,6 +97,17 @@ impl Rules {
     #[must_use]
     pub fn without_storage_rule(rule: StorageRule) -> Rules {
         Rules { disabled_storage_rule: Some(rule), ..Rules::default() }
+    }
+
+    /// Makes a shard pack its partitions however few it has, so that a small test covers packs.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn packing_few_partitions(self) -> Rules {
+        Rules { packs_few_partitions: true, ..self }
+    }
+
+    pub(crate) fn packs_few_partitions(self) -> bool {
+        self.packs_few_partitions
     }
 
     /// Returns whether the storage rule `rule` is enforced.

@@ -9,7 +9,6 @@ mod local;
 mod mailbox;
 mod promise;
 mod record;
-mod replica_list;
 mod replicate;
 mod report;
 mod request;

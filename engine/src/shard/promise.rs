@@ -32,19 +32,12 @@ impl<D: Disk> Shard<D> {
         // Create the missing partitions first, so that all promises then land in the same commit.
         let found = stream::iter(&requests).map(|request| self.find_or_create(request));
         let found: Vec<_> = found.buffered(CREATED_AT_ONCE).collect().await;
-        let partitions: Vec<_> = requests.iter().map(|request| request.partition).collect();
-        let listed =
-            self.list(&partitions).await.map_err(|error| CreateError::of_disk(error.into()));
         let promises =
             stream::iter(requests.into_iter().zip(found)).map(async |(request, found)| {
-                let is_listed = self.replica_list.is_listed(&request.partition);
                 let (log, record) = match found {
                     Ok(found) => found,
                     Err(error) => return PromiseAnswer::refused(create_error(error)),
                 };
-                if let (false, Err(error)) = (is_listed, &listed) {
-                    return PromiseAnswer::refused(create_error(error.clone()));
-                }
                 PromiseAnswer { promised: log.promise(request).await, record: Some(record) }
             });
         // Without this, Tokio's cooperative budget starts only 128 promises at a time, and the
@@ -62,8 +55,6 @@ impl<D: Disk> Shard<D> {
         let promise = Box::new(FirstPromise::of(&request));
         let created = self.create(request.spec(), InitialState::Removed(promise)).await;
         let record = created.map_err(create_error)?;
-        let listed = self.list(&[request.partition]).await;
-        listed.map_err(|error| create_error(CreateError::of_disk(error.into())))?;
         let log = self.log(record.slot).ok_or(PromiseError::Closed)?;
         log.remove_replica(request).await?;
         Ok(record)
@@ -77,7 +68,7 @@ impl<D: Disk> Shard<D> {
                 return log.held_term();
             }
             let was_here =
-                self.offline.borrow().contains(id) || self.replica_list.generation(id).is_some();
+                self.offline.borrow().contains(id) || self.missing.borrow().contains_key(id);
             let is_certain = !self.claims.is_held(id) && !was_here;
             let storage = self.context.identity.storage;
             is_certain.then_some(HeldTerm { storage, promised: Epoch::NONE, descriptor: None })
@@ -91,7 +82,6 @@ impl<D: Disk> Shard<D> {
     ) -> Result<(Rc<PartitionLog<D>>, Arc<PartitionRecord>), CreateError> {
         let promise = Box::new(FirstPromise::of(request));
         let record = self.create(request.spec(), InitialState::Promise(promise)).await?;
-        self.replica_list.note(request.partition, request.descriptor.loss_generation);
         Ok((self.log(record.slot).ok_or(CreateError::Closed)?, record))
     }
 }

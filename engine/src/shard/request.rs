@@ -155,14 +155,14 @@ pub(crate) enum Request {
         reply: Reply<Offset, GrantError>,
     },
     Spawn(Task),
-    /// Deletes the journals and promise batches of earlier incarnations, which no partition needs
-    /// any more. Damaged journals are moved to `set-aside/`.
+    /// Deletes the journals of earlier incarnations and the imported files, which no partition
+    /// needs any more. Damaged journals are moved to `set-aside/`.
     RemoveOldJournals {
         damaged: Vec<JournalId>,
         whole: Vec<JournalId>,
-        promise_batches: Vec<PathBuf>,
+        imported: Vec<PathBuf>,
     },
-    /// Forgets the deleted partitions of streams that have no partition left.
+    /// Removes the directories and table entries of streams that have no partition left.
     ForgetStreams(std::collections::BTreeSet<crate::id::StreamId>),
 }
 

@@ -19,26 +19,26 @@ use tokio::sync::{Semaphore, oneshot};
 
 use super::claims::Claims;
 use super::counters::ShardCounters;
+use super::create::InitialState;
 use super::intake::Intake;
 use super::local::{LocalShard, Registration, ShardKey};
 use super::mailbox::Mailbox;
 use super::record::{PartitionRecord, Slot};
-use super::replica_list::{FoundReplicas, ReplicaList};
 use super::report::{PartitionOpened, ShardReport};
 use super::request::{Change, Reply, Request};
 use super::watchdog::Watchdog;
 use crate::format::Identity;
-use crate::id::{JournalId, Offset, PartitionId};
+use crate::id::{JournalId, Offset, PartitionId, StreamId};
 use crate::io::Environment;
-use crate::io::disk::{Disk, DiskError};
+use crate::io::disk::Disk;
 use crate::io::transport::Transport;
 use crate::journal::{JournalFault, list_journals, remove_unfinished_journals};
 use crate::partition::{
     AppendError, ChangeError, FileBudget, FoundPartition, GateState, GrantError, LogContext,
-    OpenLogError, PartitionLog, ReadError, SelfElectError, SetAside, ShardLimits, SharedPlace,
-    SharedStatus, find_partitions,
+    OpenLogError, PartitionLog, ReadError, SelfElectError, SetAside, ShardLimits, SharedStatus,
+    find_partitions, replica_lists,
 };
-use crate::shared::{FileIo, Layout};
+use crate::shared::{FileIo, Layout, ParentSyncs};
 
 /// The number of partitions that close concurrently, so that they share fsyncs.
 const CLOSED_AT_ONCE: usize = 1024;
@@ -69,7 +69,7 @@ pub(crate) struct ShardSetup {
     pub(crate) limits: ShardLimits,
     pub(crate) directory: PathBuf,
     /// Held while a shard creates the directory of its table.
-    pub(crate) table_creation: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) table_creation: Arc<tokio::sync::Mutex<ParentSyncs>>,
     pub(crate) seed: u64,
 }
 
@@ -83,9 +83,11 @@ pub(crate) struct ShardOpened {
     pub(crate) offline: Vec<(PartitionId, SetAside)>,
     /// Deleted partitions whose stream id is still in use.
     pub(crate) deleted: Vec<PartitionId>,
+    /// The streams whose directories have no partition.
+    pub(crate) empty_streams: Vec<StreamId>,
     /// Whether a partition was ever created in the directory.
     pub(crate) had_streams: bool,
-    /// The listed replicas whose files are missing.
+    /// The partitions whose files are missing.
     pub(crate) missing: Vec<PartitionId>,
     /// The journals of earlier incarnations, which can be deleted once all shards have opened.
     pub(crate) stale_journals: Vec<JournalId>,
@@ -99,8 +101,10 @@ pub(crate) struct ShardOpened {
     /// Whether all old journals and promise batches must be kept, because a partition's checkpoint
     /// may not be durable.
     pub(crate) keeps_old_journals: bool,
-    /// Old replica lists, which can be deleted once all shards have opened.
-    pub(crate) stale_lists: Vec<PathBuf>,
+    /// The replica lists of release 0.1.0, which can be deleted once all shards have imported them.
+    pub(crate) replica_lists: Vec<PathBuf>,
+    /// Whether the disk had no space for this shard's import.
+    pub(crate) is_import_postponed: bool,
 }
 
 /// A partition's log, and the record that other threads see.
@@ -121,15 +125,12 @@ pub(crate) struct Shard<D: Disk> {
     pub(super) slots: RefCell<BTreeMap<PartitionId, Slot>>,
     /// The offline partitions, which failed to open. No new partition may replace them.
     pub(super) offline: RefCell<Vec<PartitionId>>,
-    /// The replica list, which reveals missing replicas.
-    pub(super) replica_list: ReplicaList,
-    /// Serializes writes of the replica list.
-    pub(super) listing: tokio::sync::Mutex<()>,
+    /// The partitions whose files are gone, each with the highest loss generation that it may have
+    /// promised.
+    pub(super) missing: RefCell<BTreeMap<PartitionId, u64>>,
     pub(super) claims: Claims,
     /// Limits concurrent creations and reopens.
     pub(super) creators: Semaphore,
-    /// The error of a failed directory fsync, which disables creation.
-    pub(super) failed_directory_sync: RefCell<Option<Arc<DiskError>>>,
     pub(super) is_closing: Cell<bool>,
 }
 
@@ -143,12 +144,12 @@ impl<D: Disk> Shard<D> {
         let io = FileIo::new(&environment.disk, &environment.runtime, None);
         let layout = Layout::find(&io, &setup.directory).await?;
         let index = u32::try_from(setup.index).expect("there are few shards");
-        let current = layout.flatten().unwrap_or(Layout::first(setup.shards));
+        let current = layout.unwrap_or(Layout::first(setup.shards));
         let mut directory = current.shard(&setup.directory, index);
         directory.creation = setup.table_creation.clone();
         let context = LogContext::new(
             &environment,
-            (setup.directory.clone(), SharedPlace { directory, is_in_use: layout.is_some() }),
+            (setup.directory.clone(), directory),
             identity,
             setup.gate.clone(),
             setup.limits,
@@ -160,9 +161,6 @@ impl<D: Disk> Shard<D> {
         let stale_journals = list_journals(&context.disk, &context.directory).await?;
         let stale_promise_batches = context.read_promise_batches().await?;
         let is_ours = |id: &PartitionId| shard_of(id, setup.shards) == setup.index;
-        let place = (setup.index, setup.shards);
-        let FoundReplicas { replica_list, stale } =
-            ReplicaList::find(&context, place, is_ours).await?;
         let found = find_partitions(&context, is_ours).await?;
         let shard = Rc::new(Shard {
             setup,
@@ -172,22 +170,24 @@ impl<D: Disk> Shard<D> {
             partitions: RefCell::default(),
             slots: RefCell::default(),
             offline: RefCell::default(),
-            replica_list,
-            listing: tokio::sync::Mutex::new(()),
+            missing: RefCell::new(found.missing),
             claims: Claims::default(),
             creators: Semaphore::new(CREATED_AT_ONCE),
-            failed_directory_sync: RefCell::default(),
             is_closing: Cell::new(false),
         });
         let mut opened = shard.open_all(found.partitions).await?;
         (opened.deleted, opened.had_streams) = (found.deleted, found.had_streams);
         opened.journal_faults = shard.context.forget_replays().await;
-        let needed = shard.context.needed_journals(&stale_journals, &opened.offline);
+        opened.missing = shard.report_missing();
+        let needed =
+            shard.context.needed_journals(&stale_journals, &opened.offline, &opened.missing);
         opened.needed_journals = needed.await?;
         opened.stale_journals = stale_journals;
         opened.stale_promise_batches = stale_promise_batches;
         opened.keeps_old_journals = shard.context.keeps_old_journals();
-        (opened.missing, opened.stale_lists) = shard.update_replica_list(stale).await?;
+        opened.empty_streams = found.empty_streams;
+        opened.is_import_postponed = found.is_import_postponed;
+        opened.replica_lists = replica_lists(&shard.context.disk, &shard.context.directory).await?;
         Box::pin(shard.context.merge_tiny_packs()).await;
         shard.context.end_opening(shard.setup.file_budget);
         Ok((shard, opened))
@@ -339,7 +339,6 @@ impl<D: Disk> Shard<D> {
         // Wait for creations in progress, which may carry a promise. No new one starts after this
         // point.
         self.claims.all_freed().await;
-        drop(self.listing.lock().await);
         let logs = self.logs();
         let mut report = ShardReport::default();
         let closes = stream::iter(logs).map(|log| async move { (log.id(), log.close().await) });
@@ -485,11 +484,7 @@ impl<D: Disk> Shard<D> {
                 self.start(reply, ChangeError::Closed, slot, move |log| apply_change(log, change));
             }
             Request::Grant { slot, grant, reply } => {
-                let shard = self.clone();
                 self.start(reply, GrantError::Closed, slot, move |log| async move {
-                    shard
-                        .record_loss_generation(log.id(), grant.descriptor.loss_generation)
-                        .await?;
                     log.grant(*grant).await
                 });
             }
@@ -518,7 +513,9 @@ impl<D: Disk> Shard<D> {
                 });
             }
             Request::Create { spec, done } => {
-                self.open_one(done, async move |shard| shard.create_listed(*spec).await);
+                let create =
+                    async move |shard: Rc<Self>| shard.create(*spec, InitialState::Nothing).await;
+                self.open_one(done, create);
             }
             Request::Reopen { id, done } => {
                 self.open_one(done, async move |shard| shard.reopen(id).await);
@@ -527,14 +524,17 @@ impl<D: Disk> Shard<D> {
                 let shard = self.clone();
                 self.answer(reply, async move { shard.delete(id, forget).await });
             }
-            Request::RemoveOldJournals { damaged, whole, promise_batches } => {
+            Request::RemoveOldJournals { damaged, whole, imported } => {
                 let runtime = self.context.runtime.clone();
                 runtime.spawn(Box::pin(async move {
-                    self.context.remove_promise_batches(&promise_batches).await;
+                    self.context.remove_imported_files(&imported).await;
                     self.context.remove_old_journals(&damaged, &whole).await;
                 }));
             }
-            Request::ForgetStreams(streams) => self.context.forget_streams(&streams),
+            Request::ForgetStreams(streams) => {
+                let runtime = self.context.runtime.clone();
+                runtime.spawn(Box::pin(async move { self.forget_streams(streams).await }));
+            }
             Request::Spawn(task) => {
                 let task = task(self.environment.as_ref());
                 self.context.runtime.spawn_guest(task);

@@ -1,5 +1,8 @@
 //! The directories under `shared/`: `<generation>.<shards>/<shard>/` holds one shard's table and
 //! packs. Each change of the shard count makes a new generation, and the highest one is current.
+//!
+//! A shard without a table has the file `<shard>.unused` beside its directory. So a table that has
+//! been lost is never mistaken for an empty one.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -7,6 +10,7 @@ use std::sync::Arc;
 use tokio::sync::Mutex;
 
 use super::file_io::FileIo;
+use super::parent_syncs::ParentSyncs;
 use crate::format::pack::PackId;
 use crate::format::{IDENTITY, Identity};
 use crate::id::{BLOCK_BYTES, Position};
@@ -14,6 +18,12 @@ use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode};
 
 /// The subdirectory of the data directory that holds the tables and packs.
 pub(crate) const SHARED: &str = "shared";
+
+/// The extension of a layout that is still being built.
+pub(super) const UNFINISHED: &str = "new";
+
+/// The extension of the file that marks a shard without a table.
+pub(super) const UNUSED: &str = "unused";
 
 const PACK_EXTENSION: &str = ".pack";
 
@@ -30,21 +40,20 @@ impl Layout {
         Layout { generation: 1, shards: u32::try_from(shards).expect("there are few shards") }
     }
 
-    pub(super) fn parse(name: &str) -> Option<Layout> {
+    pub(crate) fn parse(name: &str) -> Option<Layout> {
         let (generation, shards) = name.split_once('.')?;
         let layout = Layout { generation: generation.parse().ok()?, shards: shards.parse().ok()? };
         let is_plausible = (1..=1024).contains(&layout.shards) && layout.generation < u64::MAX;
         is_plausible.then_some(layout)
     }
 
-    /// Finds the current layout. Returns `None` without `shared/`, and `Some(None)` if that is
-    /// empty.
+    /// Finds the current layout, if there is one.
     pub(crate) async fn find<D: Disk>(
         io: &FileIo<D>,
         data_directory: &Path,
-    ) -> Result<Option<Option<Layout>>, DiskError> {
-        let names = io.list(&data_directory.join(SHARED)).await?;
-        Ok(names.map(|names| names.iter().filter_map(|name| Layout::parse(name)).max()))
+    ) -> Result<Option<Layout>, DiskError> {
+        let names = io.list(&data_directory.join(SHARED)).await?.unwrap_or_default();
+        Ok(names.iter().filter_map(|name| Layout::parse(name)).max())
     }
 
     pub(super) fn path(self, data_directory: &Path) -> PathBuf {
@@ -68,8 +77,8 @@ pub(crate) struct ShardDirectory {
     pub(super) shard: u32,
     pub(super) shards: u32,
     /// Held during [`create`](Self::create). The shards of an engine share it, because each may
-    /// rewrite the identity.
-    pub(crate) creation: Arc<Mutex<()>>,
+    /// create the layout and rewrite the identity.
+    pub(crate) creation: Arc<Mutex<ParentSyncs>>,
 }
 
 impl ShardDirectory {
@@ -94,18 +103,57 @@ impl ShardDirectory {
         Ok(io.list(&self.path).await?.unwrap_or_default().iter().filter_map(parse).collect())
     }
 
-    /// Durably creates the directory, after it has locked out the releases that would ignore it.
-    pub(super) async fn create<D: Disk>(&self, io: &FileIo<D>) -> Result<(), DiskError> {
-        let _creation = self.creation.lock().await;
-        let mut ancestors: Vec<_> = self.path.ancestors().take(4).collect();
-        ancestors.reverse();
-        for pair in ancestors.windows(2) {
-            io.disk.create_directory(pair[1]).await?;
-            io.sync_directory(pair[0]).await?;
-        }
-        // The identity comes last, so that it proves that the directory was there.
-        raise_identity(io, &ancestors[0].join(IDENTITY)).await
+    fn layout_path(&self) -> &Path {
+        self.path.parent().expect("a shard's directory is in that of its layout")
     }
+
+    /// Returns whether the shard has never committed anything.
+    pub(super) async fn is_unused<D: Disk>(&self, io: &FileIo<D>) -> Result<bool, DiskError> {
+        let names = io.list(self.layout_path()).await?;
+        Ok(names.is_none_or(|names| names.contains(&unused_name(self.shard))))
+    }
+
+    /// Durably records that the shard has a table.
+    pub(super) async fn mark_used<D: Disk>(&self, io: &FileIo<D>) -> Result<(), DiskError> {
+        match io.disk.remove(&self.layout_path().join(unused_name(self.shard))).await {
+            Ok(()) => io.sync_directory(self.layout_path()).await,
+            Err(error) if error.is_missing() => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Durably creates the directory, and locks out the releases that would ignore it.
+    pub(super) async fn create<D: Disk>(&self, io: &FileIo<D>) -> Result<(), DiskError> {
+        let syncs = self.creation.lock().await;
+        syncs.check()?;
+        syncs.note(self.create_with_parents(io).await)
+    }
+
+    async fn create_with_parents<D: Disk>(&self, io: &FileIo<D>) -> Result<(), DiskError> {
+        let parents: Vec<_> = self.path.ancestors().skip(1).take(3).collect();
+        let (layout, shared, data_directory) = (parents[0], parents[1], parents[2]);
+        if io.list(layout).await?.is_none() {
+            let unfinished = layout.with_added_extension(UNFINISHED);
+            io.disk.create_directory(shared).await?;
+            io.disk.create_directory(&unfinished).await?;
+            for marker in (0..self.shards).map(|shard| unfinished.join(unused_name(shard))) {
+                io.remove(&marker).await?;
+                io.open(&marker, OpenMode::CreateNew).await?;
+            }
+            io.sync_directory(&unfinished).await?;
+            io.disk.rename(&unfinished, layout).await?;
+        }
+        io.disk.create_directory(&self.path).await?;
+        for parent in parents {
+            io.sync_directory(parent).await?;
+        }
+        // The identity comes last, so that it proves that the layout was there.
+        raise_identity(io, &data_directory.join(IDENTITY)).await
+    }
+}
+
+fn unused_name(shard: u32) -> String {
+    format!("{shard}.{UNUSED}")
 }
 
 /// Rewrites the identity in the version that announces `shared/`. Only bytes in its first sector

@@ -8,6 +8,7 @@ mod error;
 mod file_io;
 mod layout;
 mod pack;
+mod parent_syncs;
 mod reshard;
 mod table;
 
@@ -21,6 +22,7 @@ pub(crate) use pack::rewrite::{Rewrite, Rewritten};
 pub(crate) use pack::search::PackedRead;
 pub(crate) use pack::writer::{NewPack, PackWriter, describe_batches};
 pub(crate) use pack::{Pacer, Pack};
+pub(crate) use parent_syncs::ParentSyncs;
 pub(crate) use reshard::reshard;
 pub(crate) use table::load::{StoredTable, load_table};
 pub(crate) use table::state::{LiveSegments, Row, TableChange, TableState};

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::rc::Rc;
 
-use super::layout::{Layout, SHARED, ShardDirectory};
+use super::layout::{Layout, SHARED, ShardDirectory, UNFINISHED, UNUSED};
 use super::pack::reader::PackReader;
 use super::pack::rewrite::{Rewrite, Rewritten};
 use super::pack::writer::NewPack;
@@ -19,8 +19,6 @@ use crate::format::pack::{PackEntry, PackId};
 use crate::id::PartitionId;
 use crate::io::disk::{Disk, DiskError};
 
-const UNFINISHED: &str = ".new";
-
 /// Makes the layout of `shared/`, if there is one, match `shards`. No shard may be running.
 pub(crate) async fn reshard<D: Disk>(
     io: &FileIo<D>,
@@ -29,13 +27,13 @@ pub(crate) async fn reshard<D: Disk>(
     shard_of: fn(&PartitionId, usize) -> usize,
     mut random: fastrand::Rng,
 ) -> Result<(), SharedError> {
-    let Some(Some(old)) = Layout::find(io, data_directory).await? else { return Ok(()) };
+    let Some(old) = Layout::find(io, data_directory).await? else { return Ok(()) };
     remove_others(io, data_directory, old).await?;
     let new = Layout { generation: old.generation + 1, ..Layout::first(shards) };
     if old.shards == new.shards {
         return Ok(());
     }
-    tracing::warn!(
+    tracing::info!(
         from = old.shards,
         to = new.shards,
         "the number of shards has changed: copying all packs"
@@ -46,7 +44,8 @@ pub(crate) async fn reshard<D: Disk>(
         tables.extend(load_table(io, &directory).await?.map(|table| (directory, table)));
     }
     let path = new.path(data_directory);
-    let unfinished = path.with_added_extension(&UNFINISHED[1..]);
+    let unfinished = path.with_added_extension(UNFINISHED);
+    io.disk.create_directory(&unfinished).await?;
     for shard in 0..new.shards {
         let is_ours = |id: &PartitionId| shard_of(id, shards) == shard as usize;
         let directory = new.shard_in(&unfinished, shard);
@@ -73,6 +72,8 @@ async fn build_shard<D: Disk>(
         rows.for_each(|row| state.apply(TableChange::Row(row.partition, Row::of(row))));
         let deleted = table.deleted.iter().filter(|id| is_ours(id));
         deleted.for_each(|id| state.apply(TableChange::Deleted(*id)));
+        let lost = table.lost.iter().filter(|(id, _)| is_ours(id));
+        lost.for_each(|(id, generation)| state.apply(TableChange::Lost(*id, *generation)));
     }
     let (reader, live) = (PackReader::new(io.clone()), state.live_segments());
     let mut missing = BTreeSet::new();
@@ -96,7 +97,7 @@ async fn build_shard<D: Disk>(
         state.apply(TableChange::Pack(entry));
     }
     let table = Table::new(io.clone(), directory, random.u64(..));
-    table.restore(state, None);
+    table.restore(state, None, None);
     Ok(table.write_snapshot().await?)
 }
 
@@ -110,12 +111,17 @@ async fn remove_others<D: Disk>(
     io.sync_directory(&shared).await?;
     for name in io.list(&shared).await?.unwrap_or_default() {
         let is_older = Layout::parse(&name).is_some_and(|it| it.generation < current.generation);
-        if !is_older && name.strip_suffix(UNFINISHED).and_then(Layout::parse).is_none() {
+        let stem = name.strip_suffix(UNFINISHED).and_then(|name| name.strip_suffix('.'));
+        if !is_older && stem.and_then(Layout::parse).is_none() {
             continue;
         }
         let root = shared.join(name);
         for shard in io.list(&root).await?.unwrap_or_default() {
             let shard = root.join(shard);
+            if shard.extension().is_some_and(|extension| extension == UNUSED) {
+                io.remove(&shard).await?;
+                continue;
+            }
             for file in io.list(&shard).await?.unwrap_or_default() {
                 io.remove(&shard.join(file)).await?;
             }

@@ -24,7 +24,6 @@ use super::grants;
 use super::history::{Event, NodeRun};
 use super::metadata::{LEASE, Push};
 use super::world::Cluster;
-use crate::simulated::share_from_the_start;
 
 const REPLICA_PORT: u16 = 7_003;
 
@@ -155,15 +154,12 @@ impl Node {
             };
             agent.check_old_copy().await;
             let id = agent.first_registration().await;
-            let config = node.config(&cluster, id);
-            let open = async {
-                // In two runs of three, the replicas are packed, as most of a large node's are.
-                if !cluster.seed().is_multiple_of(3) {
-                    share_from_the_start(&environments[0].disk).await?;
-                }
-                Engine::open_on(environments, config).await
-            };
-            match open.await {
+            let mut config = node.config(&cluster, id);
+            // In two runs of three, the replicas are packed, as most of a large node's are.
+            if !cluster.seed().is_multiple_of(3) {
+                config.rules = config.rules.packing_few_partitions();
+            }
+            match Engine::open_on(environments, config).await {
                 Ok(engine) => agent.run(id, engine).await,
                 Err(error) => {
                     cluster.note_text(format!("{} fails to open: {error}", node.name));

@@ -23,6 +23,10 @@ pub(crate) enum LogCommand {
     ///
     /// This does the same as a normal startup, and nothing more.
     Repair(LogRepairArgs),
+    /// Delete a partition and its records from a standalone directory.
+    ///
+    /// This also frees the name of a partition whose files are missing.
+    Delete(LogDeleteArgs),
     /// List or print the records that `partition recover` removed from the log.
     ///
     /// A replica that returns after `partition recover` saves the records that it has to truncate.
@@ -74,6 +78,15 @@ pub(crate) struct LogRepairArgs {
     /// The data directory. Recovery always covers all of its partitions.
     #[arg(value_name = "DIR")]
     pub(crate) directory: PathBuf,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct LogDeleteArgs {
+    /// The data directory.
+    #[arg(value_name = "DIR")]
+    pub(crate) directory: PathBuf,
+    /// The partition, for example `orders/3`, or its id if two partitions have that name.
+    pub(crate) partition: String,
 }
 
 #[derive(Debug, Args)]

@@ -23,7 +23,9 @@ use crate::input::{expand_path_arguments, parse_duration};
 
 pub(crate) use client::{ClientArgs, ConsumeArgs, ProduceArgs, ProducerName};
 pub(crate) use config::{ConfigCommand, ConfigGetArgs, ConfigSetArgs};
-pub(crate) use log::{LogAppendArgs, LogCommand, LogDirectoryArgs, LogReadArgs, LogRepairArgs};
+pub(crate) use log::{
+    LogAppendArgs, LogCommand, LogDeleteArgs, LogDirectoryArgs, LogReadArgs, LogRepairArgs,
+};
 pub(crate) use node::{NodeAdminCommand, NodeCommand, NodeDutyArgs, NodeShowArgs};
 pub(crate) use op::{OpCommand, OpShowArgs};
 pub(crate) use partition::{PartitionCommand, PartitionListArgs, PartitionShowArgs};

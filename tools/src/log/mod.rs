@@ -1,6 +1,7 @@
 //! `palisade log`: the commands that work directly on a data directory. Each has its own file.
 
 pub(crate) mod append;
+pub(crate) mod delete;
 pub(crate) mod kept;
 pub(crate) mod read;
 pub(crate) mod repair;

@@ -7,7 +7,7 @@ use tokio::sync::Mutex;
 
 use crate::format::Checkpoint;
 use crate::io::disk::{Disk, DiskError};
-use crate::partition::store::checkpoint::file::CheckpointStore;
+use crate::partition::store::checkpoint::row_writer::RowWriter;
 use crate::partition::store::read::open_segments::ReadSegments;
 use crate::partition::store::repair::state::Repairs;
 use crate::partition::store::segments::allocator::Preallocated;
@@ -17,7 +17,7 @@ use crate::resources::{FileBudget, FilePermit};
 /// The per-partition state of the store that lives across awaits. Only the store uses its fields.
 #[derive(Debug)]
 pub(crate) struct StoreFiles<D: Disk> {
-    pub(super) checkpoints: Mutex<CheckpointStore>,
+    pub(super) checkpoints: Mutex<RowWriter>,
     /// These three are allocated on first use, because a packed partition never needs them.
     pub(super) read_segments: LazyCell<Box<ReadSegments<D>>>,
     pub(super) recycled: LazyCell<Box<RecycledFiles>>,
@@ -26,8 +26,6 @@ pub(crate) struct StoreFiles<D: Disk> {
     pub(super) preallocated: Cell<Preallocated>,
     /// The checkpoint on disk is marked clean, so the next open reads no segment.
     is_clean: Cell<bool>,
-    /// The checkpoint is a row of the shard's table, and not a file.
-    is_in_table: bool,
     has_directory: Cell<bool>,
     /// The row lacks runs of a pack.
     is_unsaved: Cell<bool>,
@@ -40,12 +38,11 @@ pub(crate) struct StoreFiles<D: Disk> {
 
 impl<D: Disk> StoreFiles<D> {
     pub(super) fn new(
-        checkpoints: CheckpointStore,
+        checkpoints: RowWriter,
         is_clean: bool,
         has_directory: bool,
     ) -> StoreFiles<D> {
         StoreFiles {
-            is_in_table: checkpoints.is_in_table(),
             checkpoints: Mutex::new(checkpoints),
             read_segments: LazyCell::new(|| Box::new(ReadSegments::new())),
             recycled: LazyCell::default(),
@@ -107,10 +104,6 @@ impl<D: Disk> StoreFiles<D> {
     /// Records that a reopened log has taken over the files, so this one has nothing left to write.
     pub(super) fn abandon(&self) {
         self.is_clean.set(true);
-    }
-
-    pub(super) fn is_in_table(&self) -> bool {
-        self.is_in_table
     }
 
     pub(super) fn has_directory(&self) -> bool {

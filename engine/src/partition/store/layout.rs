@@ -6,7 +6,6 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::replica_lists::{ReplicaListError, listed_replicas};
 use crate::id::{PartitionId, PartitionIndex, StreamId};
 use crate::io::disk::{Disk, DiskError, DiskOperation};
 
@@ -34,7 +33,6 @@ pub(crate) struct Layout {
 pub(crate) struct StreamDirectory {
     pub(crate) id: StreamId,
     pub(crate) path: PathBuf,
-    pub(crate) is_link: bool,
     pub(crate) partitions: Vec<PartitionDirectory>,
     pub(crate) tombstones: Vec<PartitionDirectory>,
 }
@@ -68,7 +66,7 @@ pub(crate) async fn list_streams<D: Disk>(
     for entry in entries {
         let Some(id) = stream_of(&entry.name) else { continue };
         let (path, is_link) = (root.join(&entry.name), !entry.is_directory);
-        match list_stream(disk, id, &path, is_link).await {
+        match list_stream(disk, id, &path).await {
             Ok(stream) if is_link && stream.partitions.len() + stream.tombstones.len() == 0 => {
                 layout.broken_links.push(empty_link(&path));
             }
@@ -90,7 +88,6 @@ async fn list_stream<D: Disk>(
     disk: &D,
     stream: StreamId,
     path: &Path,
-    is_link: bool,
 ) -> Result<StreamDirectory, DiskError> {
     let (mut partitions, mut tombstones) = (Vec::new(), Vec::new());
     for entry in disk.list(path).await? {
@@ -103,7 +100,7 @@ async fn list_stream<D: Disk>(
         let (path, is_link) = (path.join(&entry.name), !entry.is_directory);
         list.push(PartitionDirectory { id, path, is_link });
     }
-    Ok(StreamDirectory { id: stream, path: path.to_owned(), is_link, partitions, tombstones })
+    Ok(StreamDirectory { id: stream, path: path.to_owned(), partitions, tombstones })
 }
 
 fn stream_of(name: &str) -> Option<StreamId> {
@@ -201,24 +198,19 @@ pub(crate) async fn empty_tombstone<D: Disk>(disk: &D, path: &Path) -> Result<()
     }
 }
 
-/// Removes a stream's directory and its tombstones, unless it has a partition or one is missing.
-/// The caller ensures that the engine never reuses this stream id.
+/// Removes a stream's directory and its tombstones, unless it has a partition's directory. The
+/// caller ensures that the engine has no partition of the stream, not even a missing one.
 pub(crate) async fn remove_stream<D: Disk>(
     disk: &D,
     data_directory: &Path,
     stream: StreamId,
 ) -> Result<(), DiskError> {
     let path = stream_directory(data_directory, stream);
-    let found = match list_stream(disk, stream, &path, false).await {
+    let found = match list_stream(disk, stream, &path).await {
         Err(error) if error.is_missing() => return Ok(()),
         found => found?,
     };
-    // A directory without tombstones was either emptied by an earlier release's deletion, or has
-    // lost its partitions.
-    if !found.partitions.is_empty()
-        || found.tombstones.is_empty()
-            && may_have_missing_replica(disk, data_directory, stream).await?
-    {
+    if !found.partitions.is_empty() {
         return Ok(());
     }
     for tombstone in &found.tombstones {
@@ -240,20 +232,6 @@ pub(crate) async fn remove_stream<D: Disk>(
         // The directory holds unrelated files, or a partition that was just created.
         Err(error) if error.source.kind() == io::ErrorKind::DirectoryNotEmpty => Ok(()),
         removed => unless_missing(removed),
-    }
-}
-
-/// Returns whether the node's replica lists may name a partition of `stream`. The stream's
-/// directory then stays, so that an operator can restore the missing replica into it.
-async fn may_have_missing_replica<D: Disk>(
-    disk: &D,
-    data_directory: &Path,
-    stream: StreamId,
-) -> Result<bool, DiskError> {
-    match listed_replicas(disk, data_directory).await {
-        Ok(replicas) => Ok(replicas.keys().any(|id| id.stream == stream)),
-        Err(ReplicaListError::Unreadable { .. }) => Ok(true),
-        Err(ReplicaListError::Disk(error)) => Err(error),
     }
 }
 

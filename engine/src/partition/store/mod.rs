@@ -20,30 +20,29 @@
 
 mod checkpoint;
 pub(super) mod files;
+mod import;
 mod journal;
 mod layout;
 pub(super) mod log_store;
+mod open_error;
 pub(super) mod packs;
 mod read;
 mod recovery;
 mod repair;
-mod replica_lists;
 mod segments;
 pub(super) mod shard_store;
 pub(super) mod tail_cache;
 mod write;
 
 // The shard and the offline tools open, list and remove partitions with these.
-pub(crate) use checkpoint::file::{CHECKPOINT, OpenLogError, replace_file};
+pub(crate) use import::checkpoint_file::CHECKPOINT;
+pub(crate) use import::replica_lists::{ReplicaListError, listed_replicas, replica_lists};
 pub(crate) use layout::{STREAMS, list_streams, partition_directory, remove_stream};
-pub(crate) use packs::shared_store::SharedPlace;
+pub(crate) use open_error::OpenLogError;
 pub(crate) use read::disk_read::segment_read_error;
 pub(crate) use read::map::MapSource;
 pub(crate) use recovery::found::FoundPartition;
 pub(crate) use recovery::open::find_partitions;
-pub(crate) use replica_lists::{
-    LIST_EXTENSION, REPLICA_LISTS_DIRECTORY, ReplicaListError, listed_replicas, lists_in, read_list,
-};
 pub(crate) use segments::orphans::SET_ASIDE;
 pub(crate) use segments::set_aside::parse_kept_name;
 

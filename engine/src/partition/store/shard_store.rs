@@ -11,12 +11,13 @@ use crate::id::JournalId;
 use crate::io::disk::Disk;
 use crate::io::runtime::Runtime;
 use crate::journal::{Journal, Replay};
-use crate::partition::store::checkpoint::found_promises::FoundPromises;
+use crate::partition::store::import::promise_batches::FoundPromises;
 use crate::partition::store::journal::write_back_queue::WriteBack;
 use crate::partition::store::packs::shared_store::SharedStore;
 use crate::partition::store::segments::allocator::SegmentAllocator;
 use crate::partition::store::write::work::WriteWork;
 use crate::resources::{FileCleaner, Gauge, JournalWriter, SharedSyncs, Signal, TaskPool};
+use crate::shared::ParentSyncs;
 
 /// The fraction (1/n) of the arena that journal frames may use.
 const JOURNAL_MEMORY_SHARE: usize = 4;
@@ -33,6 +34,8 @@ pub(crate) struct ShardStore<D: Disk, L> {
     pub(crate) shared: SharedStore<D, L>,
     pub(super) found_promises: FoundPromises,
     pub(super) syncs: SharedSyncs<D>,
+    /// The fsyncs of the directories above those of the partitions.
+    pub(super) parent_syncs: ParentSyncs,
     pub(super) cleaner: Rc<FileCleaner<D>>,
     pub(super) allocator: SegmentAllocator,
     /// Small groups that are being written to segments.
@@ -67,6 +70,7 @@ impl<D: Disk, L> ShardStore<D, L> {
             shared,
             found_promises: FoundPromises::default(),
             syncs: SharedSyncs::new(disk.clone()),
+            parent_syncs: ParentSyncs::default(),
             cleaner: FileCleaner::new(disk.clone(), runtime),
             allocator: SegmentAllocator::default(),
             small_writes: Gauge::default(),

@@ -6,13 +6,16 @@ use futures_util::future::join;
 
 use super::state::TableState;
 use crate::format::table::{Commit, TableEntry, TableVersion};
-use crate::id::Position;
+use crate::id::{BLOCK_BYTES, Position};
 use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode};
 use crate::shared::{FileIo, ShardDirectory};
 
-/// The zeros after the last commit. Commits overwrite them, so that trims and deletions still work
-/// on a full disk.
-const SLACK_BYTES: usize = 256 << 10;
+/// The step in which the files are extended with zeros, of which at least half a step is kept.
+/// Commits overwrite them, so that trims and deletions still work on a full disk.
+const SLACK_BYTES: u64 = 256 << 10;
+
+/// The steps in which the zeros grow on a nearly full disk.
+const SMALL_STEP_BYTES: u64 = 16 << 10;
 
 /// The most rows in one commit of a snapshot.
 const SNAPSHOT_ROWS_MAX: usize = 1024;
@@ -96,6 +99,12 @@ impl<D: Disk> TableFiles<D> {
         Ok(self)
     }
 
+    /// The disk space with which `prepare` is sure to succeed.
+    pub(super) fn needed_bytes(state: &TableState) -> u64 {
+        let commits = state.row_count() / SNAPSHOT_ROWS_MAX + 1;
+        2 * ((state.snapshot_bytes_max() + 2 * commits * BLOCK_BYTES) as u64 + SMALL_STEP_BYTES)
+    }
+
     pub(super) fn is_snapshot_due(&self) -> bool {
         self.end >= self.snapshot_due_at
     }
@@ -114,9 +123,18 @@ impl<D: Disk> TableFiles<D> {
     /// unchanged.
     pub(super) async fn reserve(&mut self, io: &FileIo<D>, bytes: usize) -> Result<(), DiskError> {
         let needed_end = self.end.plus(bytes as u64);
-        while needed_end.plus(SLACK_BYTES as u64 / 2) > self.allocated_end {
-            match self.write(io, self.allocated_end, &vec![0; SLACK_BYTES]).await {
-                Ok(()) => self.allocated_end = self.allocated_end.plus(SLACK_BYTES as u64),
+        let mut step_bytes = SLACK_BYTES;
+        while needed_end.plus(SLACK_BYTES / 2) > self.allocated_end {
+            // Whole steps, so that a restart on a full disk takes no more space than it frees.
+            let end = Position((self.allocated_end.0 + 1).next_multiple_of(step_bytes));
+            let zeros = vec![0; usize::try_from(end.0 - self.allocated_end.0).expect("one step")];
+            match self.write(io, self.allocated_end, &zeros).await {
+                Ok(()) => self.allocated_end = end,
+                Err(error) if error.is_full() && step_bytes > SMALL_STEP_BYTES => {
+                    // One copy may have taken the space that both need.
+                    self.truncate(self.allocated_end).await?;
+                    step_bytes = SMALL_STEP_BYTES;
+                }
                 Err(error) if error.is_full() && needed_end <= self.allocated_end => break,
                 Err(error) => return Err(error),
             }
@@ -124,16 +142,33 @@ impl<D: Disk> TableFiles<D> {
         Ok(())
     }
 
-    /// Durably appends an encoded commit. After an error it may or may not count, and the files
-    /// must not be used again.
+    /// Durably appends an encoded commit. After an error the files must not be used again. The
+    /// commit may then count or not, except that it never counts after a lack of space.
     pub(super) async fn append(&mut self, io: &FileIo<D>, commit: &[u8]) -> Result<(), DiskError> {
         let write = async || {
             self.write(io, self.end, commit).await?;
             self.sync().await
         };
-        io.disk.failed_syncs().repeat_if_any_fails(self.files[0].path(), write).await?;
-        self.end = self.end.plus(commit.len() as u64);
+        match io.disk.failed_syncs().repeat_if_any_fails(self.files[0].path(), write).await {
+            Ok(()) => self.end = self.end.plus(commit.len() as u64),
+            // The partitions go on after this error, so a refused truncation must stay refused.
+            Err(error) if error.is_full() => return self.roll_back().await.and(Err(error)),
+            Err(error) => return Err(error),
+        }
         Ok(())
+    }
+
+    /// Durably removes whatever follows the last commit. Its error is never a lack of space.
+    async fn roll_back(&self) -> Result<(), DiskError> {
+        self.truncate(self.end).await.and(self.sync().await).map_err(|error| {
+            let text = format!("cannot take back a failed commit: {}", error.source);
+            DiskError { source: std::io::Error::other(text), ..error }
+        })
+    }
+
+    async fn truncate(&self, end: Position) -> Result<(), DiskError> {
+        self.files[0].set_length(end.0).await?;
+        self.files[1].set_length(end.0).await
     }
 
     async fn write(&self, io: &FileIo<D>, at: Position, bytes: &[u8]) -> Result<(), DiskError> {

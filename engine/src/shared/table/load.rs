@@ -22,10 +22,13 @@ pub(crate) struct StoredTable {
     /// Ordered by partition.
     pub(crate) rows: Vec<Checkpoint>,
     pub(crate) deleted: BTreeSet<PartitionId>,
+    pub(crate) lost: BTreeMap<PartitionId, u64>,
     /// Ordered by sequence.
     pub(crate) packs: Vec<PackEntry>,
     /// A copy that lacks a commit before the last one, which a crash does not explain.
     pub(crate) damaged_copy: Option<PathBuf>,
+    /// The index of a copy that has nothing which the other lacks.
+    pub(crate) spare_copy: Option<usize>,
 }
 
 /// Reads the table in `directory`. Returns `None` if the shard has never had one.
@@ -37,10 +40,10 @@ pub(crate) async fn load_table<D: Disk>(
     let copies = match join(io.disk.read_file(&paths[0]), io.disk.read_file(&paths[1])).await {
         (Err(error), _) | (_, Err(error)) if error.is_out_of_files() => return Err(error.into()),
         (Err(one), Err(other)) if one.is_missing() && other.is_missing() => {
-            if directory.list_packs(io).await?.is_empty() {
+            if directory.is_unused(io).await? {
                 return Ok(None);
             }
-            let text = "both copies of the table are missing, but its packs exist";
+            let text = "both copies of the table are missing; restore them";
             let source = std::io::Error::new(std::io::ErrorKind::NotFound, text);
             return Err(DiskError::new(DiskOperation::Open, &paths[0], None, source).into());
         }
@@ -103,6 +106,7 @@ fn decode(
     };
     let mut content = Content::default();
     let (mut at, mut is_partial, mut lacking, mut damaged) = (0, true, None, None);
+    let mut is_complete = [true; 2];
     let invalid = loop {
         let (commit, bytes, lacks) = match commit_in(copies[0], at) {
             Ok((commit, bytes)) => {
@@ -114,6 +118,7 @@ fn decode(
                 Err(_) => break first,
             },
         };
+        lacks.into_iter().for_each(|copy: usize| is_complete[copy] = false);
         // A crash can leave the snapshot, or the last commit, in one copy only.
         if !is_partial {
             damaged = damaged.or(lacking);
@@ -126,11 +131,13 @@ fn decode(
             return Err((at, invalid));
         }
     }
-    let Content { rows, deleted, mut packs } = content;
+    let Content { rows, deleted, lost, mut packs } = content;
     let rows: Result<_, _> = rows.into_values().map(Checkpoint::decode).collect();
     packs.sort_by_key(|pack| pack.sequence);
     let damaged_copy = damaged.map(|copy: usize| paths[copy].clone());
-    Ok(StoredTable { version, rows: rows.map_err(|it| (0, it))?, deleted, packs, damaged_copy })
+    let spare_copy = is_complete.iter().position(|it| *it).map(|complete| 1 - complete);
+    let rows = rows.map_err(|error| (0, error))?;
+    Ok(StoredTable { version, rows, deleted, lost, packs, damaged_copy, spare_copy })
 }
 
 /// The result of the commits so far.
@@ -138,6 +145,7 @@ fn decode(
 struct Content<'a> {
     rows: BTreeMap<PartitionId, &'a [u8]>,
     deleted: BTreeSet<PartitionId>,
+    lost: BTreeMap<PartitionId, u64>,
     packs: Vec<PackEntry>,
 }
 
@@ -146,12 +154,15 @@ impl<'a> Content<'a> {
         match entry {
             TableEntry::Row(partition, checkpoint) => {
                 self.deleted.remove(&partition);
+                self.lost.remove(&partition);
                 self.rows.insert(partition, checkpoint);
             }
             TableEntry::Deleted(partition) => {
                 self.rows.remove(&partition);
+                self.lost.remove(&partition);
                 self.deleted.insert(partition);
             }
+            TableEntry::Lost(partition, generation) => _ = self.lost.insert(partition, generation),
             TableEntry::Pack(pack) => self.packs.push(pack),
             TableEntry::PackRemoved(id) => self.packs.retain(|pack| pack.id != id),
             TableEntry::Covered(sequence_end) => {
@@ -200,6 +211,18 @@ mod tests {
         assert_eq!(load(&without(0), &without(2)), Some((4, true)));
         assert_eq!(load(&[], &file(VERSION)), Some((4, true)));
         assert_eq!(load(&without(3), &file(VERSION)), Some((4, false)));
+    }
+
+    #[test]
+    fn copy_is_spare_only_if_the_other_has_every_commit() {
+        let paths = ["a".into(), "b".into()];
+        let spare = |one: &[u8], other: &[u8]| {
+            decode([one, other], (0, 1), &paths).expect("no commit is lost").spare_copy
+        };
+
+        assert_eq!(spare(&file(VERSION), &file(VERSION)), Some(1));
+        assert_eq!(spare(&without(3), &file(VERSION)), Some(0));
+        assert_eq!(spare(&without(0), &without(2)), None);
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use crate::format::Checkpoint;
 use crate::format::pack::{PackEntry, PackId, Run};
-use crate::format::table::TableEntry;
+use crate::format::table::{ENTRY_BYTES_MAX, TableEntry};
 use crate::id::{Offset, PartitionId, SegmentId, StreamId};
 use crate::shared::{Pack, ShardDirectory};
 
@@ -46,6 +46,8 @@ impl Row {
 pub(crate) enum TableChange {
     Row(PartitionId, Row),
     Deleted(PartitionId),
+    /// A replica without a row, and the highest loss generation that it may have promised.
+    Lost(PartitionId, u64),
     Pack(PackEntry),
     PackRemoved(PackId),
     /// The rows include all runs of the packs below this sequence.
@@ -57,6 +59,7 @@ impl TableChange {
         match self {
             TableChange::Row(partition, row) => TableEntry::Row(*partition, &row.encoded),
             TableChange::Deleted(partition) => TableEntry::Deleted(*partition),
+            TableChange::Lost(partition, generation) => TableEntry::Lost(*partition, *generation),
             TableChange::Pack(pack) => TableEntry::Pack(pack.clone()),
             TableChange::PackRemoved(id) => TableEntry::PackRemoved(*id),
             TableChange::Covered(sequence_end) => TableEntry::Covered(*sequence_end),
@@ -86,6 +89,8 @@ pub(crate) struct TableState {
     rows: BTreeMap<PartitionId, Row>,
     /// Deleted partitions whose ids must not be chosen again.
     deleted: BTreeSet<PartitionId>,
+    /// The replicas that this storage has had, but whose checkpoints could not be imported.
+    lost: BTreeMap<PartitionId, u64>,
     /// Ordered by sequence.
     packs: Vec<Rc<Pack>>,
     /// Whether packed records were dropped since garbage collection last began.
@@ -94,23 +99,26 @@ pub(crate) struct TableState {
 
 impl TableState {
     pub(crate) fn new(directory: ShardDirectory) -> TableState {
-        let (rows, deleted, packs) = Default::default();
-        TableState { directory, rows, deleted, packs, has_garbage: false }
+        let (rows, deleted, lost, packs) = Default::default();
+        TableState { directory, rows, deleted, lost, packs, has_garbage: false }
     }
 
     pub(crate) fn apply(&mut self, change: TableChange) {
         match change {
             TableChange::Row(partition, row) => {
                 self.deleted.remove(&partition);
+                self.lost.remove(&partition);
                 let before = self.rows.get(&partition);
                 self.has_garbage |= before.is_some_and(|before| before.has_more_than(&row));
                 self.rows.insert(partition, row);
             }
             TableChange::Deleted(partition) => {
                 self.deleted.insert(partition);
+                self.lost.remove(&partition);
                 let before = self.rows.remove(&partition);
                 self.has_garbage |= before.is_some_and(|before| !before.packed.is_empty());
             }
+            TableChange::Lost(partition, generation) => _ = self.lost.insert(partition, generation),
             TableChange::Pack(entry) => {
                 let at = self.packs.partition_point(|it| it.entry.sequence <= entry.sequence);
                 self.packs.insert(at, Rc::new(Pack::new(&self.directory, entry)));
@@ -126,6 +134,27 @@ impl TableState {
     pub(crate) fn checkpoint(&self, partition: &PartitionId) -> Option<Checkpoint> {
         let decoded = Checkpoint::decode(&self.rows.get(partition)?.encoded);
         Some(decoded.expect("this process encoded the row"))
+    }
+
+    pub(crate) fn row_count(&self) -> usize {
+        self.rows.len()
+    }
+
+    /// Returns whether the table has any entry for a partition.
+    pub(crate) fn knows(&self, partition: &PartitionId) -> bool {
+        self.rows.contains_key(partition)
+            || self.deleted.contains(partition)
+            || self.lost.contains_key(partition)
+    }
+
+    pub(crate) fn lost(&self) -> &BTreeMap<PartitionId, u64> {
+        &self.lost
+    }
+
+    /// An upper bound on the size of the entries of a snapshot.
+    pub(super) fn snapshot_bytes_max(&self) -> usize {
+        let entries = self.rows.len() + self.deleted.len() + self.lost.len() + self.packs.len();
+        entries * ENTRY_BYTES_MAX + self.rows.values().map(|row| row.encoded.len()).sum::<usize>()
     }
 
     pub(crate) fn packs(&self) -> &[Rc<Pack>] {
@@ -166,6 +195,7 @@ impl TableState {
             return (entries, Some(last));
         }
         entries.extend(self.deleted.iter().copied().map(TableEntry::Deleted));
+        entries.extend(self.lost.iter().map(|(id, generation)| TableEntry::Lost(*id, *generation)));
         let entry =
             |pack: &Rc<Pack>| PackEntry { is_covered: pack.is_covered(), ..pack.entry.clone() };
         entries.extend(self.packs.iter().map(entry).map(TableEntry::Pack));

@@ -4,6 +4,7 @@
 //! to. It begins with a snapshot in new files, as it does after any failed commit.
 
 use std::cell::{Cell, OnceCell, Ref, RefCell, RefMut};
+use std::path::PathBuf;
 use std::rc::Rc;
 
 use tokio::sync::{Mutex, Notify};
@@ -31,6 +32,8 @@ pub(crate) struct Table<D: Disk> {
     version: Cell<TableVersion>,
     /// `None` if the next commit must begin with a snapshot.
     files: Mutex<Option<TableFiles<D>>>,
+    /// The index of a copy on disk that has nothing which the other lacks.
+    spare_copy: Cell<Option<usize>>,
     queued: RefCell<(Vec<TableChange>, Rc<Outcome>)>,
     is_committing: Cell<bool>,
 }
@@ -45,13 +48,20 @@ impl<D: Disk> Table<D> {
             directory,
             version: Cell::new(TableVersion { table, generation: 0, shard, shards }),
             files: Mutex::new(None),
+            spare_copy: Cell::new(None),
             queued: RefCell::default(),
             is_committing: Cell::new(false),
         })
     }
 
     /// Sets the content before the first commit. `found` is the version that is on disk.
-    pub(crate) fn restore(&self, state: TableState, found: Option<TableVersion>) {
+    pub(crate) fn restore(
+        &self,
+        state: TableState,
+        found: Option<TableVersion>,
+        spare_copy: Option<usize>,
+    ) {
+        self.spare_copy.set(spare_copy);
         self.state.replace(state);
         self.version.set(found.unwrap_or(self.version.get()));
     }
@@ -75,7 +85,7 @@ impl<D: Disk> Table<D> {
     }
 
     /// Makes `changes` durable, all or none, and applies them. After an error they are not applied,
-    /// but a crash before the next successful commit may leave them on disk.
+    /// but unless the disk was full, a crash before the next commit may leave them on disk.
     pub(crate) async fn commit(
         self: &Rc<Self>,
         changes: impl IntoIterator<Item = TableChange>,
@@ -118,7 +128,7 @@ impl<D: Disk> Table<D> {
         files: &mut Option<TableFiles<D>>,
         changes: &[TableChange],
     ) -> Result<(), DiskError> {
-        if files.as_ref().is_none_or(TableFiles::is_snapshot_due)
+        if files.as_ref().is_some_and(TableFiles::is_snapshot_due)
             && let Err(error) = self.replace(files).await
         {
             match files.as_mut().filter(|_| error.is_full() || error.is_out_of_files()) {
@@ -126,17 +136,60 @@ impl<D: Disk> Table<D> {
                 None => return Err(error),
             }
         }
-        let open = files.as_mut().expect("the table has files");
-        let commit = open.encode(changes.iter().map(TableChange::as_entry).collect(), false);
-        open.reserve(&self.io, commit.len()).await?;
-        let appended = open.append(&self.io, &commit).await;
+        let commit = loop {
+            let is_new = files.is_none();
+            if is_new {
+                self.replace_making_room(files).await?;
+            }
+            let open = files.as_mut().expect("the table has files");
+            let commit = open.encode(changes.iter().map(TableChange::as_entry).collect(), false);
+            match open.reserve(&self.io, commit.len()).await {
+                Ok(()) => break commit,
+                // Most of the files is obsolete commits, whose space a snapshot frees.
+                Err(error) if error.is_full() && !is_new && self.room().await?.is_some() => {
+                    *files = None;
+                }
+                Err(error) => return Err(error),
+            }
+        };
+        let appended = files.as_mut().expect("the table has files").append(&self.io, &commit).await;
         files.take_if(|_| appended.is_err());
         appended
     }
 
     /// Writes the state to new files.
     pub(crate) async fn write_snapshot(&self) -> Result<(), DiskError> {
-        self.replace(&mut *self.files.lock().await).await
+        self.replace_making_room(&mut *self.files.lock().await).await
+    }
+
+    /// Writes a snapshot. On a full disk it takes the space of one old copy, or no trim could ever
+    /// be committed.
+    async fn replace_making_room(
+        &self,
+        files: &mut Option<TableFiles<D>>,
+    ) -> Result<(), DiskError> {
+        let error = match self.replace(files).await {
+            Err(error) if error.is_full() => error,
+            replaced => return replaced,
+        };
+        let Some(spare) = self.room().await? else { return Err(error) };
+        self.sync_found().await?;
+        self.spare_copy.set(None);
+        self.io.remove(&spare).await?;
+        // The file system frees the space only once the unlink is durable.
+        self.io.sync_directory(&self.directory.path).await?;
+        self.replace(files).await
+    }
+
+    /// Returns the spare copy, if a snapshot fits in its space.
+    async fn room(&self) -> Result<Option<PathBuf>, DiskError> {
+        let Some(spare) = self.spare_copy.get() else { return Ok(None) };
+        let path = self.directory.table_paths()[spare].clone();
+        let length_bytes = match self.io.open(&path, OpenMode::Read).await {
+            Err(error) if error.is_missing() => 0,
+            file => file?.length().await?,
+        };
+        Ok((length_bytes >= TableFiles::<D>::needed_bytes(&self.state())).then_some(path))
     }
 
     async fn replace(&self, files: &mut Option<TableFiles<D>>) -> Result<(), DiskError> {
@@ -147,8 +200,12 @@ impl<D: Disk> Table<D> {
         let version = TableVersion { generation: old.generation + 1, ..old };
         let prepared = TableFiles::prepare(&self.io, &self.directory, version, &self.state).await?;
         self.version.set(version);
+        self.spare_copy.set(None);
         *files = None;
-        *files = Some(prepared.install(&self.io, &self.directory).await?);
+        let installed = prepared.install(&self.io, &self.directory).await?;
+        self.spare_copy.set(Some(1));
+        self.directory.mark_used(&self.io).await?;
+        *files = Some(installed);
         Ok(())
     }
 

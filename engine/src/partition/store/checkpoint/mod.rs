@@ -1,7 +1,6 @@
-//! The durable metadata of a partition: its checkpoint, in a file or in a row of the table.
+//! The durable metadata of a partition: its checkpoint, which is a row of the shard's table.
 
 pub(crate) mod committed_saver;
-pub(crate) mod file;
-pub(crate) mod found_promises;
 pub(crate) mod persist;
+pub(crate) mod row_writer;
 pub(crate) mod snapshot;

@@ -4,10 +4,10 @@
 
 use super::snapshot::CheckpointIntent;
 use crate::format::Descriptor;
-use crate::id::Epoch;
+use crate::id::{Epoch, PartitionId};
 use crate::io::disk::{Disk, DiskError};
 use crate::partition::api::change::ChangeError;
-use crate::partition::log::PartitionLog;
+use crate::partition::log::{LogContext, PartitionLog};
 use crate::partition::store::layout::{delete_partition_directory, unless_missing};
 use crate::shared::TableChange;
 
@@ -110,12 +110,25 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     async fn delete_row_and_directory(&self) -> Result<(), DiskError> {
-        let (context, shared) = (&self.context, &self.context.store.shared);
-        if self.files.is_in_table() {
-            let mut store = self.files.checkpoints.lock().await;
-            shared.table.commit([TableChange::Deleted(self.id)]).await?;
-            store.retire();
+        let mut row = self.files.checkpoints.lock().await;
+        let table = &self.context.store.shared.table;
+        // A partition that a full disk has kept from being imported is only its directory.
+        if table.state().knows(&self.id) {
+            match self.context.delete_row(self.id).await {
+                // After a crash in between, the partition is missing and can be deleted again.
+                Err(error) if error.is_full() && self.files.has_directory() => {
+                    self.delete_directory().await?;
+                    self.context.delete_row(self.id).await?;
+                }
+                deleted => deleted?,
+            }
         }
+        row.retire();
+        self.delete_directory().await
+    }
+
+    async fn delete_directory(&self) -> Result<(), DiskError> {
+        let context = &self.context;
         if !self.files.has_directory() {
             // An earlier incarnation may have left an empty one.
             if let Err(error) = unless_missing(context.disk.remove_directory(&self.directory).await)
@@ -125,8 +138,13 @@ impl<D: Disk> PartitionLog<D> {
             return Ok(());
         }
         let delete = async || delete_partition_directory(&context.disk, &self.directory).await;
-        context.with_file_descriptor(delete).await?;
-        shared.unshared.subtract(usize::from(!self.files.is_in_table()));
-        Ok(())
+        context.with_file_descriptor(delete).await
+    }
+}
+
+impl<D: Disk> LogContext<D> {
+    /// Durably deletes a partition from the table.
+    pub(crate) async fn delete_row(&self, partition: PartitionId) -> Result<(), DiskError> {
+        self.store.shared.table.commit([TableChange::Deleted(partition)]).await
     }
 }

@@ -1,12 +1,12 @@
 //! Builds a checkpoint from a partition's current state and writes it.
 
-use super::file::CheckpointStore;
 use crate::format::{Checkpoint, Descriptor};
 use crate::id::Epoch;
 use crate::io::disk::{Disk, DiskError, DiskOperation};
 use crate::partition::api::change::ChangeError;
 use crate::partition::lifecycle::state::NoSpace;
 use crate::partition::log::{LogState, PartitionLog};
+use crate::partition::store::checkpoint::row_writer::RowWriter;
 use crate::partition::store::segments::drop_plan::{DropPlan, Replacement};
 
 /// Changes that a checkpoint records before they are applied in memory.
@@ -45,19 +45,11 @@ impl<D: Disk> PartitionLog<D> {
 
     async fn write_locked(
         &self,
-        store: &mut CheckpointStore,
+        store: &mut RowWriter,
         intent: CheckpointIntent,
     ) -> Result<(), DiskError> {
-        let (promise, is_closing) = (intent.promise.clone(), intent.is_closing);
+        let promise = intent.promise.clone();
         let checkpoint = self.snapshot(&self.state.borrow(), store.next_sequence(), intent);
-        if checkpoint.clean && !is_closing {
-            // If the process is killed now, the next incarnation trusts the previous clean
-            // checkpoint and writes none of its own. An in-place write could still land afterwards
-            // and, for example, truncate records that were already served. Source:
-            // `docs/design/crash-recovery.md`.
-            store.start_new_file();
-        }
-
         self.files.begin_checkpoint();
         let was_unsaved = self.files.take_unsaved();
         let written = store.write(&self.context, &checkpoint).await;

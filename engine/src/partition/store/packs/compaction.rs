@@ -37,7 +37,7 @@ const TINY_BYTES_MAX: u64 = 1 << 20;
 const READERS_RETRY_AFTER: Duration = Duration::from_millis(2);
 
 impl<D: Disk> LogContext<D> {
-    /// Starts the periodic checks, once the shard has partitions with rows.
+    /// Starts the periodic checks, once the shard has partitions.
     pub(in crate::partition::store) fn maintain_shared_store(self: &Rc<Self>) {
         if self.store.shared.is_maintained.replace(true) {
             return;

@@ -1,7 +1,7 @@
 //! Moves a partition between the packs and segment files of its own.
 //!
-//! A partition with a row starts packed. It is promoted when it is hot, when a batch is too large
-//! for the journal, or when the shard has no journal. It is demoted when it is idle.
+//! A partition starts packed. It is promoted when it is hot, when a batch is too large for the
+//! journal, or when the shard has no journal or very few partitions. It is demoted when it is idle.
 
 use std::rc::Rc;
 
@@ -17,7 +17,16 @@ use crate::segment::segment_path;
 /// The most partitions of a shard that get segment files for their rate alone.
 const HOT_PARTITIONS_MAX: usize = 256;
 
+/// In a shard with at most this many partitions, all count as hot. So few have little to share, and
+/// packs would only write their records twice.
+const FEW_PARTITIONS_MAX: usize = 4;
+
 impl<D: Disk> LogContext<D> {
+    fn has_few_partitions(&self) -> bool {
+        self.store.shared.table.state().row_count() <= FEW_PARTITIONS_MAX
+            && !self.gate.rules.packs_few_partitions()
+    }
+
     /// Returns whether a packed partition may admit a batch.
     #[inline]
     pub(in crate::partition::store) fn can_pack(&self, batch_bytes: usize) -> bool {
@@ -33,6 +42,7 @@ impl<D: Disk> LogContext<D> {
 
     /// Demotes the partitions that have had no append since the last call.
     pub(super) fn demote_idle(&self) {
+        let may_demote = self.store.journal.borrow().is_ready() && !self.has_few_partitions();
         self.store.shared.hot.borrow_mut().retain_mut(|(log, seen_end)| {
             let Some(log) = log.upgrade() else { return false };
             let state = log.state.borrow();
@@ -44,7 +54,7 @@ impl<D: Disk> LogContext<D> {
                 log.files.set_hot(false);
                 return false;
             }
-            if seen_end.replace(end) == Some(end) && self.store.journal.borrow().is_ready() {
+            if seen_end.replace(end) == Some(end) && may_demote {
                 let log = log.clone();
                 self.runtime.spawn(Box::pin(async move {
                     if let Err(error) = log.demote().await {
@@ -70,7 +80,8 @@ impl<D: Disk> PartitionLog<D> {
             && (self.files.is_hot()
                 || context.store.shared.hot.borrow().len() < HOT_PARTITIONS_MAX);
         let is_small = context.fits_in_journal(self.state.borrow().store.segments.wanted_bytes());
-        if stays_hot || !is_small || !context.wait_for_journal().await {
+        let is_hot = stays_hot || context.has_few_partitions();
+        if is_hot || !is_small || !context.wait_for_journal().await {
             self.list_as_hot();
             self.state.borrow_mut().store.segments.close_packed();
             return self.create_directory().await.map(|()| false);

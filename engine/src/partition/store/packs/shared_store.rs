@@ -11,20 +11,7 @@ use tokio::sync::Mutex;
 use super::write_space::WriteSpace;
 use crate::id::Offset;
 use crate::io::disk::{Disk, DiskError};
-use crate::resources::Gauge;
 use crate::shared::{FileIo, PackReader, ShardDirectory, Table, TableChange};
-
-/// The most partitions of a shard that have a checkpoint file instead of a row. So few have little
-/// to share, and each stays a directory that can be moved or restored by itself.
-pub(crate) const UNSHARED_PARTITIONS_MAX: usize = 4;
-
-/// Where a shard keeps its table and packs.
-#[derive(Clone, Debug)]
-pub(crate) struct SharedPlace {
-    pub(crate) directory: ShardDirectory,
-    /// Whether the data directory had `shared/` when it was opened.
-    pub(crate) is_in_use: bool,
-}
 
 /// A background task that runs at most once at a time, and again if it was requested meanwhile.
 #[derive(Debug, Default)]
@@ -57,9 +44,6 @@ impl Job {
 pub(crate) struct SharedStore<D: Disk, L> {
     pub(in crate::partition::store) table: Rc<Table<D>>,
     pub(in crate::partition::store) reader: PackReader<D>,
-    is_in_use: bool,
-    /// The partitions that have a checkpoint file.
-    pub(in crate::partition::store) unshared: Gauge,
     pub(super) space: WriteSpace,
     pub(super) flush: Job,
     pub(super) compaction: Job,
@@ -76,7 +60,7 @@ pub(crate) struct SharedStore<D: Disk, L> {
     pub(super) unsaved: RefCell<Vec<Weak<L>>>,
     /// The partitions whose rows may not name their current packed segment.
     pub(super) unnamed: RefCell<Vec<Weak<L>>>,
-    /// The partitions with a row that have, or are getting, a segment file. Each comes with its log
+    /// The partitions that have, or are getting, a segment file. Each comes with its log
     /// end at the last check for idleness.
     pub(super) hot: RefCell<Vec<(Weak<L>, Option<Offset>)>>,
     /// An offline partition still needs the uncovered packs.
@@ -86,12 +70,10 @@ pub(crate) struct SharedStore<D: Disk, L> {
 }
 
 impl<D: Disk, L> SharedStore<D, L> {
-    pub(crate) fn new(io: FileIo<D>, place: SharedPlace, table: u64) -> SharedStore<D, L> {
+    pub(crate) fn new(io: FileIo<D>, directory: ShardDirectory, table: u64) -> SharedStore<D, L> {
         SharedStore {
-            table: Table::new(io.clone(), place.directory, table),
+            table: Table::new(io.clone(), directory, table),
             reader: PackReader::new(io),
-            is_in_use: place.is_in_use,
-            unshared: Gauge::default(),
             space: WriteSpace::default(),
             flush: Job::default(),
             compaction: Job::default(),
@@ -107,16 +89,6 @@ impl<D: Disk, L> SharedStore<D, L> {
             has_unrecovered: Cell::new(false),
             orphans: RefCell::default(),
         }
-    }
-
-    /// Returns whether any shard of the data directory may have rows.
-    pub(in crate::partition::store) fn is_in_use(&self) -> bool {
-        self.is_in_use || self.table.exists()
-    }
-
-    /// Returns whether a new partition gets a row instead of a checkpoint file.
-    pub(in crate::partition::store) fn takes_new_partitions(&self) -> bool {
-        self.is_in_use() || self.unshared.get() >= UNSHARED_PARTITIONS_MAX
     }
 
     pub(crate) fn close_cached_files(&self) {

@@ -17,7 +17,7 @@ use crate::io::disk::{Disk, DiskFile, OpenMode};
 use crate::partition::api::open_report::SetAsideReason;
 use crate::partition::log::LogContext;
 use crate::partition::sequencing::producers::Producers;
-use crate::partition::store::checkpoint::file::{OpenLogError, failed};
+use crate::partition::store::open_error::{OpenLogError, failed};
 use crate::segment::{
     DurableClaim, ScanError, ScanRange, ScanReport, Tail, durable_claim, missing_bytes,
     scan_segment, segment_path,

@@ -7,10 +7,10 @@ use crate::id::{PartitionId, PartitionName, SegmentId};
 use crate::io::disk::{DirectoryEntry, Disk, DiskError, DiskFile, DiskOperation, OpenMode};
 use crate::partition::api::open_report::Recovery;
 use crate::partition::log::LogContext;
-use crate::partition::store::checkpoint::file::{
-    CHECKPOINT, CheckpointStore, OpenLogError, failed,
-};
-use crate::partition::store::layout::partition_directory;
+use crate::partition::store::checkpoint::row_writer::RowWriter;
+use crate::partition::store::import::checkpoint_file::CHECKPOINT;
+use crate::partition::store::layout::{partition_directory, unless_missing};
+use crate::partition::store::open_error::{OpenLogError, failed};
 use crate::segment::{is_recycled_name, segment_id_of_name, segment_path};
 
 /// A row of the table, or a partition directory with a checkpoint or segments.
@@ -18,7 +18,7 @@ use crate::segment::{is_recycled_name, segment_id_of_name, segment_path};
 pub(crate) struct FoundPartition {
     pub(crate) id: PartitionId,
     pub(super) directory: FoundDirectory,
-    pub(super) checkpoint: Result<(CheckpointStore, Checkpoint), OpenLogError>,
+    pub(super) checkpoint: Result<(RowWriter, Checkpoint), OpenLogError>,
     /// The report, if the partition was recovered together with the other packed ones.
     pub(super) recovery: Option<Recovery>,
 }
@@ -28,7 +28,7 @@ impl FoundPartition {
         id: PartitionId,
         path: &Path,
         entries: Vec<DirectoryEntry>,
-        checkpoint: Result<(CheckpointStore, Checkpoint), OpenLogError>,
+        checkpoint: Result<(RowWriter, Checkpoint), OpenLogError>,
     ) -> FoundPartition {
         let directory = FoundDirectory { path: path.to_owned(), entries, is_synced: false };
         FoundPartition { id, directory, checkpoint, recovery: None }
@@ -45,7 +45,7 @@ impl FoundPartition {
         row: Checkpoint,
         found: Option<FoundPartition>,
     ) -> FoundPartition {
-        let (id, store) = (row.partition, CheckpointStore::of_row(&row));
+        let (id, store) = (row.partition, RowWriter::of_row(&row));
         let Some(mut found) = found else {
             let path = partition_directory(&context.directory, &id);
             let directory = FoundDirectory { path, entries: Vec::new(), is_synced: true };
@@ -82,21 +82,20 @@ impl FoundPartition {
     }
 
     /// The checkpoint, if it is a row of the table.
-    pub(super) fn row(&self) -> Option<&Checkpoint> {
+    pub(in crate::partition::store) fn row(&self) -> Option<&Checkpoint> {
         let (store, checkpoint) = self.checkpoint.as_ref().ok()?;
-        store.is_in_table().then_some(checkpoint)
+        store.has_row().then_some(checkpoint)
     }
 
     /// Returns whether the partition has a row and no files.
     pub(crate) fn is_only_a_row(&self) -> bool {
-        let is_packed = |row: &Checkpoint| row.active.is_none_or(|active| active.is_packed());
-        !self.directory.exists() && self.row().is_some_and(is_packed)
+        !self.directory.exists() && self.row().is_some_and(|row| !row.has_segment_files())
     }
 
     /// The checkpoint, if it is a file of this partition.
-    pub(super) fn file_checkpoint(&self) -> Option<&Checkpoint> {
+    pub(in crate::partition::store) fn file_checkpoint(&self) -> Option<&Checkpoint> {
         let (store, checkpoint) = self.checkpoint.as_ref().ok()?;
-        (!store.is_in_table() && checkpoint.partition == self.id).then_some(checkpoint)
+        (!store.has_row() && checkpoint.partition == self.id).then_some(checkpoint)
     }
 
     pub(super) fn has_checkpoint_file(&self) -> bool {
@@ -104,16 +103,35 @@ impl FoundPartition {
     }
 
     /// Returns whether the directory has a checkpoint file that the row has replaced.
-    pub(super) fn has_imported_file(&self) -> bool {
+    pub(in crate::partition::store) fn has_imported_file(&self) -> bool {
         self.row().is_some() && self.has_checkpoint_file()
     }
 
+    /// Removes that file. Opening the partition fsyncs its directory before the row can change.
+    pub(in crate::partition::store) async fn remove_imported_file<D: Disk>(
+        &self,
+        context: &LogContext<D>,
+    ) -> Result<(), DiskError> {
+        unless_missing(context.disk.remove(&self.path().join(CHECKPOINT)).await)
+    }
+
+    /// If the row names segment files and the directory has none, takes the partition offline and
+    /// returns its loss generation.
+    pub(super) fn check_missing(&mut self) -> Option<u64> {
+        let row = self.row().filter(|row| !self.directory.exists() && row.has_segment_files())?;
+        let loss_generation = row.loss_generation;
+        let text = "the partition's files are missing; restore them, or delete the partition";
+        let source = std::io::Error::new(std::io::ErrorKind::NotFound, text);
+        self.take_offline(DiskError::new(DiskOperation::Open, self.path(), None, source));
+        Some(loss_generation)
+    }
+
     /// Records that the table has the checkpoint of this partition's file, if that is valid.
-    pub(super) fn note_imported(&mut self) {
+    pub(in crate::partition::store) fn note_imported(&mut self) {
         if self.file_checkpoint().is_some()
             && let Ok((store, checkpoint)) = &mut self.checkpoint
         {
-            *store = CheckpointStore::of_row(checkpoint);
+            *store = RowWriter::of_row(checkpoint);
         }
     }
 

@@ -15,17 +15,17 @@ use futures_util::stream::{StreamExt, TryStreamExt};
 use super::found::{FoundDirectory, FoundPartition, name_of};
 use super::recover::{Recovered, recover};
 use crate::format::{Checkpoint, IDENTITY};
-use crate::id::{PartitionId, PartitionIndex};
+use crate::id::{PartitionId, PartitionIndex, StreamId};
 use crate::io::disk::{DirectoryLook, Disk, DiskError, DiskOperation};
 use crate::partition::api::open_report::{Recovery, SetAside, SetAsideReason};
 use crate::partition::log::{LogContext, PartitionLog};
-use crate::partition::store::checkpoint::file::{
-    CHECKPOINT, CheckpointStore, OpenLogError, failed,
-};
+use crate::partition::store::checkpoint::row_writer::RowWriter;
+use crate::partition::store::import::checkpoint_file::{CHECKPOINT, decode_checkpoint_file};
 use crate::partition::store::layout::{
     PartitionDirectory, STREAMS, StreamDirectory, empty_link, empty_tombstone, list_streams,
-    remove_stream, unless_missing,
+    unless_missing,
 };
+use crate::partition::store::open_error::{OpenLogError, failed};
 use crate::partition::store::segments::orphans::{Removal, remove_or_set_aside};
 use crate::segment::segment_id_of_name;
 
@@ -46,6 +46,13 @@ pub(crate) struct FoundStreams {
     pub(crate) partitions: Vec<FoundPartition>,
     /// Deleted partitions of streams that still have others.
     pub(crate) deleted: Vec<PartitionId>,
+    /// The streams whose directories have no partition.
+    pub(crate) empty_streams: Vec<StreamId>,
+    /// The partitions whose files are gone, each with the highest loss generation that it may have
+    /// promised. In a standalone engine they are also in `partitions`, and fail to open.
+    pub(crate) missing: BTreeMap<PartitionId, u64>,
+    /// Whether the disk had no space to import the files of release 0.1.0.
+    pub(crate) is_import_postponed: bool,
     /// Whether a partition was ever created in the data directory.
     pub(crate) had_streams: bool,
 }
@@ -64,8 +71,15 @@ pub(crate) async fn find_partitions<D: Disk>(
     context: &Rc<LogContext<D>>,
     is_ours: impl Fn(&PartitionId) -> bool,
 ) -> Result<FoundStreams, OpenLogError> {
-    let mut found = find_directories(context, is_ours).await?;
+    let mut found = find_directories(context, &is_ours).await?;
     context.open_table(&mut found).await?;
+    Box::pin(context.import(&mut found, is_ours)).await?;
+    found.partitions.retain_mut(|partition| {
+        let Some(loss_generation) = partition.check_missing() else { return true };
+        found.missing.insert(partition.id, loss_generation);
+        // An offline partition keeps its name, so that no empty one takes its place.
+        context.is_standalone()
+    });
     let mut unsynced: Vec<_> =
         found.partitions.iter_mut().filter(|it| !it.directory.is_synced).collect();
     if unsynced.len() >= SYNCED_TOGETHER_MIN {
@@ -90,21 +104,24 @@ async fn find_directories<D: Disk>(
         if context.is_standalone() {
             return Err(error.into());
         }
-        // A cluster node learns from its replica lists which partitions are missing.
+        // A cluster node learns from its tables which partitions are missing.
         tracing::error!(%error, "cannot access a stream's directory");
     }
     // A killed process may have created these entries without an fsync. Make them durable before
     // relying on them.
     disk.sync_directory(&context.directory.join(STREAMS)).await?;
-    let (mut directories, mut deleted) = (Vec::new(), Vec::new());
+    let mut found = FoundStreams { had_streams: true, ..FoundStreams::default() };
+    let mut directories = Vec::new();
     for stream in layout.streams {
         unless_missing(disk.sync_directory(&stream.path).await)?;
         if let Err(error) = finish_deletions(context, &stream, &is_ours).await {
             tracing::warn!(%error,
                 "cannot remove a deleted partition's files; the next open will retry");
         }
-        if !stream.partitions.is_empty() || context.store.shared.is_in_use() {
-            deleted.extend(stream.tombstones.iter().map(|it| it.id).filter(&is_ours));
+        found.deleted.extend(stream.tombstones.iter().map(|it| it.id).filter(&is_ours));
+        let first = PartitionId { stream: stream.id, index: PartitionIndex(0) };
+        if stream.partitions.is_empty() && is_ours(&first) {
+            found.empty_streams.push(stream.id);
         }
         directories.extend(stream.partitions.into_iter().filter(|it| is_ours(&it.id)));
     }
@@ -113,9 +130,9 @@ async fn find_directories<D: Disk>(
         .chunks(DIRECTORIES_PER_INSPECTION)
         .map(|some| inspect_directories(context, some));
     let inspections = stream::iter(inspections).buffered(INSPECTIONS_AT_ONCE);
-    let found: Vec<Vec<FoundPartition>> = inspections.try_collect().await?;
-    let partitions = found.into_iter().flatten().collect();
-    Ok(FoundStreams { partitions, deleted, had_streams: true })
+    let partitions: Vec<Vec<FoundPartition>> = inspections.try_collect().await?;
+    found.partitions = partitions.into_iter().flatten().collect();
+    Ok(found)
 }
 
 /// Finishes the interrupted deletions in a stream that belong to this shard.
@@ -124,14 +141,6 @@ async fn finish_deletions<D: Disk>(
     stream: &StreamDirectory,
     is_ours: impl Fn(&PartitionId) -> bool,
 ) -> Result<(), DiskError> {
-    // Keep a symbolic link: another shard that is listing it now would report it as broken. With
-    // tables, a stream may have partitions without directories.
-    if stream.partitions.is_empty() && !stream.is_link && !context.store.shared.is_in_use() {
-        if is_ours(&PartitionId { stream: stream.id, index: PartitionIndex(0) }) {
-            remove_stream(&context.disk, &context.directory, stream.id).await?;
-        }
-        return Ok(());
-    }
     for tombstone in stream.tombstones.iter().filter(|tombstone| is_ours(&tombstone.id)) {
         empty_tombstone(&context.disk, &tombstone.path).await?;
     }
@@ -150,7 +159,12 @@ pub(crate) async fn find_partition<D: Disk>(
         let found = found.filter(|found| {
             found.directory.exists() || !row.closed.iter().all(|it| it.is_packed())
         });
-        return Ok(FoundPartition::of_row(context, row, found));
+        let mut found = FoundPartition::of_row(context, row, found);
+        if found.has_imported_file() {
+            found.remove_imported_file(context).await?;
+        }
+        found.check_missing();
+        return Ok(found);
     }
     let missing = std::io::ErrorKind::NotFound.into();
     Ok(found.ok_or_else(|| {
@@ -184,7 +198,8 @@ async fn inspect_directories<D: Disk>(
             }
             continue;
         }
-        let checkpoint = CheckpointStore::decode_newest(path, content);
+        let checkpoint =
+            decode_checkpoint_file(path, content).map(|it| (RowWriter::of_file(&it), it));
         if let Err(newer @ OpenLogError::Newer { .. }) = checkpoint {
             return Err(newer);
         }
@@ -276,12 +291,12 @@ async fn open_files<D: Disk>(
     context: &LogContext<D>,
     found: &FoundDirectory,
     mut checkpoint: Checkpoint,
-    store: &mut CheckpointStore,
+    store: &mut RowWriter,
     is_raised: bool,
 ) -> Result<(Checkpoint, Option<Recovery>, Vec<SetAside>), OpenLogError> {
     let directory = &found.path;
     let failed = |error| failed(directory, error);
-    found.sync(context, !store.is_in_table()).await.map_err(failed)?;
+    found.sync(context, !store.has_row()).await.map_err(failed)?;
     found.remove_recycled(context).await.map_err(failed)?;
     if !found.is_whole(&checkpoint).map_err(failed)? || !checkpoint.clean {
         let Recovered { checkpoint, recovery, set_aside } =
@@ -290,8 +305,8 @@ async fn open_files<D: Disk>(
     }
     let mut unnamed = found.unnamed(&checkpoint);
     if is_raised || !unnamed.is_empty() {
-        // This writes a new file. A killed process's late write to the old file could still name
-        // these segments.
+        // On a full disk the open could not replace the files that hold the checkpoint, and a
+        // killed process's late write to them could still name these segments.
         checkpoint.sequence = store.next_sequence();
         match store.write(context, &checkpoint).await {
             Err(error) if error.is_full() => {

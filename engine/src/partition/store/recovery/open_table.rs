@@ -1,49 +1,32 @@
-//! Opens a shard's table: recovers its packed partitions, matches its rows with the partition
-//! directories, and imports checkpoint files if there are many.
-//!
-//! An import commits each checkpoint unchanged as a row, and then removes its file. After a crash
-//! in between, the next open finds a file that equals its row, and removes it.
+//! Opens a shard's table: recovers its packed partitions, and matches its rows with the partition
+//! directories.
 
 use std::collections::{BTreeMap, BTreeSet};
-
-use futures_util::stream::{self, StreamExt, TryStreamExt};
 
 use super::found::FoundPartition;
 use super::open::FoundStreams;
 use super::recover_packed::{needs_packed_recovery, recover_packed};
 use crate::format::{Checkpoint, PackedSegment};
 use crate::id::{PartitionId, StreamId};
-use crate::io::disk::{Disk, DiskError, DiskOperation};
+use crate::io::disk::{Disk, DiskError};
 use crate::partition::log::LogContext;
-use crate::partition::store::checkpoint::file::{CHECKPOINT, OpenLogError};
 use crate::partition::store::layout::delete_partition_directory;
-use crate::partition::store::packs::shared_store::UNSHARED_PARTITIONS_MAX;
+use crate::partition::store::open_error::OpenLogError;
 use crate::shared::{Row, StoredTable, TableChange, TableState, load_table};
-
-/// The checkpoint files that an import removes concurrently.
-const REMOVED_AT_ONCE: usize = 16;
 
 impl<D: Disk> LogContext<D> {
     /// Adds the partitions of the shard's table to those that `found` has from the directories.
     pub(super) async fn open_table(&self, found: &mut FoundStreams) -> Result<(), OpenLogError> {
         let shared = &self.store.shared;
         let (io, directory) = (&shared.reader.io, shared.table.directory());
-        if shared.is_in_use()
-            && let Some(table) = load_table(io, directory).await?
-        {
+        if let Some(table) = load_table(io, directory).await? {
             let named: BTreeSet<_> = table.packs.iter().map(|pack| pack.id).collect();
             for pack in directory.list_packs(io).await?.iter().filter(|it| !named.contains(it)) {
                 shared.add_orphan(directory.pack_path(*pack));
             }
             Box::pin(self.adopt_table(table, found)).await?;
         }
-        self.import_checkpoints(&mut found.partitions).await?;
-        let is_unshared = |found: &&FoundPartition| found.file_checkpoint().is_some();
-        shared.unshared.add(found.partitions.iter().filter(is_unshared).count());
-        let leftovers = found.partitions.iter().filter(|found| found.has_imported_file());
-        let remove = async |found: &FoundPartition| io.remove(&found.path().join(CHECKPOINT)).await;
-        let removals = stream::iter(leftovers).map(remove).buffer_unordered(REMOVED_AT_ONCE);
-        Ok(removals.try_collect().await?)
+        Ok(())
     }
 
     async fn adopt_table(
@@ -52,7 +35,7 @@ impl<D: Disk> LogContext<D> {
         found: &mut FoundStreams,
     ) -> Result<(), OpenLogError> {
         let shared = &self.store.shared;
-        let StoredTable { version, rows, deleted, packs, damaged_copy } = table;
+        let StoredTable { version, rows, deleted, lost, packs, damaged_copy, spare_copy } = table;
         if let Some(path) = damaged_copy {
             tracing::warn!(path = %path.display(),
                 "one copy of the table is damaged; rewriting it");
@@ -63,8 +46,9 @@ impl<D: Disk> LogContext<D> {
         let mut state = TableState::new(shared.table.directory().clone());
         packs.into_iter().for_each(|pack| state.apply(TableChange::Pack(pack)));
         deleted.iter().for_each(|id| state.apply(TableChange::Deleted(*id)));
+        lost.into_iter().for_each(|(id, lost)| state.apply(TableChange::Lost(id, lost)));
         state.note_garbage();
-        shared.table.restore(state, Some(version));
+        shared.table.restore(state, Some(version), spare_copy);
 
         let mut directories: BTreeMap<_, _> =
             found.partitions.drain(..).map(|it| (it.id, it)).collect();
@@ -165,23 +149,6 @@ impl<D: Disk> LogContext<D> {
             }
             written => written,
         }
-    }
-
-    async fn import_checkpoints(&self, found: &mut [FoundPartition]) -> Result<(), DiskError> {
-        let checkpoints = || found.iter().filter_map(FoundPartition::file_checkpoint);
-        if checkpoints().count() <= UNSHARED_PARTITIONS_MAX {
-            return Ok(());
-        }
-        let rows = checkpoints().map(|it| TableChange::Row(it.partition, Row::of(it)));
-        match self.store.shared.table.commit(rows).await {
-            Ok(()) => found.iter_mut().for_each(FoundPartition::note_imported),
-            // These errors come before the commit is written.
-            Err(error) if error.is_full() && error.operation != DiskOperation::Sync => {
-                tracing::warn!(%error, "the disk is full: checkpoint files are not imported yet");
-            }
-            Err(error) => return Err(error),
-        }
-        Ok(())
     }
 
     /// Recovers the row of one partition while the shard runs.

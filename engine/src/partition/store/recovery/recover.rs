@@ -23,7 +23,8 @@ use crate::partition::fencing::suspect::merge_lost_tail;
 use crate::partition::log::LogContext;
 use crate::partition::sequencing::epoch_history::EpochHistory;
 use crate::partition::sequencing::producers::Producers;
-use crate::partition::store::checkpoint::file::{CheckpointStore, OpenLogError, failed};
+use crate::partition::store::checkpoint::row_writer::RowWriter;
+use crate::partition::store::open_error::{OpenLogError, failed};
 use crate::partition::store::segments::orphans::{Removal, remove_or_set_aside};
 use crate::segment::{Tail, close_segment, segment_id_of_name, segment_path};
 
@@ -40,7 +41,7 @@ pub(crate) async fn recover<D: Disk>(
     context: &LogContext<D>,
     directory: &Path,
     mut checkpoint: Checkpoint,
-    store: &mut CheckpointStore,
+    store: &mut RowWriter,
 ) -> Result<Recovered, OpenLogError> {
     let mut recovery = Recovery::default();
     let producers_max = context.limits.producers_max;
@@ -103,9 +104,6 @@ pub(crate) async fn recover<D: Disk>(
     // If a file was truncated externally, the log ends below some of the checkpoint's producer
     // entries.
     checkpoint.producers = producers.into_inner().entries_below(end);
-    // Use a new file, because a checkpoint write of the crashed incarnation may still land in the
-    // old one.
-    store.start_new_file();
     let is_checkpointed = checkpoint_recovered(store, &mut checkpoint, &spare).await;
     if !is_checkpointed.map_err(|error| failed(directory, error))? {
         return Ok(Recovered { checkpoint, recovery, set_aside: Vec::new() });
@@ -121,7 +119,7 @@ pub(crate) async fn recover<D: Disk>(
 /// Writes the recovered checkpoint. Returns `false` if the disk is full even after unused segments
 /// are deleted. The next open then repeats the recovery.
 async fn checkpoint_recovered<D: Disk>(
-    store: &mut CheckpointStore,
+    store: &mut RowWriter,
     checkpoint: &mut Checkpoint,
     spare: &SpareSegment<'_, D>,
 ) -> Result<bool, DiskError> {

@@ -18,7 +18,7 @@ use crate::journal::{Replay, ReplayItem, ReplayedTail};
 use crate::partition::api::open_report::{LostRecords, Recovery};
 use crate::partition::log::LogContext;
 use crate::partition::sequencing::producers::Producers;
-use crate::partition::store::checkpoint::file::OpenLogError;
+use crate::partition::store::open_error::OpenLogError;
 use crate::shared::{NewPack, PackWriter, PackedTail, describe_batches, replay_packs};
 
 /// Returns whether a row is unclean and has no segment file to scan.

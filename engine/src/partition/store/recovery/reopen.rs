@@ -10,8 +10,9 @@ use crate::format::Checkpoint;
 use crate::io::disk::Disk;
 use crate::partition::fencing::role::StepDown;
 use crate::partition::log::{LogState, PartitionLog};
-use crate::partition::store::checkpoint::file::{CheckpointStore, OpenLogError};
+use crate::partition::store::checkpoint::row_writer::RowWriter;
 use crate::partition::store::checkpoint::snapshot::CheckpointIntent;
+use crate::partition::store::open_error::OpenLogError;
 
 /// The polling interval while a frozen journal's last frames are in flight.
 const FRAMES_RETRY_AFTER: Duration = Duration::from_millis(1);
@@ -27,13 +28,8 @@ impl<D: Disk> PartitionLog<D> {
         let _files = self.files.repairs.lock_files().await;
         let _changing = self.changing.lock().await;
         self.wait_for_rolls().await;
-        let _flush = match self.files.is_in_table() {
-            true => Some(self.context.store.shared.lock_flush().await),
-            false => None,
-        };
+        let _flush = self.context.store.shared.lock_flush().await;
         let mut checkpoints = self.files.checkpoints.lock().await;
-        // Recovery replaces the file, even if the reopening then fails.
-        checkpoints.start_new_file();
         self.release_recycled().await;
         self.wait_for_frames().await;
         let recovered = self.recover_successor(&mut checkpoints).await;
@@ -61,17 +57,15 @@ impl<D: Disk> PartitionLog<D> {
 
     async fn recover_successor(
         &self,
-        checkpoints: &mut CheckpointStore,
+        checkpoints: &mut RowWriter,
     ) -> Result<Rc<PartitionLog<D>>, OpenLogError> {
         let mut found = find_partition(&self.context, self.id, &self.directory).await?;
         if let Some(checkpoint) = found.checkpoint_mut() {
             self.state.borrow().amend(checkpoint);
         }
-        if found.row().is_some() {
-            Box::pin(self.context.recover_row(&mut found)).await?;
-            // The row now has more than this log knows.
-            checkpoints.retire();
-        }
+        Box::pin(self.context.recover_row(&mut found)).await?;
+        // From here on the row may have more than this log knows.
+        checkpoints.retire();
         let (log, recovery, _logged) = PartitionLog::open(self.context.clone(), found).await?;
         let is_on_disk = self.files.is_clean() && !self.state.borrow().lifecycle.is_stopped();
         if !is_on_disk {

@@ -20,8 +20,9 @@ use crate::journal::{
 use crate::partition::api::open_report::{LostRecords, Recovery, SetAside, SetAsideReason};
 use crate::partition::log::LogContext;
 use crate::partition::sequencing::producers::Producers;
-use crate::partition::store::checkpoint::file::{CheckpointStore, OpenLogError, failed};
+use crate::partition::store::import::checkpoint_file::{CHECKPOINT, decode_checkpoint_file};
 use crate::partition::store::journal::backlog::WRITE_BACK_BYTES;
+use crate::partition::store::open_error::{OpenLogError, failed};
 use crate::partition::store::segments::closed_writer::ClosedWriter;
 use crate::resources::DescriptorWait;
 use crate::segment::segment_path;
@@ -115,16 +116,22 @@ impl<D: Disk> LogContext<D> {
         &self,
         journals: &[JournalId],
         refused: &[(PartitionId, SetAside)],
+        missing: &[PartitionId],
     ) -> Result<Vec<JournalId>, ReplayError> {
         let mut needed = Vec::new();
+        for partition in missing {
+            // Without a row, the files that come back could name any journal.
+            let Some(row) = self.row_of(partition) else { return Ok(journals.to_vec()) };
+            needed.extend(row.journal.map(|mark| mark.journal));
+        }
         let mut without_checkpoint = Vec::new();
         for (partition, SetAside { path, .. }) in refused {
             if let Some(row) = self.row_of(partition) {
                 needed.extend(row.journal.map(|mark| mark.journal));
                 continue;
             }
-            match CheckpointStore::load(self, path).await {
-                Ok((_, checkpoint)) => needed.extend(checkpoint.journal.map(|mark| mark.journal)),
+            match decode_checkpoint_file(path, self.disk.read_file(&path.join(CHECKPOINT)).await) {
+                Ok(checkpoint) => needed.extend(checkpoint.journal.map(|mark| mark.journal)),
                 Err(OpenLogError::SetAside(SetAside {
                     reason: SetAsideReason::BadCheckpoint(_),
                     ..

@@ -16,7 +16,7 @@ use crate::partition::sequencing::epoch_history::EpochHistory;
 use crate::partition::sequencing::producers::Producers;
 use crate::partition::sequencing::sequencer::Sequencer;
 use crate::partition::sequencing::watermarks::Watermarks;
-use crate::partition::store::checkpoint::file::CheckpointStore;
+use crate::partition::store::checkpoint::row_writer::RowWriter;
 use crate::partition::store::files::StoreFiles;
 use crate::partition::store::log_store::LogStore;
 use crate::partition::store::segments::segment_set::SegmentSet;
@@ -29,7 +29,7 @@ impl<D: Disk> PartitionLog<D> {
         directory: PathBuf,
         has_directory: bool,
         checkpoint: Checkpoint,
-        store: CheckpointStore,
+        store: RowWriter,
     ) -> Rc<PartitionLog<D>> {
         let id = checkpoint.partition;
         let name = PartitionName { stream: checkpoint.stream_name.clone(), index: id.index };

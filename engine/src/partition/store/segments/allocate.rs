@@ -27,7 +27,7 @@ impl<D: Disk> PartitionLog<D> {
     /// Continues or begins a packed segment. Otherwise opens the active and next segments that the
     /// checkpoint names, or creates an active segment.
     pub(crate) async fn open_store(self: &Rc<Self>, purpose: Purpose) -> Result<(), DiskError> {
-        if self.files.is_in_table() && self.open_packed().await? {
+        if self.open_packed().await? {
             return Ok(());
         }
         Box::pin(self.open_files(purpose)).await

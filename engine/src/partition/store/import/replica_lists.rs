@@ -1,16 +1,15 @@
-//! Reads the files of the replica lists. Each shard maintains its own list, in
-//! `shard/replica_list.rs`.
+//! Reads the replica lists, in which a node of release 0.1.0 recorded the replicas that it has.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::checkpoint::file::OpenLogError;
 use crate::format::{CopyList, FormatError, decode_copy_list};
 use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode};
+use crate::partition::store::open_error::OpenLogError;
 
 /// The subdirectory of the data directory that holds the replica lists.
-pub(crate) const REPLICA_LISTS_DIRECTORY: &str = "copies";
-pub(crate) const LIST_EXTENSION: &str = "list";
+const REPLICA_LISTS_DIRECTORY: &str = "copies";
+const LIST_EXTENSION: &str = "list";
 
 /// Why a replica list could not be read.
 #[derive(Debug, thiserror::Error)]
@@ -40,17 +39,18 @@ pub(crate) async fn listed_replicas<D: Disk>(
     data_directory: &Path,
 ) -> Result<CopyList, ReplicaListError> {
     let mut replicas = BTreeMap::new();
-    for list in lists_in(disk, &data_directory.join(REPLICA_LISTS_DIRECTORY)).await? {
+    for list in replica_lists(disk, data_directory).await? {
         replicas.extend(read_list(disk, &list).await?);
     }
     Ok(replicas)
 }
 
-/// Returns the paths of the replica lists in `directory`.
-pub(crate) async fn lists_in<D: Disk>(
+/// Returns the paths of a data directory's replica lists.
+pub(crate) async fn replica_lists<D: Disk>(
     disk: &D,
-    directory: &Path,
+    data_directory: &Path,
 ) -> Result<Vec<PathBuf>, DiskError> {
+    let directory = &data_directory.join(REPLICA_LISTS_DIRECTORY);
     let entries = match disk.list(directory).await {
         Err(error) if error.is_missing() => return Ok(Vec::new()),
         entries => entries?,
@@ -60,10 +60,7 @@ pub(crate) async fn lists_in<D: Disk>(
 }
 
 /// Makes one replica list durable and decodes it.
-pub(crate) async fn read_list<D: Disk>(
-    disk: &D,
-    path: &Path,
-) -> Result<CopyList, ReplicaListError> {
+async fn read_list<D: Disk>(disk: &D, path: &Path) -> Result<CopyList, ReplicaListError> {
     // A killed process may not have fsynced the file, and an entry that has been acted on must
     // never be lost.
     disk.open(path, OpenMode::Read).await?.sync().await?;

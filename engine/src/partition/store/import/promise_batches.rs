@@ -1,15 +1,15 @@
 //! Reads the promise batches that release 0.1.0 left: files with the promises of many partitions,
-//! which their checkpoints may lack. The table has taken their place, and none is written any more.
+//! which their checkpoints may lack.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::file::OpenLogError;
 use crate::format::{Checkpoint, LedgerEntry, decode_ledger};
 use crate::id::PartitionId;
 use crate::io::disk::{Disk, DiskFile, OpenMode};
 use crate::partition::log::LogContext;
+use crate::partition::store::open_error::OpenLogError;
 
 /// The subdirectory of the data directory that holds the promise batches.
 const PROMISES: &str = "promises";
@@ -44,13 +44,13 @@ impl FoundPromises {
 }
 
 impl<D: Disk> LogContext<D> {
-    /// Deletes batch files whose promises are all in checkpoints. A file that stays behind is
-    /// harmless.
-    pub(crate) async fn remove_promise_batches(&self, paths: &[PathBuf]) {
+    /// Deletes promise batches or replica lists whose content is in the tables. A file that stays
+    /// behind is harmless.
+    pub(crate) async fn remove_imported_files(&self, paths: &[PathBuf]) {
         for path in paths {
             match self.disk.remove(path).await {
                 Err(error) if !error.is_missing() => {
-                    tracing::warn!(%error, "cannot delete an obsolete promise batch");
+                    tracing::warn!(%error, "cannot delete a file that has been imported");
                 }
                 _ => {}
             }
@@ -70,7 +70,7 @@ impl<D: Disk> LogContext<D> {
             path.extension().is_some_and(|extension| extension == expected)
         };
         let unfinished = paths.iter().filter(|path| has_extension(path, UNFINISHED));
-        self.remove_promise_batches(&unfinished.cloned().collect::<Vec<_>>()).await;
+        self.remove_imported_files(&unfinished.cloned().collect::<Vec<_>>()).await;
         let whole: Vec<_> =
             paths.iter().filter(|path| has_extension(path, EXTENSION)).cloned().collect();
         for path in &whole {

@@ -1,0 +1,49 @@
+//! The checkpoint file in a partition's directory.
+
+use std::path::Path;
+
+use crate::format::{Checkpoint, SlotsError, believe_slots};
+use crate::io::disk::{Disk, DiskError};
+use crate::partition::api::open_report::SetAsideReason;
+use crate::partition::context::ShardContext;
+use crate::partition::store::layout::{partition_directory, unless_missing};
+use crate::partition::store::open_error::{OpenLogError, failed};
+use crate::resources::ShardMember;
+use crate::shared::{Row, TableChange};
+
+/// The name of the checkpoint file.
+pub(crate) const CHECKPOINT: &str = "checkpoint";
+
+/// Decodes the newest valid checkpoint from the content of the file in `directory`. It may not be
+/// durable yet.
+pub(crate) fn decode_checkpoint_file(
+    directory: &Path,
+    content: Result<Vec<u8>, DiskError>,
+) -> Result<Checkpoint, OpenLogError> {
+    let path = directory.join(CHECKPOINT);
+    let bytes = content.map_err(|error| failed(directory, error))?;
+    match believe_slots(&bytes) {
+        Ok(believed) => {
+            if let Some(damaged) = believed.damaged {
+                tracing::warn!(path = %path.display(), %damaged,
+                    "one slot of the checkpoint is torn or damaged; using the other one");
+            }
+            Ok(believed.checkpoint)
+        }
+        Err(SlotsError::Newer { newer }) => Err(OpenLogError::Newer { path, source: newer }),
+        Err(error) => Err(OpenLogError::set_aside(directory, SetAsideReason::BadCheckpoint(error))),
+    }
+}
+
+/// Imports the file of one partition, for which the disk had no space at the open.
+pub(crate) async fn import_late<D: Disk, L: ShardMember>(
+    context: &ShardContext<D, L>,
+    checkpoint: &Checkpoint,
+) -> Result<(), DiskError> {
+    let row = TableChange::Row(checkpoint.partition, Row::of(checkpoint));
+    context.store.shared.table.commit([row]).await?;
+    let directory = partition_directory(&context.directory, &checkpoint.partition);
+    unless_missing(context.disk.remove(&directory.join(CHECKPOINT)).await)?;
+    // The row must not change while a power cut can bring the file back.
+    context.with_file_descriptor(async || context.disk.sync_directory(&directory).await).await
+}
