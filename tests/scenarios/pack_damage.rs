@@ -143,3 +143,38 @@ fn verification_names_the_damaged_pack() {
     assert!(matches!(&faults[..], [it] if it.path == pack && it.kind.is_damage()), "{faults:?}");
     assert_eq!(report.partitions.iter().map(|it| it.records).sum::<u64>(), 5 * 40 - 1);
 }
+
+#[test]
+fn verification_reports_damage_in_either_copy_of_an_index() {
+    let (world, slow) = (RealWorld::new(TARGET), SlowPartitions::new(5, RECORD_BYTES));
+    let pack = closed_packs(&world, &slow).remove(0);
+    let end = world.read_file(&pack).len();
+    for position in [20, BLOCK + 20, end - 2 * BLOCK + 20, end - BLOCK + 20].map(|it| it as u64) {
+        world.flip(&pack, position, 1);
+
+        let report = offline::verify(&world.directory(), None).expect("the scan ends");
+
+        let faults: Vec<_> = report.partitions.iter().flat_map(|it| &it.faults).collect();
+        let [fault] = faults[..] else { panic!("{faults:?}") };
+        assert_eq!((&fault.path, fault.kind.word()), (&pack, "index_copy"));
+        assert_eq!(fault.positions.as_ref().map(|it| it.start.0), Some(position - 20));
+        world.flip(&pack, position, 1);
+    }
+}
+
+#[test]
+fn offline_tools_name_a_table_that_is_gone() {
+    for gone in ["shared", "shared/1.1/0"] {
+        let (world, slow) = (RealWorld::new(TARGET), SlowPartitions::new(5, RECORD_BYTES));
+        closed_packs(&world, &slow);
+        let gone = world.directory().join(gone);
+
+        world.remove_tree(&gone);
+
+        let report = offline::verify(&world.directory(), None).expect("the scan ends");
+        assert!(report.has_damage());
+        assert!(report.partitions.iter().all(|it| it.path.starts_with(&gone)), "{report:?}");
+        let one = offline::verify(&world.directory(), Some(&SlowPartitions::name(0)));
+        assert!(matches!(one, Err(offline::OfflineError::Checkpoint { .. })), "{one:?}");
+    }
+}

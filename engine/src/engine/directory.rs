@@ -14,7 +14,7 @@ use crate::format::{DirectoryMode, FormatError, IDENTITY, Identity};
 use crate::id::{BLOCK_BYTES, NodeId, Position, StorageId};
 use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode, WriteMode};
 use crate::partition::STREAMS;
-use crate::shared::{Layout, SHARED};
+use crate::shared::{Layout, SHARED, SHARED_IS_GONE};
 
 /// An exclusive lock that keeps other engines out of the data directory until it is dropped.
 #[derive(Debug)]
@@ -188,9 +188,8 @@ async fn require_shared<D: Disk>(disk: &D, directory: &Path) -> Result<(), DiskE
     if entries.iter().any(|entry| Layout::parse(&entry.name).is_some()) {
         return Ok(());
     }
-    let text = "the tables and packs are missing; restore them, or start with an empty data \
-                directory";
-    Err(disk_error(DiskOperation::List, &path, io::Error::new(io::ErrorKind::NotFound, text)))
+    let source = io::Error::new(io::ErrorKind::NotFound, SHARED_IS_GONE);
+    Err(disk_error(DiskOperation::List, &path, source))
 }
 
 /// Syncs the ancestors of `directory`. The directory and some of its ancestors may have just been

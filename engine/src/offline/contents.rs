@@ -28,7 +28,8 @@ impl DirectoryContents {
     ///
     /// # Errors
     ///
-    /// [`OfflineError::UnknownPartition`] or [`OfflineError::AmbiguousName`].
+    /// [`OfflineError::UnknownPartition`], [`OfflineError::AmbiguousName`], or
+    /// [`OfflineError::Checkpoint`] if the partition may be in an unreadable table.
     #[expect(clippy::missing_panics_doc, reason = "only a readable checkpoint is found")]
     pub fn id_of(
         &self,
@@ -81,6 +82,12 @@ impl PartitionContents {
         })
     }
 
+    /// Returns the error of an entry that stands for an unreadable table.
+    fn table_error(&self) -> Option<OfflineError> {
+        let Err(CheckpointError::Table { reason }) = &self.checkpoint else { return None };
+        Some(OfflineError::Checkpoint { path: self.path.clone(), reason: reason.clone() })
+    }
+
     /// Returns the path of the checkpoint file. A partition with a row in a table has none.
     #[must_use]
     pub fn checkpoint_path(&self) -> PathBuf {
@@ -113,16 +120,20 @@ pub(super) async fn contents_of<D: Disk>(
 ) -> Result<(DirectoryContents, Tables<D>), OfflineError> {
     let path = directory.join(IDENTITY);
     let identity = read_file(disk, &path).await?;
+    let has_tables = Identity::announces_shared(&identity);
     let identity =
         Identity::decode(&identity).map_err(|source| OfflineError::Identity { path, source })?;
     let layout = list_streams(disk, directory).await?.unwrap_or_default();
     let (tables, mut partitions) =
-        Tables::load(FileIo::new(disk, runtime, None), directory).await?;
+        Tables::load(FileIo::new(disk, runtime, None), directory, has_tables).await?;
+    let lacks_table = partitions.iter().any(|it| it.table_error().is_some());
     let directories = layout.streams.into_iter().flat_map(|stream| stream.partitions);
     for found in directories.filter(|found| !tables.has_row(&found.id)) {
         let checkpoint = match read_file(disk, &found.path.join(CHECKPOINT)).await {
             Ok(slots) => believe_slots(&slots).map_err(CheckpointError::from),
             Err(error) if error.is_missing() && tables.deleted.contains(&found.path) => continue,
+            // Its row is probably in that table, and its files are intact.
+            Err(error) if error.is_missing() && lacks_table => continue,
             Err(error) if error.is_missing() && !found.is_link => {
                 believe_slots(&[]).map_err(Into::into)
             }
@@ -159,9 +170,10 @@ pub(super) fn find<'a>(
         is_meant.then_some(checkpoint.promise)
     };
     let found = contents.partitions.iter().filter(|partition| promise_of(partition).is_some());
-    found.max_by_key(promise_of).ok_or_else(|| OfflineError::UnknownPartition {
-        path: directory.to_owned(),
-        name: name.clone(),
+    found.max_by_key(promise_of).ok_or_else(|| {
+        let unknown =
+            || OfflineError::UnknownPartition { path: directory.to_owned(), name: name.clone() };
+        contents.partitions.iter().find_map(PartitionContents::table_error).unwrap_or_else(unknown)
     })
 }
 

@@ -74,7 +74,9 @@ pub enum FaultKind {
     },
     /// One copy of a shard's table is damaged, and the other one is used. The next open repairs it.
     TableCopy,
-    /// The files of a replica that this cluster node had are gone, including its promise.
+    /// One copy of a pack's index is damaged, and the other one is used.
+    IndexCopy,
+    /// The directory of a partition is gone.
     Missing,
     /// The node's list of replicas cannot be read, so a missing replica would go unnoticed.
     CopyListUnreadable {
@@ -111,6 +113,7 @@ impl FaultKind {
             | FaultKind::CheckpointUnreadable { .. }
             | FaultKind::Missing
             | FaultKind::TableCopy
+            | FaultKind::IndexCopy
             | FaultKind::DuplicateName { .. }
             | FaultKind::CopyListUnreadable { .. }
             | FaultKind::CheckpointSlot { .. } => true,
@@ -133,6 +136,7 @@ impl FaultKind {
             FaultKind::CheckpointUnreadable { .. } => "checkpoint_unreadable",
             FaultKind::CheckpointSlot { .. } => "checkpoint_slot",
             FaultKind::TableCopy => "table_copy",
+            FaultKind::IndexCopy => "index_copy",
             FaultKind::Missing => "missing",
             FaultKind::CopyListUnreadable { .. } => "copy_list_unreadable",
             FaultKind::Torn => "torn",
@@ -152,8 +156,15 @@ impl From<JournalFault> for Fault {
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.path.display())?;
-        if let Some(positions) = &self.positions {
-            write!(f, " bytes {} to {}", positions.start, positions.end)?;
+        match &self.positions {
+            Some(positions)
+                if positions.end == Position::ZERO
+                    && matches!(self.kind, FaultKind::Corrupt { .. }) =>
+            {
+                write!(f, " (missing)")?
+            }
+            Some(positions) => write!(f, " bytes {} to {}", positions.start, positions.end)?,
+            None => {}
         }
         write!(f, ": {}", self.kind)
     }
@@ -184,10 +195,16 @@ impl fmt::Display for FaultKind {
                 write!(f, "one slot is damaged, the other is used: {reason}")
             }
             FaultKind::TableCopy => {
-                write!(f, "damaged; the table's other copy is used, and the next open repairs it")
+                write!(
+                    f,
+                    "missing or damaged; the other copy is used, and the next open repairs it"
+                )
+            }
+            FaultKind::IndexCopy => {
+                write!(f, "damaged; the other copy of the pack's index is used")
             }
             FaultKind::Missing => {
-                write!(f, "gone; the partition is offline until the directory is restored")
+                write!(f, "gone; the partition is offline until it is put back or deleted")
             }
             FaultKind::CopyListUnreadable { reason } => {
                 write!(f, "replica list unreadable: {reason}")
@@ -196,7 +213,7 @@ impl fmt::Display for FaultKind {
             FaultKind::Footer => write!(f, "no valid index; it is rebuilt when needed"),
             FaultKind::UnknownFile => write!(f, "no checkpoint names this file; it is ignored"),
             FaultKind::DuplicateName { other } => {
-                write!(f, "{} has the same name; move one of them out of streams/", other.display())
+                write!(f, "{} has the same name; delete one of them by its id", other.display())
             }
         }
     }

@@ -7,18 +7,20 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use super::contents::{CheckpointError, PartitionContents};
+use super::fault::{Fault, FaultKind};
 use super::task::{OfflineError, Task};
 use crate::format::{
     BelievedCheckpoint, Checkpoint, ClosedSegment, FormatError, PackedSegment, StoredBatch,
 };
-use crate::id::{Offset, PartitionId};
-use crate::io::disk::Disk;
+use crate::id::{Offset, PartitionId, Position};
+use crate::io::disk::{Disk, DiskError};
 use crate::io::runtime::Runtime;
 use crate::journal::DamagedRange;
 use crate::partition::partition_directory;
 use crate::segment::SegmentReadError;
 use crate::shared::{
-    FileIo, Layout, Pack, PackReader, PackedRead, PackedTail, SharedError, load_table, replay_packs,
+    FileIo, Layout, Pack, PackReader, PackedRead, PackedTail, SHARED, SHARED_IS_GONE, SharedError,
+    load_table, replay_packs,
 };
 
 /// The size of each read.
@@ -46,15 +48,21 @@ pub(super) struct Tables<D: Disk> {
 
 impl<D: Disk> Tables<D> {
     /// Reads the tables. Also returns their partitions, and one entry for each unreadable table.
+    /// `are_expected` means that the identity announces tables.
     pub(super) async fn load(
         io: FileIo<D>,
         data_directory: &Path,
+        are_expected: bool,
     ) -> Result<(Tables<D>, Vec<PartitionContents>), OfflineError> {
         let layout = Layout::find(&io, data_directory).await?;
         let (shards, shard_of, doubts, deleted, lost, damaged_copies) = Default::default();
         let reader = PackReader::new(io);
         let mut tables = Tables { reader, shards, shard_of, doubts, deleted, lost, damaged_copies };
         let mut partitions = Vec::new();
+        if are_expected && layout.is_none() {
+            let checkpoint = Err(CheckpointError::Table { reason: SHARED_IS_GONE.to_owned() });
+            partitions.push(PartitionContents { path: data_directory.join(SHARED), checkpoint });
+        }
         let shards =
             layout.iter().flat_map(|it| (0..it.shards).map(|at| it.shard(data_directory, at)));
         for directory in shards {
@@ -113,6 +121,29 @@ impl<D: Disk> Tables<D> {
             }
         }
         Ok(())
+    }
+
+    /// Checks both copies of the index of every pack.
+    pub(super) async fn index_faults(&self) -> Result<Vec<Fault>, DiskError> {
+        let mut faults = Vec::new();
+        for pack in self.shards.iter().flat_map(|shard| &shard.packs) {
+            match self.reader.find_damaged_copy(pack).await {
+                Ok(found) => faults.extend(found.map(|range| Fault {
+                    path: pack.path.clone(),
+                    positions: Some(Position(range.start)..Position(range.end)),
+                    kind: FaultKind::IndexCopy,
+                })),
+                // The partitions that have records in it report the pack.
+                Err(error) if error.is_missing() => {}
+                Err(error) if error.is_out_of_files() => return Err(error),
+                Err(error) => faults.push(Fault {
+                    path: pack.path.clone(),
+                    positions: None,
+                    kind: FaultKind::SegmentUnreadable { reason: error.to_string() },
+                }),
+            }
+        }
+        Ok(faults)
     }
 
     pub(super) fn doubt(&self, partition: &PartitionId) -> Option<DamagedRange> {

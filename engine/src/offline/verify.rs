@@ -138,11 +138,14 @@ impl Task for Verify {
             let missing = missing_copies(&disk, directory, &tables, &report.partitions).await?;
             report.partitions.extend(missing);
         }
-        for path in tables.damaged_copies {
-            let kind = FaultKind::TableCopy;
-            let faults = vec![Fault { path: path.clone(), positions: None, kind }];
-            report.partitions.push(PartitionReport { faults, ..PartitionReport::new(path, None) });
-        }
+        let mut faults =
+            if self.only.is_none() { tables.index_faults().await? } else { Vec::new() };
+        let of_table = |path| Fault { path, positions: None, kind: FaultKind::TableCopy };
+        faults.extend(tables.damaged_copies.into_iter().map(of_table));
+        report.partitions.extend(faults.into_iter().map(|fault| {
+            let of_file = PartitionReport::new(fault.path.clone(), None);
+            PartitionReport { faults: vec![fault], ..of_file }
+        }));
         Ok(report)
     }
 }

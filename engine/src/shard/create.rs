@@ -52,7 +52,8 @@ impl<D: Disk> Shard<D> {
     /// Logs an alarm for each missing partition, and returns their ids.
     pub(super) fn report_missing(&self) -> Vec<PartitionId> {
         let missing: Vec<_> = self.missing.borrow().keys().copied().collect();
-        for id in &missing {
+        // A standalone engine has reported them as offline.
+        for id in missing.iter().filter(|_| !self.context.is_standalone()) {
             let path = partition_directory(&self.context.directory, id);
             tracing::error!(partition = %id, path = %path.display(),
                 "ALARM: the partition's files are missing; it is offline until its directory is \

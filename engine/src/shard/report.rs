@@ -116,7 +116,7 @@ pub enum CreateError {
     /// An offline partition has this name, or may have it. A new partition would hide its records.
     #[error(
         "{name} may be the offline partition at {}; open the engine again once that is readable, \
-         restore it from a backup, or move it away to create a new {name}",
+         or give it up: move away what is left of it, and delete {name} if it is still there",
         path.display()
     )]
     NameSetAside {

@@ -224,7 +224,7 @@ impl<D: Disk> Shard<D> {
                 }
                 Err(OpenLogError::SetAside(set_aside)) => {
                     tracing::error!(partition = %id, path = %set_aside.path.display(),
-                        reason = ?set_aside.reason, "the partition failed to open and is offline");
+                        reason = %set_aside.reason, "the partition failed to open and is offline");
                     opened.offline.push((id, set_aside.clone()));
                     opened.set_aside.push(set_aside);
                     self.offline.borrow_mut().push(id);

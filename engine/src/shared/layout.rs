@@ -19,6 +19,10 @@ use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode};
 /// The subdirectory of the data directory that holds the tables and packs.
 pub(crate) const SHARED: &str = "shared";
 
+/// The error text for a data directory whose identity announces a layout that is not there.
+pub(crate) const SHARED_IS_GONE: &str =
+    "the tables and packs are missing; restore them, or start with an empty data directory";
+
 /// The extension of a layout that is still being built.
 pub(super) const UNFINISHED: &str = "new";
 

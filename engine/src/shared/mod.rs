@@ -14,7 +14,7 @@ mod table;
 
 pub(crate) use error::SharedError;
 pub(crate) use file_io::{FileIo, Reclaim};
-pub(crate) use layout::{Layout, SHARED, ShardDirectory};
+pub(crate) use layout::{Layout, SHARED, SHARED_IS_GONE, ShardDirectory};
 pub(crate) use pack::merge_policy::{UNMERGED_PACKS_MAX, choose_merge};
 pub(crate) use pack::reader::PackReader;
 pub(crate) use pack::replay::{PackedTail, replay_packs};

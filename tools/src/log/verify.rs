@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::cli::LogDirectoryArgs;
 use crate::outcome::Outcome;
+use crate::output::counted;
 use crate::quickstart::report::grouped;
 
 pub(crate) fn run(args: &LogDirectoryArgs, json: bool) -> anyhow::Result<Outcome> {
@@ -29,17 +30,16 @@ pub(crate) fn run(args: &LogDirectoryArgs, json: bool) -> anyhow::Result<Outcome
 
 fn print(out: &mut impl Write, report: &VerifyReport) -> io::Result<()> {
     for partition in &report.partitions {
-        let name = match &partition.name {
-            Some(name) => name.to_string(),
-            None => partition.path.display().to_string(),
-        };
-        writeln!(
-            out,
-            "{name}: {} records in {} bytes of {} segments",
-            grouped(partition.records),
-            grouped(partition.bytes),
-            partition.segments
-        )?;
+        match &partition.name {
+            Some(name) => writeln!(
+                out,
+                "{name}: {} records in {} bytes of {}",
+                grouped(partition.records),
+                grouped(partition.bytes),
+                counted(partition.segments, "segment")
+            )?,
+            None => writeln!(out, "{}:", partition.path.display())?,
+        }
         print_faults(out, &partition.faults)?;
     }
     if !report.journal_faults.is_empty() {

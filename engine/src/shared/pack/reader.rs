@@ -119,6 +119,35 @@ impl<D: Disk> PackReader<D> {
         self.decode_either(pack, block_range(pack, number..number + 1), decode).await
     }
 
+    /// Returns the first byte range of the index that is valid in only one copy. Reads never
+    /// notice damage in the second copy.
+    pub(crate) async fn find_damaged_copy(
+        &self,
+        pack: &Pack,
+    ) -> Result<Option<Range<u64>>, DiskError> {
+        let blocks = pack.entry.index_blocks();
+        let index_bytes = block_range(pack, 0..blocks).end;
+        let starts = pack.entry.index_copies().map(|start| start.0);
+        let mut copies = Vec::new();
+        for start in starts {
+            copies.push(self.bytes(pack, start..start + index_bytes).await?);
+        }
+        let parts = (0..blocks).map(|number| (Some(number), block_range(pack, number..number + 1)));
+        let mut parts = [(None, 0..pack.entry.summary_bytes)].into_iter().chain(parts);
+        Ok(parts.find_map(|(number, range)| {
+            let is_valid = |copy: usize| {
+                let at = usize::try_from(range.start).unwrap_or(usize::MAX);
+                let bytes = copies[copy].get(at..).unwrap_or_default();
+                match number {
+                    Some(number) => decode_index_block(bytes, &pack.entry, number).is_ok(),
+                    None => PackSummary::decode(bytes, &pack.entry).is_ok(),
+                }
+            };
+            let start = starts[usize::from(is_valid(0))];
+            (is_valid(0) != is_valid(1)).then(|| start + range.start..start + range.end)
+        }))
+    }
+
     /// Passes every run of a pack to `visit`, in order.
     pub(crate) async fn for_each_run(
         &self,

@@ -120,7 +120,7 @@ impl FoundPartition {
     pub(super) fn check_missing(&mut self) -> Option<u64> {
         let row = self.row().filter(|row| !self.directory.exists() && row.has_segment_files())?;
         let loss_generation = row.loss_generation;
-        let text = "the partition's files are missing; restore them, or delete the partition";
+        let text = "the partition's files are missing; put them back, or delete the partition";
         let source = std::io::Error::new(std::io::ErrorKind::NotFound, text);
         self.take_offline(DiskError::new(DiskOperation::Open, self.path(), None, source));
         Some(loss_generation)
