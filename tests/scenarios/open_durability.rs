@@ -2,6 +2,8 @@
 //! of a killed process.
 
 use futures_util::future::join_all;
+use palisade_engine::io::disk::DiskOperation;
+use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::{AppendOptions, Engine, Offset, Partition};
 use palisade_tests::simulated::{Crash, FailureContext, crash_in};
 use palisade_tests::world::name;
@@ -120,5 +122,29 @@ fn l6_state_exposed_by_an_open_survives_late_writes_of_a_killed_process() {
         if !is_killed {
             break;
         }
+    }
+}
+
+/// The fsync of one of the three directories above a partition's fails, and the process is killed.
+#[test]
+fn directory_whose_entry_was_not_synced_is_not_reused() {
+    for spared in 0..3 {
+        let world = SimulatedWorld::new(spared);
+        let append = |engine: &Engine| {
+            world.run(world.partition(engine).append(batch(&["a".into()]), Default::default()))
+        };
+        let engine = world.open();
+        world.partition(&engine);
+        let fault = Fault::new(DiskOperation::SyncDirectory, FaultKind::Io);
+        world.storage().inject(fault.after(spared));
+        append(&engine).expect_err("the fsync fails");
+        world.kill(engine);
+        append(&world.open()).expect("no fault occurs");
+
+        world.crash(Crash::LoseUnsynced);
+
+        let engine = world.open();
+        assert!(engine.report().missing.is_empty(), "fsync {spared} failed");
+        assert_eq!(world.partition(&engine).watermarks().log_end, Offset(1));
     }
 }

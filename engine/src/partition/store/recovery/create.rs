@@ -41,10 +41,26 @@ impl<D: Disk> PartitionLog<D> {
         // From the inside out: an entry is durable only if all its parent entries are.
         for above in self.directory.ancestors().skip(1).take(3) {
             let sync = async || context.disk.sync_directory(above).await;
-            syncs.note(context.with_file_descriptor(sync).await)?;
+            if let Err(error) = syncs.note(context.with_file_descriptor(sync).await) {
+                if !error.is_out_of_files() {
+                    self.remove_new_directories().await;
+                }
+                return Err(error);
+            }
         }
         self.files.note_directory();
         Ok(())
+    }
+
+    /// Removes the empty directories whose entries a failed fsync may have lost. The next process
+    /// would reuse them, and its own fsync would succeed without writing those entries.
+    async fn remove_new_directories(&self) {
+        for directory in self.directory.ancestors().take(3) {
+            if let Err(error) = self.context.disk.remove_directory(directory).await {
+                tracing::debug!(%error, "a directory stays after the failed fsync");
+                return;
+            }
+        }
     }
 }
 
