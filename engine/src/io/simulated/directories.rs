@@ -237,7 +237,12 @@ impl DirectoryTree {
     /// directories.
     pub(super) fn collect(&mut self) -> BTreeSet<Inode> {
         let mut live = BTreeSet::from([ROOT]);
-        let mut visit = vec![ROOT];
+        for entry_change in self.changes.iter().flat_map(|change| &change.entry_changes) {
+            live.insert(entry_change.directory);
+            live.extend(entry_change.entry.map(|entry| entry.inode));
+        }
+        // A power cut can bring back a removed directory, together with its entries.
+        let mut visit: Vec<_> = live.iter().copied().collect();
         while let Some(inode) = visit.pop() {
             let Some(directory) = self.directories.get(&inode) else { continue };
             let durable = directory.durable.values().filter_map(|(_, entry)| entry.as_ref());
@@ -246,10 +251,6 @@ impl DirectoryTree {
                     visit.push(entry.inode);
                 }
             }
-        }
-        for entry_change in self.changes.iter().flat_map(|change| &change.entry_changes) {
-            live.insert(entry_change.directory);
-            live.extend(entry_change.entry.map(|entry| entry.inode));
         }
         self.directories.retain(|inode, _| live.contains(inode));
         live
