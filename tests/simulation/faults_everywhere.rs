@@ -81,7 +81,8 @@ fn files_that_fail_to_open_or_to_be_read_lose_nothing() {
 /// L17: the file system fills up, and space is freed later.
 #[test]
 fn full_device_refuses_and_resumes() {
-    for seed in seeds(SEEDS) {
+    // With the last seed, the disk fills up just before the journal does.
+    for seed in seeds(SEEDS).chain(seeds(264_300_006..264_300_007)) {
         let world = World::new(seed);
         world.run(async {
             let opened = world.open().await.expect("an empty device");

@@ -223,6 +223,18 @@ impl<D: Disk, O> Journal<D, O> {
                 || (in_flight < FRAMES_IN_FLIGHT_MAX && self.pending_bytes() >= FRAME_BYTES_TARGET))
     }
 
+    /// Returns whether all pending entries and one more batch can be written without freeing any
+    /// space first, which a full disk would prevent.
+    #[inline]
+    pub(crate) fn has_space_for(&self, batch_bytes: usize) -> bool {
+        if self.waiting.is_empty() && self.frames.has_room(batch_bytes) {
+            return true;
+        }
+        // Each frame is padded to a block.
+        let pending_bytes = if self.pending() == 0 { 0 } else { self.pending_bytes() / 8 * 9 };
+        self.fits((pending_bytes + frame_for(batch_bytes)).next_multiple_of(BLOCK_BYTES))
+    }
+
     /// Returns the buffer size that lets the open frame take one more batch, or `None` if there is
     /// no space for it. Enough space stays free for a queued owner, which would otherwise starve.
     pub(crate) fn size_for_batch(&self, batch_bytes: usize) -> Option<usize> {

@@ -93,8 +93,8 @@ impl<D: Disk> PartitionLog<D> {
         self.context.resume_store();
     }
 
-    /// Schedules a retry after a failed allocation. At most one retry is pending.
-    pub(crate) fn retry_after_memory(self: &Rc<Self>) {
+    /// Schedules a retry when memory or journal space is short. At most one retry is pending.
+    pub(crate) fn resume_later(self: &Rc<Self>) {
         if !self.tasks.claim(Task::Resume) {
             return;
         }

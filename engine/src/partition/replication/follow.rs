@@ -104,7 +104,7 @@ impl<D: Disk> PartitionLog<D> {
                         buffer.or_else(|| self.context.memory.allocate_for_append(bytes_min));
                     let Some(buffer) = buffer else {
                         match self.context.memory.could_allocate(bytes_min) {
-                            true => self.retry_after_memory(),
+                            true => self.resume_later(),
                             false => self.stop_following_for_memory(bytes_min),
                         }
                         break;
@@ -214,7 +214,7 @@ impl<D: Disk> PartitionLog<D> {
             let bytes = entry.bytes.len();
             let is_full = state.store.buffered_bytes() >= self.context.limits.gathered_bytes_max;
             if is_full || !state.store.has_space(&self.context, bytes) {
-                state.store.want_space(bytes);
+                self.want_space(state, bytes);
                 return Step::Blocked;
             }
             let is_framed =
@@ -234,6 +234,7 @@ impl<D: Disk> PartitionLog<D> {
                 true => self.journal_entry(state, entry),
                 false => append_entry(state, entry),
             }
+            self.claim_journal_space(state);
             message.pass();
             self.context.counters.followed_bytes.add(bytes as u64);
         }

@@ -154,11 +154,6 @@ impl<D: Disk> LogStore<D> {
         })
     }
 
-    /// Asks the store to allocate space for a batch that waits.
-    pub(crate) fn want_space(&mut self, batch_bytes: usize) {
-        self.segments.want_space(batch_bytes);
-    }
-
     pub(crate) fn forget_wanted_space(&mut self) {
         self.segments.forget_wanted_space();
     }

@@ -5,7 +5,7 @@
 //!
 //! | the log asks to | by |
 //! |---|---|
-//! | reserve space | `LogStore::{has_space, want_space}`, `allocate_if_due` |
+//! | reserve space | `LogStore::has_space`, `want_space`, `claim_journal_space`, `allocate_if_due` |
 //! | buffer an entry | `LogStore::{open_buffer, push, push_entry, push_marker}` |
 //! | journal a small batch at once | `reserve_in_frame`, `push_to_frame` |
 //! | write what is buffered | `submit` |

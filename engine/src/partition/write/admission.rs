@@ -159,7 +159,7 @@ impl<D: Disk> PartitionLog<D> {
                     return;
                 }
                 if !state.store.has_space(&self.context, bytes) {
-                    state.store.want_space(bytes);
+                    self.want_space(&mut state, bytes);
                     return;
                 }
                 state.pipeline.pop_waiting().expect("an append is waiting")

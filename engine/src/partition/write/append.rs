@@ -63,7 +63,7 @@ impl<D: Disk> PartitionLog<D> {
             Ok(Admission::Now) => self.admit(batch, options, reply),
             Ok(Admission::Queued) => {
                 let mut state = self.state.borrow_mut();
-                state.store.want_space(batch.bytes());
+                self.want_space(&mut state, batch.bytes());
                 let append = QueuedAppend { batch, options, reply };
                 state.pipeline.push_waiting(append, &self.context.load.spare_queues);
                 drop(state);
@@ -175,6 +175,7 @@ impl<D: Disk> PartitionLog<D> {
             }
             (_, batch) => state.store.push(&batch, stamp),
         }
+        self.claim_journal_space(state);
         self.schedule_submit();
     }
 }

@@ -12,7 +12,7 @@ use crate::journal::{EntrySpan, LONG_ENTRY_BYTES_MIN};
 use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::store::segments::open_segment::WritableSegment;
 use crate::partition::store::write::group_commit::{GatheredBytes, GroupsInFlight};
-use crate::partition::store::write::route::{Situation, Way, choose};
+use crate::partition::store::write::route::{DIRECT_BYTES_MIN, Situation, Way, choose};
 use crate::partition::write::pipeline::AckAt;
 
 /// The largest batch that skips the write buffer. A few larger ones make a direct group.
@@ -43,6 +43,7 @@ impl<D: Disk> PartitionLog<D> {
             || context.store.small_writes.get() > own_small();
         // With many partitions these lookups miss the CPU cache, and cannot change the route.
         let is_alone = !has_journaled && !is_crowded;
+        let is_unjournaled = bytes == 0 || bytes >= DIRECT_BYTES_MIN;
         Situation {
             gathered: GatheredBytes(bytes),
             in_flight: GroupsInFlight(state.store.in_flight.writing()),
@@ -51,7 +52,7 @@ impl<D: Disk> PartitionLog<D> {
             is_crowded,
             is_allocated: is_alone
                 && state.store.segments.active().is_some_and(WritableSegment::is_allocated),
-            has_journal: journal.is_ready(),
+            has_journal: journal.is_ready() && (is_unjournaled || journal.has_space_for(bytes)),
             is_expecting: is_alone && state.pipeline.wants_linger(|| context.clock.now().boottime),
         }
     }
@@ -111,6 +112,28 @@ impl<D: Disk> PartitionLog<D> {
         }
         if state.role.is_leader() {
             journal.add_leader(self);
+        }
+    }
+
+    /// Asks the store for space for a batch that has to wait.
+    pub(crate) fn want_space(self: &Rc<Self>, state: &mut LogState<D>, batch_bytes: usize) {
+        state.store.segments.want_space(batch_bytes);
+        let context = &self.context;
+        let is_journal_full = || {
+            let journal = context.store.journal.borrow();
+            journal.is_ready() && !journal.has_space_for(batch_bytes)
+        };
+        if state.store.is_packed() && context.may_pack(batch_bytes) && is_journal_full() {
+            context.flush_if_idle();
+            self.resume_later();
+        }
+    }
+
+    /// Counts the write buffer of a packed partition against the journal's space, before the next
+    /// batch of any partition is admitted.
+    pub(crate) fn claim_journal_space(self: &Rc<Self>, state: &mut LogState<D>) {
+        if state.store.is_packed() && !state.store.buffer.is_empty() {
+            self.wait_for_frame(state);
         }
     }
 

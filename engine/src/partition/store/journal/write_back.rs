@@ -76,7 +76,7 @@ impl<D: Disk> PartitionLog<D> {
                 return Some((plan, extent));
             }
             if plan.bytes == first_bytes {
-                self.retry_after_memory();
+                self.resume_later();
                 return None;
             }
             // If the arena is fragmented, try a smaller group.

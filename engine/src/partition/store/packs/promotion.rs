@@ -30,9 +30,14 @@ impl<D: Disk> LogContext<D> {
     /// Returns whether a packed partition may admit a batch.
     #[inline]
     pub(in crate::partition::store) fn can_pack(&self, batch_bytes: usize) -> bool {
-        self.fits_in_journal(batch_bytes)
-            && self.store.shared.space.is_enough()
-            && self.store.journal.borrow().is_ready()
+        let journal = self.store.journal.borrow();
+        self.may_pack(batch_bytes) && journal.is_ready() && journal.has_space_for(batch_bytes)
+    }
+
+    /// Returns whether a batch is small enough for the journal, and the disk has space for a pack.
+    #[inline]
+    pub(in crate::partition::store) fn may_pack(&self, batch_bytes: usize) -> bool {
+        self.fits_in_journal(batch_bytes) && self.store.shared.space.is_enough()
     }
 
     #[inline]

@@ -27,7 +27,7 @@ pub struct Situation {
     /// Whether the active segment is allocated but not zero-filled. A small write there takes twice
     /// as long as one to the journal.
     pub is_allocated: bool,
-    /// Whether the shard has a usable journal.
+    /// Whether the shard has a usable journal with space for the group.
     pub has_journal: bool,
     /// Whether to linger, because callers that were just acknowledged are likely to append again.
     pub is_expecting: bool,
