@@ -42,7 +42,7 @@ const JOURNAL_BYTES: u64 = 256 << 10;
 const SEED_VARIABLE: &str = "PALISADE_SIMULATION_SEED";
 
 /// In a world whose seed has this bit, the partitions have rows and start packed.
-const PACKED: u64 = 1 << 40;
+pub(crate) const PACKED: u64 = 1 << 40;
 
 /// The seeds to run: those given, unless the environment names others. Each also runs packed.
 pub(crate) fn seeds(ordinary: Range<u64>) -> impl Iterator<Item = u64> {

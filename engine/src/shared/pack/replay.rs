@@ -56,6 +56,8 @@ impl PackedTail {
 
 /// Extends `tails` by the uncovered `packs`. Calls `note` with the index of a tail for each batch
 /// header that was read.
+///
+/// An I/O error fails the replay. It may be transient, and a loss is recorded for good.
 pub(crate) async fn replay_packs<D: Disk>(
     reader: &PackReader<D>,
     packs: &[Rc<Pack>],
@@ -80,8 +82,7 @@ pub(crate) async fn replay_packs<D: Disk>(
                 continue;
             }
             let bytes = match cursor.read(reader, pack, &run).await {
-                Err(error) if error.is_out_of_files() => return Err(error.into()),
-                // The device's error shows as damage below.
+                Err(error) if !error.is_missing() => return Err(error.into()),
                 read => read.unwrap_or_default(),
             };
             for part in run_parts(&run, bytes) {
@@ -95,6 +96,7 @@ pub(crate) async fn replay_packs<D: Disk>(
             }
         }
         match listed {
+            Err(SharedError::Disk(error)) if !error.is_missing() => return Err(error.into()),
             Err(error) if error.is_inconclusive() => return Err(error),
             Err(error) => {
                 tracing::error!(%error, "cannot read the index of a pack; its records are lost");
