@@ -1,6 +1,8 @@
 //! Write-back of journaled groups to their segments. Many groups share one sync, and the journal
 //! keeps each group until that sync completes.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use futures_util::future::join_all;
 use palisade_engine::error::AppendError;
@@ -219,5 +221,34 @@ fn write_that_fails_during_close_blocks_no_other_partition() {
 
         drop(appends);
         assert_eq!(report.unclean.len(), 1, "after {spared} writes: {report:?}");
+    }
+}
+
+/// A queued group must enter the frame even if the groups queued behind it leave no space for one
+/// more. Otherwise both are queued again, and the shard spins.
+#[test]
+fn large_and_small_groups_take_turns_in_a_nearly_full_journal() {
+    for seed in 0..10 {
+        let world = SimulatedWorld::new(seed);
+        let engine = world.open_as(|config| config.limits.journal_bytes = 128 << 10);
+        let engine = engine.expect("the engine opens");
+        let logs = ["s/0", "s/1"].map(|it| world.run(engine.open_partition(&name(it))));
+        let [small, large] = logs.map(|log| log.expect("the open succeeds"));
+        let send = |log: &Partition, bytes: usize| {
+            log.append(batch(&[vec![0; bytes].into()]), AppendOptions::default())
+        };
+        world.run(send(&small, 80_000)).expect("no fault occurs");
+        let mut random = fastrand::Rng::with_seed(seed);
+
+        for _ in 0..50 {
+            // The large group is queued last, while a small write to its own segment is in flight.
+            world.run(send(&large, 80_000)).expect("no fault occurs");
+            world.runtime().run_for(Duration::from_millis(100));
+            let first = send(&large, 100);
+            world.runtime().run_for(Duration::from_micros(random.u64(1..100)));
+            let appends = [first, send(&small, 5 << 10), send(&large, random.usize(8_000..31_000))];
+
+            assert!(world.run(join_all(appends)).iter().all(Result::is_ok), "seed {seed}");
+        }
     }
 }

@@ -156,10 +156,15 @@ impl<D: Disk> PartitionLog<D> {
     pub(super) fn fill_frame(self: &Rc<Self>) -> FillOutcome {
         let state = &mut *self.state.borrow_mut();
         let journal = &self.context.store.journal;
+        // Only the frame's room counts here. The journal's space was checked when the partition was
+        // queued, and the partitions queued since then must not take it away.
+        let is_routed_here = |state: &LogState<D>| {
+            let inputs = self.route_inputs(state, state.store.buffer.bytes());
+            choose(Situation { has_journal: true, ..inputs }) == Way::Journal
+        };
         while let Some(bytes) = state.store.buffer.oldest_bytes()
             && state.lifecycle.is_running()
-            && (state.store.segments.is_packed()
-                || choose(self.route_inputs(state, state.store.buffer.bytes())) == Way::Journal)
+            && (state.store.segments.is_packed() || is_routed_here(state))
         {
             if !journal.borrow().frames.has_room(bytes - GROUP_HEADER_BYTES) {
                 let bytes = state.store.buffer.bytes();
