@@ -35,6 +35,9 @@ const STOPPED_PPM: i32 = -1_000_000;
 /// How long an operator takes to issue or repeat a command.
 const OPERATOR_PAUSE: Duration = Duration::from_millis(300);
 
+/// The longest delay of a write on a slow disk.
+const SLOW_WRITE_MS_MAX: u64 = 900;
+
 /// How often each fault was injected, by name.
 pub type FaultCounts = BTreeMap<&'static str, u64>;
 
@@ -95,8 +98,9 @@ impl Faults<'_> {
                 self.restart(&node);
             }
         }
-        // An operation that was already in flight can still report its injected error.
-        self.runtime.run_for(OPERATOR_PAUSE);
+        // An operation that was already in flight can still report its injected error, even behind
+        // a slow write of the same commit.
+        self.runtime.run_for(OPERATOR_PAUSE + Duration::from_millis(SLOW_WRITE_MS_MAX));
         for node in self.cluster.nodes.clone() {
             if node.running().is_some_and(|running| has_stopped(&running)) {
                 self.restart(&node);
@@ -175,7 +179,8 @@ impl Faults<'_> {
         self.count("slow_disks", format!("the disk of {} is slow", node.name));
         let storage = node.machine().storage().clone();
         for _ in 0..self.random.u64(1..12) {
-            let delay = FaultKind::Delay(Duration::from_millis(self.random.u64(1..900)));
+            let delay =
+                FaultKind::Delay(Duration::from_millis(self.random.u64(1..SLOW_WRITE_MS_MAX)));
             let spared = self.random.u64(..40);
             storage.inject(Fault::new(DiskOperation::Write, delay).after(spared));
         }
