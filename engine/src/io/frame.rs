@@ -32,7 +32,7 @@ pub(super) struct OutgoingFrame {
 
 impl OutgoingFrame {
     /// Builds a frame from the concatenation of `parts`.
-    pub(super) fn new(mut parts: Vec<Bytes>) -> Result<OutgoingFrame, TooLarge> {
+    pub(super) fn new(parts: Vec<Bytes>) -> Result<OutgoingFrame, TooLarge> {
         let bytes: usize = parts.iter().map(Bytes::len).sum();
         let length = match u32::try_from(bytes) {
             Ok(length) if bytes <= FRAME_BYTES_MAX => length,
@@ -41,10 +41,16 @@ impl OutgoingFrame {
                 return Err(TooLarge { bytes: bytes as u64, bytes_max });
             }
         };
+        let mut frame = OutgoingFrame::unframed(parts);
+        frame.rest.push(Bytes::copy_from_slice(&length.to_le_bytes()));
+        Ok(frame)
+    }
+
+    /// Sends `parts` as they are, without a length prefix.
+    pub(super) fn unframed(mut parts: Vec<Bytes>) -> OutgoingFrame {
         parts.retain(|part| !part.is_empty());
         parts.reverse();
-        parts.push(Bytes::copy_from_slice(&length.to_le_bytes()));
-        Ok(OutgoingFrame { rest: parts })
+        OutgoingFrame { rest: parts }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -89,6 +95,11 @@ impl FrameBuffer {
         }
         self.bytes.advance(PREFIX_BYTES);
         Ok(Some(self.bytes.split_to(length).freeze()))
+    }
+
+    /// Splits off all buffered bytes, if there are any.
+    pub(super) fn next_bytes(&mut self) -> Option<Bytes> {
+        (!self.bytes.is_empty()).then(|| self.bytes.split().freeze())
     }
 
     /// Takes the buffer out for a receive that appends to it. The buffer has spare capacity for the

@@ -9,7 +9,7 @@
 //! | seam | provides |
 //! |---|---|
 //! | [`disk::Disk`] | files, directories and syncs, with buffers from an [`arena::Arena`] |
-//! | [`transport::Transport`] | ordered, framed connections |
+//! | [`transport::Transport`] | connections that carry frames, or a [`ByteStream`] |
 //! | [`runtime::Runtime`] | single-threaded tasks and timers |
 //! | [`clock::Clock`] | lease clocks and wall time |
 //!
@@ -20,6 +20,7 @@
 pub mod arena;
 #[doc(hidden)]
 pub mod blocking;
+mod byte_stream;
 pub mod clock;
 #[doc(hidden)]
 pub mod conformance;
@@ -56,6 +57,7 @@ mod tasks;
 pub mod transport;
 pub(crate) mod zeros;
 
+pub use byte_stream::ByteStream;
 #[doc(inline)]
 pub use environment::{Environment, ShardMain, StartError, ThreadOptions};
 pub use failed_syncs::FailedSyncs;

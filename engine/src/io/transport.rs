@@ -1,13 +1,17 @@
-//! The transport seam: ordered frames between processes, over connections that may fail at any
-//! time.
+//! The transport seam: ordered frames or bytes between processes, over connections that may fail at
+//! any time.
 
 use std::future::Future;
 use std::net::SocketAddr;
+use std::ops::Range;
 
 use bytes::Bytes;
 
 /// The maximum frame size. A larger length prefix closes the connection before the frame is read.
 pub const FRAME_BYTES_MAX: usize = 16 << 20;
+
+/// The most bytes in one frame of a transport that carries a byte stream in frames.
+const PIECE_BYTES_MAX: usize = 64 << 10;
 
 /// Opens and accepts connections. Each thread has its own, and it is not `Send`.
 pub trait Transport: Clone + std::fmt::Debug + 'static {
@@ -35,6 +39,23 @@ pub trait Transport: Clone + std::fmt::Debug + 'static {
         &self,
         address: SocketAddr,
     ) -> impl Future<Output = Result<Self::Connection, TransportError>>;
+
+    /// Takes over a connection that another thread has [detached](Connection::detach).
+    ///
+    /// # Errors
+    ///
+    /// [`TransportError`]: this transport cannot use the socket, which is closed.
+    fn attach(&self, detached: DetachedConnection) -> Result<Self::Connection, TransportError> {
+        let source = std::io::ErrorKind::Unsupported.into();
+        Err(TransportError::Io { operation: "attach", address: detached.peer, source })
+    }
+}
+
+/// A connection on its way to another thread. Dropping it closes its socket.
+#[derive(Debug)]
+pub struct DetachedConnection {
+    pub(super) socket: socket2::Socket,
+    pub(super) peer: SocketAddr,
 }
 
 /// Accepts connections.
@@ -55,6 +76,10 @@ pub trait Listener: 'static {
 
 /// A bidirectional stream of frames. Clones share the connection, so one task can send while
 /// another receives.
+///
+/// A protocol with its own framing uses the byte methods instead, usually through a
+/// [`ByteStream`](super::ByteStream). On TCP they add nothing to the stream. Their defaults carry
+/// the bytes in frames, so on any other transport both ends must use them.
 pub trait Connection: Clone + 'static {
     /// Returns the peer's address.
     fn peer(&self) -> SocketAddr;
@@ -93,6 +118,55 @@ pub trait Connection: Clone + 'static {
         bytes_max: usize,
     ) -> impl Future<Output = Result<Option<Bytes>, TransportError>>;
 
+    /// Sends the concatenation of `parts` without framing. Only one task may send at a time.
+    ///
+    /// # Errors
+    ///
+    /// As for [`send`](Self::send).
+    fn send_bytes(&self, parts: Vec<Bytes>) -> impl Future<Output = Result<(), TransportError>> {
+        async move {
+            for mut part in parts {
+                while !part.is_empty() {
+                    self.send(vec![part.split_to(part.len().min(PIECE_BYTES_MAX))]).await?;
+                }
+            }
+            Ok(())
+        }
+    }
+
+    /// Receives at least one byte, or `None` if the peer has closed the connection. Dropping the
+    /// future loses no data.
+    ///
+    /// # Errors
+    ///
+    /// [`TransportError`]: the connection has failed.
+    fn receive_bytes(&self) -> impl Future<Output = Result<Option<Bytes>, TransportError>> {
+        self.receive()
+    }
+
+    /// Fills `range` of `buffer` with the next bytes. Returns the buffer, and any bytes that were
+    /// received after them. Dropping the future loses data.
+    ///
+    /// # Errors
+    ///
+    /// [`TransportError`]: the connection failed or ended first.
+    fn receive_into<B: AsMut<[u8]> + 'static>(
+        &self,
+        buffer: B,
+        range: Range<usize>,
+    ) -> impl Future<Output = Result<(B, Bytes), TransportError>> {
+        super::byte_stream::copy_into(self, buffer, range)
+    }
+
+    /// Gives up the connection, so that another thread can [attach](Transport::attach) it. This
+    /// value and its clones must not be used any more, but closing them is harmless.
+    ///
+    /// Returns `None` and changes nothing if the transport cannot move connections, or if a receive
+    /// is in flight or has buffered bytes.
+    fn detach(&self) -> Option<DetachedConnection> {
+        None
+    }
+
     /// Closes the connection immediately. Pending and later calls fail or return `None`.
     fn close(&self);
 }
@@ -104,7 +178,7 @@ pub enum TransportError {
     /// A socket call failed, or the peer aborted the connection.
     #[error("{operation} {address}: {source}")]
     Io {
-        /// `listen`, `connect`, `accept`, `send` or `receive`.
+        /// `listen`, `connect`, `accept`, `attach`, `send` or `receive`.
         operation: &'static str,
         /// The local address for a listener, otherwise the peer's address.
         address: SocketAddr,

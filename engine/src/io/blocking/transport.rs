@@ -2,17 +2,21 @@
 
 use std::io::IoSlice;
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
+use socket2::SockRef;
 use tokio::io::Interest;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::Mutex;
 
+use crate::io::byte_stream::{copy_into, ended_early};
 use crate::io::frame::{FrameBuffer, OutgoingFrame, TooLarge};
 use crate::io::sockets::{self, failed};
-use crate::io::transport::{Connection, Listener, Transport, TransportError};
+use crate::io::transport::{Connection, DetachedConnection, Listener, Transport, TransportError};
 
 /// The maximum number of frame parts in one `sendmsg` call.
 const SLICES_MAX: usize = 64;
@@ -46,6 +50,13 @@ impl Transport for TokioTransport {
         let socket = TcpSocket::from_std_stream(socket.into());
         let stream = socket.connect(address).await.map_err(failed("connect", address))?;
         Ok(TokioConnection::new(stream, address))
+    }
+
+    fn attach(&self, detached: DetachedConnection) -> Result<TokioConnection, TransportError> {
+        let DetachedConnection { socket, peer } = detached;
+        socket.set_nonblocking(true).map_err(failed("attach", peer))?;
+        let stream = TcpStream::from_std(socket.into()).map_err(failed("attach", peer))?;
+        Ok(TokioConnection::new(stream, peer))
     }
 }
 
@@ -82,30 +93,20 @@ struct ConnectionState {
     peer: SocketAddr,
     receiver: Mutex<FrameBuffer>,
     sender: Mutex<()>,
+    /// Whether another thread uses the socket now, so that it must not be shut down.
+    is_detached: AtomicBool,
 }
 
 impl TokioConnection {
     fn new(stream: TcpStream, peer: SocketAddr) -> TokioConnection {
         let (receiver, sender) = (Mutex::default(), Mutex::default());
-        TokioConnection { shared: Arc::new(ConnectionState { stream, peer, receiver, sender }) }
-    }
-
-    fn too_large(&self, over: TooLarge) -> TransportError {
-        TransportError::FrameTooLarge {
-            address: self.shared.peer,
-            bytes: over.bytes,
-            bytes_max: over.bytes_max,
+        let is_detached = AtomicBool::new(false);
+        TokioConnection {
+            shared: Arc::new(ConnectionState { stream, peer, receiver, sender, is_detached }),
         }
     }
-}
 
-impl Connection for TokioConnection {
-    fn peer(&self) -> SocketAddr {
-        self.shared.peer
-    }
-
-    async fn send(&self, parts: Vec<Bytes>) -> Result<(), TransportError> {
-        let frame = OutgoingFrame::new(parts).map_err(|over| self.too_large(over))?;
+    async fn send_all(&self, frame: OutgoingFrame) -> Result<(), TransportError> {
         let _turn = self.shared.sender.lock().await;
         // Close the connection if this future is dropped mid-frame. Otherwise the next frame's
         // bytes would follow a partial frame.
@@ -115,10 +116,14 @@ impl Connection for TokioConnection {
         Ok(())
     }
 
-    async fn receive_up_to(&self, bytes_max: usize) -> Result<Option<Bytes>, TransportError> {
+    /// Receives until `take` finds something in the buffer.
+    async fn receive_until(
+        &self,
+        take: impl Fn(&mut FrameBuffer) -> Result<Option<Bytes>, TooLarge>,
+    ) -> Result<Option<Bytes>, TransportError> {
         let mut frames = self.shared.receiver.lock().await;
         loop {
-            let next = frames.next_frame(bytes_max).map_err(|over| {
+            let next = take(&mut frames).map_err(|over| {
                 self.close();
                 self.too_large(over)
             })?;
@@ -143,8 +148,74 @@ impl Connection for TokioConnection {
         }
     }
 
+    /// Returns whether the next bytes of the stream are still in the socket.
+    fn is_drained(&self) -> bool {
+        self.shared.receiver.try_lock().is_ok_and(|frames| frames.is_between_frames())
+    }
+
+    fn too_large(&self, over: TooLarge) -> TransportError {
+        TransportError::FrameTooLarge {
+            address: self.shared.peer,
+            bytes: over.bytes,
+            bytes_max: over.bytes_max,
+        }
+    }
+}
+
+impl Connection for TokioConnection {
+    fn peer(&self) -> SocketAddr {
+        self.shared.peer
+    }
+
+    async fn send(&self, parts: Vec<Bytes>) -> Result<(), TransportError> {
+        let frame = OutgoingFrame::new(parts).map_err(|over| self.too_large(over))?;
+        self.send_all(frame).await
+    }
+
+    async fn send_bytes(&self, parts: Vec<Bytes>) -> Result<(), TransportError> {
+        self.send_all(OutgoingFrame::unframed(parts)).await
+    }
+
+    async fn receive_up_to(&self, bytes_max: usize) -> Result<Option<Bytes>, TransportError> {
+        self.receive_until(|frames| frames.next_frame(bytes_max)).await
+    }
+
+    async fn receive_bytes(&self) -> Result<Option<Bytes>, TransportError> {
+        self.receive_until(|frames| Ok(frames.next_bytes())).await
+    }
+
+    async fn receive_into<B: AsMut<[u8]> + 'static>(
+        &self,
+        mut buffer: B,
+        mut range: Range<usize>,
+    ) -> Result<(B, Bytes), TransportError> {
+        if !self.is_drained() {
+            return copy_into(self, buffer, range).await;
+        }
+        let ConnectionState { stream, peer, .. } = &*self.shared;
+        while !range.is_empty() {
+            stream.readable().await.map_err(failed("receive", *peer))?;
+            match stream.try_read(&mut buffer.as_mut()[range.clone()]) {
+                Ok(0) => return Err(ended_early(self)),
+                Ok(received) => range.start += received,
+                Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {}
+                Err(error) => return Err(failed("receive", *peer)(error)),
+            }
+        }
+        Ok((buffer, Bytes::new()))
+    }
+
+    fn detach(&self) -> Option<DetachedConnection> {
+        let duplicate = || SockRef::from(&self.shared.stream).try_clone();
+        let socket = self.is_drained().then(duplicate)?.ok()?;
+        self.shared.is_detached.store(true, Ordering::Relaxed);
+        Some(DetachedConnection { socket, peer: self.shared.peer })
+    }
+
     fn close(&self) {
-        sockets::shut_down(&self.shared.stream);
+        if !self.shared.is_detached.load(Ordering::Relaxed) {
+            sockets::shut_down(&self.shared.stream);
+        }
     }
 }
 

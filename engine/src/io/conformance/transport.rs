@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use futures_util::future::{join, join_all};
 
+use crate::io::ByteStream;
 use crate::io::transport::{Connection, FRAME_BYTES_MAX, Listener, Transport, TransportError};
 
 /// Checks `transport`, listening on `address`, whose port must be 0.
@@ -27,6 +28,7 @@ pub async fn check_transport<T: Transport>(transport: &T, address: SocketAddr) {
     dropped_receive_loses_nothing(transport, &listener).await;
     dropped_send_leaves_no_broken_frame(transport, &listener).await;
     dropped_accept_loses_nothing(transport, &listener).await;
+    byte_stream_ignores_the_boundaries_of_writes(transport, &listener).await;
     closing_ends_both_sides(transport, &listener).await;
     last_clone_dropped_closes(transport, &listener).await;
     addresses_are_exclusive(transport, listener).await;
@@ -41,6 +43,41 @@ async fn pair<T: Transport>(
     let dialled = dialled.expect("the listener is bound");
     assert_eq!(dialled.peer(), target);
     (dialled, accepted.expect("the connection is accepted"))
+}
+
+async fn byte_stream_ignores_the_boundaries_of_writes<T: Transport>(
+    transport: &T,
+    listener: &T::Listener,
+) {
+    let (near, far) = pair(transport, listener).await;
+    let (large, mut stream) = (pattern(3, 3 << 20), ByteStream::new(far));
+    let writing = async {
+        let parts = [
+            "one\ntw".into(),
+            "o\n\n".into(),
+            large.clone(),
+            large.clone(),
+            "a long line\nend".into(),
+        ];
+        for part in parts {
+            near.send_bytes(vec![part]).await.expect("the peer reads");
+        }
+        near.close();
+    };
+    let reading = async {
+        for line in ["one", "two", ""] {
+            assert_eq!(stream.read_until(b'\n', 3).await.expect("a line"), Some(line.into()));
+        }
+        assert!(
+            stream.read_exact(large.len()).await.expect("the bytes arrive") == Some(large.clone())
+        );
+        assert!(stream.read_into(vec![0; large.len()]).await.expect("the bytes arrive") == large);
+        let long = stream.read_until(b'\n', 3).await;
+        assert!(matches!(long, Err(TransportError::FrameTooLarge { .. })), "{long:?}");
+        assert_eq!(stream.read_until(b'\n', 99).await.expect("a line"), Some("a long line".into()));
+        assert!(stream.read_exact(4).await.is_err(), "the stream ends inside these bytes");
+    };
+    join(writing, reading).await;
 }
 
 /// Returns `length` bytes that vary by position and by `seed`.

@@ -3,8 +3,9 @@
 //! The transport tracks all of its sockets, so that it can end their pending operations at
 //! shutdown.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::os::fd::AsRawFd;
 use std::rc::{Rc, Weak};
 
@@ -15,10 +16,11 @@ use tokio::sync::Mutex;
 
 use super::operation::{Operation, submit};
 use super::outgoing::Outgoing;
+use crate::io::byte_stream::{copy_into, ended_early};
 use crate::io::frame::{FrameBuffer, OutgoingFrame, TooLarge};
 use crate::io::in_flight::InFlight;
 use crate::io::sockets::{self, failed};
-use crate::io::transport::{Connection, Listener, Transport, TransportError};
+use crate::io::transport::{Connection, DetachedConnection, Listener, Transport, TransportError};
 
 /// `POLLIN`. Source: poll(2).
 const POLLIN: u32 = 1;
@@ -66,6 +68,7 @@ impl RingTransport {
                 in_flight: self.shared.in_flight.clone(),
                 receiver: Mutex::default(),
                 sender: Mutex::default(),
+                is_detached: Cell::new(false),
             }),
         }
     }
@@ -103,6 +106,12 @@ impl Transport for RingTransport {
         answer.map_err(failed("connect", address))?;
         close_guard.disarm();
         Ok(self.connection(socket, address))
+    }
+
+    fn attach(&self, detached: DetachedConnection) -> Result<RingConnection, TransportError> {
+        let DetachedConnection { socket, peer } = detached;
+        socket.set_nonblocking(false).map_err(failed("attach", peer))?;
+        Ok(self.connection(self.keep(socket), peer))
     }
 }
 
@@ -190,6 +199,8 @@ struct ConnectionState {
     in_flight: InFlight,
     receiver: Mutex<Receiver>,
     sender: Mutex<()>,
+    /// Whether another thread uses the socket now, so that it must not be shut down.
+    is_detached: Cell<bool>,
 }
 
 #[derive(Default)]
@@ -212,64 +223,126 @@ impl Connection for RingConnection {
 
     async fn send(&self, parts: Vec<Bytes>) -> Result<(), TransportError> {
         let frame = OutgoingFrame::new(parts).map_err(|over| self.shared.too_large(over))?;
-        let _turn = self.shared.sender.lock().await;
+        self.shared.send(frame).await
+    }
+
+    async fn send_bytes(&self, parts: Vec<Bytes>) -> Result<(), TransportError> {
+        self.shared.send(OutgoingFrame::unframed(parts)).await
+    }
+
+    async fn receive_up_to(&self, bytes_max: usize) -> Result<Option<Bytes>, TransportError> {
+        self.shared.receive(|frames| frames.next_frame(bytes_max)).await
+    }
+
+    async fn receive_bytes(&self) -> Result<Option<Bytes>, TransportError> {
+        self.shared.receive(|frames| Ok(frames.next_bytes())).await
+    }
+
+    async fn receive_into<B: AsMut<[u8]> + 'static>(
+        &self,
+        buffer: B,
+        mut range: Range<usize>,
+    ) -> Result<(B, Bytes), TransportError> {
+        if !self.shared.is_drained() {
+            return copy_into(self, buffer, range).await;
+        }
+        // Boxed, so that the buffer stays in place when the operation moves.
+        let mut buffers = (Box::new(buffer), Rc::clone(&self.shared.socket));
+        while !range.is_empty() {
+            let room = &mut (*buffers.0).as_mut()[range.clone()];
+            let length = u32::try_from(room.len()).unwrap_or(u32::MAX);
+            let fd = types::Fd(self.shared.socket.as_raw_fd());
+            let entry = opcode::Recv::new(fd, room.as_mut_ptr(), length).build();
+            // SAFETY: the entry writes into `room`, which is borrowed exclusively from the buffer.
+            // The operation owns that buffer and the socket, and nothing touches the buffer before
+            // the completion.
+            let receive = unsafe { submit(&self.shared.in_flight, buffers, entry) };
+            let answer;
+            (answer, buffers) = receive.await;
+            match answer.map_err(failed("receive", self.shared.peer))? {
+                0 => return Err(ended_early(self)),
+                received => range.start += received,
+            }
+        }
+        Ok((*buffers.0, Bytes::new()))
+    }
+
+    fn detach(&self) -> Option<DetachedConnection> {
+        let socket = self.shared.is_drained().then(|| self.shared.socket.try_clone())?.ok()?;
+        self.shared.is_detached.set(true);
+        Some(DetachedConnection { socket, peer: self.shared.peer })
+    }
+
+    fn close(&self) {
+        self.shared.close();
+    }
+}
+
+impl ConnectionState {
+    async fn send(&self, frame: OutgoingFrame) -> Result<(), TransportError> {
+        let _turn = self.sender.lock().await;
         // Close the connection if this future is dropped mid-frame. Otherwise the next frame's
         // bytes would follow a partial frame.
-        let close_guard = CloseOnDrop { socket: Some(Rc::clone(&self.shared.socket)) };
+        let close_guard = CloseOnDrop { socket: Some(Rc::clone(&self.socket)) };
         let mut outgoing = Outgoing::new(frame);
         while !outgoing.is_empty() {
-            let entry = outgoing.write_entry(types::Fd(self.shared.socket.as_raw_fd()));
-            let buffers = (outgoing, Rc::clone(&self.shared.socket));
+            let entry = outgoing.write_entry(types::Fd(self.socket.as_raw_fd()));
+            let buffers = (outgoing, Rc::clone(&self.socket));
             // SAFETY: the entry's addresses point to memory that `outgoing` owns and nothing
             // writes, and its descriptor is that of `socket`. The operation owns both.
-            let write = unsafe { submit(&self.shared.in_flight, buffers, entry) };
+            let write = unsafe { submit(&self.in_flight, buffers, entry) };
             let (answer, (returned, _)) = write.await;
             outgoing = returned;
-            let written = answer.map_err(failed("send", self.shared.peer))?;
+            let written = answer.map_err(failed("send", self.peer))?;
             outgoing.advance(written);
         }
         close_guard.disarm();
         Ok(())
     }
 
-    async fn receive_up_to(&self, bytes_max: usize) -> Result<Option<Bytes>, TransportError> {
-        let mut receiver = self.shared.receiver.lock().await;
+    /// Receives until `take` finds something in the buffer.
+    async fn receive(
+        &self,
+        take: impl Fn(&mut FrameBuffer) -> Result<Option<Bytes>, TooLarge>,
+    ) -> Result<Option<Bytes>, TransportError> {
+        let mut receiver = self.receiver.lock().await;
         let Receiver { frames, operation } = &mut *receiver;
         loop {
             if operation.is_none() {
-                let next = frames.next_frame(bytes_max).map_err(|over| {
+                let next = take(frames).map_err(|over| {
                     self.close();
-                    self.shared.too_large(over)
+                    self.too_large(over)
                 })?;
                 if next.is_some() {
                     return Ok(next);
                 }
             }
-            let begun = operation.get_or_insert_with(|| self.shared.begin_receive(frames));
+            let begun = operation.get_or_insert_with(|| self.begin_receive(frames));
             let (answer, (mut bytes, _)) = begun.await;
             *operation = None;
-            let received = match answer {
-                Ok(received) => {
-                    // SAFETY: the kernel wrote `received` bytes after the initialised ones, into
-                    // the spare capacity that `begin_receive` passed to it.
-                    unsafe { bytes.set_len(bytes.len() + received) };
-                    received
-                }
-                Err(error) => return Err(failed("receive", self.shared.peer)(error)),
-            };
+            let received = answer.map_err(failed("receive", self.peer))?;
+            // SAFETY: the kernel wrote `received` bytes after the initialised ones, into the spare
+            // capacity that `begin_receive` passed to it.
+            unsafe { bytes.set_len(bytes.len() + received) };
             frames.put_back(bytes);
             if received == 0 {
-                return self.shared.ended(frames);
+                return self.ended(frames);
             }
         }
     }
 
-    fn close(&self) {
-        sockets::shut_down(&*self.shared.socket);
+    /// Returns whether the next bytes of the stream are still in the socket.
+    fn is_drained(&self) -> bool {
+        let receiver = self.receiver.try_lock();
+        receiver.is_ok_and(|it| it.operation.is_none() && it.frames.is_between_frames())
     }
-}
 
-impl ConnectionState {
+    fn close(&self) {
+        if !self.is_detached.get() {
+            sockets::shut_down(&*self.socket);
+        }
+    }
+
     fn begin_receive(&self, frames: &mut FrameBuffer) -> Operation<(BytesMut, Rc<Socket>)> {
         let mut bytes = frames.take_with_capacity();
         let room = bytes.spare_capacity_mut();
@@ -302,7 +375,7 @@ impl Drop for ConnectionState {
     fn drop(&mut self) {
         // A receive in flight keeps the socket open until the peer sends. The shutdown completes
         // it.
-        sockets::shut_down(&*self.socket);
+        self.close();
     }
 }
 
