@@ -44,13 +44,18 @@
 //! | task | start at |
 //! |---|---|
 //! | open and configure an engine | [`Engine`], [`EngineBuilder`], [`ShardLimits`] |
-//! | open or create a partition | [`Engine::open_partition`] |
-//! | append | [`Partition::append`], [`RecordBatch`], [`Durability`] |
+//! | open, list or delete partitions | [`Engine::open_partition`], [`Engine::streams`] |
+//! | append | [`Appender`], [`Partition::append`], [`RecordBatch`], [`Durability`] |
+//! | add keys, headers and timestamps | [`Record`] |
+//! | compress batches (features `lz4`, `zstd`) | [`RecordBatch::compressed`] |
 //! | retry without duplicates | [`Partition::append`] with a [`Producer`] |
 //! | append without a copy | [`Partition::reserve`] |
-//! | read, or follow the tail | [`Partition::read`], [`Reader`], [`Reader::tailing`] |
-//! | seek by time | [`Partition::offset_at`] |
-//! | delete old records | [`Partition::trim`], [`Partition::alter`] with [`RetentionLimits`] |
+//! | read, or follow the tail | [`Partition::records`], [`Reader`], [`Partition::read`] |
+//! | seek by time | [`Partition::offset_at`], [`Partition::offset_at_timestamp`] |
+//! | delete old records | [`Partition::trim`], [`Partition::set`] |
+//! | work without an async runtime | [`blocking`] |
+//! | serve another protocol | [`RecordBatch::opaque`], [`Sequences`], [`io::ByteStream`] |
+//! | follow changes of ownership | [`Engine::ownership_events`], [`Partition::read_fenced`] |
 //! | handle errors | [`error`] |
 //! | export metrics | [`status`] |
 //! | replicate and fence partitions under a coordinator | [`cluster`] |
@@ -62,6 +67,7 @@
 #![warn(missing_docs)]
 
 // The supported API: these modules and the names that are re-exported below.
+pub mod blocking;
 pub mod cluster;
 pub mod error;
 pub mod id;
@@ -90,15 +96,17 @@ mod shared;
 
 #[doc(inline)]
 pub use engine::{
-    ARENA_BYTES_MIN, Append, Engine, EngineBuilder, EngineConfig, IoChoice, MappedSegment,
-    Partition, Reader, Reservation, SHARDS_MAX, ShardIndex,
+    ARENA_BYTES_MIN, Append, Appender, Engine, EngineBuilder, EngineConfig, IoChoice,
+    MappedSegment, OwnershipEvent, OwnershipEvents, Partition, Reader, RecordStream, Reservation,
+    SHARDS_MAX, ShardIndex, shard_of,
 };
 #[doc(inline)]
 pub use format::record_batch::RECORD_PREFIX_BYTES;
 #[doc(inline)]
 pub use format::{
-    BATCH_BYTES_MAX, Producer, RECORDS_PER_BATCH_MAX, RecordBatch, RecordBatchBuilder, Records,
-    StoredBatch,
+    BATCH_BYTES_MAX, Compression, Encoding, FullRecords, HEADERS_BYTES_MAX, Headers, KEY_BYTES_MAX,
+    PayloadRecords, Producer, RECORDS_PER_BATCH_MAX, Record, RecordBatch, RecordBatchBuilder,
+    RecordLayout, Records, StoredBatch, StoredRecord,
 };
 #[doc(inline)]
 pub use id::{Epoch, Offset, PartitionId, PartitionName};
@@ -111,9 +119,9 @@ pub use partition::producers::BATCHES_KEPT;
 pub use partition::{AppendError, ReadError};
 #[doc(inline)]
 pub use partition::{
-    AppendOptions, Appended, Durability, Freshness, PartitionSettings, PartitionSpec, Read,
-    ReadAnswer, RetentionLimits, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, ShardLimits, Verification,
-    Wait, Watermarks,
+    AppendOptions, Appended, Durability, EpochEnd, Freshness, PartitionSettings, PartitionSpec,
+    Read, ReadAnswer, RetentionLimits, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, Sequences, Setting,
+    ShardLimits, Verification, Wait, Watermarks,
 };
 
 // The examples in the README and in the embedding guide are doctests of this crate.

@@ -1,7 +1,10 @@
 //! The engine as a library: names, paths, limits, and partitions that are closed and reopened.
 
+mod backpressure;
 mod custom_disk;
+mod foreign_protocols;
 mod links;
+mod managing;
 mod names;
 mod open_files;
 mod reopening;

@@ -4,9 +4,6 @@ use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use futures_executor::block_on;
-use tokio::sync::Mutex;
-
 use crate::partition::{Answer, AppendError, Appended, UnknownReason};
 
 /// A future that resolves when an append is acknowledged or rejected.
@@ -50,10 +47,7 @@ impl Append {
         match self.state {
             State::Refused(error) => Err(error.unwrap_or(AppendError::Closed)),
             State::Waiting(answer) => {
-                // This lock is never contended. It only makes Tokio panic if the caller is about to
-                // block a runtime thread.
-                drop(Mutex::const_new(()).blocking_lock());
-                block_on(answer).unwrap_or_else(|| Err(shard_ended()))
+                crate::blocking::wait(answer).unwrap_or_else(|| Err(shard_ended()))
             }
         }
     }

@@ -9,7 +9,7 @@ use super::catalog::{Catalog, Entry};
 use super::partition::MAILBOX_RETRY_AFTER;
 use super::{Engine, Partition};
 use crate::id::{PartitionId, PartitionName, StreamId};
-use crate::partition::{ChangeError, PartitionSpec};
+use crate::partition::{ChangeError, PartitionSettings, PartitionSpec};
 use crate::shard::{CreateError, OnOpened, PartitionRecord, Request, Sent};
 
 type Opened = Result<Arc<PartitionRecord>, CreateError>;
@@ -68,6 +68,20 @@ impl Engine {
     /// # }
     /// ```
     pub async fn open_partition(&self, name: &PartitionName) -> Result<Partition, CreateError> {
+        self.open_partition_with(name, self.shared.config.settings).await
+    }
+
+    /// Like [`open_partition`](Self::open_partition), but a new partition gets these settings. An
+    /// existing partition keeps its own.
+    ///
+    /// # Errors
+    ///
+    /// As for [`open_partition`](Self::open_partition).
+    pub async fn open_partition_with(
+        &self,
+        name: &PartitionName,
+        settings: PartitionSettings,
+    ) -> Result<Partition, CreateError> {
         loop {
             let entry = match self.shared.catalog(|it| it.find(name).map(Option::<&_>::cloned))? {
                 Some(record) => Entry::Found(record),
@@ -86,7 +100,7 @@ impl Engine {
                     opened => return opened,
                 },
                 Entry::Reserved(id) => {
-                    let (name, settings) = (name.clone(), self.shared.config.settings);
+                    let name = name.clone();
                     return self.create_reserved(PartitionSpec { id, name, settings }).await;
                 }
             }

@@ -6,6 +6,7 @@
 //! `docs/ARCHITECTURE.md` follows an append and a read from there to the disk.
 
 mod append_future;
+mod appender;
 mod builder;
 mod catalog;
 mod config;
@@ -16,16 +17,20 @@ mod mapped;
 mod metrics;
 mod open;
 mod open_error;
+mod ownership;
 mod pack_metrics;
 mod partition;
 mod promise_fanout;
 mod reader;
+mod record_stream;
 mod replica_lag;
 mod replica_port;
 mod reservation;
 mod shard_task;
 mod shards;
 mod shutdown;
+mod streams;
+mod timestamp_search;
 
 use std::any::Any;
 use std::future::Future;
@@ -35,6 +40,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 pub use crate::journal::{JournalFault, JournalFaultKind};
 pub use crate::shard::{CloseError, CreateError, PartitionOpened};
 pub use append_future::Append;
+pub use appender::Appender;
 pub use builder::EngineBuilder;
 pub use config::{ARENA_BYTES_MIN, Coordinator, EngineConfig, IoChoice, SHARDS_MAX};
 #[doc(hidden)]
@@ -44,9 +50,11 @@ pub use mapped::MappedSegment;
 pub use metrics::{EngineMetrics, PartitionStatus, ShardMetrics};
 pub use open::OpenReport;
 pub use open_error::OpenError;
+pub use ownership::{OwnershipEvent, OwnershipEvents};
 pub use pack_metrics::PackMetrics;
 pub use partition::Partition;
 pub use reader::Reader;
+pub use record_stream::RecordStream;
 pub use replica_port::{ListenError, ReplicaPort};
 pub use reservation::Reservation;
 pub use shards::ShardIndex;
@@ -62,7 +70,7 @@ use crate::io::ShardMain;
 use crate::io::clock::Clock;
 use crate::io::disk::Disk;
 use crate::io::transport::Transport;
-use crate::partition::{CopyFault, GateState};
+use crate::partition::{CopyFault, GateState, Sequences};
 use crate::shard::{PartitionRecord, Request, Sent, ShardCounters, Task};
 
 /// An open data directory with its partitions and shard threads.
@@ -137,6 +145,17 @@ pub(crate) struct EngineShared {
 #[derive(Debug, Default)]
 struct Running {
     threads: Vec<std::thread::JoinHandle<()>>,
+}
+
+/// Returns the shard that runs a partition in an engine with `shards` shards. A client can use it
+/// to choose its connection.
+///
+/// # Panics
+///
+/// If `shards` is 0.
+#[must_use]
+pub fn shard_of(id: &PartitionId, shards: usize) -> ShardIndex {
+    ShardIndex(crate::shard::shard_of(id, shards))
 }
 
 /// An error from starting a task on a shard.
@@ -367,7 +386,13 @@ impl Engine {
 
     fn handle(&self, record: Arc<PartitionRecord>) -> Partition {
         let shard = self.shared.shard_of(&record.id).clone();
-        Partition { slot: record.slot, record, shard, engine: self.shared.clone() }
+        Partition {
+            slot: record.slot,
+            record,
+            shard,
+            engine: self.shared.clone(),
+            sequences: Sequences::default(),
+        }
     }
 }
 

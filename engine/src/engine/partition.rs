@@ -7,8 +7,10 @@ use tokio::sync::oneshot;
 
 use super::OpenEngine;
 use super::append_future::Append;
+use super::appender::Appender;
 use super::mapped::{MappedSegment, map_failed};
 use super::reader::Reader;
+use super::record_stream::RecordStream;
 use super::reservation::Reservation;
 use super::shards::{ShardHandle, ShardIndex};
 use crate::format::RecordBatch;
@@ -16,11 +18,12 @@ use crate::id::{Epoch, Offset, PartitionId, PartitionName};
 use crate::io::clock::WallTime;
 use crate::io::disk::DiskError;
 use crate::partition::{
-    AppendBatch, AppendError, AppendOptions, ChangeError, MapSource, PartitionSettings, Read,
-    ReadAnswer, ReadError, UncheckedAnswer, Verification, Wait, Watermarks,
+    AppendBatch, AppendError, AppendOptions, AppendReply, AppendTerms, ChangeError, EpochEnd,
+    MapSource, PartitionSettings, Read, ReadAnswer, ReadError, ReadMode, Sequences, Setting,
+    UncheckedAnswer, Verification, Wait, Watermarks,
 };
 use crate::segment::PayloadCheck;
-use crate::shard::{Change, PartitionRecord, Request, Sent, Slot};
+use crate::shard::{Change, PartitionRecord, Query, Request, Sent, Slot};
 
 /// How long a caller should wait after finding the mailbox full: a few loop iterations of a busy
 /// shard.
@@ -33,10 +36,11 @@ pub(super) const MAILBOX_RETRY_AFTER: Duration = Duration::from_millis(1);
 ///
 /// | task | methods |
 /// |---|---|
-/// | write | [`append`](Self::append), [`reserve`](Self::reserve) |
-/// | read | [`read`](Self::read), [`reader`](Self::reader), [`offset_at`](Self::offset_at) |
+/// | write | [`appender`](Self::appender), [`append`](Self::append), [`reserve`](Self::reserve), [`sync`](Self::sync) |
+/// | read | [`records`](Self::records), [`reader`](Self::reader), [`read`](Self::read), [`wait_for`](Self::wait_for) |
+/// | search | [`offset_at`](Self::offset_at), [`offset_at_timestamp`](Self::offset_at_timestamp), [`epoch_end`](Self::epoch_end) |
 /// | delete records | [`trim`](Self::trim), [`truncate`](Self::truncate) |
-/// | set retention | [`alter`](Self::alter) |
+/// | configure | [`settings`](Self::settings), [`set`](Self::set), [`alter`](Self::alter) |
 #[derive(Clone)]
 pub struct Partition {
     pub(super) record: Arc<PartitionRecord>,
@@ -44,6 +48,7 @@ pub struct Partition {
     pub(super) slot: Slot,
     pub(super) shard: ShardHandle,
     pub(super) engine: Arc<OpenEngine>,
+    pub(super) sequences: Sequences,
 }
 
 impl Partition {
@@ -85,12 +90,45 @@ impl Partition {
         self.record.status.stopped().cloned()
     }
 
+    /// Returns whether the partition was closed, deleted or reopened. This handle then rejects all
+    /// requests.
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        self.record.status.is_closed()
+    }
+
+    /// Returns a handle whose appends check producers by these rules. Each producer must keep to
+    /// one kind of rules. Nothing is stored, so choose them again after a restart.
+    #[must_use]
+    pub fn with_sequences(self, sequences: Sequences) -> Partition {
+        Partition { sequences, ..self }
+    }
+
+    /// Returns an [`Appender`], which keeps many batches in flight and in order.
+    #[must_use]
+    pub fn appender(&self) -> Appender {
+        Appender::new(self.clone())
+    }
+
+    /// Commits every record that has been acknowledged, and returns an offset above them all. Use
+    /// it after appends with a lower [`Durability`](crate::Durability).
+    ///
+    /// # Errors
+    ///
+    /// Fails like a committed append. The records may then be lost.
+    pub async fn sync(&self) -> Result<Offset, AppendError> {
+        let (reply, answer) = self.shard.appends.pair();
+        let reply = AppendReply::new(reply);
+        self.shard.send_when_room(Request::Sync { slot: self.slot, reply }).await;
+        Ok(Append::waiting(answer).await?.base_offset)
+    }
+
     /// Appends one batch atomically. The future resolves once the batch has reached the
     /// [`Durability`](crate::Durability) in `options`.
     ///
     /// This call submits the batch, before the future is first polled, so offsets follow the order
-    /// of the calls. Dropping the future does not cancel the append. To get group commit, keep
-    /// several appends in flight.
+    /// of the calls. Dropping the future does not cancel the append. To keep several appends in
+    /// flight, prefer an [`appender`](Self::appender): a retry after `Busy` would reorder them.
     ///
     /// # Errors
     ///
@@ -208,11 +246,23 @@ impl Partition {
             return Append::refused(AppendError::EmptyBatch);
         }
         let (reply, answer) = self.shard.appends.pair();
-        let slot = self.slot;
-        match self.shard.send(Request::Append { slot, batch, options, reply }) {
+        match self.shard.send(self.append_request(batch, options, AppendReply::new(reply))) {
             Sent::Taken => Append::waiting(answer),
             Sent::Full => Append::refused(AppendError::Busy { retry_after: MAILBOX_RETRY_AFTER }),
         }
+    }
+
+    #[inline]
+    pub(super) fn append_request(
+        &self,
+        batch: AppendBatch,
+        options: AppendOptions,
+        reply: AppendReply,
+    ) -> Request {
+        let client_time = options.client_time.max(batch.summary().timestamp_max);
+        let options = AppendOptions { client_time, ..options };
+        let terms = AppendTerms { options, sequences: self.sequences };
+        Request::Append { slot: self.slot, batch, terms, reply }
     }
 
     /// Reads whole committed batches, starting with the one that contains `read.from`.
@@ -248,12 +298,26 @@ impl Partition {
     /// # }
     /// ```
     pub async fn read(&self, read: Read) -> Result<ReadAnswer, ReadError> {
-        self.finish_read(&mut self.start_read(read)).await
+        self.finish_read(&mut self.start_read(read, ReadMode::ORDINARY)).await
+    }
+
+    /// Like [`read`](Self::read), but only while this node owns the partition in `epoch`.
+    ///
+    /// The check is local, and is repeated before the read returns. An owner that is cut off learns
+    /// of its successor late, unless the policy is `fail-closed`. To rule that out, also set
+    /// [`Freshness::Latest`](crate::Freshness::Latest), which asks the other replicas.
+    ///
+    /// # Errors
+    ///
+    /// [`ReadError::NotOwner`] or [`ReadError::LeaseExpired`], and those of [`read`](Self::read).
+    pub async fn read_fenced(&self, epoch: Epoch, read: Read) -> Result<ReadAnswer, ReadError> {
+        let mode = ReadMode { fence: Some(epoch), ..ReadMode::ORDINARY };
+        self.finish_read(&mut self.start_read(read, mode)).await
     }
 
     /// Submits a read without waiting for it.
-    pub(super) fn start_read(&self, read: Read) -> PendingRead {
-        PendingRead { read, answer: self.submit_read(read, PayloadCheck::Later) }
+    pub(super) fn start_read(&self, read: Read, mode: ReadMode) -> PendingRead {
+        PendingRead { read, mode, answer: self.submit_read(read, mode) }
     }
 
     /// Waits for a submitted read. If the future is dropped, the call can be repeated.
@@ -273,14 +337,15 @@ impl Partition {
         }
         // The first batch is damaged. The shard rereads it from disk and locates the damage.
         let again = Read { wait: Wait::No, ..read };
-        let checked = received(&mut self.submit_read(again, PayloadCheck::Now)).await?;
+        let mode = ReadMode { payloads: PayloadCheck::Now, ..pending.mode };
+        let checked = received(&mut self.submit_read(again, mode)).await?;
         Ok(checked.answer)
     }
 
-    fn submit_read(&self, read: Read, payloads: PayloadCheck) -> Option<ReadReceiver> {
+    fn submit_read(&self, read: Read, mode: ReadMode) -> Option<ReadReceiver> {
         let (reply, answer) = oneshot::channel();
         let slot = self.slot;
-        match self.shard.send(Request::Read { slot, read, payloads, reply }) {
+        match self.shard.send(Request::Read { slot, read, mode, reply }) {
             Sent::Taken => Some(answer),
             Sent::Full => None,
         }
@@ -314,12 +379,52 @@ impl Partition {
     }
 
     async fn find_closed(&self, offset: Offset) -> Result<Option<MapSource>, ReadError> {
+        self.query(|reply| Query::Map(offset, reply)).await
+    }
+
+    async fn query<T>(
+        &self,
+        query: impl FnOnce(oneshot::Sender<Result<T, ReadError>>) -> Query,
+    ) -> Result<T, ReadError> {
         let (reply, answer) = oneshot::channel();
-        let slot = self.slot;
-        match self.shard.send(Request::Map { slot, offset, reply }) {
-            Sent::Taken => answer.await.unwrap_or(Err(ReadError::Closed)),
-            Sent::Full => Err(ReadError::Busy { retry_after: MAILBOX_RETRY_AFTER }),
-        }
+        self.shard.send_when_room(Request::Query { slot: self.slot, query: query(reply) }).await;
+        answer.await.unwrap_or(Err(ReadError::Closed))
+    }
+
+    /// Waits until the record at `offset` is committed, and so can be read. The record need not
+    /// have been appended yet.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`ReadError`] if the partition is closed or stops first, or if this node loses its
+    /// ownership or its lease.
+    pub async fn wait_for(&self, offset: Offset) -> Result<Watermarks, ReadError> {
+        self.query(|reply| Query::WaitFor(offset, reply)).await
+    }
+
+    /// Returns where `epoch` ends, like Kafka's `OffsetForLeaderEpoch`. A consumer that has read
+    /// beyond that end in this epoch has read records that were truncated.
+    ///
+    /// The result is `None` if the epoch is older than all that the log remembers.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ReadError::Closed`] or [`ReadError::LeaseExpired`].
+    pub async fn epoch_end(&self, epoch: Epoch) -> Result<Option<EpochEnd>, ReadError> {
+        self.query(|reply| Query::EpochEnd(epoch, reply)).await
+    }
+
+    /// Returns the offset of the first record whose client [timestamp](crate::Record::timestamp) is
+    /// at least `time`. Timestamps need not increase. Damaged records are skipped.
+    ///
+    /// Client timestamps have no index on disk. A search reads the part of the log before its
+    /// result that no search has read since the partition was opened, and then about 1 MiB.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`ReadError`], as a [`Reader`] does.
+    pub async fn offset_at_timestamp(&self, time: WallTime) -> Result<Option<Offset>, ReadError> {
+        super::timestamp_search::search(self, time).await
     }
 
     /// Returns the offset of the first record that was appended at or after `time`, or the
@@ -353,12 +458,32 @@ impl Partition {
     /// # }
     /// ```
     pub async fn offset_at(&self, time: WallTime) -> Result<Offset, ReadError> {
-        let (reply, answer) = oneshot::channel();
-        let slot = self.slot;
-        match self.shard.send(Request::OffsetAt { slot, time, reply }) {
-            Sent::Taken => answer.await.unwrap_or(Err(ReadError::Closed)),
-            Sent::Full => Err(ReadError::Busy { retry_after: MAILBOX_RETRY_AFTER }),
-        }
+        self.query(|reply| Query::OffsetAt(time, reply)).await
+    }
+
+    /// Returns a stream of the records from exactly `from` on. It waits for new records, and ends
+    /// when the partition is closed.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade_engine::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let directory = tempfile::tempdir_in(".")?;
+    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
+    /// let mut records = orders.records(Offset(0));
+    /// orders.append(RecordBatch::single(b"tea")?, AppendOptions::default()).await?;
+    /// assert_eq!(records.next().await.ok_or("the stream has ended")??.value(), "tea");
+    ///
+    /// engine.close().await?;
+    /// assert!(records.next().await.is_none());
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn records(&self, from: Offset) -> RecordStream {
+        self.reader(from).tailing().into_records()
     }
 
     /// Returns a [`Reader`] that yields batches in order, starting with the one that contains
@@ -440,6 +565,36 @@ impl Partition {
         self.change(Change::Alter(settings)).await.map(|_log_end| ())
     }
 
+    /// Returns the partition's segment sizes and retention limits.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ReadError::Closed`].
+    pub async fn settings(&self) -> Result<PartitionSettings, ReadError> {
+        self.query(Query::Settings).await
+    }
+
+    /// Durably changes one setting. Concurrent changes of other settings are not lost.
+    ///
+    /// # Errors
+    ///
+    /// As for [`alter`](Self::alter).
+    pub async fn set(&self, setting: Setting) -> Result<(), ChangeError> {
+        self.change(Change::Set(setting)).await.map(|_log_end| ())
+    }
+
+    /// Durably makes a log without records continue at `start`, for example to copy another log
+    /// with its offsets.
+    ///
+    /// # Errors
+    ///
+    /// - [`ChangeError::NotEmpty`]: trim the log to its end first.
+    /// - [`ChangeError::OutOfRange`]: `start` is below the log end. Offsets are never reused.
+    /// - [`ChangeError::StandaloneOnly`]: the engine runs under a coordinator.
+    pub async fn start_at(&self, start: Offset) -> Result<(), ChangeError> {
+        self.change(Change::StartAt(start)).await.map(|_log_end| ())
+    }
+
     /// Durably deletes the records from `to` onwards, and returns the new log end.
     ///
     /// In a standalone engine the next append starts a new epoch, and a [`Reader`] that has passed
@@ -519,6 +674,7 @@ impl Partition {
 #[derive(Debug)]
 pub(super) struct PendingRead {
     read: Read,
+    mode: ReadMode,
     answer: Option<ReadReceiver>,
 }
 

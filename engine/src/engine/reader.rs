@@ -4,12 +4,17 @@ use std::collections::VecDeque;
 
 use super::mapped::MappedSegment;
 use super::partition::{Partition, PendingRead};
+use super::record_stream::RecordStream;
 use crate::format::StoredBatch;
 use crate::id::Offset;
-use crate::partition::{Read, ReadAnswer, ReadError, TruncationWatch, Verification, Wait};
+use crate::partition::{
+    Read, ReadAnswer, ReadError, ReadMode, TruncationWatch, Verification, Wait,
+};
 
 /// The size of each read that the reader submits.
 const READ_BYTES: usize = 1 << 20;
+
+const MODE: ReadMode = ReadMode { waits_for_room: true, ..ReadMode::ORDINARY };
 
 /// Whether the reader maps closed segments, and the current map.
 #[derive(Debug)]
@@ -36,7 +41,8 @@ enum Progress {
 ///
 /// A reader returns each batch once, and never returns a batch that a completed truncation has
 /// deleted. While more records are known to exist, it prefetches the next read as the caller
-/// consumes the current one.
+/// consumes the current one. When the shard is at a limit, it waits and never returns
+/// [`ReadError::Busy`].
 ///
 /// # Examples
 ///
@@ -137,6 +143,12 @@ impl Reader {
         self
     }
 
+    /// Turns the reader into a stream of single records, from exactly its next offset.
+    pub fn into_records(self) -> RecordStream {
+        let from = self.next_offset();
+        RecordStream::new(self, from)
+    }
+
     /// Returns the offset of the next record that the reader will return.
     #[must_use]
     pub fn next_offset(&self) -> Offset {
@@ -152,7 +164,7 @@ impl Reader {
     }
 
     /// Discards the prefetched batches and continues at `offset`.
-    fn restart_at(&mut self, offset: Offset) {
+    pub(super) fn restart_at(&mut self, offset: Offset) {
         self.ready.clear();
         self.pending = None;
         self.next_offset = offset;
@@ -195,7 +207,7 @@ impl Reader {
                     self.next_offset = answer.next_offset;
                     let has_more = answer.next_offset < answer.watermarks.committed;
                     if has_more && !answer.batches.is_empty() && !self.has_map() {
-                        self.pending = Some(self.partition.start_read(self.next_read()));
+                        self.pending = Some(self.partition.start_read(self.next_read(), MODE));
                     }
                     self.ready.extend(answer.batches);
                 }
@@ -240,7 +252,14 @@ impl Reader {
                 return Ok(answer);
             }
         }
-        self.partition.read(self.next_read()).await
+        loop {
+            let mut pending = self.partition.start_read(self.next_read(), MODE);
+            match self.partition.finish_read(&mut pending).await {
+                // The shard itself makes the read wait, so the mailbox was full.
+                Err(ReadError::Busy { .. }) => self.partition.shard.mailbox.room().await,
+                answer => return answer,
+            }
+        }
     }
 
     /// Reads from a map of the current segment. Returns `None` if mapping is off or the segment
@@ -254,7 +273,11 @@ impl Reader {
                 return Ok(None);
             }
             let watermarks = self.partition.watermarks();
-            *mapped = self.partition.map_closed(from, self.verification).await?;
+            *mapped = match self.partition.map_closed(from, self.verification).await {
+                // An ordinary read can wait for room, and for a record that is not committed yet.
+                Err(ReadError::Busy { .. } | ReadError::BeyondEnd { .. }) => return Ok(None),
+                mapped => mapped?,
+            };
             *unmappable_until = watermarks.committed;
         }
         let Some(mapped) = mapped else { return Ok(None) };

@@ -20,13 +20,13 @@ use crate::format::DirectoryMode;
 use crate::id::{Epoch, PartitionId};
 use crate::io::disk::Disk;
 use crate::io::runtime::Runtime;
-use crate::io::transport::{Connection, Listener, Transport, TransportError};
+use crate::io::transport::{Connection, DetachedConnection, Listener, Transport, TransportError};
 use crate::io::{Environment, ShardMain};
 use crate::partition::{PartitionSettings, PromiseError, PromiseRequest, Promised};
 use crate::replica::connection::{HANDSHAKE_TIMEOUT, HELLO_BYTES_MAX, LinkError, run_connection};
 use crate::replica::message::{Begin, Body, Hello, Message, Unable};
 use crate::replica::outbox::Outbox;
-use crate::shard::{Request, shard_of};
+use crate::shard::{Request, find_local, shard_of};
 
 /// How long to wait before retrying a full mailbox: a few loop iterations of a busy shard.
 const MAILBOX_PAUSE: Duration = Duration::from_micros(200);
@@ -85,8 +85,9 @@ impl Engine {
         address: SocketAddr,
     ) -> Result<SocketAddr, ListenError> {
         let (started, answer) = oneshot::channel();
-        let listening = Listening { port: self.replica_port(), address, started };
-        self.spawn(ShardIndex(0), self.shared.environment.listening(listening))?;
+        let listening =
+            ReplicaTask { port: self.replica_port(), job: Job::Listen { address, started } };
+        self.spawn(ShardIndex(0), self.shared.environment.replica_task(listening))?;
         match answer.await {
             Ok(listening) => Ok(listening?),
             Err(_dropped) => Err(SpawnError::Closed.into()),
@@ -97,6 +98,9 @@ impl Engine {
 impl ReplicaPort {
     /// Serves one connection until it ends. `first` is the connection's first frame, which the
     /// caller has already received.
+    ///
+    /// If the peer has as many shards as this engine, the connection moves to the shard of its
+    /// partitions. Dropping the future still ends it.
     ///
     /// # Errors
     ///
@@ -112,6 +116,35 @@ impl ReplicaPort {
         if hello.cluster != self.hello.cluster {
             return Err(LinkError::OtherCluster { address: connection.peer() });
         }
+        match self.move_to_shard(&connection, &first).await {
+            Some(ended) => ended.await.unwrap_or(Ok(())),
+            None => self.serve_here(runtime, connection).await,
+        }
+    }
+
+    /// Passes a connection to the shard of its partitions, if that is another thread.
+    async fn move_to_shard(
+        &self,
+        connection: &impl Connection,
+        hello: &[u8],
+    ) -> Option<oneshot::Receiver<Result<(), LinkError>>> {
+        let (engine, (shard, shards)) = (self.engine.upgrade()?, Hello::shard_of(hello)?);
+        let target = engine.shards.get(shard as usize)?;
+        if shards as usize != engine.shards.len() || find_local(target.key).is_some() {
+            return None;
+        }
+        let (ended, result) = oneshot::channel();
+        let job = Job::Serve { connection: connection.detach()?, ended };
+        let task = engine.environment.replica_task(ReplicaTask { port: self.clone(), job });
+        target.send_when_room(Request::Spawn(task)).await;
+        Some(result)
+    }
+
+    async fn serve_here<C: Connection>(
+        &self,
+        runtime: Rc<dyn Runtime>,
+        connection: C,
+    ) -> Result<(), LinkError> {
         connection.send(vec![self.hello.encode()]).await?;
         let outbox = Arc::new(Outbox::default());
         let received = async |messages| self.dispatch(&runtime, messages, &outbox).await;
@@ -209,31 +242,64 @@ async fn begin(
     }
 }
 
-/// The task that accepts connections for [`Engine::listen_for_replicas`].
+/// A task of the replica port, which needs its shard's transport.
 #[derive(Debug)]
-pub(super) struct Listening {
+pub(super) struct ReplicaTask {
     port: ReplicaPort,
-    address: SocketAddr,
-    started: oneshot::Sender<Result<SocketAddr, TransportError>>,
+    job: Job,
 }
 
-impl ShardMain for Listening {
+#[derive(Debug)]
+enum Job {
+    /// Accept connections for [`Engine::listen_for_replicas`].
+    Listen { address: SocketAddr, started: oneshot::Sender<Result<SocketAddr, TransportError>> },
+    /// Serve a connection that another shard has accepted.
+    Serve { connection: DetachedConnection, ended: oneshot::Sender<Result<(), LinkError>> },
+}
+
+impl ShardMain for ReplicaTask {
     async fn run<D: Disk, T: Transport>(self, environment: Environment<D, T>) {
-        let listener = match environment.transport.listen(self.address).await {
+        match self.job {
+            Job::Listen { address, started } => {
+                self.port.listen(environment, address, started).await
+            }
+            Job::Serve { connection, mut ended } => {
+                let serving = async {
+                    let connection = environment.transport.attach(connection)?;
+                    self.port.serve_here(environment.runtime.clone(), connection).await
+                };
+                let result = match select(pin!(serving), pin!(ended.closed())).await {
+                    futures_util::future::Either::Left((result, _)) => result,
+                    futures_util::future::Either::Right(_) => return,
+                };
+                drop(ended.send(result));
+            }
+        }
+    }
+}
+
+impl ReplicaPort {
+    async fn listen<D: Disk, T: Transport>(
+        &self,
+        environment: Environment<D, T>,
+        address: SocketAddr,
+        started: oneshot::Sender<Result<SocketAddr, TransportError>>,
+    ) {
+        let listener = match environment.transport.listen(address).await {
             Ok(listener) => listener,
             Err(error) => {
-                drop(self.started.send(Err(error)));
+                drop(started.send(Err(error)));
                 return;
             }
         };
-        if self.started.send(Ok(listener.local_address())).is_err() {
+        if started.send(Ok(listener.local_address())).is_err() {
             return;
         }
         let runtime = environment.runtime;
-        while self.port.engine.strong_count() > 0 {
+        while self.engine.strong_count() > 0 {
             match listener.accept().await {
                 Ok(connection) => {
-                    let task = handshake_and_serve(self.port.clone(), runtime.clone(), connection);
+                    let task = handshake_and_serve(self.clone(), runtime.clone(), connection);
                     runtime.spawn(Box::pin(task));
                 }
                 Err(error) => {

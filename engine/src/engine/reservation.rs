@@ -2,7 +2,7 @@
 
 use super::append_future::Append;
 use super::partition::Partition;
-use crate::format::BatchError;
+use crate::format::{BatchError, Encoding};
 use crate::partition::{AppendBatch, AppendOptions, Reserved};
 
 /// A buffer for one batch in a shard's arena. [`Partition::reserve`] returns one, and has an
@@ -79,7 +79,28 @@ impl Reservation {
         payload_crc: u32,
         options: AppendOptions,
     ) -> Result<Append, BatchError> {
-        let batch = self.reserved.into_batch(records, payload_crc)?;
+        self.commit_encoded(Encoding::PLAIN, records, payload_crc, options)
+    }
+
+    /// Like [`commit`](Self::commit), for a payload in any encoding.
+    ///
+    /// # Errors
+    ///
+    /// As for [`RecordBatch::from_encoded`](crate::RecordBatch::from_encoded).
+    pub fn commit_encoded(
+        self,
+        encoding: Encoding,
+        records: u32,
+        payload_crc: u32,
+        options: AppendOptions,
+    ) -> Result<Append, BatchError> {
+        let batch = self.reserved.into_batch(encoding, records, payload_crc)?;
         Ok(self.partition.append_batch(AppendBatch::Reserved(batch), options))
+    }
+}
+
+impl AsMut<[u8]> for Reservation {
+    fn as_mut(&mut self) -> &mut [u8] {
+        self.as_mut_slice()
     }
 }

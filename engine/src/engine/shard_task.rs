@@ -7,7 +7,7 @@ use std::any::{Any, TypeId};
 use std::rc::Rc;
 use std::time::Duration;
 
-use super::replica_port::Listening;
+use super::replica_port::ReplicaTask;
 use crate::io::blocking::{BlockingDisk, TokioTransport};
 use crate::io::disk::Disk;
 use crate::io::ring::{RingDisk, RingTransport};
@@ -24,14 +24,14 @@ type MakeTask<M> = fn(M) -> Task;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct EnvironmentType {
     id: TypeId,
-    /// Instantiated while the type is known, so that the replica listener works on any disk and
+    /// Instantiated while the type is known, so that the replica port works on any disk and
     /// transport.
-    listen: MakeTask<Listening>,
+    replica: MakeTask<ReplicaTask>,
 }
 
 impl EnvironmentType {
     pub(super) fn of<D: Disk, T: Transport>() -> EnvironmentType {
-        EnvironmentType { id: TypeId::of::<Environment<D, T>>(), listen: task::<_, D, T> }
+        EnvironmentType { id: TypeId::of::<Environment<D, T>>(), replica: task::<_, D, T> }
     }
 
     /// Returns the environment type of an engine that starts its own threads.
@@ -59,9 +59,9 @@ impl EnvironmentType {
             .or(self.exactly::<M, SimulatedDisk, SimulatedTransport>())
     }
 
-    /// Creates the task that listens for other replicas.
-    pub(super) fn listening(self, listening: Listening) -> Task {
-        (self.listen)(listening)
+    /// Creates a task that accepts or serves connections of other replicas.
+    pub(super) fn replica_task(self, task: ReplicaTask) -> Task {
+        (self.replica)(task)
     }
 }
 

@@ -40,6 +40,14 @@ impl ShardHandle {
         }
     }
 
+    /// Like [`send`](Self::send), but waits while the mailbox is full.
+    pub(crate) async fn send_when_room(&self, mut request: Request) {
+        while let Err(returned) = self.offer(request) {
+            request = returned;
+            self.mailbox.room().await;
+        }
+    }
+
     /// Like [`send`](Self::send), but returns the request if the mailbox is full.
     #[expect(clippy::result_large_err, reason = "the caller retries with the returned request")]
     pub(crate) fn offer(&self, request: Request) -> Result<(), Request> {

@@ -76,6 +76,7 @@ impl OpenEngine {
     /// this returns at once and the shard exits afterwards.
     fn end(&self) {
         self.gate.events.close();
+        self.gate.ownership.close();
         let Running { threads } = std::mem::take(&mut *self.running());
         let is_part_of = |shard: &ShardHandle| {
             find_local(shard.key).is_some() || shard.mailbox.is_on_shard_runtime()

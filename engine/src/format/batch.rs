@@ -3,25 +3,26 @@
 //!
 //! | at | bytes | field |
 //! |---|---|---|
-//! | 0 | 12 | envelope, magic `PBAT`, version 1, header bytes 80 |
+//! | 0 | 12 | envelope, magic `PBAT`, version 1 or 2, header bytes 80 |
 //! | 12 | 4 | total bytes, header and payload |
 //! | 16 | 8 | base offset; for a marker, the log end offset where it was written |
 //! | 24 | 8 | epoch, packed |
 //! | 32 | 8 | append time: server microseconds since 1970, never decreasing in a partition |
-//! | 40 | 8 | client time: microseconds since 1970, 0 if unknown; informational only |
+//! | 40 | 8 | client time: microseconds since 1970, 0 if unknown; at least each record's timestamp |
 //! | 48 | 8 | producer id, 0 for none |
 //! | 56 | 8 | producer sequence |
 //! | 64 | 4 | producer epoch |
 //! | 68 | 4 | records; 0 in a marker |
 //! | 72 | 4 | payload crc |
 //! | 76 | 1 | kind: 1 records, 2 marker |
-//! | 77 | 1 | flags, 0 |
+//! | 77 | 1 | encoding (`encoding.rs`): 0 in version 1, and not 0 in version 2 |
 //! | 78 | 2 | 0 |
 //! | 80 | | payload |
 //!
-//! The payload has, for each record, a `u32` length and that many bytes. A marker's payload is the
-//! descriptor of its term.
+//! A plain payload has, for each record, a `u32` length and that many bytes. A marker's payload is
+//! the descriptor of its term.
 
+use super::encoding::Encoding;
 use super::envelope::{ENVELOPE_BYTES, Envelope};
 use super::error::{FormatError, Structure};
 use super::fields::{FieldReader, FieldWriter};
@@ -40,6 +41,12 @@ const _: () = assert!(ENVELOPE.header_bytes as usize == BATCH_HEADER_BYTES);
 
 pub(super) const ENVELOPE: Envelope =
     Envelope { what: Structure::Batch, magic: *b"PBAT", version: 1, header_bytes: 80 };
+
+/// Only a batch that is not plain has this version, so format 1 can still read all others.
+const ENCODED_ENVELOPE: Envelope = Envelope { version: 2, ..ENVELOPE };
+
+const VERSION_AT: usize = 4;
+const ENCODING_AT: usize = 77;
 
 /// The kind of content in a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -109,6 +116,17 @@ impl BatchHeader {
         payload_crc: u32,
         stamp: &BatchStamp,
     ) -> u32 {
+        BatchHeader::write_encoded(batch, (kind, Encoding::PLAIN), records, payload_crc, stamp)
+    }
+
+    /// Like [`write`](Self::write), for a payload in any encoding.
+    pub(crate) fn write_encoded(
+        batch: &mut [u8],
+        (kind, encoding): (BatchKind, Encoding),
+        records: u32,
+        payload_crc: u32,
+        stamp: &BatchStamp,
+    ) -> u32 {
         assert!(batch.len() >= BATCH_HEADER_BYTES);
         assert!(batch.len() <= BATCH_BYTES_MAX);
         let total_bytes = u32::try_from(batch.len()).expect("below BATCH_BYTES_MAX");
@@ -128,10 +146,10 @@ impl BatchHeader {
             BatchKind::Records => 1,
             BatchKind::Marker => 2,
         });
-        fields.u8(0);
+        fields.u8(encoding.to_byte());
         fields.u16(0);
         debug_assert!(fields.position() == BATCH_HEADER_BYTES);
-        ENVELOPE.seal(header)
+        if encoding == Encoding::PLAIN { ENVELOPE } else { ENCODED_ENVELOPE }.seal(header)
     }
 
     /// Writes the marker that starts the stamp's epoch at the start of `target`, and returns its
@@ -155,18 +173,22 @@ impl BatchHeader {
     ///
     /// [`FormatError`]: the header is invalid, and the bytes cannot be used as a batch.
     pub fn decode(bytes: &[u8]) -> Result<BatchHeader, FormatError> {
-        let (fields, header_crc) = ENVELOPE.open(bytes)?;
-        BatchHeader::of_fields(fields, header_crc)
+        let (fields, header_crc) = envelope_of(bytes).open(bytes)?;
+        BatchHeader::of_fields(fields, header_crc, envelope_of(bytes))
     }
 
     /// Like [`decode`](Self::decode), but skips the checksum. Use it only for a header that this
     /// process wrote or already validated, never for bytes from a disk or a peer.
     pub(crate) fn decode_own(bytes: &[u8]) -> Result<BatchHeader, FormatError> {
-        let (fields, header_crc) = ENVELOPE.reopen(bytes)?;
-        BatchHeader::of_fields(fields, header_crc)
+        let (fields, header_crc) = envelope_of(bytes).reopen(bytes)?;
+        BatchHeader::of_fields(fields, header_crc, envelope_of(bytes))
     }
 
-    fn of_fields(mut fields: FieldReader<'_>, header_crc: u32) -> Result<BatchHeader, FormatError> {
+    fn of_fields(
+        mut fields: FieldReader<'_>,
+        header_crc: u32,
+        envelope: Envelope,
+    ) -> Result<BatchHeader, FormatError> {
         let total_bytes = fields.u32()?;
         let base_offset = Offset(fields.u64()?);
         let epoch = Epoch::from_packed(fields.u64()?);
@@ -176,10 +198,10 @@ impl BatchHeader {
         let producer = Producer { id, epoch: producer_epoch, sequence };
         let records = fields.u32()?;
         let payload_crc = fields.u32()?;
-        let kind = decode_kind(&mut fields)?;
+        let (kind, encoding) = decode_kind(&mut fields, envelope)?;
         let stamp = BatchStamp { base_offset, epoch, append_time, client_time, producer };
         let header = BatchHeader { kind, total_bytes, records, payload_crc, stamp, header_crc };
-        header.check_limits()?;
+        header.check_limits(encoding)?;
         Ok(header)
     }
 
@@ -216,12 +238,14 @@ impl BatchHeader {
             });
         }
         match self.kind {
-            BatchKind::Records => check_records(payload, self.records),
-            BatchKind::Marker => Ok(()),
+            BatchKind::Records if encoding_of(batch).is_framed() => {
+                check_records(payload, self.records)
+            }
+            BatchKind::Records | BatchKind::Marker => Ok(()),
         }
     }
 
-    fn check_limits(&self) -> Result<(), FormatError> {
+    fn check_limits(&self, encoding: Encoding) -> Result<(), FormatError> {
         let total_bytes = self.total_bytes();
         let records_fit = match self.kind {
             BatchKind::Records => (1..=RECORDS_PER_BATCH_MAX).contains(&self.records),
@@ -230,7 +254,8 @@ impl BatchHeader {
         if !records_fit {
             return Err(ENVELOPE.field("records", u64::from(self.records)));
         }
-        let least_bytes = BATCH_HEADER_BYTES + self.records as usize * RECORD_PREFIX_BYTES;
+        let prefixes = if encoding.is_framed() { self.records as usize } else { 0 };
+        let least_bytes = BATCH_HEADER_BYTES + prefixes * RECORD_PREFIX_BYTES;
         if !(least_bytes..=BATCH_BYTES_MAX).contains(&total_bytes) {
             return Err(ENVELOPE.field("total bytes", u64::from(self.total_bytes)));
         }
@@ -241,16 +266,39 @@ impl BatchHeader {
     }
 }
 
-fn decode_kind(fields: &mut FieldReader<'_>) -> Result<BatchKind, FormatError> {
+#[inline]
+fn envelope_of(batch: &[u8]) -> Envelope {
+    match batch.get(VERSION_AT..VERSION_AT + 2) {
+        Some([1, 0]) => ENVELOPE,
+        _ => ENCODED_ENVELOPE,
+    }
+}
+
+/// Returns the encoding of a batch whose header has been validated.
+#[inline]
+pub(super) fn encoding_of(batch: &[u8]) -> Encoding {
+    Encoding::from_byte(batch[ENCODING_AT]).unwrap_or(Encoding::PLAIN)
+}
+
+fn decode_kind(
+    fields: &mut FieldReader<'_>,
+    envelope: Envelope,
+) -> Result<(BatchKind, Encoding), FormatError> {
     let kind = match fields.u8()? {
         1 => BatchKind::Records,
         2 => BatchKind::Marker,
         other => return Err(ENVELOPE.field("kind", u64::from(other))),
     };
-    match (fields.u8()?, fields.u16()?) {
-        (0, 0) => Ok(kind),
-        (0, reserved) => Err(ENVELOPE.field("reserved", u64::from(reserved))),
-        (flags, _) => Err(ENVELOPE.field("flags", u64::from(flags))),
+    let byte = fields.u8()?;
+    let is_expected = match envelope.version == ENVELOPE.version {
+        true => byte == 0,
+        false => byte != 0 && kind == BatchKind::Records,
+    };
+    let encoding = Encoding::from_byte(byte).ok().filter(|_| is_expected);
+    match (encoding, fields.u16()?) {
+        (Some(encoding), 0) => Ok((kind, encoding)),
+        (Some(_), reserved) => Err(ENVELOPE.field("reserved", u64::from(reserved))),
+        (None, _) => Err(ENVELOPE.field("flags", u64::from(byte))),
     }
 }
 

@@ -8,8 +8,12 @@ pub mod batch;
 pub mod checkpoint;
 mod checkpoint_fields;
 pub mod checkpoint_slots;
+mod compression;
 pub mod copy_list;
 pub mod descriptor;
+mod encoding;
+#[cfg(test)]
+mod encoding_tests;
 mod envelope;
 pub mod error;
 pub(crate) mod fields;
@@ -20,7 +24,9 @@ pub mod journal;
 pub mod ledger;
 pub(crate) mod pack;
 mod packed_segment;
+mod record;
 pub mod record_batch;
+mod record_batch_builder;
 pub mod segment_header;
 pub mod stored_batch;
 pub(crate) mod table;
@@ -39,8 +45,10 @@ pub use checkpoint_slots::{
     BelievedCheckpoint, PlacedSlot, SLOT_BYTES_MIN, SlotWrite, SlotsError, believe_slots,
     place_checkpoint,
 };
+pub use compression::Compression;
 pub use copy_list::{CopyList, GENERATION_UNKNOWN, decode_copy_list, encode_copy_list};
 pub use descriptor::{Descriptor, Member, Policy, REPLICAS_MAX, ReplicaSet};
+pub use encoding::{Encoding, PayloadRecords, RecordLayout};
 pub use error::{FormatError, Structure};
 pub use footer::{Footer, INDEX_ENTRIES_MAX, IndexEntry};
 pub use group::{Chain, DurableMark, GROUP_BYTES_MAX, GROUP_HEADER_BYTES, GroupHeader};
@@ -52,10 +60,11 @@ pub use journal::{
 };
 pub use ledger::{LedgerEntry, decode_ledger, encode_ledger};
 pub(crate) use packed_segment::PackedSegment;
+pub use record::{HEADERS_BYTES_MAX, Headers, KEY_BYTES_MAX, Record, StoredRecord};
+pub(crate) use record_batch::PayloadSummary;
 pub use record_batch::{BatchError, RECORDS_PER_BATCH_MAX, RecordBatch, RecordBatchBuilder};
-pub(crate) use record_batch::{check_payload, write_batch};
 pub use segment_header::{FIRST_GROUP_POSITION, SegmentHeader};
-pub use stored_batch::{Records, StoredBatch};
+pub use stored_batch::{FullRecords, Records, StoredBatch};
 
 /// Compares the encoding of a private structure with its file in `engine/tests/golden`.
 #[cfg(test)]

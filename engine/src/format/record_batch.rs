@@ -5,6 +5,11 @@
 use bytes::Bytes;
 
 use super::batch::{BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchHeader, BatchKind, BatchStamp};
+use super::compression::Compression;
+use super::encoding::{Encoding, PayloadRecords, RecordLayout, split_record};
+use super::record::Record;
+pub use super::record_batch_builder::RecordBatchBuilder;
+use crate::io::clock::WallTime;
 
 /// The maximum number of records in a batch.
 pub const RECORDS_PER_BATCH_MAX: u32 = 1 << 20;
@@ -28,14 +33,17 @@ pub const RECORD_PREFIX_BYTES: usize = 4;
 /// assert_eq!(batch.records(), 2);
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RecordBatch {
     payload: Bytes,
-    records: u32,
-    payload_crc: u32,
+    summary: PayloadSummary,
 }
 
 impl RecordBatch {
+    pub(super) fn of(payload: Bytes, summary: PayloadSummary) -> RecordBatch {
+        RecordBatch { payload, summary }
+    }
+
     /// Returns a builder with no records.
     #[must_use]
     pub fn builder() -> RecordBatchBuilder {
@@ -67,14 +75,132 @@ impl RecordBatch {
         records: u32,
         payload_crc: u32,
     ) -> Result<RecordBatch, BatchError> {
-        check_payload(&payload, records, payload_crc)?;
-        Ok(RecordBatch { payload, records, payload_crc })
+        RecordBatch::from_encoded(Encoding::PLAIN, payload, records, payload_crc)
+    }
+
+    /// Like [`from_payload`](Self::from_payload), for the [`payload`](Self::payload) of a batch in
+    /// any encoding. A compressed payload is decompressed to validate it, and stored as it is.
+    ///
+    /// # Errors
+    ///
+    /// As for [`from_payload`](Self::from_payload) and [`decompressed`](Self::decompressed).
+    pub fn from_encoded(
+        encoding: Encoding,
+        payload: Bytes,
+        records: u32,
+        payload_crc: u32,
+    ) -> Result<RecordBatch, BatchError> {
+        let summary = PayloadSummary::check(encoding, &payload, records, payload_crc)?;
+        Ok(RecordBatch { payload, summary })
+    }
+
+    /// Like [`from_encoded`](Self::from_encoded), but returns the batch decompressed. A consumer
+    /// thus decompresses it only once.
+    ///
+    /// # Errors
+    ///
+    /// As for [`from_encoded`](Self::from_encoded).
+    pub fn decode(
+        encoding: Encoding,
+        payload: Bytes,
+        records: u32,
+        payload_crc: u32,
+    ) -> Result<RecordBatch, BatchError> {
+        if encoding.compression == Compression::None {
+            return RecordBatch::from_encoded(encoding, payload, records, payload_crc);
+        }
+        check_crc(&payload, payload_crc)?;
+        let payload = Bytes::from(encoding.compression.decompress(&payload)?);
+        let (encoding, crc) = (Encoding::of(encoding.layout), crc32fast::hash(&payload));
+        let timestamp_max = check_records(encoding.layout, &payload, records)?;
+        Ok(RecordBatch {
+            payload,
+            summary: PayloadSummary { records, crc, encoding, timestamp_max },
+        })
+    }
+
+    /// Creates a batch that takes `records` offsets, and whose payload is stored and served
+    /// untouched. Use it for the batches of another protocol, such as Kafka's.
+    ///
+    /// Read it with [`StoredBatch::payload`](super::StoredBatch::payload). To search by timestamp,
+    /// append it with its highest one as the [`client_time`](crate::AppendOptions::client_time).
+    ///
+    /// # Errors
+    ///
+    /// [`BatchError`]: the payload or `records` exceeds its limit.
+    pub fn opaque(payload: Bytes, records: u32) -> Result<RecordBatch, BatchError> {
+        check_limits(&payload, records)?;
+        let (crc, encoding) = (crc32fast::hash(&payload), Encoding::of(RecordLayout::Opaque));
+        let summary = PayloadSummary { records, crc, encoding, timestamp_max: WallTime::UNKNOWN };
+        Ok(RecordBatch { payload, summary })
+    }
+
+    /// Compresses the batch on the calling thread. A batch that is opaque, already compressed or
+    /// would not shrink is returned unchanged.
+    ///
+    /// # Errors
+    ///
+    /// [`BatchError::CompressionUnavailable`]: enable the Cargo feature of that name.
+    pub fn compressed(self, compression: Compression) -> Result<RecordBatch, BatchError> {
+        if compression == Compression::None || !self.summary.encoding.is_framed() {
+            return Ok(self);
+        }
+        let payload = compression.compress(&self.payload)?;
+        if payload.len() >= self.payload.len() {
+            return Ok(self);
+        }
+        let encoding = Encoding { compression, ..self.summary.encoding };
+        let summary = PayloadSummary { crc: crc32fast::hash(&payload), encoding, ..self.summary };
+        Ok(RecordBatch { payload: payload.into(), summary })
+    }
+
+    /// Returns the batch without its compression.
+    ///
+    /// # Errors
+    ///
+    /// [`BatchError::CompressionUnavailable`]: enable the Cargo feature of that name.
+    pub fn decompressed(self) -> Result<RecordBatch, BatchError> {
+        let PayloadSummary { records, crc, encoding, .. } = self.summary;
+        match encoding.compression {
+            Compression::None => Ok(self),
+            _ => RecordBatch::decode(encoding, self.payload, records, crc),
+        }
+    }
+
+    /// Iterates over the records without copying them.
+    ///
+    /// # Errors
+    ///
+    /// [`BatchError::Compressed`]: call [`decompressed`](Self::decompressed) first.
+    pub fn iter(&self) -> Result<PayloadRecords<'_>, BatchError> {
+        match self.summary.encoding {
+            Encoding { layout, compression: Compression::None } => {
+                Ok(PayloadRecords::new(&self.payload, layout, self.summary.records))
+            }
+            Encoding { compression, .. } => Err(BatchError::Compressed { compression }),
+        }
+    }
+
+    /// Returns the layout and the compression of the payload.
+    #[must_use]
+    pub fn encoding(&self) -> Encoding {
+        self.summary.encoding
+    }
+
+    /// Returns the payload as shared bytes, for example to send it.
+    #[must_use]
+    pub fn shared_payload(&self) -> &Bytes {
+        &self.payload
+    }
+
+    pub(crate) fn summary(&self) -> &PayloadSummary {
+        &self.summary
     }
 
     /// Returns the number of records. An append rejects an empty batch.
     #[must_use]
     pub fn records(&self) -> u32 {
-        self.records
+        self.summary.records
     }
 
     /// Returns the encoded records, for [`Partition::reserve`](crate::Partition::reserve).
@@ -86,13 +212,13 @@ impl RecordBatch {
     /// Returns the CRC-32 of the payload.
     #[must_use]
     pub fn payload_crc(&self) -> u32 {
-        self.payload_crc
+        self.summary.crc
     }
 
     /// Returns whether the batch has no records.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.records == 0
+        self.summary.records == 0
     }
 
     /// Returns the size of the batch in the log, including its header.
@@ -110,16 +236,63 @@ impl RecordBatch {
     /// append.
     #[doc(hidden)]
     pub fn write_into(&self, target: &mut [u8], stamp: &BatchStamp) -> usize {
-        write_batch(target, &self.payload, self.records, self.payload_crc, stamp)
+        self.summary.write_batch(target, &self.payload, stamp)
     }
 }
 
-/// Validates an already encoded payload.
-pub(crate) fn check_payload(
-    payload: &[u8],
-    records: u32,
-    payload_crc: u32,
-) -> Result<(), BatchError> {
+/// What a batch's header says about a payload that has been validated.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct PayloadSummary {
+    pub(crate) records: u32,
+    pub(super) crc: u32,
+    pub(super) encoding: Encoding,
+    pub(crate) timestamp_max: WallTime,
+}
+
+impl PayloadSummary {
+    /// Validates an already encoded payload.
+    pub(crate) fn check(
+        encoding: Encoding,
+        payload: &[u8],
+        records: u32,
+        crc: u32,
+    ) -> Result<PayloadSummary, BatchError> {
+        check_limits(payload, records)?;
+        // The fields are public, so a caller can combine them into an encoding that has no byte.
+        Encoding::from_byte(encoding.to_byte())?;
+        let timestamp_max = match encoding.compression {
+            Compression::None => check_records(encoding.layout, payload, records)?,
+            compressed => {
+                check_records(encoding.layout, &compressed.decompress(payload)?, records)?
+            }
+        };
+        check_crc(payload, crc)?;
+        Ok(PayloadSummary { records, crc, encoding, timestamp_max })
+    }
+
+    /// Writes a header and a copy of the payload at the start of `target`. Returns the size
+    /// written.
+    pub(crate) fn write_batch(
+        &self,
+        target: &mut [u8],
+        payload: &[u8],
+        stamp: &BatchStamp,
+    ) -> usize {
+        let batch = &mut target[..BATCH_HEADER_BYTES + payload.len()];
+        batch[BATCH_HEADER_BYTES..].copy_from_slice(payload);
+        self.write_header(batch, stamp);
+        batch.len()
+    }
+
+    /// Writes the header at the start of `batch`, whose payload is already in place.
+    pub(crate) fn write_header(&self, batch: &mut [u8], stamp: &BatchStamp) {
+        assert!(self.records > 0, "an empty batch reached the log");
+        let kind = (BatchKind::Records, self.encoding);
+        BatchHeader::write_encoded(batch, kind, self.records, self.crc, stamp);
+    }
+}
+
+fn check_limits(payload: &[u8], records: u32) -> Result<(), BatchError> {
     let bytes = BATCH_HEADER_BYTES.saturating_add(payload.len());
     if bytes > BATCH_BYTES_MAX {
         return Err(BatchError::BatchTooLarge { bytes, bytes_max: BATCH_BYTES_MAX });
@@ -127,100 +300,35 @@ pub(crate) fn check_payload(
     if records > RECORDS_PER_BATCH_MAX {
         return Err(BatchError::TooManyRecords { records_max: RECORDS_PER_BATCH_MAX });
     }
-    if count_records(payload) != Some(records) {
-        return Err(BatchError::Malformed { payload_bytes: payload.len(), records });
-    }
-    let found = crc32fast::hash(payload);
-    if found != payload_crc {
-        return Err(BatchError::Checksum { expected: payload_crc, found });
-    }
     Ok(())
 }
 
-/// Writes a header and a copy of the payload at the start of `target`. Returns the size written.
-pub(crate) fn write_batch(
-    target: &mut [u8],
+fn check_crc(payload: &[u8], expected: u32) -> Result<(), BatchError> {
+    let found = crc32fast::hash(payload);
+    if found == expected { Ok(()) } else { Err(BatchError::Checksum { expected, found }) }
+}
+
+/// Checks that an uncompressed payload has exactly `records` records, and returns their highest
+/// timestamp.
+fn check_records(
+    layout: RecordLayout,
     payload: &[u8],
     records: u32,
-    payload_crc: u32,
-    stamp: &BatchStamp,
-) -> usize {
-    assert!(records > 0, "an empty batch reached the log");
-    let batch = &mut target[..BATCH_HEADER_BYTES + payload.len()];
-    batch[BATCH_HEADER_BYTES..].copy_from_slice(payload);
-    BatchHeader::write(batch, BatchKind::Records, records, payload_crc, stamp);
-    batch.len()
-}
-
-/// Collects records for a [`RecordBatch`].
-#[derive(Clone, Debug, Default)]
-pub struct RecordBatchBuilder {
-    payload: Vec<u8>,
-    records: u32,
-}
-
-impl RecordBatchBuilder {
-    /// Creates a builder with capacity for `payload_bytes`. Each record needs its own length plus a
-    /// 4-byte prefix.
-    #[must_use]
-    pub fn with_capacity(payload_bytes: usize) -> RecordBatchBuilder {
-        let payload = Vec::with_capacity(payload_bytes.min(BATCH_BYTES_MAX));
-        RecordBatchBuilder { payload, records: 0 }
+) -> Result<WallTime, BatchError> {
+    let malformed = BatchError::Malformed { payload_bytes: payload.len(), records };
+    let (mut rest, mut timestamp_max) = (payload, WallTime::UNKNOWN);
+    if layout == RecordLayout::Opaque {
+        return Ok(timestamp_max);
     }
-
-    /// Adds one record, which may be empty.
-    ///
-    /// # Errors
-    ///
-    /// [`BatchError`]: the batch is full. The record was not added and the builder is unchanged;
-    /// finish this batch and start another.
-    pub fn push(&mut self, record: &[u8]) -> Result<(), BatchError> {
-        let bytes = self.bytes().saturating_add(RECORD_PREFIX_BYTES).saturating_add(record.len());
-        if bytes > BATCH_BYTES_MAX {
-            return Err(BatchError::BatchTooLarge { bytes, bytes_max: BATCH_BYTES_MAX });
+    for _ in 0..records {
+        let record;
+        (record, rest) = split_record(rest).ok_or(malformed)?;
+        if layout == RecordLayout::Keyed {
+            let record = Record::decode(record).filter(Record::has_valid_headers);
+            timestamp_max = timestamp_max.max(record.ok_or(malformed)?.timestamp());
         }
-        if self.records == RECORDS_PER_BATCH_MAX {
-            return Err(BatchError::TooManyRecords { records_max: RECORDS_PER_BATCH_MAX });
-        }
-        self.payload.extend_from_slice(&prefix_of(record));
-        self.payload.extend_from_slice(record);
-        self.records += 1;
-        Ok(())
     }
-
-    /// Returns the number of records added so far.
-    #[must_use]
-    pub fn records(&self) -> u32 {
-        self.records
-    }
-
-    /// Returns the size that the batch would have in the log, including its header.
-    #[must_use]
-    pub fn bytes(&self) -> usize {
-        BATCH_HEADER_BYTES + self.payload.len()
-    }
-
-    /// Computes the payload's checksum and returns the batch.
-    #[must_use]
-    pub fn finish(self) -> RecordBatch {
-        let payload_crc = crc32fast::hash(&self.payload);
-        RecordBatch { payload: self.payload.into(), records: self.records, payload_crc }
-    }
-}
-
-fn prefix_of(record: &[u8]) -> [u8; RECORD_PREFIX_BYTES] {
-    u32::try_from(record.len()).expect("below BATCH_BYTES_MAX").to_le_bytes()
-}
-
-/// Counts the records of a payload. Returns `None` if the payload ends inside a record.
-fn count_records(mut payload: &[u8]) -> Option<u32> {
-    let mut records = 0u32;
-    while !payload.is_empty() {
-        let (prefix, rest) = payload.split_first_chunk::<RECORD_PREFIX_BYTES>()?;
-        (_, payload) = rest.split_at_checked(u32::from_le_bytes(*prefix) as usize)?;
-        records = records.checked_add(1)?;
-    }
-    Some(records)
+    if rest.is_empty() { Ok(timestamp_max) } else { Err(malformed) }
 }
 
 /// The reason why a batch could not be built.
@@ -257,6 +365,48 @@ pub enum BatchError {
         /// The checksum computed from the payload.
         found: u32,
     },
+    /// A record's key exceeds [`KEY_BYTES_MAX`](crate::KEY_BYTES_MAX).
+    #[error("the key has {bytes} bytes; at most {bytes_max} are allowed")]
+    KeyTooLarge {
+        /// The size of the key.
+        bytes: usize,
+        /// The size limit.
+        bytes_max: usize,
+    },
+    /// A record's headers exceed [`HEADERS_BYTES_MAX`](crate::HEADERS_BYTES_MAX).
+    #[error("the headers have {bytes} bytes; at most {bytes_max} are allowed")]
+    HeadersTooLarge {
+        /// The encoded size of the headers.
+        bytes: usize,
+        /// The size limit.
+        bytes_max: usize,
+    },
+    /// The byte stands for no [`Encoding`] of this release.
+    #[error("{byte:#04x} is not a known encoding of a batch")]
+    UnknownEncoding {
+        /// The byte.
+        byte: u8,
+    },
+    /// This build lacks the codec.
+    #[error("this program was built without the Cargo feature `{compression}`")]
+    CompressionUnavailable {
+        /// The missing codec.
+        compression: Compression,
+    },
+    /// The compressed payload is invalid, or has another size than it states.
+    #[error("the payload is not {compression} data of the stated {stated_bytes} bytes")]
+    Decompression {
+        /// The codec.
+        compression: Compression,
+        /// The uncompressed size that the payload states.
+        stated_bytes: usize,
+    },
+    /// The call needs a batch that is not compressed.
+    #[error("the batch is compressed with {compression}; decompress it first")]
+    Compressed {
+        /// The codec.
+        compression: Compression,
+    },
 }
 
 #[cfg(test)]
@@ -273,7 +423,7 @@ mod tests {
             RecordBatch::from_payload(Bytes::copy_from_slice(payload), records, crc)
         };
 
-        assert_eq!(take(&made.payload, 2, made.payload_crc).unwrap().bytes(), made.bytes());
+        assert_eq!(take(&made.payload, 2, made.payload_crc()).unwrap().bytes(), made.bytes());
 
         let cut = &made.payload[..made.payload.len() - 1];
         assert!(matches!(take(cut, 2, 0), Err(BatchError::Malformed { .. })));

@@ -1,11 +1,16 @@
 //! A batch that was read from the log. Its bytes are validated and shared without copying.
 
+use std::sync::{Arc, OnceLock};
+
 use bytes::Bytes;
 
-use super::batch::{BATCH_HEADER_BYTES, BatchHeader, BatchKind, Producer};
+use super::batch::{BATCH_HEADER_BYTES, BatchHeader, BatchKind, Producer, encoding_of};
+use super::compression::Compression;
 use super::descriptor::Descriptor;
+use super::encoding::{Encoding, PayloadRecords, RecordLayout};
 use super::error::FormatError;
-use super::record_batch::RECORD_PREFIX_BYTES;
+use super::record::{Record, StoredRecord};
+use super::record_batch::BatchError;
 use crate::id::{Epoch, Offset};
 use crate::io::clock::WallTime;
 
@@ -14,6 +19,8 @@ use crate::io::clock::WallTime;
 pub struct StoredBatch {
     bytes: Bytes,
     header: BatchHeader,
+    /// For a compressed batch, its payload once a caller has asked for records.
+    decompressed: Option<Arc<OnceLock<Result<Bytes, BatchError>>>>,
 }
 
 impl StoredBatch {
@@ -26,7 +33,7 @@ impl StoredBatch {
     pub fn decode(bytes: &Bytes) -> Result<StoredBatch, FormatError> {
         let header = BatchHeader::decode(bytes)?;
         header.check_payload(bytes)?;
-        Ok(StoredBatch { bytes: bytes.slice(..header.total_bytes()), header })
+        Ok(StoredBatch::from_checked(bytes.slice(..header.total_bytes()), header))
     }
 
     /// Decodes the batch at the start of `bytes`, and validates only its header. Use this for bytes
@@ -42,13 +49,14 @@ impl StoredBatch {
             let what = super::error::Structure::Batch;
             return Err(FormatError::Truncated { what, bytes: bytes.len(), needed });
         }
-        Ok(StoredBatch { bytes: bytes.slice(..needed), header })
+        Ok(StoredBatch::from_checked(bytes.slice(..needed), header))
     }
 
     /// Wraps bytes that are exactly one batch and were already checked against `header`.
     pub(crate) fn from_checked(bytes: Bytes, header: BatchHeader) -> StoredBatch {
         assert!(bytes.len() == header.total_bytes());
-        StoredBatch { bytes, header }
+        let is_compressed = encoding_of(&bytes).compression != Compression::None;
+        StoredBatch { bytes, header, decompressed: is_compressed.then(Arc::default) }
     }
 
     /// Verifies the payload's checksum, for a batch that was read without verification.
@@ -70,7 +78,7 @@ impl StoredBatch {
     /// the engine's memory.
     #[must_use]
     pub fn copied(&self) -> StoredBatch {
-        StoredBatch { bytes: Bytes::copy_from_slice(&self.bytes), header: self.header }
+        StoredBatch { bytes: Bytes::copy_from_slice(&self.bytes), ..self.clone() }
     }
 
     /// Returns the decoded header.
@@ -86,7 +94,8 @@ impl StoredBatch {
         self.header.kind == BatchKind::Marker
     }
 
-    /// Returns the payload: length-prefixed records, or a marker's descriptor.
+    /// Returns the payload as it was appended, in its [`encoding`](Self::encoding), or a marker's
+    /// descriptor.
     #[must_use]
     pub fn payload(&self) -> Bytes {
         self.bytes.slice(BATCH_HEADER_BYTES..)
@@ -144,22 +153,72 @@ impl StoredBatch {
         self.header.stamp.producer
     }
 
-    /// Iterates over the records with their offsets.
+    /// Returns the layout and the compression of the payload.
     #[must_use]
-    pub fn iter(&self) -> Records<'_> {
-        Records {
-            payload: &self.bytes[BATCH_HEADER_BYTES..],
-            next_offset: self.base_offset(),
-            left: self.records(),
-        }
+    pub fn encoding(&self) -> Encoding {
+        encoding_of(&self.bytes)
     }
 
-    /// Returns the record at `offset` without copying it, or `None` if the offset is outside the
+    /// Iterates over the values of the records with their offsets. An opaque batch is one value.
+    ///
+    /// It yields nothing if the batch cannot be decompressed. If the log may have compressed
+    /// batches, use [`full_records`](Self::full_records), which reports that.
+    #[must_use]
+    pub fn iter(&self) -> Records<'_> {
+        Records(self.records_of(self.uncompressed().unwrap_or_default()))
+    }
+
+    /// Iterates over the records with their offsets, keys, headers and timestamps. Nothing is
+    /// copied, but the first call decompresses a compressed batch.
+    ///
+    /// # Errors
+    ///
+    /// [`BatchError`]: this build lacks the codec, or an unverified payload is corrupt.
+    pub fn full_records(&self) -> Result<FullRecords<'_>, BatchError> {
+        Ok(self.records_of(self.uncompressed()?))
+    }
+
+    /// Like [`full_records`](Self::full_records), but each record can outlive the batch.
+    ///
+    /// # Errors
+    ///
+    /// As for [`full_records`](Self::full_records).
+    pub fn stored_records(&self) -> Result<impl Iterator<Item = StoredRecord>, BatchError> {
+        let (owner, time) = (self.owner()?, self.append_time());
+        Ok(self.full_records()?.map(move |record| StoredRecord::share(owner, record, time)))
+    }
+
+    /// Returns the value at `offset` without copying it, or `None` if the offset is outside the
     /// batch.
     #[must_use]
     pub fn record_bytes(&self, offset: Offset) -> Option<Bytes> {
         let (_, record) = self.iter().find(|(at, _)| *at == offset)?;
-        Some(self.bytes.slice_ref(record))
+        Some(self.owner().ok()?.slice_ref(record))
+    }
+
+    /// The buffer that contains the uncompressed records.
+    fn owner(&self) -> Result<&Bytes, BatchError> {
+        let Some(decompressed) = &self.decompressed else { return Ok(&self.bytes) };
+        let payload = &self.bytes[BATCH_HEADER_BYTES..];
+        let decompress = || self.encoding().compression.decompress(payload).map(Bytes::from);
+        decompressed.get_or_init(decompress).as_ref().map_err(|error| *error)
+    }
+
+    #[inline]
+    fn uncompressed(&self) -> Result<&[u8], BatchError> {
+        match self.decompressed {
+            None => Ok(&self.bytes[BATCH_HEADER_BYTES..]),
+            Some(_) => Ok(self.owner()?),
+        }
+    }
+
+    #[inline]
+    fn records_of<'a>(&self, payload: &'a [u8]) -> FullRecords<'a> {
+        FullRecords {
+            records: PayloadRecords::new(payload, self.encoding().layout, self.records()),
+            next_offset: self.base_offset(),
+            client_time: self.client_time(),
+        }
     }
 }
 
@@ -175,29 +234,43 @@ impl<'a> IntoIterator for &'a StoredBatch {
 /// An iterator over the records of a batch and their offsets. It ends early only if an unverified
 /// payload is corrupt.
 #[derive(Clone, Debug)]
-pub struct Records<'a> {
-    payload: &'a [u8],
-    next_offset: Offset,
-    left: u32,
-}
+pub struct Records<'a>(FullRecords<'a>);
 
 impl<'a> Iterator for Records<'a> {
     type Item = (Offset, &'a [u8]);
 
+    #[inline]
     fn next(&mut self) -> Option<(Offset, &'a [u8])> {
-        if self.left == 0 {
-            return None;
-        }
-        let (prefix, rest) = self.payload.split_first_chunk::<RECORD_PREFIX_BYTES>()?;
-        let (record, rest) = rest.split_at_checked(u32::from_le_bytes(*prefix) as usize)?;
-        let offset = self.next_offset;
-        self.payload = rest;
-        self.next_offset = Offset(offset.0 + 1);
-        self.left -= 1;
-        Some((offset, record))
+        self.0.next().map(|(offset, record)| (offset, record.value()))
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {
-        (0, Some(self.left as usize))
+        self.0.size_hint()
+    }
+}
+
+/// Like [`Records`], with the key, the headers and the timestamp of each record.
+#[derive(Clone, Debug)]
+pub struct FullRecords<'a> {
+    records: PayloadRecords<'a>,
+    next_offset: Offset,
+    client_time: WallTime,
+}
+
+impl<'a> Iterator for FullRecords<'a> {
+    type Item = (Offset, Record<'a>);
+
+    #[inline]
+    fn next(&mut self) -> Option<(Offset, Record<'a>)> {
+        let (offset, record) = (self.next_offset, self.records.next()?);
+        self.next_offset = Offset(offset.0 + 1);
+        match self.records.layout() {
+            RecordLayout::Keyed => Some((offset, record)),
+            _ => Some((offset, record.with_timestamp(self.client_time))),
+        }
+    }
+
+    fn size_hint(&self) -> (usize, Option<usize>) {
+        self.records.size_hint()
     }
 }

@@ -9,6 +9,7 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
 use atomic_waker::AtomicWaker;
+use tokio::sync::Semaphore;
 
 use crate::format::{DirectoryMode, Identity};
 use crate::id::{JournalId, SegmentId};
@@ -56,11 +57,12 @@ pub(crate) struct ShardContext<D: Disk, L> {
 }
 
 /// The requests in flight on a shard. Each kind has its limit in [`ShardLimits`].
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct ShardLoad {
     pub(crate) appends: Gauge,
     pub(crate) spare_queues: SpareQueues,
-    pub(crate) disk_reads: Gauge,
+    /// One permit for each read that is served from the disk. Readers queue for them in order.
+    pub(crate) disk_reads: Semaphore,
     pub(crate) waiting_readers: Gauge,
 }
 
@@ -95,7 +97,7 @@ impl<D: Disk, L: ShardMember> ShardContext<D, L> {
                 limits,
                 counters.clone(),
             ),
-            connections: Connections::new(environment, &identity),
+            connections: Connections::new(environment, &identity, place.shard_and_count()),
             run_queue: RunQueue::new(waker),
             store: ShardStore::new(disk, runtime.clone(), journal, limits.journal_bytes, {
                 let io = FileIo::new(disk, runtime, Some(this.clone()));
@@ -106,7 +108,14 @@ impl<D: Disk, L: ShardMember> ShardContext<D, L> {
             waits: ResourceWaits::default(),
             members: Members::default(),
             watched: WatchLists::default(),
-            load: ShardLoad::default(),
+            load: ShardLoad {
+                appends: Gauge::default(),
+                spare_queues: SpareQueues::default(),
+                disk_reads: Semaphore::new(
+                    limits.reads_in_flight_max.clamp(1, Semaphore::MAX_PERMITS),
+                ),
+                waiting_readers: Gauge::default(),
+            },
             admission_clock: AdmissionClock::new(clock.clone()),
             random: RefCell::new(random),
             disk: disk.clone(),

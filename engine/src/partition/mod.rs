@@ -27,24 +27,27 @@ pub(crate) use crate::resources::FileBudget;
 pub(crate) use crate::resources::SegmentPin;
 pub use crate::resources::limits::ShardLimits;
 pub(crate) use crate::resources::{Counter, LogCounters};
-pub use api::append::{AppendError, AppendOptions, Appended, Durability, UnknownReason};
+pub(crate) use api::append::AppendTerms;
+pub use api::append::{AppendError, AppendOptions, Appended, Durability, Sequences, UnknownReason};
 pub use api::change::ChangeError;
 pub use api::grant::{Grant, GrantError, GrantOutcome, SelfElectError};
 pub use api::open_report::{LostRecords, Recovery, SetAside, SetAsideReason};
 pub(crate) use api::promise::FirstPromise;
 pub use api::promise::{HeldTerm, PromiseError, PromiseRequest, Promised, UnknownLog};
-pub(crate) use api::read::UncheckedAnswer;
-pub use api::read::{Freshness, Read, ReadAnswer, ReadError, Verification, Wait};
+pub use api::read::{EpochEnd, Freshness, Read, ReadAnswer, ReadError, Verification, Wait};
+pub(crate) use api::read::{ReadMode, UncheckedAnswer};
 pub(crate) use api::reply::{Answer, ReplyPool};
 pub use api::settings::PartitionSpec;
-pub use api::settings::{PartitionSettings, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
+pub use api::settings::{PartitionSettings, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, Setting};
 pub use api::status::CopyFault;
 pub(crate) use api::status::SharedStatus;
+pub(crate) use api::timestamp_index::TimestampIndex;
 pub(crate) use api::truncation_watch::TruncationWatch;
 pub use fencing::events::GateEvent;
 pub(crate) use fencing::gate::GateState;
 pub use fencing::gate::Renewal;
 pub use fencing::lease::{LeaseState, LeaseTerm};
+pub(crate) use fencing::ownership_feed::OwnershipInbox;
 pub use fencing::push_order::PushPoint;
 pub use lifecycle::retention::RetentionLimits;
 pub(crate) use log::LogContext;
@@ -56,8 +59,8 @@ pub(crate) use store::{
     find_partitions, list_streams, listed_replicas, parse_kept_name, partition_directory,
     remove_stream, replica_lists, segment_read_error,
 };
+pub(crate) use write::append_reply::{AppendReply, AppendWindow};
 pub(crate) use write::batch::{AppendBatch, Reserved};
-pub(crate) use write::pipeline::AppendReply;
 pub(crate) use write::reservation::ReserveReply;
 
 // The paths of release 0.1.0.

@@ -128,11 +128,12 @@ impl PeerConnection {
     }
 }
 
-/// Keeps a link connected for as long as its owner lives.
+/// Keeps a link connected for as long as its owner lives. The hello comes with the sender's shard
+/// and its number of shards.
 pub(crate) async fn maintain_connection<T: Transport>(
     transport: T,
     runtime: Rc<dyn Runtime>,
-    hello: Hello,
+    hello: (Hello, (u32, u32)),
     remote: Rc<PeerConnection>,
     owner: Weak<dyn ConnectionOwner>,
 ) {
@@ -170,13 +171,13 @@ pub(crate) async fn maintain_connection<T: Transport>(
 async fn handshake<T: Transport>(
     transport: &T,
     runtime: &dyn Runtime,
-    hello: &Hello,
+    (hello, shard): &(Hello, (u32, u32)),
     node: NodeId,
     address: SocketAddr,
 ) -> Result<(T::Connection, StorageId), LinkError> {
     let exchange = async {
         let connection = transport.connect(address).await?;
-        connection.send(vec![hello.encode()]).await?;
+        connection.send(vec![hello.encode_from(*shard)]).await?;
         let frame = connection.receive_up_to(HELLO_BYTES_MAX).await?.unwrap_or_default();
         let answer = Hello::decode(&frame)?;
         if answer.cluster != hello.cluster {

@@ -21,6 +21,9 @@ use crate::id::{
 
 const MAGIC: [u8; 8] = *b"PREPLICA";
 const VERSION: u8 = 1;
+/// The version whose hello ends with the sender's shard and its number of shards, each a `u32`.
+const VERSION_WITH_SHARD: u8 = 2;
+const HELLO_BYTES: usize = MAGIC.len() + 1 + 16 + 4 + 16;
 const WHAT: Structure = Structure::ReplicaMessage;
 
 /// The minimum size of a message head: a kind, a partition and an epoch.
@@ -52,6 +55,19 @@ impl Hello {
         fields.u32(self.node.get());
         fields.u128(self.storage.0);
         fields.bytes.into()
+    }
+
+    /// Encodes the hello of a connection that carries the partitions of one shard.
+    pub(crate) fn encode_from(&self, (shard, shards): (u32, u32)) -> Bytes {
+        let mut bytes = [&self.encode()[..], &shard.to_le_bytes(), &shards.to_le_bytes()].concat();
+        bytes[MAGIC.len()] = VERSION_WITH_SHARD;
+        bytes.into()
+    }
+
+    /// Returns the sender's shard and its number of shards, if a valid hello names them.
+    pub(crate) fn shard_of(frame: &[u8]) -> Option<(u32, u32)> {
+        let mut fields = FieldReader::at(frame, HELLO_BYTES, WHAT);
+        fields.u32().ok().zip(fields.u32().ok())
     }
 
     pub(crate) fn decode(frame: &[u8]) -> Result<Hello, FormatError> {

@@ -42,6 +42,7 @@ impl<L> Connections<L> {
     pub(crate) fn new<D: Disk, T: Transport>(
         environment: &Environment<D, T>,
         identity: &Identity,
+        shard: (u32, u32),
     ) -> Connections<L> {
         let (transport, runtime) = (environment.transport.clone(), environment.runtime.clone());
         let cluster = match identity.mode {
@@ -50,8 +51,13 @@ impl<L> Connections<L> {
         };
         let hello = Hello { cluster, node: identity.node, storage: identity.storage };
         let opener = move |connection, owner| {
-            let task =
-                maintain_connection(transport.clone(), runtime.clone(), hello, connection, owner);
+            let task = maintain_connection(
+                transport.clone(),
+                runtime.clone(),
+                (hello, shard),
+                connection,
+                owner,
+            );
             runtime.spawn(Box::pin(task));
         };
         let arena_bytes = environment.disk.arena().capacity_bytes();

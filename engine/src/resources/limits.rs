@@ -66,13 +66,32 @@ pub struct ShardLimits {
     /// that those need. Default: 16.
     pub background_share: usize,
     /// The most producers per partition whose last batches are remembered for deduplication. Beyond
-    /// it, the longest-idle producer is evicted. 0 turns deduplication off. Default: 256.
+    /// it, the longest-idle producer is evicted. 0 turns deduplication off. Default: 2,048,
+    /// which is a [memory budget](Self::with_producer_bytes) of 2 MiB.
     pub producers_max: usize,
     /// The most reads that are waiting for new records. Default: 16,384.
     pub readers_waiting_max: usize,
     /// The most closed segments per partition that are kept open for reading. Readers that
     /// alternate among more segments open a file for each read. Default: 8.
     pub open_segments_max: usize,
+}
+
+/// The most memory that one producer takes in a partition's table.
+const PRODUCER_BYTES: usize = 1 << 10;
+
+const PRODUCER_TABLE_BYTES_DEFAULT: usize = 2 << 20;
+
+/// A larger table would not fit into the message that resets a replica.
+const PRODUCER_TABLE_BYTES_MAX: usize = 32 << 20;
+
+impl ShardLimits {
+    /// Sizes each partition's producer table by the memory that it may grow to: from 1 KiB, which
+    /// holds one producer, to 32 MiB. Give all replicas the same budget.
+    #[must_use]
+    pub fn with_producer_bytes(self, table_bytes: usize) -> ShardLimits {
+        let table_bytes = table_bytes.clamp(PRODUCER_BYTES, PRODUCER_TABLE_BYTES_MAX);
+        ShardLimits { producers_max: table_bytes / PRODUCER_BYTES, ..self }
+    }
 }
 
 impl Default for ShardLimits {
@@ -95,7 +114,7 @@ impl Default for ShardLimits {
             lent_percent_max: 60,
             reserved_percent_max: 25,
             background_share: 16,
-            producers_max: 256,
+            producers_max: PRODUCER_TABLE_BYTES_DEFAULT / PRODUCER_BYTES,
             readers_waiting_max: 16_384,
             open_segments_max: SEQUENTIAL_READERS_MAX,
         }

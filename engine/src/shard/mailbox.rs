@@ -9,6 +9,7 @@ use std::task::Waker;
 
 use atomic_waker::AtomicWaker;
 use crossbeam::queue::ArrayQueue;
+use tokio::sync::Notify;
 
 use super::report::{CloseError, ShardReport};
 use super::request::{Reply, Request};
@@ -27,6 +28,9 @@ pub(crate) enum Sent {
 pub(crate) struct Mailbox {
     requests: ArrayQueue<Request>,
     shard: Arc<AtomicWaker>,
+    /// Whether a sender waits for `room`.
+    is_room_wanted: AtomicBool,
+    room: Notify,
     close_asked: AtomicBool,
     /// The callers that are waiting for the close report. Locked only around the shard's close.
     closers: Mutex<Vec<Reply<ShardReport, CloseError>>>,
@@ -40,6 +44,8 @@ impl Mailbox {
         Mailbox {
             requests: ArrayQueue::new(slots.max(1)),
             shard: Arc::new(AtomicWaker::new()),
+            is_room_wanted: AtomicBool::new(false),
+            room: Notify::new(),
             close_asked: AtomicBool::new(false),
             closers: Mutex::default(),
             ended: AtomicBool::new(false),
@@ -85,6 +91,24 @@ impl Mailbox {
         Ok(())
     }
 
+    /// Resolves when a request may fit, or the mailbox has ended.
+    pub(crate) async fn room(&self) {
+        let room = self.room.notified();
+        self.is_room_wanted.store(true, Ordering::SeqCst);
+        // If the queue is still full, the shard receives from it later, and then sees the flag.
+        if self.requests.is_full() && !self.is_ended() {
+            room.await;
+        }
+    }
+
+    /// Wakes the senders that wait for room. The shard calls this after it has received requests.
+    pub(crate) fn announce_room(&self) {
+        if self.is_room_wanted.load(Ordering::SeqCst) {
+            self.is_room_wanted.store(false, Ordering::SeqCst);
+            self.room.notify_waiters();
+        }
+    }
+
     /// Takes the next request. Only the shard calls this.
     pub(crate) fn receive(&self) -> Option<Request> {
         self.requests.pop()
@@ -125,6 +149,7 @@ impl Mailbox {
     pub(crate) fn end(&self) {
         self.ended.store(true, Ordering::Release);
         self.refuse_all();
+        self.room.notify_waiters();
     }
 
     /// The waker of the shard's loop.

@@ -1,9 +1,11 @@
 //! The information about a partition that any thread can read without asking its shard.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+
+use tokio::sync::Mutex;
 
 use crate::id::{PartitionId, PartitionName};
-use crate::partition::SharedStatus;
+use crate::partition::{SharedStatus, TimestampIndex};
 
 /// A partition's index on its shard. It is never reused while the engine is open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -16,4 +18,6 @@ pub(crate) struct PartitionRecord {
     pub(crate) name: PartitionName,
     pub(crate) slot: Slot,
     pub(crate) status: Arc<SharedStatus>,
+    /// Created by the first search for a timestamp.
+    pub(crate) timestamps: OnceLock<Box<Mutex<TimestampIndex>>>,
 }

@@ -8,18 +8,17 @@ use tokio::sync::oneshot;
 
 use crate::format::Member;
 use crate::id::{Epoch, JournalId, Offset, PartitionId};
-use crate::io::clock::WallTime;
 use crate::io::runtime::LocalFuture;
 use crate::partition::{
-    AppendBatch, AppendError, AppendOptions, AppendReply, ChangeError, Grant, GrantError,
-    GrantOutcome, HeldTerm, MapSource, PartitionSettings, PartitionSpec, PromiseError,
-    PromiseRequest, Promised, Read, ReadError, ReserveReply, SelfElectError, UncheckedAnswer,
+    AppendBatch, AppendError, AppendReply, AppendTerms, ChangeError, Grant, GrantError,
+    GrantOutcome, HeldTerm, PartitionSettings, PartitionSpec, PromiseError, PromiseRequest,
+    Promised, Read, ReadError, ReadMode, ReserveReply, SelfElectError, Setting, UncheckedAnswer,
 };
 use crate::replica::CopyStatus;
 use crate::replica::message::Message;
 use crate::replica::outbox::Outbox;
-use crate::segment::PayloadCheck;
 
+use super::query::Query;
 use super::record::{PartitionRecord, Slot};
 use super::report::CreateError;
 
@@ -39,6 +38,10 @@ pub(crate) enum Change {
     ApplyRetention,
     /// Replace the settings.
     Alter(PartitionSettings),
+    /// Change one setting.
+    Set(Setting),
+    /// Continue an empty log at the offset.
+    StartAt(Offset),
     /// Drain the partition, mark it clean and reject further requests.
     Close,
 }
@@ -72,7 +75,11 @@ pub(crate) enum Request {
     Append {
         slot: Slot,
         batch: AppendBatch,
-        options: AppendOptions,
+        terms: AppendTerms,
+        reply: AppendReply,
+    },
+    Sync {
+        slot: Slot,
         reply: AppendReply,
     },
     Reserve {
@@ -83,18 +90,12 @@ pub(crate) enum Request {
     Read {
         slot: Slot,
         read: Read,
-        payloads: PayloadCheck,
+        mode: ReadMode,
         reply: Reply<UncheckedAnswer, ReadError>,
     },
-    Map {
+    Query {
         slot: Slot,
-        offset: Offset,
-        reply: Reply<Option<MapSource>, ReadError>,
-    },
-    OffsetAt {
-        slot: Slot,
-        time: WallTime,
-        reply: Reply<Offset, ReadError>,
+        query: Query,
     },
     Change {
         slot: Slot,
@@ -171,11 +172,13 @@ impl Request {
     pub(crate) fn refuse_closed(self) {
         // Send errors are ignored: they only mean that the caller is no longer waiting.
         match self {
-            Request::Append { reply, .. } => reply.send(Err(AppendError::Closed)),
+            Request::Append { reply, .. } | Request::Sync { reply, .. } => {
+                reply.send(Err(AppendError::Closed))
+            }
             Request::Reserve { reply, .. } => reply.send(Err(AppendError::Closed)),
             Request::Read { reply, .. } => drop(reply.send(Err(ReadError::Closed))),
-            Request::Map { reply, .. } => drop(reply.send(Err(ReadError::Closed))),
-            Request::OffsetAt { reply, .. } => drop(reply.send(Err(ReadError::Closed))),
+            // The caller sees the dropped reply as `Closed`.
+            Request::Query { .. } => {}
             Request::Change { reply, .. } => drop(reply.send(Err(ChangeError::Closed))),
             Request::Create { done, .. } | Request::Reopen { done, .. } => {
                 done(Err(CreateError::Closed))
@@ -207,8 +210,8 @@ impl std::fmt::Debug for Request {
             Request::Append { .. } => "Append",
             Request::Reserve { .. } => "Reserve",
             Request::Read { .. } => "Read",
-            Request::Map { .. } => "Map",
-            Request::OffsetAt { .. } => "OffsetAt",
+            Request::Sync { .. } => "Sync",
+            Request::Query { .. } => "Query",
             Request::Change { .. } => "Change",
             Request::Create { .. } => "Create",
             Request::Reopen { .. } => "Reopen",

@@ -272,6 +272,7 @@ impl<D: Disk> Shard<D> {
         self.setup.counters.turns.add(1);
         self.context.run_queue.end_linger(PartitionLog::schedule_submit);
         self.receive_requests();
+        self.setup.mailbox.announce_room();
         while (is_last || !self.intake.is_full())
             && let Some(request) = self.intake.take_deferred()
         {
@@ -395,6 +396,7 @@ impl<D: Disk> Shard<D> {
             name: log.name().clone(),
             slot,
             status: log.status().clone(),
+            timestamps: std::sync::OnceLock::new(),
         });
         self.slots.borrow_mut().insert(log.id(), slot);
         let status = record.status.clone();
@@ -440,12 +442,12 @@ impl<D: Disk> Shard<D> {
             return;
         }
         match request {
-            Request::Append { slot, batch, options, reply } => match self.log(slot) {
+            Request::Append { slot, batch, terms, reply } => match self.log(slot) {
                 Some(log) => {
                     if !batch.is_in_place() {
                         self.intake.note_batch(batch.bytes());
                     }
-                    log.append(batch, options, reply);
+                    log.append(batch, terms, reply);
                 }
                 None => reply.send(Err(AppendError::Closed)),
             },
@@ -458,20 +460,15 @@ impl<D: Disk> Shard<D> {
                 }
                 None => reply.send(Err(AppendError::Closed)),
             },
-            Request::Read { slot, read, payloads, reply } => match self.log(slot) {
-                Some(log) => log.read(read, payloads, reply),
+            Request::Read { slot, read, mode, reply } => match self.log(slot) {
+                Some(log) => log.read(read, mode, reply),
                 None => drop(reply.send(Err(ReadError::Closed))),
             },
-            Request::Map { slot, offset, reply } => {
-                self.start(reply, ReadError::Closed, slot, move |log| async move {
-                    log.map_source(offset).await
-                });
-            }
-            Request::OffsetAt { slot, time, reply } => {
-                self.start(reply, ReadError::Closed, slot, move |log| async move {
-                    log.offset_at(time).await
-                });
-            }
+            Request::Sync { slot, reply } => match self.log(slot) {
+                Some(log) => log.sync(reply),
+                None => reply.send(Err(AppendError::Closed)),
+            },
+            Request::Query { slot, query } => self.query(slot, query),
             Request::Replicate { messages, outbox } => self.replicate(messages, &outbox),
             other => self.change(other),
         }
@@ -542,14 +539,14 @@ impl<D: Disk> Shard<D> {
             Request::Append { .. }
             | Request::Reserve { .. }
             | Request::Read { .. }
-            | Request::Map { .. }
-            | Request::OffsetAt { .. }
+            | Request::Sync { .. }
+            | Request::Query { .. }
             | Request::Replicate { .. } => unreachable!("these requests are handled by the caller"),
         }
     }
 
     /// Spawns a task, and replies with its result.
-    fn answer<A: 'static>(
+    pub(super) fn answer<A: 'static>(
         &self,
         reply: oneshot::Sender<A>,
         task: impl Future<Output = A> + 'static,
@@ -583,7 +580,9 @@ async fn apply_change<D: Disk>(
         Change::Truncate(to) => log.truncate(to).await,
         Change::Roll => log.roll().await,
         Change::ApplyRetention => log.apply_retention().await,
-        Change::Alter(settings) => log.alter(settings).await,
+        Change::Alter(settings) => log.alter(|_| settings).await,
+        Change::Set(setting) => log.alter(|settings| settings.with(setting)).await,
+        Change::StartAt(start) => log.start_at(start).await,
         Change::Close => log.close().await,
     }
 }

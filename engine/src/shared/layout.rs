@@ -86,6 +86,11 @@ pub(crate) struct ShardDirectory {
 }
 
 impl ShardDirectory {
+    /// The shard's index, and the number of shards.
+    pub(crate) fn shard_and_count(&self) -> (u32, u32) {
+        (self.shard, self.shards)
+    }
+
     /// The two copies of the table.
     pub(crate) fn table_paths(&self) -> [PathBuf; 2] {
         ["a.table", "b.table"].map(|name| self.path.join(name))

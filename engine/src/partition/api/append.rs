@@ -48,8 +48,9 @@ pub struct AppendOptions {
     /// Appends only if the batch's first record gets exactly this offset; otherwise the append
     /// fails with [`AppendError::OffsetMismatch`]. Use it for optimistic concurrency control.
     pub expected_offset: Option<Offset>,
-    /// A timestamp of the caller's choice, stored with the batch. Retention and seeking by time
-    /// ignore it: they use [`Appended::append_time`].
+    /// A timestamp of the caller's choice, stored with the batch and raised to the highest one of
+    /// its records. [`offset_at_timestamp`](crate::Partition::offset_at_timestamp) searches it;
+    /// retention uses [`Appended::append_time`] instead.
     pub client_time: WallTime,
     /// The producer id, epoch and sequence number, by which the log detects a duplicate batch. They
     /// are stored with the batch.
@@ -64,6 +65,27 @@ pub struct AppendOptions {
     /// producers](AppendError::ProducerForgotten) cannot tell a new producer from an evicted one
     /// that retries, and rejects the batch unless this is set.
     pub is_first_try: bool,
+}
+
+/// How a partition checks the sequence numbers of producers; see
+/// [`Partition::with_sequences`](crate::Partition::with_sequences).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Sequences {
+    /// Sequence numbers count batches, and an unknown producer must start at 0.
+    #[default]
+    CountBatches,
+    /// Kafka's rules: a batch has the sequence number of its first record, numbers wrap to 0 at
+    /// 2^31, and an unknown producer may start anywhere. A retry after the producer was evicted is
+    /// therefore appended again.
+    CountRecords,
+}
+
+/// All that decides whether a batch is appended, and when it is acknowledged.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct AppendTerms {
+    pub(crate) options: AppendOptions,
+    pub(crate) sequences: Sequences,
 }
 
 /// The acknowledgement of an append: where the batch is in the log.
@@ -127,6 +149,10 @@ pub enum AppendError {
         /// The largest allowed size in bytes.
         bytes_max: usize,
     },
+    /// An earlier batch of the same [`Appender`](crate::Appender) has failed, so this one was not
+    /// appended.
+    #[error("an earlier batch of this appender has failed")]
+    EarlierFailed,
     /// The batch has no records.
     #[error("the batch has no records")]
     EmptyBatch,

@@ -28,6 +28,17 @@ pub enum ChangeError {
         /// The highest offset allowed.
         end: Offset,
     },
+    /// The change needs a log without records. Trim it to `log_end` first.
+    #[error("the log has records, from offset {log_start} to {log_end}")]
+    NotEmpty {
+        /// The first offset in the log.
+        log_start: Offset,
+        /// The end of the log.
+        log_end: Offset,
+    },
+    /// The change is not replicated, so an engine under a coordinator rejects it.
+    #[error("only a standalone engine can make this change")]
+    StandaloneOnly,
     /// This node does not own the partition. Send the request to the owner.
     #[error("this node is not the partition's owner")]
     NotOwner,

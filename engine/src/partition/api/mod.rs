@@ -9,4 +9,5 @@ pub(crate) mod read;
 pub(crate) mod reply;
 pub(crate) mod settings;
 pub(crate) mod status;
+pub(crate) mod timestamp_index;
 pub(crate) mod truncation_watch;

@@ -5,12 +5,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::format::{FormatError, StoredBatch};
-use crate::id::{Offset, Position};
+use crate::format::{BatchError, FormatError, StoredBatch};
+use crate::id::{Epoch, Offset, Position};
 use crate::io::disk::DiskError;
 use crate::partition::sequencing::watermarks::Watermarks;
+use crate::segment::PayloadCheck;
 
 /// What a read does when it starts at the high watermark, where there are no committed records yet.
+/// A read that waits may also start at a record that is appended but not committed yet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Wait {
     /// Return at once, with no batches. This is the default.
@@ -87,6 +89,32 @@ impl Read {
         let freshness = Freshness::Known;
         Read { from, bytes_max: 1 << 20, wait: Wait::No, verification, freshness }
     }
+}
+
+/// How the shard serves a [`Read`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ReadMode {
+    pub(crate) payloads: PayloadCheck,
+    /// Whether the read waits at a limit, instead of failing with `Busy`.
+    pub(crate) waits_for_room: bool,
+    /// The epoch in which this node must own the partition.
+    pub(crate) fence: Option<Epoch>,
+}
+
+impl ReadMode {
+    /// A read whose caller verifies the payloads.
+    pub(crate) const ORDINARY: ReadMode =
+        ReadMode { payloads: PayloadCheck::Later, waits_for_room: false, fence: None };
+}
+
+/// Where an epoch ends in a log; see [`Partition::epoch_end`](crate::Partition::epoch_end).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct EpochEnd {
+    /// The log's highest epoch that is not above the requested one.
+    pub epoch: Epoch,
+    /// The offset at which the next epoch starts, or the log end.
+    pub end_offset: Offset,
 }
 
 /// The result of a read: committed batches in order, without gaps.
@@ -169,6 +197,14 @@ pub enum ReadError {
         /// The offsets of the unreadable records, as far as they are known.
         offsets: Range<Offset>,
     },
+    /// The records are intact, but cannot be decoded. Usually this build lacks their codec.
+    #[error("offsets {} to {} cannot be decoded: {source}", offsets.start, offsets.end)]
+    Undecodable {
+        /// The offsets of the batch.
+        offsets: Range<Offset>,
+        /// The cause.
+        source: BatchError,
+    },
     /// A newer release wrote these bytes in a format that this release cannot read.
     #[error("{} at {position}: {source}", path.display())]
     NewerVersion {
@@ -183,8 +219,9 @@ pub enum ReadError {
     /// lease is renewed, or find the new owner.
     #[error("this node's lease has expired")]
     LeaseExpired,
-    /// This node is not the owner. Either the read asked for [`Freshness::Latest`], or the node
-    /// lost ownership while the read was waiting for records. Send the read to the current owner.
+    /// This node is not the owner. The read was fenced or asked for [`Freshness::Latest`], or the
+    /// node lost ownership while the read was waiting for records. Send the read to the current
+    /// owner.
     #[error("this node is not the partition's owner")]
     NotOwner,
     /// A [`Freshness::Latest`] read timed out before an ack quorum confirmed that this node is

@@ -1,5 +1,7 @@
 //! The id, name and settings that a partition is created with.
 
+use std::time::Duration;
+
 use crate::format::StoredSettings;
 use crate::id::{BLOCK_BYTES, PartitionId, PartitionName};
 use crate::partition::lifecycle::retention::RetentionLimits;
@@ -51,6 +53,18 @@ impl PartitionSettings {
         PartitionSettings { segment_bytes, first_segment_bytes, ..self }
     }
 
+    /// Returns the settings with one of them changed.
+    #[must_use]
+    pub fn with(mut self, setting: Setting) -> PartitionSettings {
+        match setting {
+            Setting::SegmentBytes(bytes) => self.segment_bytes = bytes,
+            Setting::FirstSegmentBytes(bytes) => self.first_segment_bytes = bytes,
+            Setting::RetentionBytes(bytes_max) => self.retention.bytes_max = bytes_max,
+            Setting::RetentionAge(age_max) => self.retention.age_max = age_max,
+        }
+        self
+    }
+
     /// Converts the settings to their checkpoint form.
     pub(crate) fn to_stored(self) -> StoredSettings {
         StoredSettings {
@@ -72,6 +86,20 @@ impl PartitionSettings {
         }
         .bounded()
     }
+}
+
+/// A new value for one of the [`PartitionSettings`]; see [`Partition::set`](crate::Partition::set).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Setting {
+    /// [`PartitionSettings::segment_bytes`].
+    SegmentBytes(u64),
+    /// [`PartitionSettings::first_segment_bytes`].
+    FirstSegmentBytes(u64),
+    /// [`RetentionLimits::bytes_max`].
+    RetentionBytes(Option<u64>),
+    /// [`RetentionLimits::age_max`].
+    RetentionAge(Option<Duration>),
 }
 
 /// The id, name and settings of a partition to create.

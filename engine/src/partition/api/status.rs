@@ -40,6 +40,8 @@ pub(crate) struct SharedStatus {
     pub(crate) truncation_watches: TruncationWatches,
     promised: AtomicU64,
     owned: AtomicU64,
+    /// The owned epoch, once it is ready for appends.
+    served: AtomicU64,
     /// The epoch in which the owner cannot reach an ack quorum. It does not apply to later epochs.
     lost_quorum: AtomicU64,
     /// The nodes that may elect themselves, from the promise's descriptor. Changes only with the
@@ -68,6 +70,17 @@ impl SharedStatus {
         let packed = owned.unwrap_or(Epoch::NONE).packed();
         let before = self.owned.swap(packed, Ordering::AcqRel);
         owned.is_none() && before != Epoch::NONE.packed()
+    }
+
+    /// Publishes the epoch that accepts appends. Returns whether it has changed.
+    pub(crate) fn set_served(&self, served: Option<Epoch>) -> bool {
+        let packed = served.unwrap_or(Epoch::NONE).packed();
+        self.served.swap(packed, Ordering::AcqRel) != packed
+    }
+
+    pub(crate) fn served(&self) -> Option<Epoch> {
+        Some(Epoch::from_packed(self.served.load(Ordering::Acquire)))
+            .filter(|it| *it != Epoch::NONE)
     }
 
     /// Revokes an epoch and all lower ones, with immediate effect on the gate. Any thread may call

@@ -13,6 +13,7 @@ use tokio::sync::futures::OwnedNotified;
 
 use super::events::EventQueue;
 use super::lease::{LeaseTerm, SharedLease};
+use super::ownership_feed::OwnershipFeed;
 use super::push_order::PushPoint;
 use crate::id::NodeId;
 use crate::replica::rules::Rules;
@@ -33,6 +34,7 @@ pub enum Renewal {
 pub(crate) struct GateState {
     pub(crate) lease: SharedLease,
     pub(crate) events: EventQueue,
+    pub(crate) ownership: OwnershipFeed,
     /// The safety rules in force. Only tests turn any off.
     pub(crate) rules: Rules,
     peers: RwLock<BTreeMap<NodeId, SocketAddr>>,

@@ -7,6 +7,7 @@ pub(crate) mod fence;
 pub(crate) mod gate;
 pub(crate) mod grant;
 pub mod lease;
+pub(crate) mod ownership_feed;
 pub(crate) mod promise;
 pub mod promise_rule;
 pub mod push_order;

@@ -127,6 +127,11 @@ impl Role {
         self.leader().is_some_and(|leader| !leader.is_ready())
     }
 
+    /// Returns whether the replica leads an epoch that accepts appends.
+    pub(crate) fn is_serving(&self) -> bool {
+        self.reconciliation.is_none() && self.leader().is_some_and(Leader::is_ready)
+    }
+
     /// Returns whether the replica must receive messages from the shard's connections.
     pub(crate) fn needs_connections(&self) -> bool {
         self.leader.is_some() || self.reconciliation.is_some() || self.election.is_some()

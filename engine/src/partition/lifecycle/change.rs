@@ -8,6 +8,7 @@ use std::rc::Rc;
 use crate::id::Offset;
 use crate::io::disk::Disk;
 use crate::partition::api::change::ChangeError;
+use crate::partition::api::read::ReadError;
 use crate::partition::api::settings::PartitionSettings;
 use crate::partition::fencing::authority::Shut;
 use crate::partition::log::{LogState, PartitionLog};
@@ -33,10 +34,10 @@ impl<D: Disk> PartitionLog<D> {
     /// record changes.
     pub(crate) async fn alter(
         self: &Rc<Self>,
-        settings: PartitionSettings,
+        change: impl FnOnce(PartitionSettings) -> PartitionSettings,
     ) -> Result<Offset, ChangeError> {
         let _changing = self.changing.lock().await;
-        let settings = settings.bounded();
+        let settings = change(self.state.borrow().settings).bounded();
         let (before, log_end) = {
             let mut state = self.state.borrow_mut();
             state.lifecycle.check_open()?;
@@ -50,6 +51,11 @@ impl<D: Disk> PartitionLog<D> {
             return Err(error);
         }
         Ok(log_end)
+    }
+
+    pub(crate) fn settings(&self) -> Result<PartitionSettings, ReadError> {
+        let state = self.state.borrow();
+        if state.lifecycle.is_closed() { Err(ReadError::Closed) } else { Ok(state.settings) }
     }
 
     /// Closes the active segment and returns the log end. The next append starts a new segment.

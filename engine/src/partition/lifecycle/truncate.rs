@@ -9,9 +9,10 @@ use crate::format::ProducerEntry;
 use crate::id::{Epoch, Offset};
 use crate::io::disk::Disk;
 use crate::partition::api::change::ChangeError;
-use crate::partition::api::read::{Read, ReadError};
+use crate::partition::api::read::{Read, ReadError, ReadMode};
 use crate::partition::log::PartitionLog;
 use crate::partition::sequencing::producers::Producers;
+use crate::partition::sequencing::watermarks::Watermarks;
 use crate::replica::LogPoint;
 use crate::replica::message::Reset;
 use crate::resources::LIMIT_RETRY_AFTER;
@@ -52,6 +53,41 @@ impl<D: Disk> PartitionLog<D> {
         let producers = self.producers_below(to).await?;
         self.drop_suffix(to, None, &producers).await?;
         Ok(to)
+    }
+
+    /// Makes an empty standalone log continue at `start`, and returns it.
+    pub(crate) async fn start_at(self: &Rc<Self>, start: Offset) -> Result<Offset, ChangeError> {
+        let _changing = self.changing.lock().await;
+        if !self.context.is_standalone() {
+            return Err(ChangeError::StandaloneOnly);
+        }
+        self.check_change(&self.state.borrow())?;
+        let _paused = self.pause();
+        self.drain_journal().await?;
+        let reset = {
+            let sequencer = &self.state.borrow().sequencer;
+            let Watermarks { log_start, log_end, .. } = sequencer.watermarks();
+            if log_start < log_end {
+                return Err(ChangeError::NotEmpty { log_start, log_end });
+            }
+            if start < log_end {
+                return Err(ChangeError::OutOfRange {
+                    offset: start,
+                    start: log_end,
+                    end: Offset(u64::MAX),
+                });
+            }
+            if start == log_end {
+                return Ok(start);
+            }
+            let to = LogPoint::new(sequencer.durable_point().epoch, start);
+            Reset { to, producers: sequencer.producers().entries_below(log_end) }
+        };
+        self.reset_log(reset).await?;
+        self.resign();
+        self.publish(&self.state.borrow());
+        self.tail_moved.notify_waiters();
+        Ok(start)
     }
 
     /// Truncates the log to a point that it contains, to match the owner of `epoch` or to become
@@ -187,7 +223,11 @@ impl<D: Disk> PartitionLog<D> {
     /// Rejects a truncation that would split a batch. The error carries that batch's boundaries.
     async fn check_batch_boundary(self: &Rc<Self>, to: Offset) -> Result<(), ChangeError> {
         let (reply, answer) = tokio::sync::oneshot::channel();
-        self.read(Read { bytes_max: 1, ..Read::from(to) }, PayloadCheck::Now, reply);
+        self.read(
+            Read { bytes_max: 1, ..Read::from(to) },
+            ReadMode { payloads: PayloadCheck::Now, ..ReadMode::ORDINARY },
+            reply,
+        );
         match answer.await.unwrap_or(Err(ReadError::Closed)) {
             Ok(read) => match read.answer.batches.first() {
                 Some(batch) if batch.base_offset() < to => Err(ChangeError::OutOfRange {

@@ -12,27 +12,33 @@ use tokio::sync::oneshot;
 
 use super::read_index::ROUND_RETRY_AFTER;
 use crate::format::StoredBatch;
-use crate::id::Offset;
+use crate::id::{Epoch, Offset};
 use crate::io::disk::Disk;
-use crate::partition::api::read::{Freshness, Read, ReadAnswer, ReadError, UncheckedAnswer, Wait};
+use crate::partition::api::read::{
+    EpochEnd, Freshness, Read, ReadAnswer, ReadError, ReadMode, UncheckedAnswer, Wait,
+};
 use crate::partition::log::{LogState, PartitionLog};
+use crate::partition::sequencing::watermarks::Watermarks;
 use crate::resources::LIMIT_RETRY_AFTER;
-use crate::segment::PayloadCheck;
 
 /// The reply channel of a read.
 pub(crate) type ReadReply = oneshot::Sender<Result<UncheckedAnswer, ReadError>>;
 
 impl<D: Disk> PartitionLog<D> {
     /// Handles a read. A tail cache hit is answered at once; any other read runs on its own task.
-    pub(crate) fn read(self: &Rc<Self>, read: Read, payloads: PayloadCheck, reply: ReadReply) {
+    pub(crate) fn read(self: &Rc<Self>, read: Read, mode: ReadMode, reply: ReadReply) {
         // A standalone log has no other owner, so its reads are always linearizable, even before it
         // has an epoch.
         let freshness =
             if self.context.is_standalone() { Freshness::Known } else { read.freshness };
         let read = Read { freshness, ..read };
         let now = match read.freshness {
-            Freshness::Known => self.read_now(&read),
+            Freshness::Known => self.check_fence(mode).and_then(|()| self.read_now(&read)),
             Freshness::Latest => Ok(None),
+        };
+        let now = match now {
+            Err(ReadError::Busy { .. }) if mode.waits_for_room => Ok(None),
+            now => now,
         };
         match now {
             Ok(Some(answer)) => drop(reply.send(Ok(answer))),
@@ -41,7 +47,7 @@ impl<D: Disk> PartitionLog<D> {
                 let log = self.clone();
                 self.context.runtime.spawn(Box::pin(async move {
                     let mut reply = reply;
-                    let mut read_on = pin!(log.read_later(read, payloads));
+                    let mut read_on = pin!(log.read_until_served(read, mode));
                     // Cancel the read when the caller drops its future, so that no waiter is left
                     // behind.
                     let answer = match select(read_on.as_mut(), pin!(reply.closed())).await {
@@ -57,9 +63,9 @@ impl<D: Disk> PartitionLog<D> {
     /// Serves a read from memory. Returns `None` if the read has to wait or go to disk.
     fn read_now(&self, read: &Read) -> Result<Option<UncheckedAnswer>, ReadError> {
         let state = self.state.borrow();
-        self.check_read(&state, read.from)?;
+        self.check_waiting_read(&state, read)?;
         let committed = state.sequencer.watermarks().committed;
-        if read.from == committed {
+        if read.from >= committed {
             self.context.memory.want_tail();
             return match read.wait {
                 Wait::No => Ok(Some(checked_answer(&state, Vec::new(), read.from))),
@@ -78,10 +84,40 @@ impl<D: Disk> PartitionLog<D> {
         Ok(Some(checked_answer(&state, cached.batches, next)))
     }
 
+    /// Fails unless this node owns the partition in the epoch of a fenced read.
+    fn check_fence(&self, mode: ReadMode) -> Result<(), ReadError> {
+        let Some(epoch) = mode.fence else { return Ok(()) };
+        let state = self.state.borrow();
+        self.check_read(&state, state.sequencer.watermarks().log_start)?;
+        let is_served = self.owned_epoch(&state)? == epoch && !state.role.awaits_quorum();
+        if is_served { Ok(()) } else { Err(ReadError::NotOwner) }
+    }
+
+    async fn read_until_served(
+        self: &Rc<Self>,
+        read: Read,
+        mode: ReadMode,
+    ) -> Result<UncheckedAnswer, ReadError> {
+        loop {
+            let retry_after = match self.read_later(read, mode).await {
+                Err(ReadError::Busy { retry_after }) if mode.waits_for_room => retry_after,
+                answer => return self.check_fence(mode).and(answer),
+            };
+            self.context.runtime.sleep(retry_after.max(LIMIT_RETRY_AFTER)).await;
+            if read.freshness == Freshness::Known {
+                match self.read_now(&read) {
+                    Ok(None) | Err(ReadError::Busy { .. }) => {}
+                    Ok(Some(answer)) => return self.check_fence(mode).map(|()| answer),
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+    }
+
     async fn read_later(
         self: &Rc<Self>,
         read: Read,
-        payloads: PayloadCheck,
+        mode: ReadMode,
     ) -> Result<UncheckedAnswer, ReadError> {
         if read.freshness == Freshness::Latest {
             self.confirm_ownership().await?;
@@ -93,17 +129,62 @@ impl<D: Disk> PartitionLog<D> {
                 return Ok(answer);
             }
         }
-        if self.state.borrow().sequencer.watermarks().committed == read.from {
+        self.check_waiting_read(&self.state.borrow(), &read)?;
+        if self.state.borrow().sequencer.watermarks().committed <= read.from {
             self.wait_for_more(&read).await?;
+            let state = self.state.borrow();
+            if state.sequencer.watermarks().committed < read.from {
+                self.check_waiting_read(&state, &read)?;
+                return Ok(checked_answer(&state, Vec::new(), read.from));
+            }
+            drop(state);
             if let Some(answer) = self.read_now(&Read { wait: Wait::No, ..read })? {
                 return Ok(answer);
             }
         }
-        let counted =
-            self.context.load.disk_reads.try_enter(self.context.limits.reads_in_flight_max);
-        let _counted = counted.ok_or(ReadError::Busy { retry_after: LIMIT_RETRY_AFTER })?;
+        let disk_reads = &self.context.load.disk_reads;
+        let permit = match mode.waits_for_room {
+            true => disk_reads.acquire().await.ok(),
+            false => disk_reads.try_acquire().ok(),
+        };
+        let _permit = permit.ok_or(ReadError::Busy { retry_after: LIMIT_RETRY_AFTER })?;
         self.context.counters.cold_reads.add(1);
-        self.read_from_disk(&read, payloads).await
+        self.read_from_disk(&read, mode.payloads).await
+    }
+
+    /// Waits until the record at `offset` is committed, even if it has not been appended yet.
+    pub(crate) async fn wait_for(&self, offset: Offset) -> Result<Watermarks, ReadError> {
+        let was_owner = !self.context.is_standalone() && self.status.owned().is_some();
+        loop {
+            let moved = self.tail_moved.notified();
+            {
+                let state = self.state.borrow();
+                let watermarks = state.sequencer.watermarks();
+                if watermarks.committed > offset {
+                    return Ok(watermarks);
+                }
+                self.check_read(&state, watermarks.committed)?;
+                if let Some(error) = state.lifecycle.stopped() {
+                    return Err(ReadError::Disk(error.clone()));
+                }
+            }
+            if was_owner && self.status.owned().is_none() {
+                return Err(ReadError::NotOwner);
+            }
+            moved.await;
+        }
+    }
+
+    /// Finds the end of the highest epoch that is not above `epoch`.
+    pub(crate) fn epoch_end(&self, epoch: Epoch) -> Result<Option<EpochEnd>, ReadError> {
+        let state = self.state.borrow();
+        let watermarks = state.sequencer.watermarks();
+        self.check_read(&state, watermarks.log_start)?;
+        let starts = state.sequencer.epochs().entries();
+        let (earlier, later) = starts.split_at(starts.partition_point(|it| it.epoch <= epoch));
+        let end_offset = later.first().map_or(watermarks.log_end, |next| next.start);
+        let found = earlier.last().filter(|found| found.epoch != Epoch::NONE);
+        Ok(found.map(|found| EpochEnd { epoch: found.epoch, end_offset }))
     }
 
     /// Waits, without polling, until the high watermark passes `from` or the read times out.
@@ -122,7 +203,7 @@ impl<D: Disk> PartitionLog<D> {
                 let moved = self.tail_moved.notified();
                 {
                     let state = self.state.borrow();
-                    self.check_read(&state, read.from)?;
+                    self.check_waiting_read(&state, read)?;
                     if state.sequencer.watermarks().committed > read.from {
                         return Ok(());
                     }
@@ -143,6 +224,15 @@ impl<D: Disk> PartitionLog<D> {
                 }
             }
             Wait::No | Wait::Forever => more.await,
+        }
+    }
+
+    /// Like [`check_read`](Self::check_read), but a read that waits may start up to the log end.
+    fn check_waiting_read(&self, state: &LogState<D>, read: &Read) -> Result<(), ReadError> {
+        let is_coming = read.wait != Wait::No && read.from <= state.sequencer.watermarks().log_end;
+        match self.check_read(state, read.from) {
+            Err(ReadError::BeyondEnd { .. }) if is_coming => Ok(()),
+            checked => checked,
         }
     }
 

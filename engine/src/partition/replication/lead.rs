@@ -259,6 +259,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     fn post_ready(&self, state: &LogState<D>) {
+        self.publish(state);
         let leader = state.role.leader().expect("a ready epoch has an owner");
         let descriptor = state.fence.descriptor().cloned().expect("a promise has a descriptor");
         let last = state.sequencer.epochs().entries().iter().rev().take(REPORTED_EPOCHS_MAX).rev();

@@ -17,6 +17,10 @@ use crate::io::clock::WallTime;
 /// requests in flight.
 pub const BATCHES_KEPT: usize = 5;
 
+/// Sequence numbers that count records wrap at this value. Source: Kafka,
+/// `DefaultRecordBatch.incrementSequence`.
+const RECORD_SEQUENCE_END: u64 = 1 << 31;
+
 /// The result of a producer sequence check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
@@ -131,6 +135,35 @@ impl Producers {
             oldest = entry.producer.sequence;
         }
         Verdict::Forgotten { oldest }
+    }
+
+    /// Like [`judge`](Self::judge), for [`Sequences::CountRecords`](crate::Sequences).
+    pub(crate) fn judge_by_records(&self, producer: Producer) -> Verdict {
+        let batches = self.by_id.get(&producer.id).into_iter().flat_map(Batches::newest_first);
+        let mut batches = batches.peekable();
+        let Some(last) = batches.peek() else { return Verdict::New };
+        if producer.epoch < last.producer.epoch {
+            return Verdict::Fenced { epoch: last.producer.epoch };
+        }
+        let next = last.producer.sequence.wrapping_add(u64::from(last.records));
+        let is_new_epoch = producer.epoch > last.producer.epoch;
+        let expected = if is_new_epoch { 0 } else { next % RECORD_SEQUENCE_END };
+        if producer.sequence == expected {
+            return Verdict::New;
+        }
+        let (mut kept, mut oldest) = (0, expected);
+        for entry in batches.filter(|entry| entry.producer.epoch == producer.epoch) {
+            if entry.producer.sequence == producer.sequence {
+                return Verdict::Repeated(*entry);
+            }
+            (kept, oldest) = (kept + 1, entry.producer.sequence);
+        }
+        // While the producer's first batch is kept, nothing before it was appended.
+        let behind = oldest.wrapping_sub(producer.sequence) % RECORD_SEQUENCE_END;
+        match kept == BATCHES_KEPT && behind < RECORD_SEQUENCE_END / 2 {
+            true => Verdict::Forgotten { oldest },
+            false => Verdict::Gap { expected },
+        }
     }
 
     /// Returns whether a [`New`](Verdict::New) batch may come from an evicted producer, as the

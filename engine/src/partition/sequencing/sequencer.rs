@@ -9,7 +9,7 @@ use super::watermarks::Watermarks;
 use crate::format::{BatchHeader, BatchKind, BatchStamp, ProducerEntry};
 use crate::id::{Epoch, Offset};
 use crate::io::clock::WallTime;
-use crate::partition::api::append::{AppendError, AppendOptions};
+use crate::partition::api::append::{AppendError, AppendOptions, AppendTerms, Sequences};
 use crate::replica::LogPoint;
 
 /// The order of one log: its watermarks, epochs, producers and append time.
@@ -98,10 +98,15 @@ impl Sequencer {
     pub(crate) fn check_batch(
         &self,
         records: u32,
-        options: &AppendOptions,
+        AppendTerms { options, sequences }: &AppendTerms,
     ) -> Result<Option<ProducerEntry>, AppendError> {
         let got = options.producer.sequence;
-        match self.producers.judge(options.producer) {
+        let verdict = match sequences {
+            Sequences::CountBatches => self.producers.judge(options.producer),
+            Sequences::CountRecords => self.producers.judge_by_records(options.producer),
+        };
+        match verdict {
+            Verdict::New if *sequences == Sequences::CountRecords => {}
             Verdict::New => {
                 let forgotten = self.producers.may_have_forgotten(options.producer);
                 if let Some(below) = forgotten.filter(|_| !options.is_first_try) {
@@ -272,6 +277,10 @@ impl Sequencer {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn terms(options: AppendOptions) -> AppendTerms {
+        AppendTerms { options, sequences: Sequences::CountBatches }
+    }
     use crate::format::Producer;
     use crate::id::NodeId;
 
@@ -324,15 +333,15 @@ mod tests {
         let mut sequencer = two_terms();
         sequencer.assign(epoch(2), 3, &options(0), WallTime(1));
 
-        let first = sequencer.check_batch(3, &options(0)).unwrap().unwrap();
+        let first = sequencer.check_batch(3, &terms(options(0))).unwrap().unwrap();
 
         assert_eq!(first.base_offset, Offset(20));
         assert!(matches!(
-            sequencer.check_batch(4, &options(0)),
+            sequencer.check_batch(4, &terms(options(0))),
             Err(AppendError::SequenceReused { .. })
         ));
         assert!(matches!(
-            sequencer.check_batch(1, &options(2)),
+            sequencer.check_batch(1, &terms(options(2))),
             Err(AppendError::OutOfOrder { expected: 1, .. })
         ));
     }

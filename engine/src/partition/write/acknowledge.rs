@@ -120,7 +120,8 @@ impl<D: Disk> PartitionLog<D> {
         self.sub_appends_in_flight(1);
         let answer = match check_gate(ack.appended.epoch) {
             Ok(()) => {
-                self.context.counters.acknowledged.add(1);
+                // A sync has no records, and is no append.
+                self.context.counters.acknowledged.add(u64::from(ack.appended.records > 0));
                 Ok(ack.appended)
             }
             Err(shut) => {

@@ -7,8 +7,9 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use super::append_reply::AppendReply;
 use super::batch::AppendBatch;
-use super::pipeline::{AckAt, AppendReply, PendingAck, QueuedAppend};
+use super::pipeline::{AckAt, PendingAck};
 use crate::format::{BATCH_BYTES_MAX, GROUP_HEADER_BYTES, ProducerEntry};
 use crate::id::Epoch;
 use crate::io::disk::Disk;
@@ -40,8 +41,13 @@ pub(crate) enum Admission {
 }
 
 impl<D: Disk> PartitionLog<D> {
-    /// Checks the log's state, the batch size, the gate and the backpressure limits.
-    pub(crate) fn check_admission(&self, batch: &AppendBatch) -> Result<Admission, AppendError> {
+    /// Checks the log's state, the batch size, the gate and the backpressure limits. An ordered
+    /// append is queued at a limit.
+    pub(crate) fn check_admission(
+        &self,
+        batch: &AppendBatch,
+        is_ordered: bool,
+    ) -> Result<Admission, AppendError> {
         let state = self.state.borrow();
         let limits = &self.context.limits;
         state.lifecycle.check_open()?;
@@ -60,7 +66,7 @@ impl<D: Disk> PartitionLog<D> {
         if state.lifecycle.is_admitting()
             && state.pipeline.waiting() == 0
             && state.store.has_space(&self.context, batch.bytes())
-            && self.context.load.appends.get() < limits.appends_in_flight_max
+            && (self.context.load.appends.get() < limits.appends_in_flight_max || is_ordered)
             && state.store.buffered_bytes() < limits.gathered_bytes_max
         {
             return Ok(Admission::Now);
@@ -71,6 +77,9 @@ impl<D: Disk> PartitionLog<D> {
                 available_bytes: no_space.available_bytes,
                 needed_bytes: no_space.needed_bytes,
             });
+        }
+        if is_ordered {
+            return Ok(Admission::Queued);
         }
         let buffered = state.store.buffered_bytes() + state.pipeline.waiting_bytes();
         if (buffered > 0 && buffered + batch.bytes() > limits.gathered_bytes_max)
@@ -165,9 +174,8 @@ impl<D: Disk> PartitionLog<D> {
                 state.pipeline.pop_waiting().expect("an append is waiting")
             };
             self.sub_appends_in_flight(1);
-            let QueuedAppend { batch, options, reply } = append;
-            if let Err((error, reply)) = self.admit(batch, options, reply) {
-                reply.send(Err(error));
+            if !self.admit_or_retry(append) {
+                return;
             }
         }
     }

@@ -7,13 +7,14 @@
 use std::rc::Rc;
 
 use super::admission::Admission;
+use super::append_reply::AppendReply;
 use super::batch::AppendBatch;
-use super::pipeline::{AckAt, AppendReply, PendingAck, QueuedAppend};
+use super::pipeline::{AckAt, PendingAck, QueuedAppend};
 use crate::format::BatchStamp;
 use crate::io::arena::Extent;
 use crate::io::disk::Disk;
 use crate::journal::EntrySpan;
-use crate::partition::api::append::{AppendError, AppendOptions, Appended, Durability};
+use crate::partition::api::append::{AppendError, AppendTerms, Appended, Durability};
 use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::store::log_store::buffer_bytes_min;
 use crate::resources::LIMIT_RETRY_AFTER;
@@ -36,35 +37,16 @@ impl<D: Disk> PartitionLog<D> {
     pub(crate) fn append(
         self: &Rc<Self>,
         batch: AppendBatch,
-        options: AppendOptions,
+        terms: AppendTerms,
         reply: AppendReply,
     ) {
-        let refused = match self.admit_or_queue(batch, options, reply) {
-            Ok(()) => return,
-            Err(refused) => refused,
-        };
-        let (error, reply) = refused;
-        match error {
-            AppendError::Busy { .. } => self.context.counters.busy.add(1),
-            AppendError::DiskFull { .. } => self.context.counters.disk_full.add(1),
-            _ => self.context.counters.refused.add(1),
-        }
-        reply.send(Err(error));
-    }
-
-    fn admit_or_queue(
-        self: &Rc<Self>,
-        batch: AppendBatch,
-        options: AppendOptions,
-        reply: AppendReply,
-    ) -> Result<(), (AppendError, AppendReply)> {
-        match self.check_admission(&batch) {
-            Err(error) => Err((error, reply)),
-            Ok(Admission::Now) => self.admit(batch, options, reply),
+        let append = QueuedAppend { batch, terms, reply };
+        match self.check_admission(&append.batch, append.reply.is_ordered()) {
+            Err(error) => self.reject(append.reply, error),
+            Ok(Admission::Now) => _ = self.admit_or_retry(append),
             Ok(Admission::Queued) => {
                 let mut state = self.state.borrow_mut();
-                self.want_space(&mut state, batch.bytes());
-                let append = QueuedAppend { batch, options, reply };
+                self.want_space(&mut state, append.batch.bytes());
                 state.pipeline.push_waiting(append, &self.context.load.spare_queues);
                 drop(state);
                 self.add_appends_in_flight(1);
@@ -72,9 +54,34 @@ impl<D: Disk> PartitionLog<D> {
                 // The store may have to write buffered data before it has space.
                 self.schedule_submit();
                 self.allocate_if_due();
-                Ok(())
             }
         }
+    }
+
+    /// Admits the append that is next in order. If the arena is full, an ordered append becomes the
+    /// first in the queue, and the result is `false`.
+    #[inline]
+    pub(super) fn admit_or_retry(self: &Rc<Self>, append: QueuedAppend) -> bool {
+        match self.find_buffer(&append.batch) {
+            Some(target) => self.admit(target, append),
+            None if append.reply.is_ordered() => {
+                self.state.borrow_mut().pipeline.put_back(append, &self.context.load.spare_queues);
+                self.add_appends_in_flight(1);
+                self.resume_later();
+                return false;
+            }
+            None => self.reject(append.reply, AppendError::Busy { retry_after: LIMIT_RETRY_AFTER }),
+        }
+        true
+    }
+
+    fn reject(&self, reply: AppendReply, error: AppendError) {
+        match error {
+            AppendError::Busy { .. } => self.context.counters.busy.add(1),
+            AppendError::DiskFull { .. } => self.context.counters.disk_full.add(1),
+            _ => self.context.counters.refused.add(1),
+        }
+        reply.send(Err(error));
     }
 
     /// Finds buffer space for a batch. Returns `None` if the arena has no free memory.
@@ -102,27 +109,21 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Assigns the batch its offset and adds it to the write buffer. An `Accepted` append is
     /// acknowledged here, unless backpressure delays it; all others are queued for acknowledgement.
-    pub(crate) fn admit(
-        self: &Rc<Self>,
-        batch: AppendBatch,
-        options: AppendOptions,
-        reply: AppendReply,
-    ) -> Result<(), (AppendError, AppendReply)> {
-        let Some(target) = self.find_buffer(&batch) else {
-            return Err((AppendError::Busy { retry_after: LIMIT_RETRY_AFTER }, reply));
-        };
+    #[inline]
+    fn admit(self: &Rc<Self>, target: BatchBuffer, append: QueuedAppend) {
+        let QueuedAppend { batch, terms, reply } = append;
         let mut state = self.state.borrow_mut();
-        let (records, bytes) = (batch.records(), batch.bytes());
-        let checked = self
-            .check_gate(&state)
-            .and_then(|epoch| Ok((epoch, state.sequencer.check_batch(records, &options)?)));
+        let (records, bytes, options) = (batch.records(), batch.bytes(), terms.options);
+        let checked = reply
+            .check_order()
+            .and_then(|()| self.check_gate(&state))
+            .and_then(|epoch| Ok((epoch, state.sequencer.check_batch(records, &terms)?)));
         let epoch = match checked {
             Ok((epoch, None)) => epoch,
             Ok((_, Some(first))) => {
-                self.acknowledge_duplicate(&mut state, &first, options.durability, reply);
-                return Ok(());
+                return self.acknowledge_duplicate(&mut state, &first, options.durability, reply);
             }
-            Err(error) => return Err((error, reply)),
+            Err(error) => return self.reject(reply, error),
         };
 
         let stamp = state.sequencer.assign(epoch, records, &options, self.context.clock.wall());
@@ -145,7 +146,6 @@ impl<D: Disk> PartitionLog<D> {
             state.pipeline.push_ack(at, ack, &self.context.load.spare_queues);
             self.add_appends_in_flight(1);
         }
-        Ok(())
     }
 
     /// Copies a batch that has its offsets into its buffer, and schedules the write.

@@ -1,8 +1,8 @@
 //! A batch to append: in the caller's memory, or in memory reserved from the shard.
 
 use crate::format::{
-    BATCH_HEADER_BYTES, BatchError, BatchHeader, BatchKind, BatchStamp, GROUP_HEADER_BYTES,
-    RecordBatch, check_payload, write_batch,
+    BATCH_HEADER_BYTES, BatchError, BatchStamp, Encoding, GROUP_HEADER_BYTES, PayloadSummary,
+    RecordBatch,
 };
 use crate::io::arena::Extent;
 use crate::partition::store::route::DIRECT_BYTES_MIN;
@@ -48,11 +48,12 @@ impl Reserved {
     /// Validates the payload and turns the reservation into a batch.
     pub(crate) fn into_batch(
         self,
+        encoding: Encoding,
         records: u32,
         payload_crc: u32,
     ) -> Result<ReservedBatch, BatchError> {
-        check_payload(self.payload(), records, payload_crc)?;
-        Ok(ReservedBatch { reserved: self, records, payload_crc })
+        let summary = PayloadSummary::check(encoding, self.payload(), records, payload_crc)?;
+        Ok(ReservedBatch { reserved: self, summary })
     }
 }
 
@@ -60,8 +61,7 @@ impl Reserved {
 #[derive(Debug)]
 pub(crate) struct ReservedBatch {
     reserved: Reserved,
-    records: u32,
-    payload_crc: u32,
+    summary: PayloadSummary,
 }
 
 /// A batch to append, in the caller's memory or in a reservation.
@@ -74,11 +74,15 @@ pub(crate) enum AppendBatch {
 }
 
 impl AppendBatch {
-    pub(crate) fn records(&self) -> u32 {
+    pub(crate) fn summary(&self) -> &PayloadSummary {
         match self {
-            AppendBatch::CallerOwned(batch) => batch.records(),
-            AppendBatch::Reserved(batch) => batch.records,
+            AppendBatch::CallerOwned(batch) => batch.summary(),
+            AppendBatch::Reserved(batch) => &batch.summary,
         }
+    }
+
+    pub(crate) fn records(&self) -> u32 {
+        self.summary().records
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -106,8 +110,7 @@ impl AppendBatch {
         match self {
             AppendBatch::CallerOwned(batch) => batch.write_into(target, stamp),
             AppendBatch::Reserved(batch) => {
-                let payload = batch.reserved.payload();
-                write_batch(target, payload, batch.records, batch.payload_crc, stamp)
+                batch.summary.write_batch(target, batch.reserved.payload(), stamp)
             }
         }
     }
@@ -115,17 +118,17 @@ impl AppendBatch {
 
 impl ReservedBatch {
     pub(crate) fn records(&self) -> u32 {
-        self.records
+        self.summary.records
     }
 
     /// Writes the batch header before the payload. Returns the extent, which has space for the
     /// group header at its start, and the number of bytes used.
     pub(crate) fn into_group(self, stamp: &BatchStamp) -> (Extent, usize) {
-        let ReservedBatch { reserved, records, payload_crc } = self;
+        let ReservedBatch { reserved, summary } = self;
         let Reserved { mut extent, payload_bytes, _claim } = reserved;
         let filled_bytes = PAYLOAD_AT + payload_bytes;
         let batch = &mut extent.as_mut_slice()[GROUP_HEADER_BYTES..filled_bytes];
-        BatchHeader::write(batch, BatchKind::Records, records, payload_crc, stamp);
+        summary.write_header(batch, stamp);
         (extent, filled_bytes)
     }
 }

@@ -7,20 +7,17 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use super::append_reply::AppendReply;
 use super::batch::AppendBatch;
 use crate::id::Offset;
-use crate::partition::api::append::{AppendError, AppendOptions, Appended, Durability};
-use crate::partition::api::reply::Reply;
+use crate::partition::api::append::{AppendTerms, Appended, Durability};
 use crate::resources::Linger;
-
-/// The reply channel of an append.
-pub(crate) type AppendReply = Reply<Result<Appended, AppendError>>;
 
 /// A queued append that has no offset yet.
 #[derive(Debug)]
 pub(crate) struct QueuedAppend {
     pub(crate) batch: AppendBatch,
-    pub(crate) options: AppendOptions,
+    pub(crate) terms: AppendTerms,
     pub(crate) reply: AppendReply,
 }
 
@@ -98,6 +95,13 @@ impl WritePipeline {
         let queues = self.queues(spare);
         queues.waiting_bytes += append.batch.bytes();
         queues.waiting.push_back(append);
+    }
+
+    /// Returns an append to the front of the queue, because memory is short.
+    pub(crate) fn put_back(&mut self, append: QueuedAppend, spare: &SpareQueues) {
+        let queues = self.queues(spare);
+        queues.waiting_bytes += append.batch.bytes();
+        queues.waiting.push_front(append);
     }
 
     /// The size of the batch that is admitted next.
@@ -189,7 +193,11 @@ mod tests {
             epoch: Epoch::NONE,
             append_time: WallTime::UNKNOWN,
         };
-        PendingAck { appended, end: Offset(end), reply: ReplyPool::new().pair().0 }
+        PendingAck {
+            appended,
+            end: Offset(end),
+            reply: AppendReply::new(ReplyPool::new().pair().0),
+        }
     }
 
     #[test]
@@ -235,8 +243,14 @@ mod tests {
         let batch = AppendBatch::CallerOwned(builder.finish());
         let (bytes, reply) = (batch.bytes(), ReplyPool::new().pair().0);
 
-        pipeline
-            .push_waiting(QueuedAppend { batch, options: AppendOptions::default(), reply }, &spare);
+        pipeline.push_waiting(
+            QueuedAppend {
+                batch,
+                terms: AppendTerms { options: Default::default(), sequences: Default::default() },
+                reply: AppendReply::new(reply),
+            },
+            &spare,
+        );
 
         assert_eq!((pipeline.waiting_bytes(), pipeline.next_waiting_bytes()), (bytes, Some(bytes)));
         assert!(pipeline.pop_waiting().is_some());

@@ -1,0 +1,198 @@
+//! The engine for programs without an async runtime.
+//!
+//! [`Engine`], [`Partition`] and [`Appender`] wrap their asynchronous namesakes. For any other
+//! call, pass its future to [`wait`]. Every call that waits panics inside a Tokio runtime, and so
+//! on a shard, because it would block other tasks.
+//!
+//! ```
+//! use palisade_engine::{AppendOptions, IoChoice, Offset, RecordBatch, blocking};
+//!
+//! # fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let directory = tempfile::tempdir_in(".")?;
+//! let builder = palisade_engine::Engine::builder(directory.path()).shards(1).io(IoChoice::Auto);
+//! let engine = blocking::Engine::from(builder.open()?);
+//! let orders = engine.open_partition(&"orders/0".parse()?)?;
+//!
+//! orders.append(RecordBatch::single(b"tea")?, AppendOptions::default())?;
+//! for record in orders.records(Offset(0)) {
+//!     assert_eq!(record?.value(), "tea");
+//! }
+//!
+//! blocking::wait(orders.as_async().roll())?;
+//! engine.close()?;
+//! # Ok(())
+//! # }
+//! ```
+
+use crate::engine::{CloseError, CloseReport, CreateError, RecordStream};
+use crate::format::{RecordBatch, StoredRecord};
+use crate::id::{Offset, PartitionName};
+use crate::partition::{
+    AppendError, AppendOptions, Appended, ChangeError, Read, ReadAnswer, ReadError, Watermarks,
+};
+
+/// Blocks the current thread until a future of this crate resolves.
+///
+/// # Panics
+///
+/// Panics inside a Tokio runtime.
+pub fn wait<F: Future>(future: F) -> F::Output {
+    // This lock is never contended. It only makes Tokio panic if the caller is about to block a
+    // runtime thread.
+    drop(tokio::sync::Mutex::const_new(()).blocking_lock());
+    futures_executor::block_on(future)
+}
+
+/// A blocking [`crate::Engine`].
+#[derive(Clone, Debug)]
+pub struct Engine(crate::Engine);
+
+impl From<crate::Engine> for Engine {
+    fn from(engine: crate::Engine) -> Engine {
+        Engine(engine)
+    }
+}
+
+impl Engine {
+    /// Returns the asynchronous handle, which has all other calls.
+    #[must_use]
+    pub fn as_async(&self) -> &crate::Engine {
+        &self.0
+    }
+
+    /// Opens or creates a partition.
+    ///
+    /// # Errors
+    ///
+    /// As for [`crate::Engine::open_partition`].
+    pub fn open_partition(&self, name: &PartitionName) -> Result<Partition, CreateError> {
+        wait(self.0.open_partition(name)).map(Partition)
+    }
+
+    /// Closes the engine.
+    ///
+    /// # Errors
+    ///
+    /// As for [`crate::Engine::close`].
+    pub fn close(&self) -> Result<CloseReport, CloseError> {
+        wait(self.0.close())
+    }
+}
+
+/// A blocking [`crate::Partition`].
+#[derive(Clone, Debug)]
+pub struct Partition(crate::Partition);
+
+impl From<crate::Partition> for Partition {
+    fn from(partition: crate::Partition) -> Partition {
+        Partition(partition)
+    }
+}
+
+impl Partition {
+    /// Returns the asynchronous handle, which has all other calls.
+    #[must_use]
+    pub fn as_async(&self) -> &crate::Partition {
+        &self.0
+    }
+
+    /// Returns the current watermarks.
+    #[must_use]
+    pub fn watermarks(&self) -> Watermarks {
+        self.0.watermarks()
+    }
+
+    /// Appends one batch and waits for its acknowledgement. Use an [`Appender`] for throughput.
+    ///
+    /// # Errors
+    ///
+    /// As for [`crate::Partition::append`], but backpressure makes it wait.
+    pub fn append(
+        &self,
+        batch: RecordBatch,
+        options: AppendOptions,
+    ) -> Result<Appended, AppendError> {
+        wait(async { self.0.appender().append(batch, options).await?.await })
+    }
+
+    /// Returns an appender, which keeps many batches in flight and in order.
+    #[must_use]
+    pub fn appender(&self) -> Appender {
+        Appender(self.0.appender())
+    }
+
+    /// Commits every acknowledged record, and returns their end.
+    ///
+    /// # Errors
+    ///
+    /// As for [`crate::Partition::sync`].
+    pub fn sync(&self) -> Result<Offset, AppendError> {
+        wait(self.0.sync())
+    }
+
+    /// Reads whole batches.
+    ///
+    /// # Errors
+    ///
+    /// As for [`crate::Partition::read`].
+    pub fn read(&self, read: Read) -> Result<ReadAnswer, ReadError> {
+        wait(self.0.read(read))
+    }
+
+    /// Iterates over the records from `from` to the committed end.
+    #[must_use]
+    pub fn records(&self, from: Offset) -> Records {
+        Records(self.0.reader(from).into_records())
+    }
+
+    /// Iterates over the records from `from` on, and waits for more until the partition is closed.
+    #[must_use]
+    pub fn follow(&self, from: Offset) -> Records {
+        Records(self.0.records(from))
+    }
+
+    /// Deletes the records below `to`, and returns the new log start.
+    ///
+    /// # Errors
+    ///
+    /// As for [`crate::Partition::trim`].
+    pub fn trim(&self, to: Offset) -> Result<Offset, ChangeError> {
+        wait(self.0.trim(to))
+    }
+}
+
+/// A blocking [`crate::Appender`].
+#[derive(Debug)]
+pub struct Appender(crate::Appender);
+
+impl Appender {
+    /// Waits for room and submits the batch.
+    ///
+    /// # Errors
+    ///
+    /// As for [`crate::Appender::send`].
+    pub fn send(&mut self, batch: RecordBatch, options: AppendOptions) -> Result<(), AppendError> {
+        wait(self.0.send(batch, options))
+    }
+
+    /// Waits until every submitted batch has been answered.
+    ///
+    /// # Errors
+    ///
+    /// As for [`crate::Appender::flush`].
+    pub fn flush(&mut self) -> Result<(), AppendError> {
+        wait(self.0.flush())
+    }
+}
+
+/// A blocking [`RecordStream`]. It ends after an error.
+#[derive(Debug)]
+pub struct Records(RecordStream);
+
+impl Iterator for Records {
+    type Item = Result<StoredRecord, ReadError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        wait(self.0.next())
+    }
+}

@@ -1,0 +1,48 @@
+//! The requests that ask about a partition and change nothing.
+
+use std::pin::pin;
+use std::rc::Rc;
+
+use futures_util::future::{Either, select};
+
+use super::record::Slot;
+use super::request::Reply;
+use super::shard::Shard;
+use crate::id::{Epoch, Offset};
+use crate::io::clock::WallTime;
+use crate::io::disk::Disk;
+use crate::partition::{EpochEnd, MapSource, PartitionSettings, ReadError, Watermarks};
+
+/// A question about one partition, with its reply channel.
+pub(crate) enum Query {
+    Map(Offset, Reply<Option<MapSource>, ReadError>),
+    OffsetAt(WallTime, Reply<Offset, ReadError>),
+    WaitFor(Offset, Reply<Watermarks, ReadError>),
+    EpochEnd(Epoch, Reply<Option<EpochEnd>, ReadError>),
+    Settings(Reply<PartitionSettings, ReadError>),
+}
+
+impl<D: Disk> Shard<D> {
+    /// Answers a query. Without a reply, the caller sees the partition as closed.
+    pub(super) fn query(self: &Rc<Self>, slot: Slot, query: Query) {
+        let Some(log) = self.log(slot) else { return };
+        match query {
+            Query::Map(offset, reply) => {
+                self.answer(reply, async move { log.map_source(offset).await });
+            }
+            Query::OffsetAt(time, reply) => {
+                self.answer(reply, async move { log.offset_at(time).await });
+            }
+            Query::WaitFor(offset, mut reply) => self.context.runtime.spawn(Box::pin(async move {
+                // Leave no waiter behind if the caller drops its future.
+                let answer = match select(pin!(log.wait_for(offset)), pin!(reply.closed())).await {
+                    Either::Left((answer, _)) => answer,
+                    Either::Right(_) => return,
+                };
+                drop(reply.send(answer));
+            })),
+            Query::EpochEnd(epoch, reply) => drop(reply.send(log.epoch_end(epoch))),
+            Query::Settings(reply) => drop(reply.send(log.settings())),
+        }
+    }
+}
