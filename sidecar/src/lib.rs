@@ -70,6 +70,8 @@
 //! | run a node | [`NodeAgent`], [`NodeConfig`] |
 //! | append and read | [`client::DataClient`] |
 //! | retry appends without duplicates | [`client::ProducerClient`] |
+//! | send single records, batched and pipelined | [`client::BatchingProducer`] |
+//! | serve your own protocol on a node | [`NodeAgent::engine`], [`NodeAgent::routes`], [`NodeOptions`] |
 //! | manage streams, nodes and voters, or read the cluster's status | [`admin::AdminClient`] |
 //! | recover from the permanent loss of most voters | [`recovery`] |
 //! | look up a type in a request or a status report | [`types`] |
@@ -115,8 +117,13 @@ pub mod voter;
 pub mod wire;
 
 #[doc(inline)]
-pub use agent::{IdentityError, NodeAgent, NodeConfig, NodeError, NodeOptions, StopReport};
+pub use agent::{
+    IdentityError, LabelError, NodeAgent, NodeConfig, NodeError, NodeOptions, Routes, RoutingTable,
+    StopReport, StreamRoute,
+};
 #[doc(inline)]
 pub use role::{StartError, Timings, VoterConfig, VoterOptions};
 #[doc(inline)]
 pub use voter::Voter;
+#[doc(inline)]
+pub use wire::routes::{NodeRoute, PartitionRoute};

@@ -15,8 +15,8 @@ pub use crate::agent::{LeaseStatus, NodePartition, NodeStatus, ShardCounters};
 pub use crate::role::{ReplicaState, ReplicaStatus};
 #[doc(inline)]
 pub use crate::state::{
-    CopyFault, Duty, FailedCopies, FailedCopy, Kept, KeptBecause, OperationId, Policy, Progress,
-    Reason, Stage, StreamKind,
+    CopyFault, Duty, FailedCopies, FailedCopy, Kept, KeptBecause, LABEL_BYTES_MAX, OperationId,
+    Policy, Progress, Reason, Refusal, Stage, StreamKind,
 };
 #[doc(inline)]
 pub use crate::status::{

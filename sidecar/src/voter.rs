@@ -135,6 +135,12 @@ impl Voter {
         &self.sessions
     }
 
+    /// Returns the address that the admin API has bound.
+    #[must_use]
+    pub fn admin_address(&self) -> std::net::SocketAddr {
+        self.admin.address()
+    }
+
     /// Stops the voter gracefully. Its directory and addresses are free when this returns.
     pub async fn stop(self) {
         self.admin.stop().await;

@@ -54,6 +54,11 @@ impl Addresses {
         self.bound_data.get().copied()
     }
 
+    /// Returns whether the data port serves appends and reads.
+    pub(crate) fn serves_clients(&self) -> bool {
+        !self.options.refuses_clients
+    }
+
     pub(crate) fn bound_admin(&self) -> SocketAddr {
         self.bound_admin
     }

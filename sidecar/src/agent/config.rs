@@ -1,5 +1,6 @@
 //! The configuration of a node, and the errors that stop it from starting or running.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -81,6 +82,13 @@ pub struct NodeOptions {
     pub advertise: Option<String>,
     /// The same for the admin API and [`NodeConfig::admin_listen`].
     pub advertise_admin: Option<String>,
+    /// The node's labels in every [`RoutingTable`](super::RoutingTable), such as the address of
+    /// your own protocol. They replace the stored ones shortly after the node is ready. `None`
+    /// keeps those.
+    pub labels: Option<BTreeMap<String, String>>,
+    /// Whether the data port rejects the appends and reads of clients, so that they must use your
+    /// protocol. Replication and lookups of owners still work. This is not authentication.
+    pub refuses_clients: bool,
 }
 
 /// The reason why a node could not start, is not ready, or has stopped.

@@ -16,6 +16,7 @@ mod lifecycle;
 mod load;
 mod node_agent;
 mod peers;
+mod routing;
 mod self_election;
 pub(crate) mod session;
 mod simulated_node;
@@ -25,9 +26,14 @@ mod wiring;
 
 pub use config::{NodeConfig, NodeError, NodeOptions};
 pub use data::connections::CONNECTIONS_MAX;
-pub use data::server::{READ_BYTES_MAX, READS_IN_FLIGHT_MAX, REQUESTS_IN_FLIGHT_MAX};
+pub use data::requests::READS_IN_FLIGHT_MAX;
+pub use data::responses::REQUESTS_IN_FLIGHT_MAX;
+pub use data::shard_port::READ_BYTES_MAX;
 pub use directory::identity::{IdentityError, Membership, NodeIdentity};
 pub use node_agent::{NodeAgent, StopReport};
+pub use routing::feed::Routes;
+pub use routing::labels::LabelError;
+pub use routing::table::{RoutingTable, StreamRoute};
 
 pub use crate::status::node::{LeaseStatus, NodePartition, NodeStatus, ShardCounters};
 #[doc(hidden)]

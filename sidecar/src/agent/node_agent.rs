@@ -22,11 +22,14 @@ use super::data::owner_lookup::OwnerLookups;
 use super::directory::{DataDirectory, rollback};
 use super::lifecycle::Phase;
 use super::peers::refresh;
+use super::routing::feed::Routes;
+use super::routing::labels::{self, LabelError};
 use super::session::{control, lease, quorum_watch};
 use super::sync::lock;
 use super::wiring::Components;
 use super::{health, self_election};
 use crate::admin::AdminServer;
+use crate::state::{LabelChange, LabelTarget};
 use crate::status::node::NodeStatus;
 use crate::stop_flag::raised;
 
@@ -131,6 +134,7 @@ impl NodeAgent {
         options: NodeOptions,
     ) -> Result<NodeAgent, NodeError> {
         check(&config, &options)?;
+        let own_labels = own_labels(&config, &options)?;
         let (directory, name) = (config.data_directory.clone(), config.name.clone());
         let locking = tokio::task::spawn_blocking(move || DataDirectory::open(&directory, &name));
         let Ok(directory) = locking.await else { return Err(NodeError::Stopped) };
@@ -144,7 +148,7 @@ impl NodeAgent {
         let (stopped, stopping) = oneshot::channel();
         let for_session_thread = node.clone();
         let session = spawn("palisade-agent", move || {
-            run_session(&for_session_thread, admin, lookup_queue, started, stopped);
+            run_session(&for_session_thread, admin, lookup_queue, own_labels, started, stopped);
         })?;
         let running = Running {
             node: node.clone(),
@@ -234,6 +238,61 @@ impl NodeAgent {
         self.running.node.context.engine().cloned()
     }
 
+    /// Subscribes to the cluster's routing table. The node fetches it from the first call on, so
+    /// the table is empty for a moment.
+    #[must_use]
+    pub fn routes(&self) -> Routes {
+        self.running.node.routes.subscribe()
+    }
+
+    /// Sets each listed label of a stream to its value, or removes it for `None`. The labels are
+    /// stored in the metadata, appear in every [routing table](Self::routes), and are deleted with
+    /// the stream. All voters must run a release that has labels.
+    ///
+    /// # Errors
+    ///
+    /// [`LabelError`]: the change was refused, or not confirmed within `deadline`.
+    pub async fn set_stream_labels(
+        &self,
+        stream: &str,
+        labels: &[(&str, Option<&str>)],
+        deadline: Duration,
+    ) -> Result<(), LabelError> {
+        self.set_labels(LabelTarget::Stream(stream.to_owned()), labels, deadline).await
+    }
+
+    /// Like [`set_stream_labels`](Self::set_stream_labels), for the labels of this node.
+    ///
+    /// # Errors
+    ///
+    /// As for [`set_stream_labels`](Self::set_stream_labels).
+    pub async fn set_node_labels(
+        &self,
+        labels: &[(&str, Option<&str>)],
+        deadline: Duration,
+    ) -> Result<(), LabelError> {
+        let name = self.running.node.context.config().name.clone();
+        self.set_labels(LabelTarget::Node(name), labels, deadline).await
+    }
+
+    async fn set_labels(
+        &self,
+        target: LabelTarget,
+        labels: &[(&str, Option<&str>)],
+        deadline: Duration,
+    ) -> Result<(), LabelError> {
+        let changes =
+            labels.iter().map(|(key, value)| ((*key).to_owned(), value.map(str::to_owned)));
+        let change = LabelChange { target, replaces_all: false, changes: changes.collect() };
+        labels::change(&self.running.node.context, change, deadline).await
+    }
+
+    /// Returns how many requests of clients have reached another shard than their partition's.
+    #[must_use]
+    pub fn forwarded_requests(&self) -> u64 {
+        self.running.node.connections.forwarded()
+    }
+
     /// Stops the node gracefully. It stops accepting requests, answers those in flight, releases
     /// its epochs and its lease, and closes the engine.
     ///
@@ -302,6 +361,19 @@ fn check(config: &NodeConfig, options: &NodeOptions) -> Result<(), NodeError> {
     Ok(())
 }
 
+/// Returns the change that stores the node's configured labels.
+fn own_labels(
+    config: &NodeConfig,
+    options: &NodeOptions,
+) -> Result<Option<LabelChange>, NodeError> {
+    let Some(labels) = options.labels.clone() else { return Ok(None) };
+    let changes = labels.into_iter().map(|(key, value)| (key, Some(value))).collect();
+    let change =
+        LabelChange { target: LabelTarget::Node(config.name.clone()), replaces_all: true, changes };
+    change.applied_to(None).map_err(|refusal| NodeError::Config { what: refusal.to_string() })?;
+    Ok(Some(change))
+}
+
 fn spawn(name: &str, main: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>, NodeError> {
     let builder = std::thread::Builder::new().name(name.to_owned());
     builder.spawn(main).map_err(|source| NodeError::Thread(Arc::new(source)))
@@ -321,6 +393,7 @@ fn run_session(
     node: &Arc<Components>,
     admin: std::net::TcpListener,
     lookup_queue: mpsc::Receiver<owner_lookup::QueuedLookup>,
+    own_labels: Option<LabelChange>,
     started: oneshot::Sender<Result<(), NodeError>>,
     stopped: oneshot::Sender<StopReport>,
 ) {
@@ -345,6 +418,8 @@ fn run_session(
                     owner_lookup::run(context, &node.quorum, lookup_queue),
                     quorum_watch::run(context, &node.quorum, measure_load),
                     refresh::run(context, &node.peers),
+                    node.routes.run(context, &node.quorum),
+                    labels::publish(context, own_labels),
                     rollback::run(context.clone(), &node.peers),
                     self_election::run(node.self_election())
                 );

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use palisade_engine::engine::{Coordinator, Engine, ShardIndex};
+use palisade_engine::engine::{Coordinator, Engine};
 use palisade_engine::id::{NodeId, StorageId};
 use palisade_engine::io::blocking::{BlockingDisk, TokioTransport};
 use palisade_engine::io::clock::Clock;
@@ -73,19 +73,20 @@ impl EngineStarter {
         self.listen(&engine).await
     }
 
-    /// Opens the data port on the first shard. Requests for other shards' partitions take one
-    /// thread hop.
+    /// Starts the data port on every shard.
     async fn listen(&self, engine: &Engine) -> Result<(), NodeError> {
         let address = self.context.config().listen;
         let failed = |reason: String| NodeError::Listen { address, reason };
         let (started, listening) = oneshot::channel();
-        let port = DataPort::new(self.data_service.clone(), engine.clone(), started);
-        // `spawn_main` would also compile the port for the simulated disk.
-        let spawned = match engine.report().is_ring {
-            true => engine.spawn_main_as::<RingDisk, RingTransport>(ShardIndex(0), port),
-            false => engine.spawn_main_as::<BlockingDisk, TokioTransport>(ShardIndex(0), port),
-        };
-        spawned.map_err(|error| failed(error.to_string()))?;
+        for port in DataPort::for_each_shard(&self.data_service, engine, started) {
+            let shard = port.shard();
+            // `spawn_main` would also compile the port for the simulated disk.
+            let spawned = match engine.report().is_ring {
+                true => engine.spawn_main_as::<RingDisk, RingTransport>(shard, port),
+                false => engine.spawn_main_as::<BlockingDisk, TokioTransport>(shard, port),
+            };
+            spawned.map_err(|error| failed(error.to_string()))?;
+        }
         match listening.await {
             Ok(Ok(address)) => {
                 self.context.addresses().set_bound_data(address);

@@ -10,6 +10,7 @@
 //! | [`DataConnections`] | connection limits and counters | data port, load meter |
 //! | [`LoadMeter`] | throughput and disk usage | quorum watch |
 //! | [`Health`] | cluster clock, disk state, replica lag | health monitor |
+//! | [`RouteFeed`] | the routing table | its own task |
 
 use std::sync::Arc;
 
@@ -21,6 +22,7 @@ use super::data::server::DataService;
 use super::health::{Health, HealthMonitor};
 use super::load::LoadMeter;
 use super::peers::PeerTable;
+use super::routing::feed::RouteFeed;
 use super::self_election::SelfElection;
 use super::session::control::ControlSession;
 use super::session::lease::LeaseRenewer;
@@ -41,6 +43,7 @@ pub(crate) struct Components {
     pub(crate) connections: Arc<DataConnections>,
     pub(crate) load: Arc<LoadMeter>,
     pub(crate) health: Arc<Health>,
+    pub(crate) routes: RouteFeed,
     lookups: OwnerLookups,
 }
 
@@ -55,6 +58,7 @@ impl Components {
             connections: Arc::new(DataConnections::new(Descriptors::of_process())),
             load: Arc::default(),
             health: Arc::default(),
+            routes: RouteFeed::default(),
             lookups,
         }
     }

@@ -47,11 +47,12 @@ pub(super) struct Call<'c> {
 }
 
 impl Call<'_> {
-    /// Finds the owner and submits the request on its connection.
+    /// Finds the owner and submits the request on its connection. The payload comes with the byte
+    /// of its encoding.
     pub(super) async fn send(
         &mut self,
         make: impl Fn(PartitionKey) -> Request,
-        payload: Bytes,
+        payload: (Bytes, u8),
     ) -> Result<Submitted, ClientError> {
         loop {
             let outcome = self.try_send(&make, payload.clone());
@@ -64,23 +65,26 @@ impl Call<'_> {
                 return Err(last);
             }
             // The known owner is unreachable, and another node may have taken over.
-            self.pause_and_search(&last).await?;
+            Box::pin(self.pause_and_search(&last)).await?;
         }
     }
 
     async fn try_send(
         &self,
         make: impl Fn(PartitionKey) -> Request,
-        payload: Bytes,
+        payload: (Bytes, u8),
     ) -> Result<Submitted, ClientError> {
         let owner = match self.nodes.owner(self.stream, self.partition) {
             Some(owner) => owner,
-            None => self.find_owner().await?,
+            None => Box::pin(self.find_owner()).await?,
         };
         let (connection, slot) = match self.wait.is_zero() {
-            true => (self.nodes.connection(&owner.address).await?, None),
-            false => self.nodes.long_poll_connection(&owner.address).await?,
+            true => (self.nodes.connection(&owner.address, owner.key).await?, None),
+            false => self.nodes.long_poll_connection(&owner.address, owner.key).await?,
         };
+        if payload.1 != 0 && !connection.accepts_encodings() {
+            return Err(ClientError::NodeTooOld { address: owner.address });
+        }
         connection.submit(&make(owner.key), payload, slot).await.ok_or_else(closed)
     }
 
@@ -103,6 +107,11 @@ impl Call<'_> {
     ///
     /// [`ClientError::Unknown`] if no response arrived in time.
     pub(super) async fn answer(&self, mut submitted: Submitted) -> Result<Answer, ClientError> {
+        self.wait_for(&mut submitted).await
+    }
+
+    /// Like [`answer`](Self::answer), but cancel safe.
+    pub(super) async fn wait_for(&self, submitted: &mut Submitted) -> Result<Answer, ClientError> {
         let give_up_at = self.give_up_at();
         let sent = Instant::now();
         let due_at = sent.max(self.started + self.wait) + OVERDUE_AFTER;
@@ -122,7 +131,7 @@ impl Call<'_> {
             }
             tokio::select! {
                 answer = submitted.answer() => return answer,
-                searched = self.search() => if let Err(error) = searched {
+                searched = Box::pin(self.search()) => if let Err(error) = searched {
                     tracing::debug!(%error, self.stream, "the owner lookup failed");
                 }
             }

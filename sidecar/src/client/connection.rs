@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader, BufWriter};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufWriter};
 use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -18,16 +18,17 @@ use tokio::time::{Instant, interval};
 
 use super::activity::ActivityTracker;
 use super::error::ClientError;
+use super::frames::FrameReader;
 use super::node_list::NodeList;
-use crate::wire::data::{Request, Response, head, split};
+use crate::wire::data::{Request, Response, head, head_as, split};
 use crate::wire::discovery::{FromClient, ToClient};
+use crate::wire::encoded::{BatchFormat, RequestV11, ResponseV11, split_response};
 use crate::wire::frame::{DATA_FRAME_BYTES_MAX, read_frame, within, write_frame};
 use crate::wire::hello::{Hello, HelloAnswer};
 use crate::wire::session::PartitionKey;
-use crate::wire::version::VERSION_10;
+use crate::wire::version::{VERSION_10, VERSION_11};
 use crate::wire::{WireError, decode_as, encode_as};
 
-const READ_BUFFER_BYTES: usize = 256 << 10;
 const WRITE_BUFFER_BYTES: usize = 64 << 10;
 /// In-flight bytes are counted in units of this size, so that the count fits a semaphore.
 const UNIT_BYTES: usize = 1024;
@@ -53,8 +54,10 @@ pub(super) struct Limits {
 /// An open connection, shared by all its users. It closes when it is dropped.
 #[derive(Debug)]
 pub(super) struct Connection {
-    address: String,
-    outgoing: mpsc::Sender<Vec<Bytes>>,
+    address: Arc<str>,
+    /// The node's number of shards, or `None` if it is older than wire version 11.
+    shards: Option<u32>,
+    outgoing: mpsc::Sender<[Bytes; 2]>,
     table: Arc<RequestTable>,
     requests: Arc<Semaphore>,
     units: Arc<Semaphore>,
@@ -65,14 +68,21 @@ pub(super) struct Connection {
 }
 
 /// A response and its payload.
-pub(super) type Answer = (Response, Bytes);
+pub(super) type Answer = (Response, Payload);
+
+/// The batches of a response.
+#[derive(Debug)]
+pub(super) struct Payload {
+    pub(super) bytes: Bytes,
+    pub(super) formats: Vec<BatchFormat>,
+}
 
 /// A request that has been handed to the connection.
 #[derive(Debug)]
 pub(super) struct Submitted {
     number: u64,
     answer: oneshot::Receiver<Answer>,
-    address: String,
+    address: Arc<str>,
     table: Arc<RequestTable>,
 }
 
@@ -104,10 +114,10 @@ struct InFlight {
 }
 
 impl Connection {
-    /// Connects and performs the handshake. If `listed` is set, subscribes to the node's updates of
-    /// the address list.
+    /// Connects to a shard of a node. If `listed` is set, subscribes to the node's updates of the
+    /// address list.
     pub(super) async fn open(
-        address: &str,
+        (address, shard): (&str, u32),
         hello: Hello,
         limits: Limits,
         connect_timeout: Duration,
@@ -119,11 +129,16 @@ impl Connection {
             let stream = TcpStream::connect(address).await?;
             stream.set_nodelay(true)?;
             let (reader, writer) = stream.into_split();
-            let reader = ActivityTracker::new(reader, table.clone());
+            let mut reader = ActivityTracker::new(reader, table.clone());
             let writer = ActivityTracker::new(writer, table.clone());
-            let mut reader = BufReader::with_capacity(READ_BUFFER_BYTES, reader);
             let mut writer = BufWriter::with_capacity(WRITE_BUFFER_BYTES, writer);
             let answer = handshake(&mut reader, &mut writer, hello).await?;
+            let shards = match &answer {
+                HelloAnswer::Welcome(welcome) if welcome.version >= VERSION_11 => {
+                    Some(attach(&mut reader, &mut writer, shard).await?)
+                }
+                _ => None,
+            };
             let may_watch =
                 matches!(&answer, HelloAnswer::Welcome(welcome) if welcome.speaks_v10());
             if may_watch && listed.is_some() {
@@ -131,11 +146,11 @@ impl Connection {
                 write_frame(&mut writer, &[watch.into()]).await?;
                 writer.flush().await?;
             }
-            Ok((reader, writer, answer))
+            Ok((reader, writer, shards, answer))
         };
-        let (reader, writer) = match within(connect_timeout, opening).await {
-            Ok((reader, writer, HelloAnswer::Welcome(_))) => (reader, writer),
-            Ok((_, _, HelloAnswer::Refused(refusal))) => {
+        let (reader, writer, shards) = match within(connect_timeout, opening).await {
+            Ok((reader, writer, shards, HelloAnswer::Welcome(_))) => (reader, writer, shards),
+            Ok((.., HelloAnswer::Refused(refusal))) => {
                 return Err(ClientError::Refused { address: address.to_owned(), refusal });
             }
             Err(last) => return Err(ClientError::Unreachable { last: Arc::new(last) }),
@@ -145,10 +160,11 @@ impl Connection {
         let (outgoing, queue) = mpsc::channel(limits.requests_max.max(1) + 1);
         let mut tasks = JoinSet::new();
         tasks.spawn(write_requests(writer, queue, table.clone()));
-        tasks.spawn(read_answers(reader, table.clone(), listed));
+        tasks.spawn(read_answers(FrameReader::new(reader), table.clone(), listed));
         tasks.spawn(watch_for_silence(outgoing.clone(), table.clone()));
         Ok(Connection {
-            address: address.to_owned(),
+            address: address.into(),
+            shards,
             outgoing,
             table,
             requests: Arc::new(Semaphore::new(limits.requests_max.max(1))),
@@ -165,6 +181,16 @@ impl Connection {
         self.table.lock().is_some()
     }
 
+    /// Returns the node's number of shards. An older node serves all partitions on one.
+    pub(super) fn shards(&self) -> u32 {
+        self.shards.unwrap_or(1).max(1)
+    }
+
+    /// Returns whether the node accepts batches that are not plain.
+    pub(super) fn accepts_encodings(&self) -> bool {
+        self.shards.is_some()
+    }
+
     /// Reserves a slot for a long poll, or returns `None` if all slots are taken.
     pub(super) fn long_poll_slot(&self) -> Option<OwnedSemaphorePermit> {
         self.long_polls.clone().try_acquire_owned().ok()
@@ -176,7 +202,7 @@ impl Connection {
     pub(super) async fn submit(
         &self,
         request: &Request,
-        payload: Bytes,
+        (payload, encoding): (Bytes, u8),
         long_poll_slot: Option<OwnedSemaphorePermit>,
     ) -> Option<Submitted> {
         let units = u32::try_from(payload.len().div_ceil(UNIT_BYTES)).unwrap_or(u32::MAX);
@@ -194,7 +220,10 @@ impl Connection {
         // From here on, dropping this future releases the permits.
         let (address, table) = (self.address.clone(), self.table.clone());
         let submitted = Submitted { number, answer, address, table };
-        let parts = vec![head(number, request), payload];
+        let parts = match self.accepts_encodings() {
+            true => [head_as(VERSION_11, number, &RequestV11::Data { request, encoding }), payload],
+            false => [head(number, request), payload],
+        };
         // The queue may be full of abandoned requests, so this can wait.
         if self.outgoing.send(parts).await.is_err() {
             self.table.end();
@@ -224,7 +253,7 @@ impl Submitted {
 
     /// Returns the error for an abandoned request, whose outcome is unknown.
     pub(super) fn unknown(&self) -> ClientError {
-        ClientError::Unknown { address: self.address.clone() }
+        ClientError::Unknown { address: self.address.to_string() }
     }
 
     /// Returns whether the node has stopped responding to all requests on this connection.
@@ -301,9 +330,25 @@ async fn handshake(
     }
 }
 
+/// Moves the connection to a shard, and returns the node's number of shards.
+async fn attach(
+    reader: &mut (impl AsyncRead + Unpin),
+    writer: &mut (impl AsyncWrite + Unpin),
+    shard: u32,
+) -> Result<u32, WireError> {
+    let request: RequestV11 = RequestV11::Attach { shard };
+    write_frame(writer, &[head_as(VERSION_11, UNTRACKED, &request)]).await?;
+    writer.flush().await?;
+    let frame = read_frame(reader, DATA_FRAME_BYTES_MAX).await?.ok_or(WireError::Closed)?;
+    match split_response(frame)? {
+        (_, ResponseV11::Attached { shards }, _) => Ok(shards),
+        _ => Err(WireError::Unexpected { expected: "the number of shards" }),
+    }
+}
+
 async fn write_requests(
     mut writer: impl AsyncWrite + Unpin,
-    mut queue: mpsc::Receiver<Vec<Bytes>>,
+    mut queue: mpsc::Receiver<[Bytes; 2]>,
     table: Arc<RequestTable>,
 ) {
     let outcome = async {
@@ -322,21 +367,24 @@ async fn write_requests(
 }
 
 async fn read_answers(
-    mut reader: impl AsyncRead + Unpin,
+    mut frames: FrameReader<impl AsyncRead + Unpin>,
     table: Arc<RequestTable>,
     listed: Option<NodeList>,
 ) {
     let outcome = async {
-        while let Some(frame) = read_frame(&mut reader, DATA_FRAME_BYTES_MAX).await? {
+        while let Some(frame) = frames.next().await? {
             if let (Some(&VERSION_10), Some(listed)) = (frame.first(), &listed) {
                 let ToClient::Nodes(addresses) = decode_as(VERSION_10, &frame)?;
                 listed.add_advertised(addresses);
                 continue;
             }
-            let (number, response, payload) = split::<Response>(frame)?;
+            let (number, ResponseV11::Data { response, formats }, bytes) = split_response(frame)?
+            else {
+                return Err(WireError::Unexpected { expected: "a response" });
+            };
             if let Some(sender) = table.take(number) {
                 // The send fails if the caller has dropped its future, which is fine.
-                drop(sender.send((response, payload)));
+                drop(sender.send((response, Payload { bytes, formats })));
             }
         }
         Ok::<_, WireError>(())
@@ -348,7 +396,7 @@ async fn read_answers(
 }
 
 /// Distinguishes a dead node from one that has nothing to send yet, as during a long poll.
-async fn watch_for_silence(outgoing: mpsc::Sender<Vec<Bytes>>, table: Arc<RequestTable>) {
+async fn watch_for_silence(outgoing: mpsc::Sender<[Bytes; 2]>, table: Arc<RequestTable>) {
     // No stream has this id, so the node refuses the request at once.
     let probe = Request::Watermarks(PartitionKey { stream: 0, index: 0 });
     let mut ticks = interval(PROBE_AFTER / 2);
@@ -361,7 +409,7 @@ async fn watch_for_silence(outgoing: mpsc::Sender<Vec<Bytes>>, table: Arc<Reques
             is_probed = false;
         } else if !is_probed {
             // If the queue is full, the node is not reading the earlier requests either.
-            is_probed = outgoing.try_send(vec![head(UNTRACKED, &probe)]).is_ok();
+            is_probed = outgoing.try_send([head(UNTRACKED, &probe), Bytes::new()]).is_ok();
         }
         ticks.tick().await;
     }

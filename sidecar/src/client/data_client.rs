@@ -135,6 +135,22 @@ pub struct PendingAppend {
     started: Instant,
     /// The epoch of the first owner that failed before the batch was sent, or 0 if none did.
     failed_epoch: u64,
+    /// The error to report if an earlier attempt may have succeeded.
+    unknown: Option<ClientError>,
+}
+
+/// What is known from an earlier attempt to append a batch.
+#[derive(Debug)]
+pub(super) struct Earlier {
+    pub(super) started: Instant,
+    /// The error to report if that attempt may have succeeded.
+    pub(super) unknown: Option<ClientError>,
+}
+
+impl Earlier {
+    pub(super) fn none() -> Earlier {
+        Earlier { started: Instant::now(), unknown: None }
+    }
 }
 
 impl DataClient {
@@ -190,9 +206,22 @@ impl DataClient {
         batch: RecordBatch,
         options: AppendOptions,
     ) -> Result<PendingAppend, ClientError> {
-        let mut call = self.call(stream, partition, options.repeat(), Duration::ZERO);
+        self.submit_after(stream, partition, batch, options, Earlier::none()).await
+    }
+
+    /// Like [`submit`](Self::submit), within the deadline of an earlier attempt.
+    pub(super) async fn submit_after(
+        &self,
+        stream: &str,
+        partition: u32,
+        batch: RecordBatch,
+        options: AppendOptions,
+        Earlier { started, unknown }: Earlier,
+    ) -> Result<PendingAppend, ClientError> {
+        let mut call = self.call(stream, partition, options.repeat(), Duration::ZERO, started);
         let make = |key| append_request(key, &batch, options);
-        let submitted = call.send(make, batch.payload().clone()).await?;
+        let submitted = call.send(make, payload_of(&batch)).await;
+        let submitted = submitted.map_err(|error| unknown.clone().unwrap_or(error))?;
         Ok(PendingAppend {
             client: self.clone(),
             stream: stream.to_owned(),
@@ -201,6 +230,7 @@ impl DataClient {
             submitted,
             started: call.started,
             failed_epoch: call.failed_epoch,
+            unknown,
             batch,
         })
     }
@@ -234,7 +264,7 @@ impl DataClient {
         let (response, payload) = self.ask(stream, partition, make, wait).await?;
         let Response::Read(answer) = response else { return Err(unexpected("a read answer")) };
         let outcome = ReadOutcome {
-            batches: ReceivedBatch::cut(&answer.batches, payload)?,
+            batches: ReceivedBatch::cut_encoded(&answer.batches, &payload.formats, payload.bytes)?,
             next_offset: answer.next_offset,
             watermarks: answer.watermarks,
             metadata_age: Duration::from_millis(answer.metadata_age_ms),
@@ -343,10 +373,10 @@ impl DataClient {
         partition: u32,
         repeat: Repeat,
         wait: Duration,
+        started: Instant,
     ) -> Call<'c> {
-        let (nodes, started) = (&*self.nodes, Instant::now());
         Call {
-            nodes,
+            nodes: &self.nodes,
             stream,
             partition,
             repeat,
@@ -366,11 +396,11 @@ impl DataClient {
         make: impl Fn(PartitionKey) -> Request,
         wait: Duration,
     ) -> Result<Answer, ClientError> {
-        let mut call = self.call(stream, partition, Repeat::Idempotent, wait);
+        let mut call = self.call(stream, partition, Repeat::Idempotent, wait, Instant::now());
         let mut damage = None;
         loop {
             let again = async {
-                let submitted = call.send(&make, Bytes::new()).await?;
+                let submitted = call.send(&make, (Bytes::new(), 0)).await?;
                 let last = match call.answer(submitted).await {
                     Ok((Response::Failed(error), _)) => ClientError::Data(error),
                     Ok(answer) => return Ok(Some(answer)),
@@ -404,22 +434,35 @@ impl PendingAppend {
     /// # Errors
     ///
     /// As for [`DataClient::append`].
-    pub async fn acknowledged(self) -> Result<Appended, ClientError> {
+    pub async fn acknowledged(mut self) -> Result<Appended, ClientError> {
+        match self.answer().await {
+            Ok(appended) => Ok(appended),
+            Err(error) => Box::pin(self.retry(error)).await,
+        }
+    }
+
+    /// Waits for the answer to the first attempt. This is cancel safe.
+    pub(super) async fn answer(&mut self) -> Result<Appended, ClientError> {
+        let (stream, repeat) = (&self.stream, self.options.repeat());
+        let call = self.client.call(stream, self.partition, repeat, Duration::ZERO, self.started);
+        acknowledgement(call.wait_for(&mut self.submitted).await)
+    }
+
+    /// Returns the error for an attempt whose outcome is unknown.
+    pub(super) fn unknown(&self) -> ClientError {
+        self.submitted.unknown()
+    }
+
+    async fn retry(self, mut last: ClientError) -> Result<Appended, ClientError> {
+        let mut unknown = self.unknown();
+        drop(self.submitted);
         let PendingAppend { client, stream, partition, batch, options, .. } = self;
-        let call = client.call(&stream, partition, options.repeat(), Duration::ZERO);
-        let mut call = Call { started: self.started, failed_epoch: self.failed_epoch, ..call };
-        let mut submitted = self.submitted;
+        let call = client.call(&stream, partition, options.repeat(), Duration::ZERO, self.started);
+        let mut call = Call { failed_epoch: self.failed_epoch, ..call };
         // Once an attempt may have succeeded, a later refusal does not prove that the batch is
         // absent.
-        let mut unknown_outcome = None;
+        let mut unknown_outcome = self.unknown;
         loop {
-            let unknown = submitted.unknown();
-            let last = match call.answer(submitted).await {
-                Ok((Response::Appended(appended), _)) => return Ok(appended),
-                Ok((Response::Failed(error), _)) => ClientError::Data(error),
-                Ok(_) => unexpected("an acknowledgement"),
-                Err(error) => error,
-            };
             if retry::may_have_executed(&last) {
                 unknown_outcome = Some(unknown);
             }
@@ -429,9 +472,9 @@ impl PendingAppend {
             let again = async {
                 call.recover(last).await?;
                 let make = |key| append_request(key, &batch, options);
-                call.send(make, batch.payload().clone()).await
+                call.send(make, payload_of(&batch)).await
             };
-            submitted = match again.await {
+            let submitted = match again.await {
                 Ok(submitted) => submitted,
                 Err(ClientError::Data(error @ DataError::AlreadyAppended { .. })) => {
                     return Err(error.into());
@@ -439,8 +482,25 @@ impl PendingAppend {
                 Err(error) if retry::may_have_executed(&error) => return Err(error),
                 Err(error) => return Err(unknown_outcome.unwrap_or(error)),
             };
+            unknown = submitted.unknown();
+            last = match acknowledgement(call.answer(submitted).await) {
+                Ok(appended) => return Ok(appended),
+                Err(error) => error,
+            };
         }
     }
+}
+
+fn acknowledgement(answer: Result<Answer, ClientError>) -> Result<Appended, ClientError> {
+    match answer?.0 {
+        Response::Appended(appended) => Ok(appended),
+        Response::Failed(error) => Err(error.into()),
+        _ => Err(unexpected("an acknowledgement")),
+    }
+}
+
+fn payload_of(batch: &RecordBatch) -> (Bytes, u8) {
+    (batch.payload().clone(), batch.encoding().to_byte())
 }
 
 fn append_request(partition: PartitionKey, batch: &RecordBatch, options: AppendOptions) -> Request {

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use palisade_engine::error::BatchError;
+
 use crate::wire::WireError;
 use crate::wire::data::DataError;
 use crate::wire::hello::HelloRefusal;
@@ -75,6 +77,15 @@ pub enum ClientError {
     RunOver {
         /// The producer epoch.
         run: u32,
+    },
+    /// The record or batch is invalid, and was not sent.
+    #[error(transparent)]
+    Batch(#[from] BatchError),
+    /// The owner runs a release that stores only plain batches. Nothing was sent.
+    #[error("{address} is too old for keys, headers, compression and opaque batches; upgrade it")]
+    NodeTooOld {
+        /// The owner's address.
+        address: String,
     },
     /// The node refused the request. Nothing was written, unless the variant says otherwise.
     #[error(transparent)]

@@ -1,17 +1,21 @@
 //! The data client, which appends to and reads from partitions over TCP.
 //!
 //! [`DataClient`] routes each request to the partition's owner. [`ProducerClient`] adds idempotent
-//! appends. Both run on tokio, bound the requests in flight, and retry only when that is safe.
+//! appends, and [`BatchingProducer`] collects single records into batches. All run on tokio, bound
+//! the requests in flight, and retry only when that is safe.
 
 mod activity;
+mod batching;
 mod call;
 mod config;
 mod connection;
 mod data_client;
 mod error;
+mod frames;
 mod node_list;
 mod nodes;
 mod owners;
+mod pipeline;
 mod producer_client;
 mod retry;
 mod shared_attempt;
@@ -22,9 +26,12 @@ pub use crate::wire::data::{Appended, BatchHead, DataError, Durability, Producer
 pub use crate::wire::records::{ReceivedBatch, RecordBatch, RecordBatchBuilder};
 #[doc(inline)]
 pub use crate::wire::session::{PartitionOwner, StreamOwners};
+pub use batching::{BatchingOptions, BatchingProducer, Delivery};
 pub use config::DataClientConfig;
 pub use data_client::{AppendOptions, DataClient, PendingAppend, ReadOutcome, partition_of};
 pub use error::ClientError;
+#[doc(no_inline)]
+pub use palisade_engine::{Compression, Record, RecordLayout, WallTime, error::BatchError};
 pub use producer_client::ProducerClient;
 
 #[cfg(test)]

@@ -1,11 +1,12 @@
 //! A client's connections to the cluster's nodes, and its cache of owners.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use palisade_engine::id::{PartitionId, PartitionIndex, StreamId};
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 use tokio::time::timeout;
 
@@ -30,7 +31,7 @@ const SEARCH_PAUSE_MAX: Duration = Duration::from_millis(50);
 const PARTITIONS_PER_PAUSE: u32 = 10_000;
 /// The maximum number of nodes that one lookup queries concurrently.
 const CONCURRENT_QUERIES_MAX: usize = 8;
-/// The maximum number of long-poll connections to one node. All other requests share one more.
+/// The maximum number of long-poll connections to one shard. All other requests share one more.
 const LONG_POLL_CONNECTIONS_MAX: u32 = 256;
 
 /// A connection, or the attempt to make one.
@@ -42,11 +43,20 @@ pub(super) struct Nodes {
     pub(super) config: DataClientConfig,
     pub(super) listed: NodeList,
     known: Mutex<Known>,
-    /// Keyed by address and connection number.
-    connections: Mutex<HashMap<(String, u32), Arc<Connecting>>>,
+    /// Keyed by address.
+    connections: Mutex<HashMap<String, NodeConnections>>,
     searches: Mutex<HashMap<String, Arc<SharedAttempt<Searched>>>>,
     /// Notified after each answer about owners.
     owners_changed: Notify,
+}
+
+/// The connections to one node.
+#[derive(Debug, Default)]
+struct NodeConnections {
+    /// The number of shards that the newest connection has reported, or 0.
+    shards: u32,
+    /// Keyed by shard and connection number.
+    by_number: BTreeMap<(u32, u32), Arc<Connecting>>,
 }
 
 #[derive(Debug, Default)]
@@ -123,9 +133,13 @@ impl Nodes {
         }
     }
 
-    /// Returns the connection for all requests to a node except long polls.
-    pub(super) async fn connection(&self, address: &str) -> Result<Arc<Connection>, ClientError> {
-        self.numbered_connection(address, 0).await
+    /// Returns the connection for all requests about a partition except long polls.
+    pub(super) async fn connection(
+        &self,
+        address: &str,
+        key: PartitionKey,
+    ) -> Result<Arc<Connection>, ClientError> {
+        self.numbered_connection(address, key, 0).await
     }
 
     /// Returns a connection and a slot for a long poll. Long polls have their own connections,
@@ -133,26 +147,62 @@ impl Nodes {
     pub(super) async fn long_poll_connection(
         &self,
         address: &str,
+        key: PartitionKey,
     ) -> Result<(Arc<Connection>, Option<OwnedSemaphorePermit>), ClientError> {
         for connection_number in 1..LONG_POLL_CONNECTIONS_MAX {
-            let connection = self.numbered_connection(address, connection_number).await?;
+            let connection = self.numbered_connection(address, key, connection_number).await?;
             if let Some(slot) = connection.long_poll_slot() {
                 return Ok((connection, Some(slot)));
             }
         }
         // Every slot is taken, so leave it to the node to answer `Busy`.
-        Ok((self.numbered_connection(address, LONG_POLL_CONNECTIONS_MAX).await?, None))
+        Ok((self.numbered_connection(address, key, LONG_POLL_CONNECTIONS_MAX).await?, None))
     }
 
+    /// Returns a connection to the shard that runs the partition.
     async fn numbered_connection(
         &self,
         address: &str,
+        key: PartitionKey,
         connection_number: u32,
     ) -> Result<Arc<Connection>, ClientError> {
-        let shared = lock(&self.connections)
-            .entry((address.to_owned(), connection_number))
-            .or_default()
-            .clone();
+        let (shard, shared) = self.connecting(address, key, connection_number);
+        if let Some(connection) = shared.current(|connection| connection.is_open()) {
+            return Ok(connection);
+        }
+        let connection = Box::pin(self.open(&shared, (address, shard), connection_number)).await?;
+        lock(&self.connections).entry(address.to_owned()).or_default().shards = connection.shards();
+        match self.connecting(address, key, connection_number) {
+            (right, _) if right == shard => Ok(connection),
+            (right, shared) => {
+                Box::pin(self.open(&shared, (address, right), connection_number)).await
+            }
+        }
+    }
+
+    fn connecting(
+        &self,
+        address: &str,
+        key: PartitionKey,
+        connection_number: u32,
+    ) -> (u32, Arc<Connecting>) {
+        let mut connections = lock(&self.connections);
+        let node = match connections.get_mut(address) {
+            Some(node) => node,
+            None => connections.entry(address.to_owned()).or_default(),
+        };
+        let id = PartitionId { stream: StreamId(key.stream), index: PartitionIndex(key.index) };
+        let shard = palisade_engine::shard_of(&id, node.shards.max(1) as usize).0;
+        let shard = u32::try_from(shard).expect("below the number of shards");
+        (shard, node.by_number.entry((shard, connection_number)).or_default().clone())
+    }
+
+    async fn open(
+        &self,
+        shared: &Connecting,
+        shard: (&str, u32),
+        connection_number: u32,
+    ) -> Result<Arc<Connection>, ClientError> {
         let config = &self.config;
         let opening = async {
             let limits = Limits {
@@ -163,9 +213,7 @@ impl Nodes {
             // A client that only tails partitions may have no connection except its first long-poll
             // connection.
             let listed = (connection_number <= 1).then(|| self.listed.clone());
-            Connection::open(address, hello, limits, config.connect_wait, listed)
-                .await
-                .map(Arc::new)
+            Connection::open(shard, hello, limits, config.connect_wait, listed).await.map(Arc::new)
         };
         shared.join(Duration::ZERO, |connection| connection.is_open(), opening).await
     }
@@ -249,9 +297,10 @@ impl Nodes {
         address: &str,
         stream: &str,
     ) -> Result<StreamOwners, ClientError> {
-        let connection = self.connection(address).await?;
+        // This key belongs to the first shard.
+        let connection = self.connection(address, PartitionKey { stream: 0, index: 0 }).await?;
         let request = Request::Owners { stream: stream.to_owned() };
-        let submitted = connection.submit(&request, Bytes::new(), None).await;
+        let submitted = connection.submit(&request, (Bytes::new(), 0), None).await;
         let mut submitted = submitted.ok_or_else(closed)?;
         match timeout(self.config.connect_wait, submitted.answer()).await {
             Ok(Ok((Response::Owners(owners), _))) => Ok(owners),

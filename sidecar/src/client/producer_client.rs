@@ -1,9 +1,12 @@
 //! `ProducerClient`: idempotent appends to one partition, despite connection and node failures.
 //!
-//! The client assigns sequence numbers and sends one batch at a time. The engine deduplicates.
+//! The client assigns sequence numbers, and the engine deduplicates.
 
-use super::data_client::{AppendOptions, DataClient};
+use futures_util::Stream;
+
+use super::data_client::{AppendOptions, DataClient, Earlier, PendingAppend};
 use super::error::ClientError;
+use super::pipeline::Pipeline;
 use super::retry::may_have_executed;
 use crate::wire::data::{Appended, DataError, Producer};
 use crate::wire::records::RecordBatch;
@@ -123,6 +126,61 @@ impl ProducerClient {
         batch: RecordBatch,
         options: AppendOptions,
     ) -> Result<Appended, ClientError> {
+        self.append_after(batch, options, Earlier::none()).await
+    }
+
+    /// Appends a stream of batches in order, with up to five in flight.
+    ///
+    /// Each batch comes with a tag of your choice. `answered` gets every tag in order, with the
+    /// result that [`append`](Self::append) would give. The expected offset in `options` is
+    /// ignored.
+    ///
+    /// # Errors
+    ///
+    /// The first error other than [`DataError::AlreadyAppended`] ends the call. The later batches
+    /// in flight are answered with the same error, and are in the log only if the failed one is.
+    pub async fn append_all<T>(
+        &mut self,
+        batches: impl Stream<Item = (RecordBatch, T)>,
+        options: AppendOptions,
+        answered: impl FnMut(T, Result<Appended, ClientError>),
+    ) -> Result<(), ClientError> {
+        let fresh_from = match self.is_new {
+            true => 0,
+            false => self.client.watermarks(&self.stream, self.partition).await?.log_end,
+        };
+        Pipeline::new(self, options, fresh_from).run(batches, answered).await
+    }
+
+    /// Sends a batch behind `ahead` others that have not been acknowledged.
+    pub(super) async fn submit_ahead(
+        &self,
+        ahead: u64,
+        batch: RecordBatch,
+        options: AppendOptions,
+    ) -> Result<PendingAppend, ClientError> {
+        let producer = Some(Producer { sequence: self.next.sequence + ahead, ..self.next });
+        let options = AppendOptions { producer, is_first_try: false, ..options };
+        self.client.submit(&self.stream, self.partition, batch, options).await
+    }
+
+    /// Records that the oldest batch in flight was appended.
+    pub(super) fn advance(&mut self) {
+        self.next.sequence += 1;
+    }
+
+    /// Records that batches in flight were abandoned.
+    pub(super) fn abandon(&mut self) {
+        self.is_outcome_unknown = true;
+    }
+
+    /// Like [`append`](Self::append), for a batch that may have been sent with the next sequence.
+    pub(super) async fn append_after(
+        &mut self,
+        batch: RecordBatch,
+        options: AppendOptions,
+        mut earlier: Earlier,
+    ) -> Result<Appended, ClientError> {
         if let Some(epoch) = self.fenced_by {
             return Err(DataError::ProducerFenced { epoch }.into());
         }
@@ -140,8 +198,11 @@ impl ProducerClient {
             let options = AppendOptions { producer: Some(producer), is_first_try, ..options };
             // The outcome stays unknown if this future is dropped.
             self.is_outcome_unknown = true;
-            let answer = self.client.append(&self.stream, self.partition, batch.clone(), options);
-            let answer = answer.await;
+            let (stream, earlier) =
+                (&self.stream, std::mem::replace(&mut earlier, Earlier::none()));
+            let pending =
+                self.client.submit_after(stream, self.partition, batch.clone(), options, earlier);
+            let answer = async { pending.await?.acknowledged().await }.await;
             self.is_outcome_unknown = answer.as_ref().is_err_and(ends_epoch);
             match &answer {
                 Ok(_) | Err(ClientError::Data(DataError::AlreadyAppended { .. })) => {

@@ -24,6 +24,12 @@ impl<T> Default for SharedAttempt<T> {
 }
 
 impl<T: Clone> SharedAttempt<T> {
+    /// Returns an earlier result if `is_reusable` accepts it and no attempt is running.
+    pub(super) fn current(&self, is_reusable: impl Fn(&T) -> bool) -> Option<T> {
+        let last = self.0.try_lock().ok()?;
+        last.as_ref()?.outcome.as_ref().ok().filter(|found| is_reusable(found)).cloned()
+    }
+
     /// Returns an earlier result if `is_reusable` accepts it, or the outcome of an attempt that
     /// ended after this call began. Otherwise runs `attempt`. A queue of callers therefore waits
     /// for one attempt, not for one each.

@@ -13,8 +13,8 @@ use super::proposer::LeaderRequest;
 use super::session_queue::SessionConnection;
 use super::start;
 use crate::state::{
-    AnyProposal, Command, DirectoryCommand, NEWEST_LAYOUT, NodeId, OperationId, Outcome, Proposal,
-    View,
+    AnyProposal, Command, DIRECTORIES_LAYOUT, DirectoryCommand, NEWEST_LAYOUT, NodeId, OperationId,
+    Outcome, Proposal, View,
 };
 use crate::status::{
     Answer, Confirmed, DataLoad, NotLeading, QuorumStatus, VoterHint, VoterRequest,
@@ -187,7 +187,13 @@ impl MetadataRole {
     /// Returns whether the metadata may track data directories, which requires that every member
     /// can read layout 3.
     pub(crate) fn tracks_directories(&self) -> bool {
-        self.view().has_directories() || self.layout_read_by_all() >= NEWEST_LAYOUT
+        self.view().layout().max(self.layout_read_by_all()) >= DIRECTORIES_LAYOUT
+    }
+
+    /// Returns whether the metadata may store labels, which requires that every member can read
+    /// layout 4.
+    pub(crate) fn stores_labels(&self) -> bool {
+        self.view().layout().max(self.layout_read_by_all()) >= NEWEST_LAYOUT
     }
 
     /// Returns the newest metadata layout that every voter and learner can read. An unreachable

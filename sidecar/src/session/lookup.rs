@@ -8,14 +8,14 @@ use tokio::net::TcpStream;
 
 use super::server::SessionContext;
 use crate::state::{NodeId, View};
-use crate::wire::WireError;
-use crate::wire::frame::within;
+use crate::wire::frame::{read_frame, within};
 use crate::wire::hello::Hello;
 use crate::wire::session::health::{
     HealthAnswer, HealthReport, LookupAnswerV10, LookupV10, REPORT_BYTES_MAX, from_json, to_json,
 };
 use crate::wire::session::{Lookup, LookupAnswer, MetadataPoint, PartitionOwner, StreamOwners};
-use crate::wire::version::Versioned;
+use crate::wire::version::{VERSION_11, Versioned};
+use crate::wire::{WireError, decode_as};
 
 /// An idle connection is closed after this time. The node opens another for its next request.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -48,8 +48,8 @@ async fn answer(
     hello: &Hello,
     last_report: &mut Option<Arc<HealthReport>>,
 ) -> Result<(), WireError> {
-    let request = Versioned::<Lookup, LookupV10>::receive(stream, REPORT_BYTES_MAX);
-    let request = within(IDLE_TIMEOUT, request).await?;
+    let frame = within(IDLE_TIMEOUT, read_frame(stream, REPORT_BYTES_MAX)).await?;
+    let frame = frame.ok_or(WireError::Closed)?;
     // A halted voter's metadata may differ from the cluster's.
     if context.role.halted().is_some() {
         return Err(WireError::Closed);
@@ -57,7 +57,10 @@ async fn answer(
     if let Some(node) = hello.node {
         context.role.record_node_contact(NodeId(node), hello.incarnation);
     }
-    let answer = match request {
+    if frame.first() == Some(&VERSION_11) {
+        return super::routes::serve(context, stream, decode_as(VERSION_11, &frame)?).await;
+    }
+    let answer = match Versioned::<Lookup, LookupV10>::decode(&frame)? {
         Versioned::V9(Lookup::Stream { name }) => {
             Versioned::V9(owners_of(&context.role.view(), &name))
         }

@@ -11,6 +11,7 @@ mod election_driver;
 mod lease;
 mod lookup;
 mod registration;
+mod routes;
 mod server;
 mod stamps;
 mod unknown_streams;

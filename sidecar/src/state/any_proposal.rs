@@ -6,7 +6,7 @@
 //! | first | second | layout |
 //! |---|---|---|
 //! | operation id: a length, then 16 bytes | [`Command`] | 2 |
-//! | no id: a length of 0 | [`DirectoryCommand`] | 3 |
+//! | no id: a length of 0 | [`DirectoryCommand`] | 3 or 4 |
 
 use std::fmt;
 
@@ -22,7 +22,7 @@ use super::id::OperationId;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum AnyProposal {
     Public(Proposal),
-    /// Proposed only after every voter can read layout 3. It is idempotent, so it needs no id.
+    /// Proposed only after every voter can read its layout. It is idempotent, so it needs no id.
     Directory(DirectoryCommand),
 }
 

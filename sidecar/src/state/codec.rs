@@ -2,8 +2,8 @@
 //! so every layout change needs a new version.
 //!
 //! Layout 2 is released, and golden files pin its bytes. Layout 3 only extends it, with a new kind
-//! of log item (`any_proposal.rs`) and a table after the view (`View::encode`). `version1.rs` reads
-//! layout 1.
+//! of log item (`any_proposal.rs`) and a table after the view (`View::encode`). Layout 4 adds one
+//! more command and table, for labels. `version1.rs` reads layout 1.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -12,8 +12,10 @@ use super::version1;
 
 /// The version byte of log entries, and of a view that tracks no data directories.
 pub const STATE_VERSION: u8 = 2;
-/// The newest layout that this program reads.
-pub(crate) const NEWEST_LAYOUT: u8 = 3;
+/// The layout that tracks data directories.
+pub(crate) const DIRECTORIES_LAYOUT: u8 = 3;
+/// The newest layout that this program reads, which stores labels.
+pub(crate) const NEWEST_LAYOUT: u8 = 4;
 
 /// A value that is stored on disk, and must therefore be readable in older layouts.
 pub(crate) trait Stored: Serialize + DeserializeOwned {

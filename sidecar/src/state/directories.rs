@@ -8,13 +8,14 @@ use serde::{Deserialize, Serialize};
 use super::command::RegisterNode;
 use super::directory_history::{DirectoryHistory, Stamp};
 use super::id::{NodeId, PartitionId, StorageId};
+use super::labels::LabelChange;
 use super::shared_map::SharedMap;
 use super::view::View;
 
 /// The maximum number of storage ids that are tracked per node.
 const STORAGES_MAX: usize = 16;
 
-/// A change to the record of data directories.
+/// A command that layout 2 lacks: a change to the record of data directories, or to labels.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum DirectoryCommand {
@@ -23,6 +24,8 @@ pub enum DirectoryCommand {
     Register(RegisterNode, DirectoryHistory),
     /// Records the newest stamp of each listed incarnation, as `(node, incarnation, stamp)`.
     NoteStamps(Vec<(NodeId, u64, Stamp)>),
+    /// Changes labels. Every voter must read layout 4.
+    SetLabels(LabelChange),
 }
 
 /// The last stamp of each storage id of each node. The most recently used id comes last.
@@ -55,11 +58,6 @@ impl Directories {
 }
 
 impl View {
-    /// Returns whether the metadata already uses layout 3, which every voter must then support.
-    pub(crate) fn has_directories(&self) -> bool {
-        !self.directories.is_empty()
-    }
-
     /// Returns whether any node has ever changed its storage id.
     pub(crate) fn has_replaced_directories(&self) -> bool {
         self.directories.0.values().any(|storages| storages.len() > 1)

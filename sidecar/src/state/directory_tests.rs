@@ -2,6 +2,8 @@
 
 use uuid::Uuid;
 
+use super::{LabelChange, LabelTarget};
+
 use super::apply_tests::{Log, create, register};
 use super::{
     AnyProposal, Command, CopyFault, CreateStream, DirectoryCommand, DirectoryHistory, Done, Duty,
@@ -232,6 +234,21 @@ fn view_takes_layout_3_only_once_it_remembers_a_directory() {
     assert_eq!(View::decode(&encoded).unwrap(), view);
     let table = [&[1, 1, 1, 16][..], &[0; 15], &[1, 1], &[0x80; 9], &[2]].concat();
     assert!(encoded.ends_with(&table), "{encoded:?}");
+}
+
+#[test]
+fn view_takes_layout_4_with_its_first_label() {
+    let mut log = with_n1(&directory(1));
+    let (target, changes) =
+        (LabelTarget::Node("n1".to_owned()), vec![("k".to_owned(), Some("v".to_owned()))]);
+    let command = DirectoryCommand::SetLabels(LabelChange { target, replaces_all: false, changes });
+
+    apply(&mut log, &command).unwrap();
+
+    let encoded = log.view.encode();
+    assert_eq!((encoded[0], &View::decode(&encoded).unwrap()), (4, &log.view));
+    assert!(encoded.ends_with(b"\x01\x01\x00\x01\x01\x01k\x01v"), "{encoded:?}");
+    assert_eq!(postcard::to_allocvec(&command).unwrap(), b"\x02\x00\x02n1\x00\x01\x01k\x01\x01v");
 }
 
 #[test]

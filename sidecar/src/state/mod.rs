@@ -16,6 +16,7 @@ mod directory_history;
 #[cfg(test)]
 mod directory_tests;
 mod id;
+mod labels;
 pub(crate) mod name;
 mod node;
 mod outcome;
@@ -36,8 +37,8 @@ pub use apply::{
     NODES_MAX, OPERATIONS_MAX, PARTITIONS_MAX, REPLICAS_MAX, Recovery, STREAMS_MAX, TOMBSTONES_MAX,
     VOTERS_MAX,
 };
+pub(crate) use codec::{DIRECTORIES_LAYOUT, NEWEST_LAYOUT, Stored, decode, encode};
 pub use codec::{DecodeError, STATE_VERSION};
-pub(crate) use codec::{NEWEST_LAYOUT, Stored, decode, encode};
 pub use command::{
     Adopted, AlterStream, Command, CreateStream, ElectOwner, GrowStream, Moved, Proposal,
     RecordOwner, RegisterNode, STREAM_PARTITIONS_MAX, Won,
@@ -49,6 +50,10 @@ pub use directories::DirectoryCommand;
 #[doc(hidden)]
 pub use directory_history::{DirectoryHistory, Stamp};
 pub use id::{Epoch, NodeId, OperationId, PartitionId, StorageId};
+pub use labels::LABEL_BYTES_MAX;
+#[doc(hidden)]
+pub use labels::LabelChange;
+pub(crate) use labels::{LabelTarget, Labelled};
 pub use node::{Duty, Node};
 pub use outcome::{Done, Operation, Outcome};
 pub(crate) use placement::replacement;

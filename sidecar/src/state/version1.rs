@@ -300,6 +300,7 @@ impl From<View> for view::View {
             recoveries: Vec::new(),
             failed_copies: SharedMap::default(),
             directories: super::directories::Directories::default(),
+            labels: None,
             derived: view::Derived::default(),
         }
     }

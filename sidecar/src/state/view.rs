@@ -9,10 +9,11 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::apply::Recovery;
-use super::codec::{self, DecodeError, NEWEST_LAYOUT};
+use super::codec::{self, DIRECTORIES_LAYOUT, DecodeError, NEWEST_LAYOUT, STATE_VERSION};
 use super::copies::CopyFault;
 use super::directories::Directories;
 use super::id::{Epoch, NodeId, OperationId, PartitionId, StorageId};
+use super::labels::{Labelled, Labels};
 use super::name::parse_duration;
 use super::node::Node;
 use super::outcome::Operation;
@@ -54,6 +55,9 @@ pub struct View {
     /// Stored after the fields of layout 2; see [`View::encode`].
     #[serde(skip)]
     pub(super) directories: Directories,
+    /// Stored after the directories. `None` until the first change of labels.
+    #[serde(skip)]
+    pub(super) labels: Option<Labels>,
     #[serde(skip)]
     pub(super) derived: Derived,
 }
@@ -109,12 +113,26 @@ impl View {
     /// Encodes the stored part, for a snapshot.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        // Keep to layout 2 while possible, so that voters can install snapshots before they are
-        // upgraded.
-        match self.directories.is_empty() {
-            true => codec::encode(self),
-            false => codec::encode_as(NEWEST_LAYOUT, &(self, &self.directories)),
+        match self.layout() {
+            STATE_VERSION => codec::encode(self),
+            DIRECTORIES_LAYOUT => codec::encode_as(DIRECTORIES_LAYOUT, &(self, &self.directories)),
+            layout => codec::encode_as(layout, &(self, &self.directories, &self.labels)),
         }
+    }
+
+    /// Returns the oldest layout that can hold this view. Every voter must support it, and may be
+    /// too old for a later one.
+    pub(crate) fn layout(&self) -> u8 {
+        match (self.labels.is_some(), self.directories.is_empty()) {
+            (true, _) => NEWEST_LAYOUT,
+            (false, false) => DIRECTORIES_LAYOUT,
+            (false, true) => STATE_VERSION,
+        }
+    }
+
+    /// Returns the labels of a node or a stream, if it has any.
+    pub(crate) fn labels(&self, labelled: Labelled) -> Option<&BTreeMap<String, String>> {
+        self.labels.as_ref()?.of(labelled)
     }
 
     /// Decodes the output of [`View::encode`] and rebuilds the indexes.
@@ -125,6 +143,10 @@ impl View {
     pub fn decode(bytes: &[u8]) -> Result<View, DecodeError> {
         let mut view: View = match bytes.split_first() {
             Some((&NEWEST_LAYOUT, rest)) => {
+                let (view, directories, labels) = codec::take(rest)?;
+                View { directories, labels, ..view }
+            }
+            Some((&DIRECTORIES_LAYOUT, rest)) => {
                 let (view, directories) = codec::take(rest)?;
                 View { directories, ..view }
             }

@@ -7,7 +7,7 @@
 //! | n | the head: request number and message, in postcard |
 //! | rest | the payload, in the format of stored batches; records are never re-encoded |
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -19,7 +19,8 @@ pub use crate::state::position::Watermarks;
 /// The maximum size of a frame's head.
 pub const HEAD_BYTES_MAX: usize = 4 << 20;
 
-const PREFIX_BYTES: usize = 5;
+/// The version and the length of the head.
+pub(crate) const PREFIX_BYTES: usize = 5;
 
 /// Encodes the head of a frame. The payload, if any, follows as further parts.
 ///
@@ -28,15 +29,31 @@ const PREFIX_BYTES: usize = 5;
 /// If the message exceeds [`HEAD_BYTES_MAX`]. Its lists are bounded where they are built.
 #[must_use]
 pub fn head<T: Serialize>(request: u64, message: &T) -> Bytes {
+    head_as(WIRE_VERSION, request, message)
+}
+
+/// Like [`head`], for a message of any version.
+pub(crate) fn head_as<T: Serialize>(version: u8, request: u64, message: &T) -> Bytes {
     let mut bytes = Vec::with_capacity(128);
-    bytes.extend_from_slice(&[WIRE_VERSION, 0, 0, 0, 0]);
-    let mut bytes =
-        postcard::to_extend(&(request, message), bytes).expect("every wire type can be encoded");
-    let head_bytes = bytes.len() - PREFIX_BYTES;
+    push_head(&mut bytes, version, request, message);
+    bytes.into()
+}
+
+/// Appends the head of a frame to `target`.
+pub(crate) fn push_head<T: Serialize>(
+    target: &mut Vec<u8>,
+    version: u8,
+    request: u64,
+    message: &T,
+) {
+    target.extend_from_slice(&[version, 0, 0, 0, 0]);
+    let start = target.len();
+    let encoded = postcard::to_extend(&(request, message), std::mem::take(target));
+    *target = encoded.expect("every wire type can be encoded");
+    let head_bytes = target.len() - start;
     assert!(head_bytes <= HEAD_BYTES_MAX, "a head of {head_bytes} bytes");
     let length = u32::try_from(head_bytes).expect("bounded just above");
-    bytes[1..PREFIX_BYTES].copy_from_slice(&length.to_le_bytes());
-    bytes.into()
+    target[start - size_of::<u32>()..start].copy_from_slice(&length.to_le_bytes());
 }
 
 /// Splits a frame into its request number, message and payload.
@@ -45,9 +62,17 @@ pub fn head<T: Serialize>(request: u64, message: &T) -> Bytes {
 ///
 /// [`WireError`] if the version is unsupported or the message is malformed.
 pub fn split<T: DeserializeOwned>(frame: Bytes) -> Result<(u64, T, Bytes), WireError> {
+    split_as(WIRE_VERSION, frame)
+}
+
+/// Like [`split`], for a message of the version `supported`.
+pub(crate) fn split_as<T: DeserializeOwned>(
+    supported: u8,
+    mut frame: Bytes,
+) -> Result<(u64, T, Bytes), WireError> {
     let &version = frame.first().ok_or(WireError::Empty)?;
-    if version != WIRE_VERSION {
-        return Err(WireError::Version { found: version, supported: WIRE_VERSION });
+    if version != supported {
+        return Err(WireError::Version { found: version, supported });
     }
     let length = frame[1..].first_chunk::<4>().ok_or(WireError::Closed)?;
     let length = u32::from_le_bytes(*length);
@@ -64,7 +89,8 @@ pub fn split<T: DeserializeOwned>(frame: Bytes) -> Result<(u64, T, Bytes), WireE
     if !rest.is_empty() {
         return Err(WireError::Trailing { bytes: rest.len() });
     }
-    Ok((request, message, frame.slice(end..)))
+    frame.advance(end);
+    Ok((request, message, frame))
 }
 
 /// A request from a client to a node.
@@ -98,8 +124,7 @@ pub struct AppendRequest {
     pub durability: Durability,
     /// Append only if this is the log's end offset.
     pub expected_offset: Option<u64>,
-    /// The client's timestamp in microseconds since the Unix epoch, or 0 if unknown. It is
-    /// informational only.
+    /// The client's timestamp in microseconds since the Unix epoch, or 0 if unknown.
     pub client_time_us: u64,
     /// The producer and sequence number, for deduplication.
     pub producer: Option<Producer>,
@@ -338,6 +363,9 @@ pub enum DataError {
         /// The evicted producers last appended below this offset.
         below: u64,
     },
+    /// The node's data port is only for other nodes. Use the protocol of the broker that embeds it.
+    #[error("this node does not serve clients on its data port")]
+    ClientsRefused,
 }
 
 #[cfg(test)]

@@ -116,7 +116,7 @@ pub async fn send<T: Serialize, W: AsyncWrite + Unpin>(
 }
 
 /// Writes one message that is already encoded.
-pub(super) async fn send_encoded<W: AsyncWrite + Unpin>(
+pub(crate) async fn send_encoded<W: AsyncWrite + Unpin>(
     writer: &mut W,
     body: &[u8],
 ) -> Result<(), WireError> {

@@ -6,11 +6,13 @@
 pub mod data;
 pub(crate) mod directory;
 pub(crate) mod discovery;
+pub(crate) mod encoded;
 pub mod frame;
 pub mod hello;
 pub mod port;
 pub mod records;
 pub(crate) mod resolver;
+pub(crate) mod routes;
 pub mod session;
 pub(crate) mod version;
 
@@ -111,6 +113,9 @@ pub enum WireError {
         /// The checksum in the header.
         expected: u32,
     },
+    /// A batch cannot be decoded, for example because this build lacks its codec.
+    #[error(transparent)]
+    Batch(#[from] palisade_engine::error::BatchError),
     /// The peer closed the connection.
     #[error("the connection was closed")]
     Closed,

@@ -1,12 +1,15 @@
 //! Record batches on the client side: building them for appends, and parsing them from responses.
 //!
-//! A payload holds, for each record, a little-endian `u32` length and the record's bytes. The log
-//! stores the same bytes.
+//! They wrap the engine's batches, so the log stores the same bytes.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
+use palisade_engine::error::BatchError;
+use palisade_engine::format::BATCH_HEADER_BYTES;
+use palisade_engine::{Compression, Encoding, Record, RecordLayout, WallTime};
 
 use super::WireError;
 use super::data::BatchHead;
+use super::encoded::BatchFormat;
 
 /// The maximum payload of one batch: the engine's batch limit minus space for the header.
 pub const PAYLOAD_BYTES_MAX: usize = palisade_engine::BATCH_BYTES_MAX - 4096;
@@ -17,20 +20,19 @@ const LENGTH_BYTES: usize = 4;
 
 /// Records to append as one batch. Cloning shares the bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RecordBatch {
-    payload: Bytes,
-    records: u32,
-    payload_crc: u32,
+pub struct RecordBatch(palisade_engine::RecordBatch);
+
+impl From<palisade_engine::RecordBatch> for RecordBatch {
+    fn from(batch: palisade_engine::RecordBatch) -> RecordBatch {
+        RecordBatch(batch)
+    }
 }
 
 impl RecordBatch {
     /// Starts an empty batch with an initial capacity of `bytes`.
     #[must_use]
     pub fn builder(bytes: usize) -> RecordBatchBuilder {
-        RecordBatchBuilder {
-            payload: BytesMut::with_capacity(bytes.min(PAYLOAD_BYTES_MAX)),
-            records: 0,
-        }
+        RecordBatchBuilder(palisade_engine::RecordBatchBuilder::with_capacity(bytes))
     }
 
     /// Wraps an encoded payload after checking its record count and, if given, its checksum.
@@ -46,43 +48,48 @@ impl RecordBatch {
         if payload.len() > PAYLOAD_BYTES_MAX {
             return Err(too_large("a payload", payload.len(), PAYLOAD_BYTES_MAX));
         }
-        let counted = RecordLengths { payload: &payload }
-            .try_fold(0u32, |count, record| record.map(|_| count + 1));
-        if counted != Some(records) {
-            return Err(WireError::Payload { bytes: payload.len(), records });
-        }
-        let found = crc32fast::hash(&payload);
-        match payload_crc {
-            Some(expected) if expected != found => Err(WireError::Checksum { found, expected }),
-            _ => Ok(RecordBatch { payload, records, payload_crc: found }),
-        }
+        let payload_crc = payload_crc.unwrap_or_else(|| crc32fast::hash(&payload));
+        let batch = palisade_engine::RecordBatch::from_payload(payload, records, payload_crc);
+        batch.map(RecordBatch).map_err(invalid)
+    }
+
+    /// Compresses the batch on the calling thread, unless that would not shrink it.
+    ///
+    /// # Errors
+    ///
+    /// [`BatchError::CompressionUnavailable`]: enable the Cargo feature of that name.
+    pub fn compressed(self, compression: Compression) -> Result<RecordBatch, BatchError> {
+        self.0.compressed(compression).map(RecordBatch)
+    }
+
+    /// Returns the layout and the compression of the payload.
+    #[must_use]
+    pub fn encoding(&self) -> Encoding {
+        self.0.encoding()
     }
 
     /// Returns the number of records in the batch.
     #[must_use]
     pub fn records(&self) -> u32 {
-        self.records
+        self.0.records()
     }
 
     /// Returns the encoded payload.
     #[must_use]
     pub fn payload(&self) -> &Bytes {
-        &self.payload
+        self.0.shared_payload()
     }
 
     /// Returns the CRC-32 of the payload.
     #[must_use]
     pub fn payload_crc(&self) -> u32 {
-        self.payload_crc
+        self.0.payload_crc()
     }
 }
 
 /// Builds a [`RecordBatch`] one record at a time.
 #[derive(Debug)]
-pub struct RecordBatchBuilder {
-    payload: BytesMut,
-    records: u32,
-}
+pub struct RecordBatchBuilder(palisade_engine::RecordBatchBuilder);
 
 impl RecordBatchBuilder {
     /// Adds one record, which may be empty.
@@ -92,39 +99,39 @@ impl RecordBatchBuilder {
     /// [`WireError::TooLarge`] if the record does not fit. The batch is unchanged; finish it and
     /// start another.
     pub fn push(&mut self, record: &[u8]) -> Result<(), WireError> {
-        let bytes = self.payload.len() + LENGTH_BYTES + record.len();
-        let length = u32::try_from(record.len()).ok().filter(|_| bytes <= PAYLOAD_BYTES_MAX);
-        let Some(length) = length else {
+        let bytes = self.payload_bytes() + LENGTH_BYTES + record.len();
+        if bytes > PAYLOAD_BYTES_MAX {
             return Err(too_large("a payload", bytes, PAYLOAD_BYTES_MAX));
-        };
-        if self.records == RECORDS_PER_BATCH_MAX {
-            let limit = u64::from(RECORDS_PER_BATCH_MAX);
-            return Err(WireError::TooLarge { what: "a batch", found: limit + 1, limit });
         }
-        self.payload.put_u32_le(length);
-        self.payload.put_slice(record);
-        self.records += 1;
-        Ok(())
+        self.0.push(record).map_err(invalid)
+    }
+
+    /// Adds a record with a key, headers or a timestamp.
+    ///
+    /// # Errors
+    ///
+    /// [`BatchError`] if the record does not fit, or its key or headers are too large. The batch is
+    /// unchanged.
+    pub fn push_record(&mut self, record: &Record<'_>) -> Result<(), BatchError> {
+        self.0.push_record(record)
     }
 
     /// Returns the number of records added so far.
     #[must_use]
     pub fn records(&self) -> u32 {
-        self.records
+        self.0.records()
     }
 
     /// Returns the size of the payload so far.
     #[must_use]
     pub fn payload_bytes(&self) -> usize {
-        self.payload.len()
+        self.0.bytes() - BATCH_HEADER_BYTES
     }
 
     /// Finishes the batch and computes its checksum on the calling thread.
     #[must_use]
     pub fn finish(self) -> RecordBatch {
-        let payload = self.payload.freeze();
-        let payload_crc = crc32fast::hash(&payload);
-        RecordBatch { payload, records: self.records, payload_crc }
+        RecordBatch(self.0.finish())
     }
 }
 
@@ -132,7 +139,9 @@ impl RecordBatchBuilder {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReceivedBatch {
     head: BatchHead,
-    payload: Bytes,
+    client_time: WallTime,
+    /// The batch without its compression.
+    batch: palisade_engine::RecordBatch,
 }
 
 impl ReceivedBatch {
@@ -142,17 +151,37 @@ impl ReceivedBatch {
     ///
     /// [`WireError`] if the payload does not match the headers or their checksums.
     #[doc(hidden)]
-    pub fn cut(heads: &[BatchHead], mut payload: Bytes) -> Result<Vec<ReceivedBatch>, WireError> {
+    pub fn cut(heads: &[BatchHead], payload: Bytes) -> Result<Vec<ReceivedBatch>, WireError> {
+        ReceivedBatch::cut_encoded(heads, &[], payload)
+    }
+
+    /// Like [`cut`](Self::cut), and decompresses. A batch without a format is plain.
+    pub(crate) fn cut_encoded(
+        heads: &[BatchHead],
+        formats: &[BatchFormat],
+        mut payload: Bytes,
+    ) -> Result<Vec<ReceivedBatch>, WireError> {
         let mut batches = Vec::with_capacity(heads.len());
-        for head in heads {
+        for (index, head) in heads.iter().enumerate() {
+            let format = formats.get(index).copied().unwrap_or_default();
             let bytes = usize::try_from(head.payload_bytes).unwrap_or(usize::MAX);
             if bytes > payload.len() {
                 return Err(WireError::Payload { bytes: payload.len(), records: head.records });
             }
-            let of_batch = payload.split_to(bytes);
-            let crc = Some(head.payload_crc);
-            RecordBatch::from_payload(of_batch.clone(), head.records, crc)?;
-            batches.push(ReceivedBatch { head: *head, payload: of_batch });
+            let (encoding, encoded) =
+                (Encoding::from_byte(format.encoding)?, payload.split_to(bytes));
+            let batch = palisade_engine::RecordBatch::decode(
+                encoding,
+                encoded,
+                head.records,
+                head.payload_crc,
+            );
+            let client_time = WallTime(format.client_time_us);
+            batches.push(ReceivedBatch {
+                head: *head,
+                client_time,
+                batch: batch.map_err(invalid)?,
+            });
         }
         match payload.len() {
             0 => Ok(batches),
@@ -172,39 +201,38 @@ impl ReceivedBatch {
         self.head.base_offset
     }
 
-    /// Returns the records in order, each with its offset, without copying them.
+    /// Returns the layout of the records. An opaque batch has one record: its payload.
+    #[must_use]
+    pub fn layout(&self) -> RecordLayout {
+        self.batch.encoding().layout
+    }
+
+    /// Returns the values in order, each with its offset, without copying them.
     pub fn records(&self) -> impl Iterator<Item = (u64, &[u8])> {
-        let lengths = RecordLengths { payload: &self.payload };
-        (self.head.base_offset..).zip(lengths.flatten())
+        self.full_records().map(|(offset, record)| (offset, record.value()))
+    }
+
+    /// Like [`records`](Self::records), with the key, the headers and the timestamp of each.
+    pub fn full_records(&self) -> impl Iterator<Item = (u64, Record<'_>)> {
+        let (is_keyed, time) = (self.layout() == RecordLayout::Keyed, self.client_time);
+        let records = self.batch.iter().into_iter().flatten();
+        let records = records.map(move |it| if is_keyed { it } else { it.with_timestamp(time) });
+        (self.head.base_offset..).zip(records)
     }
 }
 
-/// Iterates over the records of a payload. A truncated record yields `Some(None)` and ends the
-/// iteration.
-struct RecordLengths<'a> {
-    payload: &'a [u8],
-}
-
-impl<'a> Iterator for RecordLengths<'a> {
-    type Item = Option<&'a [u8]>;
-
-    fn next(&mut self) -> Option<Option<&'a [u8]>> {
-        if self.payload.is_empty() {
-            return None;
+fn invalid(error: BatchError) -> WireError {
+    match error {
+        BatchError::BatchTooLarge { bytes, bytes_max } => too_large("a payload", bytes, bytes_max),
+        BatchError::TooManyRecords { records_max } => {
+            too_large("a batch", records_max as usize + 1, records_max as usize)
         }
-        let Some((record, rest)) = first_record(self.payload) else {
-            self.payload = &[];
-            return Some(None);
-        };
-        self.payload = rest;
-        Some(Some(record))
+        BatchError::Malformed { payload_bytes, records } => {
+            WireError::Payload { bytes: payload_bytes, records }
+        }
+        BatchError::Checksum { expected, found } => WireError::Checksum { found, expected },
+        other => WireError::Batch(other),
     }
-}
-
-fn first_record(payload: &[u8]) -> Option<(&[u8], &[u8])> {
-    let (length, rest) = payload.split_first_chunk::<LENGTH_BYTES>()?;
-    let bytes = usize::try_from(u32::from_le_bytes(*length)).ok()?;
-    rest.split_at_checked(bytes)
 }
 
 fn too_large(what: &'static str, found: usize, limit: usize) -> WireError {

@@ -16,8 +16,10 @@ use super::{WIRE_VERSION, WireError, decode_as, encode_as};
 
 /// The version of the messages that were added after [`WIRE_VERSION`].
 pub(crate) const VERSION_10: u8 = 10;
+/// The version of encoded batches, the choice of a shard, the routing table and labels.
+pub(crate) const VERSION_11: u8 = 11;
 /// The newest version that this build supports.
-pub(crate) const NEWEST_VERSION: u8 = VERSION_10;
+pub(crate) const NEWEST_VERSION: u8 = VERSION_11;
 
 /// A message of either version on one connection.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -48,6 +48,8 @@ pub(crate) fn write(node: &Components, text: &mut MetricsText) {
     let given_way = node.connections.evicted();
     let help = "Idle connections evicted at the connection limit";
     text.counter("connections_given_way_total", help, given_way);
+    let help = "Client requests that reached another shard than their partition's";
+    text.counter("requests_forwarded_total", help, node.connections.forwarded());
     let refused = node.connections.refused();
     text.counter(
         "connections_refused_total",

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use palisade_engine::io::runtime::Runtime;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Notify;
 
 use crate::descriptors::Descriptors;
 use crate::net::connection_limit::{ConnectionLimit, Evictable, Slot};
@@ -23,11 +23,12 @@ const EVICTION_TIMEOUT: Duration = Duration::from_millis(250);
 pub(crate) struct DataConnections {
     handshakes: ConnectionLimit<Admitted>,
     clients: ConnectionLimit<Admitted>,
-    /// Rises with every request, and so orders the connections by their last activity.
+    /// Rises as requests arrive, and so orders the connections by their last activity.
     activity: AtomicU64,
     evicted: AtomicU64,
     refused: AtomicU64,
     read_bytes: AtomicU64,
+    forwarded: AtomicU64,
 }
 
 /// Which limit a connection counts against.
@@ -42,9 +43,8 @@ pub(crate) enum Stage {
 #[derive(Debug)]
 pub(crate) struct Admitted {
     last_activity: AtomicU64,
-    /// One permit for each request that may be in flight.
-    requests: Arc<Semaphore>,
-    requests_max: usize,
+    /// Whether a request is in flight.
+    is_busy: AtomicBool,
     eviction: Notify,
     is_evicted: AtomicBool,
     _slot: Slot,
@@ -59,19 +59,15 @@ impl DataConnections {
             evicted: AtomicU64::new(0),
             refused: AtomicU64::new(0),
             read_bytes: AtomicU64::new(0),
+            forwarded: AtomicU64::new(0),
         };
         connections.limit_clients(descriptors.for_clients(0, CONNECTIONS_MAX));
         connections
     }
 
     /// Finds a slot for a connection, if necessary by evicting an idle one. Returns `None` if every
-    /// connection is waiting for a response. `requests` bounds the connection's requests in flight.
-    pub(crate) async fn admit(
-        &self,
-        stage: Stage,
-        requests: &Arc<Semaphore>,
-        runtime: &dyn Runtime,
-    ) -> Option<Arc<Admitted>> {
+    /// connection is waiting for a response.
+    pub(crate) async fn admit(&self, stage: Stage, runtime: &dyn Runtime) -> Option<Arc<Admitted>> {
         let limit = match stage {
             Stage::Handshake => &self.handshakes,
             Stage::Client => &self.clients,
@@ -86,8 +82,7 @@ impl DataConnections {
         };
         let connection = Arc::new(Admitted {
             last_activity: AtomicU64::new(0),
-            requests: requests.clone(),
-            requests_max: requests.available_permits(),
+            is_busy: AtomicBool::new(false),
             eviction: Notify::new(),
             is_evicted: AtomicBool::new(false),
             _slot: slot,
@@ -164,14 +159,27 @@ impl DataConnections {
         self.read_bytes.load(Ordering::Relaxed)
     }
 
+    /// Counts a request that has reached another shard than its partition's.
+    pub(crate) fn count_forwarded(&self) {
+        self.forwarded.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn forwarded(&self) -> u64 {
+        self.forwarded.load(Ordering::Relaxed)
+    }
+
     fn count_evicted(&self, connections: usize) {
         self.evicted.fetch_add(connections as u64, Ordering::Relaxed);
     }
 }
 
 impl Admitted {
+    pub(crate) fn set_busy(&self, is_busy: bool) {
+        self.is_busy.store(is_busy, Ordering::Relaxed);
+    }
+
     fn is_idle(&self) -> bool {
-        self.requests.available_permits() == self.requests_max
+        !self.is_busy.load(Ordering::Relaxed)
     }
 
     /// Resolves when the connection must close. A request that arrives first cancels the eviction.
@@ -206,10 +214,6 @@ mod tests {
 
     use super::*;
 
-    fn requests() -> Arc<Semaphore> {
-        Arc::new(Semaphore::new(4))
-    }
-
     fn with_capacity(clients: usize) -> DataConnections {
         let clients = ConnectionLimit::new(clients);
         DataConnections { clients, ..DataConnections::new(Descriptors::of_process()) }
@@ -221,7 +225,7 @@ mod tests {
         runtime.block_on(async {
             let mut open = Vec::new();
             for _ in 0..4 {
-                open.push(port.admit(Stage::Client, &requests(), &runtime).await.unwrap());
+                open.push(port.admit(Stage::Client, &runtime).await.unwrap());
             }
             port.touch(&open[0]);
 
@@ -230,7 +234,7 @@ mod tests {
             let evicted: Vec<_> =
                 open.iter().map(|it| it.is_evicted.load(Ordering::Relaxed)).collect();
             assert_eq!(evicted, [false, true, true, false]);
-            assert!(port.admit(Stage::Client, &requests(), &runtime).await.is_some());
+            assert!(port.admit(Stage::Client, &runtime).await.is_some());
             assert_eq!(port.evicted(), 3);
         });
     }
@@ -239,25 +243,25 @@ mod tests {
     fn longest_idle_client_is_evicted_and_a_waiting_one_stays() {
         let (runtime, port) = (SimulatedRuntime::new(1), with_capacity(3));
         runtime.block_on(async {
-            let [busy, idle, active, new] = [(); 4].map(|()| requests());
-            let busy_client = port.admit(Stage::Client, &busy, &runtime).await.unwrap();
-            let idle_client = port.admit(Stage::Client, &idle, &runtime).await.unwrap();
-            let active_client = port.admit(Stage::Client, &active, &runtime).await.unwrap();
-            let response = busy.try_acquire().unwrap();
+            let busy_client = port.admit(Stage::Client, &runtime).await.unwrap();
+            let idle_client = port.admit(Stage::Client, &runtime).await.unwrap();
+            let active_client = port.admit(Stage::Client, &runtime).await.unwrap();
+            busy_client.set_busy(true);
             port.touch(&active_client);
             let closing = async {
                 idle_client.evicted().await;
                 drop(idle_client);
             };
 
-            let (new_client, ()) = tokio::join!(port.admit(Stage::Client, &new, &runtime), closing);
+            let (new_client, ()) = tokio::join!(port.admit(Stage::Client, &runtime), closing);
 
-            assert!(new_client.is_some());
+            let new_client = new_client.unwrap();
             // Now every client is waiting for a response.
-            let responses = [&active, &new].map(|requests| requests.try_acquire().unwrap());
-            assert!(port.admit(Stage::Client, &requests(), &runtime).await.is_none());
-            drop((response, responses, busy_client, active_client, new_client));
-            assert!(port.admit(Stage::Client, &requests(), &runtime).await.is_some());
+            active_client.set_busy(true);
+            new_client.set_busy(true);
+            assert!(port.admit(Stage::Client, &runtime).await.is_none());
+            drop((busy_client, active_client, new_client));
+            assert!(port.admit(Stage::Client, &runtime).await.is_some());
             assert_eq!((port.evicted(), port.refused()), (1, 1));
         });
     }

@@ -3,14 +3,18 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use palisade_engine::format::Producer;
+use palisade_engine::error::BatchError;
+use palisade_engine::format::{Encoding, Producer, RecordBatch, RecordLayout, StoredBatch};
 use palisade_engine::id::Offset;
 use palisade_engine::io::clock::WallTime;
 use palisade_engine::partition::{
     AppendError, AppendOptions, Appended, Durability, ReadAnswer, ReadError, Watermarks,
 };
 
+use super::outbox::Batches;
+use super::shard_port::READ_BYTES_MAX;
 use crate::wire::data::{self, AppendRequest, BatchHead, DataError, Response};
+use crate::wire::encoded::BatchFormat;
 
 /// Returns the engine options for an append request.
 pub(crate) fn options_of(request: &AppendRequest) -> AppendOptions {
@@ -79,32 +83,74 @@ pub(crate) fn append_failed(error: AppendError) -> Response {
     })
 }
 
-/// Converts a read result. The batch payloads follow the header without being copied.
-pub(crate) fn read_answer(
+/// Converts the reason why a payload is not a valid batch.
+pub(crate) fn batch_refused(error: BatchError) -> DataError {
+    match error {
+        BatchError::BatchTooLarge { bytes, bytes_max } => {
+            DataError::BatchTooLarge { bytes: bytes as u64, bytes_max: bytes_max as u64 }
+        }
+        error => DataError::Malformed { reason: error.to_string() },
+    }
+}
+
+/// Converts a read result. The batch payloads follow the header without being copied, unless the
+/// client is older than wire version 11 and they are not plain.
+pub(super) fn read_answer(
     answer: ReadAnswer,
     metadata_age: Option<Duration>,
-) -> (Response, Vec<Bytes>) {
-    let mut batches = Vec::with_capacity(answer.batches.len());
-    let mut payloads = Vec::with_capacity(answer.batches.len());
+    is_v11: bool,
+) -> Result<(Response, Batches), DataError> {
+    let (mut heads, mut batches) = (Vec::with_capacity(answer.batches.len()), Batches::default());
+    let (mut next_offset, mut decoded_bytes) = (answer.next_offset, 0);
     for batch in answer.batches {
-        let payload = batch.payload();
-        batches.push(BatchHead {
+        let needs_decoding = !is_v11 && batch.encoding() != Encoding::default();
+        let (payload, payload_crc) = match needs_decoding.then(|| values_of(&batch)) {
+            None => (batch.payload(), batch.header().payload_crc),
+            Some(Err(error)) if heads.is_empty() => return Err(error),
+            Some(Ok((payload, crc))) if decoded_bytes < READ_BYTES_MAX => {
+                decoded_bytes += payload.len();
+                (payload, crc)
+            }
+            Some(_) => {
+                next_offset = batch.base_offset();
+                break;
+            }
+        };
+        heads.push(BatchHead {
             base_offset: batch.base_offset().0,
             records: batch.records(),
             epoch: batch.epoch().packed(),
             append_time_us: batch.append_time().0,
             payload_bytes: u32::try_from(payload.len()).expect("a batch is bounded"),
-            payload_crc: batch.header().payload_crc,
+            payload_crc,
         });
-        payloads.push(payload);
+        let (encoding, client_time_us) = (batch.encoding().to_byte(), batch.client_time().0);
+        batches.formats.push(BatchFormat { encoding, client_time_us });
+        batches.payloads.push(payload);
     }
     let response = Response::Read(data::ReadAnswer {
-        batches,
-        next_offset: answer.next_offset.0,
+        batches: heads,
+        next_offset: next_offset.0,
         watermarks: watermarks(answer.watermarks),
         metadata_age_ms: metadata_age.map_or(u64::MAX, milliseconds),
     });
-    (response, payloads)
+    Ok((response, batches))
+}
+
+/// Encodes the values of a batch as a plain payload, and returns it with its checksum.
+fn values_of(batch: &StoredBatch) -> Result<(Bytes, u32), DataError> {
+    if batch.encoding().layout == RecordLayout::Opaque {
+        let reason = format!(
+            "the batch at offset {} is opaque, and needs a newer client",
+            batch.base_offset()
+        );
+        return Err(DataError::Malformed { reason });
+    }
+    let mut plain = RecordBatch::builder();
+    let mut records = batch.full_records().map_err(batch_refused)?;
+    records.try_for_each(|(_, record)| plain.push(record.value())).map_err(batch_refused)?;
+    let plain = plain.finish();
+    Ok((plain.shared_payload().clone(), plain.payload_crc()))
 }
 
 /// Converts a read error. `has_others` says whether the partition has other replicas.

@@ -1,7 +1,12 @@
 //! The data port, which serves appends, reads and owner lookups, and accepts replication
 //! connections.
 
+mod client_session;
 pub(crate) mod connections;
 pub(crate) mod convert;
+mod outbox;
 pub(crate) mod owner_lookup;
+pub(crate) mod requests;
+pub(crate) mod responses;
 pub(crate) mod server;
+pub(crate) mod shard_port;

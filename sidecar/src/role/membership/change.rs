@@ -18,9 +18,7 @@ use crate::raft::{
 };
 use crate::role::context::VoterContext;
 use crate::role::proposer::{Attempt, DEADLINE_MAX};
-use crate::state::{
-    Command, Done, NEWEST_LAYOUT, OperationId, Proposal, Refusal, VOTERS_MAX, name,
-};
+use crate::state::{Command, Done, OperationId, Proposal, Refusal, VOTERS_MAX, name};
 use crate::status::{Answer, VoterChange, VoterRequest};
 
 /// A learner that lags by at most this many entries is promoted to voter.
@@ -224,8 +222,7 @@ impl VoterContext {
         if greeted.greeting.cluster.is_some() || is_founder(id) {
             return Err(Refusal::VoterNotWaiting { name: name.to_owned() });
         }
-        let is_newest = self.node.view().has_directories();
-        let found = if is_newest { NEWEST_LAYOUT } else { self.layout_read_by_all() };
+        let found = self.node.view().layout().max(self.layout_read_by_all());
         let supported = greeted.layout();
         if supported < found {
             return Err(Refusal::NewerVersion { found, supported });

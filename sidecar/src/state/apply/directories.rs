@@ -16,6 +16,7 @@ impl View {
     pub(super) fn run_directory(&mut self, command: &DirectoryCommand) -> Result<Done, Refusal> {
         match command {
             DirectoryCommand::Register(register, history) => self.register_start(register, history),
+            DirectoryCommand::SetLabels(change) => self.set_labels(change),
             DirectoryCommand::NoteStamps(stamps) => {
                 for &(node, incarnation, stamp) in stamps {
                     let run = self.node(node).filter(|node| node.incarnation == incarnation);

@@ -5,6 +5,7 @@ mod alterations;
 mod cluster;
 mod directories;
 mod elections;
+mod labels;
 mod nodes;
 mod recovery;
 mod replicas;

@@ -10,6 +10,7 @@ use super::{
 };
 use crate::state::command::{CreateStream, STREAM_PARTITIONS_MAX};
 use crate::state::id::{Epoch, NodeId, PartitionId};
+use crate::state::labels::Labelled;
 use crate::state::node::Duty;
 use crate::state::outcome::Done;
 use crate::state::placement::{Candidate, mix64};
@@ -183,6 +184,9 @@ impl View {
         self.derived.partition_count -= stream.partitions.len() as u64;
         self.derived.stream_by_name.remove(&stream.name);
         self.streams.remove(&uuid);
+        if let Some(labels) = &mut self.labels {
+            labels.set(Labelled::Stream(uuid), BTreeMap::new());
+        }
         self.deleted.insert(uuid, self.index);
         Ok(Done::Nothing)
     }

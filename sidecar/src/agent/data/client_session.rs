@@ -1,0 +1,129 @@
+//! Serves one client connection after its handshake, on one task, and moves it to the shard that
+//! the client asks for.
+
+use std::convert::Infallible;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use palisade_engine::io::ByteStream;
+use palisade_engine::io::transport::{Connection, DetachedConnection};
+use tokio::sync::{Notify, mpsc};
+
+use super::connections::Admitted;
+use super::requests::{Requests, RequestsEnd};
+use super::responses::{REQUESTS_IN_FLIGHT_MAX, Responses};
+use super::server::ConnectionError;
+use super::shard_port::ShardPort;
+use crate::stop_flag::raised;
+use crate::wire::data::head_as;
+use crate::wire::discovery::{ADVERTISED_NODES_MAX, ToClient};
+use crate::wire::encode_as;
+use crate::wire::encoded::ResponseV11;
+use crate::wire::version::{VERSION_10, VERSION_11};
+
+/// A client's connection on its way to another shard.
+#[derive(Debug)]
+pub(super) struct Handover {
+    pub(super) connection: DetachedConnection,
+    pub(super) admitted: Arc<Admitted>,
+    /// The number of the request that asked for the shard.
+    pub(super) number: u64,
+}
+
+/// One client's connection.
+pub(super) struct ClientSession<C> {
+    stream: ByteStream<C>,
+    port: Rc<ShardPort>,
+    /// The slot is held until the last response is sent, because a stopping node waits for all
+    /// slots.
+    admitted: Arc<Admitted>,
+}
+
+impl<C: Connection> ClientSession<C> {
+    pub(super) fn new(
+        connection: C,
+        port: Rc<ShardPort>,
+        admitted: Arc<Admitted>,
+    ) -> ClientSession<C> {
+        ClientSession { stream: ByteStream::new(connection), port, admitted }
+    }
+
+    /// Serves a connection that this shard has accepted. `shards` has the inbox of each shard,
+    /// which the limit on clients bounds.
+    pub(super) async fn serve(
+        mut self,
+        shards: &[mpsc::UnboundedSender<Handover>],
+    ) -> Result<(), ConnectionError> {
+        let RequestsEnd::Attach { shard, number } = self.run(None).await? else { return Ok(()) };
+        let may_move = shard != self.port.index.0 && self.stream.buffered_bytes() == 0;
+        if let Some(inbox) = shards.get(shard).filter(|_| may_move)
+            && let Some(connection) = self.stream.connection().detach()
+        {
+            // If the shard has ended, the connection closes.
+            drop(inbox.send(Handover { connection, admitted: self.admitted, number }));
+            return Ok(());
+        }
+        self.serve_attached(number).await
+    }
+
+    /// Responds to the request `number`, which asked for a shard, and serves the rest.
+    pub(super) async fn serve_attached(mut self, number: u64) -> Result<(), ConnectionError> {
+        self.run(Some(number)).await.map(drop)
+    }
+
+    async fn run(&mut self, attached: Option<u64>) -> Result<RequestsEnd, ConnectionError> {
+        let ClientSession { stream, port, admitted } = self;
+        let (connection, responses) = (stream.connection().clone(), Responses::new(admitted));
+        if let Some(number) = attached {
+            let shards = u32::try_from(port.engine.shards()).expect("there are few shards");
+            responses.push_frame(&head_as(VERSION_11, number, &ResponseV11::Attached { shards }));
+        }
+        let (watch_nodes, mut stopping) =
+            (Notify::new(), port.service.context.lifecycle().watch_stop());
+        let receiving = async {
+            let requests = Requests::new(stream, port, &responses);
+            tokio::select! {
+                biased;
+                () = raised(&mut stopping) => {}
+                end = requests.receive(admitted, &watch_nodes, attached.is_none()) => return end,
+                never = send_node_lists(port, &responses, &watch_nodes) => match never {},
+            }
+            responses.wait_below(1).await;
+            Ok(RequestsEnd::Closed)
+        };
+        tokio::select! {
+            biased;
+            end = receiving => end,
+            failed = responses.send(&connection, port) => failed.map(|never| match never {}),
+            () = admitted.evicted() => Ok(RequestsEnd::Closed),
+        }
+    }
+}
+
+/// Once the client has `asked`, sends it the addresses of the other nodes, and again after each
+/// change.
+async fn send_node_lists(
+    port: &ShardPort,
+    responses: &Responses<'_>,
+    asked: &Notify,
+) -> Infallible {
+    asked.notified().await;
+    let mut peers = port.service.peers.watch();
+    let mut sent = Vec::new();
+    loop {
+        responses.wait_below(REQUESTS_IN_FLIGHT_MAX).await;
+        let addresses: Vec<String> = {
+            let peers = peers.borrow_and_update();
+            // The newest nodes are the least likely to have been retired.
+            let newest = peers.values().rev().take(ADVERTISED_NODES_MAX);
+            newest.map(|peer| peer.address.clone()).collect()
+        };
+        if addresses != sent {
+            sent.clone_from(&addresses);
+            responses.push_frame(&encode_as(VERSION_10, &ToClient::Nodes(addresses)));
+        }
+        if peers.changed().await.is_err() {
+            return std::future::pending().await;
+        }
+    }
+}

@@ -1,0 +1,269 @@
+//! Receives and starts the requests of one client connection.
+//!
+//! Appends are submitted in the order in which they arrive. The payload of a large one goes from
+//! the socket straight into the shard's arena.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use palisade_engine::error::BatchError;
+use palisade_engine::io::ByteStream;
+use palisade_engine::io::transport::{Connection, FRAME_BYTES_MAX};
+use palisade_engine::{Append, BATCH_BYTES_MAX, Encoding, Partition, RecordBatch};
+use tokio::sync::{Notify, Semaphore};
+
+use super::connections::Admitted;
+use super::convert::{batch_refused, options_of, watermarks};
+use super::outbox::{Batches, Ticket};
+use super::responses::{Pending, REQUESTS_IN_FLIGHT_MAX, Responses};
+use super::server::ConnectionError;
+use super::shard_port::{READ_BYTES_MAX, ShardPort};
+use crate::wire::data::{AppendRequest, DataError, PREFIX_BYTES, ReadRequest, Request, Response};
+use crate::wire::discovery::FromClient;
+use crate::wire::encoded::{RequestV11, split_request};
+use crate::wire::version::{VERSION_10, VERSION_11};
+use crate::wire::{WireError, decode_as};
+
+/// The most reads in flight on one connection. Further reads are rejected as busy.
+pub const READS_IN_FLIGHT_MAX: usize = 64;
+
+/// The bytes that the reads of one connection may ask for before their responses are sent. Further
+/// reads wait.
+const READ_BUDGET_BYTES: usize = 8 * READ_BYTES_MAX;
+
+/// From this size on, a frame's head is received before its payload.
+const LARGE_FRAME_BYTES_MIN: usize = 64 << 10;
+
+/// Why a connection has no more requests.
+pub(super) enum RequestsEnd {
+    Closed,
+    /// The client has asked for a shard, in the request with this number.
+    Attach {
+        shard: usize,
+        number: u64,
+    },
+}
+
+/// The receiving side of a client connection.
+pub(super) struct Requests<'a, C> {
+    stream: &'a mut ByteStream<C>,
+    port: &'a Rc<ShardPort>,
+    responses: &'a Responses<'a>,
+    reads: Arc<Semaphore>,
+    read_budget: Arc<Semaphore>,
+}
+
+impl<'a, C: Connection> Requests<'a, C> {
+    pub(super) fn new(
+        stream: &'a mut ByteStream<C>,
+        port: &'a Rc<ShardPort>,
+        responses: &'a Responses<'a>,
+    ) -> Requests<'a, C> {
+        let [reads, read_budget] =
+            [READS_IN_FLIGHT_MAX, READ_BUDGET_BYTES].map(Semaphore::new).map(Arc::new);
+        Requests { stream, port, responses, reads, read_budget }
+    }
+
+    /// Starts requests until the client closes the connection. `may_attach` says whether its first
+    /// request is still to come.
+    pub(super) async fn receive(
+        mut self,
+        admitted: &Admitted,
+        watch_nodes: &Notify,
+        mut may_attach: bool,
+    ) -> Result<RequestsEnd, ConnectionError> {
+        loop {
+            self.responses.wait_below(REQUESTS_IN_FLIGHT_MAX).await;
+            let Some(length) = self.stream.read_exact(size_of::<u32>()).await? else {
+                return Ok(RequestsEnd::Closed);
+            };
+            let (frame, unread_bytes) = self.read_frame(length_of(&length)).await?;
+            if self.stream.buffered_bytes() == 0 {
+                self.port.service.connections.touch(admitted);
+            }
+            let is_first = std::mem::take(&mut may_attach);
+            if frame.first() == Some(&VERSION_10) {
+                let FromClient::WatchNodes = decode_as(VERSION_10, &frame)?;
+                watch_nodes.notify_one();
+                continue;
+            }
+            let is_v11 = frame.first() == Some(&VERSION_11);
+            let (number, request, payload) = split_request(frame)?;
+            let ticket = Ticket { number, is_v11 };
+            match request {
+                RequestV11::Attach { shard } if is_first && unread_bytes == 0 => {
+                    return Ok(RequestsEnd::Attach { shard: shard as usize, number });
+                }
+                RequestV11::Attach { .. } => {
+                    return Err(WireError::Unexpected { expected: "a data request" }.into());
+                }
+                RequestV11::Data { request: Request::Append(request), encoding }
+                    if unread_bytes > 0 =>
+                {
+                    let started =
+                        Box::pin(self.receive_append(ticket, &request, encoding, unread_bytes));
+                    let started = started.await?;
+                    self.answer_append(ticket, started);
+                }
+                RequestV11::Data { request, encoding } => {
+                    self.discard(unread_bytes).await?;
+                    self.start(ticket, request, encoding, payload);
+                }
+            }
+        }
+    }
+
+    /// Reads a frame of `bytes`, or only the head of a large one. Also returns the bytes left
+    /// unread.
+    async fn read_frame(&mut self, bytes: usize) -> Result<(Bytes, usize), ConnectionError> {
+        if bytes > FRAME_BYTES_MAX {
+            let (found, limit) = (bytes as u64, FRAME_BYTES_MAX as u64);
+            return Err(WireError::TooLarge { what: "a frame", found, limit }.into());
+        }
+        if bytes < LARGE_FRAME_BYTES_MIN || bytes <= self.stream.buffered_bytes() {
+            return Ok((self.read(bytes).await?, 0));
+        }
+        let prefix = self.read(PREFIX_BYTES).await?;
+        let head = self.read(length_of(&prefix[1..]).min(bytes - PREFIX_BYTES)).await?;
+        Ok(([&prefix[..], &head].concat().into(), bytes - PREFIX_BYTES - head.len()))
+    }
+
+    async fn read(&mut self, bytes: usize) -> Result<Bytes, ConnectionError> {
+        Ok(self.stream.read_exact(bytes).await?.ok_or(WireError::Closed)?)
+    }
+
+    async fn discard(&mut self, mut bytes: usize) -> Result<(), ConnectionError> {
+        while bytes > 0 {
+            bytes -= self.read(bytes.min(LARGE_FRAME_BYTES_MIN)).await?.len();
+        }
+        Ok(())
+    }
+
+    /// Receives the payload of a large append, and submits it.
+    async fn receive_append(
+        &mut self,
+        ticket: Ticket,
+        request: &AppendRequest,
+        encoding: u8,
+        payload_bytes: usize,
+    ) -> Result<Result<Append, DataError>, ConnectionError> {
+        let checked = self.check_append(ticket, request, encoding).and_then(|checked| {
+            let (bytes, bytes_max) = (payload_bytes, BATCH_BYTES_MAX);
+            let too_large = batch_refused(BatchError::BatchTooLarge { bytes, bytes_max });
+            if bytes > bytes_max { Err(too_large) } else { Ok(checked) }
+        });
+        let (partition, encoding) = match checked {
+            Ok(checked) => checked,
+            Err(error) => return self.discard(payload_bytes).await.map(|()| Err(error)),
+        };
+        // A reservation on another shard would wait for that shard, and delay the other requests.
+        let reservation = match partition.shard() == self.port.index {
+            true => partition.reserve(payload_bytes).await.ok(),
+            false => None,
+        };
+        let Some(reservation) = reservation else {
+            // The append reports any error that has refused the reservation.
+            return Ok(append(&partition, request, encoding, self.read(payload_bytes).await?));
+        };
+        let reservation = self.stream.read_into(reservation).await?;
+        let AppendRequest { records, payload_crc, .. } = *request;
+        let append =
+            reservation.commit_encoded(encoding, records, payload_crc, options_of(request));
+        Ok(append.map_err(batch_refused))
+    }
+
+    fn check_append(
+        &self,
+        ticket: Ticket,
+        request: &AppendRequest,
+        encoding: u8,
+    ) -> Result<(Rc<Partition>, Encoding), DataError> {
+        self.check_access(ticket)?;
+        let partition = self.port.find_to_append(request.partition)?;
+        Ok((partition, Encoding::from_byte(encoding).map_err(batch_refused)?))
+    }
+
+    fn check_access(&self, ticket: Ticket) -> Result<(), DataError> {
+        match (self.port.service.context.addresses().serves_clients(), ticket.is_v11) {
+            (true, _) => Ok(()),
+            (false, true) => Err(DataError::ClientsRefused),
+            (false, false) => {
+                Err(DataError::Malformed { reason: DataError::ClientsRefused.to_string() })
+            }
+        }
+    }
+
+    fn answer_append(&self, ticket: Ticket, started: Result<Append, DataError>) {
+        match started {
+            Ok(append) => self.responses.await_later(Pending::Append(ticket, append)),
+            Err(error) => self.responses.respond(ticket, Response::Failed(error)),
+        }
+    }
+
+    /// Starts one request. When this returns, an append's position in the log order is fixed.
+    fn start(&self, ticket: Ticket, request: Request, encoding: u8, payload: Bytes) {
+        match request {
+            Request::Append(request) => {
+                let checked = self.check_append(ticket, &request, encoding);
+                let started = checked.and_then(|(partition, encoding)| {
+                    append(&partition, &request, encoding, payload)
+                });
+                self.answer_append(ticket, started);
+            }
+            Request::Read(request) => {
+                if let Err(error) = self.start_read(ticket, request) {
+                    self.responses.respond(ticket, Response::Failed(error));
+                }
+            }
+            Request::Watermarks(key) => {
+                let partition =
+                    self.check_access(ticket).and_then(|()| self.port.find_to_read(key));
+                let response =
+                    partition.map(|it| Response::Watermarks(watermarks(it.watermarks())));
+                self.responses.respond(ticket, response.unwrap_or_else(Response::Failed));
+            }
+            // Other nodes ask this during a self-election, so it is served even if clients are not.
+            Request::Owners { stream } => {
+                let lookups = self.port.service.lookups.clone();
+                let work = async move {
+                    let owners = lookups.ask(stream).await;
+                    (owners.map_or_else(Response::Failed, Response::Owners), Batches::default())
+                };
+                self.responses.await_later(Pending::Other(ticket, Box::pin(work)));
+            }
+            Request::Hello(_) => {
+                let reason = "a connection may send only one hello".to_owned();
+                self.responses.respond(ticket, Response::Failed(DataError::Malformed { reason }));
+            }
+        }
+    }
+
+    fn start_read(&self, ticket: Ticket, request: ReadRequest) -> Result<(), DataError> {
+        self.check_access(ticket)?;
+        let slot = self.reads.clone().try_acquire_owned().ok();
+        let slot = slot.ok_or(DataError::Busy { retry_after_ms: 10 })?;
+        let (port, budget) = (self.port.clone(), self.read_budget.clone());
+        let work = async move {
+            let answer = port.read(request, ticket.is_v11, budget).await;
+            drop(slot);
+            answer.unwrap_or_else(|error| (Response::Failed(error), Batches::default()))
+        };
+        self.responses.await_later(Pending::Other(ticket, Box::pin(work)));
+        Ok(())
+    }
+}
+
+fn append(
+    partition: &Partition,
+    request: &AppendRequest,
+    encoding: Encoding,
+    payload: Bytes,
+) -> Result<Append, DataError> {
+    let batch = RecordBatch::from_encoded(encoding, payload, request.records, request.payload_crc);
+    Ok(partition.append(batch.map_err(batch_refused)?, options_of(request)))
+}
+
+fn length_of(bytes: &[u8]) -> usize {
+    u32::from_le_bytes(*bytes.first_chunk().expect("four bytes were read")) as usize
+}

@@ -1,0 +1,147 @@
+//! The part of the data port that lives on one shard: it finds partitions without a shared lock,
+//! and turns requests into calls to the engine.
+
+use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use palisade_engine::io::runtime::Runtime;
+use palisade_engine::{Engine, Offset, Partition, Read, ReadAnswer, ReadError, ShardIndex, Wait};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use super::convert::{read_answer, read_failed};
+use super::outbox::Batches;
+use super::server::DataService;
+use crate::agent::assignments::apply::partition_id;
+use crate::wire::data::{DataError, ReadRequest, Response};
+use crate::wire::session::PartitionKey;
+
+/// The most batch bytes in one read response, unless the first batch alone is larger.
+pub const READ_BYTES_MAX: usize = 1 << 20;
+
+/// The longest time that a read waits for a record, whatever it requests. Its client may be gone.
+const READ_WAIT_MAX: Duration = Duration::from_secs(30);
+
+/// What the connections of one shard share.
+pub(super) struct ShardPort {
+    pub(super) service: DataService,
+    pub(super) engine: Engine,
+    pub(super) index: ShardIndex,
+    pub(super) runtime: Rc<dyn Runtime>,
+    /// The bytes of batches in the writes to clients that are in flight.
+    pub(super) unsent_bytes: Cell<usize>,
+    partitions: RefCell<HashMap<PartitionKey, Rc<Partition>>>,
+}
+
+impl ShardPort {
+    pub(super) fn new(
+        service: DataService,
+        engine: Engine,
+        index: ShardIndex,
+        runtime: Rc<dyn Runtime>,
+    ) -> ShardPort {
+        ShardPort {
+            service,
+            engine,
+            index,
+            runtime,
+            unsent_bytes: Cell::new(0),
+            partitions: RefCell::default(),
+        }
+    }
+
+    fn find(&self, key: PartitionKey) -> Result<Rc<Partition>, DataError> {
+        let mut partitions = self.partitions.borrow_mut();
+        let partition = match partitions.get(&key).filter(|partition| !partition.is_closed()) {
+            Some(partition) => partition.clone(),
+            None => {
+                let partition = self.engine.partition(&partition_id(key));
+                let partition = Rc::new(partition.ok_or(DataError::NotOwner)?);
+                if partitions.len() == partitions.capacity() {
+                    partitions.retain(|_, partition| !partition.is_closed());
+                }
+                partitions.insert(key, partition.clone());
+                partition
+            }
+        };
+        if partition.shard() != self.index {
+            self.service.connections.count_forwarded();
+        }
+        Ok(partition)
+    }
+
+    /// Finds a partition that this node may read from.
+    ///
+    /// While the metadata majority is held, a replica that does not own the partition may be stale,
+    /// so the client is redirected to the owner. Without a majority any replica serves reads. So
+    /// does a replica that was granted ownership but whose disk is too full to record that.
+    pub(super) fn find_to_read(&self, key: PartitionKey) -> Result<Rc<Partition>, DataError> {
+        let (partition, service) = (self.find(key)?, &self.service);
+        let may_be_stale = || service.context.lifecycle().has_failed() || service.quorum.is_held();
+        match partition.epoch() {
+            None if may_be_stale() && !service.assignments.is_disk_full(key) => {
+                Err(DataError::NotOwner)
+            }
+            _ => Ok(partition),
+        }
+    }
+
+    pub(super) fn find_to_append(&self, key: PartitionKey) -> Result<Rc<Partition>, DataError> {
+        let partition = self.find(key)?;
+        if partition.epoch().is_none() {
+            if self.service.assignments.is_disk_full(key) {
+                let available_bytes = self.service.load.latest().disk_free_bytes;
+                return Err(DataError::DiskFull { available_bytes });
+            }
+            // A stalled shard would return this error only after it resumes.
+            if self.engine.gate().stands_still(&partition.id()) {
+                return Err(DataError::NotOwner);
+            }
+        }
+        Ok(partition)
+    }
+
+    /// Serves a read within `budget`, which has one permit for each byte.
+    pub(super) async fn read(
+        &self,
+        request: ReadRequest,
+        is_v11: bool,
+        budget: Arc<Semaphore>,
+    ) -> Result<(Response, Batches), DataError> {
+        let partition = self.find_to_read(request.partition)?;
+        let (answer, permit) = read_within(&partition, request, budget).await.map_err(|error| {
+            // A self-elected owner has no grant, and always has other replicas.
+            let replicas = self.service.assignments.inbox().replica_count(request.partition);
+            read_failed(error, replicas != Some(1))
+        })?;
+        let metadata_age = self.service.session.metadata_age(self.service.context.now());
+        let (response, batches) = read_answer(answer, metadata_age, is_v11)?;
+        self.service.connections.count_read(batches.payloads.iter().map(Bytes::len).sum());
+        Ok((response, Batches { permit, ..batches }))
+    }
+}
+
+/// Reads once `budget` allows it. A long poll takes no budget while it waits for a record.
+async fn read_within(
+    partition: &Partition,
+    request: ReadRequest,
+    budget: Arc<Semaphore>,
+) -> Result<(ReadAnswer, Option<OwnedSemaphorePermit>), ReadError> {
+    let bytes_max = (request.bytes_max as usize).clamp(1, READ_BYTES_MAX);
+    let permits = u32::try_from(bytes_max).expect("at most READ_BYTES_MAX");
+    let read = Read { bytes_max, ..Read::from(Offset(request.from)) };
+    if request.wait_ms > 0 && read.from >= partition.watermarks().committed {
+        let wait = Wait::UpTo(Duration::from_millis(u64::from(request.wait_ms)).min(READ_WAIT_MAX));
+        let answer = partition.read(Read { wait, ..read }).await?;
+        let permit = budget.clone().try_acquire_many_owned(permits).ok();
+        if answer.batches.is_empty() || permit.is_some() {
+            return Ok((answer, permit));
+        }
+    }
+    // The semaphore is never closed.
+    let permit = budget.acquire_many_owned(permits).await.ok();
+    Ok((partition.read(read).await?, permit))
+}

@@ -1,0 +1,88 @@
+//! Sends changes of labels to the metadata leader.
+
+use std::time::Duration;
+
+use tokio::time::{sleep, timeout};
+
+use super::{RETRY_PAUSE, ask, receive};
+use crate::agent::context::NodeContext;
+use crate::agent::lifecycle::Phase;
+use crate::agent::session::connect::ConnectError;
+use crate::state::{LabelChange, Refusal};
+use crate::stop_flag::raised;
+use crate::wire::routes::{LabelAnswer, LookupV11};
+
+/// How long a node tries to store its configured labels before it logs a warning and tries again.
+const WARN_AFTER: Duration = Duration::from_secs(30);
+
+/// Why labels were not changed.
+#[derive(Clone, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum LabelError {
+    /// The stream or node does not exist, or the labels are too large. Nothing was changed.
+    #[error("{0}")]
+    Refused(Refusal),
+    /// No leader confirmed the change in time. It may still take effect, and is safe to repeat.
+    #[error("the labels were not confirmed in time: {last}")]
+    Unconfirmed {
+        /// Why the last attempt failed.
+        last: String,
+    },
+}
+
+/// Asks the voters in turn until the leader has answered or `deadline` has passed.
+pub(crate) async fn change(
+    context: &NodeContext,
+    change: LabelChange,
+    deadline: Duration,
+) -> Result<(), LabelError> {
+    change.applied_to(None).map_err(LabelError::Refused)?;
+    let request = LookupV11::SetLabels(change);
+    let mut last = "no voter has answered".to_owned();
+    let asking = async {
+        let (mut configured, mut leader) = (context.config().sidecars.iter().cycle(), None);
+        while let Some(voter) = leader.take().or_else(|| configured.next().cloned()) {
+            match ask_one(context, &voter, &request).await {
+                Ok(LabelAnswer::Admitted) => return Some(Ok(())),
+                Ok(LabelAnswer::Refused(refusal)) => {
+                    return Some(Err(LabelError::Refused(refusal)));
+                }
+                Ok(LabelAnswer::Retry { reason, leader: hint }) => {
+                    (last, leader) = (reason, hint.filter(|hint| *hint != voter));
+                }
+                Err(error) => last = error.to_string(),
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+        None
+    };
+    let answer = timeout(deadline, asking).await.ok().flatten();
+    answer.unwrap_or(Err(LabelError::Unconfirmed { last }))
+}
+
+async fn ask_one(
+    context: &NodeContext,
+    voter: &str,
+    request: &LookupV11,
+) -> Result<LabelAnswer, ConnectError> {
+    let mut stream = ask(context, voter, request).await?;
+    Ok(receive(&mut stream, 2 * context.timings().lease).await?)
+}
+
+/// Stores the node's configured labels once it has registered.
+pub(crate) async fn publish(context: &NodeContext, labels: Option<LabelChange>) {
+    let Some(labels) = labels else { return };
+    let (mut phase, mut stopping) =
+        (context.lifecycle().watch_phase(), context.lifecycle().watch_stop());
+    let publishing = async {
+        drop(phase.wait_for(|phase| matches!(phase, Phase::Serving)).await);
+        while let Err(error) = change(context, labels.clone(), WARN_AFTER).await {
+            tracing::warn!(%error, "cannot store the labels of this node; trying again");
+            sleep(context.timings().lease).await;
+        }
+    };
+    tokio::select! {
+        () = publishing => {}
+        () = raised(&mut stopping) => {}
+    }
+}

@@ -1,0 +1,89 @@
+//! The routing table: a node's copy of where every partition is served. No I/O.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::state::STREAM_PARTITIONS_MAX;
+use crate::wire::routes::{NodeRoute, PartitionRoute, RouteUpdate};
+use crate::wire::session::MetadataPoint;
+
+/// The cluster's nodes, streams, owners and replicas at one point of the metadata.
+///
+/// The table is a hint that lags the voters by milliseconds, and stands still while they have no
+/// majority. Only the engine knows whether this node may serve a partition.
+#[derive(Clone, Debug, Default)]
+pub struct RoutingTable {
+    pub(super) at: MetadataPoint,
+    nodes: BTreeMap<u32, Arc<NodeRoute>>,
+    streams: BTreeMap<String, Arc<StreamRoute>>,
+}
+
+/// A stream in the routing table.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct StreamRoute {
+    /// The stream's id, which is the `StreamId` of its partitions in the engine.
+    pub id: u128,
+    /// The stream's name.
+    pub name: String,
+    /// The stream's labels.
+    pub labels: BTreeMap<String, String>,
+    /// The partitions, by index.
+    pub partitions: Vec<PartitionRoute>,
+}
+
+impl RoutingTable {
+    /// Returns the metadata point of the table's last change. Its index is 0 until a voter has sent
+    /// the first table.
+    #[must_use]
+    pub fn at(&self) -> MetadataPoint {
+        self.at
+    }
+
+    /// Iterates over the nodes, by id.
+    pub fn nodes(&self) -> impl Iterator<Item = &NodeRoute> {
+        self.nodes.values().map(Arc::as_ref)
+    }
+
+    /// Returns a node by id.
+    #[must_use]
+    pub fn node(&self, id: u32) -> Option<&NodeRoute> {
+        self.nodes.get(&id).map(Arc::as_ref)
+    }
+
+    /// Iterates over the streams, by name.
+    pub fn streams(&self) -> impl Iterator<Item = &StreamRoute> {
+        self.streams.values().map(Arc::as_ref)
+    }
+
+    /// Returns a stream by name.
+    #[must_use]
+    pub fn stream(&self, name: &str) -> Option<&StreamRoute> {
+        self.streams.get(name).map(Arc::as_ref)
+    }
+
+    /// Returns the owner of a partition, if the partition exists and has one.
+    #[must_use]
+    pub fn owner(&self, stream: &str, partition: u32) -> Option<&NodeRoute> {
+        self.node(self.stream(stream)?.partitions.get(partition as usize)?.owner?)
+    }
+
+    pub(super) fn apply(&mut self, update: RouteUpdate) {
+        match update {
+            RouteUpdate::Node(node) => drop(self.nodes.insert(node.id, Arc::new(node))),
+            RouteUpdate::Stream { id, name, labels, partition_count, partitions } => {
+                let stream = Arc::make_mut(self.streams.entry(name.clone()).or_default());
+                (stream.id, stream.name, stream.labels) = (id, name, labels);
+                let count = partition_count.min(STREAM_PARTITIONS_MAX) as usize;
+                stream.partitions.resize_with(count, PartitionRoute::default);
+                for (index, route) in partitions {
+                    if let Some(partition) = stream.partitions.get_mut(index as usize) {
+                        *partition = route;
+                    }
+                }
+            }
+            RouteUpdate::StreamDeleted { name } => drop(self.streams.remove(&name)),
+            RouteUpdate::Complete(at) => self.at = at,
+        }
+    }
+}
