@@ -6,6 +6,8 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod admin;
+mod data_port;
+mod embedding;
 mod harness;
 mod load;
 mod membership;
@@ -14,5 +16,6 @@ mod partitions;
 mod push_order;
 mod released_api;
 mod replicas;
+mod replicated_broker;
 mod sessions;
 mod voters;

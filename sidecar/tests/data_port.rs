@@ -1,0 +1,249 @@
+//! The data port: encoded batches, pipelined producers, shards, and clients that misbehave.
+
+use bytes::Bytes;
+use futures_util::stream;
+use palisade_sidecar::client::{
+    AppendOptions, BatchError, BatchingOptions, BatchingProducer, ClientError, Compression,
+    DataClient, DataClientConfig, DataError, ProducerClient, ReceivedBatch, Record, RecordBatch,
+    WallTime,
+};
+use palisade_sidecar::state::Policy;
+use palisade_sidecar::wire::data::{AppendRequest, ReadRequest, Request, Response, head, split};
+use palisade_sidecar::wire::frame::{DATA_FRAME_BYTES_MAX, read_frame, write_frame};
+use palisade_sidecar::wire::hello::Hello;
+use palisade_sidecar::wire::session::PartitionKey;
+use std::time::Duration;
+use tokio::net::TcpStream;
+
+use crate::harness::cluster::{Cluster, append, batch, read_all};
+use crate::harness::losing_proxy::LosingProxy;
+use crate::harness::until;
+
+/// A connection of a client that knows only wire version 9, and the key of partition 0.
+async fn old_client(client: &DataClient, stream: &str) -> (TcpStream, PartitionKey) {
+    let owners = client.owners(stream).await.unwrap();
+    let mut socket = TcpStream::connect(&owners.owners[0].address).await.unwrap();
+    ask(&mut socket, &Request::Hello(Hello::of_client("old", None)), Bytes::new()).await;
+    (socket, PartitionKey { stream: owners.stream, index: 0 })
+}
+
+async fn ask(socket: &mut TcpStream, request: &Request, payload: Bytes) -> (Response, Bytes) {
+    write_frame(socket, &[head(1, request), payload]).await.unwrap();
+    let frame = read_frame(socket, DATA_FRAME_BYTES_MAX).await.unwrap().unwrap();
+    split(frame).map(|(_, response, payload)| (response, payload)).unwrap()
+}
+
+fn read_of(partition: PartitionKey, from: u64) -> Request {
+    Request::Read(ReadRequest { partition, from, bytes_max: 1 << 20, wait_ms: 0 })
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn encoded_batches_are_replicated_and_old_clients_get_their_values() {
+    let cluster = Cluster::formed(3).await;
+    cluster.create_replicated("s", 1, Policy::ServeSettled, (3, 3)).await;
+    let (client, value) = (cluster.client(), vec![7; 100 << 10]);
+    let codecs = [Compression::None, Compression::Lz4, Compression::Zstd]
+        .into_iter()
+        .filter(|it| it.is_available());
+    let count = codecs.clone().count() as u64;
+    for codec in codecs {
+        let mut batch = RecordBatch::builder(0);
+        let record = Record::new(&value)
+            .with_key(b"k")
+            .with_headers(&[("h", b"1")])
+            .with_timestamp(WallTime(9));
+        batch.push_record(&record).unwrap();
+        client
+            .append("s", 0, batch.finish().compressed(codec).unwrap(), AppendOptions::default())
+            .await
+            .unwrap();
+    }
+    let opaque = palisade_engine::RecordBatch::opaque("foreign".into(), 50).unwrap();
+    client.append("s", 0, opaque.into(), AppendOptions::default()).await.unwrap();
+
+    for from in 0..count {
+        let read = client.read("s", 0, from, 1, Duration::ZERO).await.unwrap();
+        let (_, record) = read.batches[0].full_records().next().unwrap();
+        assert_eq!(
+            (record.key(), record.timestamp(), record.value()),
+            (Some(&b"k"[..]), WallTime(9), &value[..])
+        );
+        assert_eq!(record.headers().collect::<Vec<_>>(), [("h", &b"1"[..])]);
+    }
+    let read = client.read("s", 0, count + 9, 1, Duration::ZERO).await.unwrap();
+    assert_eq!(
+        (read.batches[0].records().next(), read.next_offset),
+        (Some((count, &b"foreign"[..])), count + 50)
+    );
+    let (mut old, key) = old_client(&client, "s").await;
+    let (Response::Read(answer), payload) = ask(&mut old, &read_of(key, 0), Bytes::new()).await
+    else {
+        panic!()
+    };
+    let batches = ReceivedBatch::cut(&answer.batches, payload).unwrap();
+    assert!(
+        batches
+            .iter()
+            .flat_map(ReceivedBatch::records)
+            .eq((0..count).map(|offset| (offset, &value[..])))
+    );
+    let (refused, _) = ask(&mut old, &read_of(key, answer.next_offset), Bytes::new()).await;
+    assert!(matches!(refused, Response::Failed(DataError::Malformed { .. })), "{refused:?}");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn clients_reach_the_shard_of_each_partition() {
+    let mut cluster = Cluster::formed(0).await;
+    for (position, io) in [palisade_engine::IoChoice::Auto, palisade_engine::IoChoice::Blocking]
+        .into_iter()
+        .enumerate()
+    {
+        let config =
+            palisade_sidecar::NodeConfig { shards: 3, io, ..cluster.node_config(position) };
+        cluster.nodes.push(palisade_sidecar::NodeAgent::start(config).await.unwrap());
+        cluster.nodes[position].ready(crate::harness::TIMEOUT).await.unwrap();
+    }
+    cluster.create_replicated("s", 12, Policy::ServeSettled, (2, 2)).await;
+    let (client, large) = (cluster.client(), "x".repeat(700 << 10));
+
+    for partition in 0..12 {
+        append(&client, "s", partition, "small").await;
+        append(&client, "s", partition, &large).await;
+        assert!(read_all(&client, "s", partition).await == ["small", &large]);
+    }
+
+    let forwarded =
+        || cluster.nodes.iter().map(palisade_sidecar::NodeAgent::forwarded_requests).sum::<u64>();
+    assert_eq!(forwarded(), 0);
+    let (mut old, key) = old_client(&client, "s").await;
+    for index in 0..12 {
+        ask(&mut old, &Request::Watermarks(PartitionKey { index, ..key }), Bytes::new()).await;
+    }
+    assert_eq!(forwarded(), 8, "an old client stays on the first shard");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pipelined_batches_are_stored_once_and_in_order_when_responses_are_lost() {
+    let cluster = Cluster::formed(1).await;
+    cluster.create("s", 1, Policy::ServeSettled).await;
+    let proxy = LosingProxy::start(cluster.nodes[0].data_address().unwrap()).await;
+    let client = DataClient::new(DataClientConfig::new(vec![proxy.address.to_string()]));
+    let expected: Vec<String> = (0..300).map(|number| number.to_string()).collect();
+    let batches = stream::iter(expected.iter().map(|record| batch(&[record.as_bytes()])).zip(0..));
+
+    let mut producer = ProducerClient::new(client, "s", 0);
+    let sent = producer.append_all(batches, AppendOptions::default(), |number: u64, answer| {
+        assert_eq!(answer.unwrap().base_offset, number);
+        if number % 40 == 20 {
+            proxy.lose_next(2);
+        }
+    });
+    sent.await.unwrap();
+
+    assert!(proxy.lost() >= 10);
+    assert_eq!(read_all(&cluster.client(), "s", 0).await, expected);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn single_records_share_batches_and_a_bad_one_affects_no_other() {
+    let cluster = Cluster::formed(1).await;
+    cluster.create("s", 1, Policy::ServeSettled).await;
+    let mut options = BatchingOptions::default();
+    (options.batch_bytes, options.linger) = (1_000, Duration::from_millis(200));
+    let mut producer =
+        BatchingProducer::new(ProducerClient::new(cluster.client(), "s", 0), options).unwrap();
+
+    let mut deliveries = Vec::new();
+    for number in 0..2_000 {
+        deliveries
+            .push(producer.send(&Record::new(format!("{number:06}").as_bytes())).await.unwrap());
+    }
+    let bad = producer.send(&Record::new(b"").with_key(&[0; 70_000])).await;
+    deliveries.push(producer.send(&Record::new(b"lingers")).await.unwrap());
+
+    assert!(matches!(bad, Err(ClientError::Batch(BatchError::KeyTooLarge { .. }))), "{bad:?}");
+    for (offset, delivery) in (0..).zip(deliveries) {
+        assert_eq!(delivery.offset().await.unwrap(), offset);
+    }
+    producer.close().await.unwrap();
+    let read = cluster.client().read("s", 0, 0, 1, Duration::ZERO).await.unwrap();
+    assert!(read.batches[0].head().records > 1);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn large_appends_that_are_invalid_get_typed_refusals_and_the_connection_goes_on() {
+    let cluster = Cluster::formed(1).await;
+    cluster.create("s", 1, Policy::ServeSettled).await;
+    append(&cluster.client(), "s", 0, "first").await;
+    let (mut socket, partition) = old_client(&cluster.client(), "s").await;
+    let valid = batch(&[&[1; 500_000]]);
+    let mut send = async |payload: Bytes, payload_crc| {
+        let (durability, expected_offset, producer) = Default::default();
+        let request = AppendRequest {
+            partition,
+            records: 1,
+            payload_crc,
+            durability,
+            expected_offset,
+            client_time_us: 0,
+            producer,
+            is_first_try: false,
+        };
+        ask(&mut socket, &Request::Append(request), payload).await.0
+    };
+
+    let oversized = send(vec![0; 9 << 20].into(), 0).await;
+    let corrupt = send(valid.payload().clone(), !valid.payload_crc()).await;
+    let appended = send(valid.payload().clone(), valid.payload_crc()).await;
+
+    assert!(
+        matches!(oversized, Response::Failed(DataError::BatchTooLarge { .. })),
+        "{oversized:?}"
+    );
+    assert!(matches!(corrupt, Response::Failed(DataError::Malformed { .. })), "{corrupt:?}");
+    assert!(matches!(appended, Response::Appended(it) if it.base_offset == 1), "{appended:?}");
+    cluster.stop().await;
+}
+
+/// Together the clients ask for 2.5 GB. Each gets its budget, and the shard disconnects some.
+#[tokio::test(flavor = "multi_thread")]
+async fn clients_that_never_read_take_bounded_memory_while_others_are_served() {
+    let cluster = Cluster::formed(1).await;
+    cluster.create("s", 1, Policy::ServeSettled).await;
+    let client = cluster.client();
+    append(&client, "s", 0, &"x".repeat(1_000_000)).await;
+    let mut silent = Vec::new();
+    for _ in 0..40 {
+        let (mut socket, key) = old_client(&client, "s").await;
+        for number in 0..64 {
+            write_frame(&mut socket, &[head(number, &read_of(key, 0))]).await.unwrap();
+        }
+        silent.push(socket);
+    }
+
+    assert_eq!(append(&client, "s", 0, "another client").await, 1);
+    assert_eq!(read_all(&client, "s", 0).await.len(), 2);
+
+    let is_disconnected = |socket: &TcpStream| {
+        socket.try_write(&[]).is_err() || socket.take_error().unwrap().is_some()
+    };
+    let probe = || silent.iter().for_each(|socket| drop(socket.try_write(&[2, 0, 0, 0, 10, 0])));
+    until("a client that does not read is disconnected", || {
+        probe();
+        silent.iter().any(is_disconnected)
+    })
+    .await;
+    let reads: u64 = cluster.nodes[0]
+        .metrics()
+        .shards
+        .iter()
+        .map(|shard| shard.tail_reads + shard.cold_reads)
+        .sum();
+    assert!(reads < 40 * 32, "{reads} reads were served");
+    drop(silent);
+    cluster.stop().await;
+}
