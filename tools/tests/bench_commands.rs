@@ -229,3 +229,40 @@ fn more_partitions_than_open_files_are_served() {
     assert!(output.status.success(), "{output:?}");
     assert_empty(scratch.path());
 }
+
+#[test]
+fn produce_and_consume_measure_a_cluster_that_they_start() {
+    let scratch = scratch();
+    let common = [
+        "--replicas",
+        "2",
+        "--partitions",
+        "3",
+        "--threads",
+        "2",
+        "--arena",
+        "16m",
+        "--raw",
+        "--rounds",
+        "1",
+    ];
+
+    let produced = results(
+        scratch.path(),
+        &[&["produce", "--batch", "4", "--keep", "16m"], &common[..]].concat(),
+    );
+    let consumed = results(scratch.path(), &[&["consume", "--data", "2m"], &common[..]].concat());
+    let paced = results(scratch.path(), &["produce", "--rate", "200", "--keep", "16m"]);
+
+    for value in [&produced, &consumed] {
+        assert_rates(value);
+        assert!(number(value, "raw_ratio") > 0.0 && number(value, "disk_bytes") > 0.0, "{value}");
+        assert_eq!(value["replicas"], 2);
+    }
+    assert_eq!(
+        [&produced["bench"], &consumed["bench"], &paced["bench"]],
+        ["produce", "consume", "produce"]
+    );
+    assert_eq!(bench(scratch.path(), &["consume", "--read-size", "2m"]).status.code(), Some(2));
+    assert_empty(scratch.path());
+}

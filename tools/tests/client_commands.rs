@@ -1,5 +1,6 @@
 //! `palisade produce` and `palisade consume` against three real voters and two real nodes.
 
+mod keyed_records;
 mod running_clients;
 
 use std::io::{BufRead, BufReader, Write};

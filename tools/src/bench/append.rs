@@ -133,7 +133,7 @@ impl Load<'_> {
                 record_bytes: u64::from(self.batch.records()) * self.common.size,
                 durability: self.write.durability.into(),
                 depth: share_of(depth, index, threads),
-                pace: self.pace(index, threads),
+                pace: pace_of(self.write, index, threads),
             };
             appender.run(recorder, stop);
         };
@@ -145,16 +145,17 @@ impl Load<'_> {
         }
         Ok(measured)
     }
+}
 
-    #[expect(clippy::cast_precision_loss, reason = "a rate is below 2^52 per second")]
-    fn pace(&self, thread: usize, threads: usize) -> Option<Pace> {
-        let batches_per_s = self.write.rate? as f64 / self.write.batch as f64;
-        Some(Pace::new(batches_per_s, thread as u64, threads as u64))
-    }
+/// Returns the schedule of one thread, if there is a `--rate`.
+#[expect(clippy::cast_precision_loss, reason = "a rate is below 2^52 per second")]
+pub(super) fn pace_of(write: &WriteArgs, thread: usize, threads: usize) -> Option<Pace> {
+    let batches_per_s = write.rate? as f64 / write.batch as f64;
+    Some(Pace::new(batches_per_s, thread as u64, threads as u64))
 }
 
 /// Returns the share of `depth` that thread `index` of `threads` keeps in flight.
-fn share_of(depth: usize, index: usize, threads: usize) -> usize {
+pub(super) fn share_of(depth: usize, index: usize, threads: usize) -> usize {
     depth / threads + usize::from(index < depth % threads)
 }
 

@@ -13,7 +13,7 @@ use super::pace::Pace;
 use super::recorder::Recorder;
 
 /// The longest wait between two checks of the stop flag.
-const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(20);
+pub(super) const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The append workload of one thread.
 pub(crate) struct Appender<'a> {

@@ -19,6 +19,10 @@ pub(crate) enum BenchCommand {
     Tail(TailArgs),
     /// Compare appends spread over many partitions with appends to one partition.
     Partitions(PartitionsArgs),
+    /// Measure appends through the network, like `bench append`.
+    Produce(ProduceArgs),
+    /// Measure reads through the network. With --raw, the comparison is a bare TCP stream.
+    Consume(ConsumeArgs),
 }
 
 /// The flags that every benchmark accepts.
@@ -74,6 +78,56 @@ pub(crate) struct RawArgs {
     #[arg(long, value_name = "N", default_value_t = 5,
         value_parser = clap::value_parser!(u16).range(1..=100))]
     pub(crate) rounds: u16,
+}
+
+impl RawArgs {
+    /// The number of rounds, which is 1 without a comparison.
+    pub(crate) fn rounds(&self) -> u32 {
+        if self.raw { u32::from(self.rounds) } else { 1 }
+    }
+}
+
+/// The flags that choose the cluster of a network benchmark.
+#[derive(Debug, Args)]
+pub(crate) struct ClusterArgs {
+    /// Measure the cluster with this admin API, on a temporary stream. By default, the benchmark
+    /// starts a cluster in its own process, to which --shards, --arena and --io apply.
+    #[arg(long, value_delimiter = ',', value_name = "URL")]
+    pub(crate) admin: Vec<String>,
+    /// The number of replicas of each partition. A local cluster gets this many nodes.
+    #[arg(long, value_name = "N", default_value_t = 1,
+        value_parser = clap::value_parser!(u8).range(1..=16))]
+    pub(crate) replicas: u8,
+    /// The number of partitions. Requests go to them round-robin.
+    #[arg(long, value_name = "N", default_value = "1", value_parser = parse_count)]
+    pub(crate) partitions: u64,
+}
+
+impl ClusterArgs {
+    /// The local disk space that is needed if each replica takes `replica_bytes`.
+    pub(crate) fn local_bytes(&self, replica_bytes: u64) -> u64 {
+        if self.admin.is_empty() { replica_bytes.saturating_mul(self.replicas.into()) } else { 0 }
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ProduceArgs {
+    #[command(flatten)]
+    pub(crate) cluster: ClusterArgs,
+    #[command(flatten)]
+    pub(crate) common: CommonArgs,
+    #[command(flatten)]
+    pub(crate) write: WriteArgs,
+    #[command(flatten)]
+    pub(crate) raw: RawArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ConsumeArgs {
+    #[command(flatten)]
+    pub(crate) cluster: ClusterArgs,
+    #[command(flatten)]
+    pub(crate) read: ReadArgs,
 }
 
 /// The flags that describe the append workload.
@@ -167,6 +221,16 @@ impl From<AckLevel> for Durability {
             AckLevel::Accepted => Durability::Accepted,
             AckLevel::Local => Durability::Local,
             AckLevel::Committed => Durability::Committed,
+        }
+    }
+}
+
+impl From<AckLevel> for palisade_sidecar::client::Durability {
+    fn from(ack_level: AckLevel) -> Self {
+        match ack_level {
+            AckLevel::Accepted => Self::Accepted,
+            AckLevel::Local => Self::Local,
+            AckLevel::Committed => Self::Committed,
         }
     }
 }

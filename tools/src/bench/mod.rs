@@ -3,6 +3,7 @@
 //!
 //! - `args` defines the flags, and `check` validates them.
 //! - `append`, `read` and `tail` are the benchmarks. `scratch` sets up their directory and engine.
+//! - `network` has `produce` and `consume`, which measure a cluster instead.
 //! - `appender` and `scanner` are the load threads. Each writes its results to a `recorder`.
 //! - `meter` runs the threads, and `raw` runs the raw ring for comparison.
 //! - `report` and `html` print the results.
@@ -14,6 +15,7 @@ mod calls;
 mod check;
 mod html;
 mod meter;
+mod network;
 mod pace;
 mod raw;
 mod read;
@@ -41,6 +43,8 @@ pub(crate) fn run(command: &BenchCommand, json: bool) -> anyhow::Result<Outcome>
         BenchCommand::Read(args) => &args.common,
         BenchCommand::Tail(args) => &args.common,
         BenchCommand::Partitions(args) => &args.common,
+        BenchCommand::Produce(args) => &args.common,
+        BenchCommand::Consume(args) => &args.read.common,
     };
     // Check that the page can be written before spending time on the measurement.
     if let Some(path) = &common.html {
@@ -52,6 +56,8 @@ pub(crate) fn run(command: &BenchCommand, json: bool) -> anyhow::Result<Outcome>
         BenchCommand::Read(args) => read::run(args, json),
         BenchCommand::Tail(args) => tail::run(args, json),
         BenchCommand::Partitions(args) => append::run_partitions(args, json),
+        BenchCommand::Produce(args) => network::produce::run(args, json),
+        BenchCommand::Consume(args) => network::consume::run(args, json),
     }
 }
 

@@ -9,7 +9,7 @@ use futures_util::{StreamExt, TryStreamExt};
 use palisade_engine::{AppendError, AppendOptions, Engine, Partition, RecordBatch};
 use palisade_raw_ring::Host;
 
-use super::args::{CommonArgs, RawArgs, ReadArgs};
+use super::args::{CommonArgs, ReadArgs};
 use super::meter::{Meter, Round};
 use super::raw::{RawRound, RawSide};
 use super::recorder::Recorder;
@@ -59,7 +59,7 @@ pub(crate) fn run(args: &ReadArgs, json: bool) -> anyhow::Result<Outcome> {
     );
     let recorders: Vec<Recorder> = (0..common.threads).map(|_| Recorder::new()).collect();
     let spans = split(whole, args.batch, u64::from(common.depth));
-    let rounds = rounds(&args.raw);
+    let rounds = args.raw.rounds();
     let round = Round { side: "palisade", ramp: common.ramp, length: common.runtime / rounds };
     let (mut results, mut raw_results) = (Vec::new(), Vec::<RawRound>::new());
     for _ in 0..rounds {
@@ -116,10 +116,6 @@ pub(crate) fn fill(partition: &Partition, batch: &RecordBatch, count: u64) -> an
 /// Returns how many reads of this engine have gone to the disk.
 pub(crate) fn cold_reads(engine: &Engine) -> u64 {
     engine.metrics().shards.iter().map(|shard| shard.cold_reads).sum()
-}
-
-fn rounds(raw: &RawArgs) -> u32 {
-    if raw.raw { u32::from(raw.rounds) } else { 1 }
 }
 
 /// Sets up raw reads of the longest segments, taking as many as are needed to cover the log.

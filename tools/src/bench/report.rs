@@ -24,9 +24,11 @@ impl Quantiles {
     }
 }
 
-/// The results of the raw ring.
+/// The results of the baseline: the raw ring, or a bare TCP stream.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct RawReport {
+    #[serde(skip)]
+    name: &'static str,
     mb_per_s: f64,
     records_per_s: f64,
     ack_us: Quantiles,
@@ -46,8 +48,9 @@ pub(crate) struct Report {
     cpu_s_per_gb: f64,
     /// The bytes that the device read and wrote for `records`.
     device_bytes: Option<u64>,
-    /// The disk space of the engine's directory after it was closed.
-    disk_bytes: u64,
+    /// The disk space of the engine's directory after it was closed, unless it is on another
+    /// machine.
+    disk_bytes: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     raw: Option<RawReport>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -66,6 +69,8 @@ pub(crate) struct Report {
     size: u64,
     depth: u32,
     shards: u16,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    replicas: Option<u8>,
     #[serde(flatten)]
     host: Host,
 }
@@ -77,8 +82,9 @@ impl Report {
         common: &CommonArgs,
         results: &[Measured],
         host: Host,
-        disk_bytes: u64,
+        disk_bytes: impl Into<Option<u64>>,
     ) -> Report {
+        let disk_bytes = disk_bytes.into();
         let mut sample = Sample::new();
         results.iter().for_each(|result| sample.merge(&result.sample));
         let rounds_records_per_s: Vec<f64> = results.iter().map(Measured::records_per_s).collect();
@@ -91,7 +97,7 @@ impl Report {
             mb_per_s: megabytes(records_per_s, common.size),
             ack_us: Quantiles::of(&sample),
             cpu_s_per_gb: cpu_s / (megabytes(1.0, sample.record_bytes) / 1e3),
-            device_bytes: results.iter().map(|result| result.device_bytes).sum(),
+            device_bytes: disk_bytes.and(results.iter().map(|result| result.device_bytes).sum()),
             disk_bytes,
             raw: None,
             raw_ratio: None,
@@ -106,13 +112,31 @@ impl Report {
             size: common.size,
             depth: common.depth,
             shards: common.shards,
+            replicas: None,
             host,
         }
     }
 
     /// Adds the raw ring's rounds, if there were any.
-    pub(crate) fn with_raw(mut self, side: Option<&RawSide>, results: &[RawRound]) -> Report {
+    pub(crate) fn with_raw(self, side: Option<&RawSide>, results: &[RawRound]) -> Report {
         let Some(side) = side else { return self };
+        self.with_baseline(("raw ring", side.operation_bytes(), side.depth()), results)
+    }
+
+    /// Adds the number of replicas of a network benchmark.
+    pub(crate) fn with_replicas(self, replicas: u8) -> Report {
+        Report { replicas: Some(replicas), ..self }
+    }
+
+    /// Adds the rounds of a baseline, if there were any.
+    pub(crate) fn with_baseline(
+        mut self,
+        (name, operation_bytes, depth): (&'static str, usize, u32),
+        results: &[RawRound],
+    ) -> Report {
+        if results.is_empty() {
+            return self;
+        }
         let mut sample = Sample::new();
         results.iter().for_each(|result| sample.merge(&result.sample));
         let rates: Vec<f64> = results.iter().map(|result| result.records_per_s).collect();
@@ -121,8 +145,9 @@ impl Report {
             mb_per_s: megabytes(records_per_s, self.size),
             records_per_s,
             ack_us: Quantiles::of(&sample),
-            operation_bytes: side.operation_bytes(),
-            depth: side.depth(),
+            name,
+            operation_bytes,
+            depth,
         });
         self.raw_ratio = Some(self.records_per_s / records_per_s);
         self
@@ -176,7 +201,8 @@ impl Report {
         ];
         if let (Some(raw), Some(ratio)) = (&self.raw, self.raw_ratio) {
             lines.push(format!(
-                "raw ring, {} bytes x {}: {:.0} records/s, {:.1} MB/s; {}; ratio {ratio:.2}",
+                "{}, {} bytes x {}: {:.0} records/s, {:.1} MB/s; {}; ratio {ratio:.2}",
+                raw.name,
                 raw.operation_bytes,
                 raw.depth,
                 raw.records_per_s,
@@ -196,8 +222,9 @@ impl Report {
     fn disk_line(&self) -> String {
         let per_record = self.device_bytes.and_then(|bytes| bytes.checked_div(self.records));
         let per_record = per_record.map_or("unknown".to_owned(), |bytes| bytes.to_string());
-        let space = megabytes(1.0, self.disk_bytes);
-        format!("device bytes per record: {per_record}; disk space at the end: {space:.1} MB")
+        let space = self.disk_bytes.map(|bytes| format!("{:.1} MB", megabytes(1.0, bytes)));
+        let space = space.unwrap_or_else(|| "unknown".to_owned());
+        format!("device bytes per record: {per_record}; disk space at the end: {space}")
     }
 }
 

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
+use palisade_engine::Compression;
 
 use super::{parse_address, parse_duration};
 use crate::client::Start;
@@ -61,6 +62,22 @@ pub(crate) struct ProduceArgs {
         value_parser = clap::value_parser!(u32).range(1..=1_000_000)
     )]
     pub(crate) batch: u32,
+    /// How long a batch waits for more input before it is sent. With --producer it waits until it
+    /// is full, so that the same input gives the same batches.
+    #[arg(long, default_value = "2ms", value_name = "TIME",
+        value_parser = crate::input::parse_seconds)]
+    pub(crate) linger: Duration,
+    /// Split each record at the first SEPARATOR into a key and a value, and send it to the
+    /// partition that its key hashes to. A record without the separator has no key.
+    #[arg(long, value_name = "SEPARATOR", conflicts_with = "key",
+        value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub(crate) key_separator: Option<String>,
+    /// Add a header to every record. Repeat the flag for more.
+    #[arg(long, value_name = "NAME=VALUE", value_parser = parse_header)]
+    pub(crate) header: Vec<(String, String)>,
+    /// Compress each batch.
+    #[arg(long, value_enum, default_value = "none")]
+    pub(crate) compression: Codec,
     /// Read length-prefixed records (little-endian u32) instead of lines.
     #[arg(long)]
     pub(crate) framed: bool,
@@ -87,6 +104,35 @@ pub(crate) struct ConsumeArgs {
     pub(crate) framed: bool,
     #[command(flatten)]
     pub(crate) client: ClientArgs,
+}
+
+fn parse_header(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=') {
+        Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
+        _ => Err("expected NAME=VALUE, such as `source=web`".to_owned()),
+    }
+}
+
+/// The values of `--compression` that this build has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Codec {
+    None,
+    #[cfg(feature = "lz4")]
+    Lz4,
+    #[cfg(feature = "zstd")]
+    Zstd,
+}
+
+impl From<Codec> for Compression {
+    fn from(codec: Codec) -> Compression {
+        match codec {
+            Codec::None => Compression::None,
+            #[cfg(feature = "lz4")]
+            Codec::Lz4 => Compression::Lz4,
+            #[cfg(feature = "zstd")]
+            Codec::Zstd => Compression::Zstd,
+        }
+    }
 }
 
 /// The value of `--producer`.

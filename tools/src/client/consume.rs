@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use futures_util::future::join_all;
-use palisade_sidecar::client::{ClientError, DataClient, DataError, ReadOutcome};
+use palisade_sidecar::client::{ClientError, DataClient, DataError, ReadOutcome, RecordLayout};
 use tokio::sync::mpsc::{Sender, channel};
 use tokio::time::{Instant, sleep};
 
@@ -67,12 +67,15 @@ pub(crate) async fn run(args: &ConsumeArgs, json: bool) -> anyhow::Result<Outcom
         let answer = answer.map_err(super::classify)?;
         for batch in &answer.batches {
             let time_us = batch.head().append_time_us;
-            for (offset, record) in batch.records().filter(|(offset, _)| *offset >= from) {
+            let is_opaque = batch.layout() == RecordLayout::Opaque;
+            for (offset, record) in
+                batch.full_records().filter(|(offset, _)| *offset >= from || is_opaque)
+            {
                 if json {
-                    let line = record_to_json(partition, offset, time_us, record);
+                    let line = record_to_json(partition, offset, time_us, &record);
                     writeln!(output, "{line}").context("writing a record")?;
                 } else {
-                    framing.write(&mut output, record).context("writing a record")?;
+                    framing.write(&mut output, record.value()).context("writing a record")?;
                 }
             }
         }

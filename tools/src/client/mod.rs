@@ -1,5 +1,6 @@
 //! The commands that append to and read from a running cluster, through `palisade_sidecar::client`.
 
+mod batcher;
 mod consume;
 mod framing;
 mod produce;
@@ -115,7 +116,8 @@ async fn partitions_to_produce_to(
     args: &ProduceArgs,
 ) -> anyhow::Result<Vec<u32>> {
     let stream = &args.stream;
-    if args.key.is_none() && args.partitions.is_none() {
+    let is_hashed = args.key.is_some() || args.key_separator.is_some() && args.partition.is_none();
+    if !is_hashed && args.partitions.is_none() {
         return partitions(client, &args.client, stream, args.partition).await;
     }
     let all = count(client, &args.client, stream).await.map_err(classify)?;

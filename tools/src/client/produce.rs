@@ -1,17 +1,19 @@
 //! `palisade produce`: appends standard input to a stream. A batch is acknowledged when it is
 //! committed.
 //!
-//! Each partition has a writer task that sends one batch at a time. Sequence numbers make its
-//! retries idempotent.
+//! Each partition has a writer task that keeps several batches in flight. Sequence numbers keep
+//! them in order, and make retries idempotent.
 
 use std::collections::BTreeSet;
-use std::io::{BufReader, Read};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Poll;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use futures_util::stream::{self, StreamExt};
 use palisade_sidecar::client::{
-    Appended, ClientError, DataClient, DataError, ProducerClient, RecordBatch, RecordBatchBuilder,
+    Appended, ClientError, DataClient, DataError, ProducerClient, RecordBatch,
 };
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::sync::{oneshot, watch};
@@ -19,17 +21,14 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::GROWTH_PAUSE;
-use super::framing::Framing;
+use super::batcher::{BatchQueue, Batcher};
 use crate::cli::{ProduceArgs, ProducerName};
 use crate::outcome::{Outcome, Refusal};
 use crate::output::counted;
 use crate::signals::StopSignals;
 
-/// The maximum number of batches queued for one writer, in addition to the one in flight.
+/// The maximum number of batches queued for one writer, in addition to those in flight.
 const BATCHES_WAITING_MAX: usize = 4;
-
-/// A batch is sent once it reaches this size, even if it has fewer than `--batch` records.
-const BATCH_BYTES_TARGET: usize = 256 << 10;
 
 /// How long to wait when checking whether an owner is up after a batch got no response.
 const OWNER_ANSWERS_WITHIN: Duration = Duration::from_millis(500);
@@ -71,17 +70,12 @@ pub(crate) async fn run(args: &ProduceArgs, json: bool) -> anyhow::Result<Outcom
     let (found, grown) = channel(1);
     // A key keeps its order only within one partition, and a named producer can resend its input
     // only if each batch goes to the same partition as before.
-    let is_bound = args.key.is_some() || args.producer.is_some();
+    let is_bound = args.key.is_some() || args.key_separator.is_some() || args.producer.is_some();
     if !is_bound && args.partition.is_none() && args.partitions.is_none() {
         tokio::spawn(follow_growth(client.clone(), args.stream.clone(), used, found));
     }
-    let batcher = Batcher {
-        framing: Framing::of(args.framed),
-        records_max: args.batch,
-        is_repeatable: args.producer.is_some(),
-    };
-    let reading =
-        tokio::task::spawn_blocking(move || batcher.read_batches(std::io::stdin(), &queues));
+    let batcher = Batcher::new(args);
+    let reading = tokio::task::spawn_blocking(move || batcher.read_batches(queues));
     let failure = writers.finish(interrupted, grown).await?;
     let sent: Vec<Sent> = writers.counts.iter().map(|sent| *lock(sent)).collect();
     let Some(failure) = failure else {
@@ -134,9 +128,6 @@ async fn follow_growth(client: DataClient, stream: String, used: Vec<u32>, found
     }
 }
 
-/// The queue that feeds one writer.
-type BatchQueue = Sender<RecordBatch>;
-
 /// The writer tasks of all partitions in use.
 struct Writers<'a> {
     client: &'a DataClient,
@@ -177,7 +168,7 @@ impl<'a> Writers<'a> {
     }
 
     /// Waits for all writers, and starts one for each partition that arrives on `grown`. After the
-    /// first error or a signal, each writer has until the deadline to finish its current batch.
+    /// first error or a signal, each writer has until the deadline to finish its batches in flight.
     async fn finish(
         &mut self,
         mut interrupted: oneshot::Receiver<()>,
@@ -256,72 +247,7 @@ fn producer_for(client: &DataClient, args: &ProduceArgs, partition: u32) -> Prod
     }
 }
 
-/// The rules for splitting the input into batches.
-struct Batcher {
-    framing: Framing,
-    records_max: u32,
-    /// The same input must produce the same batches, however slowly it arrives.
-    is_repeatable: bool,
-}
-
-impl Batcher {
-    /// Splits the input into batches and passes them to the writers round-robin. Unless
-    /// `is_repeatable` is set, a batch is sent as soon as no more input is buffered.
-    fn read_batches(
-        &self,
-        input: impl Read,
-        opened: &std::sync::mpsc::Receiver<BatchQueue>,
-    ) -> anyhow::Result<()> {
-        let mut input = BufReader::new(input);
-        let mut writers: Vec<BatchQueue> = opened.try_iter().collect();
-        // Start at a random partition, so that many short runs do not all go to the first one.
-        let mut turn = if self.is_repeatable { 0 } else { fastrand::usize(..writers.len()) };
-        // Returns `false` if the writer has failed. The writer reports its own error.
-        let mut send = |batch: &mut RecordBatchBuilder| {
-            let full = std::mem::replace(batch, new_batch());
-            writers.extend(opened.try_iter());
-            let writer = &writers[turn];
-            turn = (turn + 1) % writers.len();
-            writer.blocking_send(full.finish()).is_ok()
-        };
-        let mut batch = new_batch();
-        let mut record = Vec::new();
-        loop {
-            let is_more = match self.framing.read(&mut input, &mut record) {
-                Ok(is_more) => is_more,
-                Err(error) => {
-                    // The records before the error are complete, so send them.
-                    if batch.records() > 0 {
-                        send(&mut batch);
-                    }
-                    return Err(error).context("reading standard input");
-                }
-            };
-            if is_more && batch.push(&record).is_err() {
-                // The record may fit into an empty batch.
-                if batch.records() > 0 && !send(&mut batch) {
-                    return Ok(());
-                }
-                batch.push(&record).context("a record of standard input")?;
-            }
-            let is_full = batch.records() >= self.records_max
-                || batch.payload_bytes() >= BATCH_BYTES_TARGET
-                || !self.is_repeatable && input.buffer().is_empty();
-            if batch.records() > 0 && (is_full || !is_more) && !send(&mut batch) {
-                return Ok(());
-            }
-            if !is_more {
-                return Ok(());
-            }
-        }
-    }
-}
-
-fn new_batch() -> RecordBatchBuilder {
-    RecordBatch::builder(4 << 10)
-}
-
-/// Appends batches one at a time, retrying each until it is acknowledged or fails permanently.
+/// Appends batches in order, retrying each until it is acknowledged or fails permanently.
 async fn send_all(
     mut producer: ProducerClient,
     (run, begins_at): (u32, u64),
@@ -329,39 +255,38 @@ async fn send_all(
     mut batches: Receiver<RecordBatch>,
     mut is_stopped: watch::Receiver<bool>,
 ) -> Result<(), ClientError> {
-    loop {
-        let batch = tokio::select! {
-            biased;
-            _ = is_stopped.wait_for(|is_stopped| *is_stopped) => return Ok(()),
-            batch = batches.recv() => batch,
-        };
-        let Some(batch) = batch else { return Ok(()) };
+    let has_differed = AtomicBool::new(false);
+    let batches = stream::poll_fn(|context| match has_differed.load(Ordering::Relaxed) {
+        true => Poll::Ready(None),
+        false => batches.poll_recv(context),
+    });
+    let stopped = async move { drop(is_stopped.wait_for(|is_stopped| *is_stopped).await) };
+    let batches = batches.take_until(stopped).map(|batch| {
         let records = u64::from(batch.records());
-        match producer.append(batch, Default::default()).await {
+        (batch, records)
+    });
+    let count = |records, answer| {
+        let mut sent = lock(&sent);
+        match answer {
             // This is the stored response to the batch that an earlier invocation sent with this
             // sequence number.
             Ok(Appended { base_offset, records: first, .. }) if base_offset < begins_at => {
-                if u64::from(first) != records {
-                    return Err(ClientError::RunOver { run });
+                match u64::from(first) == records {
+                    true => sent.repeated += records,
+                    false => has_differed.store(true, Ordering::Relaxed),
                 }
-                lock(&sent).repeated += records;
             }
             Ok(Appended { base_offset, .. }) => {
-                let mut sent = lock(&sent);
                 sent.records += records;
-                let next_offset = base_offset + records;
-                sent.next_offset = sent.next_offset.max(Some(next_offset));
+                sent.next_offset = sent.next_offset.max(Some(base_offset + records));
             }
             // The batch is a duplicate, and too old for the partition to remember its offset.
-            Err(ClientError::Data(DataError::AlreadyAppended { .. })) => {
-                lock(&sent).repeated += records;
-            }
-            Err(error) => {
-                lock(&sent).is_unanswered = matches!(error, ClientError::Unknown { .. });
-                return Err(error);
-            }
+            Err(ClientError::Data(DataError::AlreadyAppended { .. })) => sent.repeated += records,
+            Err(error) => sent.is_unanswered = matches!(error, ClientError::Unknown { .. }),
         }
-    }
+    };
+    producer.append_all(batches, Default::default(), count).await?;
+    if has_differed.into_inner() { Err(ClientError::RunOver { run }) } else { Ok(()) }
 }
 
 fn report(args: &ProduceArgs, sent: &[Sent], json: bool, outcome: &str, error: Option<&str>) {
@@ -399,6 +324,8 @@ fn report(args: &ProduceArgs, sent: &[Sent], json: bool, outcome: &str, error: O
             }
             None => "check the end of the stream before you resend it",
         };
-        eprintln!("one more batch may or may not have been appended; {advice}");
+        eprintln!(
+            "up to five more batches of each partition may or may not have been appended; {advice}"
+        );
     }
 }

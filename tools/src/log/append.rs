@@ -1,14 +1,12 @@
 //! `palisade log append`: appends standard input to a partition in order, and syncs it before
 //! exiting.
 
-use std::collections::VecDeque;
 use std::io::{BufReader, Read, Write};
-use std::time::Duration;
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, anyhow};
 use palisade_engine::engine::CreateError;
 use palisade_engine::id::Offset;
-use palisade_engine::{Append, AppendError, AppendOptions, Partition, RecordBatch};
+use palisade_engine::{AppendError, AppendOptions, Partition, RecordBatch};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::sync::oneshot;
 
@@ -17,9 +15,6 @@ use crate::input::read_line;
 use crate::outcome::{Outcome, Refusal, UnknownOutcome};
 use crate::output::counted;
 use crate::signals::StopSignals;
-
-/// Enough batches in flight to keep the disk busy while lines are being read.
-const BATCHES_IN_FLIGHT_MAX: usize = 32;
 
 /// A batch is sent once it reaches this size, even if it has fewer than `--batch` records.
 const BATCH_BYTES_TARGET: usize = 256 << 10;
@@ -119,100 +114,28 @@ async fn append_all(
     mut batches: Receiver<NextBatch>,
     mut interrupted: oneshot::Receiver<()>,
 ) -> anyhow::Result<(Offset, bool)> {
-    let mut pipeline = Pipeline::new(partition);
-    loop {
+    let mut appender = partition.appender();
+    let ended = loop {
         let next_batch = tokio::select! {
             next_batch = batches.recv() => next_batch,
-            _ = &mut interrupted => return Ok((pipeline.drain().await?, false)),
+            _ = &mut interrupted => break Ok(false),
         };
         match next_batch {
-            Some(Ok(batch)) => pipeline.push(batch).await?,
-            Some(Err(error)) => {
-                let end = pipeline.drain().await?;
-                let text = format!(
-                    "cannot append the line for offset {end}, after appending all earlier lines"
-                );
-                return Err(error.context(text));
-            }
-            None => return Ok((pipeline.drain().await?, true)),
+            // The flush below reports a failure.
+            Some(Ok(batch)) => match appender.send(batch, AppendOptions::default()).await {
+                Ok(()) => {}
+                Err(_) => break Ok(false),
+            },
+            Some(Err(error)) => break Err(error),
+            None => break Ok(true),
         }
-    }
-}
-
-/// The appends in flight, oldest first. Each has an expected offset, so if one is refused as busy,
-/// the later ones fail too, and all of them are resent in order.
-struct Pipeline<'a> {
-    partition: &'a Partition,
-    in_flight: VecDeque<(RecordBatch, Offset, Append)>,
-    next: Offset,
-}
-
-impl<'a> Pipeline<'a> {
-    fn new(partition: &'a Partition) -> Pipeline<'a> {
-        let next = partition.watermarks().log_end;
-        Pipeline { partition, in_flight: VecDeque::new(), next }
-    }
-
-    async fn push(&mut self, batch: RecordBatch) -> anyhow::Result<()> {
-        while self.in_flight.len() >= BATCHES_IN_FLIGHT_MAX {
-            self.finish_oldest().await?;
-        }
-        let records = u64::from(batch.records());
-        let append = self.send(&batch, self.next);
-        self.in_flight.push_back((batch, self.next, append));
-        self.next = self.next.checked_add(records).context("the partition is full")?;
-        Ok(())
-    }
-
-    async fn drain(mut self) -> anyhow::Result<Offset> {
-        while !self.in_flight.is_empty() {
-            self.finish_oldest().await?;
-        }
-        Ok(self.next)
-    }
-
-    async fn finish_oldest(&mut self) -> anyhow::Result<()> {
-        let Some((batch, expected, append)) = self.in_flight.pop_front() else {
-            return Ok(());
-        };
-        match append.await {
-            Ok(_) => Ok(()),
-            Err(AppendError::Busy { retry_after }) => {
-                self.send_again(batch, expected, retry_after).await
-            }
-            Err(error) => Err(append_error(error, expected)),
-        }
-    }
-
-    /// Waits until every append after `batch` has been refused, then resends them all.
-    async fn send_again(
-        &mut self,
-        batch: RecordBatch,
-        expected: Offset,
-        retry_after: Duration,
-    ) -> anyhow::Result<()> {
-        let mut again = vec![(batch, expected)];
-        while let Some((batch, expected, append)) = self.in_flight.pop_front() {
-            match append.await {
-                Err(AppendError::Busy { .. } | AppendError::OffsetMismatch { .. }) => {
-                    again.push((batch, expected));
-                }
-                Ok(_) => bail!("offset {expected} was appended out of order"),
-                Err(error) => return Err(append_error(error, expected)),
-            }
-        }
-        tokio::time::sleep(retry_after).await;
-        for (batch, expected) in again {
-            let append = self.send(&batch, expected);
-            self.in_flight.push_back((batch, expected, append));
-        }
-        Ok(())
-    }
-
-    fn send(&self, batch: &RecordBatch, expected: Offset) -> Append {
-        let options = AppendOptions { expected_offset: Some(expected), ..AppendOptions::default() };
-        self.partition.append(batch.clone(), options)
-    }
+    };
+    let flushed = appender.flush().await;
+    let end = partition.watermarks().committed;
+    flushed.map_err(|error| append_error(error, end))?;
+    let text =
+        || format!("cannot append the line for offset {end}, after appending all earlier lines");
+    Ok((end, ended.with_context(text)?))
 }
 
 /// Wraps an append error in the error type that selects its exit code. All records before

@@ -52,15 +52,15 @@ fn print_records(file: &KeptFile, json: bool) -> anyhow::Result<()> {
     let mut failure: Option<KeptError> = None;
     super::print(|out| {
         for batch in batches.map_while(|batch| batch.map_err(|error| failure = Some(error)).ok()) {
-            for (offset, record) in batch.iter() {
+            for (offset, record) in batch.full_records().map_err(std::io::Error::other)? {
                 if json {
                     let time_us = batch.append_time().0;
                     let mut line =
-                        record_to_json(file.partition.index.0, offset.0, time_us, record);
+                        record_to_json(file.partition.index.0, offset.0, time_us, &record);
                     line["epoch"] = batch.epoch().to_string().into();
                     writeln!(out, "{line}")?;
                 } else {
-                    out.write_all(record)?;
+                    out.write_all(record.value())?;
                     out.write_all(b"\n")?;
                 }
             }

@@ -66,18 +66,20 @@ impl<W: Write> Printer<W> {
         if batch.append_time().0 < self.from_time_us {
             return Ok(ControlFlow::Continue(()));
         }
-        for (offset, record) in batch.iter().filter(|(offset, _)| *offset >= self.from) {
+        let is_opaque = batch.encoding().layout == palisade_engine::RecordLayout::Opaque;
+        let records = batch.full_records().map_err(std::io::Error::other)?;
+        for (offset, record) in records.filter(|(offset, _)| *offset >= self.from || is_opaque) {
             if self.left == 0 {
                 break;
             }
             self.left -= 1;
             if self.json {
                 let time_us = batch.append_time().0;
-                let mut line = record_to_json(self.partition, offset.0, time_us, record);
+                let mut line = record_to_json(self.partition, offset.0, time_us, &record);
                 line["epoch"] = batch.epoch().to_string().into();
                 writeln!(self.out, "{line}")?;
             } else {
-                self.out.write_all(record)?;
+                self.out.write_all(record.value())?;
                 self.out.write_all(b"\n")?;
             }
         }

@@ -1,0 +1,154 @@
+//! The cluster of a network benchmark, and the benchmark's stream in it.
+
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use futures_util::stream::{self, StreamExt, TryStreamExt};
+use palisade_sidecar::admin::{AdminAnswer, AdminClient, CreateStreamRequest};
+use palisade_sidecar::client::{AppendOptions, DataClient, DataClientConfig, RecordBatch};
+use palisade_sidecar::{NodeAgent, NodeConfig, Timings, Voter, VoterConfig};
+use tokio::runtime::Runtime;
+
+use crate::bench::args::{ClusterArgs, CommonArgs};
+use crate::bench::scratch::{Scratch, settings_of};
+use crate::outcome::Refusal;
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// The appends in flight while the partitions are filled.
+const FILL_IN_FLIGHT: usize = 32;
+
+/// A cluster with a stream that only this benchmark uses. Dropping it deletes the stream from a
+/// cluster that it did not start.
+pub(super) struct Cluster {
+    pub(super) stream: String,
+    pub(super) partitions: u32,
+    addresses: Vec<String>,
+    admin: AdminClient,
+    local: Option<(Voter, Vec<NodeAgent>)>,
+    is_remote: bool,
+    runtime: Runtime,
+}
+
+impl Cluster {
+    /// Uses the cluster at `--admin`, or starts one in this process. The stream retains about
+    /// `keep_bytes`, or everything.
+    pub(super) fn open(
+        args: &ClusterArgs,
+        common: &CommonArgs,
+        scratch: &Scratch,
+        keep_bytes: Option<u64>,
+    ) -> anyhow::Result<Cluster> {
+        let runtime =
+            tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+        let local = args
+            .admin
+            .is_empty()
+            .then(|| runtime.block_on(start_local(args, common, scratch)))
+            .transpose()?;
+        let urls =
+            local.as_ref().map(|(voter, _)| vec![format!("http://{}", voter.admin_address())]);
+        let admin = AdminClient::new(urls.unwrap_or_else(|| args.admin.clone()));
+        let nodes = runtime
+            .block_on(admin.nodes(Duration::from_secs(5)))
+            .context("asking for the nodes")?;
+        let addresses =
+            nodes.into_iter().filter(|node| !node.gone).map(|node| node.data_address).collect();
+        let request = CreateStreamRequest {
+            name: format!("bench-{:08x}", fastrand::u32(..)),
+            partitions: u32::try_from(args.partitions)?,
+            replicas: args.replicas,
+            segment_bytes: keep_bytes
+                .map_or(0, |keep| settings_of(args.partitions, keep).segment_bytes),
+            retention_bytes: keep_bytes.map_or(0, |keep| (keep / args.partitions).max(1)),
+            ..CreateStreamRequest::default()
+        };
+        match runtime.block_on(admin.create_stream(&request, TIMEOUT))? {
+            AdminAnswer::Admitted { .. } => {}
+            AdminAnswer::Refused { message, .. } => bail!(Refusal(message)),
+            _ => bail!("it is unknown whether the stream {} was created", request.name),
+        }
+        Ok(Cluster {
+            stream: request.name,
+            partitions: request.partitions,
+            addresses,
+            admin,
+            local,
+            is_remote: !args.admin.is_empty(),
+            runtime,
+        })
+    }
+
+    /// Returns a client with its own connections, which allows `depth` requests in flight.
+    pub(super) fn client(&self, depth: usize) -> DataClient {
+        let config = DataClientConfig::new(self.addresses.clone());
+        DataClient::new(DataClientConfig { in_flight_max: depth, deadline: TIMEOUT, ..config })
+    }
+
+    /// Appends `batch` to each partition `count` times.
+    pub(super) fn fill(&self, batch: &RecordBatch, count: u64) -> anyhow::Result<()> {
+        let client = self.client(FILL_IN_FLIGHT);
+        let partitions = (0..count).flat_map(|_| 0..self.partitions);
+        let append = |partition| {
+            client.append(&self.stream, partition, batch.clone(), AppendOptions::default())
+        };
+        let appends = stream::iter(partitions).map(append).buffer_unordered(FILL_IN_FLIGHT);
+        self.runtime.block_on(appends.try_for_each(async |_| Ok(()))).context("filling the stream")
+    }
+
+    /// Stops a local cluster, and returns the disk space of its nodes.
+    pub(super) fn close(mut self, scratch: &Scratch) -> anyhow::Result<Option<u64>> {
+        let Some((voter, nodes)) = self.local.take() else { return Ok(None) };
+        for node in &nodes {
+            self.runtime.block_on(node.stop())?;
+        }
+        self.runtime.block_on(voter.stop());
+        scratch.used_bytes("nodes").map(Some)
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        let deleted =
+            || self.runtime.block_on(self.admin.delete_stream(&self.stream, None, TIMEOUT));
+        if self.is_remote && !matches!(deleted(), Ok(AdminAnswer::Admitted { .. })) {
+            eprintln!(
+                "palisade: the stream {} was not deleted; use `palisade stream delete`",
+                self.stream
+            );
+        }
+    }
+}
+
+/// Starts one voter, and one node for each replica.
+async fn start_local(
+    args: &ClusterArgs,
+    common: &CommonArgs,
+    scratch: &Scratch,
+) -> anyhow::Result<(Voter, Vec<NodeAgent>)> {
+    // A voter's address must be known before it starts.
+    let listen = std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+    let voter = Voter::start(VoterConfig {
+        name: "v1".to_owned(),
+        data_directory: scratch.join("voter"),
+        listen,
+        admin_listen: "127.0.0.1:0".parse()?,
+        peers: vec![("v1".to_owned(), listen.to_string())],
+        failure_domain: String::new(),
+        timings: Timings::default(),
+    });
+    let (voter, mut nodes) = (voter.await.context("starting a voter")?, Vec::new());
+    for name in (1..=args.replicas).map(|number| format!("n{number}")) {
+        let config = NodeConfig {
+            shards: common.shards.into(),
+            // Several nodes would all choose the same cores.
+            pin_shards: args.replicas == 1,
+            io: common.io.into(),
+            arena_bytes: usize::try_from(common.arena).context("--arena")?,
+            ..NodeConfig::new(&name, scratch.join("nodes").join(&name), vec![listen.to_string()])
+        };
+        let node = NodeAgent::start(config).await.with_context(|| format!("starting {name}"))?;
+        node.ready(TIMEOUT).await.with_context(|| format!("starting {name}"))?;
+        nodes.push(node);
+    }
+    Ok((voter, nodes))
+}
