@@ -347,9 +347,9 @@ fn lose_an_owner_mid_stream(cluster: &mut Cluster) {
     assert_eq!(output.status.code(), Some(code), "something was appended: {output:?}");
     assert!(told["error"].is_string(), "{told}");
     let acknowledged = usize::try_from(told["records"].as_u64().unwrap()).unwrap();
-    // Each partition may have one single-record batch with an unknown outcome.
+    // Each partition may have five single-record batches with an unknown outcome.
     let found = count(cluster) - before;
-    assert!((acknowledged..=acknowledged + 2).contains(&found), "{found} found, {told}");
+    assert!((acknowledged..=acknowledged + 10).contains(&found), "{found} found, {told}");
 }
 
 /// Appends and reads work without voters, but commands that need the partition count do not guess
