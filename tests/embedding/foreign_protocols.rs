@@ -164,3 +164,18 @@ fn search_finds_the_first_record_with_a_later_timestamp() {
         check(&times, 30).await;
     });
 }
+
+#[test]
+fn record_without_a_timestamp_has_that_of_its_batch_in_any_layout() {
+    let world = SimulatedWorld::new(5);
+    let log = world.partition(&world.open());
+    let mut batch = RecordBatch::builder();
+    batch.push(b"plain").expect("it fits");
+    batch.push_record(&Record::new(b"keyed").with_key(b"key")).expect("it fits");
+    let options = AppendOptions { client_time: WallTime(7), ..AppendOptions::default() };
+    world.run(log.append(batch.finish(), options)).expect("no fault occurs");
+
+    let found = world.run(log.offset_at_timestamp(WallTime(7))).expect("no fault occurs");
+
+    assert_eq!(found, Some(Offset(0)));
+}

@@ -101,10 +101,6 @@ impl<'a> PayloadRecords<'a> {
         let left = if layout == RecordLayout::Opaque { records.min(1) } else { records };
         PayloadRecords { rest: payload, layout, left }
     }
-
-    pub(super) fn layout(&self) -> RecordLayout {
-        self.layout
-    }
 }
 
 impl<'a> Iterator for PayloadRecords<'a> {

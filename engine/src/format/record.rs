@@ -108,8 +108,15 @@ impl<'a> Record<'a> {
         Headers(self.headers)
     }
 
-    /// Returns the client's timestamp, or [`WallTime::UNKNOWN`]. A stored record that is not keyed
-    /// has the [`client_time`](crate::AppendOptions::client_time) of its batch.
+    /// Sets the timestamp, unless the record has one.
+    #[must_use]
+    pub fn or_timestamp(self, timestamp: WallTime) -> Record<'a> {
+        if self.timestamp == WallTime::UNKNOWN { self.with_timestamp(timestamp) } else { self }
+    }
+
+    /// Returns the client's timestamp, or [`WallTime::UNKNOWN`]. A stored record without its own
+    /// has that of its batch: the [`client_time`](crate::AppendOptions::client_time), or the
+    /// highest timestamp of the other records if that is later.
     #[must_use]
     pub fn timestamp(&self) -> WallTime {
         self.timestamp

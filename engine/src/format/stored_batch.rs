@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::batch::{BATCH_HEADER_BYTES, BatchHeader, BatchKind, Producer, encoding_of};
 use super::compression::Compression;
 use super::descriptor::Descriptor;
-use super::encoding::{Encoding, PayloadRecords, RecordLayout};
+use super::encoding::{Encoding, PayloadRecords};
 use super::error::FormatError;
 use super::record::{Record, StoredRecord};
 use super::record_batch::BatchError;
@@ -264,10 +264,7 @@ impl<'a> Iterator for FullRecords<'a> {
     fn next(&mut self) -> Option<(Offset, Record<'a>)> {
         let (offset, record) = (self.next_offset, self.records.next()?);
         self.next_offset = Offset(offset.0 + 1);
-        match self.records.layout() {
-            RecordLayout::Keyed => Some((offset, record)),
-            _ => Some((offset, record.with_timestamp(self.client_time))),
-        }
+        Some((offset, record.or_timestamp(self.client_time)))
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {

@@ -214,10 +214,8 @@ impl ReceivedBatch {
 
     /// Like [`records`](Self::records), with the key, the headers and the timestamp of each.
     pub fn full_records(&self) -> impl Iterator<Item = (u64, Record<'_>)> {
-        let (is_keyed, time) = (self.layout() == RecordLayout::Keyed, self.client_time);
         let records = self.batch.iter().into_iter().flatten();
-        let records = records.map(move |it| if is_keyed { it } else { it.with_timestamp(time) });
-        (self.head.base_offset..).zip(records)
+        (self.head.base_offset..).zip(records.map(|record| record.or_timestamp(self.client_time)))
     }
 }
 
