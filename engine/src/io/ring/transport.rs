@@ -11,6 +11,8 @@ use std::rc::{Rc, Weak};
 
 use bytes::{Bytes, BytesMut};
 use io_uring::{opcode, types};
+use rustix::io::Errno;
+use rustix::net::SendFlags;
 use socket2::{SockAddr, Socket};
 use tokio::sync::Mutex;
 
@@ -24,6 +26,9 @@ use crate::io::transport::{Connection, DetachedConnection, Listener, Transport, 
 
 /// `POLLIN`. Source: poll(2).
 const POLLIN: u32 = 1;
+
+/// The largest write that bypasses the ring. A larger one would delay the disk writes of its turn.
+const AT_ONCE_BYTES_MAX: usize = 16 << 10;
 
 /// Opens and accepts connections on a shard's ring.
 #[derive(Clone, Debug)]
@@ -68,6 +73,7 @@ impl RingTransport {
                 in_flight: self.shared.in_flight.clone(),
                 receiver: Mutex::default(),
                 sender: Mutex::default(),
+                may_send_at_once: Cell::new(false),
                 is_detached: Cell::new(false),
             }),
         }
@@ -199,6 +205,9 @@ struct ConnectionState {
     in_flight: InFlight,
     receiver: Mutex<Receiver>,
     sender: Mutex<()>,
+    /// Whether the connection has waited for the ring since it last sent without it. A task that
+    /// only sends thus still lets the shard's other tasks run.
+    may_send_at_once: Cell<bool>,
     /// Whether another thread uses the socket now, so that it must not be shut down.
     is_detached: Cell<bool>,
 }
@@ -227,7 +236,9 @@ impl Connection for RingConnection {
     }
 
     async fn send_bytes(&self, parts: Vec<Bytes>) -> Result<(), TransportError> {
-        self.shared.send(OutgoingFrame::unframed(parts)).await
+        let mut frame = OutgoingFrame::unframed(parts);
+        self.shared.send_at_once(&mut frame)?;
+        self.shared.send(frame).await
     }
 
     async fn receive_up_to(&self, bytes_max: usize) -> Result<Option<Bytes>, TransportError> {
@@ -279,7 +290,33 @@ impl Connection for RingConnection {
 }
 
 impl ConnectionState {
+    /// Sends as much of a small frame as the socket takes without waiting. The ring would send it
+    /// only after this turn, and then need another turn for the completion.
+    fn send_at_once(&self, frame: &mut OutgoingFrame) -> Result<(), TransportError> {
+        let (Some(part), None) = (frame.parts().next(), frame.parts().nth(1)) else {
+            return Ok(());
+        };
+        if part.len() > AT_ONCE_BYTES_MAX
+            || self.sender.try_lock().is_err()
+            || !self.may_send_at_once.replace(false)
+        {
+            return Ok(());
+        }
+        match rustix::net::send(&*self.socket, part, SendFlags::DONTWAIT | SendFlags::NOSIGNAL) {
+            Ok(written) => frame.advance(written),
+            Err(Errno::AGAIN | Errno::INTR) => {}
+            Err(error) => {
+                self.close();
+                return Err(failed("send", self.peer)(error.into()));
+            }
+        }
+        Ok(())
+    }
+
     async fn send(&self, frame: OutgoingFrame) -> Result<(), TransportError> {
+        if frame.is_empty() {
+            return Ok(());
+        }
         let _turn = self.sender.lock().await;
         // Close the connection if this future is dropped mid-frame. Otherwise the next frame's
         // bytes would follow a partial frame.
@@ -293,6 +330,7 @@ impl ConnectionState {
             let write = unsafe { submit(&self.in_flight, buffers, entry) };
             let (answer, (returned, _)) = write.await;
             outgoing = returned;
+            self.may_send_at_once.set(true);
             let written = answer.map_err(failed("send", self.peer))?;
             outgoing.advance(written);
         }
@@ -320,6 +358,7 @@ impl ConnectionState {
             let begun = operation.get_or_insert_with(|| self.begin_receive(frames));
             let (answer, (mut bytes, _)) = begun.await;
             *operation = None;
+            self.may_send_at_once.set(true);
             let received = answer.map_err(failed("receive", self.peer))?;
             // SAFETY: the kernel wrote `received` bytes after the initialised ones, into the spare
             // capacity that `begin_receive` passed to it.
