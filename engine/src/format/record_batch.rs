@@ -203,7 +203,10 @@ impl RecordBatch {
         self.summary.records
     }
 
-    /// Returns the encoded records, for [`Partition::reserve`](crate::Partition::reserve).
+    /// Returns the encoded records, for [`Partition::reserve`](crate::Partition::reserve). They do
+    /// not say what their [`encoding`](Self::encoding) is, so pass that on too: with
+    /// [`from_encoded`](Self::from_encoded) or
+    /// [`commit_encoded`](crate::Reservation::commit_encoded).
     #[must_use]
     pub fn payload(&self) -> &[u8] {
         &self.payload
@@ -260,14 +263,15 @@ impl PayloadSummary {
         check_limits(payload, records)?;
         // The fields are public, so a caller can combine them into an encoding that has no byte.
         Encoding::from_byte(encoding.to_byte())?;
+        // The checksum reads the payload in order, and so loads it into the CPU cache fastest.
+        let is_intact = check_crc(payload, crc);
         let timestamp_max = match encoding.compression {
             Compression::None => check_records(encoding.layout, payload, records)?,
             compressed => {
                 check_records(encoding.layout, &compressed.decompress(payload)?, records)?
             }
         };
-        check_crc(payload, crc)?;
-        Ok(PayloadSummary { records, crc, encoding, timestamp_max })
+        is_intact.map(|()| PayloadSummary { records, crc, encoding, timestamp_max })
     }
 
     /// Writes a header and a copy of the payload at the start of `target`. Returns the size

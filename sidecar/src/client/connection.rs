@@ -30,6 +30,7 @@ use crate::wire::version::{VERSION_10, VERSION_11};
 use crate::wire::{WireError, decode_as, encode_as};
 
 const WRITE_BUFFER_BYTES: usize = 64 << 10;
+const LARGE_ANSWER_BYTES_MIN: usize = 128 << 10;
 /// In-flight bytes are counted in units of this size, so that the count fits a semaphore.
 const UNIT_BYTES: usize = 1024;
 /// The maximum number of long polls on one connection. The node's own limit is slightly higher.
@@ -382,9 +383,15 @@ async fn read_answers(
             else {
                 return Err(WireError::Unexpected { expected: "a response" });
             };
+            let is_large = bytes.len() >= LARGE_ANSWER_BYTES_MIN;
             if let Some(sender) = table.take(number) {
                 // The send fails if the caller has dropped its future, which is fine.
                 drop(sender.send((response, Payload { bytes, formats })));
+            }
+            if is_large {
+                // Let the caller verify the batches while they are in the CPU cache. If it then
+                // drops them, the next frame reuses their buffer.
+                tokio::task::yield_now().await;
             }
         }
         Ok::<_, WireError>(())
