@@ -11,10 +11,15 @@ use crate::format::RecordBatch;
 use crate::partition::{AppendBatch, AppendError, AppendOptions, AppendReply, AppendWindow};
 use crate::shard::Request;
 
-const WINDOW_BYTES_DEFAULT: usize = 16 << 20;
+/// Enough to keep a device busy. With more, the batches leave the CPU cache before they are
+/// written.
+const WINDOW_BYTES_DEFAULT: usize = 4 << 20;
 
 /// What a smaller batch counts against the window, which thus also bounds the number of batches.
-const COST_BYTES_MIN: usize = 4 << 10;
+const COST_BYTES_MIN: usize = 1 << 10;
+
+/// What a larger batch counts, so that the default window holds several of any size.
+const COST_BYTES_MAX: usize = 1 << 20;
 
 /// Appends batches to one partition in order, with many in flight. Create one with
 /// [`Partition::appender`].
@@ -22,6 +27,9 @@ const COST_BYTES_MIN: usize = 4 << 10;
 /// An appender never fails with [`Busy`](AppendError::Busy): it waits for room. After one batch has
 /// failed, it appends no later one, so the log has no hole. Create a new appender to continue.
 /// Other writers may append to the partition at the same time.
+///
+/// A producer's batch that is [already appended](AppendError::AlreadyAppended) is no failure, so a
+/// program can send its input again from the start. Only that batch's acknowledgement tells.
 ///
 /// # Examples
 ///
@@ -65,8 +73,9 @@ impl Appender {
         }
     }
 
-    /// Sets how many bytes may be unacknowledged, 16 MiB by default. A batch counts as at least
-    /// 4 KiB, and one batch is always allowed. A smaller window lowers the latency under load.
+    /// Sets how many bytes may be unacknowledged, 4 MiB by default. A batch counts as at least
+    /// 1 KiB and at most 1 MiB, and one batch is always allowed. A smaller window lowers the
+    /// latency under load, and distant replicas need a larger one.
     #[must_use]
     pub fn window_bytes(self, window_bytes: usize) -> Appender {
         Appender { window_bytes: window_bytes as u64, ..self }
@@ -77,9 +86,9 @@ impl Appender {
     ///
     /// # Errors
     ///
-    /// Returns [`AppendError::EmptyBatch`], or the error of the first batch that has failed. This
-    /// batch was not submitted. The acknowledgement fails like that of [`Partition::append`], or
-    /// with [`AppendError::EarlierFailed`].
+    /// Returns the error of the first batch that has failed, or [`AppendError::EmptyBatch`], which
+    /// does not end the appender. This batch was not submitted. The acknowledgement fails like that
+    /// of [`Partition::append`], or with [`AppendError::EarlierFailed`].
     pub async fn append(
         &mut self,
         batch: RecordBatch,
@@ -88,7 +97,8 @@ impl Appender {
         if batch.is_empty() {
             return Err(AppendError::EmptyBatch);
         }
-        let cost_bytes = u32::try_from(batch.bytes().max(COST_BYTES_MIN)).unwrap_or(u32::MAX);
+        let cost_bytes = batch.bytes().clamp(COST_BYTES_MIN, COST_BYTES_MAX);
+        let cost_bytes = u32::try_from(cost_bytes).expect("it was clamped");
         self.wait_for_at_most(self.window_bytes.saturating_sub(u64::from(cost_bytes))).await?;
         let (shard, mut batch) = (&self.partition.shard, AppendBatch::CallerOwned(batch));
         loop {
