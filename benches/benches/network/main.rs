@@ -97,13 +97,14 @@ fn compare_latency(table: &mut RatioTable, node: &Node) {
     table.alternate(comparison, over_tcp, parts);
 }
 
-/// Reads 8 MiB that are in the tail cache, because the device is slower than loopback.
+/// Reads 8 MiB that are in the tail cache, because the device is slower than loopback. The batches
+/// are too large for packs, which have no tail cache.
 fn compare_reads(table: &mut RatioTable, node: &Node) {
-    let (partition, batch) = (node.create("cached", 1).remove(0), batch_of(60, 1024));
+    let (partition, batch) = (node.create("cached", 1).remove(0), batch_of(120, 1024));
     // The shard keeps its tail cache only while somebody reads the tail.
     node.read("cached", 0, 1, 1);
-    node.append(("cached", 1), &batch, AppendWork { count: 136, window: 16 });
-    let (data, passes) = (batch.payload().repeat(136), scaled(64));
+    node.append(("cached", 1), &batch, AppendWork { count: 64, window: 16 });
+    let (data, passes) = (batch.payload().repeat(64), scaled(64));
     let rate = |bytes: u64, elapsed: Duration| bytes as f64 / 1e6 / elapsed.as_secs_f64();
     let over_tcp = || {
         let (elapsed, bytes) = node.read("cached", 1, 4, passes);
@@ -249,7 +250,7 @@ fn track(criterion: &mut Criterion, node: &Node) {
         });
     }
     let from = partitions[0].watermarks().committed.0;
-    node.append(("tracked", 1), &batch_of(60, 1024), AppendWork { count: 136, window: 16 });
+    node.append(("tracked", 1), &batch_of(120, 1024), AppendWork { count: 64, window: 16 });
     group.throughput(Throughput::Bytes(node.read("tracked", from, 1, 1).1));
     group.bench_function("consume 8 MiB", |bencher| {
         bencher.iter_custom(|passes| node.read("tracked", from, 1, passes).0)
@@ -268,9 +269,9 @@ fn main() {
     if let Some(mut table) = table {
         compare_produce(&mut table, &node, &scratch);
         let _placed = Placed::off_the_shards(&node.engine);
-        compare_appends(&mut table, &node);
         compare_latency(&mut table, &node);
         compare_reads(&mut table, &node);
+        compare_appends(&mut table, &node);
         compare_appender(&mut table, &node);
         table.finish();
     }
