@@ -2,7 +2,7 @@
 //!
 //! [`Engine`], [`Partition`] and [`Appender`] wrap their asynchronous namesakes. For any other
 //! call, pass its future to [`wait`]. Every call that waits panics inside a Tokio runtime, and so
-//! on a shard, because it would block other tasks.
+//! on a shard, because it would block other tasks. Inside `spawn_blocking` it is allowed.
 //!
 //! ```
 //! use palisade_engine::{AppendOptions, IoChoice, Offset, RecordBatch, blocking};

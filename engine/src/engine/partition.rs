@@ -574,7 +574,8 @@ impl Partition {
         self.query(Query::Settings).await
     }
 
-    /// Durably changes one setting. Concurrent changes of other settings are not lost.
+    /// Durably changes one setting. Concurrent changes of other settings are not lost. The result
+    /// is clamped like any [`PartitionSettings`], and [`settings`](Self::settings) returns it.
     ///
     /// # Errors
     ///

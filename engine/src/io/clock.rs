@@ -45,7 +45,7 @@ impl ClockReading {
     }
 }
 
-/// Server wall time in microseconds since 1970, for append times; `0` means unknown.
+/// An append time or a client's timestamp, in microseconds since 1970; `0` means unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WallTime(pub u64);
 
