@@ -146,10 +146,11 @@ impl BatchHeader {
             BatchKind::Records => 1,
             BatchKind::Marker => 2,
         });
-        fields.u8(encoding.to_byte());
+        let byte = encoding.to_byte();
+        fields.u8(byte);
         fields.u16(0);
         debug_assert!(fields.position() == BATCH_HEADER_BYTES);
-        if encoding == Encoding::PLAIN { ENVELOPE } else { ENCODED_ENVELOPE }.seal(header)
+        if byte == 0 { ENVELOPE.seal(header) } else { ENCODED_ENVELOPE.seal(header) }
     }
 
     /// Writes the marker that starts the stamp's epoch at the start of `target`, and returns its
@@ -173,15 +174,17 @@ impl BatchHeader {
     ///
     /// [`FormatError`]: the header is invalid, and the bytes cannot be used as a batch.
     pub fn decode(bytes: &[u8]) -> Result<BatchHeader, FormatError> {
-        let (fields, header_crc) = envelope_of(bytes).open(bytes)?;
-        BatchHeader::of_fields(fields, header_crc, envelope_of(bytes))
+        let envelope = envelope_of(bytes);
+        let (fields, header_crc) = envelope.open(bytes)?;
+        BatchHeader::of_fields(fields, header_crc, envelope)
     }
 
     /// Like [`decode`](Self::decode), but skips the checksum. Use it only for a header that this
     /// process wrote or already validated, never for bytes from a disk or a peer.
     pub(crate) fn decode_own(bytes: &[u8]) -> Result<BatchHeader, FormatError> {
-        let (fields, header_crc) = envelope_of(bytes).reopen(bytes)?;
-        BatchHeader::of_fields(fields, header_crc, envelope_of(bytes))
+        let envelope = envelope_of(bytes);
+        let (fields, header_crc) = envelope.reopen(bytes)?;
+        BatchHeader::of_fields(fields, header_crc, envelope)
     }
 
     fn of_fields(
@@ -189,6 +192,9 @@ impl BatchHeader {
         header_crc: u32,
         envelope: Envelope,
     ) -> Result<BatchHeader, FormatError> {
+        // One bounds check instead of one for each field.
+        let rest = fields.raw(BATCH_HEADER_BYTES - ENVELOPE_BYTES)?;
+        let mut fields = FieldReader::at(rest, 0, Structure::Batch);
         let total_bytes = fields.u32()?;
         let base_offset = Offset(fields.u64()?);
         let epoch = Epoch::from_packed(fields.u64()?);
@@ -280,6 +286,7 @@ pub(super) fn encoding_of(batch: &[u8]) -> Encoding {
     Encoding::from_byte(batch[ENCODING_AT]).unwrap_or(Encoding::PLAIN)
 }
 
+#[inline]
 fn decode_kind(
     fields: &mut FieldReader<'_>,
     envelope: Envelope,
@@ -289,15 +296,27 @@ fn decode_kind(
         2 => BatchKind::Marker,
         other => return Err(ENVELOPE.field("kind", u64::from(other))),
     };
-    let byte = fields.u8()?;
+    match (fields.u8()?, fields.u16()?) {
+        (0, 0) if envelope.version == ENVELOPE.version => Ok((kind, Encoding::PLAIN)),
+        (byte, reserved) => Ok((kind, decode_encoding(kind, envelope, byte, reserved)?)),
+    }
+}
+
+/// Decodes the end of a header that is not that of a valid plain batch.
+#[cold]
+fn decode_encoding(
+    kind: BatchKind,
+    envelope: Envelope,
+    byte: u8,
+    reserved: u16,
+) -> Result<Encoding, FormatError> {
     let is_expected = match envelope.version == ENVELOPE.version {
         true => byte == 0,
         false => byte != 0 && kind == BatchKind::Records,
     };
-    let encoding = Encoding::from_byte(byte).ok().filter(|_| is_expected);
-    match (encoding, fields.u16()?) {
-        (Some(encoding), 0) => Ok((kind, encoding)),
-        (Some(_), reserved) => Err(ENVELOPE.field("reserved", u64::from(reserved))),
+    match (Encoding::from_byte(byte).ok().filter(|_| is_expected), reserved) {
+        (Some(encoding), 0) => Ok(encoding),
+        (Some(_), _) => Err(ENVELOPE.field("reserved", u64::from(reserved))),
         (None, _) => Err(ENVELOPE.field("flags", u64::from(byte))),
     }
 }

@@ -174,7 +174,7 @@ impl<D: Disk> PartitionLog<D> {
                 state.pipeline.pop_waiting().expect("an append is waiting")
             };
             self.sub_appends_in_flight(1);
-            if !self.admit_or_retry(append) {
+            if !self.admit_or_retry(append.batch, append.terms, append.reply) {
                 return;
             }
         }

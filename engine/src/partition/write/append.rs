@@ -40,13 +40,13 @@ impl<D: Disk> PartitionLog<D> {
         terms: AppendTerms,
         reply: AppendReply,
     ) {
-        let append = QueuedAppend { batch, terms, reply };
-        match self.check_admission(&append.batch, append.reply.is_ordered()) {
-            Err(error) => self.reject(append.reply, error),
-            Ok(Admission::Now) => _ = self.admit_or_retry(append),
+        match self.check_admission(&batch, reply.is_ordered()) {
+            Err(error) => self.reject(reply, error),
+            Ok(Admission::Now) => _ = self.admit_or_retry(batch, terms, reply),
             Ok(Admission::Queued) => {
                 let mut state = self.state.borrow_mut();
-                self.want_space(&mut state, append.batch.bytes());
+                self.want_space(&mut state, batch.bytes());
+                let append = QueuedAppend { batch, terms, reply };
                 state.pipeline.push_waiting(append, &self.context.load.spare_queues);
                 drop(state);
                 self.add_appends_in_flight(1);
@@ -61,16 +61,22 @@ impl<D: Disk> PartitionLog<D> {
     /// Admits the append that is next in order. If the arena is full, an ordered append becomes the
     /// first in the queue, and the result is `false`.
     #[inline]
-    pub(super) fn admit_or_retry(self: &Rc<Self>, append: QueuedAppend) -> bool {
-        match self.find_buffer(&append.batch) {
-            Some(target) => self.admit(target, append),
-            None if append.reply.is_ordered() => {
+    pub(super) fn admit_or_retry(
+        self: &Rc<Self>,
+        batch: AppendBatch,
+        terms: AppendTerms,
+        reply: AppendReply,
+    ) -> bool {
+        match self.find_buffer(&batch) {
+            Some(target) => self.admit(target, batch, terms, reply),
+            None if reply.is_ordered() => {
+                let append = QueuedAppend { batch, terms, reply };
                 self.state.borrow_mut().pipeline.put_back(append, &self.context.load.spare_queues);
                 self.add_appends_in_flight(1);
                 self.resume_later();
                 return false;
             }
-            None => self.reject(append.reply, AppendError::Busy { retry_after: LIMIT_RETRY_AFTER }),
+            None => self.reject(reply, AppendError::Busy { retry_after: LIMIT_RETRY_AFTER }),
         }
         true
     }
@@ -110,8 +116,13 @@ impl<D: Disk> PartitionLog<D> {
     /// Assigns the batch its offset and adds it to the write buffer. An `Accepted` append is
     /// acknowledged here, unless backpressure delays it; all others are queued for acknowledgement.
     #[inline]
-    fn admit(self: &Rc<Self>, target: BatchBuffer, append: QueuedAppend) {
-        let QueuedAppend { batch, terms, reply } = append;
+    fn admit(
+        self: &Rc<Self>,
+        target: BatchBuffer,
+        batch: AppendBatch,
+        terms: AppendTerms,
+        reply: AppendReply,
+    ) {
         let mut state = self.state.borrow_mut();
         let (records, bytes, options) = (batch.records(), batch.bytes(), terms.options);
         let checked = reply
