@@ -34,10 +34,7 @@ fn assert_is_keyed(batch: &StoredBatch) {
     let keys: Vec<_> = records.iter().map(|(offset, record)| (offset.0, record.key())).collect();
     assert_eq!(keys, [(40, None), (41, Some(&b"k"[..])), (42, Some(&b""[..]))]);
     assert_eq!(records[1].1.headers().collect::<Vec<_>>(), [("a", &b"1"[..]), ("a", &b""[..])]);
-    assert_eq!(
-        [records[0].1.timestamp(), records[1].1.timestamp()],
-        [WallTime::UNKNOWN, WallTime(7)]
-    );
+    assert_eq!([records[0].1.timestamp(), records[1].1.timestamp()], [WallTime(5), WallTime(7)]);
     let values: Vec<_> = batch.iter().map(|(_, value)| value).collect();
     assert_eq!(values, [&b"plain"[..], b"v", &[b'x'; 200]]);
 }
