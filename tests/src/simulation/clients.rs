@@ -111,6 +111,12 @@ impl ProducerTask {
                 let end = start + u64::from(appended.records);
                 let placed = PlacedBatch { batch: Some(batch), start, end, epoch: appended.epoch };
                 let expected = options.expected_offset.map(|offset| offset.0);
+                // A later gate event can replace `Ready` before it is received. An owner that
+                // repeats an earlier epoch's acknowledgement is ready, so record its epoch here.
+                if let Some(epoch) = replica.partition.epoch().filter(|it| *it > appended.epoch) {
+                    let point = cluster.metadata().point();
+                    cluster.note(Event::Owns { log: self.log, by: replica.run, epoch, point });
+                }
                 cluster.note(Event::Acknowledged {
                     log: self.log,
                     by: replica.run,
