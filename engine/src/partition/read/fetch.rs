@@ -89,7 +89,7 @@ impl<D: Disk> PartitionLog<D> {
         let Some(epoch) = mode.fence else { return Ok(()) };
         let state = self.state.borrow();
         self.check_read(&state, state.sequencer.watermarks().log_start)?;
-        let is_served = self.owned_epoch(&state)? == epoch && !state.role.awaits_quorum();
+        let is_served = self.owned_epoch(&state)? == epoch && self.status.served() == Some(epoch);
         if is_served { Ok(()) } else { Err(ReadError::NotOwner) }
     }
 
