@@ -101,7 +101,7 @@ fn compare_latency(table: &mut RatioTable, node: &Node) {
 /// are too large for packs, which have no tail cache.
 fn compare_reads(table: &mut RatioTable, node: &Node) {
     let (partition, batch) = (node.create("cached", 1).remove(0), batch_of(120, 1024));
-    // The shard keeps its tail cache only while somebody reads the tail.
+    // The shard keeps its tail cache only while it has a tail reader.
     node.read("cached", 0, 1, 1);
     node.append(("cached", 1), &batch, AppendWork { count: 64, window: 16 });
     let (data, passes) = (batch.payload().repeat(64), scaled(64));

@@ -38,7 +38,8 @@ pub(super) const MAILBOX_RETRY_AFTER: Duration = Duration::from_millis(1);
 /// |---|---|
 /// | write | [`appender`](Self::appender), [`append`](Self::append), [`reserve`](Self::reserve), [`sync`](Self::sync) |
 /// | read | [`records`](Self::records), [`reader`](Self::reader), [`read`](Self::read), [`wait_for`](Self::wait_for) |
-/// | search | [`offset_at`](Self::offset_at), [`offset_at_timestamp`](Self::offset_at_timestamp), [`epoch_end`](Self::epoch_end) |
+/// | search by time | [`Self::offset_at`], [`Self::offset_at_timestamp`] |
+/// | find where an epoch ends | [`epoch_end`](Self::epoch_end) |
 /// | delete records | [`trim`](Self::trim), [`truncate`](Self::truncate) |
 /// | configure | [`settings`](Self::settings), [`set`](Self::set), [`alter`](Self::alter) |
 #[derive(Clone)]

@@ -51,7 +51,7 @@ pub trait Transport: Clone + std::fmt::Debug + 'static {
     }
 }
 
-/// A connection on its way to another thread. Dropping it closes its socket.
+/// A connection that is being moved to another thread. Dropping it closes its socket.
 #[derive(Debug)]
 pub struct DetachedConnection {
     pub(super) socket: socket2::Socket,

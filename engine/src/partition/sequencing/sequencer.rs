@@ -277,12 +277,12 @@ impl Sequencer {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::format::Producer;
+    use crate::id::NodeId;
 
     fn terms(options: AppendOptions) -> AppendTerms {
         AppendTerms { options, sequences: Sequences::CountBatches }
     }
-    use crate::format::Producer;
-    use crate::id::NodeId;
 
     fn epoch(term: u32) -> Epoch {
         Epoch::named(term, NodeId::STANDALONE)

@@ -57,7 +57,7 @@ impl PackedTail {
 /// Extends `tails` by the uncovered `packs`. Calls `note` with the index of a tail for each batch
 /// header that was read.
 ///
-/// An I/O error fails the replay. It may be transient, and a loss is recorded for good.
+/// An I/O error fails the replay. The error may be transient, but a recorded loss is permanent.
 pub(crate) async fn replay_packs<D: Disk>(
     reader: &PackReader<D>,
     packs: &[Rc<Pack>],

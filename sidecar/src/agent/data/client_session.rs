@@ -21,7 +21,7 @@ use crate::wire::encode_as;
 use crate::wire::encoded::ResponseV11;
 use crate::wire::version::{VERSION_10, VERSION_11};
 
-/// A client's connection on its way to another shard.
+/// A client's connection that is being moved to another shard.
 #[derive(Debug)]
 pub(super) struct Handover {
     pub(super) connection: DetachedConnection,
