@@ -176,7 +176,9 @@ fn peers_detect_a_rollback_while_no_voter_runs() {
     cluster.until("a successor elects itself", || {
         NODES.iter().any(|node| owned(&cluster, node, "s").is_string())
     });
-    assert_eq!(records(&cluster), ["first", "second"]);
+    // A new owner reads only up to its old high watermark until its epoch has committed.
+    append(&cluster, "third");
+    assert_eq!(records(&cluster), ["first", "second", "third"]);
 }
 
 #[test]
