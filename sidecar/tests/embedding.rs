@@ -117,6 +117,21 @@ async fn every_subscriber_sees_an_epoch_begin_and_end_and_reads_are_fenced_by_it
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn sole_replica_reports_its_epoch_and_serves_fenced_reads() {
+    let cluster = Cluster::formed(1).await;
+    let engine = cluster.nodes[0].engine().unwrap();
+    let mut events = engine.ownership_events();
+
+    cluster.create("s", 1, Policy::ServeSettled).await;
+
+    let OwnershipEvent::Gained { partition, epoch } = next(&mut events).await else { panic!() };
+    engine.partition(&partition).unwrap().read_fenced(epoch, Read::from(Offset(0))).await.unwrap();
+    engine.gate().revoke(partition, epoch).await.unwrap();
+    assert_eq!(next(&mut events).await, OwnershipEvent::Lost { partition, epoch });
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn node_that_refuses_clients_still_replicates() {
     let mut cluster = Cluster::formed(0).await;
     for position in 0..2 {

@@ -164,7 +164,8 @@ impl<D: Disk> PartitionLog<D> {
             // Wake the tail readers, which must move to the new owner.
             self.tail_moved.notify_waiters();
         }
-        let served = owned.filter(|_| self.context.is_standalone() || state.role.is_serving());
+        let is_serving = || state.role.is_serving(state.sequencer.durable_point().epoch);
+        let served = owned.filter(|_| self.context.is_standalone() || is_serving());
         if self.status.set_served(served) {
             self.context.gate.ownership.post(self.id, served);
         }

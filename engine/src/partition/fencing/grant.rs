@@ -83,6 +83,7 @@ impl<D: Disk> PartitionLog<D> {
         {
             let state = self.state.borrow();
             self.clear_lost_tail(&state);
+            self.publish(&state);
         }
         Ok(GrantOutcome { epoch, start, repeated: false, ready: true })
     }

@@ -127,9 +127,11 @@ impl Role {
         self.leader().is_some_and(|leader| !leader.is_ready())
     }
 
-    /// Returns whether the replica leads an epoch that accepts appends.
-    pub(crate) fn is_serving(&self) -> bool {
-        self.reconciliation.is_none() && self.leader().is_some_and(Leader::is_ready)
+    /// Returns whether the replica owns an epoch whose marker is committed. `durable` is the epoch
+    /// of the log's last durable entry.
+    pub(crate) fn is_serving(&self, durable: Epoch) -> bool {
+        let is_sole_and_ready = self.is_sole() && self.owns(durable);
+        self.reconciliation.is_none() && self.leader().map_or(is_sole_and_ready, Leader::is_ready)
     }
 
     /// Returns whether the replica must receive messages from the shard's connections.
