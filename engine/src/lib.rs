@@ -53,6 +53,8 @@
 //! | read, or follow the tail | [`Partition::records`], [`Reader`], [`Partition::read`] |
 //! | seek by time | [`Partition::offset_at`], [`Partition::offset_at_timestamp`] |
 //! | delete old records | [`Partition::trim`], [`Partition::set`] |
+//! | keep small keyed state, or consumer positions | [`keyed`], [`groups`] |
+//! | hand records to competing consumers | [`queue`] |
 //! | work without an async runtime | [`blocking`] |
 //! | serve another protocol | [`RecordBatch::opaque`], [`Sequences`], [`io::ByteStream`] |
 //! | follow changes of ownership | [`Engine::ownership_events`], [`Partition::read_fenced`] |
@@ -70,9 +72,12 @@
 pub mod blocking;
 pub mod cluster;
 pub mod error;
+pub mod groups;
 pub mod id;
 pub mod io;
+pub mod keyed;
 pub mod offline;
+pub mod queue;
 pub mod status;
 
 // The implementation. Imports point down: engine > shard > partition > resources > shared >

@@ -71,6 +71,7 @@
 //! | append and read | [`client::DataClient`] |
 //! | retry appends without duplicates | [`client::ProducerClient`] |
 //! | send single records, batched and pipelined | [`client::BatchingProducer`] |
+//! | consume a queue, or store how far a log was read | [`client::QueueClient`], [`client::GroupClient`] |
 //! | serve your own protocol on a node | [`NodeAgent::engine`], [`NodeAgent::routes`], [`NodeOptions`] |
 //! | manage streams, nodes and voters, or read the cluster's status | [`admin::AdminClient`] |
 //! | recover from the permanent loss of most voters | [`recovery`] |
@@ -127,3 +128,9 @@ pub use role::{StartError, Timings, VoterConfig, VoterOptions};
 pub use voter::Voter;
 #[doc(inline)]
 pub use wire::routes::{NodeRoute, PartitionRoute};
+
+// The example in the guide to queues is a doctest of this crate.
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/QUEUES.md")]
+#[derive(Debug)]
+struct Queues;

@@ -15,13 +15,13 @@ pub use crate::agent::{LeaseStatus, NodePartition, NodeStatus, ShardCounters};
 pub use crate::role::{ReplicaState, ReplicaStatus};
 #[doc(inline)]
 pub use crate::state::{
-    CopyFault, Duty, FailedCopies, FailedCopy, Kept, KeptBecause, LABEL_BYTES_MAX, OperationId,
-    Policy, Progress, Reason, Refusal, Stage, StreamKind,
+    CopyFault, Duty, FailedCopies, FailedCopy, GROUPS_SUFFIX, Kept, KeptBecause, LABEL_BYTES_MAX,
+    OperationId, Policy, Progress, QueueConfig, Reason, Refusal, Stage, StreamKind,
 };
 #[doc(inline)]
 pub use crate::status::{
-    DataLoad, Finding, Job, Load, Majority, Membership, MetadataLoad, PolicyShape, VoterChange,
-    VoterStatus,
+    Consumers, DataLoad, Finding, GroupSummary, Job, Load, Majority, Membership, MetadataLoad,
+    PolicyShape, QueueSummary, VoterChange, VoterStatus,
 };
 #[doc(inline)]
 pub use crate::wire::{

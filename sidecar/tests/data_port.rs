@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use futures_util::stream;
+use palisade_engine::{IoChoice, ShardIndex};
 use palisade_sidecar::client::{
     AppendOptions, BatchError, BatchingOptions, BatchingProducer, ClientError, Compression,
     DataClient, DataClientConfig, DataError, ProducerClient, ReceivedBatch, Record, RecordBatch,
@@ -10,14 +11,15 @@ use palisade_sidecar::client::{
 use palisade_sidecar::state::Policy;
 use palisade_sidecar::wire::data::{AppendRequest, ReadRequest, Request, Response, head, split};
 use palisade_sidecar::wire::frame::{DATA_FRAME_BYTES_MAX, read_frame, write_frame};
-use palisade_sidecar::wire::hello::Hello;
+use palisade_sidecar::wire::hello::{Hello, HelloAnswer};
 use palisade_sidecar::wire::session::PartitionKey;
+use palisade_sidecar::{NodeAgent, NodeConfig};
 use std::time::Duration;
 use tokio::net::TcpStream;
 
 use crate::harness::cluster::{Cluster, append, batch, read_all};
 use crate::harness::losing_proxy::LosingProxy;
-use crate::harness::until;
+use crate::harness::{TIMEOUT, until};
 
 /// A connection of a client that knows only wire version 9, and the key of partition 0.
 async fn old_client(client: &DataClient, stream: &str) -> (TcpStream, PartitionKey) {
@@ -95,14 +97,10 @@ async fn encoded_batches_are_replicated_and_old_clients_get_their_values() {
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_reach_the_shard_of_each_partition() {
     let mut cluster = Cluster::formed(0).await;
-    for (position, io) in [palisade_engine::IoChoice::Auto, palisade_engine::IoChoice::Blocking]
-        .into_iter()
-        .enumerate()
-    {
-        let config =
-            palisade_sidecar::NodeConfig { shards: 3, io, ..cluster.node_config(position) };
-        cluster.nodes.push(palisade_sidecar::NodeAgent::start(config).await.unwrap());
-        cluster.nodes[position].ready(crate::harness::TIMEOUT).await.unwrap();
+    for (position, io) in [IoChoice::Auto, IoChoice::Blocking].into_iter().enumerate() {
+        let config = NodeConfig { shards: 3, io, ..cluster.node_config(position) };
+        cluster.nodes.push(NodeAgent::start(config).await.unwrap());
+        cluster.nodes[position].ready(TIMEOUT).await.unwrap();
     }
     cluster.create_replicated("s", 12, Policy::ServeSettled, (2, 2)).await;
     let (client, large) = (cluster.client(), "x".repeat(700 << 10));
@@ -113,14 +111,44 @@ async fn clients_reach_the_shard_of_each_partition() {
         assert!(read_all(&client, "s", partition).await == ["small", &large]);
     }
 
-    let forwarded =
-        || cluster.nodes.iter().map(palisade_sidecar::NodeAgent::forwarded_requests).sum::<u64>();
+    let forwarded = || cluster.nodes.iter().map(NodeAgent::forwarded_requests).sum::<u64>();
     assert_eq!(forwarded(), 0);
     let (mut old, key) = old_client(&client, "s").await;
     for index in 0..12 {
         ask(&mut old, &Request::Watermarks(PartitionKey { index, ..key }), Bytes::new()).await;
     }
-    assert_eq!(forwarded(), 8, "an old client stays on the first shard");
+    assert_eq!(forwarded(), 8, "an old client stays on the shard that accepted it");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_shard_accepts_connections_while_the_other_is_blocked() {
+    let mut cluster = Cluster::formed(0).await;
+    for (position, io) in [IoChoice::Auto, IoChoice::Blocking].into_iter().enumerate() {
+        let config = NodeConfig { shards: 2, io, ..cluster.node_config(position) };
+        let node = NodeAgent::start(config).await.unwrap();
+        node.ready(TIMEOUT).await.unwrap();
+        for blocked in [ShardIndex(0), ShardIndex(1)] {
+            let (started, is_blocked) = tokio::sync::oneshot::channel();
+            let (release, released) = std::sync::mpsc::channel::<()>();
+            let block = move || async move {
+                started.send(()).unwrap();
+                released.recv().unwrap_err();
+            };
+            node.engine().unwrap().spawn_on(blocked, block).unwrap();
+            is_blocked.await.unwrap();
+
+            let mut socket = TcpStream::connect(node.data_address().unwrap()).await.unwrap();
+            let hello = Request::Hello(Hello::of_client("test", None));
+            let answer =
+                tokio::time::timeout(TIMEOUT, ask(&mut socket, &hello, Bytes::new())).await;
+
+            drop(release);
+            let (answer, _) = answer.expect("the other shard accepts the connection");
+            assert!(matches!(answer, Response::Hello(HelloAnswer::Welcome(_))), "{answer:?}");
+        }
+        cluster.nodes.push(node);
+    }
     cluster.stop().await;
 }
 

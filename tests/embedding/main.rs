@@ -3,10 +3,12 @@
 mod backpressure;
 mod custom_disk;
 mod foreign_protocols;
+mod keyed_state;
 mod links;
 mod managing;
 mod names;
 mod open_files;
+mod queues;
 mod reopening;
 mod truncations;
 

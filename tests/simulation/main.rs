@@ -10,6 +10,7 @@ mod crash_everywhere;
 mod faults_everywhere;
 mod model;
 mod model_tests;
+mod queues;
 mod segment_crashes;
 mod workload;
 mod world;

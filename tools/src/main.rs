@@ -63,6 +63,8 @@ fn run(cli: Cli) -> anyhow::Result<Outcome> {
         Command::Drill(command) => single_threaded()?.block_on(admin::drill(&command, json)),
         Command::Produce(args) => run_detached(async move { client::produce(&args, json).await }),
         Command::Consume(args) => run_detached(async move { client::consume(&args, json).await }),
+        Command::Group(command) => run_detached(async move { client::group(&command, json).await }),
+        Command::Queue(command) => run_detached(async move { client::queue(&command, json).await }),
         Command::Op(command) => single_threaded()?.block_on(admin::op(&command, json)),
     }
 }

@@ -41,7 +41,7 @@ fn refuse_bad_changes(cluster: &Cluster) {
         (json!({"name": "s", "ack_quorum": 2}), "bad_ack_quorum"),
         (json!({"name": "s", "policy": "self-elect"}), "self_elect_not_allowed"),
         (json!({"name": "s", "policy": "hope"}), "bad_request"),
-        (json!({"name": "s", "kind": "queue"}), "queue_not_served"),
+        (json!({"name": "s", "kind": "queue", "retention_ms": 1}), "bad_queue"),
         (json!({"name": "s", "no_such_setting": 1}), "bad_request"),
         (json!(["s"]), "bad_request"),
         (json!({"name": "x".repeat(100_000)}), "too_large"),

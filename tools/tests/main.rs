@@ -22,6 +22,7 @@ mod lost_majority;
 mod lost_replicas;
 mod majority;
 mod ports;
+mod queues;
 mod recovery;
 mod released;
 mod voter_procedures;

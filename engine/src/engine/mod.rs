@@ -29,6 +29,7 @@ mod reservation;
 mod shard_task;
 mod shards;
 mod shutdown;
+mod state_claims;
 mod streams;
 mod timestamp_search;
 
@@ -139,6 +140,7 @@ pub(crate) struct EngineShared {
     counters: Vec<Arc<ShardCounters>>,
     catalog: RwLock<Catalog>,
     random: Mutex<fastrand::Rng>,
+    state_claims: state_claims::StateClaims,
 }
 
 /// The threads to join when the engine closes.

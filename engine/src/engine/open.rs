@@ -540,6 +540,7 @@ impl Plan {
             shards: self.shards,
             counters: self.counters,
             catalog: RwLock::new(catalog),
+            state_claims: Default::default(),
         };
         let running = Mutex::new(running);
         Engine {

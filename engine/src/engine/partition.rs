@@ -1,9 +1,10 @@
 //! The handle through which callers on any thread use a partition.
 
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::oneshot;
+use tokio::sync::{OwnedMutexGuard, oneshot};
 
 use super::OpenEngine;
 use super::append_future::Append;
@@ -13,10 +14,12 @@ use super::reader::Reader;
 use super::record_stream::RecordStream;
 use super::reservation::Reservation;
 use super::shards::{ShardHandle, ShardIndex};
-use crate::format::RecordBatch;
+use super::state_claims::IsOpen;
+use crate::format::{DirectoryMode, RecordBatch};
 use crate::id::{Epoch, Offset, PartitionId, PartitionName};
-use crate::io::clock::WallTime;
+use crate::io::clock::{Clock, WallTime};
 use crate::io::disk::DiskError;
+use crate::io::runtime::Runtime;
 use crate::partition::{
     AppendBatch, AppendError, AppendOptions, AppendReply, AppendTerms, ChangeError, EpochEnd,
     MapSource, PartitionSettings, Read, ReadAnswer, ReadError, ReadMode, Sequences, Setting,
@@ -660,6 +663,36 @@ impl Partition {
     /// open runs a recovery scan.
     pub async fn close_partition(&self) -> Result<Offset, ChangeError> {
         self.change(Change::Close).await
+    }
+
+    pub(crate) fn clock(&self) -> &dyn Clock {
+        self.engine.clock.as_ref()
+    }
+
+    pub(crate) fn arena_bytes(&self) -> usize {
+        self.engine.config.arena_bytes
+    }
+
+    /// Returns the epoch that fences keyed state, or `None` unless this node serves the partition.
+    /// A standalone engine has no other owner to fence, and returns `Epoch::NONE`.
+    pub(crate) fn state_epoch(&self) -> Option<Epoch> {
+        match self.engine.identity.mode {
+            DirectoryMode::Standalone => Some(Epoch::NONE),
+            DirectoryMode::Cluster { .. } => self.record.status.served(),
+        }
+    }
+
+    /// Returns the right to write the partition's keyed state, unless another task has it.
+    pub(crate) async fn claim_state(&self, is_open: IsOpen) -> Option<OwnedMutexGuard<()>> {
+        self.engine.state_claims.claim(self.id(), is_open).await
+    }
+
+    /// Runs a task on the partition's shard. A shard that has ended drops it.
+    pub(crate) async fn spawn<F: Future<Output = ()> + 'static>(
+        &self,
+        main: impl FnOnce(Rc<dyn Runtime>) -> F + Send + 'static,
+    ) {
+        self.shard.send_when_room(Request::Spawn(self.engine.environment.runtime_task(main))).await;
     }
 
     async fn change(&self, change: Change) -> Result<Offset, ChangeError> {

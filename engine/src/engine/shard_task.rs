@@ -27,11 +27,16 @@ pub(super) struct EnvironmentType {
     /// Instantiated while the type is known, so that the replica port works on any disk and
     /// transport.
     replica: MakeTask<ReplicaTask>,
+    runtime: fn(&dyn Any) -> Rc<dyn Runtime>,
 }
 
 impl EnvironmentType {
     pub(super) fn of<D: Disk, T: Transport>() -> EnvironmentType {
-        EnvironmentType { id: TypeId::of::<Environment<D, T>>(), replica: task::<_, D, T> }
+        EnvironmentType {
+            id: TypeId::of::<Environment<D, T>>(),
+            replica: task::<_, D, T>,
+            runtime: runtime_of::<D, T>,
+        }
     }
 
     /// Returns the environment type of an engine that starts its own threads.
@@ -63,6 +68,20 @@ impl EnvironmentType {
     pub(super) fn replica_task(self, task: ReplicaTask) -> Task {
         (self.replica)(task)
     }
+
+    /// Creates a task that needs only the shard's runtime.
+    pub(super) fn runtime_task<F: Future<Output = ()> + 'static>(
+        self,
+        main: impl FnOnce(Rc<dyn Runtime>) -> F + Send + 'static,
+    ) -> Task {
+        Box::new(move |environment: &dyn Any| Box::pin(main((self.runtime)(environment))))
+    }
+}
+
+fn runtime_of<D: Disk, T: Transport>(environment: &dyn Any) -> Rc<dyn Runtime> {
+    let environment: &Environment<D, T> =
+        environment.downcast_ref().expect("the task was made for the type of its shard");
+    Rc::new(CallerRuntime(environment.runtime.clone()))
 }
 
 fn task<M: ShardMain + Send + 'static, D: Disk, T: Transport>(main: M) -> Task {

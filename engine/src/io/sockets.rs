@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
 
-use super::transport::TransportError;
+use super::transport::{SharedListener, TransportError};
 
 /// The length of the queue of connections that are not yet accepted.
 const BACKLOG: i32 = 1024;
@@ -36,6 +36,16 @@ pub(super) fn listen(address: SocketAddr) -> io::Result<(Socket, SocketAddr)> {
     socket.listen(BACKLOG)?;
     let local = socket.local_addr()?.as_socket().unwrap_or(address);
     Ok((socket, local))
+}
+
+/// Duplicates the descriptor of a listening socket. The duplicate is non-blocking if the original
+/// is. Source: dup(2).
+pub(super) fn share(
+    listener: &impl AsFd,
+    local: SocketAddr,
+) -> Result<SharedListener, TransportError> {
+    let socket = SockRef::from(listener).try_clone().map_err(failed("share", local))?;
+    Ok(SharedListener { socket, local })
 }
 
 /// Shuts down both directions. Every pending or later operation on the socket completes

@@ -49,6 +49,24 @@ pub trait Transport: Clone + std::fmt::Debug + 'static {
         let source = std::io::ErrorKind::Unsupported.into();
         Err(TransportError::Io { operation: "attach", address: detached.peer, source })
     }
+
+    /// Accepts connections on this thread from a listener that another thread has
+    /// [shared](Listener::share).
+    ///
+    /// # Errors
+    ///
+    /// [`TransportError`]: this transport cannot use the socket.
+    fn attach_listener(&self, shared: SharedListener) -> Result<Self::Listener, TransportError> {
+        let source = std::io::ErrorKind::Unsupported.into();
+        Err(TransportError::Io { operation: "attach", address: shared.local, source })
+    }
+}
+
+/// A listening socket for one more thread to accept from.
+#[derive(Debug)]
+pub struct SharedListener {
+    pub(super) socket: socket2::Socket,
+    pub(super) local: SocketAddr,
 }
 
 /// A connection that is being moved to another thread. Dropping it closes its socket.
@@ -72,6 +90,20 @@ pub trait Listener: 'static {
     ///
     /// [`TransportError`]: no connection was accepted. The call may be retried after a pause.
     fn accept(&self) -> impl Future<Output = Result<Self::Connection, TransportError>>;
+
+    /// Duplicates the socket, so that another thread can [attach](Transport::attach_listener) it.
+    ///
+    /// Each connection goes to the thread that accepts first. Dropping one of the listeners may
+    /// close all of them. `accept` then fails with [`std::io::ErrorKind::InvalidInput`].
+    ///
+    /// # Errors
+    ///
+    /// [`TransportError`]: the process is out of file descriptors, or this transport cannot share
+    /// a listener.
+    fn share(&self) -> Result<SharedListener, TransportError> {
+        let source = std::io::ErrorKind::Unsupported.into();
+        Err(TransportError::Io { operation: "share", address: self.local_address(), source })
+    }
 }
 
 /// A bidirectional stream of frames. Clones share the connection, so one task can send while
@@ -178,7 +210,7 @@ pub enum TransportError {
     /// A socket call failed, or the peer aborted the connection.
     #[error("{operation} {address}: {source}")]
     Io {
-        /// `listen`, `connect`, `accept`, `attach`, `send` or `receive`.
+        /// `listen`, `connect`, `accept`, `share`, `attach`, `send` or `receive`.
         operation: &'static str,
         /// The local address for a listener, otherwise the peer's address.
         address: SocketAddr,

@@ -10,12 +10,13 @@ use hyper::{Method, StatusCode};
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
+use super::changes::queue_request::CreateQueueRequest;
 use super::changes::request::{AdminChange, ChangeRequest};
 use super::error::AdminError;
 use super::http::{Failure, Reply, SNAPSHOT_PATH, read, send_request};
 use super::messages::{
-    AdminAnswer, CanStop, ConfigEntry, CreateStreamRequest, DrillAnswer, NodeEntry, OperationEntry,
-    PartitionEntry, PartitionHealth, StatusReport, StreamEntry,
+    AdminAnswer, CanStop, ClusterStatus, ConfigEntry, CreateStreamRequest, DrillAnswer, NodeEntry,
+    OperationEntry, PartitionEntry, PartitionHealth, StatusReport, StreamEntry,
 };
 use super::source::Page;
 use super::what_if::Outlook;
@@ -379,6 +380,41 @@ impl AdminClient {
     ) -> Result<AdminAnswer, AdminError> {
         let operation_id = request.operation_id.unwrap_or_else(OperationId::random);
         let request = ChangeRequest { operation_id: Some(operation_id), ..request.clone() };
+        self.post("/v1/changes", &request, operation_id, deadline).await
+    }
+
+    /// Creates a queue. The answers and errors are those of [`change`](Self::change).
+    ///
+    /// # Errors
+    ///
+    /// As for [`change`](Self::change).
+    pub async fn create_queue(
+        &self,
+        request: &CreateQueueRequest,
+        deadline: Duration,
+    ) -> Result<AdminAnswer, AdminError> {
+        let mut request = request.clone();
+        let operation_id = *request.stream.operation_id.get_or_insert_with(OperationId::random);
+        self.post("/v1/queues", &request, operation_id, deadline).await
+    }
+
+    /// Like [`status`](Self::status), together with the queues and the consumer groups.
+    ///
+    /// # Errors
+    ///
+    /// As for [`status`](Self::status).
+    pub async fn cluster_status(&self, deadline: Duration) -> Result<ClusterStatus, AdminError> {
+        self.get_json("/v1/status", deadline).await
+    }
+
+    /// Sends a change to each address in turn, until one gives a final answer.
+    async fn post(
+        &self,
+        route: &str,
+        request: &(impl serde::Serialize + Sync),
+        operation_id: OperationId,
+        deadline: Duration,
+    ) -> Result<AdminAnswer, AdminError> {
         let body = Bytes::from(serde_json::json!(request).to_string());
         let until = Instant::now() + deadline;
         let mut tried = Vec::new();
@@ -390,7 +426,7 @@ impl AdminClient {
             let share = share_until(until, self.urls.len() - position);
             let left =
                 share.saturating_duration_since(Instant::now()).mul_f64(SERVER_DEADLINE_FRACTION);
-            let path = format!("/v1/changes?deadline_ms={}", left.as_millis());
+            let path = format!("{route}?deadline_ms={}", left.as_millis());
             let connect = self.connect_within(share);
             if self.urls.len() > 1
                 && let Err(why) = check_responsive(url, share).await?

@@ -238,6 +238,18 @@ impl StatusReport {
     }
 }
 
+/// All keys of `GET /v1/status`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ClusterStatus {
+    /// The quorum and the nodes.
+    #[serde(flatten)]
+    pub report: StatusReport,
+    /// The queues and the consumer groups. A node lists only those that it hosts.
+    #[serde(flatten)]
+    pub consumers: crate::status::Consumers,
+}
+
 /// One node of `GET /v1/nodes`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeEntry {

@@ -6,7 +6,9 @@ use std::fmt::{Display, Write as _};
 use super::messages::StatusReport;
 use super::source::{Readiness, Ready};
 use crate::role::MetadataRole;
+use crate::status::{Consumers, GroupSummary};
 use crate::status::{Job, PolicyShape};
+use crate::wire::consumers::QueueCounts;
 
 /// The type of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,8 +64,32 @@ impl MetricsText {
     ) {
         self.head(MetricKind::Gauge, name, help);
         for (of, value) in values {
-            let of = of.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
-            self.line(format_args!("palisade_{name}{{{label}=\"{of}\"}} {value}"));
+            self.line(format_args!("palisade_{name}{{{label}=\"{}\"}} {value}", escaped(&of)));
+        }
+    }
+
+    /// Adds the metrics of queues and consumer groups.
+    pub(crate) fn consumers(&mut self, consumers: &Consumers) {
+        let mut gauges = |name, help, value: fn(&QueueCounts) -> String| {
+            let values = consumers.queues.iter().map(|it| (it.name.clone(), value(&it.counts)));
+            self.gauges(name, help, "queue", values);
+        };
+        gauges("queue_ready", "Records that wait for a consumer", |it| it.ready.to_string());
+        gauges("queue_in_flight", "Records that a consumer has locked", |it| {
+            it.in_flight.to_string()
+        });
+        gauges("queue_delayed", "Records that wait for a delay or a backoff", |it| {
+            it.delayed.to_string()
+        });
+        gauges("queue_dead", "Dead records that were not redriven", |it| it.dead.to_string());
+        let help = "The age of the oldest record that is neither acknowledged nor dead";
+        gauges("queue_oldest_age_seconds", help, |it| seconds(it.oldest_age_ms.unwrap_or(0)));
+        self.head(MetricKind::Gauge, "group_lag", "Records after a consumer group's positions");
+        for GroupSummary { stream, group, lag } in &consumers.groups {
+            let (stream, group) = (escaped(stream), escaped(group));
+            self.line(format_args!(
+                "palisade_group_lag{{stream=\"{stream}\",group=\"{group}\"}} {lag}"
+            ));
         }
     }
 
@@ -85,6 +111,10 @@ impl MetricsText {
         // Writing to a string does not fail.
         let _ = writeln!(self.0, "{line}");
     }
+}
+
+fn escaped(label: &str) -> String {
+    label.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 
 /// Writes the metrics that derive from the status, which every process has.

@@ -18,13 +18,14 @@ mod voter_routes;
 mod voter_source;
 mod what_if;
 
+pub use changes::queue_request::CreateQueueRequest;
 pub use changes::request::{AdminChange, ChangeRequest};
 pub use client::AdminClient;
 pub use error::AdminError;
 pub use messages::{
-    AdminAnswer, CanStop, ConfigEntry, CreateStreamRequest, DrillAnswer, ElectionEntry,
-    LatestElection, NodeEntry, OperationEntry, PartitionEntry, PartitionHealth, StatusReport,
-    StreamEntry,
+    AdminAnswer, CanStop, ClusterStatus, ConfigEntry, CreateStreamRequest, DrillAnswer,
+    ElectionEntry, LatestElection, NodeEntry, OperationEntry, PartitionEntry, PartitionHealth,
+    StatusReport, StreamEntry,
 };
 #[doc(hidden)]
 pub use metrics::{MetricKind, MetricsText, seconds};

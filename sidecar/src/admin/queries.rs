@@ -12,7 +12,8 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::messages::{
-    ConfigEntry, LatestElection, OperationEntry, PartitionEntry, PartitionHealth, StreamEntry,
+    ClusterStatus, ConfigEntry, LatestElection, OperationEntry, PartitionEntry, PartitionHealth,
+    StreamEntry,
 };
 use super::metrics::{self, MetricsText};
 
@@ -37,7 +38,8 @@ pub(super) async fn page() -> impl IntoResponse {
 }
 
 pub(super) async fn status(State(source): State<Source>) -> Response {
-    Json(source.status()).into_response()
+    Json(ClusterStatus { report: source.status(), consumers: source.consumers().worst() })
+        .into_response()
 }
 
 pub(super) async fn list_streams(State(source): State<Source>) -> Response {

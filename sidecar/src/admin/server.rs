@@ -117,6 +117,7 @@ fn router(source: Source, bound: SocketAddr) -> Router {
         .route("/", get(queries::page))
         .route("/v1/status", get(queries::status))
         .route("/v1/changes", post(routes::change))
+        .route("/v1/queues", post(routes::create_queue))
         .route("/v1/node", get(queries::node))
         .route("/metrics", get(queries::metrics))
         .route("/ready/data", get(ready_data))

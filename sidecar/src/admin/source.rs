@@ -9,11 +9,13 @@ use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::HeaderValue;
 
+use super::changes::queue_request::CreateQueueRequest;
 use super::changes::request::ChangeRequest;
 use super::messages::{AdminAnswer, StatusReport};
 use super::metrics::MetricsText;
 use crate::role::MetadataRole;
-use crate::state::View;
+use crate::state::{Refusal, View};
+use crate::status::Consumers;
 use crate::status::node::NodeStatus;
 
 /// The response header that gives the age of the metadata behind a list, in milliseconds.
@@ -33,6 +35,22 @@ pub trait AdminSource: Send + Sync + std::fmt::Debug + 'static {
 
     /// Makes a change within `deadline`. The request has an operation id.
     fn change(&self, request: ChangeRequest, deadline: Duration) -> BoxFuture<'_, AdminAnswer>;
+
+    /// Creates a queue within `deadline`. The request has an operation id.
+    fn create_queue(
+        &self,
+        request: CreateQueueRequest,
+        deadline: Duration,
+    ) -> BoxFuture<'_, AdminAnswer> {
+        let _ = (request, deadline);
+        let refused = AdminAnswer::refused(&Refusal::QueueNotServed, &self.status().majority, 0);
+        Box::pin(std::future::ready(refused))
+    }
+
+    /// Returns the queues and consumer groups that this process knows.
+    fn consumers(&self) -> Consumers {
+        Consumers::default()
+    }
 
     /// Returns the answers of the three `/ready/...` routes.
     fn readiness(&self) -> Readiness;

@@ -5,13 +5,15 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
 
+use super::changes::queue_request::CreateQueueRequest;
 use super::changes::request::{AdminChange, ChangeRequest};
 use super::messages::{AdminAnswer, NodeEntry, StatusReport, stream_of};
 use super::metrics::MetricsText;
 use super::source::{AdminSource, BoxFuture, Readiness, Ready};
 use crate::role::MetadataRole;
 use crate::session::SessionObserver;
-use crate::state::{Command, Done, NodeId, OperationId, Outcome, Refusal, View};
+use crate::state::{Command, Creation, Done, NodeId, OperationId, Outcome, Refusal, View};
+use crate::status::Consumers;
 use crate::status::{Answer, VoterRequest};
 
 /// The retry delay for a change that cannot be committed now.
@@ -63,6 +65,20 @@ impl AdminSource for VoterAdmin {
 
     fn change(&self, request: ChangeRequest, deadline: Duration) -> BoxFuture<'_, AdminAnswer> {
         Box::pin(submit_change(&self.role, request, deadline))
+    }
+
+    fn create_queue(
+        &self,
+        request: CreateQueueRequest,
+        deadline: Duration,
+    ) -> BoxFuture<'_, AdminAnswer> {
+        Box::pin(submit_queue(&self.role, request, deadline))
+    }
+
+    fn consumers(&self) -> Consumers {
+        let health = self.role.health();
+        let reports = health.view().nodes().filter_map(|node| health.report(node.id));
+        Consumers::merge(reports.map(|report| &report.consumers))
     }
 
     fn readiness(&self) -> Readiness {
@@ -170,13 +186,7 @@ async fn submit_change(
     }
     match command {
         Err(reason) => refuse(&reason, 0),
-        Ok(command) if is_dry_run => match dry_run_outcome(role, &command) {
-            Outcome::Done(done) => admitted(role.view().index, operation, &done, true),
-            Outcome::Refused(reason @ (Refusal::NoMajority | Refusal::NoLeader)) => {
-                refuse(&reason, RETRY_AFTER_MS)
-            }
-            Outcome::Refused(reason) => refuse(&reason, 0),
-        },
+        Ok(command) if is_dry_run => dry_run(role, operation, |view| view.dry_run(&command)),
         Ok(command) => {
             let drained = match &command {
                 Command::SetDuty { node, .. } => Some(*node),
@@ -201,13 +211,41 @@ async fn is_applied(role: &MetadataRole, index: u64, within: Duration) -> bool {
     matches!(timeout(within, caught_up).await, Ok(Ok(_)))
 }
 
-/// Returns the outcome that a command would have. Without a majority, every command is refused.
-fn dry_run_outcome(role: &MetadataRole, command: &Command) -> Outcome {
-    let majority = role.quorum_status().majority;
-    match (majority.held, majority.live < majority.needed) {
-        (true, _) => role.dry_run(command),
-        (false, true) => Outcome::Refused(Refusal::NoMajority),
-        (false, false) => Outcome::Refused(Refusal::NoLeader),
+async fn submit_queue(
+    role: &MetadataRole,
+    request: CreateQueueRequest,
+    deadline: Duration,
+) -> AdminAnswer {
+    let operation = request.stream.operation_id.unwrap_or_else(OperationId::random);
+    let is_dry_run = request.stream.dry_run;
+    let refuse = |reason: &Refusal, retry_after_ms| {
+        AdminAnswer::refused(reason, &role.quorum_status().majority, retry_after_ms)
+    };
+    if let Some(reason) = role.halted() {
+        return refuse(&Refusal::KeptOut { why: reason.to_owned() }, RETRY_AFTER_MS);
+    }
+    match request.new_stream(&role.view()) {
+        Err(reason) => refuse(&reason, 0),
+        Ok(stream) if is_dry_run => dry_run(role, operation, |view| view.dry_run_creation(&stream)),
+        Ok(stream) => role.propose_creation(Creation { operation, stream }, deadline).await.into(),
+    }
+}
+
+/// Returns the answer that a change would get. Without a majority, every change is refused.
+fn dry_run(
+    role: &MetadataRole,
+    operation: OperationId,
+    outcome: impl FnOnce(&View) -> Outcome,
+) -> AdminAnswer {
+    let (majority, view) = (role.quorum_status().majority, role.view());
+    if !majority.held {
+        let reason =
+            if majority.live < majority.needed { Refusal::NoMajority } else { Refusal::NoLeader };
+        return AdminAnswer::refused(&reason, &majority, RETRY_AFTER_MS);
+    }
+    match outcome(&view) {
+        Outcome::Done(done) => admitted(view.index, operation, &done, true),
+        Outcome::Refused(reason) => AdminAnswer::refused(&reason, &majority, 0),
     }
 }
 

@@ -8,6 +8,7 @@ mod addresses;
 mod admin;
 mod assignments;
 mod config;
+mod consumers;
 mod context;
 mod data;
 mod directory;

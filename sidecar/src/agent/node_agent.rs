@@ -419,6 +419,7 @@ fn run_session(
                     quorum_watch::run(context, &node.quorum, measure_load),
                     refresh::run(context, &node.peers),
                     node.routes.run(context, &node.quorum),
+                    node.consumers.run(context),
                     labels::publish(context, own_labels),
                     rollback::run(context.clone(), &node.peers),
                     self_election::run(node.self_election())

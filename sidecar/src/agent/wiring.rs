@@ -11,10 +11,12 @@
 //! | [`LoadMeter`] | throughput and disk usage | quorum watch |
 //! | [`Health`] | cluster clock, disk state, replica lag | health monitor |
 //! | [`RouteFeed`] | the routing table | its own task |
+//! | [`ConsumerHost`] | the open queues and consumer groups | its own tasks |
 
 use std::sync::Arc;
 
 use super::assignments::state::Assignments;
+use super::consumers::ConsumerHost;
 use super::context::NodeContext;
 use super::data::connections::DataConnections;
 use super::data::owner_lookup::OwnerLookups;
@@ -44,6 +46,7 @@ pub(crate) struct Components {
     pub(crate) load: Arc<LoadMeter>,
     pub(crate) health: Arc<Health>,
     pub(crate) routes: RouteFeed,
+    pub(crate) consumers: Arc<ConsumerHost>,
     lookups: OwnerLookups,
 }
 
@@ -59,6 +62,7 @@ impl Components {
             load: Arc::default(),
             health: Arc::default(),
             routes: RouteFeed::default(),
+            consumers: Arc::default(),
             lookups,
         }
     }
@@ -98,6 +102,7 @@ impl Components {
             health: self.health.clone(),
             assignments: self.assignments.clone(),
             quorum: self.quorum.clone(),
+            consumers: self.consumers.clone(),
         }
     }
 
@@ -118,6 +123,7 @@ impl Components {
             peers: self.peers.clone(),
             connections: self.connections.clone(),
             load: self.load.clone(),
+            consumers: self.consumers.clone(),
             lookups: self.lookups.clone(),
         }
     }

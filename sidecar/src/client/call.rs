@@ -5,11 +5,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::connection::{Answer, Submitted};
+use super::connection::{Answer, Outgoing, Submitted};
 use super::error::ClientError;
 use super::nodes::{KnownOwner, Nodes, Searched, closed};
 use super::retry::{self, Next, Repeat};
-use crate::wire::data::{DataError, Request};
+use crate::wire::data::DataError;
 use crate::wire::hello::HelloRefusal;
 use crate::wire::session::PartitionKey;
 
@@ -49,9 +49,9 @@ pub(super) struct Call<'c> {
 impl Call<'_> {
     /// Finds the owner and submits the request on its connection. The payload comes with the byte
     /// of its encoding.
-    pub(super) async fn send(
+    pub(super) async fn send<'r>(
         &mut self,
-        make: impl Fn(PartitionKey) -> Request,
+        make: impl Fn(PartitionKey) -> Outgoing<'r>,
         payload: (Bytes, u8),
     ) -> Result<Submitted, ClientError> {
         loop {
@@ -69,9 +69,9 @@ impl Call<'_> {
         }
     }
 
-    async fn try_send(
+    async fn try_send<'r>(
         &self,
-        make: impl Fn(PartitionKey) -> Request,
+        make: impl Fn(PartitionKey) -> Outgoing<'r>,
         payload: (Bytes, u8),
     ) -> Result<Submitted, ClientError> {
         let owner = match self.nodes.owner(self.stream, self.partition) {
@@ -82,10 +82,11 @@ impl Call<'_> {
             true => (self.nodes.connection(&owner.address, owner.key).await?, None),
             false => self.nodes.long_poll_connection(&owner.address, owner.key).await?,
         };
-        if payload.1 != 0 && !connection.accepts_encodings() {
+        let request = make(owner.key);
+        if !connection.understands(&request, payload.1) {
             return Err(ClientError::NodeTooOld { address: owner.address });
         }
-        connection.submit(&make(owner.key), payload, slot).await.ok_or_else(closed)
+        connection.submit(&request, payload, slot).await.ok_or_else(closed)
     }
 
     async fn find_owner(&self) -> Result<KnownOwner, ClientError> {

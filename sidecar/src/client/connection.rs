@@ -20,13 +20,14 @@ use super::activity::ActivityTracker;
 use super::error::ClientError;
 use super::frames::FrameReader;
 use super::node_list::NodeList;
-use crate::wire::data::{Request, Response, head, head_as, split};
+use crate::wire::consumers::{ConsumerCall, ConsumerRequest};
+use crate::wire::data::{Request, Response, head, head_as, split, split_as};
 use crate::wire::discovery::{FromClient, ToClient};
-use crate::wire::encoded::{BatchFormat, RequestV11, ResponseV11, split_response};
+use crate::wire::encoded::{BatchFormat, Reply, RequestV11, ResponseV11, split_response};
 use crate::wire::frame::{DATA_FRAME_BYTES_MAX, read_frame, within, write_frame};
 use crate::wire::hello::{Hello, HelloAnswer};
 use crate::wire::session::PartitionKey;
-use crate::wire::version::{VERSION_10, VERSION_11};
+use crate::wire::version::{VERSION_10, VERSION_11, VERSION_12};
 use crate::wire::{WireError, decode_as, encode_as};
 
 const WRITE_BUFFER_BYTES: usize = 64 << 10;
@@ -58,6 +59,8 @@ pub(super) struct Connection {
     address: Arc<str>,
     /// The node's number of shards, or `None` if it is older than wire version 11.
     shards: Option<u32>,
+    /// The newest wire version of the node.
+    version: u8,
     outgoing: mpsc::Sender<[Bytes; 2]>,
     table: Arc<RequestTable>,
     requests: Arc<Semaphore>,
@@ -69,7 +72,14 @@ pub(super) struct Connection {
 }
 
 /// A response and its payload.
-pub(super) type Answer = (Response, Payload);
+pub(super) type Answer = (Reply, Payload);
+
+/// A request of any wire version.
+#[derive(Debug)]
+pub(super) enum Outgoing<'a> {
+    Data(Request),
+    Consumer(ConsumerRequest<&'a ConsumerCall>),
+}
 
 /// The batches of a response.
 #[derive(Debug)]
@@ -149,8 +159,10 @@ impl Connection {
             }
             Ok((reader, writer, shards, answer))
         };
-        let (reader, writer, shards) = match within(connect_timeout, opening).await {
-            Ok((reader, writer, shards, HelloAnswer::Welcome(_))) => (reader, writer, shards),
+        let (reader, writer, shards, version) = match within(connect_timeout, opening).await {
+            Ok((reader, writer, shards, HelloAnswer::Welcome(welcome))) => {
+                (reader, writer, shards, welcome.version)
+            }
             Ok((.., HelloAnswer::Refused(refusal))) => {
                 return Err(ClientError::Refused { address: address.to_owned(), refusal });
             }
@@ -166,6 +178,7 @@ impl Connection {
         Ok(Connection {
             address: address.into(),
             shards,
+            version,
             outgoing,
             table,
             requests: Arc::new(Semaphore::new(limits.requests_max.max(1))),
@@ -187,9 +200,12 @@ impl Connection {
         self.shards.unwrap_or(1).max(1)
     }
 
-    /// Returns whether the node accepts batches that are not plain.
-    pub(super) fn accepts_encodings(&self) -> bool {
-        self.shards.is_some()
+    /// Returns whether the node understands a request whose payload has this encoding.
+    pub(super) fn understands(&self, request: &Outgoing<'_>, encoding: u8) -> bool {
+        match request {
+            Outgoing::Data(_) => encoding == 0 || self.version >= VERSION_11,
+            Outgoing::Consumer(_) => self.version >= VERSION_12,
+        }
     }
 
     /// Reserves a slot for a long poll, or returns `None` if all slots are taken.
@@ -202,7 +218,7 @@ impl Connection {
     /// case nothing was sent.
     pub(super) async fn submit(
         &self,
-        request: &Request,
+        request: &Outgoing<'_>,
         (payload, encoding): (Bytes, u8),
         long_poll_slot: Option<OwnedSemaphorePermit>,
     ) -> Option<Submitted> {
@@ -221,9 +237,12 @@ impl Connection {
         // From here on, dropping this future releases the permits.
         let (address, table) = (self.address.clone(), self.table.clone());
         let submitted = Submitted { number, answer, address, table };
-        let parts = match self.accepts_encodings() {
-            true => [head_as(VERSION_11, number, &RequestV11::Data { request, encoding }), payload],
-            false => [head(number, request), payload],
+        let parts = match request {
+            Outgoing::Consumer(request) => [head_as(VERSION_12, number, request), payload],
+            Outgoing::Data(request) if self.version >= VERSION_11 => {
+                [head_as(VERSION_11, number, &RequestV11::Data { request, encoding }), payload]
+            }
+            Outgoing::Data(request) => [head(number, request), payload],
         };
         // The queue may be full of abandoned requests, so this can wait.
         if self.outgoing.send(parts).await.is_err() {
@@ -379,10 +398,7 @@ async fn read_answers(
                 listed.add_advertised(addresses);
                 continue;
             }
-            let (number, ResponseV11::Data { response, formats }, bytes) = split_response(frame)?
-            else {
-                return Err(WireError::Unexpected { expected: "a response" });
-            };
+            let (number, response, Payload { bytes, formats }) = split_answer(frame)?;
             let is_large = bytes.len() >= LARGE_ANSWER_BYTES_MIN;
             if let Some(sender) = table.take(number) {
                 // The send fails if the caller has dropped its future, which is fine.
@@ -400,6 +416,19 @@ async fn read_answers(
         tracing::debug!(%error, "a data connection ended while receiving");
     }
     table.end();
+}
+
+fn split_answer(frame: Bytes) -> Result<(u64, Reply, Payload), WireError> {
+    if frame.first() == Some(&VERSION_12) {
+        let (number, response, bytes) = split_as(VERSION_12, frame)?;
+        return Ok((number, Reply::Consumer(response), Payload { bytes, formats: Vec::new() }));
+    }
+    match split_response(frame)? {
+        (number, ResponseV11::Data { response, formats }, bytes) => {
+            Ok((number, response.into(), Payload { bytes, formats }))
+        }
+        _ => Err(WireError::Unexpected { expected: "a response" }),
+    }
 }
 
 /// Distinguishes a dead node from one that has nothing to send yet, as during a long poll.

@@ -8,17 +8,20 @@ use tokio::time::Instant;
 
 use super::call::{Call, find_stream};
 use super::config::DataClientConfig;
-use super::connection::{Answer, Submitted};
+use super::connection::{Answer, Outgoing, Submitted};
 use super::error::ClientError;
 use super::nodes::Nodes;
 use super::owners::KnownStream;
 use super::retry::{self, Repeat};
 use crate::admin::AdminClient;
+use crate::state::StreamRole;
 use crate::wire::WireError;
+use crate::wire::consumers::{ConsumerCall, ConsumerRequest, ConsumerResponse};
 use crate::wire::data::{
     AppendRequest, Appended, DataError, Durability, Producer, ReadRequest, Request, Response,
     Watermarks,
 };
+use crate::wire::encoded::Reply;
 use crate::wire::records::{ReceivedBatch, RecordBatch};
 use crate::wire::session::{PartitionKey, StreamOwners};
 
@@ -259,10 +262,12 @@ impl DataClient {
             // A retry waits only for the remaining time.
             let left = until.saturating_duration_since(Instant::now());
             let wait_ms = u32::try_from(left.as_millis()).unwrap_or(u32::MAX);
-            Request::Read(ReadRequest { partition, from, bytes_max, wait_ms })
+            Outgoing::Data(Request::Read(ReadRequest { partition, from, bytes_max, wait_ms }))
         };
         let (response, payload) = self.ask(stream, partition, make, wait).await?;
-        let Response::Read(answer) = response else { return Err(unexpected("a read answer")) };
+        let Reply::Data(Response::Read(answer)) = response else {
+            return Err(unexpected("a read answer"));
+        };
         let outcome = ReadOutcome {
             batches: ReceivedBatch::cut_encoded(&answer.batches, &payload.formats, payload.bytes)?,
             next_offset: answer.next_offset,
@@ -294,9 +299,10 @@ impl DataClient {
         stream: &str,
         partition: u32,
     ) -> Result<Watermarks, ClientError> {
-        let answer = self.ask(stream, partition, Request::Watermarks, Duration::ZERO).await?;
+        let make = |key| Outgoing::Data(Request::Watermarks(key));
+        let answer = self.ask(stream, partition, make, Duration::ZERO).await?;
         match answer.0 {
-            Response::Watermarks(watermarks) => Ok(watermarks),
+            Reply::Data(Response::Watermarks(watermarks)) => Ok(watermarks),
             _ => Err(unexpected("watermarks")),
         }
     }
@@ -358,6 +364,15 @@ impl DataClient {
         Ok(Some(self.nodes.partitions(stream)).filter(|partitions| *partitions > 0))
     }
 
+    /// Returns whether a stream is a queue.
+    ///
+    /// # Errors
+    ///
+    /// As for [`owners`](Self::owners).
+    pub async fn is_queue(&self, stream: &str) -> Result<bool, ClientError> {
+        Ok(StreamRole::of(self.known_stream_id(stream).await?) == StreamRole::Queue)
+    }
+
     /// Asks the node at `address` for the owners of a stream's partitions, without caching them.
     pub(crate) async fn ask_owners_of(
         &self,
@@ -365,6 +380,60 @@ impl DataClient {
         stream: &str,
     ) -> Result<StreamOwners, ClientError> {
         self.nodes.ask_owners(address, stream).await
+    }
+
+    /// Returns the uuid of a stream that this client has looked up.
+    pub(crate) fn stream_id(&self, stream: &str) -> Option<u128> {
+        self.nodes.stream_id(stream)
+    }
+
+    /// Returns the uuid of a stream, and looks it up if necessary.
+    pub(super) async fn known_stream_id(&self, stream: &str) -> Result<u128, ClientError> {
+        match self.stream_id(stream) {
+            Some(id) => Ok(id),
+            None => Ok(self.owners(stream).await?.stream),
+        }
+    }
+
+    /// Returns whether one lookup finds the stream. It does not wait for a new stream to appear.
+    pub(super) async fn has_stream(&self, stream: &str) -> bool {
+        self.stream_id(stream).is_some()
+            || self
+                .nodes
+                .search(stream, |_known| true)
+                .await
+                .is_ok_and(|_| self.nodes.knows(stream))
+    }
+
+    /// Looks up a stream's partitions. Without a voter, only those that a node serves are known.
+    pub(super) async fn partition_indexes(&self, stream: &str) -> Result<Vec<u32>, ClientError> {
+        let known = match self.owners(stream).await {
+            Err(
+                error @ (ClientError::UnknownStream { .. } | ClientError::StreamReplaced { .. }),
+            ) => return Err(error),
+            // During a failover without voters, no node may know the stream.
+            found => found.or_else(|error| self.nodes.stream(stream).ok_or(error))?,
+        };
+        Ok(match known.partitions {
+            0 => known.owners.iter().map(|owner| owner.index).collect(),
+            count => (0..count).collect(),
+        })
+    }
+
+    /// Makes a call on a queue or on consumer groups, with retries. `wait` is the time that the
+    /// node may take for a long poll.
+    pub(super) async fn consume(
+        &self,
+        stream: &str,
+        partition: u32,
+        call: &ConsumerCall,
+        wait: Duration,
+    ) -> Result<(ConsumerResponse, Bytes), ClientError> {
+        let make = |partition| Outgoing::Consumer(ConsumerRequest { partition, call });
+        match self.ask(stream, partition, make, wait).await? {
+            (Reply::Consumer(response), payload) => Ok((response, payload.bytes)),
+            (Reply::Data(_), _) => Err(unexpected("the result of a consumer's call")),
+        }
     }
 
     fn call<'c>(
@@ -389,11 +458,11 @@ impl DataClient {
     }
 
     /// Sends an idempotent request, with retries, and returns its response.
-    async fn ask(
+    async fn ask<'r>(
         &self,
         stream: &str,
         partition: u32,
-        make: impl Fn(PartitionKey) -> Request,
+        make: impl Fn(PartitionKey) -> Outgoing<'r>,
         wait: Duration,
     ) -> Result<Answer, ClientError> {
         let mut call = self.call(stream, partition, Repeat::Idempotent, wait, Instant::now());
@@ -402,7 +471,7 @@ impl DataClient {
             let again = async {
                 let submitted = call.send(&make, (Bytes::new(), 0)).await?;
                 let last = match call.answer(submitted).await {
-                    Ok((Response::Failed(error), _)) => ClientError::Data(error),
+                    Ok((Reply::Data(Response::Failed(error)), _)) => ClientError::Data(error),
                     Ok(answer) => return Ok(Some(answer)),
                     Err(error) => error,
                 };
@@ -493,8 +562,8 @@ impl PendingAppend {
 
 fn acknowledgement(answer: Result<Answer, ClientError>) -> Result<Appended, ClientError> {
     match answer?.0 {
-        Response::Appended(appended) => Ok(appended),
-        Response::Failed(error) => Err(error.into()),
+        Reply::Data(Response::Appended(appended)) => Ok(appended),
+        Reply::Data(Response::Failed(error)) => Err(error.into()),
         _ => Err(unexpected("an acknowledgement")),
     }
 }
@@ -503,8 +572,12 @@ fn payload_of(batch: &RecordBatch) -> (Bytes, u8) {
     (batch.payload().clone(), batch.encoding().to_byte())
 }
 
-fn append_request(partition: PartitionKey, batch: &RecordBatch, options: AppendOptions) -> Request {
-    Request::Append(AppendRequest {
+fn append_request(
+    partition: PartitionKey,
+    batch: &RecordBatch,
+    options: AppendOptions,
+) -> Outgoing<'static> {
+    Outgoing::Data(Request::Append(AppendRequest {
         partition,
         records: batch.records(),
         payload_crc: batch.payload_crc(),
@@ -513,10 +586,10 @@ fn append_request(partition: PartitionKey, batch: &RecordBatch, options: AppendO
         client_time_us: options.client_time_us,
         producer: options.producer,
         is_first_try: options.is_first_try,
-    })
+    }))
 }
 
-fn unexpected(expected: &'static str) -> ClientError {
+pub(super) fn unexpected(expected: &'static str) -> ClientError {
     WireError::Unexpected { expected }.into()
 }
 

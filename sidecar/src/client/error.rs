@@ -82,10 +82,18 @@ pub enum ClientError {
     #[error(transparent)]
     Batch(#[from] BatchError),
     /// The owner runs a release that stores only plain batches. Nothing was sent.
-    #[error("{address} is too old for keys, headers, compression and opaque batches; upgrade it")]
+    #[error(
+        "{address} is too old for keys, headers, compression, opaque batches, queues or consumer groups; upgrade it"
+    )]
     NodeTooOld {
         /// The owner's address.
         address: String,
+    },
+    /// These receipts no longer hold a lock. The call took effect for all other receipts.
+    #[error("{}", palisade_engine::queue::QueueError::Stale { receipts: receipts.clone() })]
+    StaleReceipts {
+        /// The stale receipts. One is also stale if an earlier attempt of this call has settled it.
+        receipts: Vec<palisade_engine::queue::Receipt>,
     },
     /// The node refused the request. Nothing was written, unless the variant says otherwise.
     #[error(transparent)]

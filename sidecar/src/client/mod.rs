@@ -1,7 +1,8 @@
 //! The data client, which appends to and reads from partitions over TCP.
 //!
 //! [`DataClient`] routes each request to the partition's owner. [`ProducerClient`] adds idempotent
-//! appends, and [`BatchingProducer`] collects single records into batches. All run on tokio, bound
+//! appends, and [`BatchingProducer`] collects single records into batches. [`QueueClient`]
+//! consumes a queue, and [`GroupClient`] stores how far a log has been read. All run on tokio, bound
 //! the requests in flight, and retry only when that is safe.
 
 mod activity;
@@ -12,14 +13,20 @@ mod connection;
 mod data_client;
 mod error;
 mod frames;
+mod group_client;
 mod node_list;
 mod nodes;
 mod owners;
 mod pipeline;
 mod producer_client;
+mod queue_client;
+mod queue_record;
+mod redrive;
 mod retry;
 mod shared_attempt;
 
+#[doc(inline)]
+pub use crate::wire::consumers::{GroupPosition, QueueCounts};
 #[doc(inline)]
 pub use crate::wire::data::{Appended, BatchHead, DataError, Durability, Producer, Watermarks};
 #[doc(inline)]
@@ -30,9 +37,14 @@ pub use batching::{BatchingOptions, BatchingProducer, Delivery};
 pub use config::DataClientConfig;
 pub use data_client::{AppendOptions, DataClient, PendingAppend, ReadOutcome, partition_of};
 pub use error::ClientError;
+pub use group_client::{GroupClient, GroupMember};
+#[doc(no_inline)]
+pub use palisade_engine::queue::{DELAY_HEADER, Receipt, Settlement};
 #[doc(no_inline)]
 pub use palisade_engine::{Compression, Record, RecordLayout, WallTime, error::BatchError};
 pub use producer_client::ProducerClient;
+pub use queue_client::{QueueClient, QueueStatus};
+pub use queue_record::QueueRecord;
 
 #[cfg(test)]
 #[path = "client_tests.rs"]

@@ -11,13 +11,14 @@ use tokio::sync::{Notify, OwnedSemaphorePermit};
 use tokio::time::timeout;
 
 use super::config::DataClientConfig;
-use super::connection::{Connection, Limits};
+use super::connection::{Connection, Limits, Outgoing};
 use super::error::ClientError;
 use super::node_list::NodeList;
 use super::owners::{KnownStream, STREAMS_MAX};
 use super::shared_attempt::SharedAttempt;
 use crate::wire::WireError;
 use crate::wire::data::{DataError, Request, Response};
+use crate::wire::encoded::Reply;
 use crate::wire::hello::Hello;
 use crate::wire::session::{PartitionKey, StreamOwners};
 
@@ -101,6 +102,10 @@ impl Nodes {
     /// Returns whether a node has ever answered about a stream.
     pub(super) fn knows(&self, stream: &str) -> bool {
         lock(&self.known).streams.contains_key(stream)
+    }
+
+    pub(super) fn stream_id(&self, stream: &str) -> Option<u128> {
+        lock(&self.known).streams.get(stream).map(|known| known.stream).filter(|id| *id != 0)
     }
 
     /// Returns a stream's partition count, or 0 if it is unknown.
@@ -299,15 +304,15 @@ impl Nodes {
     ) -> Result<StreamOwners, ClientError> {
         // This key belongs to the first shard.
         let connection = self.connection(address, PartitionKey { stream: 0, index: 0 }).await?;
-        let request = Request::Owners { stream: stream.to_owned() };
+        let request = Outgoing::Data(Request::Owners { stream: stream.to_owned() });
         let submitted = connection.submit(&request, (Bytes::new(), 0), None).await;
         let mut submitted = submitted.ok_or_else(closed)?;
         match timeout(self.config.connect_wait, submitted.answer()).await {
-            Ok(Ok((Response::Owners(owners), _))) => Ok(owners),
-            Ok(Ok((Response::Failed(DataError::UnknownStream { .. }), _))) => {
+            Ok(Ok((Reply::Data(Response::Owners(owners)), _))) => Ok(owners),
+            Ok(Ok((Reply::Data(Response::Failed(DataError::UnknownStream { .. })), _))) => {
                 Err(ClientError::UnknownStream { stream: stream.to_owned() })
             }
-            Ok(Ok((Response::Failed(error), _))) => Err(error.into()),
+            Ok(Ok((Reply::Data(Response::Failed(error)), _))) => Err(error.into()),
             Ok(Ok(_)) => Err(WireError::Unexpected { expected: "owners" }.into()),
             Ok(Err(error)) => Err(error),
             Err(_elapsed) => Err(submitted.unknown()),

@@ -13,7 +13,7 @@ use uuid::Uuid;
 use super::addresses::Reached;
 use super::history::History;
 use super::types::{RaftId, TypeConfig};
-use crate::state::{Proposal, StorageId};
+use crate::state::{Creation, Proposal, StorageId};
 use crate::status::{Answer, LeaderLoad, VoterRequest};
 
 /// The first bytes of a connection between voters.
@@ -114,6 +114,11 @@ pub(crate) enum Request {
     },
     /// Replaces [`Request::Ping`] since version 7.
     Inquire(PeerReport),
+    /// Like [`Request::Propose`]. It is sent only if every voter reads metadata layout 5.
+    Create {
+        creation: Creation,
+        deadline_ms: u64,
+    },
 }
 
 /// The response to a [`Request`].

@@ -170,7 +170,11 @@ async fn answer_to(voter: &Arc<VoterContext>, caller: &Caller, request: Request)
         Request::Snapshot(rpc) => Response::Snapshot(voter.node.raft().install_snapshot(rpc).await),
         Request::Propose { proposal, deadline_ms } => {
             let deadline = Duration::from_millis(deadline_ms);
-            Response::Propose(voter.propose_forwarded(proposal, deadline).await)
+            Response::Propose(voter.propose_forwarded(proposal.into(), deadline).await)
+        }
+        Request::Create { creation, deadline_ms } => {
+            let deadline = Duration::from_millis(deadline_ms);
+            Response::Propose(voter.propose_forwarded(creation.into(), deadline).await)
         }
         Request::Ping(report) => {
             voter.note_report(&report);

@@ -13,8 +13,8 @@ use super::proposer::LeaderRequest;
 use super::session_queue::SessionConnection;
 use super::start;
 use crate::state::{
-    AnyProposal, Command, DIRECTORIES_LAYOUT, DirectoryCommand, NEWEST_LAYOUT, NodeId, OperationId,
-    Outcome, Proposal, View,
+    AnyProposal, Command, Creation, DIRECTORIES_LAYOUT, DirectoryCommand, LABELS_LAYOUT, NodeId,
+    OperationId, Outcome, Proposal, View,
 };
 use crate::status::{
     Answer, Confirmed, DataLoad, NotLeading, QuorumStatus, VoterHint, VoterRequest,
@@ -184,6 +184,11 @@ impl MetadataRole {
         self.voter.propose_in(term, AnyProposal::Directory(command), deadline).await
     }
 
+    /// Creates a queue or the stream for consumer groups. See [`propose_as`](Self::propose_as).
+    pub(crate) async fn propose_creation(&self, creation: Creation, deadline: Duration) -> Answer {
+        self.voter.propose_creation(creation, deadline).await
+    }
+
     /// Returns whether the metadata may track data directories, which requires that every member
     /// can read layout 3.
     pub(crate) fn tracks_directories(&self) -> bool {
@@ -193,7 +198,7 @@ impl MetadataRole {
     /// Returns whether the metadata may store labels, which requires that every member can read
     /// layout 4.
     pub(crate) fn stores_labels(&self) -> bool {
-        self.view().layout().max(self.layout_read_by_all()) >= NEWEST_LAYOUT
+        self.view().layout().max(self.layout_read_by_all()) >= LABELS_LAYOUT
     }
 
     /// Returns the newest metadata layout that every voter and learner can read. An unreachable

@@ -11,7 +11,10 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use super::context::{Route, VoterContext, millis};
 use super::proposal_queue::{ProposalBatches, PushError, Reply};
 use crate::raft::{Change, ProposeAnswer, RaftId, Request, Response, VoterNode};
-use crate::state::{AnyProposal, Command, OperationId, Outcome, Proposal, Refusal, encode};
+use crate::state::{
+    AnyProposal, Command, Creation, DirectoryCommand, NEWEST_LAYOUT, OperationId, Outcome,
+    Proposal, Refusal, encode,
+};
 use crate::status::{Answer, VoterRequest};
 
 /// The maximum encoded size of one command.
@@ -35,6 +38,7 @@ pub(crate) enum Attempt {
 #[derive(Debug)]
 pub(crate) enum LeaderRequest {
     Proposal { proposal: Proposal, bytes: usize },
+    Creation { creation: Creation, bytes: usize },
     Voters(VoterRequest),
 }
 
@@ -42,6 +46,7 @@ impl LeaderRequest {
     fn operation(&self) -> OperationId {
         match self {
             LeaderRequest::Proposal { proposal, .. } => proposal.operation,
+            LeaderRequest::Creation { creation, .. } => creation.operation,
             LeaderRequest::Voters(request) => request.operation,
         }
     }
@@ -50,6 +55,7 @@ impl LeaderRequest {
     fn repeats_safely(&self) -> bool {
         match self {
             LeaderRequest::Proposal { proposal, .. } => proposal.repeats_safely(),
+            LeaderRequest::Creation { .. } => true,
             // A membership change that is already in effect is not applied again.
             LeaderRequest::Voters(_) => true,
         }
@@ -59,9 +65,10 @@ impl LeaderRequest {
     /// A refusal does not if it came from before the log, or from the current membership.
     fn is_conclusive(&self, answer: &Answer) -> bool {
         match (self, answer) {
-            (LeaderRequest::Proposal { .. }, Answer::Refused { retry_after, .. }) => {
-                retry_after.is_zero()
-            }
+            (
+                LeaderRequest::Proposal { .. } | LeaderRequest::Creation { .. },
+                Answer::Refused { retry_after, .. },
+            ) => retry_after.is_zero(),
             (LeaderRequest::Voters(_), Answer::Refused { .. }) => false,
             _ => true,
         }
@@ -71,6 +78,9 @@ impl LeaderRequest {
         match self {
             LeaderRequest::Proposal { proposal, .. } => {
                 Request::Propose { proposal: proposal.clone(), deadline_ms }
+            }
+            LeaderRequest::Creation { creation, .. } => {
+                Request::Create { creation: creation.clone(), deadline_ms }
             }
             LeaderRequest::Voters(request) => {
                 Request::ChangeVoters { request: request.clone(), deadline_ms }
@@ -84,6 +94,21 @@ impl VoterContext {
     pub(crate) async fn propose(&self, proposal: Proposal, deadline: Duration) -> Answer {
         match self.checked_size(&proposal) {
             Ok(bytes) => self.submit(LeaderRequest::Proposal { proposal, bytes }, deadline).await,
+            Err(refused) => refused,
+        }
+    }
+
+    /// Proposes a creation from any voter, if every voter can read it.
+    pub(crate) async fn propose_creation(&self, creation: Creation, deadline: Duration) -> Answer {
+        if self.node.view().layout().max(self.layout_read_by_all()) < NEWEST_LAYOUT {
+            return self.refuse(match self.route() {
+                Route::NoMajority => Refusal::NoMajority,
+                Route::NoLeader => Refusal::NoLeader,
+                _ => Refusal::VotersTooOld,
+            });
+        }
+        match self.checked_size(&creation) {
+            Ok(bytes) => self.submit(LeaderRequest::Creation { creation, bytes }, deadline).await,
             Err(refused) => refused,
         }
     }
@@ -139,6 +164,9 @@ impl VoterContext {
             (_, LeaderRequest::Proposal { proposal, bytes }) => {
                 self.propose_here(proposal.clone(), *bytes, until).await
             }
+            (_, LeaderRequest::Creation { creation, bytes }) => {
+                self.propose_here(creation.clone(), *bytes, until).await
+            }
             (_, LeaderRequest::Voters(request)) => self.change_voters(request, until).await,
         }
     }
@@ -146,11 +174,11 @@ impl VoterContext {
     /// Handles a proposal that another voter has forwarded. It is not forwarded again.
     pub(crate) async fn propose_forwarded(
         &self,
-        proposal: Proposal,
+        proposal: AnyProposal,
         deadline: Duration,
     ) -> ProposeAnswer {
         let until = Instant::now() + deadline.min(DEADLINE_MAX);
-        let operation_id = proposal.operation;
+        let operation_id = operation_of(&proposal);
         let bytes = encode(&proposal).len();
         if self.leading_term().is_none() {
             return ProposeAnswer::NotLeading;
@@ -256,11 +284,12 @@ impl VoterContext {
     }
 }
 
-/// Returns the operation id for an answer. Directory commands have none, because they are never
-/// retried.
+/// Returns the operation id for an answer. Most directory commands have none, because they are
+/// never retried.
 fn operation_of(proposal: &AnyProposal) -> OperationId {
     match proposal {
         AnyProposal::Public(proposal) => proposal.operation,
+        AnyProposal::Directory(DirectoryCommand::Create(creation)) => creation.operation,
         AnyProposal::Directory(_) => OperationId(uuid::Uuid::nil()),
     }
 }

@@ -8,14 +8,14 @@ use tokio::net::TcpStream;
 
 use super::server::SessionContext;
 use crate::state::{NodeId, View};
-use crate::wire::frame::{read_frame, within};
+use crate::wire::frame::{read_frame, send_encoded, within};
 use crate::wire::hello::Hello;
 use crate::wire::session::health::{
     HealthAnswer, HealthReport, LookupAnswerV10, LookupV10, REPORT_BYTES_MAX, from_json, to_json,
 };
 use crate::wire::session::{Lookup, LookupAnswer, MetadataPoint, PartitionOwner, StreamOwners};
-use crate::wire::version::{VERSION_11, Versioned};
-use crate::wire::{WireError, decode_as};
+use crate::wire::version::{VERSION_11, VERSION_12, Versioned};
+use crate::wire::{WireError, decode_as, encode_as};
 
 /// An idle connection is closed after this time. The node opens another for its next request.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -59,6 +59,10 @@ async fn answer(
     }
     if frame.first() == Some(&VERSION_11) {
         return super::routes::serve(context, stream, decode_as(VERSION_11, &frame)?).await;
+    }
+    if frame.first() == Some(&VERSION_12) {
+        let answer = super::consumers::answer(context, decode_as(VERSION_12, &frame)?).await;
+        return send_encoded(stream, &encode_as(VERSION_12, &answer)).await;
     }
     let answer = match Versioned::<Lookup, LookupV10>::decode(&frame)? {
         Versioned::V9(Lookup::Stream { name }) => {

@@ -5,6 +5,7 @@
 
 mod accept;
 mod clock;
+mod consumers;
 mod control;
 mod convert;
 mod election_driver;

@@ -6,7 +6,7 @@
 //! | first | second | layout |
 //! |---|---|---|
 //! | operation id: a length, then 16 bytes | [`Command`] | 2 |
-//! | no id: a length of 0 | [`DirectoryCommand`] | 3 or 4 |
+//! | no id: a length of 0 | [`DirectoryCommand`] | 3 to 5 |
 
 use std::fmt;
 
@@ -17,12 +17,13 @@ use uuid::Uuid;
 use super::command::{Command, Proposal};
 use super::directories::DirectoryCommand;
 use super::id::OperationId;
+use super::queues::Creation;
 
 /// Anything that the leader can propose.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum AnyProposal {
     Public(Proposal),
-    /// Proposed only after every voter can read its layout. It is idempotent, so it needs no id.
+    /// Proposed only after every voter can read its layout. It is idempotent or has its own id.
     Directory(DirectoryCommand),
 }
 
@@ -39,6 +40,12 @@ impl AnyProposal {
 impl From<Proposal> for AnyProposal {
     fn from(proposal: Proposal) -> AnyProposal {
         AnyProposal::Public(proposal)
+    }
+}
+
+impl From<Creation> for AnyProposal {
+    fn from(creation: Creation) -> AnyProposal {
+        AnyProposal::Directory(DirectoryCommand::Create(creation))
     }
 }
 

@@ -3,7 +3,8 @@
 //!
 //! Layout 2 is released, and golden files pin its bytes. Layout 3 only extends it, with a new kind
 //! of log item (`any_proposal.rs`) and a table after the view (`View::encode`). Layout 4 adds one
-//! more command and table, for labels. `version1.rs` reads layout 1.
+//! more command and table, for labels, and layout 5 does so for queues and consumer groups.
+//! `version1.rs` reads layout 1.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -14,8 +15,10 @@ use super::version1;
 pub const STATE_VERSION: u8 = 2;
 /// The layout that tracks data directories.
 pub(crate) const DIRECTORIES_LAYOUT: u8 = 3;
-/// The newest layout that this program reads, which stores labels.
-pub(crate) const NEWEST_LAYOUT: u8 = 4;
+/// The layout that stores labels.
+pub(crate) const LABELS_LAYOUT: u8 = 4;
+/// The newest layout that this program reads, which stores queues and consumer groups.
+pub(crate) const NEWEST_LAYOUT: u8 = 5;
 
 /// A value that is stored on disk, and must therefore be readable in older layouts.
 pub(crate) trait Stored: Serialize + DeserializeOwned {

@@ -9,13 +9,15 @@ use super::command::RegisterNode;
 use super::directory_history::{DirectoryHistory, Stamp};
 use super::id::{NodeId, PartitionId, StorageId};
 use super::labels::LabelChange;
+use super::queues::Creation;
 use super::shared_map::SharedMap;
 use super::view::View;
 
 /// The maximum number of storage ids that are tracked per node.
 const STORAGES_MAX: usize = 16;
 
-/// A command that layout 2 lacks: a change to the record of data directories, or to labels.
+/// A command that layout 2 lacks: a change to the record of data directories or to labels, or
+/// the creation of a queue or of consumer groups.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum DirectoryCommand {
@@ -26,6 +28,8 @@ pub enum DirectoryCommand {
     NoteStamps(Vec<(NodeId, u64, Stamp)>),
     /// Changes labels. Every voter must read layout 4.
     SetLabels(LabelChange),
+    /// Every voter must read layout 5.
+    Create(Creation),
 }
 
 /// The last stamp of each storage id of each node. The most recently used id comes last.

@@ -22,6 +22,9 @@ mod node;
 mod outcome;
 mod placement;
 pub(crate) mod position;
+#[cfg(test)]
+mod queue_tests;
+mod queues;
 mod refusal;
 #[cfg(test)]
 mod replica_tests;
@@ -37,7 +40,7 @@ pub use apply::{
     NODES_MAX, OPERATIONS_MAX, PARTITIONS_MAX, REPLICAS_MAX, Recovery, STREAMS_MAX, TOMBSTONES_MAX,
     VOTERS_MAX,
 };
-pub(crate) use codec::{DIRECTORIES_LAYOUT, NEWEST_LAYOUT, Stored, decode, encode};
+pub(crate) use codec::{DIRECTORIES_LAYOUT, LABELS_LAYOUT, NEWEST_LAYOUT, Stored, decode, encode};
 pub use codec::{DecodeError, STATE_VERSION};
 pub use command::{
     Adopted, AlterStream, Command, CreateStream, ElectOwner, GrowStream, Moved, Proposal,
@@ -57,6 +60,10 @@ pub(crate) use labels::{LabelTarget, Labelled};
 pub use node::{Duty, Node};
 pub use outcome::{Done, Operation, Outcome};
 pub(crate) use placement::replacement;
+#[doc(hidden)]
+pub use queues::Creation;
+pub use queues::{GROUPS_SUFFIX, QueueConfig};
+pub(crate) use queues::{NewStream, StreamRole};
 pub use refusal::Refusal;
 pub(crate) use setting::{ADMISSION, CANARY_INTERVAL, MANUAL};
 pub use setting::{SETTINGS, Setting};

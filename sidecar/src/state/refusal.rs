@@ -75,8 +75,9 @@ pub enum Refusal {
         /// The node's name or id.
         name: String,
     },
-    /// Queue streams are not supported.
-    #[error("the engine does not serve queues yet")]
+    /// [`Command::CreateStream`](super::Command::CreateStream) cannot create a queue, because it has
+    /// no queue settings. Use the admin API.
+    #[error("a queue must be created through the admin API")]
     QueueNotServed,
     /// A version 1 log entry asked for more than one replica, which version 1 did not support.
     #[error("{replicas} replicas were requested, but metadata version 1 supports only 1")]
@@ -333,6 +334,24 @@ pub enum Refusal {
         /// The data address of the last incarnation.
         address: String,
     },
+    /// The change breaks a rule of queues or of consumer groups.
+    #[error("{rule}")]
+    BadQueue {
+        /// The rule that was broken.
+        rule: String,
+    },
+    /// A queue's dead-letter stream must exist before the queue.
+    #[error("the dead-letter stream {name:?} does not exist; create it first")]
+    DeadLetterMissing {
+        /// The name of the dead-letter stream.
+        name: String,
+    },
+    /// Not every voter is known to read the metadata layout that the change needs.
+    #[error(
+        "queues and consumer groups need every voter to run this release; upgrade the voters, and \
+         start or remove those that are down"
+    )]
+    VotersTooOld,
 }
 
 /// Explains why a node cannot be retired, and what to do about it.
@@ -399,6 +418,9 @@ impl Refusal {
             Refusal::NothingLost { .. } => "nothing_lost",
             Refusal::DirectoryBehind { .. } => "directory_behind",
             Refusal::NodeRunning { .. } => "node_running",
+            Refusal::BadQueue { .. } => "bad_queue",
+            Refusal::DeadLetterMissing { .. } => "dead_letter_missing",
+            Refusal::VotersTooOld => "voters_too_old",
         }
     }
 }

@@ -20,7 +20,7 @@ pub const FIRST_EVIDENCE: &str = "first term of a new partition";
 pub enum StreamKind {
     /// Every reader reads all records, by offset.
     Log,
-    /// Each record goes to one reader. The engine does not support this yet, so it is rejected.
+    /// Each record goes to one consumer at a time, until it is acknowledged.
     Queue,
 }
 

@@ -301,6 +301,7 @@ impl From<View> for view::View {
             failed_copies: SharedMap::default(),
             directories: super::directories::Directories::default(),
             labels: None,
+            queues: None,
             derived: view::Derived::default(),
         }
     }

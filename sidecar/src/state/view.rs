@@ -9,7 +9,9 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::apply::Recovery;
-use super::codec::{self, DIRECTORIES_LAYOUT, DecodeError, NEWEST_LAYOUT, STATE_VERSION};
+use super::codec::{
+    self, DIRECTORIES_LAYOUT, DecodeError, LABELS_LAYOUT, NEWEST_LAYOUT, STATE_VERSION,
+};
 use super::copies::CopyFault;
 use super::directories::Directories;
 use super::id::{Epoch, NodeId, OperationId, PartitionId, StorageId};
@@ -17,6 +19,7 @@ use super::labels::{Labelled, Labels};
 use super::name::parse_duration;
 use super::node::Node;
 use super::outcome::Operation;
+use super::queues::QueueConfig;
 use super::setting::{NEVER, OWNERS_RETURN, RETURN_AFTER};
 use super::shared_map::SharedMap;
 use super::stream::{Descriptor, LogPoint, Partition, Policy, ReplicaSet, Stream, StreamSettings};
@@ -58,6 +61,9 @@ pub struct View {
     /// Stored after the directories. `None` until the first change of labels.
     #[serde(skip)]
     pub(super) labels: Option<Labels>,
+    /// Stored after the labels. `None` until the first creation of a queue or of consumer groups.
+    #[serde(skip)]
+    pub(super) queues: Option<SharedMap<Uuid, Arc<QueueConfig>>>,
     #[serde(skip)]
     pub(super) derived: Derived,
 }
@@ -116,7 +122,12 @@ impl View {
         match self.layout() {
             STATE_VERSION => codec::encode(self),
             DIRECTORIES_LAYOUT => codec::encode_as(DIRECTORIES_LAYOUT, &(self, &self.directories)),
-            layout => codec::encode_as(layout, &(self, &self.directories, &self.labels)),
+            LABELS_LAYOUT => {
+                codec::encode_as(LABELS_LAYOUT, &(self, &self.directories, &self.labels))
+            }
+            layout => {
+                codec::encode_as(layout, &(self, &self.directories, &self.labels, &self.queues))
+            }
         }
     }
 
@@ -124,7 +135,8 @@ impl View {
     /// too old for a later one.
     pub(crate) fn layout(&self) -> u8 {
         match (self.labels.is_some(), self.directories.is_empty()) {
-            (true, _) => NEWEST_LAYOUT,
+            _ if self.queues.is_some() => NEWEST_LAYOUT,
+            (true, _) => LABELS_LAYOUT,
             (false, false) => DIRECTORIES_LAYOUT,
             (false, true) => STATE_VERSION,
         }
@@ -135,6 +147,10 @@ impl View {
         self.labels.as_ref()?.of(labelled)
     }
 
+    pub(crate) fn queue_config(&self, stream: Uuid) -> Option<&QueueConfig> {
+        self.queues.as_ref()?.get(&stream).map(Arc::as_ref)
+    }
+
     /// Decodes the output of [`View::encode`] and rebuilds the indexes.
     ///
     /// # Errors
@@ -143,6 +159,10 @@ impl View {
     pub fn decode(bytes: &[u8]) -> Result<View, DecodeError> {
         let mut view: View = match bytes.split_first() {
             Some((&NEWEST_LAYOUT, rest)) => {
+                let (view, directories, labels, queues) = codec::take(rest)?;
+                View { directories, labels, queues, ..view }
+            }
+            Some((&LABELS_LAYOUT, rest)) => {
                 let (view, directories, labels) = codec::take(rest)?;
                 View { directories, labels, ..view }
             }

@@ -5,6 +5,7 @@
 //! share these types without importing each other.
 
 mod answer;
+mod consumers;
 mod finding;
 mod impact;
 mod load;
@@ -13,6 +14,7 @@ mod quorum;
 mod voter_change;
 
 pub use answer::{Answer, Confirmed, NotLeading, VoterHint};
+pub use consumers::{Consumers, GroupSummary, QueueSummary};
 pub use finding::Finding;
 pub use impact::PolicyShape;
 pub(crate) use impact::{MajorityView, describe_impact, partitions_of};

@@ -366,6 +366,57 @@ pub enum DataError {
     /// The node's data port is only for other nodes. Use the protocol of the broker that embeds it.
     #[error("this node does not serve clients on its data port")]
     ClientsRefused,
+    /// A queue call has reached a log stream.
+    #[error("the stream is not a queue; read it with `consume`, or create one with `--kind queue`")]
+    NotAQueue,
+    /// A queue cannot be read by offset, and has no consumer groups.
+    #[error("the stream is not a log; take records from a queue with `queue receive`")]
+    NotALog,
+    /// A receipt comes from another queue.
+    #[error("the receipt {receipt} belongs to another queue; settle it where it was received")]
+    ForeignReceipt {
+        /// The first such receipt.
+        receipt: String,
+    },
+    /// The consumer no longer holds a partition of its group. Stop reading, or join again.
+    #[error(
+        "another consumer has taken over partition {partition}, or the group was reset or deleted"
+    )]
+    GroupFenced {
+        /// The first such partition.
+        partition: u32,
+    },
+    /// The consumer group does not exist.
+    #[error("the stream has no such group")]
+    UnknownGroup,
+    /// A position lies beyond the committed end of its partition.
+    #[error(
+        "offset {offset} is beyond the end of partition {partition}; choose one up to {committed}"
+    )]
+    PositionBeyondEnd {
+        /// The partition.
+        partition: u32,
+        /// The refused offset.
+        offset: u64,
+        /// The committed end.
+        committed: u64,
+    },
+    /// The voters did not create the stream that stores a stream's consumer groups.
+    #[error(
+        "the first consumer group of a stream changes the metadata, which was refused: {reason}"
+    )]
+    GroupsNotCreated {
+        /// The [code](crate::state::Refusal::code) of the voters' refusal.
+        code: String,
+        /// Its description.
+        reason: String,
+    },
+    /// An argument of a call on a queue or a group is invalid, or a limit was reached.
+    #[error("{reason}")]
+    Invalid {
+        /// The rule that was broken.
+        reason: String,
+    },
 }
 
 #[cfg(test)]

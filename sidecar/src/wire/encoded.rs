@@ -6,6 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::WireError;
+use super::consumers::ConsumerResponse;
 use super::data::{Request, Response, split, split_as};
 use super::version::VERSION_11;
 
@@ -26,6 +27,19 @@ pub(crate) enum ResponseV11 {
     Data { response: Response, formats: Vec<BatchFormat> },
     /// The node's number of shards. If the connection could not move, it still serves everything.
     Attached { shards: u32 },
+}
+
+/// A response of any version, without its framing.
+#[derive(Debug)]
+pub(crate) enum Reply {
+    Data(Response),
+    Consumer(ConsumerResponse),
+}
+
+impl From<Response> for Reply {
+    fn from(response: Response) -> Reply {
+        Reply::Data(response)
+    }
 }
 
 /// What version 9 does not say about a batch that was read.

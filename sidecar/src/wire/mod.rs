@@ -3,6 +3,7 @@
 //! A frame's body starts with a version byte. Bytes from the network are validated and never cause
 //! a panic, and lengths are checked before memory is allocated.
 
+pub(crate) mod consumers;
 pub mod data;
 pub(crate) mod directory;
 pub(crate) mod discovery;

@@ -18,8 +18,10 @@ use super::{WIRE_VERSION, WireError, decode_as, encode_as};
 pub(crate) const VERSION_10: u8 = 10;
 /// The version of encoded batches, the choice of a shard, the routing table and labels.
 pub(crate) const VERSION_11: u8 = 11;
+/// The version of queues and consumer groups.
+pub(crate) const VERSION_12: u8 = 12;
 /// The newest version that this build supports.
-pub(crate) const NEWEST_VERSION: u8 = VERSION_11;
+pub(crate) const NEWEST_VERSION: u8 = VERSION_12;
 
 /// A message of either version on one connection.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,7 +7,9 @@ use std::time::Duration;
 use clap::Parser;
 use palisade_engine::replica::rules::Rule as EngineRule;
 use palisade_tests::simulation::mutations::{Mutation, Rule, mutate_abstract, mutate_engine};
-use palisade_tests::simulation::{Coverage, FaultCounts, Outcome, REPLICATED, simulate};
+use palisade_tests::simulation::{
+    Coverage, FaultCounts, Outcome, REPLICATED, simulate, simulate_queues,
+};
 use serde_json::{Value, json};
 
 /// One in this many seeds runs twice, to check that the run is deterministic.
@@ -30,6 +32,9 @@ struct Arguments {
     /// Also disables each protocol rule in turn, and verifies that the checkers report a violation.
     #[arg(long)]
     mutations: bool,
+    /// Runs queues and keyed state in place of logs.
+    #[arg(long, conflicts_with = "copied")]
+    queues: bool,
     /// Prints one JSON object instead of text.
     #[arg(long)]
     json: bool,
@@ -102,6 +107,8 @@ impl Total {
             "fresh_reads": self.reached.fresh_reads,
             "replaced_copies": self.reached.replaced_copies,
             "in_place_bytes": self.reached.in_place_bytes,
+            "redelivered_by_successors": self.reached.redelivered_by_successors,
+            "dead_letters": self.reached.dead_letters,
             "violations": self.failures.len(),
             "failures": failures,
             "replayed": self.replayed,
@@ -119,13 +126,20 @@ impl Total {
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let mut total = Total::default();
+    let run = |seed| {
+        if arguments.queues {
+            simulate_queues(seed, None)
+        } else {
+            simulate(seed, arguments.copied)
+        }
+    };
     for seed in
         (arguments.first_seed..).take(usize::try_from(arguments.seeds).unwrap_or(usize::MAX))
     {
-        let outcome = simulate(seed, arguments.copied);
+        let outcome = run(seed);
         if seed.is_multiple_of(REPLAYED_ONE_OF) {
             total.replayed += 1;
-            if simulate(seed, arguments.copied).fingerprint != outcome.fingerprint {
+            if run(seed).fingerprint != outcome.fingerprint {
                 total.differed.push(seed);
             }
         }

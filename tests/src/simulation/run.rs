@@ -21,13 +21,13 @@ use super::history::{Event, History, Log, ReadKind};
 use super::trace;
 use super::world::{Cluster, KnownLog};
 
-const NODES: u8 = 3;
+pub(super) const NODES: u8 = 3;
 
 /// The default number of partitions that are replicated on every node.
 pub const REPLICATED: u32 = 4;
 
 /// The streams that get those partitions in turn.
-const REPLICATED_STREAMS: [(&str, Policy); 3] = [
+pub(super) const REPLICATED_STREAMS: [(&str, Policy); 3] = [
     ("copied-electing", Policy::SelfElect),
     ("copied-closed", Policy::FailClosed),
     ("copied-settled", Policy::ServeSettled),
@@ -40,7 +40,7 @@ const FAULTS: std::ops::Range<u32> = 15..45;
 const FAULT_INTERVAL_MS: std::ops::Range<u64> = 5..900;
 
 /// After all faults end, clients must get their responses within this time.
-const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
+pub(super) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// How often the metadata checks leases. Every few ticks it also pushes to all nodes.
 const METADATA_TICK: Duration = Duration::from_millis(100);
@@ -80,6 +80,10 @@ pub struct Coverage {
     pub replaced_copies: usize,
     /// The bytes of packs that were bulk files, in the engines that run at the end.
     pub in_place_bytes: u64,
+    /// Records of a queue that more than one owner has delivered.
+    pub redelivered_by_successors: usize,
+    /// Records of a queue that were forwarded as dead letters.
+    pub dead_letters: usize,
 }
 
 impl Coverage {
@@ -89,6 +93,8 @@ impl Coverage {
         self.fresh_reads += other.fresh_reads;
         self.replaced_copies += other.replaced_copies;
         self.in_place_bytes += other.in_place_bytes;
+        self.redelivered_by_successors += other.redelivered_by_successors;
+        self.dead_letters += other.dead_letters;
     }
 
     fn of(cluster: &Cluster, history: &History) -> Coverage {
@@ -114,7 +120,13 @@ impl Coverage {
         let replaced_copies = members.filter(|(_, storage)| is_replaced(storage)).count();
         let engines = cluster.nodes.iter().filter_map(|node| node.running());
         let in_place_bytes = engines.map(|it| it.engine.pack_metrics()[0].in_place_bytes).sum();
-        Coverage { self_elections: elected.len(), fresh_reads, replaced_copies, in_place_bytes }
+        Coverage {
+            self_elections: elected.len(),
+            fresh_reads,
+            replaced_copies,
+            in_place_bytes,
+            ..Coverage::default()
+        }
     }
 }
 
@@ -122,7 +134,11 @@ impl Coverage {
 /// in the code under test counts as a failure.
 #[must_use]
 pub fn simulate(seed: u64, copied: u32) -> Outcome {
-    catch_unwind(AssertUnwindSafe(|| run(seed, copied))).unwrap_or_else(|panic| {
+    catching_panics(seed, || run(seed, copied))
+}
+
+pub(super) fn catching_panics(seed: u64, run: impl FnOnce() -> Outcome) -> Outcome {
+    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
         let what = panic.downcast_ref::<String>().cloned();
         let what = what.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
         let what = what.unwrap_or_else(|| "a panic without a message".to_owned());
@@ -134,16 +150,8 @@ fn run(seed: u64, copied: u32) -> Outcome {
     let runtime = SimulatedRuntime::new(seed);
     let cluster = Cluster::new(&runtime, NODES);
     let random = runtime.fork_random();
-    let (counts, backups) = (FaultCounts::default(), Backups::default());
-    let mut faults =
-        Faults { runtime: &runtime, cluster: cluster.clone(), random, counts, backups };
     start(&runtime, &cluster, copied);
-    for _ in 0..faults.random.u32(FAULTS) {
-        runtime.run_for(Duration::from_millis(faults.random.u64(FAULT_INTERVAL_MS)));
-        faults.inject();
-    }
-    runtime.run_for(Duration::from_millis(faults.random.u64(FAULT_INTERVAL_MS)));
-    faults.heal_all();
+    let faults = inject_faults(&runtime, &cluster, random);
     settle(&runtime, &cluster);
     let history = cluster.take_history();
     let violations = checkers::check(&history);
@@ -151,11 +159,28 @@ fn run(seed: u64, copied: u32) -> Outcome {
         seed,
         virtual_time: runtime.now(),
         operations: cluster.operations.get(),
-        faults: faults.counts,
+        faults,
         reached: Coverage::of(&cluster, &history),
         failures: violations.iter().map(|violation| failure(&history, violation)).collect(),
         fingerprint: runtime.fingerprint() ^ history.fingerprint(),
     }
+}
+
+/// Injects the faults of one run, and then heals them all.
+pub(super) fn inject_faults(
+    runtime: &SimulatedRuntime,
+    cluster: &Rc<Cluster>,
+    random: fastrand::Rng,
+) -> FaultCounts {
+    let (counts, backups) = (FaultCounts::default(), Backups::default());
+    let mut faults = Faults { runtime, cluster: cluster.clone(), random, counts, backups };
+    for _ in 0..faults.random.u32(FAULTS) {
+        runtime.run_for(Duration::from_millis(faults.random.u64(FAULT_INTERVAL_MS)));
+        faults.inject();
+    }
+    runtime.run_for(Duration::from_millis(faults.random.u64(FAULT_INTERVAL_MS)));
+    faults.heal_all();
+    faults.counts
 }
 
 fn failure(history: &History, violation: &Violation) -> (String, Vec<String>) {
@@ -164,24 +189,15 @@ fn failure(history: &History, violation: &Violation) -> (String, Vec<String>) {
 
 /// Starts the nodes, creates the streams, and spawns the clients.
 fn start(runtime: &SimulatedRuntime, cluster: &Rc<Cluster>, copied: u32) {
-    spawn_metadata(cluster);
     let create = |name, partitions, policy, replicas| {
         let is_created = cluster.create_stream(name, partitions, policy, replicas);
         assert!(is_created, "no fault has been injected yet");
     };
-    // Start the nodes in sequence, so that each node's id equals its number.
-    for (number, node) in (1..).zip(&cluster.nodes) {
-        if number == NODES {
-            // Create these before the last node starts. It then holds no sole replica and can be
-            // wiped.
-            create("closed", 2, Policy::FailClosed, 1);
-            create("settled", 2, Policy::ServeSettled, 1);
-        }
-        node.start(cluster);
-        while node.running().is_none() {
-            runtime.run_for(POLL_INTERVAL);
-        }
-    }
+    start_nodes(runtime, cluster, || {
+        // The last node then holds no sole replica, and can be wiped.
+        create("closed", 2, Policy::FailClosed, 1);
+        create("settled", 2, Policy::ServeSettled, 1);
+    });
     for (turn, (name, policy)) in (0..copied).zip(REPLICATED_STREAMS) {
         create(name, (copied - turn).div_ceil(3), policy, NODES);
     }
@@ -195,6 +211,24 @@ fn start(runtime: &SimulatedRuntime, cluster: &Rc<Cluster>, copied: u32) {
             spawn_producer(cluster, known.log, client, deduplication);
         }
         spawn_readers(cluster, known);
+    }
+}
+
+/// Starts the metadata and the nodes, in sequence so that each node's id equals its number.
+pub(super) fn start_nodes(
+    runtime: &SimulatedRuntime,
+    cluster: &Rc<Cluster>,
+    before_last: impl Fn(),
+) {
+    spawn_metadata(cluster);
+    for (number, node) in (1..).zip(&cluster.nodes) {
+        if number == NODES {
+            before_last();
+        }
+        node.start(cluster);
+        while node.running().is_none() {
+            runtime.run_for(POLL_INTERVAL);
+        }
     }
 }
 

@@ -5,6 +5,7 @@
 //! `AdminChange` and calls [`submit_and_print`].
 
 mod config;
+mod consumers_page;
 mod node;
 mod op;
 mod partition;

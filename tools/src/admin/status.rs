@@ -4,9 +4,10 @@
 use std::io::{IsTerminal, Write as _, stdout};
 use std::time::Duration;
 
-use palisade_sidecar::admin::StatusReport;
+use palisade_sidecar::admin::ClusterStatus;
 use tokio::time::{Instant, sleep_until};
 
+use super::consumers_page::consumers_page;
 use super::status_page::page;
 use super::watch_page::{WatchPage, redraw};
 use super::{classify, client, show, terminal_size};
@@ -20,9 +21,10 @@ const SIZE_UNKNOWN: (u16, u16) = (80, 24);
 
 pub(crate) async fn run(args: &StatusArgs, json: bool) -> anyhow::Result<Outcome> {
     if !args.watch {
-        let status = client(&args.admin).status(args.admin.deadline).await.map_err(classify)?;
+        let status =
+            client(&args.admin).cluster_status(args.admin.deadline).await.map_err(classify)?;
         let is_terminal = stdout().is_terminal();
-        return show(&status, json, |status| page(status, is_terminal));
+        return show(&status, json, |status| whole_page(status, is_terminal));
     }
     tokio::select! {
         outcome = watch(args, json) => outcome,
@@ -38,9 +40,9 @@ async fn watch(args: &StatusArgs, json: bool) -> anyhow::Result<Outcome> {
     let client = client(&args.admin);
     loop {
         let next = Instant::now() + WATCH_EVERY;
-        let text = match &client.status(args.admin.deadline).await {
+        let text = match &client.cluster_status(args.admin.deadline).await {
             Ok(status) if json => line(status)?,
-            Ok(status) => page(status, false),
+            Ok(status) => whole_page(status, false),
             Err(error) if json => {
                 format!(
                     "{}\n",
@@ -93,6 +95,10 @@ fn write(text: &str) -> std::io::Result<()> {
     out.flush()
 }
 
-fn line(status: &StatusReport) -> anyhow::Result<String> {
+fn whole_page(status: &ClusterStatus, is_terminal: bool) -> String {
+    page(&status.report, is_terminal) + &consumers_page(&status.consumers)
+}
+
+fn line(status: &ClusterStatus) -> anyhow::Result<String> {
     Ok(serde_json::to_string(status)? + "\n")
 }

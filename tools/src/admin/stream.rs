@@ -5,12 +5,15 @@ use std::io::{Write as _, stdout};
 use anyhow::Context;
 use comfy_table::Table;
 use comfy_table::presets::UTF8_FULL_CONDENSED;
-use palisade_sidecar::admin::{AdminChange, CreateStreamRequest, PartitionEntry, StreamEntry};
+use palisade_sidecar::admin::{
+    AdminChange, CreateQueueRequest, CreateStreamRequest, PartitionEntry, StreamEntry,
+};
+use palisade_sidecar::state::{OperationId, QueueConfig, StreamKind};
 use serde::de::IntoDeserializer;
 use serde::de::value::{Error as ValueError, StrDeserializer};
 use serde::{Deserialize, Serialize};
 
-use super::{api_name, classify, client, not_found, show, submit_and_print};
+use super::{api_name, classify, client, not_found, print_answer, show, submit_and_print};
 use crate::cli::{
     AdminArgs, StreamCommand, StreamCreateArgs, StreamDeleteArgs, StreamGrowArgs, StreamSetArgs,
     StreamShowArgs,
@@ -42,7 +45,38 @@ async fn create(args: &StreamCreateArgs, json: bool) -> anyhow::Result<Outcome> 
         retention_ms: args.retention_ms.unwrap_or(0),
         ..CreateStreamRequest::default()
     };
-    submit_and_print(AdminChange::CreateStream(request), &args.change, json).await
+    let has_queue_flags = args.visibility.or(args.retry_backoff).is_some()
+        || args.max_deliveries.is_some()
+        || args.dead_letter.is_some();
+    match request.kind {
+        StreamKind::Queue => create_queue(request, args, json).await,
+        StreamKind::Log if has_queue_flags => {
+            let text = "--visibility, --max-deliveries, --retry-backoff and --dead-letter need --kind queue";
+            Err(UsageError(text.to_owned()).into())
+        }
+        StreamKind::Log => {
+            submit_and_print(AdminChange::CreateStream(request), &args.change, json).await
+        }
+    }
+}
+
+async fn create_queue(
+    stream: CreateStreamRequest,
+    args: &StreamCreateArgs,
+    json: bool,
+) -> anyhow::Result<Outcome> {
+    let millis = |time: std::time::Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+    let mut config = QueueConfig::default();
+    config.visibility_ms = args.visibility.map_or(config.visibility_ms, millis);
+    config.max_deliveries = args.max_deliveries.unwrap_or(config.max_deliveries);
+    config.retry_backoff_ms = args.retry_backoff.map_or(config.retry_backoff_ms, millis);
+    config.dead_letter.clone_from(&args.dead_letter);
+    let (change, admin) = (&args.change, &args.change.admin);
+    let operation_id = change.operation_id.map(OperationId);
+    let stream = CreateStreamRequest { dry_run: change.dry_run, operation_id, ..stream };
+    let answer =
+        client(admin).create_queue(&CreateQueueRequest::new(stream, config), admin.deadline).await;
+    print_answer(&answer.map_err(classify)?, json)
 }
 
 async fn list(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {
@@ -50,7 +84,15 @@ async fn list(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {
     show(&streams, json, |streams| {
         let mut table = Table::new();
         table.load_preset(UTF8_FULL_CONDENSED);
-        table.set_header(["stream", "partitions", "replicas", "ack quorum", "policy", "version"]);
+        table.set_header([
+            "stream",
+            "partitions",
+            "replicas",
+            "ack quorum",
+            "policy",
+            "version",
+            "kind",
+        ]);
         for stream in streams {
             table.add_row([
                 stream.name.clone(),
@@ -59,6 +101,7 @@ async fn list(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {
                 stream.ack_quorum.to_string(),
                 api_name(&stream.policy),
                 stream.version.to_string(),
+                api_name(&stream.kind),
             ]);
         }
         format!("{table}\n")

@@ -75,6 +75,9 @@ pub(crate) struct ProduceArgs {
     /// Add a header to every record. Repeat the flag for more.
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_header)]
     pub(crate) header: Vec<(String, String)>,
+    /// Hold the records back for this long. Only a queue accepts this.
+    #[arg(long, value_name = "TIME", value_parser = crate::input::parse_seconds)]
+    pub(crate) delay: Option<Duration>,
     /// Compress each batch.
     #[arg(long, value_enum, default_value = "none")]
     pub(crate) compression: Codec,
@@ -96,6 +99,13 @@ pub(crate) struct ConsumeArgs {
     /// Wait for new records at the end of the stream, like `tail -f`.
     #[arg(long)]
     pub(crate) follow: bool,
+    /// Resume at this consumer group's positions, and commit what has been written out. --from then
+    /// applies only to partitions without a position. An earlier consumer of the group is fenced.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) group: Option<String>,
+    /// Exit after this many records.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) max: Option<u64>,
     /// Read only this partition.
     #[arg(long, value_name = "N")]
     pub(crate) partition: Option<u32>,

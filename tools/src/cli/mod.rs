@@ -3,11 +3,13 @@
 
 mod client;
 mod config;
+mod group;
 mod log;
 mod node;
 mod op;
 mod partition;
 mod processes;
+mod queue;
 mod rebalance;
 mod recover;
 mod status;
@@ -23,6 +25,7 @@ use crate::input::{expand_path_arguments, parse_duration};
 
 pub(crate) use client::{ClientArgs, ConsumeArgs, ProduceArgs, ProducerName};
 pub(crate) use config::{ConfigCommand, ConfigGetArgs, ConfigSetArgs};
+pub(crate) use group::{GroupArgs, GroupCommand, GroupListArgs, GroupResetArgs};
 pub(crate) use log::{
     LogAppendArgs, LogCommand, LogDeleteArgs, LogDirectoryArgs, LogReadArgs, LogRepairArgs,
 };
@@ -30,6 +33,7 @@ pub(crate) use node::{NodeAdminCommand, NodeCommand, NodeDutyArgs, NodeShowArgs}
 pub(crate) use op::{OpCommand, OpShowArgs};
 pub(crate) use partition::{PartitionCommand, PartitionListArgs, PartitionShowArgs};
 pub(crate) use processes::{NodeRunArgs, Profile, SidecarCommand, SidecarRunArgs};
+pub(crate) use queue::{QueueArgs, QueueCommand, QueueReceiveArgs, QueueSettleArgs, QueueWorkArgs};
 pub(crate) use rebalance::RebalanceArgs;
 pub(crate) use recover::{RecoverCommand, SnapshotCommand, SnapshotRestoreArgs};
 pub(crate) use status::StatusArgs;
@@ -119,6 +123,12 @@ pub(crate) enum Command {
     Produce(ProduceArgs),
     /// Write the records of a stream to standard output.
     Consume(ConsumeArgs),
+    /// List, show, reset and delete the consumer groups of `consume --group`.
+    #[command(subcommand)]
+    Group(GroupCommand),
+    /// Receive and acknowledge the records of a queue, or run a command for each.
+    #[command(subcommand)]
+    Queue(QueueCommand),
     /// Look up the outcome of an admin change by its operation ID.
     #[command(subcommand)]
     Op(OpCommand),

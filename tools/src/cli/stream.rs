@@ -1,9 +1,11 @@
 //! The arguments of `palisade stream`.
 
+use std::time::Duration;
+
 use clap::{Args, Subcommand};
 
 use super::{AdminArgs, ChangeArgs};
-use crate::input::{parse_bytes, parse_millis};
+use crate::input::{parse_bytes, parse_duration, parse_millis, parse_seconds};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum StreamCommand {
@@ -45,9 +47,22 @@ pub(crate) struct StreamCreateArgs {
     /// owner fails.
     #[arg(long, default_value = "serve-settled")]
     pub(crate) policy: String,
-    /// The kind of stream. Only `log` is supported; `queue` is reserved.
+    /// `log`: every reader reads all records. `queue`: each record goes to one consumer.
     #[arg(long, default_value = "log")]
     pub(crate) kind: String,
+    /// For a queue: how long a received record stays locked [default: 30s].
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    pub(crate) visibility: Option<Duration>,
+    /// For a queue: after this many deliveries a record is dead [default: 5].
+    #[arg(long, value_name = "N")]
+    pub(crate) max_deliveries: Option<u32>,
+    /// For a queue: the pause before the first retry, which doubles for each later one [default:
+    /// 1s].
+    #[arg(long, value_name = "TIME", value_parser = parse_seconds)]
+    pub(crate) retry_backoff: Option<Duration>,
+    /// For a queue: the stream that receives dead records [default: they stay in the queue].
+    #[arg(long, value_name = "STREAM")]
+    pub(crate) dead_letter: Option<String>,
     /// How much data each partition keeps, for example `10G` [default: no limit].
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
     pub(crate) retention_bytes: Option<u64>,

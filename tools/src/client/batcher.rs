@@ -48,7 +48,7 @@ impl Batcher {
             records_max: args.batch,
             linger: args.producer.is_none().then_some(args.linger),
             key_separator: args.key_separator.clone().map(String::into_bytes),
-            headers: args.header.clone(),
+            headers: args.header.iter().cloned().chain(args.delay.map(delay_header)).collect(),
             compression: args.compression.into(),
         }
     }
@@ -190,4 +190,8 @@ impl Read for Input<'_> {
         }
         Ok(rustix::io::read(&stdin, buffer)?)
     }
+}
+
+fn delay_header(delay: std::time::Duration) -> (String, String) {
+    (palisade_sidecar::client::DELAY_HEADER.to_owned(), delay.as_millis().to_string())
 }

@@ -8,10 +8,11 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use futures_util::future::join_all;
 use palisade_sidecar::client::{ClientError, DataClient, DataError, ReadOutcome, RecordLayout};
-use tokio::sync::mpsc::{Sender, channel};
+use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::time::{Instant, sleep};
 
 use super::framing::Framing;
+use super::positions::Positions;
 use super::start::Start;
 use super::{GROWTH_PAUSE, UNREACHABLE_PAUSE, is_transient};
 use crate::cli::ConsumeArgs;
@@ -36,7 +37,10 @@ type Answer = (u32, u64, Result<ReadOutcome, ClientError>);
 pub(crate) async fn run(args: &ConsumeArgs, json: bool) -> anyhow::Result<Outcome> {
     let client = super::connect(&args.client, &args.stream).await?;
     let read = super::partitions(&client, &args.client, &args.stream, args.partition).await?;
-    let (answers, mut arriving) = channel(READS_WAITING_MAX);
+    if client.is_queue(&args.stream).await.map_err(super::classify)? {
+        return Err(super::classify(DataError::NotALog.into()));
+    }
+    let (answers, arriving) = channel(READS_WAITING_MAX);
     let scan = |partition, from| Scan {
         client: client.clone(),
         stream: args.stream.clone(),
@@ -53,24 +57,50 @@ pub(crate) async fn run(args: &ConsumeArgs, json: bool) -> anyhow::Result<Outcom
     if let (Start::Offset(offset), false) = (args.from, args.follow) {
         check_offset(&client, &args.stream, &read, offset, is_complete).await?;
     }
-    for partition in &read {
-        tokio::spawn(scan(*partition, args.from).run(answers.clone()));
+    let positions = Positions::new(&client, &args.stream, args.group.clone());
+    let starts = positions.join(&read, args.from).await.map_err(super::classify)?;
+    for (partition, from) in read.iter().zip(starts) {
+        tokio::spawn(scan(*partition, from).run(answers.clone()));
     }
     if args.follow && args.partition.is_none() {
         let later = scan(0, if is_complete { Start::Oldest } else { args.from });
-        tokio::spawn(follow_growth(later, read.into_iter().collect(), answers.clone()));
+        tokio::spawn(follow_growth(
+            later,
+            positions.clone(),
+            read.into_iter().collect(),
+            answers.clone(),
+        ));
     }
     drop(answers);
+    write_out(arriving, &positions, args, json).await?;
+    Ok(if is_complete { Outcome::Done } else { Outcome::Unknown })
+}
+
+/// Prints the records as they arrive, and commits each read after it was flushed.
+async fn write_out(
+    mut arriving: Receiver<Answer>,
+    positions: &Positions,
+    args: &ConsumeArgs,
+    json: bool,
+) -> anyhow::Result<()> {
     let mut output = BufWriter::new(std::io::stdout().lock());
-    let framing = Framing::of(args.framed);
-    while let Some((partition, from, answer)) = arriving.recv().await {
+    let (framing, mut left) = (Framing::of(args.framed), args.max.unwrap_or(u64::MAX));
+    while left > 0
+        && let Some((partition, from, answer)) = arriving.recv().await
+    {
         let answer = answer.map_err(super::classify)?;
-        for batch in &answer.batches {
+        let mut end = answer.next_offset;
+        'batches: for batch in &answer.batches {
             let time_us = batch.head().append_time_us;
             let is_opaque = batch.layout() == RecordLayout::Opaque;
             for (offset, record) in
                 batch.full_records().filter(|(offset, _)| *offset >= from || is_opaque)
             {
+                if left == 0 {
+                    end = offset;
+                    break 'batches;
+                }
+                left -= 1;
                 if json {
                     let line = record_to_json(partition, offset, time_us, &record);
                     writeln!(output, "{line}").context("writing a record")?;
@@ -80,8 +110,15 @@ pub(crate) async fn run(args: &ConsumeArgs, json: bool) -> anyhow::Result<Outcom
             }
         }
         output.flush().context("writing records")?;
+        match positions.commit(partition, end).await {
+            // The partition's next read commits again, even if it is empty.
+            Err(error) if args.follow && left > 0 && is_transient(&error) => {
+                eprintln!("the position in partition {partition} was not committed: {error}");
+            }
+            committed => committed.map_err(super::classify)?,
+        }
     }
-    Ok(if is_complete { Outcome::Done } else { Outcome::Unknown })
+    Ok(())
 }
 
 /// Refuses an offset beyond the end of every partition, because it is probably a mistyped time.
@@ -112,14 +149,24 @@ async fn check_offset(
 /// Starts a scan, based on `later`, for each partition that is discovered and is not in `read` yet.
 /// Once a voter has reported the partition count, any further partition is new and is read from its
 /// first record.
-async fn follow_growth(mut later: Scan, mut read: BTreeSet<u32>, answers: Sender<Answer>) {
+async fn follow_growth(
+    mut later: Scan,
+    positions: Positions,
+    mut read: BTreeSet<u32>,
+    answers: Sender<Answer>,
+) {
     while !answers.is_closed() {
         sleep(GROWTH_PAUSE).await;
         // A failed lookup is retried in the next iteration.
         let Ok(known) = later.client.owners(&later.stream).await else { continue };
         let served = known.owners.iter().map(|owner| owner.index);
-        for partition in served.chain(0..known.partitions).filter(|index| read.insert(*index)) {
-            tokio::spawn(Scan { partition, ..later.clone() }.run(answers.clone()));
+        let new: BTreeSet<_> =
+            served.chain(0..known.partitions).filter(|it| !read.contains(it)).collect();
+        let new = Vec::from_iter(new);
+        let Ok(starts) = positions.join(&new, later.from).await else { continue };
+        for (partition, from) in new.into_iter().zip(starts) {
+            read.insert(partition);
+            tokio::spawn(Scan { partition, from, ..later.clone() }.run(answers.clone()));
         }
         if known.partitions > 0 {
             later.from = Start::Oldest;

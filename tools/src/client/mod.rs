@@ -3,8 +3,12 @@
 mod batcher;
 mod consume;
 mod framing;
+mod group;
+mod positions;
 mod produce;
+mod queue;
 mod start;
+mod work;
 
 use std::time::Duration;
 
@@ -17,11 +21,13 @@ use palisade_sidecar::wire::hello::HelloRefusal;
 use tokio::time::{Instant, sleep};
 
 pub(crate) use consume::run as consume;
+pub(crate) use group::run as group;
 pub(crate) use produce::run as produce;
+pub(crate) use queue::run as queue;
 pub(crate) use start::Start;
 
 use crate::cli::{ClientArgs, ProduceArgs};
-use crate::outcome::Refusal;
+use crate::outcome::{AnsweredRefusal, Refusal};
 use crate::output::counted;
 
 /// The pause before unreachable nodes are tried again.
@@ -116,6 +122,9 @@ async fn partitions_to_produce_to(
     args: &ProduceArgs,
 ) -> anyhow::Result<Vec<u32>> {
     let stream = &args.stream;
+    if args.delay.is_some() && !client.is_queue(stream).await.map_err(classify)? {
+        return Err(classify(DataError::NotAQueue.into()).context("--delay needs a queue"));
+    }
     let is_hashed = args.key.is_some() || args.key_separator.is_some() && args.partition.is_none();
     if !is_hashed && args.partitions.is_none() {
         return partitions(client, &args.client, stream, args.partition).await;
@@ -182,7 +191,27 @@ fn is_transient(error: &ClientError) -> bool {
 
 /// Wraps a client error in the error type that selects its exit code.
 fn classify(error: ClientError) -> anyhow::Error {
+    let typed = |reason: &str| AnsweredRefusal::new(reason, &error.to_string()).into();
     match &error {
+        ClientError::StaleReceipts { receipts } => {
+            let receipts: Vec<_> = receipts.iter().map(ToString::to_string).collect();
+            AnsweredRefusal::new(
+                "stale_receipt",
+                &format!(
+                    "{error}. Any other receipt has taken effect. Stale: {}",
+                    receipts.join(" ")
+                ),
+            )
+            .into()
+        }
+        ClientError::Data(DataError::ForeignReceipt { .. }) => typed("foreign_receipt"),
+        ClientError::Data(DataError::NotAQueue) => typed("not_a_queue"),
+        ClientError::Data(DataError::NotALog) => typed("not_a_log"),
+        ClientError::Data(DataError::GroupFenced { .. }) => typed("group_fenced"),
+        ClientError::Data(DataError::UnknownGroup) => typed("group_not_found"),
+        ClientError::Data(DataError::PositionBeyondEnd { .. }) => typed("position_beyond_end"),
+        ClientError::Data(DataError::GroupsNotCreated { code, .. }) => typed(code),
+        ClientError::Data(DataError::Invalid { .. }) => typed("invalid"),
         ClientError::Wire(_)
         | ClientError::Data(DataError::Stopped { .. } | DataError::Corrupt { .. }) => {
             anyhow::Error::new(error)

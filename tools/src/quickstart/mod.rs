@@ -4,7 +4,7 @@
 //! The demo has three voters and three nodes, and these steps:
 //!
 //! 1. Records are appended and read back.
-//! 2. Owners fail, and other replicas take over.
+//! 2. Owners fail, and other replicas take over. A queue redelivers the jobs that were in flight.
 //! 3. The metadata majority is lost. Appends continue, a metadata change is refused with the
 //!    reason, and a failed owner still gets a successor.
 //! 4. Everything restarts, and every acknowledged record is verified.
@@ -14,6 +14,7 @@ mod failures;
 mod input;
 mod load;
 mod node_process;
+mod queue;
 mod raw_device;
 pub(crate) mod report;
 mod verify;
@@ -28,7 +29,7 @@ use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::Clock;
 use palisade_sidecar::admin::{AdminAnswer, CreateStreamRequest};
 use palisade_sidecar::client::DataClient;
-use palisade_sidecar::state::Policy;
+use palisade_sidecar::state::{Policy, StreamKind};
 
 use crate::cli::QuickstartArgs;
 use crate::outcome::{Outcome, Refusal};
@@ -144,6 +145,14 @@ async fn run_demo(
 
     let failover_ms = fail_over(cluster, &client, input, &mut history, say).await?;
 
+    let jobs = CreateStreamRequest {
+        name: queue::QUEUE.to_owned(),
+        kind: StreamKind::Queue,
+        partitions: 1,
+        ..stream
+    };
+    let queue = fail_queue(cluster, &client, &jobs, &mut history, say).await?;
+
     say("Stopping two of the three voters.");
     let (majority_lost, lost) = lose_majority(cluster, &client, input, &mut history, all).await?;
     print_majority_loss(&majority_lost, say);
@@ -171,6 +180,7 @@ async fn run_demo(
         majority_lost,
         majority_back,
         failover_ms,
+        queue,
         self_elect_ms: ms(last.gap),
         acknowledged: history.records(),
         lost: verified.lost,
@@ -198,6 +208,29 @@ async fn fail_over(
         bring_back(cluster, STREAM, &failed, failure, history).await?;
     }
     Ok(FailoverMs { closed: gaps[0], silent: gaps[1] })
+}
+
+/// Kills the owner of a new queue, and brings it back.
+async fn fail_queue(
+    cluster: &mut Cluster,
+    client: &DataClient,
+    request: &CreateStreamRequest,
+    history: &mut AckHistory,
+    say: &impl Fn(&str),
+) -> anyhow::Result<queue::QueueReport> {
+    create(cluster, request, READY_DEADLINE).await?;
+    let (report, failed) = queue::lose_owner(cluster, client).await?;
+    say(&format!(
+        "{} is killed with {} of its queue's {} jobs in flight. {} are delivered again, and {} are done after {:.0} ms.",
+        failed.node,
+        report.in_flight,
+        report.sent,
+        report.redelivered,
+        report.acknowledged,
+        ms(failed.gap)
+    ));
+    bring_back(cluster, STREAM, &failed, Failure::Closed, history).await?;
+    Ok(report)
 }
 
 fn print_majority_loss(lost: &MajorityLost, say: &impl Fn(&str)) {

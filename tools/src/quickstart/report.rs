@@ -22,6 +22,7 @@ pub(crate) struct Report {
     pub(crate) majority_lost: MajorityLost,
     pub(crate) majority_back: MajorityBack,
     pub(crate) failover_ms: FailoverMs,
+    pub(crate) queue: super::queue::QueueReport,
     /// The fail-over time after an owner was killed while there was no majority.
     pub(crate) self_elect_ms: f64,
     /// The records acknowledged during the whole demo.
@@ -132,6 +133,13 @@ impl Report {
             (
                 "served again after majority and owner were gone",
                 format!("{:.0} ms", self.self_elect_ms),
+            ),
+            (
+                "queue jobs sent / redelivered after a kill / done",
+                format!(
+                    "{} / {} / {}",
+                    self.queue.sent, self.queue.redelivered, self.queue.acknowledged
+                ),
             ),
             (
                 "acknowledged records lost / duplicated",

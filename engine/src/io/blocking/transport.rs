@@ -16,7 +16,9 @@ use tokio::sync::Mutex;
 use crate::io::byte_stream::{copy_into, ended_early};
 use crate::io::frame::{FrameBuffer, OutgoingFrame, TooLarge};
 use crate::io::sockets::{self, failed};
-use crate::io::transport::{Connection, DetachedConnection, Listener, Transport, TransportError};
+use crate::io::transport::{
+    Connection, DetachedConnection, Listener, SharedListener, Transport, TransportError,
+};
 
 /// The maximum number of frame parts in one `sendmsg` call.
 const SLICES_MAX: usize = 64;
@@ -40,8 +42,7 @@ impl Transport for TokioTransport {
     async fn listen(&self, address: SocketAddr) -> Result<TokioListener, TransportError> {
         let (socket, local) = sockets::listen(address).map_err(failed("listen", address))?;
         socket.set_nonblocking(true).map_err(failed("listen", local))?;
-        let listener = TcpListener::from_std(socket.into()).map_err(failed("listen", local))?;
-        Ok(TokioListener { listener, local })
+        self.attach_listener(SharedListener { socket, local })
     }
 
     async fn connect(&self, address: SocketAddr) -> Result<TokioConnection, TransportError> {
@@ -57,6 +58,12 @@ impl Transport for TokioTransport {
         socket.set_nonblocking(true).map_err(failed("attach", peer))?;
         let stream = TcpStream::from_std(socket.into()).map_err(failed("attach", peer))?;
         Ok(TokioConnection::new(stream, peer))
+    }
+
+    fn attach_listener(&self, shared: SharedListener) -> Result<TokioListener, TransportError> {
+        let SharedListener { socket, local } = shared;
+        let listener = TcpListener::from_std(socket.into()).map_err(failed("listen", local))?;
+        Ok(TokioListener { listener, local })
     }
 }
 
@@ -78,6 +85,10 @@ impl Listener for TokioListener {
         let (stream, peer) = self.listener.accept().await.map_err(failed("accept", self.local))?;
         stream.set_nodelay(true).map_err(failed("accept", self.local))?;
         Ok(TokioConnection::new(stream, peer))
+    }
+
+    fn share(&self) -> Result<SharedListener, TransportError> {
+        sockets::share(&self.listener, self.local)
     }
 }
 

@@ -22,7 +22,9 @@ use crate::io::byte_stream::{copy_into, ended_early};
 use crate::io::frame::{FrameBuffer, OutgoingFrame, TooLarge};
 use crate::io::in_flight::InFlight;
 use crate::io::sockets::{self, failed};
-use crate::io::transport::{Connection, DetachedConnection, Listener, Transport, TransportError};
+use crate::io::transport::{
+    Connection, DetachedConnection, Listener, SharedListener, Transport, TransportError,
+};
 
 /// `POLLIN`. Source: poll(2).
 const POLLIN: u32 = 1;
@@ -87,8 +89,7 @@ impl Transport for RingTransport {
     async fn listen(&self, address: SocketAddr) -> Result<RingListener, TransportError> {
         let (socket, local) = sockets::listen(address).map_err(failed("listen", address))?;
         socket.set_nonblocking(true).map_err(failed("listen", local))?;
-        let socket = self.keep(socket);
-        Ok(RingListener { transport: self.clone(), socket, local, waiting: Mutex::default() })
+        self.attach_listener(SharedListener { socket, local })
     }
 
     async fn connect(&self, address: SocketAddr) -> Result<RingConnection, TransportError> {
@@ -118,6 +119,11 @@ impl Transport for RingTransport {
         let DetachedConnection { socket, peer } = detached;
         socket.set_nonblocking(false).map_err(failed("attach", peer))?;
         Ok(self.connection(self.keep(socket), peer))
+    }
+
+    fn attach_listener(&self, shared: SharedListener) -> Result<RingListener, TransportError> {
+        let (socket, local) = (self.keep(shared.socket), shared.local);
+        Ok(RingListener { transport: self.clone(), socket, local, waiting: Mutex::default() })
     }
 }
 
@@ -168,6 +174,10 @@ impl Listener for RingListener {
             waiting.operation = None;
             answer.map_err(failed("accept", self.local))?;
         }
+    }
+
+    fn share(&self) -> Result<SharedListener, TransportError> {
+        sockets::share(&*self.socket, self.local)
     }
 }
 

@@ -1,4 +1,5 @@
 //! Metadata changes: the request types and the HTTP routes that accept them.
 
+pub(crate) mod queue_request;
 pub(crate) mod request;
 pub(crate) mod routes;

@@ -1,4 +1,4 @@
-//! The HTTP routes that change the metadata. Each is a shorthand for `POST /v1/changes`.
+//! The HTTP routes that change the metadata. Most are a shorthand for `POST /v1/changes`.
 
 use std::time::Duration;
 
@@ -11,10 +11,11 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
+use super::queue_request::CreateQueueRequest;
 use super::request::{AdminChange, ChangeRequest};
 use crate::admin::messages::{AdminAnswer, CreateStreamRequest};
 use crate::admin::server::{Source, bad_request};
-use crate::state::OperationId;
+use crate::state::{OperationId, QueueConfig, StreamKind};
 
 /// The deadline of a change that does not specify one.
 const DEADLINE_DEFAULT: Duration = Duration::from_secs(2);
@@ -60,6 +61,22 @@ pub(crate) async fn create_stream(
     submit(&source, query, ChangeRequest { change, dry_run, operation_id }).await
 }
 
+/// `POST /v1/queues`.
+pub(crate) async fn create_queue(
+    State(source): State<Source>,
+    query: ChangeParameters,
+    body: Bytes,
+) -> Response {
+    let CreateQueueRequest { stream, config } = match read(&body) {
+        Ok(request) => request,
+        Err(message) => return bad_request(&message),
+    };
+    let (dry_run, operation_id) = (stream.dry_run, stream.operation_id);
+    let change =
+        AdminChange::CreateStream(CreateStreamRequest { kind: StreamKind::Queue, ..stream });
+    submit_with(&source, query, ChangeRequest { change, dry_run, operation_id }, config).await
+}
+
 pub(crate) async fn delete_stream(
     State(source): State<Source>,
     Path(name): Path<String>,
@@ -81,6 +98,16 @@ fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, String> {
 }
 
 async fn submit(source: &Source, query: ChangeParameters, request: ChangeRequest) -> Response {
+    submit_with(source, query, request, QueueConfig::default()).await
+}
+
+/// `config` applies if the request creates a queue.
+async fn submit_with(
+    source: &Source,
+    query: ChangeParameters,
+    request: ChangeRequest,
+    config: QueueConfig,
+) -> Response {
     let query = match query {
         Ok(Query(query)) => query,
         Err(error) => return bad_request(&error.body_text()),
@@ -91,9 +118,15 @@ async fn submit(source: &Source, query: ChangeParameters, request: ChangeRequest
     let operation = request.operation_id.or(query.operation_id.map(OperationId));
     let operation_id = Some(operation.unwrap_or_else(OperationId::random));
     let dry_run = request.dry_run || query.dry_run;
-    let deadline = query.deadline_ms.map_or(DEADLINE_DEFAULT, Duration::from_millis);
-    let request = ChangeRequest { dry_run, operation_id, ..request };
-    to_response(source.change(request, deadline.min(DEADLINE_MAX)).await)
+    let deadline =
+        query.deadline_ms.map_or(DEADLINE_DEFAULT, Duration::from_millis).min(DEADLINE_MAX);
+    to_response(match request.change {
+        AdminChange::CreateStream(stream) if stream.kind == StreamKind::Queue => {
+            let stream = CreateStreamRequest { dry_run, operation_id, ..stream };
+            source.create_queue(CreateQueueRequest::new(stream, config), deadline).await
+        }
+        change => source.change(ChangeRequest { change, dry_run, operation_id }, deadline).await,
+    })
 }
 
 fn to_response(answer: AdminAnswer) -> Response {

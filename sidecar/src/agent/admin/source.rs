@@ -13,8 +13,8 @@ use super::metrics;
 use super::refusal_cache::RefusalCache;
 use super::status::node_status;
 use crate::admin::{
-    AdminAnswer, AdminClient, AdminSource, BoxFuture, ChangeRequest, MetricsText, NodeEntry, Page,
-    Readiness, Ready, StatusReport,
+    AdminAnswer, AdminClient, AdminError, AdminSource, BoxFuture, ChangeRequest,
+    CreateQueueRequest, MetricsText, NodeEntry, Page, Readiness, Ready, StatusReport,
 };
 use crate::agent::assignments::apply::partition_id;
 use crate::agent::health;
@@ -23,7 +23,7 @@ use crate::agent::sync::lock;
 use crate::agent::wiring::Components;
 use crate::state::{Duty, Refusal, View};
 use crate::status::node::NodeStatus;
-use crate::status::{QuorumStatus, partitions_of};
+use crate::status::{Consumers, QuorumStatus, partitions_of};
 use crate::wire::session::Policy;
 
 /// The data behind a node's admin server.
@@ -55,7 +55,23 @@ impl AdminSource for NodeAdmin {
     }
 
     fn change(&self, request: ChangeRequest, deadline: Duration) -> BoxFuture<'_, AdminAnswer> {
-        Box::pin(self.forward(request, deadline))
+        Box::pin(self.forward(move |voters| async move { voters.change(&request, deadline).await }))
+    }
+
+    fn create_queue(
+        &self,
+        request: CreateQueueRequest,
+        deadline: Duration,
+    ) -> BoxFuture<'_, AdminAnswer> {
+        Box::pin(
+            self.forward(
+                move |voters| async move { voters.create_queue(&request, deadline).await },
+            ),
+        )
+    }
+
+    fn consumers(&self) -> Consumers {
+        self.node.consumers.measured()
     }
 
     fn advertised(&self) -> Option<String> {
@@ -89,6 +105,7 @@ impl AdminSource for NodeAdmin {
 
     fn metrics(&self, text: &mut MetricsText) {
         metrics::write(&self.node, text);
+        text.consumers(&self.consumers());
         let held_back = self.changes_held_back.load(Ordering::Relaxed);
         let help = "Changes refused locally because a voter had asked to retry later";
         text.counter("changes_held_back_total", help, held_back);
@@ -204,15 +221,17 @@ impl NodeAdmin {
         })
     }
 
-    async fn forward(&self, request: ChangeRequest, deadline: Duration) -> AdminAnswer {
+    async fn forward<F>(&self, send: impl FnOnce(AdminClient) -> F) -> AdminAnswer
+    where
+        F: Future<Output = Result<AdminAnswer, AdminError>>,
+    {
         let majority = self.quorum().majority;
         let held_back = lock(&self.refusal_cache).answer(self.node.context.now(), majority.held);
         if let Some(refusal) = held_back {
             self.changes_held_back.fetch_add(1, Ordering::Relaxed);
             return refusal;
         }
-        let voters = AdminClient::new(self.voters());
-        let answer = voters.change(&request, deadline).await;
+        let answer = send(AdminClient::new(self.voters())).await;
         let answer = answer.unwrap_or_else(|error| {
             // Nothing was sent. To this node, unreachable voters are the same as a lost majority.
             tracing::debug!(%error, "cannot forward the change to any voter");

@@ -38,7 +38,7 @@ pub(crate) async fn run(context: Arc<NodeContext>, engine: Engine, outbox: mpsc:
             shards = ?stalled,
             "ALARM: shards are stalled; asking the leader to move their partitions"
         );
-        // The first shard serves all connections from clients and other nodes.
+        // A client looks up owners and learns the number of shards through the first shard.
         let is_cut_off = activity.is_stalled(0, now, timings.lease);
         let is_concerned = |shard| is_cut_off || stalled.contains(&shard);
         let owned = engine.partitions().into_iter().filter(|p| is_concerned(p.shard.0));

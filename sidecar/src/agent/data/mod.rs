@@ -3,6 +3,7 @@
 
 mod client_session;
 pub(crate) mod connections;
+mod consumer_calls;
 pub(crate) mod convert;
 mod outbox;
 pub(crate) mod owner_lookup;

@@ -4,9 +4,9 @@ use bytes::Bytes;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::wire::WIRE_VERSION;
-use crate::wire::data::{Response, push_head};
-use crate::wire::encoded::{BatchFormat, ResponseV11};
-use crate::wire::version::VERSION_11;
+use crate::wire::data::push_head;
+use crate::wire::encoded::{BatchFormat, Reply, ResponseV11};
+use crate::wire::version::{VERSION_11, VERSION_12};
 
 /// A payload below this size is copied next to its head, which costs less than its own `iovec`.
 const SHARED_BYTES_MIN: usize = 1 << 10;
@@ -41,17 +41,22 @@ pub(super) struct Outbox {
 }
 
 impl Outbox {
-    pub(super) fn push(&mut self, ticket: Ticket, response: Response, batches: Batches) {
+    pub(super) fn push(&mut self, ticket: Ticket, reply: impl Into<Reply>, batches: Batches) {
         let Batches { formats, payloads, permit } = batches;
         let start = self.begin_frame();
-        match ticket.is_v11 {
-            true => push_head(
+        match reply.into() {
+            Reply::Consumer(response) => {
+                push_head(&mut self.open, VERSION_12, ticket.number, &response)
+            }
+            Reply::Data(response) if ticket.is_v11 => push_head(
                 &mut self.open,
                 VERSION_11,
                 ticket.number,
                 &ResponseV11::Data { response, formats },
             ),
-            false => push_head(&mut self.open, WIRE_VERSION, ticket.number, &response),
+            Reply::Data(response) => {
+                push_head(&mut self.open, WIRE_VERSION, ticket.number, &response)
+            }
         }
         let payload_bytes = payloads.iter().map(Bytes::len).sum();
         self.end_frame(start, payload_bytes);

@@ -11,18 +11,22 @@ use palisade_engine::error::BatchError;
 use palisade_engine::io::ByteStream;
 use palisade_engine::io::transport::{Connection, FRAME_BYTES_MAX};
 use palisade_engine::{Append, BATCH_BYTES_MAX, Encoding, Partition, RecordBatch};
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 use super::connections::Admitted;
+use super::consumer_calls;
 use super::convert::{batch_refused, options_of, watermarks};
 use super::outbox::{Batches, Ticket};
 use super::responses::{Pending, REQUESTS_IN_FLIGHT_MAX, Responses};
 use super::server::ConnectionError;
 use super::shard_port::{READ_BYTES_MAX, ShardPort};
-use crate::wire::data::{AppendRequest, DataError, PREFIX_BYTES, ReadRequest, Request, Response};
+use crate::wire::consumers::{ConsumerCall, ConsumerRequest, QueueCall};
+use crate::wire::data::{
+    AppendRequest, DataError, PREFIX_BYTES, ReadRequest, Request, Response, split_as,
+};
 use crate::wire::discovery::FromClient;
-use crate::wire::encoded::{RequestV11, split_request};
-use crate::wire::version::{VERSION_10, VERSION_11};
+use crate::wire::encoded::{Reply, RequestV11, split_request};
+use crate::wire::version::{VERSION_10, VERSION_11, VERSION_12};
 use crate::wire::{WireError, decode_as};
 
 /// The most reads in flight on one connection. Further reads are rejected as busy.
@@ -86,6 +90,15 @@ impl<'a, C: Connection> Requests<'a, C> {
             if frame.first() == Some(&VERSION_10) {
                 let FromClient::WatchNodes = decode_as(VERSION_10, &frame)?;
                 watch_nodes.notify_one();
+                continue;
+            }
+            if frame.first() == Some(&VERSION_12) {
+                let (number, request, _) = split_as(VERSION_12, frame)?;
+                self.discard(unread_bytes).await?;
+                let ticket = Ticket { number, is_v11: true };
+                if let Err(error) = self.start_consumer_call(ticket, request) {
+                    self.responses.respond(ticket, Response::Failed(error));
+                }
                 continue;
             }
             let is_v11 = frame.first() == Some(&VERSION_11);
@@ -181,7 +194,8 @@ impl<'a, C: Connection> Requests<'a, C> {
     ) -> Result<(Rc<Partition>, Encoding), DataError> {
         self.check_access(ticket)?;
         let partition = self.port.find_to_append(request.partition)?;
-        Ok((partition, Encoding::from_byte(encoding).map_err(batch_refused)?))
+        let encoding = Encoding::from_byte(encoding).map_err(batch_refused)?;
+        self.port.check_role(request.partition, encoding).map(|()| (partition, encoding))
     }
 
     fn check_access(&self, ticket: Ticket) -> Result<(), DataError> {
@@ -228,7 +242,10 @@ impl<'a, C: Connection> Requests<'a, C> {
                 let lookups = self.port.service.lookups.clone();
                 let work = async move {
                     let owners = lookups.ask(stream).await;
-                    (owners.map_or_else(Response::Failed, Response::Owners), Batches::default())
+                    (
+                        owners.map_or_else(Response::Failed, Response::Owners).into(),
+                        Batches::default(),
+                    )
                 };
                 self.responses.await_later(Pending::Other(ticket, Box::pin(work)));
             }
@@ -239,15 +256,41 @@ impl<'a, C: Connection> Requests<'a, C> {
         }
     }
 
+    fn start_consumer_call(
+        &self,
+        ticket: Ticket,
+        request: ConsumerRequest,
+    ) -> Result<(), DataError> {
+        self.check_access(ticket)?;
+        let is_long_poll =
+            matches!(request.call, ConsumerCall::Queue(QueueCall::WaitReady { wait_ms: 1.. }));
+        let slot = is_long_poll.then(|| self.read_slot()).transpose()?;
+        let (port, budget) = (self.port.clone(), self.read_budget.clone());
+        let work = async move {
+            let _slot = slot;
+            match consumer_calls::serve(&port, request, budget).await {
+                Ok((response, batches)) => (Reply::Consumer(response), batches),
+                Err(error) => (Response::Failed(error).into(), Batches::default()),
+            }
+        };
+        self.responses.await_later(Pending::Other(ticket, Box::pin(work)));
+        Ok(())
+    }
+
+    fn read_slot(&self) -> Result<OwnedSemaphorePermit, DataError> {
+        self.reads.clone().try_acquire_owned().ok().ok_or(DataError::Busy { retry_after_ms: 10 })
+    }
+
     fn start_read(&self, ticket: Ticket, request: ReadRequest) -> Result<(), DataError> {
         self.check_access(ticket)?;
-        let slot = self.reads.clone().try_acquire_owned().ok();
-        let slot = slot.ok_or(DataError::Busy { retry_after_ms: 10 })?;
+        let slot = self.read_slot()?;
         let (port, budget) = (self.port.clone(), self.read_budget.clone());
         let work = async move {
             let answer = port.read(request, ticket.is_v11, budget).await;
             drop(slot);
-            answer.unwrap_or_else(|error| (Response::Failed(error), Batches::default()))
+            let (response, batches) =
+                answer.unwrap_or_else(|error| (Response::Failed(error), Batches::default()));
+            (response.into(), batches)
         };
         self.responses.await_later(Pending::Other(ticket, Box::pin(work)));
         Ok(())

@@ -22,6 +22,7 @@ use super::outbox::{Batches, Outbox, Ticket};
 use super::server::ConnectionError;
 use super::shard_port::ShardPort;
 use crate::wire::data::Response;
+use crate::wire::encoded::Reply;
 
 /// The most requests in flight on one connection. At this limit the node stops reading from the
 /// connection.
@@ -35,17 +36,17 @@ const STALLED_AFTER: Duration = Duration::from_secs(1);
 /// A request in flight.
 pub(super) enum Pending {
     Append(Ticket, Append),
-    Other(Ticket, LocalFuture<(Response, Batches)>),
+    Other(Ticket, LocalFuture<(Reply, Batches)>),
 }
 
 impl Future for Pending {
-    type Output = (Ticket, Response, Batches);
+    type Output = (Ticket, Reply, Batches);
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         Poll::Ready(match &mut *self {
             Pending::Append(ticket, append) => {
                 let answer = ready!(Pin::new(append).poll(context));
-                (*ticket, answer.map_or_else(append_failed, appended), Batches::default())
+                (*ticket, answer.map_or_else(append_failed, appended).into(), Batches::default())
             }
             Pending::Other(ticket, work) => {
                 let (response, batches) = ready!(work.as_mut().poll(context));

@@ -1,6 +1,9 @@
-//! The data port's listener and handshake. The first shard accepts a connection, which then moves
-//! to the shard of its partitions. A request that reaches another shard takes one thread hop.
+//! The data port's listener and handshake. Every shard accepts from one socket, and a connection
+//! then moves to the shard of its partitions. A request that reaches another shard takes one thread
+//! hop.
 
+use std::io::ErrorKind;
+use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +12,9 @@ use bytes::Bytes;
 use palisade_engine::engine::{Engine, ShardIndex};
 use palisade_engine::io::disk::Disk;
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::io::transport::{Connection, Listener, Transport, TransportError};
+use palisade_engine::io::transport::{
+    Connection, Listener, SharedListener, Transport, TransportError,
+};
 use palisade_engine::io::{Environment, ShardMain};
 use palisade_engine::replica::{LinkError, is_hello};
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -19,6 +24,7 @@ use super::connections::{Admitted, DataConnections, Stage};
 use super::owner_lookup::OwnerLookups;
 use super::shard_port::ShardPort;
 use crate::agent::assignments::state::Assignments;
+use crate::agent::consumers::ConsumerHost;
 use crate::agent::context::NodeContext;
 use crate::agent::directory::rollback;
 use crate::agent::load::LoadMeter;
@@ -44,7 +50,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 const RING_TURN: Duration = Duration::from_micros(200);
 
 /// Receives the bound address, or the error from binding.
-type Started = oneshot::Sender<Result<std::net::SocketAddr, TransportError>>;
+type Started = oneshot::Sender<Result<SocketAddr, TransportError>>;
 
 /// The components that the data port uses.
 #[derive(Clone, Debug)]
@@ -56,6 +62,7 @@ pub(crate) struct DataService {
     pub(crate) peers: Arc<PeerTable>,
     pub(crate) connections: Arc<DataConnections>,
     pub(crate) load: Arc<LoadMeter>,
+    pub(crate) consumers: Arc<ConsumerHost>,
     pub(crate) lookups: OwnerLookups,
 }
 
@@ -66,16 +73,33 @@ pub(crate) struct DataPort {
     engine: Engine,
     shard: ShardIndex,
     inbox: mpsc::UnboundedReceiver<Handover>,
-    /// Only the first shard listens. It has the inbox of each shard.
-    listening: Option<(Started, Vec<mpsc::UnboundedSender<Handover>>)>,
+    shards: Arc<Shards>,
+    socket: ListeningSocket,
 }
 
-/// What the connections share until their handshake is over.
-struct Acceptor {
-    port: Rc<ShardPort>,
-    shards: Vec<mpsc::UnboundedSender<Handover>>,
+/// What the data port's tasks share.
+#[derive(Debug)]
+struct Shards {
+    inboxes: Vec<mpsc::UnboundedSender<Handover>>,
     /// The slots for replication connections from other nodes.
     links: Semaphore,
+}
+
+/// How a shard gets the listening socket.
+#[derive(Debug)]
+enum ListeningSocket {
+    /// The first shard binds it and passes it to the others.
+    Bind {
+        started: Started,
+        others: Vec<oneshot::Sender<SharedListener>>,
+    },
+    Receive(oneshot::Receiver<SharedListener>),
+}
+
+/// What the connections of one shard share until their handshake is over.
+struct Acceptor {
+    port: Rc<ShardPort>,
+    shards: Arc<Shards>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -100,15 +124,20 @@ impl DataPort {
     ) -> Vec<DataPort> {
         let (senders, inboxes): (Vec<_>, Vec<_>) =
             (0..engine.shards()).map(|_| mpsc::unbounded_channel()).unzip();
-        let mut listening = Some((started, senders));
-        let port = |(shard, inbox)| DataPort {
+        let shards = Arc::new(Shards { inboxes: senders, links: Semaphore::new(LINKS_MAX) });
+        let (others, receivers): (Vec<_>, Vec<_>) =
+            (1..engine.shards()).map(|_| oneshot::channel()).unzip();
+        let sockets = std::iter::once(ListeningSocket::Bind { started, others })
+            .chain(receivers.into_iter().map(ListeningSocket::Receive));
+        let port = |(shard, (inbox, socket))| DataPort {
             service: service.clone(),
             engine: engine.clone(),
             shard: ShardIndex(shard),
             inbox,
-            listening: listening.take(),
+            shards: shards.clone(),
+            socket,
         };
-        inboxes.into_iter().enumerate().map(port).collect()
+        inboxes.into_iter().zip(sockets).enumerate().map(port).collect()
     }
 
     pub(crate) fn shard(&self) -> ShardIndex {
@@ -120,28 +149,53 @@ impl ShardMain for DataPort {
     async fn run<D: Disk, T: Transport>(mut self, environment: Environment<D, T>) {
         let Environment { transport, runtime, .. } = environment;
         let port = Rc::new(ShardPort::new(self.service, self.engine, self.shard, runtime));
-        if let Some((started, shards)) = self.listening {
-            let listener = transport.listen(port.service.context.config().listen).await;
-            let listener = match listener {
-                Ok(listener) => listener,
-                // If the receiver is gone, the node is stopping.
-                Err(error) => return drop(started.send(Err(error))),
-            };
-            if started.send(Ok(listener.local_address())).is_ok() {
-                let links = Semaphore::new(LINKS_MAX);
-                Rc::new(Acceptor { port, shards, links }).accept(listener).await;
+        let accepting = async {
+            let acceptor = Rc::new(Acceptor { port: port.clone(), shards: self.shards });
+            let address = port.service.context.config().listen;
+            if let Some(listener) = self.socket.open(&transport, address).await {
+                acceptor.accept(listener).await;
             }
-            return;
-        }
-        while let Some(Handover { connection, admitted, number }) = self.inbox.recv().await {
-            match transport.attach(connection) {
-                Ok(connection) => {
-                    let session = ClientSession::new(connection.clone(), port.clone(), admitted);
-                    port.runtime
-                        .spawn(Box::pin(close_after(connection, session.serve_attached(number))));
+        };
+        let attaching = async {
+            while let Some(Handover { connection, admitted, number }) = self.inbox.recv().await {
+                match transport.attach(connection) {
+                    Ok(connection) => {
+                        let session =
+                            ClientSession::new(connection.clone(), port.clone(), admitted);
+                        let serving = close_after(connection, session.serve_attached(number));
+                        port.runtime.spawn(Box::pin(serving));
+                    }
+                    Err(error) => tracing::warn!(%error, "cannot move a connection to its shard"),
                 }
-                Err(error) => tracing::warn!(%error, "cannot move a connection to its shard"),
             }
+        };
+        tokio::join!(accepting, attaching);
+    }
+}
+
+impl ListeningSocket {
+    /// Returns `None` after a failure, which it reports, or if the node is stopping.
+    async fn open<T: Transport>(self, transport: &T, address: SocketAddr) -> Option<T::Listener> {
+        match self {
+            ListeningSocket::Bind { started, others } => {
+                let bound = transport.listen(address).await.and_then(|listener| {
+                    for other in others {
+                        // A shard that has ended needs no socket.
+                        drop(other.send(listener.share()?));
+                    }
+                    Ok(listener)
+                });
+                match bound {
+                    Ok(listener) => {
+                        started.send(Ok(listener.local_address())).ok().and(Some(listener))
+                    }
+                    Err(error) => started.send(Err(error)).ok().and(None),
+                }
+            }
+            ListeningSocket::Receive(shared) => transport
+                .attach_listener(shared.await.ok()?)
+                .inspect_err(|error| tracing::warn!(%error, "a shard cannot accept connections"))
+                .ok(),
         }
     }
 }
@@ -149,13 +203,13 @@ impl ShardMain for DataPort {
 impl Acceptor {
     async fn accept<L: Listener>(self: Rc<Self>, listener: L) {
         let (connections, runtime) = (&self.port.service.connections, &self.port.runtime);
-        let handshakes_max = connections.handshakes_max();
+        let burst_max = (connections.handshakes_max() / 2).div_ceil(self.shards.inboxes.len());
         let mut stopping = self.port.service.context.lifecycle().watch_stop();
         let not_accepted = RareWarning::default();
         for attempt in 1usize.. {
             // A full backlog is accepted without a turn of the ring. Until that turn, no hello is
             // read and evicted connections keep their file descriptors.
-            if attempt.is_multiple_of(handshakes_max / 2) {
+            if attempt.is_multiple_of(burst_max) {
                 runtime.sleep(RING_TURN).await;
             }
             let accepted = tokio::select! {
@@ -164,6 +218,12 @@ impl Acceptor {
             };
             let connection = match accepted {
                 Ok(connection) => connection,
+                // Another shard has closed the socket, because the node is stopping or has failed.
+                Err(TransportError::Io { source, .. })
+                    if source.kind() == ErrorKind::InvalidInput =>
+                {
+                    return;
+                }
                 Err(error) => {
                     if not_accepted.is_due() {
                         tracing::warn!(%error, "the data port cannot accept connections");
@@ -198,7 +258,9 @@ impl Acceptor {
             () = raised(&mut stopping) => None,
         };
         let Some(admitted) = client else { return Ok(()) };
-        ClientSession::new(connection, self.port.clone(), admitted).serve(&self.shards).await
+        ClientSession::new(connection, self.port.clone(), admitted)
+            .serve(&self.shards.inboxes)
+            .await
     }
 
     /// Returns the slot of a client that was welcomed. Any other connection is served to its end.
@@ -213,7 +275,7 @@ impl Acceptor {
         };
         if is_hello(&first) {
             drop(handshake);
-            let Ok(_slot) = self.links.try_acquire() else {
+            let Ok(_slot) = self.shards.links.try_acquire() else {
                 return Err(ConnectionError::Refused(HelloRefusal::TooMany {
                     connections: LINKS_MAX,
                 }));

@@ -9,13 +9,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::{Engine, Offset, Partition, Read, ReadAnswer, ReadError, ShardIndex, Wait};
+use palisade_engine::{
+    Encoding, Engine, Offset, Partition, Read, ReadAnswer, ReadError, RecordLayout, ShardIndex,
+    Wait,
+};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::convert::{read_answer, read_failed};
 use super::outbox::Batches;
 use super::server::DataService;
 use crate::agent::assignments::apply::partition_id;
+use crate::state::StreamRole;
 use crate::wire::data::{DataError, ReadRequest, Response};
 use crate::wire::session::PartitionKey;
 
@@ -23,7 +27,11 @@ use crate::wire::session::PartitionKey;
 pub const READ_BYTES_MAX: usize = 1 << 20;
 
 /// The longest time that a read waits for a record, whatever it requests. Its client may be gone.
-const READ_WAIT_MAX: Duration = Duration::from_secs(30);
+pub(super) const READ_WAIT_MAX: Duration = Duration::from_secs(30);
+
+/// A queue frees space only after it has written acknowledgements. It therefore stops accepting
+/// records while the disk still has this much space, or half of a small disk.
+const QUEUE_RESERVE_BYTES: u64 = 512 << 20;
 
 /// What the connections of one shard share.
 pub(super) struct ShardPort {
@@ -104,6 +112,31 @@ impl ShardPort {
         Ok(partition)
     }
 
+    /// Checks that clients may append such a batch to this kind of stream.
+    pub(super) fn check_role(
+        &self,
+        key: PartitionKey,
+        encoding: Encoding,
+    ) -> Result<(), DataError> {
+        let refuse = |reason: &str| Err(DataError::Malformed { reason: reason.to_owned() });
+        match StreamRole::of(key.stream) {
+            StreamRole::Log => Ok(()),
+            StreamRole::Groups => {
+                refuse("this stream stores consumer groups, and accepts no records")
+            }
+            StreamRole::Queue if encoding.layout == RecordLayout::Opaque => {
+                refuse("a queue does not accept opaque batches")
+            }
+            StreamRole::Queue => {
+                let load = self.service.load.latest();
+                match load.disk_free_bytes < QUEUE_RESERVE_BYTES.min(load.disk_bytes / 2) {
+                    true => Err(DataError::DiskFull { available_bytes: load.disk_free_bytes }),
+                    false => Ok(()),
+                }
+            }
+        }
+    }
+
     /// Serves a read within `budget`, which has one permit for each byte.
     pub(super) async fn read(
         &self,
@@ -112,6 +145,10 @@ impl ShardPort {
         budget: Arc<Semaphore>,
     ) -> Result<(Response, Batches), DataError> {
         let partition = self.find_to_read(request.partition)?;
+        if StreamRole::of(request.partition.stream) != StreamRole::Log {
+            let reason = DataError::NotALog.to_string();
+            return Err(if is_v11 { DataError::NotALog } else { DataError::Malformed { reason } });
+        }
         let (answer, permit) = read_within(&partition, request, budget).await.map_err(|error| {
             // A self-elected owner has no grant, and always has other replicas.
             let replicas = self.service.assignments.inbox().replica_count(request.partition);

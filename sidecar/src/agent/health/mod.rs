@@ -26,6 +26,7 @@ use self::cluster_clock::BootedAt;
 use self::findings::Findings;
 use self::voter_connections::VoterConnections;
 use super::assignments::state::Assignments;
+use super::consumers::ConsumerHost;
 use super::context::NodeContext;
 use super::peers::PeerTable;
 use super::session::quorum_view::QuorumView;
@@ -44,6 +45,7 @@ pub(crate) struct HealthMonitor {
     pub(crate) health: Arc<Health>,
     pub(crate) assignments: Arc<Assignments>,
     pub(crate) quorum: Arc<QuorumView>,
+    pub(crate) consumers: Arc<ConsumerHost>,
 }
 
 /// Measures and reports until the node stops.
@@ -94,6 +96,7 @@ fn measure(monitor: &HealthMonitor, findings: &mut Findings) -> HealthReport {
         disk_stalled_ms: stalled.map(millis),
         lagging: lags::by_peer(lags.unwrap_or_default()),
         findings: findings.examine(&monitor.context, &monitor.health, stalled, now),
+        consumers: monitor.consumers.measured().worst(),
     }
 }
 

@@ -6,13 +6,14 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
 use super::table::RoutingTable;
-use super::{RETRY_PAUSE, ask, receive};
+use super::{RETRY_PAUSE, ask_as, receive_as};
 use crate::agent::context::NodeContext;
 use crate::agent::session::connect::ConnectError;
 use crate::agent::session::quorum_view::QuorumView;
 use crate::rare_warning::RareWarning;
 use crate::stop_flag::raised;
 use crate::wire::routes::{LookupV11, RouteUpdate};
+use crate::wire::version::VERSION_11;
 
 /// A voter that sends nothing for this long is replaced by another.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
@@ -89,10 +90,12 @@ impl RouteFeed {
         quorum: &QuorumView,
         voter: &str,
     ) -> Result<(), ConnectError> {
-        let mut stream = ask(context, voter, &LookupV11::WatchRoutes).await?;
+        let mut stream = ask_as(VERSION_11, context, voter, &LookupV11::WatchRoutes).await?;
         let (mut table, mut has_changed) = (RoutingTable::default(), true);
         loop {
-            for update in receive::<Vec<RouteUpdate>>(&mut stream, SILENCE_MAX).await? {
+            for update in
+                receive_as::<Vec<RouteUpdate>>(VERSION_11, &mut stream, SILENCE_MAX).await?
+            {
                 let is_complete = matches!(update, RouteUpdate::Complete(_));
                 table.apply(update);
                 has_changed |= !is_complete;

@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
-use super::{RETRY_PAUSE, ask, receive};
+use super::{RETRY_PAUSE, ask_as, receive_as};
 use crate::agent::context::NodeContext;
 use crate::agent::lifecycle::Phase;
 use crate::agent::session::connect::ConnectError;
 use crate::state::{LabelChange, Refusal};
 use crate::stop_flag::raised;
 use crate::wire::routes::{LabelAnswer, LookupV11};
+use crate::wire::version::VERSION_11;
 
 /// How long a node tries to store its configured labels before it logs a warning and tries again.
 const WARN_AFTER: Duration = Duration::from_secs(30);
@@ -65,8 +66,8 @@ async fn ask_one(
     voter: &str,
     request: &LookupV11,
 ) -> Result<LabelAnswer, ConnectError> {
-    let mut stream = ask(context, voter, request).await?;
-    Ok(receive(&mut stream, 2 * context.timings().lease).await?)
+    let mut stream = ask_as(VERSION_11, context, voter, request).await?;
+    Ok(receive_as(VERSION_11, &mut stream, 2 * context.timings().lease).await?)
 }
 
 /// Stores the node's configured labels once it has registered.

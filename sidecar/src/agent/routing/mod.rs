@@ -12,33 +12,33 @@ use super::context::NodeContext;
 use super::session::connect::{self, ConnectError};
 use super::session::lookup::hello_of;
 use crate::wire::frame::{MESSAGE_BYTES_MAX, read_frame, send_encoded, within};
-use crate::wire::routes::LookupV11;
-use crate::wire::version::VERSION_11;
 use crate::wire::{WireError, decode_as, encode_as};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause before another voter is tried.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// Opens a lookup connection to `voter`, and sends one request.
-async fn ask(
+/// Opens a lookup connection to `voter`, and sends one request of the wire version `version`.
+pub(super) async fn ask_as(
+    version: u8,
     context: &NodeContext,
     voter: &str,
-    request: &LookupV11,
+    request: &(impl serde::Serialize + Sync),
 ) -> Result<TcpStream, ConnectError> {
     let (mut stream, welcome) =
         connect::open(context.resolver(), voter, &hello_of(context), CONNECT_TIMEOUT).await?;
-    if welcome.version < VERSION_11 {
-        return Err(WireError::Version { found: welcome.version, supported: VERSION_11 }.into());
+    if welcome.version < version {
+        return Err(WireError::Version { found: welcome.version, supported: version }.into());
     }
-    within(CONNECT_TIMEOUT, send_encoded(&mut stream, &encode_as(VERSION_11, request))).await?;
+    within(CONNECT_TIMEOUT, send_encoded(&mut stream, &encode_as(version, request))).await?;
     Ok(stream)
 }
 
-async fn receive<T: serde::de::DeserializeOwned>(
+pub(super) async fn receive_as<T: serde::de::DeserializeOwned>(
+    version: u8,
     stream: &mut TcpStream,
     timeout: Duration,
 ) -> Result<T, WireError> {
     let frame = within(timeout, read_frame(stream, MESSAGE_BYTES_MAX)).await?;
-    decode_as(VERSION_11, &frame.ok_or(WireError::Closed)?)
+    decode_as(version, &frame.ok_or(WireError::Closed)?)
 }

@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use super::queues::check_retention;
 use super::streams::allows_self_elect;
 use super::{PARTITIONS_MAX, check_version};
 use crate::state::command::{AlterStream, CreateStream, GrowStream, STREAM_PARTITIONS_MAX};
 use crate::state::id::PartitionId;
 use crate::state::outcome::Done;
+use crate::state::queues::StreamRole;
 use crate::state::refusal::Refusal;
 use crate::state::stream::{Partition, Policy, Reason, Stream, StreamSettings};
 use crate::state::view::View;
@@ -16,6 +18,12 @@ impl View {
     /// (`PROTOCOL.md` 2), so changing it starts a new term.
     pub(super) fn alter_stream(&mut self, alter: &AlterStream) -> Result<Done, Refusal> {
         let stream = self.existing(alter.stream, alter.expected_version)?;
+        let settings = StreamSettings {
+            segment_bytes: alter.segment_bytes.unwrap_or(stream.settings.segment_bytes),
+            retention_bytes: alter.retention_bytes.unwrap_or(stream.settings.retention_bytes),
+            retention_ms: alter.retention_ms.unwrap_or(stream.settings.retention_ms),
+        };
+        check_retention(stream.role(), settings)?;
         let (replicas, ack_quorum) = (stream.replicas, stream.ack_quorum);
         let policy = alter.policy.unwrap_or(stream.policy);
         if policy == Policy::SelfElect && !allows_self_elect(replicas, ack_quorum) {
@@ -35,12 +43,7 @@ impl View {
         let index = self.index;
         let altered = Arc::make_mut(self.streams.get_mut(&alter.stream).expect("looked up above"));
         altered.policy = policy;
-        let settings = altered.settings;
-        altered.settings = StreamSettings {
-            segment_bytes: alter.segment_bytes.unwrap_or(settings.segment_bytes),
-            retention_bytes: alter.retention_bytes.unwrap_or(settings.retention_bytes),
-            retention_ms: alter.retention_ms.unwrap_or(settings.retention_ms),
-        };
+        altered.settings = settings;
         altered.version = index;
         for (index, partition) in (0u32..).zip(&stream.partitions) {
             if is_other_policy {
@@ -58,6 +61,11 @@ impl View {
     /// Appends partitions to a stream. A stream never shrinks.
     pub(super) fn grow_stream(&mut self, grow: &GrowStream) -> Result<Done, Refusal> {
         let stream = self.existing(grow.stream, grow.expected_version)?;
+        if stream.role() == StreamRole::Groups {
+            return Err(Refusal::BadQueue {
+                rule: "the consumer groups of a stream have one partition".into(),
+            });
+        }
         let found = u32::try_from(stream.partitions.len()).expect("bounded when it was created");
         let partitions = grow.partitions;
         if partitions > STREAM_PARTITIONS_MAX {

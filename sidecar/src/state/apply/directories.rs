@@ -7,7 +7,7 @@ use crate::state::directories::DirectoryCommand;
 use crate::state::directory_history::{DirectoryHistory, Stamp};
 use crate::state::id::{NodeId, PartitionId, StorageId};
 use crate::state::node::{Duty, Node};
-use crate::state::outcome::Done;
+use crate::state::outcome::{Done, Outcome};
 use crate::state::refusal::Refusal;
 use crate::state::stream::Partition;
 use crate::state::view::View;
@@ -17,6 +17,10 @@ impl View {
         match command {
             DirectoryCommand::Register(register, history) => self.register_start(register, history),
             DirectoryCommand::SetLabels(change) => self.set_labels(change),
+            DirectoryCommand::Create(creation) => match self.apply_creation(creation) {
+                Outcome::Done(done) => Ok(done),
+                Outcome::Refused(refusal) => Err(refusal),
+            },
             DirectoryCommand::NoteStamps(stamps) => {
                 for &(node, incarnation, stamp) in stamps {
                     let run = self.node(node).filter(|node| node.incarnation == incarnation);

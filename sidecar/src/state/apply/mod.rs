@@ -7,6 +7,7 @@ mod directories;
 mod elections;
 mod labels;
 mod nodes;
+mod queues;
 mod recovery;
 mod replicas;
 mod streams;
@@ -18,11 +19,12 @@ use super::any_proposal::AnyProposal;
 use super::codec;
 use super::command::{Command, Proposal};
 use super::directories::DirectoryCommand;
-use super::id::{NodeId, PartitionId};
+use super::id::{NodeId, OperationId, PartitionId};
 use super::outcome::{Done, Operation, Outcome};
 use super::refusal::Refusal;
 use super::version1;
 use super::view::View;
+use super::work::Work;
 pub use recovery::Recovery;
 pub use replicas::REPLICAS_MAX;
 #[cfg(test)]
@@ -92,25 +94,37 @@ impl View {
         }
         let encoded = version1::encode_recorded(&proposal.command);
         let encoded = encoded.unwrap_or_else(|| codec::encode(&proposal.command));
-        let command_crc = crc32fast::hash(&encoded);
-        if let Some(first) = self.operation(proposal.operation) {
+        self.recorded(proposal.operation, &encoded, |view| {
+            let result = view.run(&proposal.command);
+            let work = result.is_ok().then(|| view.work_of(&proposal.command)).flatten();
+            (result, work)
+        })
+    }
+
+    /// Runs a command once for each operation id. A repeat gets the first outcome.
+    fn recorded(
+        &mut self,
+        id: OperationId,
+        encoded: &[u8],
+        run: impl FnOnce(&mut View) -> (Result<Done, Refusal>, Option<Work>),
+    ) -> Outcome {
+        let command_crc = crc32fast::hash(encoded);
+        if let Some(first) = self.operation(id) {
             return if first.command_crc == command_crc {
                 first.outcome.clone()
             } else {
                 Outcome::Refused(Refusal::OperationReused)
             };
         }
-        let outcome = self.run(&proposal.command).map_or_else(Outcome::Refused, Outcome::Done);
+        let (result, work) = run(self);
+        let outcome = result.map_or_else(Outcome::Refused, Outcome::Done);
         self.record(Operation {
             sequence: self.operations.back().map_or(0, |last| last.sequence + 1),
-            id: proposal.operation,
+            id,
             command_crc,
             index: self.index,
             outcome: outcome.clone(),
-            work: match outcome {
-                Outcome::Done(_) => self.work_of(&proposal.command),
-                Outcome::Refused(_) => None,
-            },
+            work,
         });
         outcome
     }
@@ -136,7 +150,7 @@ impl View {
                 streams::check_shape(create)?;
                 Err(Refusal::ReplicasNotServed { replicas: create.replicas })
             }
-            Command::AlterStream(alter) => self.alter_stream(alter),
+            Command::AlterStream(alter) => self.alter_with_groups(alter),
             Command::GrowStream(grow) => self.grow_stream(grow),
             Command::DeleteStream { stream, expected_version } => {
                 self.delete_stream(*stream, *expected_version)

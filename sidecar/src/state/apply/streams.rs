@@ -14,6 +14,7 @@ use crate::state::labels::Labelled;
 use crate::state::node::Duty;
 use crate::state::outcome::Done;
 use crate::state::placement::{Candidate, mix64};
+use crate::state::queues::StreamRole;
 use crate::state::refusal::Refusal;
 use crate::state::stream::{
     Descriptor, Election, FIRST_EVIDENCE, Partition, Policy, Reason, Stream, StreamKind,
@@ -25,8 +26,17 @@ impl View {
     pub(super) fn create_stream(&mut self, create: &CreateStream) -> Result<Done, Refusal> {
         self.check_create(create)?;
         let partitions = self.first_terms(create)?;
+        Ok(Done::StreamCreated { stream: self.insert_stream(create, partitions, StreamRole::Log) })
+    }
+
+    pub(super) fn insert_stream(
+        &mut self,
+        create: &CreateStream,
+        partitions: Vec<Arc<Partition>>,
+        role: StreamRole,
+    ) -> Uuid {
         self.stream_count += 1;
-        let uuid = derive_uuid(self.cluster.unwrap_or_default(), self.stream_count);
+        let uuid = role.mark(derive_uuid(self.cluster.unwrap_or_default(), self.stream_count));
         for (index, partition) in (0u32..).zip(&partitions) {
             self.derived.add(PartitionId { stream: uuid, index }, partition);
             partition.owner().into_iter().for_each(|owner| self.touch_grants(owner));
@@ -46,7 +56,7 @@ impl View {
         self.derived.partition_count += stream.partitions.len() as u64;
         self.derived.stream_by_name.insert(stream.name.clone(), uuid);
         self.streams.insert(uuid, Arc::new(stream));
-        Ok(Done::StreamCreated { stream: uuid })
+        uuid
     }
 
     /// Places new partitions and creates their first terms.
@@ -121,7 +131,7 @@ impl View {
         Ok(sets)
     }
 
-    fn first_term(&self, set: &[NodeId], create: &CreateStream) -> Partition {
+    pub(super) fn first_term(&self, set: &[NodeId], create: &CreateStream) -> Partition {
         let known = |id: &NodeId| self.node(*id).expect("placement chooses among the nodes");
         let owner = known(&set[0]);
         // A promise request creates the replicas on other nodes, so only a sole replica is owner at
@@ -170,6 +180,12 @@ impl View {
             return Err(Refusal::StreamNotFound { name: uuid.to_string() });
         };
         check_version(expected, stream.version)?;
+        if let Some(groups) = self.groups_of(&stream).map(|groups| groups.uuid) {
+            self.delete_stream(groups, None)?;
+        }
+        if let Some(queues) = &mut self.queues {
+            queues.remove(&uuid);
+        }
         if self.deleted.len() as u64 >= TOMBSTONES_MAX {
             self.drop_oldest_tombstones();
         }

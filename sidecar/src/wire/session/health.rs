@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::MetadataPoint;
 use crate::state::PartitionId;
-use crate::status::Finding;
+use crate::status::{Consumers, Finding};
 use crate::wire::WireError;
 
 /// The maximum size of a frame that a node sends on a lookup connection.
@@ -39,7 +39,7 @@ pub(crate) enum LookupAnswerV10 {
     Health(String),
 }
 
-/// A node's health. It holds exceptions only, so its size does not grow with the partitions.
+/// A node's health. Its lists are bounded, so its size does not grow with the partitions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct HealthReport {
@@ -54,6 +54,8 @@ pub(crate) struct HealthReport {
     pub(crate) lagging: Vec<PeerLag>,
     /// The node's own findings, for `doctor`.
     pub(crate) findings: Vec<Finding>,
+    /// The queues and consumer groups that the node hosts.
+    pub(crate) consumers: Consumers,
 }
 
 /// The replicas on one other node that are not in sync with the reporting owner.
@@ -116,7 +118,9 @@ mod tests {
         r#""disk_stalled_ms":3,"lagging":[{"node":4,"replicas":5,"lag_records":6,"lag_ms":7,"#,
         r#""listed":[{"partition":{"stream":"00000000-0000-0000-0000-000000000008","index":9},"#,
         r#""is_reached":true,"lag_records":6,"lag_ms":7}]}],"#,
-        r#""findings":[{"code":"c","what":"w","advice":"a"}]}"#,
+        r#""findings":[{"code":"c","what":"w","advice":"a"}],"#,
+        r#""consumers":{"queues":[{"name":"q","partitions_counted":1,"ready":2,"in_flight":3,"#,
+        r#""delayed":4,"dead":5,"oldest_age_ms":6}],"groups":[{"stream":"s","group":"g","lag":7}]}}"#,
     );
 
     #[test]

@@ -1,0 +1,101 @@
+//! A voter and some nodes in this process, each with one shard.
+
+use std::path::Path;
+use std::time::Duration;
+
+use palisade_sidecar::admin::{AdminAnswer, AdminClient, CreateStreamRequest};
+use palisade_sidecar::client::{DataClient, DataClientConfig};
+use palisade_sidecar::types::StreamKind;
+use palisade_sidecar::{NodeAgent, NodeConfig, Timings, Voter, VoterConfig};
+use tokio::runtime::{Builder, Runtime};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(crate) struct Cluster {
+    pub(crate) nodes: Vec<NodeAgent>,
+    pub(crate) client: DataClient,
+    voter: Voter,
+    client_runtime: Runtime,
+    voter_runtime: Runtime,
+}
+
+impl Cluster {
+    pub(crate) fn start(directory: &Path, nodes: u8) -> Cluster {
+        let voter_runtime =
+            Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
+        let free = std::net::TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr());
+        let listen = free.expect("a free port");
+        let voter = Voter::start(VoterConfig {
+            name: "v1".to_owned(),
+            data_directory: directory.join("v1"),
+            listen,
+            admin_listen: ([127, 0, 0, 1], 0).into(),
+            peers: vec![("v1".to_owned(), listen.to_string())],
+            failure_domain: String::new(),
+            timings: Timings::default(),
+        });
+        let voter = voter_runtime.block_on(voter).expect("the voter starts");
+        let start = |number| {
+            let name = format!("n{number}");
+            let config = NodeConfig::new(&name, directory.join(&name), vec![listen.to_string()]);
+            // Engines on one machine would all be pinned to the same core.
+            let config = NodeConfig {
+                shards: 1,
+                pin_shards: nodes == 1,
+                scrub_bytes_per_second: 0,
+                ..config
+            };
+            let node = voter_runtime.block_on(NodeAgent::start(config)).expect("the node starts");
+            voter_runtime.block_on(node.ready(TIMEOUT)).expect("the node gets a lease");
+            node
+        };
+        let nodes: Vec<_> = (1..=nodes).map(start).collect();
+        let addresses =
+            nodes.iter().map(|node| node.data_address().expect("it listens").to_string());
+        let client = DataClient::new(DataClientConfig::new(addresses.collect()));
+        let client_runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
+        Cluster { nodes, client, voter, client_runtime, voter_runtime }
+    }
+
+    /// Creates a stream with a replica on every node.
+    pub(crate) fn create(&self, name: &str, kind: StreamKind, partitions: u32) {
+        let admin = AdminClient::new(vec![format!("http://{}", self.voter.admin_address())]);
+        let replicas = u8::try_from(self.nodes.len()).expect("there are few nodes");
+        let request = CreateStreamRequest {
+            name: name.to_owned(),
+            kind,
+            partitions,
+            replicas,
+            ..Default::default()
+        };
+        let answer = self.voter_runtime.block_on(admin.create_stream(&request, TIMEOUT));
+        assert!(matches!(answer, Ok(AdminAnswer::Admitted { .. })), "{answer:?}");
+    }
+
+    /// Runs clients on the calling thread. They get a task of their own, because tokio polls its
+    /// sockets between two polls of the main future.
+    pub(crate) fn run<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> T {
+        self.client_runtime.block_on(self.client_runtime.spawn(work)).expect("no fault occurs")
+    }
+
+    /// Deletes the records of a log, as a queue does itself.
+    pub(crate) fn trim(&self, stream: &str) {
+        let engines = self.nodes.iter().filter_map(NodeAgent::engine);
+        let partitions = engines.flat_map(|engine| engine.stream_partitions(stream));
+        for partition in partitions.filter(|partition| partition.epoch().is_some()) {
+            let trimming = partition.trim(partition.watermarks().committed);
+            self.voter_runtime.block_on(trimming).expect("no fault occurs");
+        }
+    }
+
+    pub(crate) fn stop(self) {
+        drop(self.client_runtime);
+        for node in self.nodes {
+            self.voter_runtime.block_on(node.stop()).expect("the node stops");
+        }
+        self.voter_runtime.block_on(self.voter.stop());
+    }
+}

@@ -1,0 +1,77 @@
+//! The errors of keyed state.
+
+use bytes::Bytes;
+
+use crate::id::Offset;
+use crate::partition::{AppendError, ReadError};
+
+/// Why a call on keyed state failed.
+///
+/// [`Mismatch`](Self::Mismatch), [`TooLarge`](Self::TooLarge) and [`Full`](Self::Full) change
+/// nothing, and leave the state open. Any other error closes it, and a write that failed with one
+/// may still have been stored. Open the state again to find out.
+#[derive(Clone, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum StateError {
+    /// A key does not have the expected value.
+    #[error("the key {key:?} does not have the expected value")]
+    Mismatch {
+        /// The first key that differs.
+        key: Bytes,
+        /// Its value, or `None` if it has none.
+        found: Option<Bytes>,
+    },
+    /// A key, a value or a batch exceeds its limit.
+    #[error("the {what} has {bytes} bytes; at most {bytes_max} are allowed")]
+    TooLarge {
+        /// `key`, `value` or `batch`.
+        what: &'static str,
+        /// The actual size.
+        bytes: usize,
+        /// The limit.
+        bytes_max: usize,
+    },
+    /// The state would outgrow its limit. Delete some keys.
+    #[error("the state would exceed {bytes_max} bytes; delete some of it")]
+    Full {
+        /// [`STATE_BYTES_MAX`](super::STATE_BYTES_MAX).
+        bytes_max: usize,
+    },
+    /// The partition's state is already open. Clone that handle, or close it first.
+    #[error("the state of this partition is already open")]
+    InUse,
+    /// This node does not own the partition, or has lost the epoch in which the state was opened.
+    #[error("this node is not the partition's owner")]
+    NotOwner,
+    /// The partition has retention limits, which would delete live state. Remove them.
+    #[error("the partition has retention limits, which would delete its state")]
+    HasRetention,
+    /// The partition holds ordinary records, or another kind of state. Use another partition.
+    #[error("the batch at offset {offset} does not belong to this kind of state")]
+    Foreign {
+        /// The batch's offset.
+        offset: Offset,
+    },
+    /// A batch of state has a valid checksum but cannot be decoded. A newer release may have
+    /// written it.
+    #[error("the state at offset {offset} cannot be decoded")]
+    Undecodable {
+        /// The offset of the batch, or of the snapshot that it follows.
+        offset: Offset,
+    },
+    /// The log was trimmed past its last snapshot, so the state cannot be rebuilt.
+    #[error("the log starts at {log_start}, after the last snapshot of its state")]
+    SnapshotMissing {
+        /// The first offset in the log.
+        log_start: Offset,
+    },
+    /// A change could not be appended.
+    #[error(transparent)]
+    Append(#[from] AppendError),
+    /// The log could not be read.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    /// The state, its partition or the engine was closed.
+    #[error("the state is closed")]
+    Closed,
+}

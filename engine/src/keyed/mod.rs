@@ -1,0 +1,39 @@
+//! Small keyed state on a partition's log, as durable, replicated and fenced as its records.
+//!
+//! A [`KeyedState`] is an ordered map in memory. It appends each change to its partition, writes a
+//! snapshot when the changes outgrow the map, and then trims the log. The same mechanism stores
+//! [consumer groups](crate::groups) and the state of a [queue](crate::queue).
+//!
+//! ```
+//! use palisade_engine::keyed::{KeyedState, StateBatch};
+//! # use palisade_engine::*;
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! # let directory = tempfile::tempdir_in(".")?;
+//! # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+//! let state = KeyedState::open(engine.open_partition(&"settings/0".parse()?).await?).await?;
+//! state.put("topic/orders", "3").await?;
+//!
+//! // Rename a key atomically, unless its value has changed.
+//! let rename = StateBatch::new().expect("topic/orders", Some(b"3"));
+//! state.write(rename.delete("topic/orders").put("topic/sales", "3")).await?;
+//!
+//! assert_eq!(state.scan("topic/").await?, [("topic/sales".into(), "3".into())]);
+//! # Ok(())
+//! # }
+//! ```
+
+pub(crate) mod entry;
+mod error;
+pub(crate) mod log;
+mod replay;
+mod state;
+mod state_batch;
+pub(crate) mod table;
+pub(crate) mod task;
+pub(crate) mod transaction;
+
+pub use error::StateError;
+pub use state::KeyedState;
+pub use state_batch::StateBatch;
+pub use transaction::{BATCH_BYTES_MAX, KEY_BYTES_MAX, STATE_BYTES_MAX, VALUE_BYTES_MAX};

@@ -1,0 +1,121 @@
+//! Rebuilds keyed state from the last snapshot in a log and the changes after it.
+
+use std::ops::Range;
+
+use super::entry::{Entry, Kind, Purpose};
+use super::error::StateError;
+use super::table::Table;
+use crate::engine::Partition;
+use crate::format::StoredBatch;
+use crate::id::Offset;
+use crate::partition::ReadError;
+
+/// The state at the end of a log.
+#[derive(Debug)]
+pub(crate) struct Replayed {
+    pub(crate) table: Table,
+    /// The offset of the snapshot's first part.
+    pub(crate) snapshot_start: Offset,
+    /// The size of the changes after the snapshot.
+    pub(super) changed_bytes: usize,
+}
+
+/// Returns the state as of `end`, or `None` if the log has never had any.
+///
+/// Nothing points to the last snapshot, so this replays a suffix of the log, and doubles the suffix
+/// until it contains a snapshot.
+pub(super) async fn replay(
+    partition: &Partition,
+    purpose: Purpose,
+    end: Offset,
+) -> Result<Option<Replayed>, StateError> {
+    let mut offsets = 1_u64;
+    loop {
+        let log_start = partition.watermarks().log_start.min(end);
+        let start = Offset(end.0.saturating_sub(offsets)).max(log_start);
+        let mut replay = Replay { purpose, state: None, unfinished: None, gap: None };
+        replay.read(partition, start..end).await?;
+        if replay.state.is_some() {
+            return Ok(replay.state);
+        }
+        if start == log_start {
+            return replay.gap.map_or(Ok(None), Err);
+        }
+        offsets = offsets.saturating_mul(2);
+    }
+}
+
+/// One pass over a suffix of the log.
+struct Replay {
+    purpose: Purpose,
+    state: Option<Replayed>,
+    /// A snapshot whose last part has not been read yet.
+    unfinished: Option<Replayed>,
+    /// Why `state` is `None` although the log has, or may have, some.
+    gap: Option<StateError>,
+}
+
+impl Replay {
+    async fn read(
+        &mut self,
+        partition: &Partition,
+        range: Range<Offset>,
+    ) -> Result<(), StateError> {
+        let mut reader = partition.reader(range.start);
+        while reader.next_offset() < range.end {
+            match reader.next().await.ok_or(StateError::Closed)? {
+                Ok(batch) => self.apply(&batch, partition.watermarks().log_start)?,
+                // The previous writer's trim is still in progress. It ends at a snapshot.
+                Err(ReadError::BelowLogStart { log_start, .. }) => {
+                    (self.state, self.unfinished) = (None, None);
+                    reader.seek(log_start);
+                }
+                // Damage before the last snapshot does not matter.
+                Err(ref error @ ReadError::Corrupt { ref offsets, .. }) => {
+                    (self.state, self.unfinished) = (None, None);
+                    self.gap = Some(error.clone().into());
+                    reader.seek(offsets.end.max(Offset(reader.next_offset().0 + 1)));
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(())
+    }
+
+    fn apply(&mut self, batch: &StoredBatch, log_start: Offset) -> Result<(), StateError> {
+        let offset = batch.base_offset();
+        let entry = match Entry::of(batch) {
+            Some(entry) if entry.purpose == self.purpose as u8 => entry,
+            None if self.purpose == Purpose::Queue => return Ok(()),
+            _ => return Err(StateError::Foreign { offset }),
+        };
+        let undecodable = StateError::Undecodable { offset };
+        match entry.kind {
+            _ if !entry.is_current => {}
+            None => return Err(undecodable),
+            Some(Kind::Attachment) => {}
+            Some(Kind::Changes) => match &mut self.state {
+                Some(state) => {
+                    state.table.apply(&entry.body).ok_or(undecodable)?;
+                    state.changed_bytes += batch.bytes().len();
+                }
+                None => drop(self.gap.get_or_insert(StateError::SnapshotMissing { log_start })),
+            },
+            Some(Kind::SnapshotPart { is_first, is_last }) => {
+                if is_first {
+                    let table = Table::default();
+                    self.unfinished =
+                        Some(Replayed { table, snapshot_start: offset, changed_bytes: 0 });
+                }
+                match &mut self.unfinished {
+                    Some(snapshot) => snapshot.table.apply(&entry.body).ok_or(undecodable)?,
+                    None => drop(self.gap.get_or_insert(StateError::SnapshotMissing { log_start })),
+                }
+                if is_last {
+                    self.state = self.unfinished.take();
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,118 @@
+//! The public handle to a partition's keyed state.
+
+use bytes::Bytes;
+
+use super::entry::Purpose;
+use super::error::StateError;
+use super::state_batch::StateBatch;
+use super::transaction::Transactions;
+use crate::engine::Partition;
+
+/// An ordered map of bytes that lives in one partition.
+///
+/// Calls take effect one at a time, and return once all that they have read or written is
+/// committed. Concurrent writes share their commits. A handle is cheap to clone, and works on any
+/// thread and any executor.
+///
+/// In a cluster, only the partition's owner can open the state, and the state closes when that
+/// epoch ends. Reads are fenced like [`Partition::read_fenced`].
+#[derive(Clone, Debug)]
+pub struct KeyedState(Transactions);
+
+impl KeyedState {
+    /// Loads the state, which is empty in a new partition. The state trims the log, so nothing else
+    /// may append to this partition, trim it or truncate it.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`StateError`] if the partition is in use, is not owned, has retention limits,
+    /// holds other data, or cannot be read from its last snapshot on.
+    pub async fn open(partition: Partition) -> Result<KeyedState, StateError> {
+        Transactions::open(&partition, Purpose::Keyed).await.map(KeyedState)
+    }
+
+    /// Returns the value of `key`.
+    ///
+    /// # Errors
+    ///
+    /// Returns the [`StateError`] that has closed the state.
+    pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Bytes>, StateError> {
+        let key = key.as_ref().to_vec();
+        self.0.run(move |transaction| transaction.table().get(&key).cloned()).await
+    }
+
+    /// Returns all pairs whose key starts with `prefix`, in order and as of one instant.
+    ///
+    /// # Errors
+    ///
+    /// As for [`get`](Self::get).
+    pub async fn scan(&self, prefix: impl AsRef<[u8]>) -> Result<Vec<(Bytes, Bytes)>, StateError> {
+        let prefix = prefix.as_ref().to_vec();
+        let share = |(key, value): (&Bytes, &Bytes)| (key.clone(), value.clone());
+        self.0.run(move |it| it.table().scan(&prefix, None).map(share).collect()).await
+    }
+
+    /// Sets the value of `key`.
+    ///
+    /// # Errors
+    ///
+    /// As for [`write`](Self::write).
+    pub async fn put(
+        &self,
+        key: impl AsRef<[u8]>,
+        value: impl AsRef<[u8]>,
+    ) -> Result<(), StateError> {
+        self.write(StateBatch::new().put(key, value)).await
+    }
+
+    /// Deletes `key`, if it exists.
+    ///
+    /// # Errors
+    ///
+    /// As for [`write`](Self::write).
+    pub async fn delete(&self, key: impl AsRef<[u8]>) -> Result<(), StateError> {
+        self.write(StateBatch::new().delete(key)).await
+    }
+
+    /// Replaces the value of `key` if it is `expected`. `None` stands for an absent key.
+    ///
+    /// # Errors
+    ///
+    /// As for [`write`](Self::write).
+    pub async fn compare_and_set(
+        &self,
+        key: impl AsRef<[u8]>,
+        expected: Option<&[u8]>,
+        value: Option<&[u8]>,
+    ) -> Result<(), StateError> {
+        let batch = StateBatch::new().expect(&key, expected);
+        self.write(match value {
+            Some(value) => batch.put(key, value),
+            None => batch.delete(key),
+        })
+        .await
+    }
+
+    /// Applies a batch atomically.
+    ///
+    /// # Errors
+    ///
+    /// - [`StateError::Mismatch`], [`StateError::TooLarge`], [`StateError::Full`]: nothing was
+    ///   changed.
+    /// - Any other variant: the state is closed, and the batch may or may not have been stored.
+    pub async fn write(&self, batch: StateBatch) -> Result<(), StateError> {
+        self.0.run(|transaction| batch.apply(transaction)).await?
+    }
+
+    /// Returns whether the state has closed, after which every call fails.
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        self.0.task().is_closed()
+    }
+
+    /// Finishes the calls so far, and closes the state for all clones of this handle. Dropping the
+    /// last clone does the same in the background.
+    pub async fn close(&self) {
+        self.0.task().close().await;
+    }
+}

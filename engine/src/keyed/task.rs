@@ -1,0 +1,124 @@
+//! Runs the task that owns a partition's state on the partition's shard, and passes requests to it.
+
+use std::rc::Rc;
+use std::sync::{Arc, OnceLock};
+
+use tokio::sync::{mpsc, oneshot};
+
+use super::error::StateError;
+use crate::engine::Partition;
+use crate::io::runtime::Runtime;
+
+/// The most queued requests. Further callers wait.
+const REQUESTS_QUEUED_MAX: usize = 1024;
+
+/// A task that owns the state of one partition.
+pub(crate) trait StateTask: Sized + 'static {
+    type Options: Send + 'static;
+    type Request: Send + 'static;
+    type OpenError: From<StateError> + Send + 'static;
+
+    async fn open(
+        partition: Partition,
+        runtime: Rc<dyn Runtime>,
+        options: Self::Options,
+    ) -> Result<Self, Self::OpenError>;
+
+    /// Serves requests until the inbox has no more.
+    async fn run(self, inbox: &mut Inbox<Self::Request>) -> Result<(), StateError>;
+}
+
+/// The requests for a task. `None` in the channel asks the task to end.
+pub(crate) struct Inbox<R> {
+    requests: mpsc::Receiver<Option<R>>,
+    is_closing: bool,
+}
+
+impl<R> Inbox<R> {
+    /// Returns `None` once the state was closed or all its handles were dropped. This is cancel
+    /// safe.
+    pub(crate) async fn next(&mut self) -> Option<R> {
+        if self.is_closing { None } else { self.requests.recv().await? }
+    }
+
+    /// Returns a request that is already queued.
+    pub(crate) fn try_next(&mut self) -> Option<R> {
+        let request = self.requests.try_recv().ok()?;
+        self.is_closing |= request.is_none();
+        request
+    }
+}
+
+/// The callers' side of a task.
+#[derive(Debug)]
+pub(crate) struct TaskHandle<R> {
+    requests: mpsc::Sender<Option<R>>,
+    failure: Arc<OnceLock<StateError>>,
+}
+
+impl<R> Clone for TaskHandle<R> {
+    fn clone(&self) -> TaskHandle<R> {
+        TaskHandle { requests: self.requests.clone(), failure: self.failure.clone() }
+    }
+}
+
+impl<R: Send + 'static> TaskHandle<R> {
+    pub(crate) async fn start<T: StateTask<Request = R>>(
+        partition: &Partition,
+        options: T::Options,
+    ) -> Result<TaskHandle<R>, T::OpenError> {
+        let (requests, receiver) = mpsc::channel(REQUESTS_QUEUED_MAX);
+        let weak = requests.downgrade();
+        let is_open = move || weak.upgrade().is_some_and(|requests| !requests.is_closed());
+        let claim = partition.claim_state(Box::new(is_open)).await.ok_or(StateError::InUse)?;
+        let (opened, opening) = oneshot::channel();
+        let handle = TaskHandle { requests, failure: Arc::default() };
+        let (owned, failure) = (partition.clone(), handle.failure.clone());
+        let main = move |runtime| async move {
+            let (_claim, mut inbox) = (claim, Inbox { requests: receiver, is_closing: false });
+            // A failed send means that the caller has gone, which also closes the inbox.
+            match T::open(owned, runtime, options).await {
+                Ok(task) => {
+                    drop(opened.send(Ok(())));
+                    if let Err(error) = task.run(&mut inbox).await {
+                        failure.get_or_init(|| error);
+                    }
+                }
+                Err(error) => drop(opened.send(Err(error))),
+            }
+        };
+        partition.spawn(main).await;
+        opening.await.unwrap_or_else(|_ended| Err(StateError::Closed.into()))?;
+        Ok(handle)
+    }
+
+    /// Sends a request, and waits for its reply.
+    pub(crate) async fn call<T>(
+        &self,
+        request: impl FnOnce(oneshot::Sender<T>) -> R,
+    ) -> Result<T, StateError> {
+        let (reply, answer) = oneshot::channel();
+        if self.requests.send(Some(request(reply))).await.is_ok()
+            && let Ok(answer) = answer.await
+        {
+            return Ok(answer);
+        }
+        Err(self.closed().await)
+    }
+
+    /// Waits until the task has ended, and returns the reason.
+    pub(crate) async fn closed(&self) -> StateError {
+        self.requests.closed().await;
+        self.failure.get().cloned().unwrap_or(StateError::Closed)
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.requests.is_closed()
+    }
+
+    pub(crate) async fn close(&self) {
+        if self.requests.send(None).await.is_ok() {
+            self.requests.closed().await;
+        }
+    }
+}

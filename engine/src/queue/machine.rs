@@ -1,0 +1,485 @@
+//! The rules of a queue, as a state machine that does no I/O and reads no clock.
+//!
+//! Two offsets divide the log. Below `cursor`, a record is either in a run or finished. From
+//! `cursor` to `scanned` lies the backlog, which is only counted; its delayed records already have
+//! runs. Nothing is known about the log after `scanned`.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use bytes::Buf;
+
+use super::receipt::GENERATION_SHIFT;
+use super::run::{DeadReason, Phase, Run};
+use super::run_table::RunTable;
+use super::settings::{QueueSettings, microseconds};
+use crate::id::Offset;
+use crate::io::clock::WallTime;
+
+/// The most runs of one partition. A run is a batch, or a part of one, that is in flight, delayed
+/// or dead. At this limit the partition delivers no new records. Delays may use half of it.
+pub const RUNS_MAX: usize = 1 << 18;
+
+/// How long records that could not be read wait for a repair.
+const UNREADABLE_PAUSE: Duration = Duration::from_secs(5);
+/// A wall clock that goes back by less than this only lengthens the waits by as much.
+const CLOCK_STEP_MIN: Duration = Duration::from_secs(1);
+/// Records are copied only if that frees twice their number of offsets, and this many more.
+const COPY_GAIN_OFFSETS_MIN: u64 = 16;
+
+const SETTINGS_KEY: &[u8] = b"s";
+const PROGRESS_KEY: &[u8] = b"p";
+/// Followed by the run's first offset, big-endian.
+const RUN_PREFIX: &[u8] = b"r";
+
+/// What a consumer does with a record that it has received.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Settlement {
+    /// The record is done, and is never delivered again.
+    Acknowledge,
+    /// The work has failed. The record is retried after its backoff, or is dead if this was its
+    /// last delivery.
+    Release,
+    /// The work can never succeed. The record is dead at once.
+    Reject,
+    /// The work was not started. The record is ready again, and this delivery does not count.
+    Return,
+    /// The work continues. The lock now ends after this time, or after the visibility for `None`.
+    Extend(Option<Duration>),
+}
+
+/// The number of records in each state.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueueStats {
+    /// Records that wait for a consumer.
+    pub ready: u64,
+    /// Records that a consumer has locked.
+    pub in_flight: u64,
+    /// Records that wait for their delay or their backoff.
+    pub delayed: u64,
+    /// Dead records that were not redriven, whether they are still here or were forwarded.
+    pub dead: u64,
+    /// The time since the append of the oldest record that is neither acknowledged nor dead.
+    pub oldest_age: Option<Duration>,
+    /// The offset that was last passed to [`Queue::note_redriven`](super::Queue::note_redriven).
+    pub redriven_end: Offset,
+}
+
+/// Delays follow the wall clock, because they outlive the process. Locks must not.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Now {
+    pub(super) wall: WallTime,
+    pub(super) monotonic: Duration,
+}
+
+/// Stored as six little-endian integers, in this order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Progress {
+    cursor: u64,
+    scanned: u64,
+    /// The records of the backlog that have no run. After damage, this is only an upper bound.
+    waiting: u64,
+    lock_last: u64,
+    /// The dead letters that were forwarded and not redriven.
+    forwarded: u64,
+    redriven_end: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct Machine {
+    settings: QueueSettings,
+    progress: Progress,
+    runs: RunTable,
+    /// The latest wall time since the clock last went back.
+    wall_last: WallTime,
+    /// After the wall clock has gone back: the runs from this offset on may be due too late.
+    unchecked_start: Option<u64>,
+}
+
+impl Machine {
+    pub(super) fn new(settings: QueueSettings, start: u64) -> Machine {
+        let progress = Progress { cursor: start, scanned: start, ..Progress::default() };
+        Machine {
+            settings,
+            progress,
+            runs: RunTable::default(),
+            wall_last: WallTime(0),
+            unchecked_start: None,
+        }
+    }
+
+    /// Rebuilds the machine from its stored pairs, without any locks. `settings` replace the stored
+    /// ones. Returns `None` if the pairs are malformed.
+    pub(super) fn load<'a>(
+        pairs: impl Iterator<Item = (&'a [u8], &'a [u8])>,
+        mut settings: Option<QueueSettings>,
+    ) -> Option<Machine> {
+        let (mut progress, mut runs) = (None, Vec::new());
+        for (key, value) in pairs {
+            match key {
+                PROGRESS_KEY => progress = Some(Progress::decode(value)?),
+                SETTINGS_KEY => settings = settings.or(QueueSettings::decode(value)),
+                _ => {
+                    let start = u64::from_be_bytes(key.strip_prefix(RUN_PREFIX)?.try_into().ok()?);
+                    runs.push((start, Run::decode(value)?));
+                }
+            }
+        }
+        // The previous owner's clock may have been ahead.
+        let mut machine =
+            Machine { progress: progress?, unchecked_start: Some(0), ..Machine::new(settings?, 0) };
+        let mut last_end = 0;
+        for (start, mut run) in runs {
+            if start < std::mem::replace(&mut last_end, run.end) || start >= run.end {
+                return None;
+            }
+            if run.phase == Phase::Ready && run.deliveries >= machine.settings.deliveries_max {
+                run.phase = Phase::dead(DeadReason::TimedOut);
+            }
+            machine.runs.insert(start, run);
+        }
+        machine.runs.take_changed();
+        let generation = (machine.progress.lock_last >> GENERATION_SHIFT) + 1;
+        machine.progress.lock_last = generation << GENERATION_SHIFT;
+        Some(machine)
+    }
+
+    pub(super) fn settings(&self) -> &QueueSettings {
+        &self.settings
+    }
+
+    /// Iterates over all stored pairs, for a snapshot.
+    pub(super) fn pairs(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
+        let fixed =
+            [(PROGRESS_KEY, self.progress.encode()), (SETTINGS_KEY, self.settings.encode())];
+        let runs = self.runs.from(0).map(|(start, run)| (run_key(start), run.encode()));
+        fixed.into_iter().map(|(key, value)| (key.to_vec(), value)).chain(runs)
+    }
+
+    pub(super) fn run_count(&self) -> usize {
+        self.runs.len()
+    }
+
+    pub(super) fn changed_runs(&self) -> usize {
+        self.runs.changed_len()
+    }
+
+    /// Passes on the pairs that have changed, which must be stored atomically.
+    pub(super) fn take_changes(&mut self, mut change: impl FnMut(&[u8], Option<&[u8]>)) {
+        for start in self.runs.take_changed() {
+            change(&run_key(start), self.runs.get(start).map(|run| run.encode()).as_deref());
+        }
+        change(PROGRESS_KEY, Some(&self.progress.encode()));
+    }
+
+    pub(super) fn scanned(&self) -> u64 {
+        self.progress.scanned
+    }
+
+    pub(super) fn may_scan(&self) -> bool {
+        self.runs.delayed_len() < RUNS_MAX / 2
+    }
+
+    /// Counts the log up to `end`, which has `records` records without a delay.
+    pub(super) fn scan(&mut self, records: u64, end: u64) {
+        assert!(end >= self.progress.scanned, "the scan goes back to {end}");
+        self.progress.waiting += records;
+        self.progress.scanned = end;
+        self.skip_runs();
+    }
+
+    /// Holds the next records of the log back, up to `end`.
+    pub(super) fn scan_delayed(&mut self, end: u64, appended: WallTime, delay: Duration) {
+        let phase = Phase::Delayed { due: later(appended, delay) };
+        self.runs.insert(self.progress.scanned, Run::new(end, appended, phase));
+        self.scan(0, end);
+    }
+
+    /// Returns the first offset of the backlog, if there is a backlog and room for another run.
+    pub(super) fn next_waiting(&self) -> Option<u64> {
+        let Progress { cursor, scanned, .. } = self.progress;
+        (cursor < scanned && self.runs.len() < RUNS_MAX).then_some(cursor)
+    }
+
+    /// Makes the start of the backlog ready. Its batch has records up to `records_end`, and ends at
+    /// `batch_end`.
+    pub(super) fn admit(&mut self, records_end: u64, batch_end: u64, appended: WallTime) {
+        let (start, end) = (self.progress.cursor, self.within_backlog(records_end));
+        if start < end {
+            self.runs.insert(start, Run::new(end, appended, Phase::Ready));
+            self.progress.waiting = self.progress.waiting.saturating_sub(end - start);
+        } else {
+            self.progress.cursor = self.within_backlog(batch_end);
+        }
+        self.skip_runs();
+    }
+
+    /// Sets the start of the backlog aside, because it cannot be read up to `end`.
+    pub(super) fn admit_unreadable(&mut self, end: u64, now: Now) {
+        let phase = Phase::Delayed { due: later(now.wall, UNREADABLE_PAUSE) };
+        self.runs.insert(self.progress.cursor, Run::new(self.within_backlog(end), now.wall, phase));
+        self.skip_runs();
+    }
+
+    fn within_backlog(&self, end: u64) -> u64 {
+        let next_run = self.runs.from(self.progress.cursor).next();
+        end.min(next_run.map_or(self.progress.scanned, |(start, _)| start))
+    }
+
+    fn skip_runs(&mut self) {
+        let progress = &mut self.progress;
+        while let Some(run) = self.runs.get(progress.cursor) {
+            progress.cursor = run.end;
+        }
+        if progress.waiting == 0 || progress.cursor == progress.scanned {
+            (progress.cursor, progress.waiting) = (progress.scanned, 0);
+        }
+        assert!(progress.cursor <= progress.scanned, "{progress:?}");
+    }
+
+    /// Returns the run to deliver next. A run in the backlog waits for the cursor, which must not
+    /// find it gone and deliver it again.
+    pub(super) fn next_ready(&self) -> Option<(u64, Run)> {
+        self.runs.containing(self.runs.first_ready().filter(|start| *start < self.progress.cursor)?)
+    }
+
+    /// Returns a lock number that no answered delivery has had.
+    pub(super) fn new_lock(&mut self) -> u64 {
+        self.progress.lock_last += 1;
+        self.progress.lock_last
+    }
+
+    /// Locks the start of a ready run, and returns the number of this delivery.
+    pub(super) fn deliver(&mut self, offsets: Range<u64>, lock: u64, now: Now) -> u32 {
+        let until = now.monotonic + self.settings.visibility;
+        let deliver = |run: &mut Run| {
+            assert_eq!(run.phase, Phase::Ready);
+            (run.phase, run.deliveries) = (Phase::Locked { lock, until }, run.deliveries + 1);
+        };
+        self.runs.update(offsets, deliver).deliveries
+    }
+
+    /// Pauses a part of a run that cannot be read.
+    pub(super) fn postpone(&mut self, offsets: Range<u64>, now: Now) {
+        let due = later(now.wall, UNREADABLE_PAUSE);
+        self.runs.update(offsets, |run| run.phase = Phase::Delayed { due });
+    }
+
+    /// Drops a part of a run that has turned out to hold no records.
+    pub(super) fn discard(&mut self, offsets: Range<u64>) {
+        self.runs.cut(offsets);
+    }
+
+    /// Settles as many of `offsets` as `lock` holds in one run, and returns how many those are.
+    pub(super) fn settle(
+        &mut self,
+        offsets: Range<u64>,
+        lock: u64,
+        how: Settlement,
+        now: Now,
+    ) -> u64 {
+        let is_held = |(_, run): &(u64, Run)| matches!(run.phase, Phase::Locked { lock: held, until } if held == lock && now.monotonic < until);
+        let Some((_, run)) = self.runs.containing(offsets.start).filter(is_held) else { return 0 };
+        let (start, end) = (offsets.start, offsets.end.min(run.end));
+        let mut run = self.runs.cut(start..end);
+        run.phase = match how {
+            Settlement::Acknowledge => return end - start,
+            Settlement::Release => self.retry(run.deliveries, DeadReason::Released, now),
+            Settlement::Reject => Phase::dead(DeadReason::Rejected),
+            Settlement::Return => {
+                run.deliveries -= 1;
+                Phase::Ready
+            }
+            Settlement::Extend(by) => Phase::Locked {
+                lock,
+                until: now.monotonic + by.unwrap_or(self.settings.visibility),
+            },
+        };
+        self.runs.insert(start, run);
+        end - start
+    }
+
+    fn retry(&self, deliveries: u32, reason: DeadReason, now: Now) -> Phase {
+        if deliveries >= self.settings.deliveries_max {
+            return Phase::dead(reason);
+        }
+        let waited =
+            if reason == DeadReason::TimedOut { self.settings.visibility } else { Duration::ZERO };
+        match self.settings.backoff(deliveries).saturating_sub(waited) {
+            Duration::ZERO => Phase::Ready,
+            pause => Phase::Delayed { due: later(now.wall, pause) },
+        }
+    }
+
+    /// Restarts one wait that was set by a clock that was ahead. Returns whether there was one.
+    fn restart_wait(&mut self, now: WallTime) -> bool {
+        if later(now, CLOCK_STEP_MIN) < self.wall_last {
+            (self.wall_last, self.unchecked_start) = (now, Some(0));
+        }
+        self.wall_last = self.wall_last.max(now);
+        let too_late = |(start, run): (u64, Run)| {
+            let Phase::Delayed { due } = run.phase else { return None };
+            let wait = match run.deliveries {
+                0 => Duration::from_micros(due.0.saturating_sub(run.appended.0)),
+                deliveries => self.settings.backoff(deliveries).max(UNREADABLE_PAUSE),
+            };
+            (due > later(now, wait)).then(|| (start..run.end, later(now, wait)))
+        };
+        let found = self.unchecked_start.and_then(|start| self.runs.from(start).find_map(too_late));
+        self.unchecked_start = found.as_ref().map(|(offsets, _)| offsets.end);
+        let Some((offsets, due)) = found else { return false };
+        self.runs.update(offsets, |run| {
+            (run.appended, run.phase) = (run.appended.min(now), Phase::Delayed { due })
+        });
+        true
+    }
+
+    /// Takes one step that time has made necessary, such as ending a lock or a delay. Returns
+    /// whether there was one.
+    pub(super) fn expire(&mut self, now: Now) -> bool {
+        if self.restart_wait(now.wall) {
+            return true;
+        }
+        let lock = self.runs.first_expiry().filter(|(until, _)| *until <= now.monotonic);
+        let delay = self.runs.first_due().filter(|(due, _)| *due <= now.wall);
+        let start = lock.map(|(_, start)| start).or(delay.map(|(_, start)| start));
+        let Some((start, run)) = start.and_then(|start| self.runs.containing(start)) else {
+            return false;
+        };
+        let phase = match run.phase {
+            Phase::Locked { .. } => self.retry(run.deliveries, DeadReason::TimedOut, now),
+            _ => Phase::Ready,
+        };
+        self.runs.update(start..run.end, |run| run.phase = phase);
+        true
+    }
+
+    /// Returns the time until the next lock or delay ends.
+    pub(super) fn next_expiry(&self, now: Now) -> Option<Duration> {
+        let lock = self.runs.first_expiry().map(|(until, _)| until.saturating_sub(now.monotonic));
+        let delay = self.runs.first_due().map(|(due, _)| due.0.saturating_sub(now.wall.0));
+        lock.into_iter().chain(delay.map(Duration::from_micros)).min()
+    }
+
+    /// Returns the first dead run that can be forwarded and ends after `from`.
+    pub(super) fn next_dead(&self, from: u64) -> Option<(u64, Run)> {
+        let start = self.runs.containing(from).map_or(from, |(start, _)| start);
+        self.runs.containing(self.runs.next_dead(start)?)
+    }
+
+    /// Stops offering a part of a dead run as dead letters. It stays in the queue.
+    pub(super) fn mark_stuck(&mut self, offsets: Range<u64>) {
+        self.runs.update(offsets, |run| {
+            if let Phase::Dead { is_stuck, .. } = &mut run.phase {
+                *is_stuck = true;
+            }
+        });
+    }
+
+    /// Drops a record that the dead-letter stream has, unless it was redriven meanwhile.
+    pub(super) fn forwarded(&mut self, offset: u64) {
+        if self
+            .runs
+            .containing(offset)
+            .is_some_and(|(_, run)| matches!(run.phase, Phase::Dead { .. }))
+        {
+            self.runs.cut(offset..offset + 1);
+            self.progress.forwarded += 1;
+        }
+    }
+
+    /// Revives the first dead run at or after `from`, and returns its offsets.
+    pub(super) fn redrive(&mut self, from: u64) -> Option<Range<u64>> {
+        let (start, run) =
+            self.runs.from(from).find(|(_, it)| matches!(it.phase, Phase::Dead { .. }))?;
+        self.runs.update(start..run.end, |run| (run.phase, run.deliveries) = (Phase::Ready, 0));
+        Some(start..run.end)
+    }
+
+    pub(super) fn note_redriven(&mut self, records: u64, end: Offset) {
+        self.progress.forwarded = self.progress.forwarded.saturating_sub(records);
+        self.progress.redriven_end = end.0;
+    }
+
+    /// Returns the lowest offset that the queue may still read.
+    pub(super) fn needed_start(&self) -> u64 {
+        let runs = self.runs.from(0).map(|(start, run)| run.copy.unwrap_or(start));
+        runs.fold(self.progress.cursor, u64::min)
+    }
+
+    pub(super) fn cursor(&self) -> u64 {
+        self.progress.cursor
+    }
+
+    /// Returns at most `count_max` runs below `end` that keep many finished records in the log, the
+    /// oldest first. They are worth copying to the end of the log.
+    pub(super) fn pinning(&self, end: u64, count_max: usize) -> Vec<(u64, Run)> {
+        let location = |(start, run): &(u64, Run)| run.copy.unwrap_or(*start);
+        let mut old: Vec<_> = self.runs.from(0).filter(|run| location(run) < end).collect();
+        old.sort_by_key(location);
+        let (mut records, mut count) = (0, 0);
+        for (index, (start, run)) in old.iter().enumerate().take(count_max) {
+            records += run.end - start;
+            let freed = old.get(index + 1).map_or(end, location) - location(&old[0]);
+            if freed >= 2 * records + COPY_GAIN_OFFSETS_MIN {
+                count = index + 1;
+            }
+        }
+        old.truncate(count);
+        old
+    }
+
+    /// Notes that the attachment at `copy` holds these records of one run.
+    pub(super) fn copied(&mut self, offsets: Range<u64>, copy: u64) {
+        self.runs.update(offsets, |run| run.copy = Some(copy));
+    }
+
+    /// The age is right only if the backlog is empty or some run is [ready](Self::next_ready).
+    pub(super) fn stats(&self, now: Now) -> QueueStats {
+        let counts = self.runs.counts();
+        let oldest = self.runs.from(0).find(|(_, run)| !matches!(run.phase, Phase::Dead { .. }));
+        let age =
+            |(_, run): (u64, Run)| Duration::from_micros(now.wall.0.saturating_sub(run.appended.0));
+        QueueStats {
+            ready: counts.ready + self.progress.waiting,
+            in_flight: counts.locked,
+            delayed: counts.delayed,
+            dead: counts.dead + self.progress.forwarded,
+            oldest_age: oldest.map(age),
+            redriven_end: Offset(self.progress.redriven_end),
+        }
+    }
+}
+
+impl Progress {
+    fn encode(self) -> Vec<u8> {
+        let Progress { cursor, scanned, waiting, lock_last, forwarded, redriven_end } = self;
+        [cursor, scanned, waiting, lock_last, forwarded, redriven_end]
+            .map(u64::to_le_bytes)
+            .concat()
+    }
+
+    fn decode(mut value: &[u8]) -> Option<Progress> {
+        let mut next = || value.try_get_u64_le().ok();
+        let (cursor, scanned, waiting) = (next()?, next()?, next()?);
+        let (lock_last, forwarded, redriven_end) = (next()?, next()?, next()?);
+        (cursor <= scanned).then_some(Progress {
+            cursor,
+            scanned,
+            waiting,
+            lock_last,
+            forwarded,
+            redriven_end,
+        })
+    }
+}
+
+fn run_key(start: u64) -> Vec<u8> {
+    [RUN_PREFIX, &start.to_be_bytes()].concat()
+}
+
+fn later(time: WallTime, by: Duration) -> WallTime {
+    WallTime(time.0.saturating_add(microseconds(by)))
+}

@@ -1,0 +1,185 @@
+//! Reads the records that a queue delivers, from their batch or from their copy.
+
+use std::ops::Range;
+use std::rc::Rc;
+
+use super::run::Run;
+use crate::engine::{Partition, Reader};
+use crate::format::{BatchStamp, Producer, RecordBatch, StoredBatch, StoredRecord};
+use crate::id::{Epoch, Offset};
+use crate::io::clock::WallTime;
+use crate::io::runtime::Runtime;
+use crate::keyed::StateError;
+use crate::keyed::entry::Entry;
+use crate::partition::{Read, ReadError};
+
+/// A copy takes no further record once it has this size.
+const COPY_BYTES_FULL: usize = 128 << 10;
+
+/// A range of offsets, and the records at its start. A state entry and a trimmed range have none.
+#[derive(Debug, Default)]
+pub(super) struct Chunk {
+    pub(super) offsets: Range<u64>,
+    records: Vec<StoredRecord>,
+    /// Whether the range may have records that cannot be read now.
+    pub(super) is_damaged: bool,
+}
+
+impl Chunk {
+    /// Returns the records from `offsets.start` on that this chunk has within `offsets`.
+    pub(super) fn records(&self, offsets: Range<u64>) -> &[StoredRecord] {
+        let index =
+            |offset: u64| usize::try_from(offset - self.offsets.start).unwrap_or(usize::MAX);
+        let end = index(offsets.end).min(self.records.len());
+        self.records.get(index(offsets.start)..end).unwrap_or_default()
+    }
+
+    /// Interprets the result of a read at `from`. Only a lost partition is an error.
+    pub(super) fn of(
+        partition: &Partition,
+        from: u64,
+        read: Result<StoredBatch, ReadError>,
+    ) -> Result<Chunk, StateError> {
+        let records_of = |batch: StoredBatch| {
+            let offsets = batch.base_offset()..batch.next_offset();
+            let records = match Entry::of(&batch) {
+                Some(_) => Ok(Vec::new()),
+                None => batch.stored_records().map(Iterator::collect),
+            };
+            match records {
+                Ok(records) => Ok(Chunk {
+                    offsets: offsets.start.0..offsets.end.0,
+                    records,
+                    is_damaged: false,
+                }),
+                Err(source) => Err(ReadError::Undecodable { offsets, source }),
+            }
+        };
+        let error = match read.and_then(records_of) {
+            Ok(chunk) => return Ok(chunk),
+            Err(error) => error,
+        };
+        let end = end_of_gap(&error).ok_or_else(|| error.clone())?;
+        tracing::warn!(partition = %partition.name(), %error, "a queue cannot read some records");
+        let is_damaged = !matches!(error, ReadError::BelowLogStart { .. });
+        Ok(Chunk { offsets: from..end.0.max(from + 1), records: Vec::new(), is_damaged })
+    }
+}
+
+/// Returns where to continue after an error that affects only some offsets.
+pub(super) fn end_of_gap(error: &ReadError) -> Option<Offset> {
+    match error {
+        ReadError::BelowLogStart { log_start, .. } => Some(*log_start),
+        ReadError::Corrupt { offsets, .. } | ReadError::Undecodable { offsets, .. } => {
+            Some(offsets.end)
+        }
+        _ => None,
+    }
+}
+
+/// Reads chunks, and keeps the last one.
+pub(super) struct Records {
+    partition: Partition,
+    runtime: Rc<dyn Runtime>,
+    /// Prefetches the backlog.
+    backlog: Reader,
+    last: Chunk,
+}
+
+impl Records {
+    pub(super) fn new(partition: Partition, runtime: Rc<dyn Runtime>) -> Records {
+        let backlog = partition.reader(Offset::ZERO);
+        Records { partition, runtime, backlog, last: Chunk::default() }
+    }
+
+    /// Gives the shard's memory back.
+    pub(super) fn clear(&mut self) {
+        self.backlog.seek(Offset::ZERO);
+        self.last = Chunk::default();
+    }
+
+    /// Returns the chunk at the start of the backlog.
+    pub(super) async fn in_backlog(&mut self, offset: u64) -> Result<&Chunk, StateError> {
+        if !self.has(offset) {
+            if self.backlog.next_offset() != Offset(offset) {
+                self.backlog.seek(Offset(offset));
+            }
+            let read = self.backlog.next().await.ok_or(StateError::Closed)?;
+            self.last = Chunk::of(&self.partition, offset, read)?;
+        }
+        Ok(&self.last)
+    }
+
+    /// Returns the chunk with the first record of a run.
+    pub(super) async fn of_run(&mut self, start: u64, run: Run) -> Result<&Chunk, StateError> {
+        if !self.has(start) {
+            let read = self.read_batch(Offset(run.copy.unwrap_or(start))).await;
+            self.last = match run.copy {
+                None => Chunk::of(&self.partition, start, read)?,
+                Some(copy) => {
+                    let undecodable = StateError::Undecodable { offset: Offset(copy) };
+                    let copied = match read {
+                        Ok(batch) => Ok(decode_copy(&batch, start).ok_or(undecodable)?),
+                        Err(error) => Err(error),
+                    };
+                    let is_gap = copied.is_err();
+                    let chunk = Chunk::of(&self.partition, start, copied)?;
+                    if is_gap { Chunk { offsets: start..run.end, ..chunk } } else { chunk }
+                }
+            };
+        }
+        Ok(&self.last)
+    }
+
+    /// A chunk without records is never reused: a repair or a copy may have them.
+    fn has(&self, offset: u64) -> bool {
+        self.last.offsets.contains(&offset) && !self.last.records.is_empty()
+    }
+
+    async fn read_batch(&self, offset: Offset) -> Result<StoredBatch, ReadError> {
+        loop {
+            match self.partition.read(Read { bytes_max: 1, ..Read::from(offset) }).await {
+                Err(ReadError::Busy { retry_after }) => self.runtime.sleep(retry_after).await,
+                read => {
+                    let beyond = ReadError::BeyondEnd { from: offset, committed: offset };
+                    return read?.batches.into_iter().next().ok_or(beyond);
+                }
+            }
+        }
+    }
+}
+
+/// Encodes the first of `records` as the body of an attachment: a stored batch with their original
+/// offsets. Also returns how many it holds. Returns `None` if it would exceed `bytes_max`.
+pub(super) fn encode_copy(records: &[StoredRecord], bytes_max: usize) -> Option<(Vec<u8>, u64)> {
+    let (first, mut batch) = (records.first()?, RecordBatch::builder());
+    for record in records {
+        let is_full = batch.bytes() + size_of_record(record) > COPY_BYTES_FULL;
+        if (is_full && batch.records() > 0) || batch.push_record(&record.as_record()).is_err() {
+            break;
+        }
+    }
+    let batch =
+        Some(batch.finish()).filter(|batch| !batch.is_empty() && batch.bytes() <= bytes_max)?;
+    let stamp = BatchStamp {
+        base_offset: first.offset(),
+        epoch: Epoch::NONE,
+        append_time: first.append_time(),
+        client_time: WallTime::UNKNOWN,
+        producer: Producer::default(),
+    };
+    let mut body = vec![0; batch.bytes()];
+    batch.write_into(&mut body, &stamp);
+    Some((body, u64::from(batch.records())))
+}
+
+fn decode_copy(attachment: &StoredBatch, offset: u64) -> Option<StoredBatch> {
+    let copy = StoredBatch::decode(&Entry::of(attachment)?.body).ok()?;
+    (copy.base_offset()..copy.next_offset()).contains(&Offset(offset)).then_some(copy)
+}
+
+/// Returns the size of a record's key, headers and value.
+pub(super) fn size_of_record(record: &StoredRecord) -> usize {
+    let headers: usize = record.headers().map(|(name, value)| 4 + name.len() + value.len()).sum();
+    record.key().map_or(0, bytes::Bytes::len) + headers + record.value().len()
+}

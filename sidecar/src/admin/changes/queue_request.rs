@@ -1,0 +1,34 @@
+//! The request that creates a queue.
+
+use serde::{Deserialize, Serialize};
+
+use super::request::AdminChange;
+use crate::admin::messages::CreateStreamRequest;
+use crate::state::{Command, NewStream, QueueConfig, Refusal, View};
+
+/// The body of `POST /v1/queues`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct CreateQueueRequest {
+    /// The queue's name, partitions, replicas and policy. Its `kind` is ignored.
+    pub stream: CreateStreamRequest,
+    /// The settings that only a queue has.
+    #[serde(default)]
+    pub config: QueueConfig,
+}
+
+impl CreateQueueRequest {
+    /// Combines the two parts of a request.
+    #[must_use]
+    pub fn new(stream: CreateStreamRequest, config: QueueConfig) -> CreateQueueRequest {
+        CreateQueueRequest { stream, config }
+    }
+
+    pub(crate) fn new_stream(self, view: &View) -> Result<NewStream, Refusal> {
+        match AdminChange::CreateStream(self.stream).command(view)? {
+            Command::CreateStream(create) => Ok(NewStream::Queue(create, self.config)),
+            other => unreachable!("a creation was translated to {other:?}"),
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! Opens the queues and the consumer groups of the partitions that this node owns, and keeps them
+//! open for the data port.
+
+pub(crate) mod errors;
+pub(crate) mod groups;
+mod queue;
+pub(crate) mod voters;
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
+use std::time::Duration;
+
+use palisade_engine::queue::Queue;
+use palisade_engine::{OwnershipEvent, Partition, PartitionId};
+use tokio::runtime::Handle;
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::sleep;
+
+use self::groups::GroupService;
+use super::context::NodeContext;
+use super::sync::lock;
+use crate::client::{DataClient, DataClientConfig};
+use crate::rare_warning::RareWarning;
+use crate::state::StreamRole;
+use crate::status::Consumers;
+use crate::stop_flag::raised;
+use crate::wire::data::DataError;
+
+/// The pause before state that has failed is opened again.
+const REOPEN_PAUSE: Duration = Duration::from_millis(250);
+/// How often the counts for the status and the metrics are refreshed.
+const MEASURE_EVERY: Duration = Duration::from_secs(1);
+/// How long the node's own client retries a call to another partition's owner.
+const CLIENT_DEADLINE: Duration = Duration::from_secs(3);
+
+/// The open state of one partition.
+#[derive(Clone, Debug)]
+pub(crate) enum Hosted {
+    Queue(Queue),
+    Groups(Arc<GroupService>),
+}
+
+/// The queues and groups of this node. Any thread may use it.
+#[derive(Debug, Default)]
+pub(crate) struct ConsumerHost {
+    /// The state of each partition, or why it is not open.
+    hosted: RwLock<HashMap<PartitionId, Result<Hosted, DataError>>>,
+    measured: Mutex<HashMap<PartitionId, Consumers>>,
+    /// The runtime of the session thread, because a shard must never wait for another process.
+    runtime: OnceLock<Handle>,
+}
+
+/// What the task of one partition uses.
+#[derive(Clone, Debug)]
+struct Hosting {
+    host: Arc<ConsumerHost>,
+    context: Arc<NodeContext>,
+    partition: Partition,
+}
+
+impl ConsumerHost {
+    /// Returns `None` if the state is still being opened, or if this node is not the owner.
+    pub(crate) fn get(&self, id: &PartitionId) -> Option<Result<Hosted, DataError>> {
+        self.hosted.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned()
+    }
+
+    /// Returns the last measurement of every queue and group.
+    pub(crate) fn measured(&self) -> Consumers {
+        Consumers::merge(lock(&self.measured).values())
+    }
+
+    /// Runs `work` on the session thread.
+    pub(crate) async fn off_shard<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = Result<T, DataError>> + Send + 'static,
+    ) -> Result<T, DataError> {
+        let runtime = self.runtime.get().ok_or(DataError::Busy { retry_after_ms: 10 })?;
+        runtime.spawn(work).await.unwrap_or(Err(DataError::Stopping))
+    }
+
+    /// Follows the node's ownerships until it stops.
+    pub(crate) async fn run(self: &Arc<Self>, context: &Arc<NodeContext>) {
+        self.runtime.get_or_init(Handle::current);
+        let mut stopping = context.lifecycle().watch_stop();
+        tokio::select! {
+            () = self.follow_ownership(context) => {}
+            () = raised(&mut stopping) => {}
+        }
+        self.hosted.write().unwrap_or_else(PoisonError::into_inner).clear();
+    }
+
+    async fn follow_ownership(self: &Arc<Self>, context: &Arc<NodeContext>) {
+        let engine = loop {
+            match context.engine().filter(|_| context.addresses().bound_data().is_some()) {
+                Some(open) => break open,
+                None => sleep(REOPEN_PAUSE / 10).await,
+            }
+        };
+        let (mut events, mut tasks) = (engine.ownership_events(), JoinSet::new());
+        let mut running = HashMap::<PartitionId, AbortHandle>::new();
+        while let Some(event) = events.next().await {
+            match event {
+                OwnershipEvent::Gained { partition: id, .. }
+                    if StreamRole::of(id.stream.0) != StreamRole::Log =>
+                {
+                    let Some(partition) = engine.partition(&id) else { continue };
+                    let (host, context) = (self.clone(), context.clone());
+                    running.insert(id, tasks.spawn(Hosting { host, context, partition }.run()));
+                }
+                OwnershipEvent::Lost { partition: id, .. } => {
+                    let Some(task) = running.remove(&id) else { continue };
+                    task.abort();
+                    let hosted =
+                        self.hosted.write().unwrap_or_else(PoisonError::into_inner).remove(&id);
+                    lock(&self.measured).remove(&id);
+                    tasks.spawn(close(hosted));
+                }
+                _ => {}
+            }
+            while tasks.try_join_next().is_some() {}
+        }
+    }
+}
+
+/// Requests in flight hold clones of the handle, which would keep the state open.
+async fn close(hosted: Option<Result<Hosted, DataError>>) {
+    match hosted {
+        Some(Ok(Hosted::Queue(queue))) => queue.close().await,
+        Some(Ok(Hosted::Groups(service))) => service.groups.close().await,
+        Some(Err(_)) | None => {}
+    }
+}
+
+impl Hosting {
+    /// Keeps the partition's state open until the task is aborted.
+    async fn run(self) {
+        let (id, warning) = (self.partition.id(), RareWarning::default());
+        loop {
+            let failure = match StreamRole::of(id.stream.0) {
+                StreamRole::Queue => queue::host(&self).await,
+                _ => groups::host(&self).await,
+            };
+            if matches!(
+                failure,
+                DataError::Stopped { .. } | DataError::Corrupt { .. } | DataError::DiskFull { .. }
+            ) && warning.is_due()
+            {
+                let partition = self.partition.name();
+                tracing::warn!(%partition, %failure, "a queue or the groups of a stream are not served");
+            }
+            self.publish(Err(failure));
+            lock(&self.host.measured).remove(&id);
+            sleep(REOPEN_PAUSE).await;
+        }
+    }
+
+    /// Returns a client that reaches other streams. It connects on first use.
+    fn new_client(&self) -> DataClient {
+        let config = DataClientConfig::new(vec![self.context.addresses().advertised_data()]);
+        let name = self.context.config().name.clone();
+        DataClient::new(DataClientConfig { name, deadline: CLIENT_DEADLINE, ..config })
+    }
+
+    fn publish(&self, hosted: Result<Hosted, DataError>) {
+        let mut all = self.host.hosted.write().unwrap_or_else(PoisonError::into_inner);
+        all.insert(self.partition.id(), hosted);
+    }
+
+    fn publish_measured(&self, measured: Consumers) {
+        lock(&self.host.measured).insert(self.partition.id(), measured);
+    }
+}

@@ -1,0 +1,199 @@
+//! Serves the calls on queues and consumer groups, on the shard that has received them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use palisade_engine::queue::{Delivery, Queue, QueueError, Receipt};
+use palisade_engine::{Offset, Partition};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use super::outbox::Batches;
+use super::shard_port::{READ_BYTES_MAX, READ_WAIT_MAX, ShardPort};
+use crate::agent::consumers::errors::{group_failed, queue_failed};
+use crate::agent::consumers::groups::GroupService;
+use crate::agent::consumers::{Hosted, voters};
+use crate::state::{QueueConfig, StreamRole};
+use crate::wire::consumers::{
+    ConsumerCall, ConsumerRequest, ConsumerResponse, DeliveryHead, GroupCall, GroupPosition,
+    LIST_MAX, QueueCall, QueueCounts,
+};
+use crate::wire::data::DataError;
+
+/// What each requested record counts against the connection's budget for responses.
+const RECORD_BUDGET_BYTES: usize = 4 << 10;
+
+/// Serves a call. `budget` has one permit for each byte of the connection's large responses.
+pub(super) async fn serve(
+    port: &ShardPort,
+    ConsumerRequest { partition: key, call }: ConsumerRequest,
+    budget: Arc<Semaphore>,
+) -> Result<(ConsumerResponse, Batches), DataError> {
+    let partition = port.find_to_read(key)?;
+    let role = StreamRole::of(key.stream);
+    match (call, role) {
+        (ConsumerCall::Queue(call), StreamRole::Queue) => match hosted(port, &partition)? {
+            Hosted::Queue(queue) => serve_queue(&queue, call, budget).await,
+            Hosted::Groups(_) => Err(DataError::NotAQueue),
+        },
+        (ConsumerCall::Queue(_), _) => Err(DataError::NotAQueue),
+        (ConsumerCall::Groups(call), StreamRole::Groups) => match hosted(port, &partition)? {
+            Hosted::Groups(service) => serve_groups(port, &service, call, budget).await,
+            Hosted::Queue(_) => Err(DataError::NotALog),
+        },
+        (ConsumerCall::Groups(_), _) => {
+            let reason = format!(
+                "{} is an ordinary stream, so it cannot store consumer groups",
+                partition.name().stream
+            );
+            Err(DataError::Invalid { reason })
+        }
+        (ConsumerCall::CreateGroups, StreamRole::Log) => {
+            let (context, name) =
+                (port.service.context.clone(), partition.name().stream.to_string());
+            let creating = async move { voters::create_groups(&context, name).await };
+            port.service.consumers.off_shard(creating).await?;
+            Ok((ConsumerResponse::Done, Batches::default()))
+        }
+        (ConsumerCall::CreateGroups, _) => Err(DataError::NotALog),
+    }
+}
+
+fn hosted(port: &ShardPort, partition: &Partition) -> Result<Hosted, DataError> {
+    partition.epoch().ok_or(DataError::NotOwner)?;
+    // The owner is still loading the state.
+    port.service
+        .consumers
+        .get(&partition.id())
+        .unwrap_or(Err(DataError::Busy { retry_after_ms: 10 }))
+}
+
+async fn reserve(budget: Arc<Semaphore>, bytes: usize) -> Option<OwnedSemaphorePermit> {
+    let permits = u32::try_from(bytes.min(READ_BYTES_MAX)).expect("it was limited");
+    // The semaphore is never closed.
+    budget.acquire_many_owned(permits).await.ok()
+}
+
+async fn serve_queue(
+    queue: &Queue,
+    call: QueueCall,
+    budget: Arc<Semaphore>,
+) -> Result<(ConsumerResponse, Batches), DataError> {
+    let response = match call {
+        QueueCall::Receive { records_max } => {
+            let records_max = records_max as usize;
+            let permit = reserve(budget, records_max.saturating_mul(RECORD_BUDGET_BYTES)).await;
+            let deliveries =
+                queue.receive(records_max, Duration::ZERO).await.map_err(queue_failed)?;
+            let (response, batches) = delivered(&deliveries);
+            return Ok((response, Batches { permit, ..batches }));
+        }
+        QueueCall::WaitReady { wait_ms } => {
+            let wait = Duration::from_millis(wait_ms.into()).min(READ_WAIT_MAX);
+            queue.wait_ready(wait).await.map(ConsumerResponse::IsReady)
+        }
+        QueueCall::Settle { receipts, .. } if receipts.len() > LIST_MAX => {
+            return Err(DataError::Invalid {
+                reason: format!("a request takes at most {LIST_MAX} receipts"),
+            });
+        }
+        QueueCall::Settle { receipts, how } => {
+            let receipts = receipts.into_iter().map(Receipt::from_bytes).collect();
+            match queue.settle(receipts, how.settlement()).await {
+                Err(QueueError::Stale { receipts }) => Ok(ConsumerResponse::Settled {
+                    stale: receipts.into_iter().map(Receipt::to_bytes).collect(),
+                }),
+                settled => settled.map(|()| ConsumerResponse::Settled { stale: Vec::new() }),
+            }
+        }
+        QueueCall::Status => queue.stats().await.map(|stats| ConsumerResponse::Status {
+            counts: QueueCounts::of(stats),
+            config: QueueConfig::of(queue.settings()),
+            redriven_end: stats.redriven_end.0,
+        }),
+        QueueCall::Redrive => {
+            queue.redrive().await.map(|records| ConsumerResponse::Redriven { records })
+        }
+        QueueCall::NoteRedriven { records, end } => {
+            queue.note_redriven(records, Offset(end)).await.map(|()| ConsumerResponse::Done)
+        }
+    };
+    Ok((response.map_err(queue_failed)?, Batches::default()))
+}
+
+/// The values follow the response without being copied.
+fn delivered(deliveries: &[Delivery]) -> (ConsumerResponse, Batches) {
+    let (mut crc, mut payloads) = (crc32fast::Hasher::new(), Vec::with_capacity(deliveries.len()));
+    let head = |Delivery { receipt, deliveries, record, .. }: &Delivery| {
+        crc.update(record.value());
+        payloads.push(record.value().clone());
+        DeliveryHead {
+            receipt: receipt.to_bytes(),
+            deliveries: *deliveries,
+            append_time_us: record.append_time().0,
+            timestamp_us: record.timestamp().0,
+            key: record.key().map(|key| key.to_vec()),
+            headers: record
+                .headers()
+                .map(|(name, value)| (name.to_owned(), value.to_vec()))
+                .collect(),
+            value_bytes: u32::try_from(record.value().len()).expect("a batch is bounded"),
+        }
+    };
+    let records = deliveries.iter().map(head).collect();
+    let response = ConsumerResponse::Deliveries { records, values_crc: crc.finalize() };
+    (response, Batches { payloads, ..Batches::default() })
+}
+
+async fn serve_groups(
+    port: &ShardPort,
+    service: &Arc<GroupService>,
+    call: GroupCall,
+    budget: Arc<Semaphore>,
+) -> Result<(ConsumerResponse, Batches), DataError> {
+    let (groups, mut permit) = (&service.groups, None);
+    let response = match call {
+        GroupCall::Join { group, partitions } => {
+            groups.join(&group, partitions).await.map(|joined| {
+                let offsets = joined.offsets.iter().map(|offset| offset.map(|it| it.0)).collect();
+                ConsumerResponse::Joined { generation: joined.generation, offsets }
+            })
+        }
+        GroupCall::Commit { group, generation, offsets } => {
+            let offsets = checked(port, service, offsets).await?;
+            groups.commit(&group, generation, offsets).await.map(|()| ConsumerResponse::Done)
+        }
+        GroupCall::Reset { group, offsets } => {
+            let offsets = checked(port, service, offsets).await?;
+            groups.reset(&group, offsets).await.map(|()| ConsumerResponse::Done)
+        }
+        GroupCall::Delete { group } => groups.delete(&group).await.map(|()| ConsumerResponse::Done),
+        GroupCall::Positions { group, after } => {
+            permit = reserve(budget, READ_BYTES_MAX).await;
+            let after = after.as_ref().map(|(group, partition)| (group.as_str(), *partition));
+            groups.positions(group.as_deref(), after, LIST_MAX).await.map(|positions| {
+                let convert = |it: palisade_engine::groups::Position| GroupPosition {
+                    group: it.group,
+                    partition: it.partition,
+                    offset: it.offset.map(|offset| offset.0),
+                    generation: it.generation,
+                };
+                ConsumerResponse::Positions(positions.into_iter().map(convert).collect())
+            })
+        }
+    };
+    Ok((response.map_err(group_failed)?, Batches { permit, ..Batches::default() }))
+}
+
+/// Refuses an offset beyond its partition's end. Usually that end is known without a request.
+async fn checked(
+    port: &ShardPort,
+    service: &Arc<GroupService>,
+    offsets: Vec<(u32, u64)>,
+) -> Result<Vec<(u32, Offset)>, DataError> {
+    let unknown: Vec<_> =
+        offsets.iter().copied().filter(|it| !service.is_within(&port.engine, *it)).collect();
+    if !unknown.is_empty() {
+        Box::pin(port.service.consumers.off_shard(service.clone().check(unknown))).await?;
+    }
+    Ok(offsets.into_iter().map(|(partition, offset)| (partition, Offset(offset))).collect())
+}

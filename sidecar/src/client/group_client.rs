@@ -1,0 +1,213 @@
+//! [`GroupClient`] and [`GroupMember`], which store the positions of consumer groups.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::data_client::{DataClient, unexpected};
+use super::error::ClientError;
+use crate::state::{GROUPS_SUFFIX, StreamRole};
+use crate::wire::consumers::{ConsumerCall, ConsumerResponse, GroupCall, GroupPosition, LIST_MAX};
+use crate::wire::data::DataError;
+
+/// The consumer groups of one log stream. Clones are cheap.
+///
+/// The positions are stored in a stream of their own, which the first [`join`](Self::join) or
+/// [`reset`](Self::reset) creates. Only that creation needs the metadata majority.
+#[derive(Clone, Debug)]
+pub struct GroupClient {
+    client: DataClient,
+    stream: String,
+    /// The name of the stream that stores the positions.
+    storage: String,
+}
+
+/// A consumer that holds some partitions of a group, until another one joins for them.
+#[derive(Clone, Debug)]
+pub struct GroupMember {
+    groups: GroupClient,
+    group: String,
+    generation: u64,
+    positions: BTreeMap<u32, Option<u64>>,
+}
+
+impl GroupClient {
+    /// Creates a client for the groups of `stream`.
+    #[must_use]
+    pub fn new(client: DataClient, stream: &str) -> GroupClient {
+        GroupClient {
+            client,
+            stream: stream.to_owned(),
+            storage: format!("{stream}{GROUPS_SUFFIX}"),
+        }
+    }
+
+    /// Becomes the group's consumer of `partitions`, and fences their previous consumers. The group
+    /// is created if it does not exist.
+    ///
+    /// # Errors
+    ///
+    /// - [`DataError::NotALog`], [`DataError::Invalid`], [`ClientError::UnknownPartition`]: the
+    ///   arguments are wrong.
+    /// - [`DataError::GroupsNotCreated`]: this is the stream's first group, and the voters refused.
+    /// - Another [`ClientError`] if no owner answered in time.
+    pub async fn join(&self, group: &str, partitions: &[u32]) -> Result<GroupMember, ClientError> {
+        self.prepare(group, partitions.iter().copied().max()).await?;
+        let join = GroupCall::Join { group: group.to_owned(), partitions: partitions.to_vec() };
+        match self.call(join).await? {
+            ConsumerResponse::Joined { generation, offsets }
+                if offsets.len() == partitions.len() =>
+            {
+                let positions = partitions.iter().copied().zip(offsets).collect();
+                Ok(GroupMember {
+                    groups: self.clone(),
+                    group: group.to_owned(),
+                    generation,
+                    positions,
+                })
+            }
+            _ => Err(unexpected("a position for each partition")),
+        }
+    }
+
+    /// Sets the next offset to read in each listed partition, and fences their consumers. The group
+    /// is created if it does not exist.
+    ///
+    /// # Errors
+    ///
+    /// [`DataError::PositionBeyondEnd`], and those of [`join`](Self::join).
+    pub async fn reset(&self, group: &str, offsets: &[(u32, u64)]) -> Result<(), ClientError> {
+        self.prepare(group, offsets.iter().map(|(partition, _)| *partition).max()).await?;
+        self.call(GroupCall::Reset { group: group.to_owned(), offsets: offsets.to_vec() })
+            .await
+            .map(drop)
+    }
+
+    /// Deletes a group, and fences its consumers.
+    ///
+    /// # Errors
+    ///
+    /// [`DataError::UnknownGroup`], or another [`ClientError`] if no owner answered in time.
+    pub async fn delete(&self, group: &str) -> Result<(), ClientError> {
+        check_name(group)?;
+        if !self.has_storage().await? {
+            return Err(DataError::UnknownGroup.into());
+        }
+        self.call(GroupCall::Delete { group: group.to_owned() }).await.map(drop)
+    }
+
+    /// Returns the positions of one group or of all, ordered by group and partition. A group that
+    /// does not exist has none.
+    ///
+    /// # Errors
+    ///
+    /// [`DataError::NotALog`], or another [`ClientError`] if no owner answered in time.
+    pub async fn positions(&self, group: Option<&str>) -> Result<Vec<GroupPosition>, ClientError> {
+        group.map_or(Ok(()), check_name)?;
+        let (mut all, mut has_more) = (Vec::<GroupPosition>::new(), self.has_storage().await?);
+        while has_more {
+            let after = all.last().map(|last| (last.group.clone(), last.partition));
+            let page =
+                self.call(GroupCall::Positions { group: group.map(str::to_owned), after }).await?;
+            let ConsumerResponse::Positions(page) = page else {
+                return Err(unexpected("positions"));
+            };
+            has_more = page.len() == LIST_MAX;
+            all.extend(page);
+        }
+        Ok(all)
+    }
+
+    async fn check_log(&self) -> Result<(), ClientError> {
+        match StreamRole::of(self.client.known_stream_id(&self.stream).await?) {
+            StreamRole::Log => Ok(()),
+            StreamRole::Queue | StreamRole::Groups => Err(DataError::NotALog.into()),
+        }
+    }
+
+    async fn has_storage(&self) -> Result<bool, ClientError> {
+        self.check_log().await?;
+        match self.client.known_stream_id(&self.storage).await {
+            Err(ClientError::UnknownStream { .. }) => Ok(false),
+            found => found.map(|_id| true),
+        }
+    }
+
+    /// Checks the arguments, and creates the stream for the positions if there is none.
+    async fn prepare(&self, group: &str, highest: Option<u32>) -> Result<(), ClientError> {
+        check_name(group)?;
+        self.check_log().await?;
+        let is_missing =
+            |count: Option<u32>| count.zip(highest).filter(|(count, index)| index >= count);
+        if is_missing(self.client.partitions(&self.stream).await?).is_some() {
+            // The stream may have grown.
+            let count = self.client.owners(&self.stream).await?.partitions;
+            if let Some((partitions, partition)) =
+                is_missing(Some(count).filter(|count| *count > 0))
+            {
+                return Err(ClientError::UnknownPartition {
+                    stream: self.stream.clone(),
+                    partition,
+                    partitions,
+                });
+            }
+        }
+        if !self.client.has_stream(&self.storage).await {
+            let partition = highest.unwrap_or(0);
+            let created = self
+                .client
+                .consume(&self.stream, partition, &ConsumerCall::CreateGroups, Duration::ZERO)
+                .await;
+            // The stream may exist although the first lookup has missed it.
+            if created.is_err() && self.client.known_stream_id(&self.storage).await.is_err() {
+                return created.map(drop);
+            }
+        }
+        Ok(())
+    }
+
+    async fn call(&self, call: GroupCall) -> Result<ConsumerResponse, ClientError> {
+        Ok(self
+            .client
+            .consume(&self.storage, 0, &ConsumerCall::Groups(call), Duration::ZERO)
+            .await?
+            .0)
+    }
+}
+
+impl GroupMember {
+    /// Returns the next offset to read in a partition, or `None` if the group has not committed
+    /// one.
+    #[must_use]
+    pub fn position(&self, partition: u32) -> Option<u64> {
+        self.positions.get(&partition).copied().flatten()
+    }
+
+    /// Returns this consumer's generation, which is higher than that of any earlier one.
+    #[must_use]
+    pub fn generation(&self) -> u64 {
+        self.generation
+    }
+
+    /// Atomically stores the next offset to read in each listed partition, and returns once that is
+    /// durable on the ack quorum.
+    ///
+    /// # Errors
+    ///
+    /// - [`DataError::GroupFenced`], [`DataError::PositionBeyondEnd`]: nothing was changed.
+    /// - Any other error: the offsets may have been stored. The call is safe to repeat.
+    pub async fn commit(&mut self, offsets: &[(u32, u64)]) -> Result<(), ClientError> {
+        let (group, generation) = (self.group.clone(), self.generation);
+        self.groups
+            .call(GroupCall::Commit { group, generation, offsets: offsets.to_vec() })
+            .await?;
+        self.positions
+            .extend(offsets.iter().map(|(partition, offset)| (*partition, Some(*offset))));
+        Ok(())
+    }
+}
+
+fn check_name(group: &str) -> Result<(), ClientError> {
+    let reason = || palisade_engine::groups::GroupError::BadName.to_string();
+    let checked = palisade_engine::id::StreamName::new(group);
+    checked.map(drop).map_err(|_rule| DataError::Invalid { reason: reason() }.into())
+}

@@ -1,0 +1,76 @@
+//! The queues and consumer groups in the status, as their owners have last measured them.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::wire::consumers::QueueCounts;
+
+/// The most queues, and the most groups, that one report or status lists.
+const LISTED_MAX: usize = 100;
+
+/// The fullest queues and the groups with the most lag, at most 100 of each.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Consumers {
+    /// The queues that have a live owner.
+    pub queues: Vec<QueueSummary>,
+    /// The consumer groups whose positions have a live owner.
+    pub groups: Vec<GroupSummary>,
+}
+
+/// One queue in the status.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct QueueSummary {
+    /// The queue's name.
+    pub name: String,
+    /// The number of partitions that the counts cover.
+    pub partitions_counted: u32,
+    /// The records in each state.
+    #[serde(flatten)]
+    pub counts: QueueCounts,
+}
+
+/// One consumer group in the status.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct GroupSummary {
+    /// The stream's name.
+    pub stream: String,
+    /// The group's name.
+    pub group: String,
+    /// The records after the group's positions, in the partitions that it has joined.
+    pub lag: u64,
+}
+
+impl Consumers {
+    /// Combines the lists of several partitions or nodes, in any order.
+    pub(crate) fn merge<'a>(parts: impl IntoIterator<Item = &'a Consumers>) -> Consumers {
+        let (mut queues, mut groups) = (BTreeMap::<&str, QueueSummary>::new(), Vec::new());
+        for part in parts {
+            for queue in &part.queues {
+                let add = |sum: &mut QueueSummary| {
+                    sum.partitions_counted =
+                        sum.partitions_counted.saturating_add(queue.partitions_counted);
+                    sum.counts.add(queue.counts);
+                };
+                queues.entry(&queue.name).and_modify(add).or_insert_with(|| queue.clone());
+            }
+            groups.extend(part.groups.iter().cloned());
+        }
+        Consumers { queues: queues.into_values().collect(), groups }
+    }
+
+    /// Keeps the entries that need the most attention, and puts them first.
+    pub(crate) fn worst(mut self) -> Consumers {
+        self.queues
+            .sort_by_key(|queue| Reverse(queue.counts.ready.saturating_add(queue.counts.dead)));
+        self.queues.truncate(LISTED_MAX);
+        self.groups.sort_by_key(|group| Reverse(group.lag));
+        self.groups.truncate(LISTED_MAX);
+        self
+    }
+}
