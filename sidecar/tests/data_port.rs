@@ -17,7 +17,7 @@ use palisade_sidecar::{NodeAgent, NodeConfig};
 use std::time::Duration;
 use tokio::net::TcpStream;
 
-use crate::harness::cluster::{Cluster, append, batch, read_all};
+use crate::harness::cluster::{Cluster, append, append_retrying, batch, read_all};
 use crate::harness::losing_proxy::LosingProxy;
 use crate::harness::{TIMEOUT, until};
 
@@ -118,6 +118,29 @@ async fn clients_reach_the_shard_of_each_partition() {
         ask(&mut old, &Request::Watermarks(PartitionKey { index, ..key }), Bytes::new()).await;
     }
     assert_eq!(forwarded(), 8, "an old client stays on the shard that accepted it");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn node_that_started_before_its_voters_reports_partition_counts() {
+    let mut cluster = Cluster::formed(0).await;
+    for position in 0..3 {
+        cluster.stop_voter(position).await;
+    }
+    // The node's first poll reaches no voter, and its second one is a minute later.
+    let mut config = cluster.node_config(0);
+    (config.timings.renew, config.timings.lease) =
+        (Duration::from_secs(60), Duration::from_secs(600));
+    cluster.nodes.push(NodeAgent::start(config).await.unwrap());
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    for position in 0..3 {
+        cluster.start_voter(position).await;
+    }
+    cluster.nodes[0].ready(TIMEOUT).await.unwrap();
+    cluster.create("s", 2, Policy::ServeSettled).await;
+    append_retrying(&cluster.client(), "s", 0, "record").await;
+
+    assert_eq!(cluster.client().partitions("s").await.unwrap(), Some(2));
     cluster.stop().await;
 }
 

@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | [`NodeContext`] | configuration, identity, engine, phase | start-up, control session |
 //! | [`SessionState`] | the open session and its lease | control session, lease thread |
-//! | [`QuorumView`] | the last known state of the metadata majority | quorum watch |
+//! | [`QuorumView`] | the last known state of the metadata majority | quorum watch, control session |
 //! | [`Assignments`] | grants and their results | the tasks of a session |
 //! | [`PeerTable`] | addresses of other nodes | control session |
 //! | [`DataConnections`] | connection limits and counters | data port, load meter |
@@ -71,6 +71,7 @@ impl Components {
         ControlSession {
             context: self.context.clone(),
             session: self.session.clone(),
+            quorum: self.quorum.clone(),
             assignments: self.assignments.clone(),
             peers: self.peers.clone(),
             health: self.health.clone(),

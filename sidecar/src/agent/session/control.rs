@@ -13,6 +13,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 
 use super::connect::ConnectError;
+use super::quorum_view::QuorumView;
 use super::registration::{Session, SessionError, register};
 use super::stale_pushes::StalePushes;
 use super::state::{SessionEnd, SessionState};
@@ -49,6 +50,7 @@ const REPORTS_MAX: usize = 64;
 pub(crate) struct ControlSession {
     pub(crate) context: Arc<NodeContext>,
     pub(crate) session: Arc<SessionState>,
+    pub(crate) quorum: Arc<QuorumView>,
     pub(crate) assignments: Arc<Assignments>,
     pub(crate) peers: Arc<PeerTable>,
     pub(crate) health: Arc<Health>,
@@ -200,6 +202,7 @@ async fn session(
         },
         () = raised(&mut stopping) => return Ok(SessionEnd::Lost),
     };
+    control.quorum.record_session();
     let generation = session.generation;
     let outcome = serve(control, session, stale).await;
     control.session.end(generation, SessionEnd::Lost);

@@ -21,6 +21,8 @@ struct Known {
     silent_since: Option<ClockReading>,
     /// The voter that gave the last authoritative answer.
     voter: Option<String>,
+    /// Whether the latest news of the voters is a poll that reached none of them.
+    is_silent: bool,
 }
 
 impl QuorumView {
@@ -31,12 +33,21 @@ impl QuorumView {
         voter: Option<String>,
         now: ClockReading,
     ) {
-        *lock(&self.0) = Known { last: Some((status, now)), silent_since: None, voter };
+        *lock(&self.0) =
+            Known { last: Some((status, now)), silent_since: None, voter, is_silent: false };
     }
 
     /// Records that no voter answered, and returns since when none has.
     pub(crate) fn record_silence(&self, now: ClockReading) -> ClockReading {
-        *lock(&self.0).silent_since.get_or_insert(now)
+        let mut known = lock(&self.0);
+        known.is_silent = true;
+        *known.silent_since.get_or_insert(now)
+    }
+
+    /// Records that a voter has accepted a session. The state of the majority stays as it is until
+    /// the next poll.
+    pub(crate) fn record_session(&self) {
+        lock(&self.0).is_silent = false;
     }
 
     /// Returns the voter that gave the last authoritative answer.
@@ -51,9 +62,9 @@ impl QuorumView {
         known.silent_since.is_none() && known.last.as_ref().is_some_and(is_held)
     }
 
-    /// Returns whether the last poll reached no voter.
+    /// Returns whether the last poll reached no voter, and no session has opened since.
     pub(crate) fn is_silent(&self) -> bool {
-        lock(&self.0).silent_since.is_some()
+        lock(&self.0).is_silent
     }
 
     /// Returns whether, as far as this node knows, too few voters are live to elect a leader.
