@@ -7,6 +7,7 @@ use palisade_engine::io::clock::ClockReading;
 
 use super::context::NodeContext;
 use super::data::connections::{CONNECTIONS_MAX, DataConnections};
+use super::queue_reserve::QueueReserve;
 use super::sync::lock;
 use crate::descriptors::Descriptors;
 use crate::status::NodeLoad;
@@ -19,6 +20,7 @@ const WINDOW: Duration = Duration::from_secs(2);
 pub(crate) struct LoadMeter {
     window: Mutex<RateWindow>,
     latest: Mutex<NodeLoad>,
+    pub(crate) queue_reserve: QueueReserve,
 }
 
 /// Turns cumulative counters into rates.
@@ -45,7 +47,8 @@ impl LoadMeter {
     pub(crate) fn tick(&self, context: &NodeContext, connections: &DataConnections) {
         let Some(engine) = context.engine() else { return };
         let now = context.now();
-        let appended = engine.metrics().shards.iter().map(|shard| shard.append_bytes).sum();
+        let shards = engine.metrics().shards;
+        let appended = shards.iter().map(|shard| shard.append_bytes).sum();
         let read = connections.read_bytes();
         let mut window = lock(&self.window);
         if !window.advance(now, ByteCounts { appended, read }) {
@@ -67,6 +70,8 @@ impl LoadMeter {
                     (0, 0)
                 }
             };
+        let recycled_bytes: u64 = shards.iter().map(|shard| shard.recycled_bytes).sum();
+        self.queue_reserve.measured(disk_bytes, disk_free_bytes + recycled_bytes);
         let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
         *lock(&self.latest) = NodeLoad {
             append_bytes_per_s: window.rates.appended,

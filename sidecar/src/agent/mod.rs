@@ -17,6 +17,7 @@ mod lifecycle;
 mod load;
 mod node_agent;
 mod peers;
+mod queue_reserve;
 mod routing;
 mod self_election;
 pub(crate) mod session;

@@ -161,11 +161,12 @@ impl<'a, C: Connection> Requests<'a, C> {
         encoding: u8,
         payload_bytes: usize,
     ) -> Result<Result<Append, DataError>, ConnectionError> {
-        let checked = self.check_append(ticket, request, encoding).and_then(|checked| {
-            let (bytes, bytes_max) = (payload_bytes, BATCH_BYTES_MAX);
-            let too_large = batch_refused(BatchError::BatchTooLarge { bytes, bytes_max });
-            if bytes > bytes_max { Err(too_large) } else { Ok(checked) }
-        });
+        let checked =
+            self.check_append(ticket, request, encoding, payload_bytes).and_then(|checked| {
+                let (bytes, bytes_max) = (payload_bytes, BATCH_BYTES_MAX);
+                let too_large = batch_refused(BatchError::BatchTooLarge { bytes, bytes_max });
+                if bytes > bytes_max { Err(too_large) } else { Ok(checked) }
+            });
         let (partition, encoding) = match checked {
             Ok(checked) => checked,
             Err(error) => return self.discard(payload_bytes).await.map(|()| Err(error)),
@@ -191,11 +192,13 @@ impl<'a, C: Connection> Requests<'a, C> {
         ticket: Ticket,
         request: &AppendRequest,
         encoding: u8,
+        payload_bytes: usize,
     ) -> Result<(Rc<Partition>, Encoding), DataError> {
         self.check_access(ticket)?;
         let partition = self.port.find_to_append(request.partition)?;
         let encoding = Encoding::from_byte(encoding).map_err(batch_refused)?;
-        self.port.check_role(request.partition, encoding).map(|()| (partition, encoding))
+        self.port.check_role(request.partition, encoding, payload_bytes)?;
+        Ok((partition, encoding))
     }
 
     fn check_access(&self, ticket: Ticket) -> Result<(), DataError> {
@@ -219,7 +222,7 @@ impl<'a, C: Connection> Requests<'a, C> {
     fn start(&self, ticket: Ticket, request: Request, encoding: u8, payload: Bytes) {
         match request {
             Request::Append(request) => {
-                let checked = self.check_append(ticket, &request, encoding);
+                let checked = self.check_append(ticket, &request, encoding, payload.len());
                 let started = checked.and_then(|(partition, encoding)| {
                     append(&partition, &request, encoding, payload)
                 });

@@ -29,10 +29,6 @@ pub const READ_BYTES_MAX: usize = 1 << 20;
 /// The longest time that a read waits for a record, whatever it requests. Its client may be gone.
 pub(super) const READ_WAIT_MAX: Duration = Duration::from_secs(30);
 
-/// A queue frees space only after it has written acknowledgements. It therefore stops accepting
-/// records while the disk still has this much space, or half of a small disk.
-const QUEUE_RESERVE_BYTES: u64 = 512 << 20;
-
 /// What the connections of one shard share.
 pub(super) struct ShardPort {
     pub(super) service: DataService,
@@ -117,6 +113,7 @@ impl ShardPort {
         &self,
         key: PartitionKey,
         encoding: Encoding,
+        bytes: usize,
     ) -> Result<(), DataError> {
         let refuse = |reason: &str| Err(DataError::Malformed { reason: reason.to_owned() });
         match StreamRole::of(key.stream) {
@@ -127,13 +124,7 @@ impl ShardPort {
             StreamRole::Queue if encoding.layout == RecordLayout::Opaque => {
                 refuse("a queue does not accept opaque batches")
             }
-            StreamRole::Queue => {
-                let load = self.service.load.latest();
-                match load.disk_free_bytes < QUEUE_RESERVE_BYTES.min(load.disk_bytes / 2) {
-                    true => Err(DataError::DiskFull { available_bytes: load.disk_free_bytes }),
-                    false => Ok(()),
-                }
-            }
+            StreamRole::Queue => self.service.load.queue_reserve.admit(bytes as u64),
         }
     }
 
