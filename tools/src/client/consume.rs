@@ -163,7 +163,12 @@ async fn follow_growth(
         let new: BTreeSet<_> =
             served.chain(0..known.partitions).filter(|it| !read.contains(it)).collect();
         let new = Vec::from_iter(new);
-        let Ok(starts) = positions.join(&new, later.from).await else { continue };
+        let starts = match positions.join(&new, later.from).await {
+            Ok(starts) => starts,
+            Err(error) if is_transient(&error) => continue,
+            // If the receiver is gone, it has already reported its own error.
+            Err(error) => return drop(answers.send((0, 0, Err(error))).await),
+        };
         for (partition, from) in new.into_iter().zip(starts) {
             read.insert(partition);
             tokio::spawn(Scan { partition, from, ..later.clone() }.run(answers.clone()));
