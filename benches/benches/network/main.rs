@@ -9,6 +9,8 @@
 #![expect(clippy::cast_precision_loss, reason = "rates are only displayed")]
 
 mod bare;
+#[path = "../shared/cluster.rs"]
+mod cluster;
 mod node;
 
 use std::collections::VecDeque;
@@ -219,9 +221,9 @@ fn measure_shards(table: &mut RatioTable, node: &Node) {
         goal: Some(Goal::AtMost(most)),
     };
     table.alone(share("requests that cross threads", 0.0), || {
-        let before = node.agent.forwarded_requests();
+        let before = node.agent().forwarded_requests();
         node.append(("spread", 8), &batch, work);
-        100.0 * (node.agent.forwarded_requests() - before) as f64 / work.count as f64
+        100.0 * (node.agent().forwarded_requests() - before) as f64 / work.count as f64
     });
     table.alone(share("the busier one's share of the CPU time", 60.0), || {
         let before = shard_times();

@@ -1,13 +1,11 @@
 //! The producers and consumers of the benchmark.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use palisade_sidecar::client::{
-    AppendOptions, DataClient, GroupMember, QueueClient, RecordBatch, Settlement,
-};
+use palisade_benches::load::AppendWork;
+use palisade_sidecar::client::{DataClient, GroupMember, QueueClient, RecordBatch, Settlement};
 use tokio::task::JoinSet;
 
 pub(crate) const BATCH_RECORDS: u32 = 100;
@@ -25,23 +23,8 @@ pub(crate) struct Target {
 impl Target {
     /// Appends `count` batches to the partitions in turn, with `window` in flight.
     pub(crate) async fn produce(self, batch: RecordBatch, count: u64, window: usize) {
-        let (mut in_flight, mut turns) =
-            (VecDeque::new(), (0..self.partitions).cycle().zip(0..count));
-        loop {
-            while in_flight.len() < window
-                && let Some((partition, _)) = turns.next()
-            {
-                let pending = self.client.submit(
-                    self.name,
-                    partition,
-                    batch.clone(),
-                    AppendOptions::default(),
-                );
-                in_flight.push_back(pending.await.expect("the nodes are up"));
-            }
-            let Some(oldest) = in_flight.pop_front() else { return };
-            oldest.acknowledged().await.expect("no fault occurs");
-        }
+        let work = AppendWork { count, window };
+        crate::cluster::append(&self.client, (self.name, self.partitions), &batch, work).await;
     }
 
     /// Starts one reader for each partition at its end. Together they read `records` records.

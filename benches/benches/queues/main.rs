@@ -8,6 +8,7 @@
 
 #![expect(clippy::cast_precision_loss, reason = "rates are only displayed")]
 
+#[path = "../shared/cluster.rs"]
 mod cluster;
 mod load;
 
@@ -19,6 +20,7 @@ use palisade_benches::load::batch_of;
 use palisade_benches::ratio::{Comparison, RatioTable, is_measuring, is_wanted, scaled};
 use palisade_benches::scratch::Scratch;
 use palisade_benches::stopwatch::Stopwatch;
+use palisade_sidecar::NodeAgent;
 use palisade_sidecar::client::{GroupClient, RecordBatch};
 use palisade_sidecar::types::StreamKind;
 
@@ -58,6 +60,16 @@ fn rate(cluster: &Cluster, count: u64, work: impl Future<Output = ()> + Send + '
     count as f64 / clock.elapsed().as_secs_f64()
 }
 
+/// Deletes the records of a log, as a queue does itself.
+fn trim(cluster: &Cluster, stream: &str) {
+    let engines = cluster.nodes.iter().filter_map(NodeAgent::engine);
+    let partitions = engines.flat_map(|engine| engine.stream_partitions(stream));
+    for partition in partitions.filter(|partition| partition.epoch().is_some()) {
+        let trimming = partition.trim(partition.watermarks().committed);
+        cluster.client_runtime.block_on(trimming).expect("no fault occurs");
+    }
+}
+
 fn compare_flow(table: &mut RatioTable, cluster: &Cluster, work: &str, batches: u64) {
     let queue = create(cluster, "queue", StreamKind::Queue, CONSUMERS);
     let (log, (batches, records)) =
@@ -75,7 +87,7 @@ fn compare_flow(table: &mut RatioTable, cluster: &Cluster, work: &str, batches: 
             readers.join_all().await;
         };
         let rate = rate(cluster, records, work);
-        cluster.trim("log");
+        trim(cluster, "log");
         rate
     };
     table.alternate(ratio(work, "records/s", "a plain stream", 0.5), through_queue, through_log);
@@ -163,12 +175,12 @@ fn main() {
     }
     let scratch = Scratch::new(env!("CARGO_TARGET_TMPDIR"));
     let mut table = RatioTable::new("queues", env!("CARGO_TARGET_TMPDIR"));
-    let cluster = Cluster::start(&scratch.join("one"), 1);
+    let cluster = Cluster::start(&scratch.join("one"), 1, 1);
     compare_flow(&mut table, &cluster, "queue: send, receive and acknowledge, one replica", 8_000);
     compare_commits(&mut table, &cluster);
     compare_backlog(&mut table, &cluster);
     cluster.stop();
-    let cluster = Cluster::start(&scratch.join("three"), 3);
+    let cluster = Cluster::start(&scratch.join("three"), 3, 1);
     compare_flow(
         &mut table,
         &cluster,

@@ -1,10 +1,12 @@
-//! A voter and some nodes in this process, each with one shard.
+//! A voter and some nodes in this process, and a client on the calling thread.
 
+use std::collections::VecDeque;
 use std::path::Path;
 use std::time::Duration;
 
+use palisade_benches::load::AppendWork;
 use palisade_sidecar::admin::{AdminAnswer, AdminClient, CreateStreamRequest};
-use palisade_sidecar::client::{DataClient, DataClientConfig};
+use palisade_sidecar::client::{AppendOptions, DataClient, DataClientConfig, RecordBatch};
 use palisade_sidecar::types::StreamKind;
 use palisade_sidecar::{NodeAgent, NodeConfig, Timings, Voter, VoterConfig};
 use tokio::runtime::{Builder, Runtime};
@@ -15,12 +17,12 @@ pub(crate) struct Cluster {
     pub(crate) nodes: Vec<NodeAgent>,
     pub(crate) client: DataClient,
     voter: Voter,
-    client_runtime: Runtime,
+    pub(crate) client_runtime: Runtime,
     voter_runtime: Runtime,
 }
 
 impl Cluster {
-    pub(crate) fn start(directory: &Path, nodes: u8) -> Cluster {
+    pub(crate) fn start(directory: &Path, nodes: u8, shards: usize) -> Cluster {
         let voter_runtime =
             Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
         let free = std::net::TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr());
@@ -40,8 +42,8 @@ impl Cluster {
             let config = NodeConfig::new(&name, directory.join(&name), vec![listen.to_string()]);
             // Engines on one machine would all be pinned to the same core.
             let config = NodeConfig {
-                shards: 1,
-                pin_shards: nodes == 1,
+                shards,
+                pin_shards: config.pin_shards && nodes == 1,
                 scrub_bytes_per_second: 0,
                 ..config
             };
@@ -81,21 +83,33 @@ impl Cluster {
         self.client_runtime.block_on(self.client_runtime.spawn(work)).expect("no fault occurs")
     }
 
-    /// Deletes the records of a log, as a queue does itself.
-    pub(crate) fn trim(&self, stream: &str) {
-        let engines = self.nodes.iter().filter_map(NodeAgent::engine);
-        let partitions = engines.flat_map(|engine| engine.stream_partitions(stream));
-        for partition in partitions.filter(|partition| partition.epoch().is_some()) {
-            let trimming = partition.trim(partition.watermarks().committed);
-            self.voter_runtime.block_on(trimming).expect("no fault occurs");
-        }
-    }
-
     pub(crate) fn stop(self) {
         drop(self.client_runtime);
         for node in self.nodes {
             self.voter_runtime.block_on(node.stop()).expect("the node stops");
         }
         self.voter_runtime.block_on(self.voter.stop());
+    }
+}
+
+/// Appends copies of a batch to the partitions in turn.
+pub(crate) async fn append(
+    client: &DataClient,
+    (stream, partitions): (&str, u32),
+    batch: &RecordBatch,
+    work: AppendWork,
+) {
+    let mut in_flight = VecDeque::with_capacity(work.window);
+    let (mut turns, options) =
+        ((0..partitions).cycle().zip(0..work.count), AppendOptions::default());
+    loop {
+        while in_flight.len() < work.window
+            && let Some((partition, _)) = turns.next()
+        {
+            let pending = client.submit(stream, partition, batch.clone(), options).await;
+            in_flight.push_back(pending.expect("the nodes are up"));
+        }
+        let Some(oldest) = in_flight.pop_front() else { return };
+        oldest.acknowledged().await.expect("no fault occurs");
     }
 }
