@@ -100,6 +100,7 @@ mod controller;
 mod descriptors;
 #[cfg(test)]
 mod golden;
+mod millis;
 mod net;
 mod raft;
 mod rare_warning;

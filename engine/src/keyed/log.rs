@@ -177,19 +177,7 @@ impl StateLog {
             return;
         }
         let (partition, runtime) = (self.partition.clone(), self.runtime.clone());
-        self.runtime.spawn(Box::pin(async move {
-            loop {
-                match partition.trim(to).await {
-                    Err(ChangeError::Busy { retry_after }) => runtime.sleep(retry_after).await,
-                    // The next owner trims after it has opened the state.
-                    Ok(_) | Err(ChangeError::Closed | ChangeError::NotOwner | ChangeError::Fenced { .. }) => return,
-                    Err(error) => {
-                        let partition = partition.name();
-                        return tracing::warn!(%partition, %error, "cannot trim a log after a snapshot");
-                    }
-                }
-            }
-        }));
+        self.runtime.spawn(Box::pin(trim(partition, runtime, to)));
     }
 
     async fn append(&mut self, kind: Kind, body: &[u8]) -> Result<Append, StateError> {
@@ -226,6 +214,23 @@ impl StateLog {
                 Err(ReadError::Busy { retry_after }) => self.runtime.sleep(retry_after).await,
                 Err(ReadError::NotOwner) => return Err(StateError::NotOwner),
                 read => return Ok(read.map(drop)?),
+            }
+        }
+    }
+}
+
+async fn trim(partition: Partition, runtime: Rc<dyn Runtime>, to: Offset) {
+    loop {
+        match partition.trim(to).await {
+            Err(ChangeError::Busy { retry_after }) => runtime.sleep(retry_after).await,
+            // After these errors, the next owner trims when it has opened the state.
+            Ok(_)
+            | Err(ChangeError::Closed | ChangeError::NotOwner | ChangeError::Fenced { .. }) => {
+                return;
+            }
+            Err(error) => {
+                let partition = partition.name();
+                return tracing::warn!(%partition, %error, "cannot trim a log after a snapshot");
             }
         }
     }

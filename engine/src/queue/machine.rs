@@ -280,7 +280,10 @@ impl Machine {
         how: Settlement,
         now: Now,
     ) -> u64 {
-        let is_held = |(_, run): &(u64, Run)| matches!(run.phase, Phase::Locked { lock: held, until } if held == lock && now.monotonic < until);
+        let is_held = |(_, run): &(u64, Run)| match run.phase {
+            Phase::Locked { lock: held, until } => held == lock && now.monotonic < until,
+            _ => false,
+        };
         let Some((_, run)) = self.runs.containing(offsets.start).filter(is_held) else { return 0 };
         let (start, end) = (offsets.start, offsets.end.min(run.end));
         let mut run = self.runs.cut(start..end);

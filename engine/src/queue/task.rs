@@ -114,7 +114,9 @@ impl StateTask for QueueTask {
                     None => return self.log.flush().await,
                 },
                 committed = self.log.committed() => committed.map(|()| None)?,
-                ready = self.scanner.ready(scanned), if self.machine.may_scan() => ready.map(|()| None)?,
+                ready = self.scanner.ready(scanned), if self.machine.may_scan() => {
+                    ready.map(|()| None)?
+                }
                 () = timer => None,
             };
             self.scan_what_is_read().await?;

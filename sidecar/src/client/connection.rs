@@ -57,8 +57,7 @@ pub(super) struct Limits {
 #[derive(Debug)]
 pub(super) struct Connection {
     address: Arc<str>,
-    /// The node's number of shards, or `None` if it is older than wire version 11.
-    shards: Option<u32>,
+    shards: u32,
     /// The newest wire version of the node.
     version: u8,
     outgoing: mpsc::Sender<[Bytes; 2]>,
@@ -146,9 +145,9 @@ impl Connection {
             let answer = handshake(&mut reader, &mut writer, hello).await?;
             let shards = match &answer {
                 HelloAnswer::Welcome(welcome) if welcome.version >= VERSION_11 => {
-                    Some(attach(&mut reader, &mut writer, shard).await?)
+                    attach(&mut reader, &mut writer, shard).await?.max(1)
                 }
-                _ => None,
+                _ => 1,
             };
             let may_watch =
                 matches!(&answer, HelloAnswer::Welcome(welcome) if welcome.speaks_v10());
@@ -197,7 +196,7 @@ impl Connection {
 
     /// Returns the node's number of shards. An older node serves all partitions on one.
     pub(super) fn shards(&self) -> u32 {
-        self.shards.unwrap_or(1).max(1)
+        self.shards
     }
 
     /// Returns whether the node understands a request whose payload has this encoding.

@@ -83,7 +83,8 @@ pub enum ClientError {
     Batch(#[from] BatchError),
     /// The owner runs a release that stores only plain batches. Nothing was sent.
     #[error(
-        "{address} is too old for keys, headers, compression, opaque batches, queues or consumer groups; upgrade it"
+        "{address} is too old for keys, headers, compression, opaque batches, queues or \
+         consumer groups; upgrade it"
     )]
     NodeTooOld {
         /// The owner's address.

@@ -2,8 +2,8 @@
 //!
 //! [`DataClient`] routes each request to the partition's owner. [`ProducerClient`] adds idempotent
 //! appends, and [`BatchingProducer`] collects single records into batches. [`QueueClient`]
-//! consumes a queue, and [`GroupClient`] stores how far a log has been read. All run on tokio, bound
-//! the requests in flight, and retry only when that is safe.
+//! consumes a queue, and [`GroupClient`] stores how far a log has been read. All run on tokio,
+//! bound the requests in flight, and retry only when that is safe.
 
 mod activity;
 mod batching;

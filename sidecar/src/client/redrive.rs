@@ -11,11 +11,10 @@ use super::data_client::{AppendOptions, unexpected};
 use super::error::ClientError;
 use super::queue_client::QueueClient;
 use super::queue_record::QueueRecord;
+use crate::state::LETTERS_PARTITION;
 use crate::wire::consumers::{ConsumerCall, ConsumerResponse, QueueCall};
 use crate::wire::data::DataError;
 
-/// Owners append all dead letters to this partition of the dead-letter stream.
-const LETTERS_PARTITION: u32 = 0;
 const READ_BYTES: usize = 1 << 20;
 const RECEIVE_RECORDS: u32 = 256;
 

@@ -26,6 +26,7 @@ use super::membership::roster::Roster;
 use super::proposal_queue::ProposalQueue;
 use super::raft_node::RaftNode;
 use super::session_queue::SessionQueue;
+use crate::millis::millis;
 use crate::raft::{HelloRefusal, HostInfo, Member, PeerReport, Peers};
 use crate::state::{NodeId, Refusal};
 use crate::status::{Answer, VoterHint};
@@ -316,9 +317,4 @@ impl VoterContext {
             self.leadership.record_admitted(admitted);
         }
     }
-}
-
-/// Converts a duration to whole milliseconds, saturating.
-pub(crate) fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

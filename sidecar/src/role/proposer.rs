@@ -8,8 +8,9 @@ use openraft::ServerState;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::context::{Route, VoterContext, millis};
+use super::context::{Route, VoterContext};
 use super::proposal_queue::{ProposalBatches, PushError, Reply};
+use crate::millis::millis;
 use crate::raft::{Change, ProposeAnswer, RaftId, Request, Response, VoterNode};
 use crate::state::{
     AnyProposal, Command, Creation, DirectoryCommand, NEWEST_LAYOUT, OperationId, Outcome,

@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::config::{StartError, VoterConfig, VoterOptions};
-use super::context::{VoterContext, millis};
+use super::context::VoterContext;
 use super::diagnostics::host_info;
 use super::diagnostics::last_seen::LastSeen;
 use super::diagnostics::stats::Stats;
@@ -34,6 +34,7 @@ use super::proposal_queue::{ProposalBatches, ProposalQueue};
 use super::raft_node::RaftNode;
 use super::session_queue::SessionQueue;
 use super::{listener, proposer};
+use crate::millis::millis;
 use crate::raft::{
     DirectoryError, Followers, LogStore, Network, OwnAddress, Peers, Raft, RaftId, SnapshotError,
     StateMachine, VoterDirectory,

@@ -63,7 +63,7 @@ pub(crate) use placement::replacement;
 #[doc(hidden)]
 pub use queues::Creation;
 pub use queues::{GROUPS_SUFFIX, QueueConfig};
-pub(crate) use queues::{NewStream, StreamRole};
+pub(crate) use queues::{LETTERS_PARTITION, NewStream, StreamRole};
 pub use refusal::Refusal;
 pub(crate) use setting::{ADMISSION, CANARY_INTERVAL, MANUAL};
 pub use setting::{SETTINGS, Setting};

@@ -13,9 +13,13 @@ use uuid::Uuid;
 use super::command::CreateStream;
 use super::id::OperationId;
 use super::refusal::Refusal;
+use crate::millis::millis;
 
 /// The consumer groups of the stream `NAME` are stored in the stream `NAME` with this suffix.
 pub const GROUPS_SUFFIX: &str = ".__groups";
+
+/// Owners append all dead letters to this partition of the dead-letter stream.
+pub(crate) const LETTERS_PARTITION: u32 = 0;
 
 /// The position of a uuid's version, which holds the role.
 const ROLE_SHIFT: u32 = 76;
@@ -65,7 +69,6 @@ impl Default for QueueConfig {
 
 impl QueueConfig {
     pub(crate) fn of(settings: &QueueSettings) -> QueueConfig {
-        let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         QueueConfig {
             visibility_ms: millis(settings.visibility),
             max_deliveries: settings.deliveries_max,

@@ -75,8 +75,8 @@ pub enum Refusal {
         /// The node's name or id.
         name: String,
     },
-    /// [`Command::CreateStream`](super::Command::CreateStream) cannot create a queue, because it has
-    /// no queue settings. Use the admin API.
+    /// [`Command::CreateStream`](super::Command::CreateStream) cannot create a queue, because it
+    /// has no queue settings. Use the admin API.
     #[error("a queue must be created through the admin API")]
     QueueNotServed,
     /// A version 1 log entry asked for more than one replica, which version 1 did not support.

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::id::{Epoch, NodeId, StorageId};
+use super::queues::StreamRole;
 
 /// The number of elections kept in a partition's history.
 pub const HISTORY_MAX: usize = 16;
@@ -70,6 +71,12 @@ pub struct Stream {
     pub created_index: u64,
     /// The partitions, by index.
     pub partitions: Vec<Arc<Partition>>,
+}
+
+impl Stream {
+    pub(crate) fn role(&self) -> StreamRole {
+        StreamRole::of(self.uuid.as_u128())
+    }
 }
 
 /// The members of a replica set, each with its storage id, and the set's ack quorum.

@@ -220,8 +220,8 @@ fn serving(
             Some(left) if !left.is_zero() => {
                 let left = left.as_secs_f64();
                 continues.push(format!(
-                    "appends and reads: {partitions}, {WITH_CONSUMERS}, for {left:.1} s more at most: \
-                     then their leases have ended"
+                    "appends and reads: {partitions}, {WITH_CONSUMERS}, for {left:.1} s more at \
+                     most: then their leases have ended"
                 ));
             }
             _ => stops.push(format!(

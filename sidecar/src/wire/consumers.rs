@@ -9,6 +9,7 @@ use palisade_engine::queue::{Receipt, Settlement};
 use serde::{Deserialize, Serialize};
 
 use super::session::PartitionKey;
+use crate::millis::millis;
 use crate::state::{QueueConfig, Refusal};
 
 /// The most receipts in one request, and the most positions in one response.
@@ -150,7 +151,7 @@ pub(crate) enum LookupAnswerV12 {
 
 impl QueueCounts {
     pub(crate) fn of(stats: palisade_engine::queue::QueueStats) -> QueueCounts {
-        let oldest_age_ms = stats.oldest_age.map(milliseconds);
+        let oldest_age_ms = stats.oldest_age.map(millis);
         let (ready, in_flight, delayed, dead) =
             (stats.ready, stats.in_flight, stats.delayed, stats.dead);
         QueueCounts { ready, in_flight, delayed, dead, oldest_age_ms }
@@ -174,7 +175,7 @@ impl WireSettlement {
             Settlement::Release => WireSettlement::Release,
             Settlement::Reject => WireSettlement::Reject,
             Settlement::Return => WireSettlement::Return,
-            Settlement::Extend(by) => WireSettlement::Extend { by_ms: by.map(milliseconds) },
+            Settlement::Extend(by) => WireSettlement::Extend { by_ms: by.map(millis) },
             _ => return None,
         })
     }
@@ -190,10 +191,6 @@ impl WireSettlement {
             }
         }
     }
-}
-
-fn milliseconds(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

@@ -187,7 +187,9 @@ impl Clients {
             })
             .await;
             cluster.refused(self.log, format!("{stats:?}"));
-            self.is_drained.set(matches!(stats, Some(Ok(it)) if it.ready + it.in_flight + it.delayed + it.dead == 0));
+            let left =
+                stats.and_then(Result::ok).map(|it| it.ready + it.in_flight + it.delayed + it.dead);
+            self.is_drained.set(left == Some(0));
         }
     }
 

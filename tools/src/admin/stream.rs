@@ -51,7 +51,8 @@ async fn create(args: &StreamCreateArgs, json: bool) -> anyhow::Result<Outcome> 
     match request.kind {
         StreamKind::Queue => create_queue(request, args, json).await,
         StreamKind::Log if has_queue_flags => {
-            let text = "--visibility, --max-deliveries, --retry-backoff and --dead-letter need --kind queue";
+            let text = "--visibility, --max-deliveries, --retry-backoff and --dead-letter need \
+                        --kind queue";
             Err(UsageError(text.to_owned()).into())
         }
         StreamKind::Log => {

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, value_parser};
 
 use super::ClientArgs;
 use crate::input::{parse_duration, parse_seconds};
@@ -27,8 +27,8 @@ pub(crate) enum QueueCommand {
     /// Run a command for each record, and acknowledge the record if it exits with 0.
     ///
     /// The command reads the record from standard input. Its environment has PALISADE_QUEUE,
-    /// PALISADE_RECEIPT, PALISADE_DELIVERIES and, if the record has a key, PALISADE_KEY. The lock is
-    /// extended while the command runs. Any other exit releases the record for a retry.
+    /// PALISADE_RECEIPT, PALISADE_DELIVERIES and, if the record has a key, PALISADE_KEY. The lock
+    /// is extended while the command runs. Any other exit releases the record for a retry.
     Work(QueueWorkArgs),
 }
 
@@ -45,7 +45,8 @@ pub(crate) struct QueueReceiveArgs {
     #[command(flatten)]
     pub(crate) queue: QueueArgs,
     /// The most records to receive.
-    #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, default_value_t = 1, value_name = "N")]
+    #[arg(value_parser = value_parser!(u32).range(1..))]
     pub(crate) max: u32,
     /// How long to wait if no record is ready.
     #[arg(long, default_value = "0s", value_name = "TIME", value_parser = parse_seconds)]
@@ -75,7 +76,8 @@ pub(crate) struct QueueWorkArgs {
     #[command(flatten)]
     pub(crate) queue: QueueArgs,
     /// How many commands run at once.
-    #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=256))]
+    #[arg(long, default_value_t = 1, value_name = "N")]
+    #[arg(value_parser = value_parser!(u32).range(1..=256))]
     pub(crate) concurrency: u32,
     /// Exit after this many deliveries [default: no limit].
     #[arg(long, value_name = "N")]

@@ -5,6 +5,7 @@ use palisade_engine::partition::LeaseState;
 
 use crate::agent::lifecycle::Phase;
 use crate::agent::wiring::Components;
+use crate::millis::millis;
 use crate::status::node::{LeaseStatus, NodePartition, NodeStatus, ShardCounters};
 
 pub(crate) fn node_status(node: &Components) -> NodeStatus {
@@ -32,7 +33,7 @@ pub(crate) fn node_status(node: &Components) -> NodeStatus {
         voter,
         sessions: node.session.sessions(),
         lease: lease_of(node),
-        metadata_age_ms: node.session.metadata_age(node.context.now()).map(milliseconds),
+        metadata_age_ms: node.session.metadata_age(node.context.now()).map(millis),
         applied: node.assignments.applied(),
         pushes_dropped,
         is_ring: report.is_some_and(|report| report.is_ring),
@@ -52,15 +53,15 @@ pub(crate) fn node_status(node: &Components) -> NodeStatus {
 fn lease_of(node: &Components) -> LeaseStatus {
     let timings = node.context.timings();
     let known = LeaseStatus {
-        lasts_ms: milliseconds(timings.lease),
-        renewed_every_ms: milliseconds(timings.renew),
+        lasts_ms: millis(timings.lease),
+        renewed_every_ms: millis(timings.renew),
         renewals: node.session.renewals(),
         ..LeaseStatus::default()
     };
     let Some(engine) = node.context.engine() else { return known };
     let gate = engine.gate().status();
     let (is_usable, left_ms) = match gate.lease {
-        LeaseState::Usable { left } => (true, milliseconds(left)),
+        LeaseState::Usable { left } => (true, millis(left)),
         LeaseState::Expired | LeaseState::ClocksParted => (false, 0),
     };
     LeaseStatus { is_usable, left_ms, dropped: gate.dropped, ..known }
@@ -111,8 +112,4 @@ fn counters_of(shard: &ShardMetrics) -> ShardCounters {
         preallocated_bytes: shard.preallocated_bytes(),
         recycled_bytes: shard.recycled_bytes,
     }
-}
-
-fn milliseconds(duration: std::time::Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

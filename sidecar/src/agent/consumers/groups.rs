@@ -106,7 +106,7 @@ impl GroupService {
         let partitions: BTreeSet<_> = positions.iter().map(|position| position.partition).collect();
         let refresh = |partition| async move {
             if let Err(error) = self.refresh(partition).await {
-                tracing::debug!(self.stream, partition, %error, "the lag of a partition is not current");
+                tracing::debug!(self.stream, partition, %error, "a lag is out of date");
             }
         };
         stream::iter(partitions).for_each_concurrent(LOOKUPS_IN_FLIGHT_MAX, refresh).await;

@@ -146,7 +146,7 @@ impl Hosting {
             ) && warning.is_due()
             {
                 let partition = self.partition.name();
-                tracing::warn!(%partition, %failure, "a queue or the groups of a stream are not served");
+                tracing::warn!(%partition, %failure, "cannot serve a queue or consumer groups");
             }
             self.publish(Err(failure));
             lock(&self.host.measured).remove(&id);

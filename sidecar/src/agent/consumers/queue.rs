@@ -10,6 +10,7 @@ use super::errors::{queue_failed, state_failed};
 use super::{Hosted, Hosting, MEASURE_EVERY, voters};
 use crate::client::{AppendOptions, ClientError};
 use crate::rare_warning::RareWarning;
+use crate::state::LETTERS_PARTITION;
 use crate::status::{Consumers, QueueSummary};
 use crate::wire::consumers::QueueCounts;
 use crate::wire::data::DataError;
@@ -51,14 +52,17 @@ async fn forward_dead_letters(hosting: &Hosting, queue: &Queue) -> Result<Infall
     loop {
         let letters = queue.dead_letters().await?;
         let batch = letters.batch.clone().into();
-        match client.append(target.as_str(), 0, batch, AppendOptions::default()).await {
+        match client
+            .append(target.as_str(), LETTERS_PARTITION, batch, AppendOptions::default())
+            .await
+        {
             Ok(_) => queue.forwarded(letters).await?,
             // A client never switches to a new stream of the same name.
             Err(ClientError::StreamReplaced { .. }) => client = hosting.new_client(),
             Err(error) => {
                 if warning.is_due() {
                     let partition = hosting.partition.name();
-                    tracing::warn!(%partition, %target, %error, "dead records stay in their queue until they can be forwarded");
+                    tracing::warn!(%partition, %target, %error, "cannot forward dead records yet");
                 }
                 sleep(FORWARD_PAUSE).await;
             }

@@ -13,6 +13,7 @@ use palisade_engine::partition::{
 
 use super::outbox::Batches;
 use super::shard_port::READ_BYTES_MAX;
+use crate::millis::millis;
 use crate::wire::data::{self, AppendRequest, BatchHead, DataError, Response};
 use crate::wire::encoded::BatchFormat;
 
@@ -53,7 +54,7 @@ const TOO_FEW_FILES_RETRY_AFTER_MS: u64 = 200;
 pub(crate) fn append_failed(error: AppendError) -> Response {
     Response::Failed(match error {
         AppendError::Busy { retry_after } | AppendError::NotReady { retry_after } => {
-            DataError::Busy { retry_after_ms: milliseconds(retry_after) }
+            DataError::Busy { retry_after_ms: millis(retry_after) }
         }
         AppendError::LeaseExpired { .. } => DataError::LeaseExpired,
         AppendError::NotOwner => DataError::NotOwner,
@@ -132,7 +133,7 @@ pub(super) fn read_answer(
         batches: heads,
         next_offset: next_offset.0,
         watermarks: watermarks(answer.watermarks),
-        metadata_age_ms: metadata_age.map_or(u64::MAX, milliseconds),
+        metadata_age_ms: metadata_age.map_or(u64::MAX, millis),
     });
     Ok((response, batches))
 }
@@ -166,9 +167,7 @@ pub(crate) fn read_failed(error: ReadError, has_others: bool) -> DataError {
         }
         ReadError::LeaseExpired => DataError::LeaseExpired,
         ReadError::NotOwner => DataError::NotOwner,
-        ReadError::Busy { retry_after } => {
-            DataError::Busy { retry_after_ms: milliseconds(retry_after) }
-        }
+        ReadError::Busy { retry_after } => DataError::Busy { retry_after_ms: millis(retry_after) },
         ReadError::Closed => DataError::Stopping,
         error => DataError::Stopped { reason: error.to_string() },
     }
@@ -182,8 +181,4 @@ pub(crate) fn watermarks(watermarks: Watermarks) -> data::Watermarks {
         committed: watermarks.committed.0,
         log_end: watermarks.log_end.0,
     }
-}
-
-fn milliseconds(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

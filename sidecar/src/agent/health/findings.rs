@@ -7,8 +7,9 @@ use palisade_engine::io::clock::Clock;
 use palisade_engine::io::probe::probe_storage;
 use palisade_engine::partition::LeaseState;
 
-use super::{Health, blocking, millis};
+use super::{Health, blocking};
 use crate::agent::context::NodeContext;
+use crate::millis::millis;
 use crate::status::Finding;
 use crate::wire::session::health::CLOCKS_AGREE_WITHIN;
 

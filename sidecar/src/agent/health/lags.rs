@@ -7,9 +7,9 @@ use palisade_engine::engine::Engine;
 use palisade_engine::id::{Epoch, PartitionId as EngineId};
 use uuid::Uuid;
 
-use super::millis;
 use crate::agent::assignments::apply::partition_id;
 use crate::agent::assignments::state::Assignments;
+use crate::millis::millis;
 use crate::state::PartitionId;
 use crate::wire::session::health::{LISTED_LAGS_MAX, PartitionLag, PeerLag};
 

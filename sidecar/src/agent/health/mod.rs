@@ -30,6 +30,7 @@ use super::consumers::ConsumerHost;
 use super::context::NodeContext;
 use super::peers::PeerTable;
 use super::session::quorum_view::QuorumView;
+use crate::millis::millis;
 use crate::stop_flag::raised;
 use crate::wire::session::health::HealthReport;
 
@@ -185,8 +186,4 @@ async fn blocking<T: Send + 'static>(
     call: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
     tokio::task::spawn_blocking(call).await.unwrap_or_else(|ended| Err(io::Error::other(ended)))
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -7,8 +7,9 @@ use super::doctor::{
     VoterSummary, check_failed_replicas, check_served, check_single_replicas, check_streams,
     examine,
 };
+use crate::millis::millis;
 use crate::raft::{Member, Request, Response};
-use crate::role::context::{VoterContext, millis};
+use crate::role::context::VoterContext;
 use crate::role::metadata_role::MetadataRole;
 use crate::state::{Duty, Refusal};
 use crate::status::Finding;

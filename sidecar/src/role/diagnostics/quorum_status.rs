@@ -2,8 +2,9 @@
 
 use tokio::time::Instant;
 
+use crate::millis::millis;
 use crate::raft::Member;
-use crate::role::context::{VoterContext, millis};
+use crate::role::context::VoterContext;
 use crate::role::membership::members::Quorum;
 use crate::status::{
     Load, Majority, MajorityView, Membership, MetadataLoad, PolicyShape, QuorumStatus, VoterStatus,

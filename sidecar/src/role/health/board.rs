@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::role::context::millis;
+use crate::millis::millis;
 use crate::state::{Node, NodeId};
 use crate::wire::session::health::HealthReport;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::role::context::millis;
+use crate::millis::millis;
 use crate::wire::session::health::CLOCKS_AGREE_WITHIN;
 
 /// Returns the time on which a majority of all `voters` agrees, given the `clocks` of the live

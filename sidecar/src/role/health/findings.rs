@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::cluster_health::{ClusterHealth, ReplicaState};
-use crate::role::context::millis;
+use crate::millis::millis;
 use crate::state::{Duty, Node, NodeId, Reason, View};
 use crate::status::Finding;
 use crate::wire::session::health::CLOCKS_AGREE_WITHIN;

@@ -124,17 +124,11 @@ impl View {
     }
 }
 
-impl Stream {
-    pub(crate) fn role(&self) -> StreamRole {
-        StreamRole::of(self.uuid.as_u128())
-    }
-}
-
 /// Retention would delete unfinished records and live state.
 pub(super) fn check_retention(role: StreamRole, settings: StreamSettings) -> Result<(), Refusal> {
     if role == StreamRole::Log || (settings.retention_bytes, settings.retention_ms) == (0, 0) {
         return Ok(());
     }
-    let rule = "this stream deletes its records itself when they are finished, and takes no retention limit";
+    let rule = "this stream deletes its finished records itself, and takes no retention limit";
     Err(Refusal::BadQueue { rule: rule.to_owned() })
 }

@@ -120,7 +120,8 @@ mod tests {
         r#""is_reached":true,"lag_records":6,"lag_ms":7}]}],"#,
         r#""findings":[{"code":"c","what":"w","advice":"a"}],"#,
         r#""consumers":{"queues":[{"name":"q","partitions_counted":1,"ready":2,"in_flight":3,"#,
-        r#""delayed":4,"dead":5,"oldest_age_ms":6}],"groups":[{"stream":"s","group":"g","lag":7}]}}"#,
+        r#""delayed":4,"dead":5,"oldest_age_ms":6}],"#,
+        r#""groups":[{"stream":"s","group":"g","lag":7}]}}"#,
     );
 
     #[test]
