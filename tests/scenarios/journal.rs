@@ -14,7 +14,7 @@ use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::status::CopyFault;
 use palisade_engine::{
-    AppendOptions, Engine, EngineConfig, Offset, Partition, PartitionId, WallTime, offline,
+    AppendOptions, Engine, EngineConfig, Offset, Partition, PartitionId, Read, WallTime, offline,
 };
 use palisade_tests::rows::table_write;
 use palisade_tests::simulated::{DIRECTORY, open_simulated};
@@ -346,6 +346,42 @@ fn frames_are_smaller_when_memory_is_fragmented() {
     assert!(engine.metrics().shards[0].journal_frames > frames_before, "the journal was not used");
     drop((held, holder, served));
     world.close(engine);
+}
+
+/// Small frames fill the gaps beside large buffers and outlive them, so that no large extent is
+/// free although the arena is almost empty.
+#[test]
+fn frames_that_fragment_the_arena_do_not_block_large_reads_or_appends() {
+    for is_read in [true, false] {
+        let world = SimulatedWorld::new(47);
+        let opened = world.open_as(|config| {
+            config.limits.journal_bytes = 16 << 20;
+            config.limits.reserved_percent_max = 100;
+            config.limits.background_share = usize::MAX;
+        });
+        let engine = opened.expect("the engine opens");
+        let (mut served, mut workload) = (serve(&world, &engine), Workload::new(47));
+        let (partition, large) = (served[0].partition.clone(), batch(&[workload.record(100_000)]));
+        let append = || world.run(partition.append(large.clone(), AppendOptions::default()));
+        let from = append().expect("the arena is empty").base_offset;
+        append_until_journaled(&world, &engine, &mut served, &mut workload, 5);
+        let held: Vec<_> =
+            std::iter::from_fn(|| world.run(partition.reserve(100_000)).ok()).collect();
+        let frames = engine.metrics().shards[0].journal_frames + 5 * held.len() as u64;
+        append_until_journaled(&world, &engine, &mut served, &mut workload, frames);
+        drop(held);
+
+        let is_served = (0..50).any(|_| {
+            world.runtime().run_for(Duration::from_millis(10));
+            if is_read {
+                world.run(partition.read(Read::from(from))).is_ok()
+            } else {
+                append().is_ok()
+            }
+        });
+
+        assert!(is_served, "is_read: {is_read}");
+    }
 }
 
 /// Opens the next process on a machine, with `shards` shards.

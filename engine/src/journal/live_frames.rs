@@ -79,6 +79,11 @@ impl<O> LiveFrames<O> {
         *self.open_hold
     }
 
+    /// Returns whether a sealed frame before `end` is still in memory.
+    pub(super) fn has_frame_before(&self, end: FrameSequence) -> bool {
+        self.sealed.front().is_some_and(|frame| *frame.hold < end)
+    }
+
     pub(crate) fn open_entries(&self) -> usize {
         self.open.entries()
     }

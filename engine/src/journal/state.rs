@@ -78,6 +78,8 @@ pub(crate) struct Journal<D: Disk, O> {
     /// The frames that have space in the circular file, oldest first.
     placed: VecDeque<FrameSequence>,
     last_frame_bytes: usize,
+    /// The frames before this one are written back without waiting for the journal to fill.
+    unwanted_end: FrameSequence,
 }
 
 impl<D: Disk, O> Journal<D, O> {
@@ -103,6 +105,7 @@ impl<D: Disk, O> Journal<D, O> {
             waiting: VecDeque::new(),
             waiting_bytes: 0,
             placed: VecDeque::new(),
+            unwanted_end: FrameSequence(0),
             last_frame_bytes: 0,
         }
     }
@@ -345,6 +348,11 @@ impl<D: Disk, O> Journal<D, O> {
         }
     }
 
+    /// Makes write-back due until the memory of all sealed frames has been freed.
+    pub(crate) fn free_sealed_frames(&mut self) {
+        self.unwanted_end = self.frames.next_sequence();
+    }
+
     /// Returns whether the oldest entries should be written back now, to free journal space or
     /// memory.
     pub(crate) fn needs_write_back(&self) -> bool {
@@ -359,6 +367,7 @@ impl<D: Disk, O> Journal<D, O> {
         let journal_only_bytes = self.frames.journal_only_bytes();
         journal_only_bytes > 0
             && (is_occupied
+                || self.frames.has_frame_before(self.unwanted_end)
                 || journal_only_bytes > self.memory_bytes_max / 2
                 || self.frames.memory_bytes() > self.memory_bytes_max / 4 * 3)
     }

@@ -46,6 +46,8 @@ pub(crate) struct MemoryBudget<L> {
     tail_bytes: Cell<usize>,
     /// The watchdog rounds for which the tail cache keeps its full size.
     tail_rounds: Cell<u32>,
+    /// Whether an allocation has failed although enough bytes were free.
+    is_fragmented: Cell<bool>,
 }
 
 /// A durable group in a partition's tail cache.
@@ -105,6 +107,7 @@ impl<L: ShardMember> MemoryBudget<L> {
             tail: RefCell::default(),
             tail_bytes: Cell::new(0),
             tail_rounds: Cell::new(0),
+            is_fragmented: Cell::new(false),
         }
     }
 
@@ -146,9 +149,19 @@ impl<L: ShardMember> MemoryBudget<L> {
                 return Some(extent);
             }
             if !self.evict_one() {
+                self.is_fragmented.update(|it| it || self.arena.available_bytes() >= bytes);
                 return None;
             }
         }
+    }
+
+    /// Returns whether fragmentation has failed an allocation since `take_fragmented`.
+    pub(crate) fn is_fragmented(&self) -> bool {
+        self.is_fragmented.get()
+    }
+
+    pub(crate) fn take_fragmented(&self) -> bool {
+        self.is_fragmented.take()
     }
 
     /// Allocates a buffer for appended records, but leaves the share reserved for background work.

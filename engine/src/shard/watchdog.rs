@@ -58,6 +58,7 @@ impl<D: Disk> Watchdog<D> {
 
     fn do_duties(&mut self, context: &LogContext<D>) {
         context.memory.age_tail();
+        context.defragment_arena();
         // The inspection comes first, because it lists partitions for the other duties.
         context.inspect_changed();
         if self.round.is_multiple_of(LAG_EVERY) {

@@ -24,6 +24,9 @@ impl<D: Disk> LogContext<D> {
             return;
         }
         self.store.journal.borrow_mut().reclaim();
+        if self.memory.take_fragmented() {
+            self.store.journal.borrow_mut().free_sealed_frames();
+        }
         self.write_back_if_due();
         if self.sync_write_back_if_due() {
             self.write_back_if_due();
@@ -38,6 +41,14 @@ impl<D: Disk> LogContext<D> {
     pub(crate) fn resume_store(&self) {
         let journal = self.store.journal.borrow();
         if journal.pending() > 0 || journal.needs_write_back() {
+            self.run_queue.push_journal();
+        }
+    }
+
+    /// Schedules write-back if fragmentation has failed an allocation. Frames fill the gaps beside
+    /// large buffers and outlive them, and they cannot be evicted.
+    pub(crate) fn defragment_arena(&self) {
+        if self.memory.is_fragmented() {
             self.run_queue.push_journal();
         }
     }

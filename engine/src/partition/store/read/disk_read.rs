@@ -332,6 +332,7 @@ impl<D: Disk> PartitionLog<D> {
             // during the read.
             answer = source.reader.read_in_chunks(read, bytes.next_power_of_two()).await;
         }
+        self.context.defragment_arena();
         answer.map_err(|error| self.read_failed(error))
     }
 
