@@ -12,7 +12,7 @@ use crate::state::{NodeId, Partition, PartitionId, Policy, View};
 const NAMES_MAX: usize = 3;
 
 /// Acknowledgements and positions are appends, so they continue and stop with them.
-const WITH_CONSUMERS: &str = "with their queue deliveries and group commits";
+const CONSUMERS_TOO: &str = "the same holds for queue deliveries and group commits";
 
 /// A summary of the streams with one policy, enough to say how a lost majority affects them. It is
 /// small so that nodes can cache it for when no voter answers.
@@ -220,23 +220,23 @@ fn serving(
             Some(left) if !left.is_zero() => {
                 let left = left.as_secs_f64();
                 continues.push(format!(
-                    "appends and reads: {partitions}, {WITH_CONSUMERS}, for {left:.1} s more at \
-                     most: then their leases have ended"
+                    "appends and reads: {partitions}, for {left:.1} s more at most: then their \
+                     leases have ended; {CONSUMERS_TOO}"
                 ));
             }
             _ => stops.push(format!(
-                "appends and reads: {partitions}, {WITH_CONSUMERS}: their leases have ended"
+                "appends and reads: {partitions}: their leases have ended; {CONSUMERS_TOO}"
             )),
         },
         Policy::ServeSettled => {
             continues.push(format!(
-                "appends and committed reads: {partitions}, {WITH_CONSUMERS}{caveat}"
+                "appends and committed reads: {partitions}{caveat}; {CONSUMERS_TOO}"
             ));
             stops.push(format!("replacing an owner that fails now: {partitions}"));
         }
         Policy::SelfElect => continues.push(format!(
-            "appends and committed reads: {partitions}, {WITH_CONSUMERS}{caveat}; a successor \
-             takes over where an owner fails"
+            "appends and committed reads: {partitions}{caveat}; a successor takes over where an \
+             owner fails; {CONSUMERS_TOO}"
         )),
     }
 }
