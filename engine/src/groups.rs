@@ -25,7 +25,7 @@
 // | key | value |
 // |---|---|
 // | `n` | the last generation, a `u64` |
-// | `p`, the group, a zero, a `u32` partition | the generation, and the offset if there is one |
+// | `p`, the group, a zero, a `u32` partition | the generation; then any offset and metadata |
 
 use bytes::{Buf, Bytes};
 
@@ -34,6 +34,9 @@ use crate::id::{Offset, StreamName};
 use crate::keyed::StateError;
 use crate::keyed::entry::Purpose;
 use crate::keyed::transaction::{Transaction, Transactions};
+
+/// The most bytes of metadata in one position. Source: Kafka's `offset.metadata.max.bytes`.
+pub const METADATA_BYTES_MAX: usize = 4096;
 
 const GENERATION_KEY: &[u8] = b"n";
 const POSITION_PREFIX: &[u8] = b"p";
@@ -68,6 +71,8 @@ pub struct Position {
     pub offset: Option<Offset>,
     /// The only generation that may commit.
     pub generation: u64,
+    /// The bytes that [`Groups::store`] has kept with the offset. A commit or a reset clears them.
+    pub metadata: Bytes,
 }
 
 /// Why a call on [`Groups`] failed. Only [`State`](Self::State) may have changed anything.
@@ -164,6 +169,34 @@ impl Groups {
         Ok(())
     }
 
+    /// Like [`reset`](Self::reset), for a broker that assigns the partitions itself. It keeps some
+    /// metadata with each offset, and `None` deletes the position.
+    ///
+    /// # Errors
+    ///
+    /// [`StateError::TooLarge`] beyond [`METADATA_BYTES_MAX`], and those of [`join`](Self::join).
+    pub async fn store(
+        &self,
+        group: &str,
+        positions: Vec<(u32, Option<(Offset, Bytes)>)>,
+    ) -> Result<(), GroupError> {
+        let (prefix, bytes_max) = (prefix_of(group)?, METADATA_BYTES_MAX);
+        let sizes = positions.iter().filter_map(|(_, position)| Some(position.as_ref()?.1.len()));
+        if let Some(bytes) = sizes.max().filter(|bytes| *bytes > bytes_max) {
+            return Err(StateError::TooLarge { what: "metadata", bytes, bytes_max }.into());
+        }
+        let store = move |transaction: &mut Transaction| {
+            let generation = next_generation(transaction);
+            let value = |(offset, metadata): (Offset, Bytes)| {
+                [&encode(generation, Some(offset))[..], &metadata].concat()
+            };
+            let changes =
+                positions.into_iter().map(|(at, it)| (key_of(&prefix, at), it.map(value)));
+            transaction.write(&changes.chain([counter(generation)]).collect::<Vec<_>>())
+        };
+        Ok(self.0.run(store).await??)
+    }
+
     /// Deletes a group's positions, and fences its consumers.
     ///
     /// # Errors
@@ -229,12 +262,20 @@ fn start_generation(
     prefix: &[u8],
     positions: &[(u32, Option<Offset>)],
 ) -> Result<u64, StateError> {
-    let generation = transaction.table().get(GENERATION_KEY).map_or(0, |last| decode(last).0) + 1;
+    let generation = next_generation(transaction);
     let position =
         |&(at, offset): &(u32, _)| (key_of(prefix, at), Some(encode(generation, offset)));
-    let counter = (GENERATION_KEY.to_vec(), Some(encode(generation, None)));
-    let changes: Vec<_> = positions.iter().map(position).chain([counter]).collect();
+    let changes: Vec<_> = positions.iter().map(position).chain([counter(generation)]).collect();
     transaction.write(&changes).map(|()| generation)
+}
+
+fn next_generation(transaction: &Transaction) -> u64 {
+    transaction.table().get(GENERATION_KEY).map_or(0, |last| decode(last).0) + 1
+}
+
+/// Returns the change that records `generation` as the last one.
+fn counter(generation: u64) -> (Vec<u8>, Option<Vec<u8>>) {
+    (GENERATION_KEY.to_vec(), Some(encode(generation, None)))
 }
 
 fn prefix_of(group: &str) -> Result<Vec<u8>, GroupError> {
@@ -261,7 +302,14 @@ fn position_of(key: &[u8], value: &Bytes) -> Option<Position> {
     let (name, partition) = key.strip_prefix(POSITION_PREFIX)?.split_last_chunk()?;
     let group = String::from_utf8_lossy(name.strip_suffix(&[0])?).into_owned();
     let (generation, offset) = decode(value);
-    Some(Position { group, partition: u32::from_be_bytes(*partition), offset, generation })
+    let metadata = value.slice(value.len().min(2 * size_of::<u64>())..);
+    Some(Position {
+        group,
+        partition: u32::from_be_bytes(*partition),
+        offset,
+        generation,
+        metadata,
+    })
 }
 
 #[cfg(test)]
@@ -274,8 +322,11 @@ mod tests {
 
         assert_eq!(key, b"pg\0\0\0\0\x03");
         assert_eq!(value, b"\x02\0\0\0\0\0\0\0\x09\0\0\0\0\0\0\0");
+        let (group, metadata) = ("g".to_owned(), Bytes::new());
         let expected =
-            Position { group: "g".into(), partition: 3, offset: Some(Offset(9)), generation: 2 };
-        assert_eq!(position_of(&key, &value.into()), Some(expected));
+            Position { group, partition: 3, offset: Some(Offset(9)), generation: 2, metadata };
+        assert_eq!(position_of(&key, &value.clone().into()), Some(expected));
+        let noted = [&value[..], b"note"].concat().into();
+        assert_eq!(position_of(&key, &noted).unwrap().metadata, "note");
     }
 }

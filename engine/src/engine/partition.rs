@@ -86,6 +86,14 @@ impl Partition {
         self.record.status.owned()
     }
 
+    /// Like [`epoch`](Self::epoch), but only once the epoch has started, which is when
+    /// [`OwnershipEvent::Gained`](crate::OwnershipEvent::Gained) is raised. Until then, the
+    /// watermarks may be behind those that the previous owner has reported.
+    #[must_use]
+    pub fn serving_epoch(&self) -> Option<Epoch> {
+        self.record.status.served()
+    }
+
     /// Returns the I/O error that stopped the partition, if any.
     /// [`Engine::reopen_partition`](super::Engine::reopen_partition) puts a stopped partition back
     /// in service.
@@ -678,7 +686,7 @@ impl Partition {
     pub(crate) fn state_epoch(&self) -> Option<Epoch> {
         match self.engine.identity.mode {
             DirectoryMode::Standalone => Some(Epoch::NONE),
-            DirectoryMode::Cluster { .. } => self.record.status.served(),
+            DirectoryMode::Cluster { .. } => self.serving_epoch(),
         }
     }
 

@@ -25,7 +25,13 @@ pub struct ByteStream<C> {
 impl<C: Connection> ByteStream<C> {
     /// Wraps a connection, from which nothing else may receive.
     pub fn new(connection: C) -> ByteStream<C> {
-        ByteStream { connection, buffered: Bytes::new(), gathered: BytesMut::new() }
+        ByteStream::resume(connection, Bytes::new())
+    }
+
+    /// Like [`new`](Self::new), but returns `unread` first. Use it for a connection that another
+    /// thread has [detached](Connection::detach) after reading ahead.
+    pub fn resume(connection: C, unread: Bytes) -> ByteStream<C> {
+        ByteStream { connection, buffered: unread, gathered: BytesMut::new() }
     }
 
     /// Returns the connection.

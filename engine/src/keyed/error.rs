@@ -24,7 +24,7 @@ pub enum StateError {
     /// A key, a value or a batch exceeds its limit.
     #[error("the {what} has {bytes} bytes; at most {bytes_max} are allowed")]
     TooLarge {
-        /// `key`, `value` or `batch`.
+        /// `key`, `value`, `batch` or `metadata`.
         what: &'static str,
         /// The actual size.
         bytes: usize,
