@@ -141,6 +141,21 @@ impl Voter {
         self.admin.address()
     }
 
+    /// Waits until the voter has stopped by itself, most likely because its disk failed, and
+    /// returns the reason.
+    pub async fn failed(&self) -> String {
+        match self.role().ended().await {
+            Some(reason) => reason,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Transfers the leadership, if this voter has it. Call this before [`stop`](Self::stop), so
+    /// that the other voters need not wait for an election timeout.
+    pub async fn hand_over(&self) {
+        self.role().hand_over().await;
+    }
+
     /// Stops the voter gracefully. Its directory and addresses are free when this returns.
     pub async fn stop(self) {
         self.admin.stop().await;

@@ -30,6 +30,7 @@ use super::wiring::Components;
 use super::{health, self_election};
 use crate::admin::AdminServer;
 use crate::state::{LabelChange, LabelTarget};
+use crate::status::Majority;
 use crate::status::node::NodeStatus;
 use crate::stop_flag::raised;
 
@@ -212,6 +213,13 @@ impl NodeAgent {
     #[must_use]
     pub fn status(&self) -> NodeStatus {
         node_status(&self.running.node)
+    }
+
+    /// Returns the state of the metadata majority, as this node has last seen it. It does no I/O.
+    #[must_use]
+    pub fn majority(&self) -> Majority {
+        let Components { context, quorum, .. } = &*self.running.node;
+        quorum.status(context.now(), &context.config().sidecars, context.timings().lease).majority
     }
 
     /// Returns the metrics of the node's shards. They are empty until the engine is open.

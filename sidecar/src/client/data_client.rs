@@ -374,7 +374,14 @@ impl DataClient {
     }
 
     /// Asks the node at `address` for the owners of a stream's partitions, without caching them.
-    pub(crate) async fn ask_owners_of(
+    ///
+    /// A node always reports the partitions that it owns itself. Without a majority, that is the
+    /// only way to find a successor that has elected itself. The highest epoch is the newest.
+    ///
+    /// # Errors
+    ///
+    /// [`ClientError`]: the node did not answer, or knows no owner.
+    pub async fn ask_owners_of(
         &self,
         address: &str,
         stream: &str,

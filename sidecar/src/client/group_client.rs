@@ -6,13 +6,15 @@ use std::time::Duration;
 use super::data_client::{DataClient, unexpected};
 use super::error::ClientError;
 use crate::state::{GROUPS_SUFFIX, StreamRole};
-use crate::wire::consumers::{ConsumerCall, ConsumerResponse, GroupCall, GroupPosition, LIST_MAX};
+use crate::wire::consumers::{
+    ConsumerCall, ConsumerResponse, GroupCall, GroupPosition, LIST_MAX, StoredOffset,
+};
 use crate::wire::data::DataError;
 
 /// The consumer groups of one log stream. Clones are cheap.
 ///
-/// The positions are stored in a stream of their own, which the first [`join`](Self::join) or
-/// [`reset`](Self::reset) creates. Only that creation needs the metadata majority.
+/// The positions are stored in a stream of their own, which the first change creates. Only that
+/// creation needs the metadata majority.
 #[derive(Clone, Debug)]
 pub struct GroupClient {
     client: DataClient,
@@ -51,7 +53,8 @@ impl GroupClient {
     /// - [`DataError::GroupsNotCreated`]: this is the stream's first group, and the voters refused.
     /// - Another [`ClientError`] if no owner answered in time.
     pub async fn join(&self, group: &str, partitions: &[u32]) -> Result<GroupMember, ClientError> {
-        self.prepare(group, partitions.iter().copied().max()).await?;
+        check_name(group)?;
+        self.prepare(partitions.iter().copied().max()).await?;
         let join = GroupCall::Join { group: group.to_owned(), partitions: partitions.to_vec() };
         match self.call(join).await? {
             ConsumerResponse::Joined { generation, offsets }
@@ -76,10 +79,58 @@ impl GroupClient {
     ///
     /// [`DataError::PositionBeyondEnd`], and those of [`join`](Self::join).
     pub async fn reset(&self, group: &str, offsets: &[(u32, u64)]) -> Result<(), ClientError> {
-        self.prepare(group, offsets.iter().map(|(partition, _)| *partition).max()).await?;
+        check_name(group)?;
+        self.prepare(offsets.iter().map(|(partition, _)| *partition).max()).await?;
         self.call(GroupCall::Reset { group: group.to_owned(), offsets: offsets.to_vec() })
             .await
             .map(drop)
+    }
+
+    /// Like [`reset`](Self::reset), for a broker that assigns the partitions itself. It keeps some
+    /// metadata with each offset, accepts offsets beyond the end, and deletes a position for
+    /// `None`. The change is atomic.
+    ///
+    /// # Errors
+    ///
+    /// As for [`join`](Self::join).
+    pub async fn store(
+        &self,
+        group: &str,
+        offsets: Vec<(u32, Option<StoredOffset>)>,
+    ) -> Result<(), ClientError> {
+        check_name(group)?;
+        self.prepare(offsets.iter().map(|(partition, _)| *partition).max()).await?;
+        self.call(GroupCall::Store { group: group.to_owned(), offsets }).await.map(drop)
+    }
+
+    /// Returns a group's offset in each partition that has one, with the metadata of
+    /// [`store`](Self::store).
+    ///
+    /// # Errors
+    ///
+    /// As for [`positions`](Self::positions).
+    pub async fn load(&self, group: &str) -> Result<BTreeMap<u32, StoredOffset>, ClientError> {
+        check_name(group)?;
+        let (mut all, mut next) = (BTreeMap::new(), self.has_storage().await?.then_some(None));
+        while let Some(after) = next {
+            let page = self.call(GroupCall::Load { group: group.to_owned(), after }).await?;
+            let ConsumerResponse::Loaded { offsets, after } = page else {
+                return Err(unexpected("offsets"));
+            };
+            all.extend(offsets);
+            next = after.map(Some);
+        }
+        Ok(all)
+    }
+
+    /// Creates the stream for the positions now, so that even the first group will not need the
+    /// metadata majority.
+    ///
+    /// # Errors
+    ///
+    /// As for [`join`](Self::join).
+    pub async fn create_storage(&self) -> Result<(), ClientError> {
+        self.prepare(None).await
     }
 
     /// Deletes a group, and fences its consumers.
@@ -132,9 +183,8 @@ impl GroupClient {
         }
     }
 
-    /// Checks the arguments, and creates the stream for the positions if there is none.
-    async fn prepare(&self, group: &str, highest: Option<u32>) -> Result<(), ClientError> {
-        check_name(group)?;
+    /// Checks the highest partition, and creates the stream for the positions if there is none.
+    async fn prepare(&self, highest: Option<u32>) -> Result<(), ClientError> {
         self.check_log().await?;
         let is_missing =
             |count: Option<u32>| count.zip(highest).filter(|(count, index)| index >= count);

@@ -26,7 +26,7 @@ mod retry;
 mod shared_attempt;
 
 #[doc(inline)]
-pub use crate::wire::consumers::{GroupPosition, QueueCounts};
+pub use crate::wire::consumers::{GroupPosition, QueueCounts, StoredOffset};
 #[doc(inline)]
 pub use crate::wire::data::{Appended, BatchHead, DataError, Durability, Producer, Watermarks};
 #[doc(inline)]

@@ -59,6 +59,8 @@ pub(crate) enum GroupCall {
     Reset { group: String, offsets: Vec<(u32, u64)> },
     Delete { group: String },
     Positions { group: Option<String>, after: Option<(String, u32)> },
+    Store { group: String, offsets: Vec<(u32, Option<StoredOffset>)> },
+    Load { group: String, after: Option<u32> },
 }
 
 /// A node's response to a call that has succeeded.
@@ -87,6 +89,11 @@ pub(crate) enum ConsumerResponse {
         offsets: Vec<Option<u64>>,
     },
     Positions(Vec<GroupPosition>),
+    Loaded {
+        offsets: Vec<(u32, StoredOffset)>,
+        /// The partition after which the next page starts, unless this is the last page.
+        after: Option<u32>,
+    },
 }
 
 /// A delivered record without its value.
@@ -131,6 +138,25 @@ pub struct GroupPosition {
     pub offset: Option<u64>,
     /// The only generation that may commit.
     pub generation: u64,
+}
+
+/// An offset with a broker's own metadata. It is sent as it is, so a new field needs a new wire
+/// version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StoredOffset {
+    /// The next offset to read.
+    pub offset: u64,
+    /// Up to 4,096 bytes that Palisade does not interpret.
+    pub metadata: Vec<u8>,
+}
+
+impl StoredOffset {
+    /// Pairs an offset with its metadata, which may be empty.
+    #[must_use]
+    pub fn new(offset: u64, metadata: Vec<u8>) -> StoredOffset {
+        StoredOffset { offset, metadata }
+    }
 }
 
 /// A node's request on a lookup connection. Any voter answers it.

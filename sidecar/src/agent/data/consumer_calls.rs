@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use palisade_engine::groups::{METADATA_BYTES_MAX, Position};
 use palisade_engine::queue::{Delivery, Queue, QueueError, Receipt};
 use palisade_engine::{Offset, Partition};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -15,12 +16,15 @@ use crate::agent::consumers::{Hosted, voters};
 use crate::state::{QueueConfig, StreamRole};
 use crate::wire::consumers::{
     ConsumerCall, ConsumerRequest, ConsumerResponse, DeliveryHead, GroupCall, GroupPosition,
-    LIST_MAX, QueueCall, QueueCounts,
+    LIST_MAX, QueueCall, QueueCounts, StoredOffset,
 };
 use crate::wire::data::DataError;
 
 /// What each requested record counts against the connection's budget for responses.
 const RECORD_BUDGET_BYTES: usize = 4 << 10;
+
+/// The positions with metadata that fit one response.
+const LOADED_MAX: usize = READ_BYTES_MAX / METADATA_BYTES_MAX;
 
 /// Serves a call. `budget` has one permit for each byte of the connection's large responses.
 pub(super) async fn serve(
@@ -171,7 +175,7 @@ async fn serve_groups(
             permit = reserve(budget, READ_BYTES_MAX).await;
             let after = after.as_ref().map(|(group, partition)| (group.as_str(), *partition));
             groups.positions(group.as_deref(), after, LIST_MAX).await.map(|positions| {
-                let convert = |it: palisade_engine::groups::Position| GroupPosition {
+                let convert = |it: Position| GroupPosition {
                     group: it.group,
                     partition: it.partition,
                     offset: it.offset.map(|offset| offset.0),
@@ -180,8 +184,25 @@ async fn serve_groups(
                 ConsumerResponse::Positions(positions.into_iter().map(convert).collect())
             })
         }
+        GroupCall::Store { group, offsets } => {
+            let convert = |it: StoredOffset| (Offset(it.offset), it.metadata.into());
+            let offsets = offsets.into_iter().map(|(at, it)| (at, it.map(convert))).collect();
+            groups.store(&group, offsets).await.map(|()| ConsumerResponse::Done)
+        }
+        GroupCall::Load { group, after } => {
+            permit = reserve(budget, READ_BYTES_MAX).await;
+            let after = after.map(|partition| (group.as_str(), partition));
+            groups.positions(Some(&group), after, LOADED_MAX).await.map(loaded)
+        }
     };
     Ok((response.map_err(group_failed)?, Batches { permit, ..Batches::default() }))
+}
+
+fn loaded(page: Vec<Position>) -> ConsumerResponse {
+    let after = page.get(LOADED_MAX - 1).map(|last| last.partition);
+    let convert =
+        |it: Position| Some((it.partition, StoredOffset::new(it.offset?.0, it.metadata.into())));
+    ConsumerResponse::Loaded { offsets: page.into_iter().filter_map(convert).collect(), after }
 }
 
 /// Refuses an offset beyond its partition's end. Usually that end is known without a request.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::state::STREAM_PARTITIONS_MAX;
+use crate::state::{STREAM_PARTITIONS_MAX, StreamRole};
 use crate::wire::routes::{NodeRoute, PartitionRoute, RouteUpdate};
 use crate::wire::session::MetadataPoint;
 
@@ -30,6 +30,15 @@ pub struct StreamRoute {
     pub labels: BTreeMap<String, String>,
     /// The partitions, by index.
     pub partitions: Vec<PartitionRoute>,
+}
+
+impl StreamRoute {
+    /// Returns whether this is an ordinary log. Do not append to or read from any other stream: it
+    /// is a queue, or stores consumer groups.
+    #[must_use]
+    pub fn is_log(&self) -> bool {
+        StreamRole::of(self.id) == StreamRole::Log
+    }
 }
 
 impl RoutingTable {
