@@ -8,7 +8,6 @@ mod log;
 mod node;
 mod op;
 mod partition;
-mod processes;
 mod queue;
 mod rebalance;
 mod recover;
@@ -31,8 +30,8 @@ pub(crate) use log::{
 };
 pub(crate) use node::{NodeAdminCommand, NodeCommand, NodeDutyArgs, NodeShowArgs};
 pub(crate) use op::{OpCommand, OpShowArgs};
+pub(crate) use palisade_process::args::{Io, SidecarCommand, parse_address};
 pub(crate) use partition::{PartitionCommand, PartitionListArgs, PartitionShowArgs};
-pub(crate) use processes::{NodeRunArgs, Profile, SidecarCommand, SidecarRunArgs};
 pub(crate) use queue::{QueueArgs, QueueCommand, QueueReceiveArgs, QueueSettleArgs, QueueWorkArgs};
 pub(crate) use rebalance::RebalanceArgs;
 pub(crate) use recover::{RecoverCommand, SnapshotCommand, SnapshotRestoreArgs};
@@ -155,29 +154,6 @@ pub(crate) struct QuickstartArgs {
     pub(crate) io: Io,
 }
 
-/// The engine's I/O backends.
-#[derive(Clone, Copy, Debug, clap::ValueEnum, serde::Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum Io {
-    /// Use io_uring. Fail with the reason if it is unavailable.
-    Uring,
-    /// Use blocking system calls on a thread pool.
-    Blocking,
-    /// Use io_uring if it is available. Otherwise, print a warning and use blocking I/O.
-    Auto,
-}
-
-impl Io {
-    /// Returns the value as it is written on the command line.
-    pub(crate) fn word(self) -> &'static str {
-        match self {
-            Io::Uring => "uring",
-            Io::Blocking => "blocking",
-            Io::Auto => "auto",
-        }
-    }
-}
-
 #[derive(Debug, Args)]
 pub(crate) struct AdminArgs {
     /// Admin API addresses of voters or nodes, separated by commas. They are tried in order.
@@ -208,15 +184,6 @@ pub(crate) struct ChangeArgs {
     pub(crate) admin: AdminArgs,
 }
 
-/// Checks the syntax of `HOST:PORT`. The host is resolved later, when a connection is made.
-pub(crate) fn parse_address(text: &str) -> Result<String, String> {
-    let is_host = |host: &str| !host.is_empty() && (!host.contains(':') || host.ends_with(']'));
-    match text.rsplit_once(':') {
-        Some((host, port)) if is_host(host) && port.parse::<u16>().is_ok() => Ok(text.to_owned()),
-        _ => Err("expected HOST:PORT, for example 127.0.0.1:7410".to_owned()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -224,15 +191,5 @@ mod tests {
     #[test]
     fn command_line_is_consistent() {
         expand_path_arguments(Cli::command()).debug_assert();
-    }
-
-    #[test]
-    fn addresses_have_a_port() {
-        for good in ["127.0.0.1:7410", "n1.example:7410", "[::1]:7410"] {
-            assert_eq!(parse_address(good).as_deref(), Ok(good));
-        }
-        for bad in ["127.0.0.1", "::1", "n1:", ":7410", "n1:http"] {
-            assert!(parse_address(bad).is_err(), "{bad}");
-        }
     }
 }

@@ -1,8 +1,8 @@
 //! The arguments of `palisade node`.
 
 use clap::{Args, Subcommand};
+use palisade_process::args::NodeRunArgs;
 
-use super::processes::NodeRunArgs;
 use super::{AdminArgs, ChangeArgs};
 
 #[derive(Debug, Subcommand)]

@@ -2,11 +2,9 @@
 //! configuration keys all go through this module, so a value means the same everywhere.
 
 mod lines;
-mod paths;
-mod quantities;
 
 pub(crate) use lines::{RECORD_BYTES_MAX, read_line};
-pub(crate) use paths::{expand_home, expand_path_arguments};
-pub(crate) use quantities::{
+pub(crate) use palisade_process::paths::expand_path_arguments;
+pub(crate) use palisade_process::quantities::{
     parse_bytes, parse_count, parse_duration, parse_millis, parse_seconds, parse_time_us,
 };

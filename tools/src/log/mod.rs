@@ -13,12 +13,12 @@ use std::path::Path;
 
 use anyhow::{Context, anyhow};
 use palisade_engine::Engine;
-use palisade_engine::engine::{EngineBuilder, OpenError};
+use palisade_engine::engine::EngineBuilder;
 use palisade_engine::id::PartitionName;
 use palisade_engine::offline::{self, OfflineError};
 
 use crate::cli::Io;
-use crate::outcome::{Refusal, UsageError};
+use crate::outcome::{Refusal, UsageError, is_refusal};
 
 /// Opens a directory as a standalone engine. This runs crash recovery if needed.
 fn open_standalone(directory: &Path, io: Io) -> anyhow::Result<Engine> {
@@ -40,20 +40,6 @@ fn open_engine(directory: &Path, builder: EngineBuilder) -> anyhow::Result<Engin
         true => anyhow!(Refusal(error.to_string())),
         false => anyhow!(error).context(format!("opening {}", directory.display())),
     })
-}
-
-/// Returns whether the engine declined to open an intact directory, without changing it.
-pub(crate) fn is_refusal(error: &OpenError) -> bool {
-    matches!(
-        error,
-        OpenError::OtherMode { .. }
-            | OpenError::OtherCluster { .. }
-            | OpenError::Locked { .. }
-            | OpenError::DiskFull { .. }
-            | OpenError::NotWritable { .. }
-            | OpenError::NewerVersion { .. }
-            | OpenError::TooFewFiles { .. }
-    )
 }
 
 /// Prints a report. A reader that closes the pipe early, as `head` does, does not change the exit

@@ -18,14 +18,15 @@ const STOP_WITHIN: Duration = Duration::from_secs(20);
 const DEBOUNCE: Duration = Duration::from_millis(500);
 
 /// Listens for both signals. Create it before starting the work, so that no signal is missed.
-pub(crate) struct StopSignals {
+#[derive(Debug)]
+pub struct StopSignals {
     terminate: Signal,
     interrupt: Signal,
     last: Option<Instant>,
 }
 
 impl StopSignals {
-    pub(crate) fn listen() -> anyhow::Result<StopSignals> {
+    pub fn listen() -> anyhow::Result<StopSignals> {
         Ok(StopSignals {
             terminate: signal(SignalKind::terminate()).context("listening for SIGTERM")?,
             interrupt: signal(SignalKind::interrupt()).context("listening for SIGINT")?,
@@ -33,7 +34,7 @@ impl StopSignals {
         })
     }
 
-    pub(crate) async fn next(&mut self) {
+    pub async fn next(&mut self) {
         loop {
             tokio::select! {
                 _ = self.terminate.recv() => {}
@@ -50,7 +51,7 @@ impl StopSignals {
     /// Waits for the graceful shutdown `stop`. If `within` passes or a second signal arrives first,
     /// this exits the process directly, because whatever blocks the shutdown would also block a
     /// normal return. `failed` is the error that caused the shutdown, if no signal did.
-    pub(crate) async fn shut_down<T>(
+    pub async fn shut_down<T>(
         &mut self,
         within: Option<Duration>,
         failed: Option<anyhow::Error>,
@@ -76,7 +77,7 @@ impl StopSignals {
 
     /// Returns a channel that fires on the first signal, for commands that wind down by themselves.
     /// A second signal exits the process.
-    pub(crate) fn first(mut self) -> oneshot::Receiver<()> {
+    pub fn first(mut self) -> oneshot::Receiver<()> {
         let (notify, signalled) = oneshot::channel();
         tokio::spawn(async move {
             self.next().await;

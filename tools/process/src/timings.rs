@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::time::Duration;
 
-use palisade_sidecar::role::Timings;
+use palisade_sidecar::Timings;
 use serde::Deserialize;
 
-use crate::cli::Profile;
-use crate::input::parse_duration;
+use crate::args::Profile;
+use crate::quantities::parse_duration;
 
 /// Selects one field of [`Timings`].
 type Field = fn(&mut Timings) -> &mut Duration;
@@ -30,7 +30,7 @@ const FIELDS: [(&str, Field); 10] = [
 /// Overrides for individual timings, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "BTreeMap<String, String>")]
-pub(crate) struct TimingChanges(BTreeMap<String, Duration>);
+pub struct TimingChanges(BTreeMap<String, Duration>);
 
 impl TimingChanges {
     /// Merges two sets of overrides. `first` wins where both set a value.

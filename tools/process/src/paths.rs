@@ -8,7 +8,7 @@ use clap::Command;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 
 /// Makes every path argument of `command` and its subcommands go through [`expand_home`].
-pub(crate) fn expand_path_arguments(command: Command) -> Command {
+pub fn expand_path_arguments(command: Command) -> Command {
     let command = command.mut_args(|argument| {
         if argument.get_value_parser().type_id() == TypeId::of::<PathBuf>() {
             argument.value_parser(PathBufValueParser::new().try_map(expand_home))
@@ -21,7 +21,7 @@ pub(crate) fn expand_path_arguments(command: Command) -> Command {
 
 /// Replaces a leading `~`, `$HOME` or `${HOME}` with the home directory. Refuses `~user` and other
 /// variables, which would otherwise become the name of a new directory.
-pub(crate) fn expand_home(path: PathBuf) -> Result<PathBuf, String> {
+pub fn expand_home(path: PathBuf) -> Result<PathBuf, String> {
     let Some(expanded) = expand(&path, std::env::home_dir().as_deref()) else { return Ok(path) };
     // There may already be data under the literal name. Ignoring it would look like a lost disk.
     if path.exists() {

@@ -1,9 +1,19 @@
-//! `palisade sidecar run` and `palisade node run`: the server processes, which run until SIGTERM or
-//! SIGINT.
+//! What the `palisade` and `palisade-kafka` binaries share: the flags and the configuration files
+//! of a voter and a node, their life cycle until SIGTERM or SIGINT, and the exit codes.
+//!
+//! This crate is internal to those binaries. Its API may change.
 
-mod advertised;
-mod node;
-mod sidecar;
+#![expect(clippy::missing_errors_doc, reason = "every error here is a message for the user")]
+
+pub mod advertised;
+pub mod args;
+pub mod node;
+pub mod outcome;
+pub mod paths;
+pub mod quantities;
+pub mod runtime;
+pub mod sidecar;
+pub mod signals;
 mod timings;
 
 use std::fs::File;
@@ -16,16 +26,11 @@ use serde::de::DeserializeOwned;
 
 use crate::outcome::UsageError;
 
-pub(crate) use advertised::Advertised;
-pub(crate) use node::run as node;
-pub(crate) use sidecar::run as sidecar;
-pub(crate) use timings::TimingChanges;
-
 /// The largest configuration file that is read.
 const CONFIG_BYTES_MAX: u64 = 1 << 20;
 
 /// Reads a configuration file. Without a path, all settings are unset.
-fn configuration<T: DeserializeOwned + Default>(path: Option<&Path>) -> anyhow::Result<T> {
+pub fn configuration<T: DeserializeOwned + Default>(path: Option<&Path>) -> anyhow::Result<T> {
     let Some(path) = path else { return Ok(T::default()) };
     let bad = |what: String| UsageError(format!("{}: {what}", path.display()));
     // A pipe or a device has no length to check beforehand.
@@ -50,7 +55,7 @@ fn required<T>(value: Option<T>, flag: &str) -> Result<T, UsageError> {
 }
 
 /// Warns about an address that other machines may reach, because no port authenticates its callers.
-fn warn_if_open(what: &str, address: SocketAddr) {
+pub fn warn_if_open(what: &str, address: SocketAddr) {
     if !address.ip().is_loopback() {
         eprintln!(
             "palisade: WARNING: the {what} listens on {address}, where other machines may reach \

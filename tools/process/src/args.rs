@@ -10,100 +10,102 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
+use palisade_engine::IoChoice;
 use serde::{Deserialize, Deserializer};
 
-use super::{Io, parse_address, parse_duration};
-use crate::input::{expand_home, parse_bytes};
-use crate::processes::{Advertised, TimingChanges};
+use crate::advertised::Advertised;
+use crate::paths::expand_home;
+use crate::quantities::{parse_bytes, parse_duration};
+use crate::timings::TimingChanges;
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum SidecarCommand {
+pub enum SidecarCommand {
     /// Run a voter until SIGTERM or SIGINT.
     Run(SidecarRunArgs),
 }
 
 #[derive(Debug, Default, Args, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
-pub(crate) struct SidecarRunArgs {
+pub struct SidecarRunArgs {
     /// A TOML file with any of these settings. Each key has the name of its flag. Flags and
     /// environment variables override the file.
     #[arg(long, env = "PALISADE_CONFIG", value_name = "FILE")]
     #[serde(skip)]
-    pub(crate) config: Option<PathBuf>,
+    pub config: Option<PathBuf>,
     /// The name of this voter. It must appear in --peers, unless --join is given.
     #[arg(long, env = "PALISADE_NAME")]
-    pub(crate) name: Option<String>,
+    pub name: Option<String>,
     /// The directory for the voter's Raft log, vote and snapshots.
     #[arg(long, env = "PALISADE_DATA_DIR", value_name = "D")]
     #[serde(deserialize_with = "path")]
-    pub(crate) data_dir: Option<PathBuf>,
+    pub data_dir: Option<PathBuf>,
     /// The address to listen on for voters and nodes [default: this voter's entry in --peers].
     #[arg(long, env = "PALISADE_LISTEN", value_parser = parse_listen, value_name = "IP:PORT")]
-    pub(crate) listen: Option<SocketAddr>,
+    pub listen: Option<SocketAddr>,
     /// The host name or address that voters and nodes use to reach this voter. The other voters try
     /// it when the address that they have on record fails.
     #[arg(long, env = "PALISADE_ADVERTISE", value_name = "HOST[:PORT]")]
-    pub(crate) advertise: Option<Advertised>,
+    pub advertise: Option<Advertised>,
     /// The address of the admin API [default: 127.0.0.1:7401].
     #[arg(long, env = "PALISADE_ADMIN_LISTEN", value_parser = parse_listen, value_name = "IP:PORT")]
-    pub(crate) admin_listen: Option<SocketAddr>,
+    pub admin_listen: Option<SocketAddr>,
     /// The host name or address that others use to reach the admin API [default: the same as
     /// --admin-listen, or the host of --advertise when listening on 0.0.0.0].
     #[arg(long, env = "PALISADE_ADVERTISE_ADMIN", value_name = "HOST[:PORT]")]
-    pub(crate) advertise_admin: Option<Advertised>,
+    pub advertise_admin: Option<Advertised>,
     /// The initial voters of the cluster, including this one:
     /// `v1=HOST:PORT,v2=HOST:PORT,v3=HOST:PORT`.
     #[arg(long, env = "PALISADE_PEERS", value_delimiter = ',', value_name = "NAME=HOST:PORT")]
-    pub(crate) peers: Vec<Peer>,
+    pub peers: Vec<Peer>,
     /// Join an existing cluster, instead of forming one with --peers. On an empty directory, the
     /// voter waits for `palisade voter add`. The flag can stay set afterwards.
     #[arg(long, env = "PALISADE_JOIN")]
-    pub(crate) join: bool,
+    pub join: bool,
     /// The rack, zone or host that this voter runs in.
     #[arg(long, env = "PALISADE_FAILURE_DOMAIN", value_name = "F")]
-    pub(crate) failure_domain: Option<String>,
+    pub failure_domain: Option<String>,
     /// The preset for timeouts and intervals. Use the same one on all voters and nodes.
     #[arg(long, env = "PALISADE_PROFILE", value_enum)]
-    pub(crate) profile: Option<Profile>,
+    pub profile: Option<Profile>,
     /// Override individual timings of the profile, for example `lease=4s,renew=500ms`.
     #[arg(long, env = "PALISADE_TIMINGS", value_name = "NAME=TIME")]
-    pub(crate) timings: Option<TimingChanges>,
+    pub timings: Option<TimingChanges>,
     /// The time limit for a graceful shutdown [default: 20s].
     #[arg(long, env = "PALISADE_STOP_WITHIN", value_parser = parse_duration, value_name = "TIME")]
     #[serde(deserialize_with = "duration")]
-    pub(crate) stop_within: Option<Duration>,
+    pub stop_within: Option<Duration>,
 }
 
 #[derive(Debug, Default, Args, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
-pub(crate) struct NodeRunArgs {
+pub struct NodeRunArgs {
     /// A TOML file with any of these settings. Each key has the name of its flag. Flags and
     /// environment variables override the file.
     #[arg(long, env = "PALISADE_CONFIG", value_name = "FILE")]
     #[serde(skip)]
-    pub(crate) config: Option<PathBuf>,
+    pub config: Option<PathBuf>,
     /// The name of this node.
     #[arg(long, env = "PALISADE_NAME")]
-    pub(crate) name: Option<String>,
+    pub name: Option<String>,
     /// The directory for the node's partitions.
     #[arg(long, env = "PALISADE_DATA_DIR", value_name = "D")]
     #[serde(deserialize_with = "path")]
-    pub(crate) data_dir: Option<PathBuf>,
+    pub data_dir: Option<PathBuf>,
     /// The address to listen on for clients and other nodes. 0.0.0.0 requires --advertise [default:
     /// 127.0.0.1:7410].
     #[arg(long, env = "PALISADE_LISTEN", value_parser = parse_listen, value_name = "IP:PORT")]
-    pub(crate) listen: Option<SocketAddr>,
+    pub listen: Option<SocketAddr>,
     /// The host name or address that clients and other nodes use to reach this node [default: the
     /// same as --listen].
     #[arg(long, env = "PALISADE_ADVERTISE", value_name = "HOST[:PORT]")]
-    pub(crate) advertise: Option<Advertised>,
+    pub advertise: Option<Advertised>,
     /// The address of the admin API [default: 127.0.0.1:7411].
     #[arg(long, env = "PALISADE_ADMIN_LISTEN", value_parser = parse_listen, value_name = "IP:PORT")]
-    pub(crate) admin_listen: Option<SocketAddr>,
+    pub admin_listen: Option<SocketAddr>,
     /// The host name or address that others use to reach the admin API [default: the same as
     /// --admin-listen, or the host of --advertise when listening on 0.0.0.0].
     #[arg(long, env = "PALISADE_ADVERTISE_ADMIN", value_name = "HOST[:PORT]")]
-    pub(crate) advertise_admin: Option<Advertised>,
+    pub advertise_admin: Option<Advertised>,
     /// The addresses of the voters, separated by commas. Host names are resolved again for each
     /// connection attempt.
     #[arg(
@@ -113,67 +115,67 @@ pub(crate) struct NodeRunArgs {
         value_parser = parse_address,
         value_name = "HOST:PORT"
     )]
-    pub(crate) sidecars: Vec<String>,
+    pub sidecars: Vec<String>,
     /// Run the voters inside the nodes, instead of using --sidecars. List an odd number of nodes,
     /// and pass the same list to every node. Each listed node also runs a voter at the given
     /// address.
     #[arg(long, env = "PALISADE_VOTERS", value_delimiter = ',', value_name = "NODE=HOST:PORT")]
-    pub(crate) voters: Vec<Peer>,
+    pub voters: Vec<Peer>,
     /// The address that this node's voter listens on. Required if its entry in --voters is a host
     /// name.
     #[arg(long, env = "PALISADE_VOTER_LISTEN", value_name = "IP:PORT")]
-    pub(crate) voter_listen: Option<SocketAddr>,
+    pub voter_listen: Option<SocketAddr>,
     /// The address of the admin API of this node's voter [default: 127.0.0.1:7401].
     #[arg(long, env = "PALISADE_VOTER_ADMIN_LISTEN", value_name = "IP:PORT")]
-    pub(crate) voter_admin_listen: Option<SocketAddr>,
+    pub voter_admin_listen: Option<SocketAddr>,
     /// The host name or address that others use to reach the admin API of this node's voter
     /// [default: the same as --voter-admin-listen, or its host in --voters when listening on
     /// 0.0.0.0].
     #[arg(long, env = "PALISADE_VOTER_ADVERTISE_ADMIN", value_name = "HOST[:PORT]")]
-    pub(crate) voter_advertise_admin: Option<Advertised>,
+    pub voter_advertise_admin: Option<Advertised>,
     /// Make this node's voter join an existing cluster. On an empty directory, it waits for
     /// `palisade voter add`. The flag can stay set afterwards.
     #[arg(long, env = "PALISADE_VOTER_JOIN")]
-    pub(crate) voter_join: bool,
+    pub voter_join: bool,
     /// The rack or other failure domain of this node. The replicas of a partition are spread over
     /// racks.
     #[arg(long, env = "PALISADE_RACK", value_name = "R")]
-    pub(crate) rack: Option<String>,
+    pub rack: Option<String>,
     /// The number of shards (engine threads) [default: one per core].
     #[arg(long, env = "PALISADE_SHARDS", value_name = "N")]
-    pub(crate) shards: Option<usize>,
+    pub shards: Option<usize>,
     /// Do not pin shards to cores. Use this when several nodes share a machine, because they would
     /// all pin to the same cores.
     #[arg(long, env = "PALISADE_UNPINNED")]
-    pub(crate) unpinned: bool,
+    pub unpinned: bool,
     /// The read rate of each shard during the daily scrub, which checks closed segments for
     /// corruption. 0 turns scrubbing off [default: 8M].
     #[arg(long, env = "PALISADE_SCRUB_BYTES_PER_SECOND", value_parser = parse_memory_size,
         value_name = "SIZE")]
     #[serde(deserialize_with = "size")]
-    pub(crate) scrub_bytes_per_second: Option<usize>,
+    pub scrub_bytes_per_second: Option<usize>,
     /// The I/O backend [default: auto].
     #[arg(long, env = "PALISADE_IO", value_enum)]
-    pub(crate) io: Option<Io>,
+    pub io: Option<Io>,
     /// The preset for timeouts and intervals. Use the same one on all voters and nodes.
     #[arg(long, env = "PALISADE_PROFILE", value_enum)]
-    pub(crate) profile: Option<Profile>,
+    pub profile: Option<Profile>,
     /// Override individual timings of the profile, for example `lease=4s,renew=500ms`.
     #[arg(long, env = "PALISADE_TIMINGS", value_name = "NAME=TIME")]
-    pub(crate) timings: Option<TimingChanges>,
+    pub timings: Option<TimingChanges>,
     /// The time limit for a graceful shutdown [default: 20s].
     #[arg(long, env = "PALISADE_STOP_WITHIN", value_parser = parse_duration, value_name = "TIME")]
     #[serde(deserialize_with = "duration")]
-    pub(crate) stop_within: Option<Duration>,
+    pub stop_within: Option<Duration>,
     /// Exit when the parent process exits.
     #[arg(long, hide = true)]
     #[serde(skip)]
-    pub(crate) ends_with_parent: bool,
+    pub ends_with_parent: bool,
 }
 
 impl SidecarRunArgs {
     /// Fills in the settings that are not set here from `file`.
-    pub(crate) fn over(self, file: SidecarRunArgs) -> SidecarRunArgs {
+    pub fn over(self, file: SidecarRunArgs) -> SidecarRunArgs {
         SidecarRunArgs {
             config: self.config,
             name: self.name.or(file.name),
@@ -194,7 +196,7 @@ impl SidecarRunArgs {
 
 impl NodeRunArgs {
     /// Fills in the settings that are not set here from `file`.
-    pub(crate) fn over(self, file: NodeRunArgs) -> NodeRunArgs {
+    pub fn over(self, file: NodeRunArgs) -> NodeRunArgs {
         NodeRunArgs {
             config: self.config,
             name: self.name.or(file.name),
@@ -222,10 +224,43 @@ impl NodeRunArgs {
     }
 }
 
+/// The engine's I/O backends.
+#[derive(Clone, Copy, Debug, ValueEnum, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Io {
+    /// Use io_uring. Fail with the reason if it is unavailable.
+    Uring,
+    /// Use blocking system calls on a thread pool.
+    Blocking,
+    /// Use io_uring if it is available. Otherwise, print a warning and use blocking I/O.
+    Auto,
+}
+
+impl Io {
+    /// Returns the value as it is written on the command line.
+    pub fn word(self) -> &'static str {
+        match self {
+            Io::Uring => "uring",
+            Io::Blocking => "blocking",
+            Io::Auto => "auto",
+        }
+    }
+}
+
+impl From<Io> for IoChoice {
+    fn from(io: Io) -> IoChoice {
+        match io {
+            Io::Uring => IoChoice::Uring,
+            Io::Blocking => IoChoice::Blocking,
+            Io::Auto => IoChoice::Auto,
+        }
+    }
+}
+
 /// The presets for timeouts and intervals.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Profile {
+pub enum Profile {
     /// For machines that are shared with other work. The lease is 4 s.
     #[default]
     Default,
@@ -236,10 +271,10 @@ pub(crate) enum Profile {
 /// The name and address of a voter.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
-pub(crate) struct Peer {
-    pub(crate) name: String,
+pub struct Peer {
+    pub name: String,
     /// `host:port`. The host is resolved again for each connection.
-    pub(crate) address: String,
+    pub address: String,
 }
 
 impl FromStr for Peer {
@@ -256,6 +291,15 @@ impl TryFrom<String> for Peer {
 
     fn try_from(text: String) -> Result<Peer, String> {
         text.parse()
+    }
+}
+
+/// Checks the syntax of `HOST:PORT`. The host is resolved later, when a connection is made.
+pub fn parse_address(text: &str) -> Result<String, String> {
+    let is_host = |host: &str| !host.is_empty() && (!host.contains(':') || host.ends_with(']'));
+    match text.rsplit_once(':') {
+        Some((host, port)) if is_host(host) && port.parse::<u16>().is_ok() => Ok(text.to_owned()),
+        _ => Err("expected HOST:PORT, for example 127.0.0.1:7410".to_owned()),
     }
 }
 
@@ -293,4 +337,19 @@ fn path<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<PathBuf>, D
 fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
     let text = String::deserialize(deserializer)?;
     parse_duration(&text).map(Some).map_err(serde::de::Error::custom)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_have_a_port() {
+        for good in ["127.0.0.1:7410", "n1.example:7410", "[::1]:7410"] {
+            assert_eq!(parse_address(good).as_deref(), Ok(good));
+        }
+        for bad in ["127.0.0.1", "::1", "n1:", ":7410", "n1:http"] {
+            assert!(parse_address(bad).is_err(), "{bad}");
+        }
+    }
 }

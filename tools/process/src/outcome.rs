@@ -3,11 +3,12 @@
 use std::fmt;
 use std::process::ExitCode;
 
+use palisade_engine::error::OpenError;
 use palisade_sidecar::admin::AdminAnswer;
 
 /// The exit codes that docs/REFERENCE.md lists. clap itself exits with 2 on a usage error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub enum Outcome {
     /// The command succeeded.
     Done,
     /// The command failed, or a check found faults.
@@ -34,7 +35,7 @@ impl From<Outcome> for ExitCode {
 
 /// An error that leads to [`Outcome::Refused`]. The message says what to do.
 #[derive(Debug)]
-pub(crate) struct Refusal(pub(crate) String);
+pub struct Refusal(pub String);
 
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -46,12 +47,12 @@ impl std::error::Error for Refusal {}
 
 /// A refusal in the format of the admin API, with the JSON keys that scripts rely on.
 #[derive(Debug)]
-pub(crate) struct AnsweredRefusal(pub(crate) Box<AdminAnswer>);
+pub struct AnsweredRefusal(pub Box<AdminAnswer>);
 
 impl AnsweredRefusal {
     /// Creates a refusal that the command decided on its own. Retrying the same request will not
     /// help.
-    pub(crate) fn new(reason: &str, message: &str) -> AnsweredRefusal {
+    pub fn new(reason: &str, message: &str) -> AnsweredRefusal {
         AnsweredRefusal(Box::new(AdminAnswer::Refused {
             reason: reason.to_owned(),
             message: message.to_owned(),
@@ -76,7 +77,7 @@ impl std::error::Error for AnsweredRefusal {}
 
 /// An invalid combination of arguments that clap cannot detect. Nothing was started.
 #[derive(Debug)]
-pub(crate) struct UsageError(pub(crate) String);
+pub struct UsageError(pub String);
 
 impl fmt::Display for UsageError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -88,7 +89,7 @@ impl std::error::Error for UsageError {}
 
 /// An error that leads to [`Outcome::Unknown`]. The message says how to find out what happened.
 #[derive(Debug)]
-pub(crate) struct UnknownOutcome(pub(crate) String);
+pub struct UnknownOutcome(pub String);
 
 impl fmt::Display for UnknownOutcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -98,8 +99,22 @@ impl fmt::Display for UnknownOutcome {
 
 impl std::error::Error for UnknownOutcome {}
 
+/// Returns whether the engine declined to open an intact directory, without changing it.
+pub fn is_refusal(error: &OpenError) -> bool {
+    matches!(
+        error,
+        OpenError::OtherMode { .. }
+            | OpenError::OtherCluster { .. }
+            | OpenError::Locked { .. }
+            | OpenError::DiskFull { .. }
+            | OpenError::NotWritable { .. }
+            | OpenError::NewerVersion { .. }
+            | OpenError::TooFewFiles { .. }
+    )
+}
+
 /// Prints the error of a command and returns the matching outcome.
-pub(crate) fn report(error: &anyhow::Error, json: bool) -> Outcome {
+pub fn report(error: &anyhow::Error, json: bool) -> Outcome {
     if is_broken_pipe(error) {
         return Outcome::Done;
     }

@@ -3,20 +3,21 @@
 use std::net::Ipv4Addr;
 
 use anyhow::Context;
-use palisade_sidecar::role::{StartError, VoterConfig, VoterOptions};
-use palisade_sidecar::voter::Voter;
+use palisade_sidecar::Voter;
+use palisade_sidecar::{StartError, VoterConfig, VoterOptions};
 
-use super::advertised::{advertised, advertised_admin};
-use super::timings::timings_of;
-use super::{configuration, required, warn_if_open};
-use crate::cli::SidecarRunArgs;
+use crate::advertised::{advertised, advertised_admin};
+use crate::args::SidecarRunArgs;
 use crate::outcome::{Outcome, Refusal, UsageError};
 use crate::signals::StopSignals;
+use crate::timings::timings_of;
+use crate::{configuration, required, warn_if_open};
 
 /// The default address of a voter's admin API.
 const ADMIN_LISTEN: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 7401);
 
-pub(crate) async fn run(args: SidecarRunArgs, json: bool) -> anyhow::Result<Outcome> {
+/// Runs a voter until a signal arrives or the voter fails.
+pub async fn run(args: SidecarRunArgs, json: bool) -> anyhow::Result<Outcome> {
     let mut signals = StopSignals::listen()?;
     let file = configuration(args.config.as_deref())?;
     let args = args.over(file);
@@ -26,7 +27,7 @@ pub(crate) async fn run(args: SidecarRunArgs, json: bool) -> anyhow::Result<Outc
     let voter = start(config, options, json).await?;
     let failure = tokio::select! {
         () = signals.next() => None,
-        failure = voter.role().ended() => failure,
+        failure = voter.failed() => Some(failure),
     };
     let failed =
         failure.map(|why| anyhow::Error::msg(why).context(format!("voter {name} has stopped")));
@@ -34,7 +35,7 @@ pub(crate) async fn run(args: SidecarRunArgs, json: bool) -> anyhow::Result<Outc
 }
 
 /// Starts a voter and prints its addresses.
-pub(super) async fn start(
+pub(crate) async fn start(
     config: VoterConfig,
     options: VoterOptions,
     json: bool,
@@ -66,14 +67,13 @@ pub(super) async fn start(
 }
 
 /// Stops a voter gracefully.
-pub(super) async fn stop(voter: Voter) -> anyhow::Result<()> {
-    // Without a leadership transfer, the other voters would have to wait for an election timeout.
-    voter.role().hand_over().await;
+pub(crate) async fn stop(voter: Voter) -> anyhow::Result<()> {
+    voter.hand_over().await;
     voter.stop().await;
     Ok(())
 }
 
-pub(super) fn config_of(args: SidecarRunArgs) -> Result<(VoterConfig, VoterOptions), UsageError> {
+pub(crate) fn config_of(args: SidecarRunArgs) -> Result<(VoterConfig, VoterOptions), UsageError> {
     let name = required(args.name, "name")?;
     if args.join && !args.peers.is_empty() {
         let what =

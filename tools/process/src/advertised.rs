@@ -11,7 +11,7 @@ use crate::outcome::UsageError;
 /// `HOST` or `HOST:PORT`. The host is looked up by each process that connects.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
-pub(crate) struct Advertised {
+pub struct Advertised {
     /// An IPv6 address is in brackets.
     host: String,
     port: Option<u16>,
@@ -19,7 +19,7 @@ pub(crate) struct Advertised {
 
 impl Advertised {
     /// Returns `host:port`, with the port of `listen` unless one was given.
-    fn address(&self, listen: SocketAddr) -> String {
+    pub fn address(&self, listen: SocketAddr) -> String {
         format!("{}:{}", self.host, self.port.unwrap_or(listen.port()))
     }
 }
@@ -62,7 +62,7 @@ impl TryFrom<String> for Advertised {
 
 /// Returns the `host:port` to publish instead of `--listen`, or `None` to publish `--listen`
 /// itself.
-pub(super) fn advertised(
+pub(crate) fn advertised(
     listen: SocketAddr,
     advertise: Option<&Advertised>,
 ) -> Result<Option<String>, UsageError> {
@@ -75,7 +75,7 @@ pub(super) fn advertised(
 
 /// Like [`advertised`], for `--admin-listen`. An admin API that binds all interfaces is published
 /// with the host of `--advertise`, unless `--advertise-admin` is given.
-pub(super) fn advertised_admin(
+pub(crate) fn advertised_admin(
     listen: SocketAddr,
     advertise_admin: Option<&Advertised>,
     advertise: Option<&Advertised>,

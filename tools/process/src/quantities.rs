@@ -11,14 +11,14 @@ use parse_size::{ByteSuffix, Config};
 const UNIX_SECONDS_END: u64 = 100_000_000_000;
 
 /// Parses bytes. As in coreutils, `1G` and `1GiB` are powers of 1024, and `1GB` is a power of 1000.
-pub(crate) fn parse_bytes(text: &str) -> Result<u64, String> {
+pub fn parse_bytes(text: &str) -> Result<u64, String> {
     let is_decimal = text.trim_end().ends_with(['b', 'B']);
     let config = if is_decimal { Config::new() } else { Config::new().with_binary() };
     parse_number(text, &config, "write a size such as 4096, 64k, 1.5G, 1 GiB or 1 GB")
 }
 
 /// Parses a count: `1000`, `10k`, `4m`, in powers of 1000.
-pub(crate) fn parse_count(text: &str) -> Result<u64, String> {
+pub fn parse_count(text: &str) -> Result<u64, String> {
     let config = Config::new().with_byte_suffix(ByteSuffix::Deny);
     parse_number(text, &config, "write a count such as 500, 10k or 4m")
 }
@@ -44,7 +44,7 @@ fn parse_number(text: &str, config: &Config, advice: &str) -> Result<u64, String
 
 /// Parses a duration with units: `250ms`, `1.5s`, `1h30m`, `7 days`. The result is a whole number
 /// of milliseconds that fits a `u64`.
-pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
+pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let advice = "write a number and ms, s, m, h, d or w, for example 2s or 1h30m";
     if text.split(|c: char| !c.is_alphabetic()).any(|unit| unit == "M") {
         return Err(format!("{text:?}: M may be minutes or months; write min or months"));
@@ -71,16 +71,16 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
 }
 
 /// Parses a duration into milliseconds, for a flag whose bare number is milliseconds.
-pub(crate) fn parse_millis(text: &str) -> Result<u64, String> {
+pub fn parse_millis(text: &str) -> Result<u64, String> {
     if let Ok(millis) = text.trim().parse() {
         return Ok(millis);
     }
     let millis = parse_duration(text)?.as_millis();
-    Ok(u64::try_from(millis).expect("parse_duration refuses longer ones"))
+    u64::try_from(millis).map_err(|error| format!("{text:?}: {error}"))
 }
 
 /// Parses a duration for a flag whose bare number is seconds, as in fio.
-pub(crate) fn parse_seconds(text: &str) -> Result<Duration, String> {
+pub fn parse_seconds(text: &str) -> Result<Duration, String> {
     match text.trim().parse() {
         Ok(seconds) => Ok(Duration::from_secs(seconds)),
         Err(_has_a_unit) => parse_duration(text),
@@ -89,7 +89,7 @@ pub(crate) fn parse_seconds(text: &str) -> Result<Duration, String> {
 
 /// Parses a point in time into microseconds since 1970. Accepts RFC 3339, or `@` followed by Unix
 /// seconds. Returns `None` if the text looks like neither.
-pub(crate) fn parse_time_us(text: &str) -> Option<Result<u64, String>> {
+pub fn parse_time_us(text: &str) -> Option<Result<u64, String>> {
     let text = text.trim();
     if let Some(seconds) = text.strip_prefix('@') {
         return Some(parse_unix_time_us(seconds));

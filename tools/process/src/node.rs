@@ -3,24 +3,35 @@
 use std::net::Ipv4Addr;
 
 use anyhow::Context;
-use palisade_sidecar::agent::{IdentityError, NodeAgent, NodeConfig, NodeError, NodeOptions};
-use palisade_sidecar::role::{VoterConfig, VoterOptions};
-use palisade_sidecar::voter::Voter;
+use palisade_sidecar::Voter;
+use palisade_sidecar::{IdentityError, NodeAgent, NodeConfig, NodeError, NodeOptions};
+use palisade_sidecar::{VoterConfig, VoterOptions};
 use rustix::process::{Signal, set_parent_process_death_signal};
 
-use super::advertised::{advertised, advertised_admin};
-use super::timings::timings_of;
-use super::{configuration, required, sidecar, warn_if_open};
-use crate::cli::{Io, NodeRunArgs, SidecarRunArgs};
-use crate::outcome::{Outcome, Refusal, UsageError};
+use crate::advertised::{advertised, advertised_admin};
+use crate::args::{Io, NodeRunArgs, SidecarRunArgs};
+use crate::outcome::{self, Outcome, Refusal, UsageError};
 use crate::signals::StopSignals;
+use crate::timings::timings_of;
+use crate::{configuration, required, sidecar, warn_if_open};
 
 /// The default address of the data port.
 const LISTEN: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 7410);
 /// The default address of a node's admin API.
 const ADMIN_LISTEN: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 7411);
 
-pub(crate) async fn run(args: NodeRunArgs, json: bool) -> anyhow::Result<Outcome> {
+/// Runs a node until a signal arrives or the node fails.
+pub async fn run(args: NodeRunArgs, json: bool) -> anyhow::Result<Outcome> {
+    run_with(args, json, async |_node| std::future::pending().await).await
+}
+
+/// Like [`run`], and runs `serve` beside the node. `serve` starts again if the node does, is dropped
+/// before the node stops, and ends the process if it returns.
+pub async fn run_with(
+    args: NodeRunArgs,
+    json: bool,
+    serve: impl AsyncFn(&NodeAgent) -> anyhow::Error,
+) -> anyhow::Result<Outcome> {
     let mut signals = StopSignals::listen()?;
     if args.ends_with_parent {
         let dying = set_parent_process_death_signal(Some(Signal::KILL));
@@ -32,10 +43,8 @@ pub(crate) async fn run(args: NodeRunArgs, json: bool) -> anyhow::Result<Outcome
     let own_voter = voter_of(&args)?;
     let (config, options) = config_of(args)?;
     let (name, listen) = (config.name.clone(), config.listen);
-    let (advertise, advertise_admin) = (options.advertise.clone(), options.advertise_admin.clone());
     warn_if_open("data port", listen);
     warn_if_open("admin API", config.admin_listen);
-    let directory = config.data_directory.display().to_string();
     let voter = match own_voter {
         Some((config, options)) => {
             let voter = sidecar::start(config, options, json).await;
@@ -53,23 +62,13 @@ pub(crate) async fn run(args: NodeRunArgs, json: bool) -> anyhow::Result<Outcome
         agent.with_context(|| format!("starting node {name}"))
     };
     let mut agent = start().await?;
-    let admin = agent.admin_address();
-    let listen = agent.data_address().unwrap_or(listen);
-    if json {
-        let started = serde_json::json!({
-            "event": "started", "node": name, "listen": listen, "admin": format!("http://{admin}"),
-            "data_dir": directory, "version": env!("CARGO_PKG_VERSION"),
-            "advertise": advertise, "advertise_admin": advertise_admin,
-        });
-        println!("{started}");
-    } else {
-        println!("node {name} at {listen}, admin API at http://{admin}, data in {directory}");
-        if let Some(advertise) = advertise {
-            println!("node {name} advertises {advertise}");
-        }
-    }
+    announce(&config, &options, &agent, json);
     let failed = loop {
-        match wait_for_stop(&name, &agent, voter.as_ref(), &mut signals).await {
+        let reason = tokio::select! {
+            reason = wait_for_stop(&name, &agent, voter.as_ref(), &mut signals) => reason,
+            error = serve(&agent) => StopReason::Ended(Some(error)),
+        };
+        match reason {
             StopReason::Ended(failed) => break failed,
             StopReason::DirectoryBehind => {
                 agent.stop().await.with_context(|| format!("stopping node {name}"))?;
@@ -89,6 +88,25 @@ pub(crate) async fn run(args: NodeRunArgs, json: bool) -> anyhow::Result<Outcome
     signals.shut_down(stop_within, failed, stop).await
 }
 
+/// Prints the addresses of a node that has started.
+fn announce(config: &NodeConfig, options: &NodeOptions, agent: &NodeAgent, json: bool) {
+    let (name, directory) = (&config.name, config.data_directory.display().to_string());
+    let (listen, admin) = (agent.data_address().unwrap_or(config.listen), agent.admin_address());
+    if json {
+        let started = serde_json::json!({
+            "event": "started", "node": name, "listen": listen, "admin": format!("http://{admin}"),
+            "data_dir": directory, "version": env!("CARGO_PKG_VERSION"),
+            "advertise": options.advertise, "advertise_admin": options.advertise_admin,
+        });
+        println!("{started}");
+    } else {
+        println!("node {name} at {listen}, admin API at http://{admin}, data in {directory}");
+        if let Some(advertise) = &options.advertise {
+            println!("node {name} advertises {advertise}");
+        }
+    }
+}
+
 /// Turns a directory that is in use or belongs to another node into a refusal, as `palisade log`
 /// does.
 fn classify_start_error(error: NodeError) -> anyhow::Error {
@@ -96,7 +114,7 @@ fn classify_start_error(error: NodeError) -> anyhow::Error {
         NodeError::Identity(error) => {
             matches!(**error, IdentityError::Locked { .. } | IdentityError::OtherNode { .. })
         }
-        NodeError::Open(error) => crate::log::is_refusal(error),
+        NodeError::Open(error) => outcome::is_refusal(error),
         _ => false,
     };
     if is_refusal { Refusal(error.to_string()).into() } else { error.into() }
@@ -122,10 +140,8 @@ async fn wait_for_stop(
 ) -> StopReason {
     let voter_failure = async {
         match voter {
-            Some(voter) => match voter.role().ended().await {
-                Some(why) => anyhow::Error::msg(why).context(format!("voter {name} has stopped")),
-                None => std::future::pending().await,
-            },
+            Some(voter) => anyhow::Error::msg(voter.failed().await)
+                .context(format!("voter {name} has stopped")),
             None => std::future::pending().await,
         }
     };
