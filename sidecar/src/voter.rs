@@ -103,6 +103,8 @@ impl Voter {
         let bound = tokio::net::TcpListener::bind(address).await;
         let listen = |source| StartError::Listen { address, source };
         let listener = bound.map_err(listen)?;
+        // Nodes forward changes to this address, so it must have the real port instead of 0.
+        let config = VoterConfig { admin_listen: listener.local_addr().map_err(listen)?, ..config };
         let role = MetadataRole::start_with(config, options).await?;
         let sessions = SessionServer::start(role.clone());
         let started = {

@@ -50,6 +50,7 @@ pub(crate) async fn start(
         error => anyhow::Error::new(error),
     });
     let voter = voter.with_context(|| format!("starting voter {name}"))?;
+    let admin = voter.admin_address();
     if json {
         let started = serde_json::json!({
             "event": "started", "voter": name, "listen": listen, "admin": format!("http://{admin}"),

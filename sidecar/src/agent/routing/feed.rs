@@ -70,6 +70,8 @@ impl RouteFeed {
             for fallback in context.config().sidecars.iter().cycle() {
                 let voter = quorum.voter().unwrap_or_else(|| fallback.clone());
                 if let Err(error) = self.follow(context, quorum, &voter).await
+                    // Until the first table, the node reports itself that it waits for the voters.
+                    && self.table.borrow().at.index > 0
                     && warning.is_due()
                 {
                     tracing::warn!(%error, voter, "the routing table is not being updated");

@@ -4,6 +4,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use palisade_engine::io::clock::ClockReading;
+use tokio::sync::Notify;
 
 use crate::agent::sync::lock;
 use crate::state::FailedCopies;
@@ -11,7 +12,10 @@ use crate::status::{Load, Majority, MajorityView, Membership, QuorumStatus, desc
 
 /// The last known state of the majority. While no voter answers, the majority counts as lost.
 #[derive(Debug, Default)]
-pub(crate) struct QuorumView(Mutex<Known>);
+pub(crate) struct QuorumView {
+    known: Mutex<Known>,
+    session_opened: Notify,
+}
 
 #[derive(Debug, Default)]
 struct Known {
@@ -33,43 +37,49 @@ impl QuorumView {
         voter: Option<String>,
         now: ClockReading,
     ) {
-        *lock(&self.0) =
+        *lock(&self.known) =
             Known { last: Some((status, now)), silent_since: None, voter, is_silent: false };
     }
 
     /// Records that no voter answered, and returns since when none has.
     pub(crate) fn record_silence(&self, now: ClockReading) -> ClockReading {
-        let mut known = lock(&self.0);
+        let mut known = lock(&self.known);
         known.is_silent = true;
         *known.silent_since.get_or_insert(now)
     }
 
     /// Records that a voter has accepted a session. The state of the majority stays as it is until
-    /// the next poll.
+    /// the next poll, which this starts at once.
     pub(crate) fn record_session(&self) {
-        lock(&self.0).is_silent = false;
+        lock(&self.known).is_silent = false;
+        self.session_opened.notify_one();
+    }
+
+    /// Waits until a session has opened since the last call.
+    pub(crate) async fn session_opened(&self) {
+        self.session_opened.notified().await;
     }
 
     /// Returns the voter that gave the last authoritative answer.
     pub(crate) fn voter(&self) -> Option<String> {
-        lock(&self.0).voter.clone()
+        lock(&self.known).voter.clone()
     }
 
     /// Returns whether a voter answers and reports that the majority is held.
     pub(crate) fn is_held(&self) -> bool {
         let is_held = |(status, _): &(QuorumStatus, _)| status.majority.held;
-        let known = lock(&self.0);
+        let known = lock(&self.known);
         known.silent_since.is_none() && known.last.as_ref().is_some_and(is_held)
     }
 
     /// Returns whether the last poll reached no voter, and no session has opened since.
     pub(crate) fn is_silent(&self) -> bool {
-        lock(&self.0).is_silent
+        lock(&self.known).is_silent
     }
 
     /// Returns whether, as far as this node knows, too few voters are live to elect a leader.
     pub(crate) fn lacks_voters(&self) -> bool {
-        let known = lock(&self.0);
+        let known = lock(&self.known);
         let majority = known.last.as_ref().map(|(status, _)| &status.majority);
         known.silent_since.is_some()
             || majority.is_some_and(|majority| majority.live < majority.needed)
@@ -86,7 +96,7 @@ impl QuorumView {
         let since = |earlier: ClockReading| {
             u64::try_from(now.elapsed_for_holder(earlier).as_millis()).unwrap_or(u64::MAX)
         };
-        let known = lock(&self.0);
+        let known = lock(&self.known);
         let (mut status, age_ms) = match &known.last {
             Some((status, at)) => (status.clone(), since(*at)),
             None => (initial_status(voters), 0),

@@ -16,7 +16,8 @@ const SILENCE_WARNING_DELAY: Duration = Duration::from_secs(3);
 /// The interval at which that warning is repeated.
 const SILENCE_WARNING_INTERVAL: Duration = Duration::from_secs(600);
 
-/// Polls the voters at the renewal interval until the node stops. Calls `on_tick` before each poll.
+/// Polls the voters at the renewal interval until the node stops. Calls `on_tick` at that
+/// interval.
 pub(crate) async fn run(context: &NodeContext, quorum: &QuorumView, on_tick: impl Fn()) {
     let mut stopping = context.lifecycle().watch_stop();
     let mut link = LookupConnection::new(context.config().sidecars.clone());
@@ -24,11 +25,12 @@ pub(crate) async fn run(context: &NodeContext, quorum: &QuorumView, on_tick: imp
     let mut pause = Duration::ZERO;
     loop {
         tokio::select! {
-            () = tokio::time::sleep(pause) => {}
+            () = tokio::time::sleep(pause) => on_tick(),
+            // Otherwise a node that is ready would still refuse changes for lack of voters.
+            () = quorum.session_opened() => {}
             () = raised(&mut stopping) => return,
         }
         pause = context.timings().renew;
-        on_tick();
         let answer = link.ask(context, &Lookup::Quorum, quality).await;
         let voter = link.voter().map(str::to_owned);
         let now = context.now();
