@@ -12,7 +12,9 @@ use super::metrics::MetricsText;
 use super::source::{AdminSource, BoxFuture, Readiness, Ready};
 use crate::role::MetadataRole;
 use crate::session::SessionObserver;
-use crate::state::{Command, Creation, Done, NodeId, OperationId, Outcome, Refusal, View};
+use crate::state::{
+    Command, Creation, Done, NodeId, OperationId, Outcome, Refusal, StreamKind, View,
+};
 use crate::status::Consumers;
 use crate::status::{Answer, VoterRequest};
 
@@ -78,7 +80,10 @@ impl AdminSource for VoterAdmin {
     fn consumers(&self) -> Consumers {
         let health = self.role.health();
         let reports = health.view().nodes().filter_map(|node| health.report(node.id));
+        let view = health.view();
+        let queues = view.streams().filter(|stream| stream.kind == StreamKind::Queue);
         Consumers::merge(reports.map(|report| &report.consumers))
+            .with_uncounted(queues.map(|queue| queue.name.as_str()))
     }
 
     fn readiness(&self) -> Readiness {

@@ -1,7 +1,7 @@
 //! The queues and consumer groups in the status, as their owners have last measured them.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +15,7 @@ const LISTED_MAX: usize = 100;
 #[serde(default)]
 #[non_exhaustive]
 pub struct Consumers {
-    /// The queues that have a live owner.
+    /// The queues. A voter also lists those that no owner has reported.
     pub queues: Vec<QueueSummary>,
     /// The consumer groups whose positions have a live owner.
     pub groups: Vec<GroupSummary>,
@@ -27,7 +27,7 @@ pub struct Consumers {
 pub struct QueueSummary {
     /// The queue's name.
     pub name: String,
-    /// The number of partitions that the counts cover.
+    /// The number of partitions that the counts cover. It is 0 if no owner has reported any.
     pub partitions_counted: u32,
     /// The records in each state.
     #[serde(flatten)]
@@ -64,13 +64,43 @@ impl Consumers {
         Consumers { queues: queues.into_values().collect(), groups }
     }
 
+    /// Adds those of the named queues that are missing, so that an outage does not hide them.
+    pub(crate) fn with_uncounted<'a>(mut self, names: impl Iterator<Item = &'a str>) -> Consumers {
+        let counted: BTreeSet<_> = self.queues.iter().map(|queue| queue.name.clone()).collect();
+        let uncounted = |name: &str| QueueSummary {
+            name: name.to_owned(),
+            partitions_counted: 0,
+            counts: QueueCounts::default(),
+        };
+        self.queues.extend(names.filter(|name| !counted.contains(*name)).map(uncounted));
+        self
+    }
+
     /// Keeps the entries that need the most attention, and puts them first.
     pub(crate) fn worst(mut self) -> Consumers {
-        self.queues
-            .sort_by_key(|queue| Reverse(queue.counts.ready.saturating_add(queue.counts.dead)));
+        self.queues.sort_by_key(|QueueSummary { partitions_counted, counts, .. }| {
+            (*partitions_counted > 0, Reverse(counts.ready.saturating_add(counts.dead)))
+        });
         self.queues.truncate(LISTED_MAX);
         self.groups.sort_by_key(|group| Reverse(group.lag));
         self.groups.truncate(LISTED_MAX);
         self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn queue_without_an_owner_is_listed_first() {
+        let counts = QueueCounts { ready: 9, ..QueueCounts::default() };
+        let queues = vec![QueueSummary { name: "busy".into(), partitions_counted: 1, counts }];
+
+        let all =
+            Consumers { queues, groups: Vec::new() }.with_uncounted(["busy", "down"].into_iter());
+
+        let listed = all.worst().queues.into_iter().map(|it| (it.name, it.partitions_counted));
+        assert_eq!(listed.collect::<Vec<_>>(), [("down".into(), 0), ("busy".into(), 1)]);
     }
 }

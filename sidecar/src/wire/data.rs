@@ -391,7 +391,8 @@ pub enum DataError {
     UnknownGroup,
     /// A position lies beyond the committed end of its partition.
     #[error(
-        "offset {offset} is beyond the end of partition {partition}; choose one up to {committed}"
+        "offset {offset} is beyond the end of partition {partition}, which is at {committed}; each \
+         partition has its own offsets"
     )]
     PositionBeyondEnd {
         /// The partition.

@@ -11,7 +11,10 @@ const LISTED_MAX: usize = 10;
 
 /// Returns no text for a cluster without queues and groups.
 pub(super) fn consumers_page(consumers: &Consumers) -> String {
-    let queue = |QueueSummary { name, counts, .. }: &QueueSummary| {
+    let queue = |QueueSummary { name, counts, partitions_counted, .. }: &QueueSummary| {
+        if *partitions_counted == 0 {
+            return format!("{name}: no owner reports its counts");
+        }
         let age = |ms: u64| humantime::format_duration(Duration::from_secs(ms / 1000));
         let oldest = counts.oldest_age_ms.map(|ms| format!(", oldest {}", age(ms)));
         let (ready, in_flight, delayed, dead) =

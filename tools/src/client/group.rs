@@ -38,7 +38,7 @@ struct PartitionProgress {
 
 pub(crate) async fn run(command: &GroupCommand, json: bool) -> anyhow::Result<Outcome> {
     let text = match command {
-        GroupCommand::List(args) => list(args, json).await?,
+        GroupCommand::List(args) => return list(args, json).await,
         GroupCommand::Show(args) => {
             let (client, stream) = find(args).await?;
             show(&client, &stream, &args.name, json).await?
@@ -57,17 +57,28 @@ pub(crate) async fn run(command: &GroupCommand, json: bool) -> anyhow::Result<Ou
     Ok(Outcome::Done)
 }
 
-async fn list(args: &GroupListArgs, json: bool) -> anyhow::Result<String> {
-    let mut all = Vec::new();
-    for stream in streams(args.stream.as_deref(), &args.client).await? {
-        all.extend(progress(&connect(&args.client, &stream).await?, &stream, None).await?);
-    }
-    if json {
-        return Ok(serde_json::to_string(&all)?);
+/// A stream that is unavailable does not hide the groups of the others.
+async fn list(args: &GroupListArgs, json: bool) -> anyhow::Result<Outcome> {
+    let streams = streams(args.stream.as_deref(), &args.client).await?;
+    let (mut all, mut outcome) = (Vec::new(), Outcome::Done);
+    for stream in &streams {
+        match async { progress(&connect(&args.client, stream).await?, stream, None).await }.await {
+            Ok(groups) => all.extend(groups),
+            Err(error) if streams.len() == 1 => return Err(error),
+            Err(error) => {
+                eprintln!("the groups of {stream} are missing from this list: {error:#}");
+                outcome = Outcome::Unknown;
+            }
+        }
     }
     let row =
         |it: Progress| [it.group, it.stream, it.partitions.len().to_string(), it.lag.to_string()];
-    Ok(table(["group", "stream", "partitions", "lag"], all.into_iter().map(row)))
+    let text = match json {
+        true => serde_json::to_string(&all)?,
+        false => table(["group", "stream", "partitions", "lag"], all.into_iter().map(row)),
+    };
+    writeln!(stdout(), "{text}")?;
+    Ok(outcome)
 }
 
 async fn show(

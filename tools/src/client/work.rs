@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use palisade_sidecar::client::{ClientError, QueueClient, QueueRecord, Settlement};
+use palisade_sidecar::types::QueueConfig;
 use serde::Serialize;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep};
@@ -38,8 +39,7 @@ pub(super) async fn run(
     json: bool,
 ) -> anyhow::Result<Outcome> {
     let mut stop = StopSignals::listen()?.first();
-    let visibility =
-        Duration::from_millis(queue.status().await.map_err(classify)?.config.visibility_ms);
+    let config = queue.status().await.map_err(classify)?.config;
     let (mut jobs, mut totals) = (JoinSet::new(), Totals::default());
     let mut left = args.max.unwrap_or(u64::MAX);
     let (mut busy_at, mut has_warned, mut failure) = (Instant::now(), false, None);
@@ -67,7 +67,7 @@ pub(super) async fn run(
                         queue.clone(),
                         command_for(args, &record),
                         record,
-                        visibility,
+                        config.clone(),
                     ));
                 }
                 if jobs.is_empty() && args.wait.is_some_and(|wait| busy_at.elapsed() >= wait) {
@@ -129,9 +129,9 @@ async fn work_on(
     queue: QueueClient,
     mut command: Command,
     record: QueueRecord,
-    visibility: Duration,
+    config: QueueConfig,
 ) -> anyhow::Result<Option<Settlement>> {
-    let receipts = [record.receipt];
+    let (receipts, visibility) = ([record.receipt], Duration::from_millis(config.visibility_ms));
     let child = match command.spawn() {
         Ok(child) => child,
         Err(error) => {
@@ -160,7 +160,9 @@ async fn work_on(
     let status = status?.context("running the command")?;
     let how = if status.success() { Settlement::Acknowledge } else { Settlement::Release };
     if !status.success() {
-        eprintln!("{}: delivery {} has failed with {status}", receipts[0], record.deliveries);
+        let (receipt, number, last) = (receipts[0], record.deliveries, config.max_deliveries);
+        let fate = if number >= last { "; the record is dead" } else { "" };
+        eprintln!("{receipt}: delivery {number} of {last} has failed with {status}{fate}");
     }
     let settled = queue.settle(&receipts, how).await;
     Ok(settled.inspect_err(|error| eprintln!("{}: {error}", receipts[0])).ok().map(|()| how))

@@ -221,8 +221,8 @@ async fn fail_queue(
     create(cluster, request, READY_DEADLINE).await?;
     let (report, failed) = queue::lose_owner(cluster, client).await?;
     say(&format!(
-        "{} is killed with {} of its queue's {} jobs in flight. {} are delivered again, and \
-         {} are done after {:.0} ms.",
+        "{} now owns a queue, and is killed with {} of its {} jobs in flight. {} are delivered \
+         again, and {} are done after {:.0} ms.",
         failed.node,
         report.in_flight,
         report.sent,
