@@ -24,8 +24,13 @@ impl Placed {
     /// Pins this thread to the core of the first shard, if that shard is pinned. The shard must be
     /// idle.
     pub fn beside_the_shard(engine: &Engine) -> Placed {
-        let first = cores_of(engine).first().copied();
-        Placed::on_cores(|core| Some(core) == first)
+        Placed::beside_shard(engine, 0)
+    }
+
+    /// Pins this thread to the core of one shard, if that shard is pinned.
+    pub fn beside_shard(engine: &Engine, shard: usize) -> Placed {
+        let wanted = cores_of(engine).get(shard).copied();
+        Placed::on_cores(|core| Some(core) == wanted)
     }
 
     fn on_cores(is_selected: impl Fn(usize) -> bool) -> Placed {

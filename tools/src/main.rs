@@ -6,6 +6,7 @@ mod bench;
 mod cli;
 mod client;
 mod input;
+mod kafka_batch;
 mod log;
 mod output;
 mod quickstart;

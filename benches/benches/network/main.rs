@@ -227,7 +227,12 @@ fn measure_shards(table: &mut RatioTable, node: &Node) {
     });
     table.alone(share("the busier one's share of the CPU time", 60.0), || {
         let before = shard_times();
-        node.append(("spread", 8), &batch, work);
+        // With two cores, the client must share one with a shard, and the other shard then polls
+        // while it waits for the client. The client therefore spends equal work on each core.
+        for shard in 0..2 {
+            let _placed = Placed::beside_shard(&node.engine, shard);
+            node.append(("spread", 8), &batch, work);
+        }
         let used: Vec<_> =
             shard_times().iter().zip(before).map(|(now, before)| now - before).collect();
         let [one, other] = used[..] else { panic!("not two shards: {used:?}") };

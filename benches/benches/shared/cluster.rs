@@ -18,7 +18,7 @@ pub(crate) struct Cluster {
     pub(crate) client: DataClient,
     voter: Voter,
     pub(crate) client_runtime: Runtime,
-    voter_runtime: Runtime,
+    pub(crate) voter_runtime: Runtime,
 }
 
 impl Cluster {

@@ -3,11 +3,12 @@
 
 use std::collections::BTreeSet;
 use std::io::{BufWriter, Write};
+use std::ops::ControlFlow::{Break, Continue};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
 use futures_util::future::join_all;
-use palisade_sidecar::client::{ClientError, DataClient, DataError, ReadOutcome, RecordLayout};
+use palisade_sidecar::client::{ClientError, DataClient, DataError, ReadOutcome};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::time::{Instant, sleep};
 
@@ -16,8 +17,9 @@ use super::positions::Positions;
 use super::start::Start;
 use super::{GROWTH_PAUSE, UNREACHABLE_PAUSE, is_transient};
 use crate::cli::ConsumeArgs;
+use crate::kafka_batch::{Shown, for_each_record};
 use crate::outcome::{Outcome, Refusal};
-use crate::output::{counted, record_to_json};
+use crate::output::counted;
 
 /// The maximum size of one read.
 const READ_BYTES: usize = 1 << 20;
@@ -90,23 +92,22 @@ async fn write_out(
     {
         let answer = answer.map_err(super::classify)?;
         let mut end = answer.next_offset;
-        'batches: for batch in &answer.batches {
-            let time_us = batch.head().append_time_us;
-            let is_opaque = batch.layout() == RecordLayout::Opaque;
-            for (offset, record) in
-                batch.full_records().filter(|(offset, _)| *offset >= from || is_opaque)
-            {
-                if left == 0 {
-                    end = offset;
-                    break 'batches;
-                }
-                left -= 1;
+        for batch in &answer.batches {
+            let show = |shown: Shown<'_>| {
+                let Some(fewer) = left.checked_sub(1) else { return Ok(Break(shown.offset)) };
+                left = fewer;
                 if json {
-                    let line = record_to_json(partition, offset, time_us, &record);
-                    writeln!(output, "{line}").context("writing a record")?;
+                    let line = shown.to_json(partition, batch.head().append_time_us);
+                    writeln!(output, "{line}").map(Continue)
                 } else {
-                    framing.write(&mut output, record.value()).context("writing a record")?;
+                    framing.write(&mut output, shown.record.value()).map(Continue)
                 }
+            };
+            let shape = (batch.layout(), batch.head().records);
+            let flow = for_each_record(shape, batch.full_records(), from, show);
+            if let Break(offset) = flow.context("writing a record")? {
+                end = offset;
+                break;
             }
         }
         output.flush().context("writing records")?;
@@ -136,8 +137,12 @@ async fn check_offset(
     let short: Vec<u64> = ends.filter(|end| *end < offset).collect();
     let Some(end) = short.iter().max() else { return Ok(()) };
     if is_complete && short.len() == partitions.len() {
+        let what = match partitions {
+            [only] => format!("{stream}/{only}"),
+            _ => format!("the longest partition of {stream}"),
+        };
         bail!(Refusal(format!(
-            "offset {offset} is beyond the end of {stream}, which is at {end}; for a time write \
+            "offset {offset} is beyond the end of {what}, which is at {end}; for a time write \
              @SECONDS or 2026-01-31T10:00:00Z, and to wait for the offset add --follow"
         )));
     }

@@ -1,15 +1,17 @@
 //! `palisade log kept`: shows the records that replicas saved before truncating them after an
 //! unclean election.
 
+use std::convert::Infallible;
 use std::io::Write;
+use std::ops::ControlFlow;
 use std::path::Path;
 
 use anyhow::anyhow;
 use palisade_engine::offline::{self, KeptError, KeptFile};
 use serde_json::json;
 
+use crate::kafka_batch::{Shown, for_each_record};
 use crate::outcome::{Outcome, UsageError};
-use crate::output::record_to_json;
 
 /// Lists the files of a data directory, or prints the records of one file.
 pub(crate) fn run(path: &Path, json: bool) -> anyhow::Result<Outcome> {
@@ -52,18 +54,21 @@ fn print_records(file: &KeptFile, json: bool) -> anyhow::Result<()> {
     let mut failure: Option<KeptError> = None;
     super::print(|out| {
         for batch in batches.map_while(|batch| batch.map_err(|error| failure = Some(error)).ok()) {
-            for (offset, record) in batch.full_records().map_err(std::io::Error::other)? {
+            let records = batch.full_records().map_err(std::io::Error::other)?;
+            let records = records.map(|(offset, record)| (offset.0, record));
+            let show = |shown: Shown<'_>| {
                 if json {
-                    let time_us = batch.append_time().0;
-                    let mut line =
-                        record_to_json(file.partition.index.0, offset.0, time_us, &record);
+                    let mut line = shown.to_json(file.partition.index.0, batch.append_time().0);
                     line["epoch"] = batch.epoch().to_string().into();
                     writeln!(out, "{line}")?;
                 } else {
-                    out.write_all(record.value())?;
+                    out.write_all(shown.record.value())?;
                     out.write_all(b"\n")?;
                 }
-            }
+                Ok(ControlFlow::<Infallible>::Continue(()))
+            };
+            let shape = (batch.encoding().layout, batch.records());
+            let ControlFlow::Continue(()) = for_each_record(shape, records, 0, show)?;
         }
         Ok(())
     })?;

@@ -9,8 +9,8 @@ use palisade_engine::offline;
 
 use crate::cli::LogReadArgs;
 use crate::client::Start;
+use crate::kafka_batch::{Shown, for_each_record};
 use crate::outcome::{Outcome, UsageError};
-use crate::output::record_to_json;
 
 pub(crate) fn run(args: &LogReadArgs, json: bool) -> anyhow::Result<Outcome> {
     let name = super::parse_name(&args.partition)?;
@@ -66,24 +66,24 @@ impl<W: Write> Printer<W> {
         if batch.append_time().0 < self.from_time_us {
             return Ok(ControlFlow::Continue(()));
         }
-        let is_opaque = batch.encoding().layout == palisade_engine::RecordLayout::Opaque;
         let records = batch.full_records().map_err(std::io::Error::other)?;
-        for (offset, record) in records.filter(|(offset, _)| *offset >= self.from || is_opaque) {
-            if self.left == 0 {
-                break;
-            }
-            self.left -= 1;
+        let (records, from) = (records.map(|(offset, record)| (offset.0, record)), self.from.0);
+        let show = |shown: Shown<'_>| {
+            let Some(fewer) = self.left.checked_sub(1) else { return Ok(ControlFlow::Break(())) };
+            self.left = fewer;
             if self.json {
-                let time_us = batch.append_time().0;
-                let mut line = record_to_json(self.partition, offset.0, time_us, &record);
+                let mut line = shown.to_json(self.partition, batch.append_time().0);
                 line["epoch"] = batch.epoch().to_string().into();
                 writeln!(self.out, "{line}")?;
             } else {
-                self.out.write_all(record.value())?;
+                self.out.write_all(shown.record.value())?;
                 self.out.write_all(b"\n")?;
             }
-        }
-        Ok(if self.left == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+            Ok(ControlFlow::Continue(()))
+        };
+        let flow =
+            for_each_record((batch.encoding().layout, batch.records()), records, from, show)?;
+        Ok(if self.left == 0 { ControlFlow::Break(()) } else { flow })
     }
 
     fn fail(&self, error: std::io::Error) {

@@ -1,0 +1,87 @@
+//! Decompresses the records of a batch, and stops at a limit.
+
+use std::borrow::Cow;
+use std::io::Read;
+
+use crate::BatchError;
+
+/// The most bytes that the records of a compressed batch may have.
+pub const RECORDS_BYTES_MAX: usize = 32 << 20;
+
+/// Java's Snappy library starts its framing with these bytes and two version numbers.
+const XERIAL_MAGIC: &[u8] = b"\x82SNAPPY\0";
+const XERIAL_HEADER_BYTES: usize = 16;
+
+/// The codec of a batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Compression {
+    /// No compression.
+    None,
+    /// Gzip.
+    Gzip,
+    /// One Snappy block, or several in the framing of Java's library.
+    Snappy,
+    /// An LZ4 frame.
+    Lz4,
+    /// A zstd frame.
+    Zstd,
+}
+
+impl Compression {
+    pub(crate) fn from_code(code: u8) -> Result<Compression, BatchError> {
+        use Compression::{Gzip, Lz4, None, Snappy, Zstd};
+        let known = [None, Gzip, Snappy, Lz4, Zstd].get(usize::from(code)).copied();
+        known.ok_or(BatchError::Codec(code))
+    }
+
+    pub(crate) fn decompress(self, bytes: &[u8]) -> Result<Cow<'_, [u8]>, BatchError> {
+        let records = match self {
+            Compression::None => return Ok(Cow::Borrowed(bytes)),
+            Compression::Gzip => read_all(flate2::bufread::MultiGzDecoder::new(bytes)),
+            Compression::Snappy => read_snappy(bytes),
+            Compression::Lz4 => read_all(lz4_flex::frame::FrameDecoder::new(bytes)),
+            Compression::Zstd => {
+                read_all(zstd::Decoder::with_buffer(bytes).or(Err(BatchError::Decompression))?)
+            }
+        };
+        records.map(Cow::Owned)
+    }
+}
+
+fn read_all(decoder: impl Read) -> Result<Vec<u8>, BatchError> {
+    let mut records = Vec::new();
+    match decoder.take(RECORDS_BYTES_MAX as u64 + 1).read_to_end(&mut records) {
+        Ok(bytes) if bytes > RECORDS_BYTES_MAX => Err(BatchError::TooLarge),
+        Ok(_) => Ok(records),
+        Err(_) => Err(BatchError::Decompression),
+    }
+}
+
+fn read_snappy(bytes: &[u8]) -> Result<Vec<u8>, BatchError> {
+    let mut records = Vec::new();
+    if !bytes.starts_with(XERIAL_MAGIC) {
+        return read_snappy_block(bytes, &mut records).map(|()| records);
+    }
+    let mut rest = bytes.get(XERIAL_HEADER_BYTES..).ok_or(BatchError::Decompression)?;
+    while !rest.is_empty() {
+        let split = rest.split_first_chunk();
+        let split =
+            split.and_then(|(size, it)| it.split_at_checked(u32::from_be_bytes(*size) as usize));
+        let block;
+        (block, rest) = split.ok_or(BatchError::Decompression)?;
+        read_snappy_block(block, &mut records)?;
+    }
+    Ok(records)
+}
+
+fn read_snappy_block(block: &[u8], records: &mut Vec<u8>) -> Result<(), BatchError> {
+    let (start, bytes) = (records.len(), snap::raw::decompress_len(block));
+    let end = start + bytes.or(Err(BatchError::Decompression))?;
+    if end > RECORDS_BYTES_MAX {
+        return Err(BatchError::TooLarge);
+    }
+    records.resize(end, 0);
+    let written = snap::raw::Decoder::new().decompress(block, &mut records[start..]);
+    written.map(drop).or(Err(BatchError::Decompression))
+}

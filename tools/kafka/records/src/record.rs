@@ -1,0 +1,110 @@
+//! The records of a batch. Each is a length, an attribute byte, the deltas of its timestamp and its
+//! offset, a key, a value and headers. Lengths and deltas are zigzag varints; -1 is null.
+
+use std::borrow::Cow;
+
+use crate::BatchError;
+
+/// The uncompressed records of a batch.
+#[derive(Debug)]
+pub struct Body<'a> {
+    pub(crate) bytes: Cow<'a, [u8]>,
+    pub(crate) count: u32,
+    pub(crate) timestamps: Timestamps,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Timestamps {
+    RelativeTo(i64),
+    All(i64),
+}
+
+/// One record.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Record<'a> {
+    /// Milliseconds since 1970, or -1.
+    pub timestamp: i64,
+    /// The key, unless it is null.
+    pub key: Option<&'a [u8]>,
+    /// The value, unless it is null.
+    pub value: Option<&'a [u8]>,
+    /// The headers, whose names may repeat.
+    pub headers: Headers<'a>,
+}
+
+/// Iterates over the names and the nullable values of a record's headers.
+#[derive(Clone, Debug)]
+pub struct Headers<'a>(Cursor<'a>);
+
+impl<'a> Iterator for Headers<'a> {
+    type Item = (&'a [u8], Option<&'a [u8]>);
+
+    fn next(&mut self) -> Option<Self::Item> {
+        self.0.header()
+    }
+}
+
+impl Body<'_> {
+    /// Iterates over the records, which have consecutive offsets. It ends after the first error.
+    pub fn records(&self) -> impl Iterator<Item = Result<Record<'_>, BatchError>> {
+        let (mut rest, mut next) = (Cursor(&self.bytes), Some(0));
+        std::iter::from_fn(move || {
+            let index = next.take()?;
+            if index == self.count || rest.0.is_empty() {
+                let is_complete = index == self.count && rest.0.is_empty();
+                return (!is_complete).then_some(Err(BatchError::Count));
+            }
+            let record = rest.record(index, self.timestamps);
+            next = record.is_some().then_some(index + 1);
+            Some(record.ok_or(BatchError::Record))
+        })
+    }
+}
+
+/// The bytes that are left. A method returns `None` if they are malformed.
+#[derive(Clone, Debug)]
+struct Cursor<'a>(&'a [u8]);
+
+impl<'a> Cursor<'a> {
+    #[inline]
+    fn record(&mut self, index: u32, timestamps: Timestamps) -> Option<Record<'a>> {
+        let mut fields = Cursor(self.nullable()??.get(1..)?);
+        let timestamp = match (timestamps, fields.varint()?) {
+            (Timestamps::RelativeTo(base), delta) => base.wrapping_add(delta),
+            (Timestamps::All(timestamp), _) => timestamp,
+        };
+        fields.varint().filter(|delta| *delta == i64::from(index))?;
+        let (key, value) = (fields.nullable()?, fields.nullable()?);
+        let count = u32::try_from(fields.varint()?).ok()?;
+        let headers = Headers(fields.clone());
+        (0..count).try_for_each(|_| fields.header().map(drop))?;
+        fields.0.is_empty().then_some(Record { timestamp, key, value, headers })
+    }
+
+    fn header(&mut self) -> Option<(&'a [u8], Option<&'a [u8]>)> {
+        Some((self.nullable()??, self.nullable()?))
+    }
+
+    #[inline]
+    fn nullable(&mut self) -> Option<Option<&'a [u8]>> {
+        match self.varint()? {
+            -1 => Some(None),
+            length => self.0.split_off(..usize::try_from(length).ok()?).map(Some),
+        }
+    }
+
+    #[inline]
+    fn varint(&mut self) -> Option<i64> {
+        let (mut zigzag, mut shift) = (0_u64, 0);
+        while shift < u64::BITS {
+            let byte = *self.0.split_off_first()?;
+            zigzag |= u64::from(byte & 0x7f) << shift;
+            if byte < 0x80 {
+                return Some((zigzag >> 1).cast_signed() ^ -(zigzag & 1).cast_signed());
+            }
+            shift += 7;
+        }
+        None
+    }
+}

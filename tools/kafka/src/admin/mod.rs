@@ -1,0 +1,80 @@
+//! Topics and their configs. Each change goes through the node's admin API to the voters.
+
+pub(crate) mod configs;
+pub(crate) mod topic_config;
+pub(crate) mod topics;
+
+use std::time::Duration;
+
+use palisade_sidecar::admin::{AdminAnswer, AdminChange, ChangeRequest};
+use tokio::time::sleep;
+
+use crate::cluster::Cluster;
+use crate::protocol::{ErrorCode, Failure};
+
+/// How long a change may take. Without a majority, it is refused at once.
+const DEADLINE: Duration = Duration::from_secs(10);
+
+/// How long a response waits until this broker's routing table shows the change.
+pub(crate) const VISIBLE_WAIT: Duration = Duration::from_secs(3);
+
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// Proposes a change, and retries while the voters elect a leader.
+pub(crate) async fn propose(
+    cluster: &Cluster,
+    change: AdminChange,
+    dry_run: bool,
+) -> Result<(), Failure> {
+    let request = ChangeRequest { dry_run, ..ChangeRequest::new(change) };
+    let deadline = cluster.now() + DEADLINE;
+    loop {
+        match cluster.admin.change(&request, DEADLINE).await.map_err(unavailable)? {
+            AdminAnswer::Admitted { .. } => return Ok(()),
+            AdminAnswer::Unknown { operation_id } => {
+                return Err(unavailable(format!(
+                    "the outcome is unknown; `palisade op show {operation_id}` looks it up"
+                )));
+            }
+            AdminAnswer::Refused { reason, live, needed, missing, .. }
+                if live < needed && reason == "no_majority" =>
+            {
+                return Err(unavailable(format!(
+                    "the metadata majority is lost, so nothing was changed (voters: {live} live, \
+                     {needed} needed; missing: {})",
+                    missing.join(", ")
+                )));
+            }
+            AdminAnswer::Refused { reason, message, .. } => match code_of(&reason) {
+                ErrorCode::REQUEST_TIMED_OUT if cluster.now() < deadline => {
+                    sleep(RETRY_PAUSE).await
+                }
+                code => return Err(code.because(message)),
+            },
+        }
+    }
+}
+
+fn code_of(reason: &str) -> ErrorCode {
+    match reason {
+        "no_majority" | "no_leader" | "busy" | "stopping" | "change_under_way" => {
+            ErrorCode::REQUEST_TIMED_OUT
+        }
+        "stream_exists" => ErrorCode::TOPIC_ALREADY_EXISTS,
+        "stream_not_found" => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        "bad_name" => ErrorCode::INVALID_TOPIC_EXCEPTION,
+        "bad_partition_count" | "partitions_only_grow" => ErrorCode::INVALID_PARTITIONS,
+        "too_few_nodes" | "replicas_not_served" => ErrorCode::INVALID_REPLICATION_FACTOR,
+        "bad_replicas" | "node_not_found" => ErrorCode::INVALID_REPLICA_ASSIGNMENT,
+        "bad_ack_quorum" | "self_elect_not_allowed" | "out_of_bounds" => ErrorCode::INVALID_CONFIG,
+        _ => ErrorCode::POLICY_VIOLATION,
+    }
+}
+
+fn unavailable(reason: impl ToString) -> Failure {
+    ErrorCode::REQUEST_TIMED_OUT.because(reason)
+}
+
+fn unknown_topic(name: &str) -> Failure {
+    ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.because(format!("there is no topic {name:?}"))
+}

@@ -1,0 +1,189 @@
+//! Translates between Kafka's topic configs and a stream's settings and labels. No I/O.
+
+use std::collections::BTreeMap;
+
+use palisade_engine::{BATCH_BYTES_MAX, PartitionSettings, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
+use palisade_sidecar::StreamRoute;
+use palisade_sidecar::admin::StreamEntry;
+use palisade_sidecar::types::Policy;
+
+use crate::protocol::{ErrorCode, Failure};
+
+/// A config that a stream has no setting for is stored as a label with this prefix.
+const LABEL_PREFIX: &str = "kafka.";
+const BATCH_BYTES_LABEL: &str = "kafka.max.message.bytes";
+const TIMESTAMP_LABEL: &str = "kafka.message.timestamp.type";
+
+/// The largest batch. The engine's limit includes its own header.
+pub(crate) const MESSAGE_BYTES_MAX: usize = BATCH_BYTES_MAX - 1024;
+
+const VALUE_BYTES_MAX: usize = 64;
+
+const POLICIES: [(&str, Policy); 3] = [
+    ("fail-closed", Policy::FailClosed),
+    ("serve-settled", Policy::ServeSettled),
+    ("self-elect", Policy::SelfElect),
+];
+
+/// These tune parts of Kafka's storage that Palisade lacks. Tools set them routinely, so they are
+/// stored and reported. They have no effect.
+const WITHOUT_EFFECT: [&str; 14] = [
+    "compression.type",
+    "delete.retention.ms",
+    "file.delete.delay.ms",
+    "flush.messages",
+    "flush.ms",
+    "index.interval.bytes",
+    "max.compaction.lag.ms",
+    "message.downconversion.enable",
+    "min.cleanable.dirty.ratio",
+    "min.compaction.lag.ms",
+    "preallocate",
+    "segment.index.bytes",
+    "segment.jitter.ms",
+    "segment.ms",
+];
+
+/// The configs of one topic. As in a stream, 0 means no limit or the default.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct TopicConfig {
+    pub(super) policy: Policy,
+    pub(super) segment_bytes: u64,
+    pub(super) retention_bytes: u64,
+    pub(super) retention_ms: u64,
+    pub(super) ack_quorum_min: u8,
+    pub(super) labels: BTreeMap<String, String>,
+}
+
+impl Default for TopicConfig {
+    fn default() -> TopicConfig {
+        TopicConfig {
+            policy: Policy::ServeSettled,
+            segment_bytes: 0,
+            retention_bytes: 0,
+            retention_ms: 0,
+            ack_quorum_min: 1,
+            labels: BTreeMap::new(),
+        }
+    }
+}
+
+impl TopicConfig {
+    pub(super) fn of(entry: &StreamEntry, route: &StreamRoute) -> TopicConfig {
+        TopicConfig {
+            policy: entry.policy,
+            segment_bytes: entry.segment_bytes,
+            retention_bytes: entry.retention_bytes,
+            retention_ms: entry.retention_ms,
+            ack_quorum_min: entry.ack_quorum,
+            labels: own_labels(route),
+        }
+    }
+
+    /// Sets a config, or restores its default for `None`.
+    pub(super) fn set(&mut self, name: &str, value: Option<&str>) -> Result<(), Failure> {
+        let invalid = |rule: &str| ErrorCode::INVALID_CONFIG.because(format!("{name}: {rule}"));
+        let value = value.map(str::trim);
+        let number = |least: i64| {
+            let parse = |text: &str| text.parse().ok().filter(|number: &i64| *number >= least);
+            let refuse = || invalid(&format!("expected a number from {least} on"));
+            value.map(|text| parse(text).ok_or_else(refuse)).transpose()
+        };
+        // Kafka has -1 for no limit, so its 0 becomes the smallest limit.
+        let limit =
+            || Ok(number(-1)?.and_then(|it| u64::try_from(it).ok()).map_or(0, |it| it.max(1)));
+        let one_of = |allowed: &[&str], rule: &str| match value {
+            Some(value) if !allowed.contains(&value) => Err(invalid(rule)),
+            _ => Ok(()),
+        };
+        match name {
+            "retention.ms" => self.retention_ms = limit()?,
+            "retention.bytes" => self.retention_bytes = limit()?,
+            "segment.bytes" => {
+                let clamp = |it: i64| it.unsigned_abs().clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX);
+                self.segment_bytes = number(1)?.map_or(0, clamp);
+            }
+            "min.insync.replicas" => {
+                self.ack_quorum_min = number(1)?.map_or(1, |it| it.try_into().unwrap_or(u8::MAX));
+            }
+            "palisade.majority.policy" => {
+                let policy = POLICIES.iter().find(|it| it.0 == value.unwrap_or("serve-settled"));
+                let rule = "expected fail-closed, serve-settled or self-elect";
+                self.policy = policy.ok_or_else(|| invalid(rule))?.1;
+            }
+            "cleanup.policy" => one_of(&["delete"], "compacted topics are not supported")?,
+            "unclean.leader.election.enable" => {
+                one_of(&["false"], "only an operator can accept a loss of records")?;
+            }
+            "max.message.bytes" => {
+                let bytes = number(0)?.map(|it| it.unsigned_abs().min(MESSAGE_BYTES_MAX as u64));
+                self.set_label(name, bytes);
+            }
+            "message.timestamp.type" => {
+                one_of(&["CreateTime", "LogAppendTime"], "expected CreateTime or LogAppendTime")?;
+                self.set_label(name, value);
+            }
+            _ if !WITHOUT_EFFECT.contains(&name) => return Err(invalid("this is not supported")),
+            _ if value.is_some_and(|value| value.len() > VALUE_BYTES_MAX) => {
+                return Err(invalid("the value is too long"));
+            }
+            _ => self.set_label(name, value),
+        }
+        Ok(())
+    }
+
+    fn set_label(&mut self, name: &str, value: Option<impl ToString>) {
+        let key = format!("{LABEL_PREFIX}{name}");
+        match value {
+            Some(value) => self.labels.insert(key, value.to_string()),
+            None => self.labels.remove(&key),
+        };
+    }
+
+    /// Returns the value of each config that has an effect or was set.
+    pub(super) fn values(&self) -> BTreeMap<&str, String> {
+        let limit = |limit: u64| if limit == 0 { "-1".to_owned() } else { limit.to_string() };
+        let segment_bytes = match self.segment_bytes {
+            0 => PartitionSettings::default().segment_bytes,
+            bytes => bytes,
+        };
+        let policy = POLICIES.iter().filter(|it| it.1 == self.policy).map(|it| it.0).collect();
+        let mut values = BTreeMap::from([
+            ("cleanup.policy", "delete".to_owned()),
+            ("compression.type", "producer".to_owned()),
+            ("max.message.bytes", MESSAGE_BYTES_MAX.to_string()),
+            ("message.timestamp.type", "CreateTime".to_owned()),
+            ("min.insync.replicas", self.ack_quorum_min.to_string()),
+            ("palisade.majority.policy", policy),
+            ("retention.bytes", limit(self.retention_bytes)),
+            ("retention.ms", limit(self.retention_ms)),
+            ("segment.bytes", segment_bytes.to_string()),
+            ("unclean.leader.election.enable", "false".to_owned()),
+        ]);
+        values.extend(self.labels.iter().map(|(key, it)| (&key[LABEL_PREFIX.len()..], it.clone())));
+        values
+    }
+}
+
+/// Returns the labels of a stream that hold its Kafka configs.
+pub(super) fn own_labels(stream: &StreamRoute) -> BTreeMap<String, String> {
+    stream.labels.clone().into_iter().filter(|(key, _)| key.starts_with(LABEL_PREFIX)).collect()
+}
+
+/// The configs that Produce applies.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ProduceRules {
+    pub(crate) batch_bytes_max: usize,
+    pub(crate) sets_append_time: bool,
+}
+
+impl ProduceRules {
+    pub(crate) fn of(topic: Option<&StreamRoute>) -> ProduceRules {
+        let label = |key| topic?.labels.get(key);
+        let bytes_max = label(BATCH_BYTES_LABEL).and_then(|bytes| bytes.parse().ok());
+        ProduceRules {
+            batch_bytes_max: bytes_max.unwrap_or(MESSAGE_BYTES_MAX),
+            sets_append_time: label(TIMESTAMP_LABEL).is_some_and(|it| it == "LogAppendTime"),
+        }
+    }
+}

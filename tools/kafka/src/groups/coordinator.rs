@@ -1,0 +1,186 @@
+//! The group coordinators of this broker: one task for each partition of the coordinators' stream
+//! that it owns. A task applies calls to its groups one at a time, and stores before it responds.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use palisade_engine::keyed::StateError;
+use palisade_engine::{OwnershipEvent, Partition};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
+use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+
+use super::group::Group;
+use super::name::GroupName;
+use super::store::Store;
+use crate::cluster::{COORDINATOR_STREAM, Cluster};
+use crate::protocol::ErrorCode;
+
+/// The partitions of the coordinators' stream. Adding more does not move any group.
+pub(super) const PARTITIONS: u32 = 8;
+
+/// The most groups in one partition.
+const GROUPS_MAX: usize = 20_000;
+const CALLS_QUEUED_MAX: usize = 1_024;
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+const TICK: Duration = Duration::from_millis(100);
+
+type Work = Box<dyn FnOnce(&mut Group, Duration) + Send>;
+
+enum Call {
+    Group(GroupName, Work),
+    /// Lists the groups with their protocol types.
+    List(oneshot::Sender<Vec<(GroupName, String)>>),
+}
+
+type Inboxes = HashMap<u32, mpsc::Sender<Call>>;
+
+#[derive(Debug, Default)]
+pub(super) struct Coordinators(Mutex<Inboxes>);
+
+impl Coordinators {
+    /// Runs `work` on a group, and returns once its changes are stored.
+    pub(super) async fn call<T: Send + 'static>(
+        &self,
+        name: &GroupName,
+        work: impl FnOnce(&mut Group, Duration) -> Result<T, ErrorCode> + Send + 'static,
+    ) -> Result<T, ErrorCode> {
+        let call = |sender| {
+            let work = move |group: &mut Group, now| {
+                let result = work(group, now);
+                group.effects.respond(Some(sender), result);
+            };
+            Call::Group(name.clone(), Box::new(work))
+        };
+        self.send(name.partition(PARTITIONS), call).await?
+    }
+
+    pub(super) fn partitions(&self) -> Vec<u32> {
+        self.inboxes().keys().copied().collect()
+    }
+
+    pub(super) async fn list(&self, partition: u32) -> Result<Vec<(GroupName, String)>, ErrorCode> {
+        self.send(partition, Call::List).await
+    }
+
+    async fn send<T>(
+        &self,
+        partition: u32,
+        call: impl FnOnce(oneshot::Sender<T>) -> Call,
+    ) -> Result<T, ErrorCode> {
+        let (inbox, (sender, receiver)) =
+            (self.inboxes().get(&partition).cloned(), oneshot::channel());
+        let call = call(sender);
+        let calling = async {
+            inbox?.send(call).await.ok()?;
+            receiver.await.ok()
+        };
+        timeout(CALL_TIMEOUT, calling).await.ok().flatten().ok_or(ErrorCode::NOT_COORDINATOR)
+    }
+
+    fn inboxes(&self) -> MutexGuard<'_, Inboxes> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Follows the node's ownerships until its engine closes.
+    pub(super) async fn run(self: Arc<Self>, cluster: Arc<Cluster>) {
+        let (mut events, mut tasks) = (cluster.engine.ownership_events(), JoinSet::new());
+        let mut running = HashMap::new();
+        while let Some(event) = events.next().await {
+            match event {
+                OwnershipEvent::Gained { partition: id, .. } => {
+                    let is_ours = |it: &Partition| it.name().stream.as_str() == COORDINATOR_STREAM;
+                    if let Some(partition) = cluster.engine.partition(&id).filter(is_ours) {
+                        let (inbox, calls) = mpsc::channel(CALLS_QUEUED_MAX);
+                        self.inboxes().insert(id.index.0, inbox);
+                        running
+                            .insert(id, tasks.spawn(coordinate(cluster.clone(), partition, calls)));
+                    }
+                }
+                OwnershipEvent::Lost { partition: id, .. } => {
+                    // The members that wait for this task are told to find the new coordinator.
+                    if let Some(task) = running.remove(&id) {
+                        self.inboxes().remove(&id.index.0);
+                        task.abort();
+                    }
+                }
+                _ => {}
+            }
+            while tasks.try_join_next().is_some() {}
+        }
+    }
+}
+
+async fn coordinate(cluster: Arc<Cluster>, partition: Partition, mut calls: mpsc::Receiver<Call>) {
+    let mut pause = TICK;
+    while let Err(error) = serve(&cluster, &partition, &mut calls).await {
+        if !matches!(error, StateError::InUse | StateError::NotOwner | StateError::Closed) {
+            tracing::warn!(partition = %partition.name(), %error, "cannot coordinate groups");
+        }
+        sleep(pause).await;
+        pause = CALL_TIMEOUT.min(2 * pause);
+    }
+}
+
+async fn serve(
+    cluster: &Cluster,
+    partition: &Partition,
+    calls: &mut mpsc::Receiver<Call>,
+) -> Result<(), StateError> {
+    let (mut store, stored) = Store::open(partition.clone()).await?;
+    let group = |stored| Group::new(stored, cluster.config.initial_rebalance_delay, cluster.now());
+    let mut groups: HashMap<_, _> =
+        stored.into_iter().map(|(name, it)| (name, group(Some(it)))).collect();
+    let mut ticks = interval(TICK);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        let call = tokio::select! {
+            call = calls.recv() => call,
+            _ = ticks.tick(), if !groups.is_empty() => {
+                let now = cluster.now();
+                for (name, group) in &mut groups {
+                    group.tick(now);
+                    apply_effects(&mut store, name, group).await?;
+                }
+                groups.retain(|_, group| group.exists());
+                continue;
+            }
+        };
+        match call {
+            None => return Ok(()),
+            Some(Call::List(sender)) => {
+                let list =
+                    groups.iter().map(|(name, it)| (name.clone(), it.protocol_type().into()));
+                drop(sender.send(list.collect()));
+            }
+            Some(Call::Group(name, _))
+                if groups.len() >= GROUPS_MAX && !groups.contains_key(&name) =>
+            {
+                tracing::warn!(
+                    ?name,
+                    "the coordinator refuses a group: it has {GROUPS_MAX} already"
+                );
+            }
+            Some(Call::Group(name, work)) => {
+                let mut called = groups.remove(&name).unwrap_or_else(|| group(None));
+                work(&mut called, cluster.now());
+                apply_effects(&mut store, &name, &mut called).await?;
+                groups.extend(called.exists().then_some((name, called)));
+            }
+        }
+    }
+}
+
+async fn apply_effects(
+    store: &mut Store,
+    name: &GroupName,
+    group: &mut Group,
+) -> Result<(), StateError> {
+    let effects = std::mem::take(&mut group.effects);
+    if effects.must_store {
+        store.put(name, group.stored()).await?;
+    }
+    effects.responses.into_iter().for_each(|respond| respond());
+    Ok(())
+}

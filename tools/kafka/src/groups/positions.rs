@@ -1,0 +1,135 @@
+//! Committed offsets. They are the positions of Palisade's own groups, which are stored beside each
+//! topic with its replicas and its policy.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use futures_util::stream::{self, StreamExt, TryStreamExt};
+use palisade_sidecar::client::{ClientError, DataClient, DataError, GroupClient, StoredOffset};
+use palisade_sidecar::types::GROUPS_SUFFIX;
+use palisade_sidecar::{RoutingTable, StreamRoute};
+
+use super::name::GroupName;
+use crate::admin::VISIBLE_WAIT;
+use crate::cluster::{Cluster, is_topic, topic};
+use crate::protocol::ErrorCode;
+
+/// The most topics that one request works on at a time.
+pub(super) const TOPICS_AT_ONCE: usize = 32;
+
+/// The committed offsets of one group in one topic, by partition.
+pub(super) type Offsets = BTreeMap<u32, StoredOffset>;
+
+#[derive(Debug)]
+pub(super) struct Positions {
+    cluster: Arc<Cluster>,
+    /// A client, and the id of each topic that it was used for.
+    client: Mutex<(DataClient, HashMap<String, u128>)>,
+}
+
+fn has_storage(table: &RoutingTable, topic: &str) -> bool {
+    table.stream(&format!("{topic}{GROUPS_SUFFIX}")).is_some()
+}
+
+impl Positions {
+    pub(super) fn new(cluster: Arc<Cluster>) -> Positions {
+        Positions { client: Mutex::new((cluster.new_data_client(), HashMap::new())), cluster }
+    }
+
+    fn client(&self, topic: &StreamRoute) -> GroupClient {
+        let (client, ids) = &mut *self.client.lock().unwrap_or_else(PoisonError::into_inner);
+        // A client refuses a stream that was deleted and created again.
+        if ids.get(&topic.name).is_some_and(|id| *id != topic.id) {
+            (*client, *ids) = (self.cluster.new_data_client(), HashMap::new());
+        }
+        ids.insert(topic.name.clone(), topic.id);
+        GroupClient::new(client.clone(), &topic.name)
+    }
+
+    /// Creates the storage of a topic's offsets, unless it exists. This needs the majority.
+    pub(super) async fn prepare(&self, topic: &StreamRoute) -> Result<(), ClientError> {
+        if !has_storage(&self.cluster.table(), &topic.name) {
+            self.client(topic).create_storage().await?;
+            self.cluster.table_where(VISIBLE_WAIT, |table| has_storage(table, &topic.name)).await;
+        }
+        Ok(())
+    }
+
+    /// Sets offsets in one topic atomically. `None` deletes one.
+    pub(super) async fn store(
+        &self,
+        group: &GroupName,
+        topic: &StreamRoute,
+        offsets: Vec<(u32, Option<StoredOffset>)>,
+    ) -> Result<(), ErrorCode> {
+        let storing = async {
+            self.prepare(topic).await?;
+            self.client(topic).store(group.as_str(), offsets).await
+        };
+        storing.await.map_err(|error| match error {
+            ClientError::Data(DataError::Invalid { .. }) => {
+                failed(&error, ErrorCode::INVALID_COMMIT_OFFSET_SIZE)
+            }
+            // Clients retry a commit reliably only after this code.
+            error => failed(&error, ErrorCode::NOT_COORDINATOR),
+        })
+    }
+
+    /// Returns a group's offsets in those of the topics in which it has any.
+    pub(super) async fn load(
+        &self,
+        group: &GroupName,
+        topics: Vec<String>,
+    ) -> Result<BTreeMap<String, Offsets>, ErrorCode> {
+        let load = |client: GroupClient| async move { client.load(group.as_str()).await };
+        let mut all = self.for_each(topics, load).await?;
+        all.retain(|_, offsets| !offsets.is_empty());
+        Ok(all)
+    }
+
+    /// Returns the groups that have offsets in any topic.
+    pub(super) async fn groups(&self) -> Result<BTreeSet<GroupName>, ErrorCode> {
+        let list = |client: GroupClient| async move { client.positions(None).await };
+        let all = self.for_each(self.all_topics(), list).await?;
+        Ok(all.into_values().flatten().map(|it| GroupName::from_stored(it.group)).collect())
+    }
+
+    /// Deletes a group's offsets in all topics, and returns whether it had any.
+    pub(super) async fn delete(&self, group: &GroupName) -> Result<bool, ErrorCode> {
+        let delete = |client: GroupClient| async move {
+            match client.delete(group.as_str()).await {
+                Err(ClientError::Data(DataError::UnknownGroup)) => Ok(false),
+                deleted => deleted.map(|()| true),
+            }
+        };
+        Ok(self.for_each(self.all_topics(), delete).await?.into_values().any(|had| had))
+    }
+
+    pub(super) fn all_topics(&self) -> Vec<String> {
+        let table = self.cluster.table();
+        table.streams().filter(|stream| is_topic(stream)).map(|it| it.name.clone()).collect()
+    }
+
+    /// Calls `work` for each of the topics that stores offsets.
+    async fn for_each<T, F: Future<Output = Result<T, ClientError>>>(
+        &self,
+        topics: Vec<String>,
+        work: impl Fn(GroupClient) -> F,
+    ) -> Result<BTreeMap<String, T>, ErrorCode> {
+        let (table, mut calls) = (self.cluster.table(), Vec::new());
+        for name in topics {
+            if let Some(topic) = topic(&table, &name).filter(|_| has_storage(&table, &name)) {
+                let call = work(self.client(topic));
+                calls.push(async move { Ok((name, call.await?)) });
+            }
+        }
+        let results = stream::iter(calls).buffer_unordered(TOPICS_AT_ONCE).try_collect().await;
+        results.map_err(|error| failed(&error, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS))
+    }
+}
+
+fn failed(error: &ClientError, code: ErrorCode) -> ErrorCode {
+    // Every consumer retries during an outage, which the cluster's status reports already.
+    tracing::info!(%error, "the committed offsets of a topic are unavailable");
+    code
+}

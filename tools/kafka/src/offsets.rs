@@ -1,0 +1,163 @@
+//! The requests about a partition's offsets: ListOffsets, OffsetForLeaderEpoch and DeleteRecords.
+
+use palisade_engine::error::ChangeError;
+use palisade_engine::{Offset, Partition, StoredBatch, WallTime};
+use palisade_kafka_records::Batch;
+
+use crate::cluster::{Cluster, topic};
+use crate::control::Control;
+use crate::protocol::{
+    DeleteRecordsRequest, DeleteRecordsResponse, EpochEndOffset, EpochPartition, EpochTopic,
+    EpochTopicResult, ErrorCode, ListOffsetsRequest, ListOffsetsResponse, ListedOffset,
+    ListedTopic, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, TrimmedPartition,
+    TrimmedTopic,
+};
+use crate::stored::{as_kafka, read_failed};
+
+const LATEST: i64 = -1;
+const EARLIEST: i64 = -2;
+
+/// An offset, and the timestamp of its record or -1.
+type Found = (i64, i64);
+
+pub(crate) async fn list(
+    cluster: &Cluster,
+    control: &Control,
+    request: ListOffsetsRequest,
+) -> ListOffsetsResponse {
+    let (table, mut topics) = (cluster.table(), Vec::new());
+    for asked in request.topics {
+        let mut partitions = Vec::new();
+        for wanted in asked.partitions {
+            let partition_index = wanted.partition_index;
+            let found = match cluster.served(topic(&table, &asked.name), partition_index) {
+                Ok((partition, _)) => find(control, &partition, wanted.timestamp).await,
+                Err(code) => Err(code),
+            };
+            let (error_code, (offset, timestamp)) =
+                (ErrorCode::of(&found), found.unwrap_or((-1, -1)));
+            let listed = ListedOffset { partition_index, error_code, ..Default::default() };
+            partitions.push(ListedOffset { offset, timestamp, ..listed });
+        }
+        topics.push(ListedTopic { name: asked.name, partitions });
+    }
+    ListOffsetsResponse { topics, ..Default::default() }
+}
+
+async fn find(
+    control: &Control,
+    partition: &Partition,
+    timestamp: i64,
+) -> Result<Found, ErrorCode> {
+    let time = match (timestamp, u64::try_from(timestamp)) {
+        (LATEST, _) => return Ok((partition.watermarks().committed.0.cast_signed(), -1)),
+        (EARLIEST, _) => return Ok((partition.watermarks().log_start.0.cast_signed(), -1)),
+        (_, Ok(millis)) => WallTime(millis.saturating_mul(1000)),
+        (_, Err(_)) => return Err(ErrorCode::UNSUPPORTED_VERSION),
+    };
+    let mut found = None;
+    // The engine finds the batch. If the matching records of that one were trimmed, read on.
+    if let Some(from) = partition.offset_at_timestamp(time).await.map_err(read_failed)? {
+        let mut reader = partition.reader(from);
+        while found.is_none()
+            && let Some(batch) = reader.next().await
+        {
+            found = first_in(control, batch.map_err(read_failed)?, from, timestamp).await?;
+        }
+    }
+    // Records from Palisade's own clients may have no other time than that of their append.
+    let from = partition.offset_at(time).await.map_err(read_failed)?;
+    if found.is_none_or(|(offset, _)| from.0.cast_signed() < offset)
+        && let Some(batch) = partition.reader(from).next().await
+    {
+        let earlier = first_in(control, batch.map_err(read_failed)?, from, timestamp).await?;
+        found = found.into_iter().chain(earlier).min();
+    }
+    Ok(found.unwrap_or((-1, -1)))
+}
+
+/// Returns a batch's first record at or after `from` whose timestamp is at least `timestamp`.
+async fn first_in(
+    control: &Control,
+    stored: StoredBatch,
+    from: Offset,
+    timestamp: i64,
+) -> Result<Option<Found>, ErrorCode> {
+    let search = move || {
+        let bytes = as_kafka(&stored)?;
+        let body = Batch::parse(&bytes).and_then(|batch| batch.body());
+        let body = body.or(Err(ErrorCode::CORRUPT_MESSAGE))?;
+        for (record, offset) in body.records().zip(stored.base_offset().0..) {
+            let found = record.or(Err(ErrorCode::CORRUPT_MESSAGE))?.timestamp;
+            if offset >= from.0 && found >= timestamp {
+                return Ok(Some((offset.cast_signed(), found)));
+            }
+        }
+        Ok(None)
+    };
+    control.decompress(search).await.unwrap_or(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER))
+}
+
+/// Clients never learn a leader epoch from this broker, and never see a record that could be
+/// truncated. Whichever epoch they name therefore reaches to the end of the log.
+pub(crate) fn epoch_ends(
+    cluster: &Cluster,
+    request: OffsetForLeaderEpochRequest,
+) -> OffsetForLeaderEpochResponse {
+    let table = cluster.table();
+    let answer = |asked: EpochTopic| {
+        let end = |&EpochPartition { partition, leader_epoch, .. }: &EpochPartition| {
+            let served = cluster.served(topic(&table, &asked.topic), partition);
+            let end = served.map(|(it, _)| it.watermarks().log_end.0.cast_signed());
+            let (error_code, end_offset) = (ErrorCode::of(&end), end.unwrap_or(-1));
+            EpochEndOffset { error_code, partition, leader_epoch, end_offset }
+        };
+        EpochTopicResult {
+            partitions: asked.partitions.iter().map(end).collect(),
+            topic: asked.topic,
+        }
+    };
+    let topics = request.topics.into_iter().map(answer).collect();
+    OffsetForLeaderEpochResponse { topics, ..Default::default() }
+}
+
+pub(crate) async fn delete_records(
+    cluster: &Cluster,
+    request: DeleteRecordsRequest,
+) -> DeleteRecordsResponse {
+    let (table, mut topics) = (cluster.table(), Vec::new());
+    for asked in request.topics {
+        let mut partitions = Vec::new();
+        for wanted in asked.partitions {
+            let partition_index = wanted.partition_index;
+            let start = match cluster.served(topic(&table, &asked.name), partition_index) {
+                Ok((partition, _)) => trim(&partition, wanted.offset).await,
+                Err(code) => Err(code),
+            };
+            let (error_code, low_watermark) = (ErrorCode::of(&start), start.unwrap_or(-1));
+            partitions.push(TrimmedPartition { partition_index, low_watermark, error_code });
+        }
+        topics.push(TrimmedTopic { name: asked.name, partitions });
+    }
+    DeleteRecordsResponse { topics, ..Default::default() }
+}
+
+async fn trim(partition: &Partition, offset: i64) -> Result<i64, ErrorCode> {
+    let to = match offset {
+        LATEST => partition.watermarks().committed,
+        _ => Offset(u64::try_from(offset).or(Err(ErrorCode::OFFSET_OUT_OF_RANGE))?),
+    };
+    match partition.trim(to).await {
+        Ok(start) => Ok(start.0.cast_signed()),
+        Err(ChangeError::OutOfRange { .. }) => Err(ErrorCode::OFFSET_OUT_OF_RANGE),
+        Err(
+            error @ (ChangeError::DiskFull { .. }
+            | ChangeError::TooFewFiles { .. }
+            | ChangeError::Stopped { .. }),
+        ) => {
+            tracing::warn!(%error, "cannot delete records for a Kafka client");
+            Err(ErrorCode::KAFKA_STORAGE_ERROR)
+        }
+        Err(_) => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+    }
+}

@@ -1,0 +1,267 @@
+//! One client connection: reads requests, and sends their responses in the same order.
+//!
+//! Produce requests are pipelined. Any other request runs alone, as all do in Kafka. A request that
+//! cannot be decoded closes the connection, because its response has no known format.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::{Buf, Bytes, BytesMut};
+use futures_util::FutureExt;
+use futures_util::future::LocalBoxFuture;
+use palisade_engine::ShardIndex;
+use palisade_engine::io::ByteStream;
+use palisade_engine::io::transport::{Connection, TransportError};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit, mpsc};
+
+use super::produce::Writers;
+use super::shard::{FetchedBytes, Shard};
+use super::{Arrival, fetch};
+use crate::protocol::{Api, DecodeError, Decoder, RequestHeader};
+
+/// The largest request.
+const REQUEST_BYTES_MAX: usize = 32 << 20;
+
+/// A larger request counts against the shard's budget, once this much of it has arrived.
+const SMALL_REQUEST_BYTES_MAX: usize = 4 << 10;
+
+/// The most Produce requests in flight on one connection.
+const IN_FLIGHT_MAX: u32 = 64;
+
+/// How long the transfer of a large request or of a response may take.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How long a connection that is closing still sends responses.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A connection moves after this many requests in a row for the partitions of one other shard.
+const MOVE_AFTER_REQUESTS: u32 = 8;
+
+#[derive(Debug, thiserror::Error)]
+enum Closed {
+    #[error("the connection has ended")]
+    Ended,
+    #[error(transparent)]
+    Transport(#[from] TransportError),
+    #[error(transparent)]
+    Decode(#[from] DecodeError),
+    #[error("a request has {0} bytes; at most {REQUEST_BYTES_MAX} are allowed")]
+    TooLarge(usize),
+    #[error("version {version} of API {key} is not served")]
+    Unsupported { key: i16, version: i16 },
+    #[error("the client is too slow")]
+    Timeout,
+    /// Only this tells such a producer to look for the new leader.
+    #[error("a Produce request without acknowledgements has failed")]
+    ProduceFailed,
+}
+
+/// A response, with the budgets that it holds until it is sent.
+struct Response<'a> {
+    parts: Vec<Bytes>,
+    _fetched: Option<FetchedBytes<'a>>,
+    _turn: SemaphorePermit<'a>,
+}
+
+type Pending<'a> = LocalBoxFuture<'a, Result<Response<'a>, Closed>>;
+
+/// The state of a connection, which moves with it from shard to shard.
+pub(super) struct Session {
+    writers: Writers,
+    unread: Bytes,
+    /// The shard that the last requests were for, and their number.
+    streak: (ShardIndex, u32),
+    _slot: OwnedSemaphorePermit,
+}
+
+impl Session {
+    pub(super) fn new(slot: OwnedSemaphorePermit) -> Session {
+        let (writers, unread) = (Writers::default(), Bytes::new());
+        Session { writers, unread, streak: (ShardIndex(0), 0), _slot: slot }
+    }
+
+    pub(super) async fn serve(mut self: Box<Self>, shard: Rc<Shard>, connection: impl Connection) {
+        let closed = loop {
+            if let Err(closed) = self.serve_here(&shard, &connection).await {
+                break closed;
+            }
+            let (target, _) = std::mem::replace(&mut self.streak, (shard.index, 0));
+            if let Some(detached) = connection.detach() {
+                // If that shard has ended, this closes the socket.
+                return drop(
+                    shard.port.inboxes[target.0].send(Arrival::Connection(detached, self)),
+                );
+            }
+        };
+        match closed {
+            Closed::Ended => {}
+            reason => tracing::info!(peer = %connection.peer(), %reason, "closed a connection"),
+        }
+        connection.close();
+    }
+
+    /// Serves requests until the connection should move, and all of them are answered.
+    async fn serve_here(
+        &mut self,
+        shard: &Shard,
+        connection: &impl Connection,
+    ) -> Result<(), Closed> {
+        let turns = Semaphore::new(IN_FLIGHT_MAX as usize);
+        let (queue, queued) = mpsc::unbounded_channel();
+        let mut sending = std::pin::pin!(send_in_order(shard, connection, queued));
+        let receiving = shard.until_stop(self.receive(shard, connection, &turns, queue));
+        let received = tokio::select! {
+            biased;
+            received = receiving => received.unwrap_or(Err(Closed::Ended)),
+            Err(closed) = &mut sending => return Err(closed),
+        };
+        match received {
+            Ok(()) => sending.await,
+            Err(_) => shard.within(DRAIN_TIMEOUT, sending).await.unwrap_or(Ok(())).and(received),
+        }
+    }
+
+    async fn receive<'a>(
+        &mut self,
+        shard: &'a Shard,
+        connection: &impl Connection,
+        turns: &'a Semaphore,
+        queue: mpsc::UnboundedSender<Pending<'a>>,
+    ) -> Result<(), Closed> {
+        let mut stream = ByteStream::resume(connection.clone(), std::mem::take(&mut self.unread));
+        while self.streak.0 == shard.index || self.streak.1 < MOVE_AFTER_REQUESTS {
+            let mut turn = turns.acquire().await.or(Err(Closed::Ended))?;
+            let (frame, budget) = read_frame(shard, &mut stream).await?;
+            let mut body = Decoder::new(frame, 0);
+            let header: RequestHeader = body.read()?;
+            body.version = header.api_version;
+            if header.api() != Some(Api::Produce) {
+                turn.merge(turns.acquire_many(IN_FLIGHT_MAX - 1).await.or(Err(Closed::Ended))?);
+            }
+            let pending = self.start(shard, connection, (header, body), turn, budget).await?;
+            queue.send(pending).or(Err(Closed::Ended))?;
+        }
+        self.unread = stream.read_exact(stream.buffered_bytes()).await?.unwrap_or_default();
+        Ok(())
+    }
+
+    /// Starts a request. When this returns, the order of its appends is fixed.
+    async fn start<'a>(
+        &mut self,
+        shard: &'a Shard,
+        connection: &impl Connection,
+        (header, mut body): (RequestHeader, Decoder),
+        turn: SemaphorePermit<'a>,
+        budget: Option<SemaphorePermit<'a>>,
+    ) -> Result<Pending<'a>, Closed> {
+        let respond = move |parts, fetched| {
+            drop(budget);
+            Ok(Response { parts, _fetched: fetched, _turn: turn })
+        };
+        let (key, version) = (header.api_key, header.api_version);
+        Ok(match header.api() {
+            Some(Api::Produce) => {
+                let produce = self.writers.start(shard, body.read()?, version).await;
+                self.note_shard(produce.only_shard());
+                Box::pin(async move {
+                    match produce.finish(shard).await.ok_or(Closed::ProduceFailed)? {
+                        Some(response) => respond(header.respond(&response), None),
+                        None => respond(Vec::new(), None),
+                    }
+                })
+            }
+            Some(Api::Fetch) => {
+                let fetch = fetch::Fetch::new(shard, body.read()?, version);
+                self.note_shard(fetch.only_shard());
+                Box::pin(async move {
+                    let (response, fetched) = fetch.run().await;
+                    respond(header.respond(&response), Some(fetched))
+                })
+            }
+            _ if key == Api::ApiVersions as i16 => {
+                Box::pin(async move { respond(header.respond_with_versions(), None) })
+            }
+            Some(api) => {
+                let (control, peer) = (shard.port.control.clone(), connection.peer().ip());
+                Box::pin(async move {
+                    respond(
+                        control.answer(api, header, body, peer).await.ok_or(Closed::Ended)??,
+                        None,
+                    )
+                })
+            }
+            None => return Err(Closed::Unsupported { key, version }),
+        })
+    }
+
+    fn note_shard(&mut self, shard: Option<ShardIndex>) {
+        self.streak = match (shard, self.streak) {
+            (Some(shard), (last, count)) if shard == last => (last, count.saturating_add(1)),
+            (Some(shard), _) => (shard, 1),
+            (None, (last, _)) => (last, 0),
+        };
+    }
+}
+
+/// Returns the shard of some partitions, if they all have the same.
+pub(super) fn only_shard(mut shards: impl Iterator<Item = ShardIndex>) -> Option<ShardIndex> {
+    shards.next().filter(|first| shards.all(|shard| shard == *first))
+}
+
+async fn read_frame<'a>(
+    shard: &'a Shard,
+    stream: &mut ByteStream<impl Connection>,
+) -> Result<(Bytes, Option<SemaphorePermit<'a>>), Closed> {
+    let length = stream.read_exact(size_of::<u32>()).await?.ok_or(Closed::Ended)?.get_u32();
+    let bytes = length as usize;
+    if bytes > REQUEST_BYTES_MAX {
+        return Err(Closed::TooLarge(bytes));
+    }
+    if bytes <= SMALL_REQUEST_BYTES_MAX {
+        return Ok((stream.read_exact(bytes).await?.ok_or(Closed::Ended)?, None));
+    }
+    let is_buffered = bytes <= stream.buffered_bytes();
+    let head = stream.read_exact(if is_buffered { bytes } else { SMALL_REQUEST_BYTES_MAX }).await?;
+    let head = head.ok_or(Closed::Ended)?;
+    let budget = shard.request_budget.acquire_many(length).await.ok();
+    if is_buffered {
+        return Ok((head, budget));
+    }
+    // The rest goes from the socket straight into the frame.
+    let mut frame = BytesMut::zeroed(bytes);
+    let rest = stream.read_into(frame.split_off(head.len()));
+    frame.copy_from_slice(&head);
+    frame.unsplit(shard.within(TRANSFER_TIMEOUT, rest).await.ok_or(Closed::Timeout)??);
+    Ok((frame.freeze(), budget))
+}
+
+/// Sends the responses in the order of their requests. Those that are ready share a write.
+async fn send_in_order(
+    shard: &Shard,
+    connection: &impl Connection,
+    mut queued: mpsc::UnboundedReceiver<Pending<'_>>,
+) -> Result<(), Closed> {
+    let mut next = queued.recv().await;
+    while let Some(first) = next.take() {
+        let mut ready = vec![first.await?];
+        while next.is_none()
+            && let Ok(mut pending) = queued.try_recv()
+        {
+            match (&mut pending).now_or_never() {
+                Some(response) => ready.push(response?),
+                None => next = Some(pending),
+            }
+        }
+        let mut parts: Vec<_> = ready.iter_mut().flat_map(|it| it.parts.drain(..)).collect();
+        if ready.len() > 1 {
+            parts = vec![parts.concat().into()];
+        }
+        let sending = connection.send_bytes(parts);
+        shard.within(TRANSFER_TIMEOUT, sending).await.ok_or(Closed::Timeout)??;
+        drop(ready);
+        if next.is_none() {
+            next = queued.recv().await;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,293 @@
+//! Produce: validates each batch, and appends it as it has arrived.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use palisade_engine::error::AppendError;
+use palisade_engine::{
+    Append, AppendOptions, Appender, Durability, Partition, Producer, RecordBatch, Sequences,
+    ShardIndex, WallTime,
+};
+use palisade_kafka_records::{Batch, BatchError, Compression, set_append_time};
+use palisade_sidecar::StreamRoute;
+
+use super::connection::only_shard;
+use super::shard::Shard;
+use crate::admin::topic_config::ProduceRules;
+use crate::cluster::{millis, topic};
+use crate::protocol::{
+    ErrorCode, Failure, PartitionProduceData, PartitionProduceResponse, ProduceRequest,
+    ProduceResponse, TopicProduceResponse,
+};
+
+/// The first version that carries batches of format 2, and the first that allows zstd.
+const FORMAT_2_SINCE: i16 = 3;
+const ZSTD_SINCE: i16 = 7;
+
+const TIMEOUT_MIN: Duration = Duration::from_millis(100);
+
+/// How long after a producer's first batch the others may still have been sent behind it.
+const PIPELINE_TIME: Duration = Duration::from_secs(1);
+
+/// The ordered writers of one connection, by topic and partition.
+#[derive(Default)]
+pub(super) struct Writers(HashMap<(String, i32), Writer>);
+
+#[derive(Default)]
+struct Writer {
+    appender: Option<(Partition, Appender)>,
+    /// The producer that has last sent sequence number 0, and the time.
+    first_batch: Option<(u64, Duration)>,
+}
+
+/// What a request asks of each of its appends.
+#[derive(Clone, Copy)]
+struct Terms {
+    version: i16,
+    acks: i16,
+    timeout: Duration,
+}
+
+/// A batch that is ready to be appended.
+struct Checked {
+    batch: RecordBatch,
+    options: AppendOptions,
+    log_append_time_ms: i64,
+}
+
+struct Submitted {
+    partition: Partition,
+    append: Append,
+    log_append_time_ms: i64,
+}
+
+type TopicAppends = (String, Vec<(i32, Result<Submitted, Failure>)>);
+
+/// A request whose appends are in flight.
+pub(super) struct Produce {
+    terms: Terms,
+    topics: Vec<TopicAppends>,
+}
+
+impl Writers {
+    pub(super) async fn start(
+        &mut self,
+        shard: &Shard,
+        request: ProduceRequest,
+        version: i16,
+    ) -> Produce {
+        let timeout = millis(request.timeout_ms).max(TIMEOUT_MIN);
+        let terms = Terms { version, acks: request.acks, timeout };
+        let (cluster, mut topics) = (&shard.port.cluster, Vec::new());
+        let table = cluster.table();
+        for data in request.topic_data {
+            let (stream, mut appends) = (topic(&table, &data.name), Vec::new());
+            for PartitionProduceData { index, mut records } in data.partition_data {
+                let submitting = async {
+                    let checked =
+                        check(shard, stream, records.0.pop().unwrap_or_default(), terms).await?;
+                    let writer = self.writer(data.name.clone(), index, cluster.now());
+                    let served = cluster.served(stream, index).map(|(partition, _)| partition);
+                    shard
+                        .within(timeout, writer.submit(served, checked, cluster.now()))
+                        .await
+                        .unwrap_or_else(|| Err(timed_out()))
+                };
+                appends.push((index, submitting.await));
+            }
+            topics.push((data.name, appends));
+        }
+        Produce { terms, topics }
+    }
+
+    fn writer(&mut self, topic: String, index: i32, now: Duration) -> &mut Writer {
+        if self.0.len() == self.0.capacity() {
+            let is_open = |(partition, _): &(Partition, _)| !partition.is_closed();
+            self.0.retain(|_, it| {
+                it.appender.as_ref().is_some_and(is_open) || it.opener(now).is_some()
+            });
+        }
+        self.0.entry((topic, index)).or_default()
+    }
+}
+
+impl Writer {
+    /// Returns the producer whose first batch was sent a moment ago.
+    fn opener(&self, now: Duration) -> Option<u64> {
+        self.first_batch.filter(|(_, at)| now < *at + PIPELINE_TIME).map(|(producer, _)| producer)
+    }
+
+    async fn submit(
+        &mut self,
+        served: Result<Partition, ErrorCode>,
+        Checked { batch, options, log_append_time_ms }: Checked,
+        now: Duration,
+    ) -> Result<Submitted, Failure> {
+        let Producer { id, sequence, .. } = options.producer;
+        if id != 0 && sequence == 0 {
+            self.first_batch = Some((id, now));
+        }
+        let previous = self.appender.take();
+        let partition =
+            served.map_err(|code| code.because("this broker does not lead such a partition"))?;
+        if let Some((_, mut appender)) = previous.filter(|(it, _)| it.id() == partition.id())
+            && let Ok(append) = appender.append(batch.clone(), options).await
+        {
+            self.appender = Some((partition.clone(), appender));
+            return Ok(Submitted { partition, append, log_append_time_ms });
+        }
+        // The log lets an unknown producer start at any sequence number. If its first batch has
+        // failed, the batches behind it must fail too, or the retry would count as out of order.
+        if sequence != 0 && self.opener(now) == Some(id) {
+            return Err(append_failed(AppendError::EarlierFailed));
+        }
+        let mut appender = partition.clone().with_sequences(Sequences::CountRecords).appender();
+        let append = appender.append(batch, options).await.map_err(append_failed)?;
+        self.appender = Some((partition.clone(), appender));
+        Ok(Submitted { partition, append, log_append_time_ms })
+    }
+}
+
+async fn check(
+    shard: &Shard,
+    topic: Option<&StreamRoute>,
+    mut bytes: Bytes,
+    terms: Terms,
+) -> Result<Checked, Failure> {
+    let rules = ProduceRules::of(topic);
+    let durability = match terms.acks {
+        0 | 1 => Durability::Local,
+        -1 => Durability::Committed,
+        _ => return Err(ErrorCode::INVALID_REQUIRED_ACKS.because("acks must be 0, 1 or all")),
+    };
+    if terms.version < FORMAT_2_SINCE {
+        return Err(ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT.because("the client is too old"));
+    }
+    if bytes.len() > rules.batch_bytes_max {
+        let (bytes, bytes_max) = (bytes.len(), rules.batch_bytes_max);
+        return Err(append_failed(AppendError::BatchTooLarge { bytes, bytes_max }));
+    }
+    let batch = Batch::parse(&bytes).map_err(invalid)?;
+    let (count, producer) = (batch.count(), producer_of(&batch)?);
+    let validated = match batch.compression() {
+        Compression::None => batch.validate(),
+        Compression::Zstd if terms.version < ZSTD_SINCE => {
+            return Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE.because("zstd needs version 7"));
+        }
+        _ => {
+            let bytes = bytes.clone();
+            let validating =
+                shard.port.control.decompress(move || Batch::parse(&bytes)?.validate());
+            validating.await.ok_or_else(|| append_failed(AppendError::Closed))?
+        }
+    };
+    let (mut timestamp, mut log_append_time_ms) = (validated.map_err(invalid)?, -1);
+    if rules.sets_append_time {
+        timestamp = (shard.port.cluster.engine.clock().wall().0 / 1000).cast_signed();
+        let mut copy = bytes.to_vec();
+        set_append_time(&mut copy, timestamp);
+        (bytes, log_append_time_ms) = (copy.into(), timestamp);
+    }
+    let client_time = WallTime(timestamp.max(0).unsigned_abs().saturating_mul(1000));
+    let options = AppendOptions { durability, producer, client_time, ..AppendOptions::default() };
+    let batch = RecordBatch::opaque(bytes, count);
+    let batch = batch.map_err(|error| ErrorCode::MESSAGE_TOO_LARGE.because(error))?;
+    Ok(Checked { batch, options, log_append_time_ms })
+}
+
+fn producer_of(batch: &Batch<'_>) -> Result<Producer, Failure> {
+    if batch.is_transactional() {
+        return Err(ErrorCode::INVALID_RECORD.because("transactions are not supported"));
+    }
+    let producer = batch.producer();
+    let Ok(id) = u64::try_from(producer.id) else { return Ok(Producer::default()) };
+    match (u32::try_from(producer.epoch), u64::try_from(producer.sequence)) {
+        // Kafka's ids start at 0, which means no producer to the engine.
+        (Ok(epoch), Ok(sequence)) => Ok(Producer { id: id + 1, epoch, sequence }),
+        _ => Err(ErrorCode::INVALID_RECORD.because("the producer's epoch or sequence is negative")),
+    }
+}
+
+impl Produce {
+    pub(super) fn only_shard(&self) -> Option<ShardIndex> {
+        let appends = self.topics.iter().flat_map(|(_, appends)| appends);
+        only_shard(appends.filter_map(|(_, it)| Some(it.as_ref().ok()?.partition.shard())))
+    }
+
+    /// Waits for the appends. With `acks=0` there is no response, and a failure returns `None`.
+    pub(super) async fn finish(self, shard: &Shard) -> Option<Option<ProduceResponse>> {
+        let timeout = self.terms.timeout;
+        let finish = async |(index, submitted): (i32, Result<Submitted, Failure>)| {
+            let result = async { submitted?.finish(shard, timeout).await }.await;
+            let (error_code, error_message) = Failure::fields_of(&result);
+            PartitionProduceResponse {
+                index,
+                error_code,
+                error_message,
+                ..result.unwrap_or_default()
+            }
+        };
+        let finish = async |(name, appends): TopicAppends| {
+            let partition_responses = join_all(appends.into_iter().map(&finish)).await;
+            TopicProduceResponse { name, partition_responses }
+        };
+        let responses = join_all(self.topics.into_iter().map(&finish)).await;
+        if self.terms.acks != 0 {
+            return Some(Some(ProduceResponse { responses, ..Default::default() }));
+        }
+        let mut partitions = responses.iter().flat_map(|topic| &topic.partition_responses);
+        partitions.all(|it| it.error_code == ErrorCode::NONE).then_some(None)
+    }
+}
+
+impl Submitted {
+    async fn finish(
+        self,
+        shard: &Shard,
+        timeout: Duration,
+    ) -> Result<PartitionProduceResponse, Failure> {
+        let appended = shard.within(timeout, self.append).await.ok_or_else(timed_out)?;
+        Ok(PartitionProduceResponse {
+            base_offset: appended.map_err(append_failed)?.base_offset.0.cast_signed(),
+            log_append_time_ms: self.log_append_time_ms,
+            log_start_offset: self.partition.watermarks().log_start.0.cast_signed(),
+            ..Default::default()
+        })
+    }
+}
+
+fn timed_out() -> Failure {
+    ErrorCode::REQUEST_TIMED_OUT.because("too few replicas have acknowledged the batch in time")
+}
+
+fn invalid(error: BatchError) -> Failure {
+    let code = match error {
+        BatchError::Truncated | BatchError::Crc | BatchError::Decompression => {
+            ErrorCode::CORRUPT_MESSAGE
+        }
+        BatchError::Codec(_) => ErrorCode::UNSUPPORTED_COMPRESSION_TYPE,
+        BatchError::TooLarge => ErrorCode::MESSAGE_TOO_LARGE,
+        _ => ErrorCode::INVALID_RECORD,
+    };
+    code.because(error)
+}
+
+fn append_failed(error: AppendError) -> Failure {
+    let code = match error {
+        AppendError::BatchTooLarge { .. } => ErrorCode::MESSAGE_TOO_LARGE,
+        AppendError::OutOfOrder { .. } | AppendError::SequenceReused { .. } => {
+            ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER
+        }
+        AppendError::AlreadyAppended { .. } => ErrorCode::DUPLICATE_SEQUENCE_NUMBER,
+        AppendError::ProducerFenced { .. } => ErrorCode::INVALID_PRODUCER_EPOCH,
+        AppendError::DiskFull { .. }
+        | AppendError::TooFewFiles { .. }
+        | AppendError::Stopped { .. }
+        | AppendError::OffsetsExhausted { .. } => ErrorCode::KAFKA_STORAGE_ERROR,
+        // Every client retries this code after it has looked for the leader again.
+        _ => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+    };
+    code.because(error)
+}

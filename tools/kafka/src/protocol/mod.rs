@@ -1,0 +1,158 @@
+//! The messages of Kafka's protocol that this broker serves, with the field names of its
+//! specification. No I/O.
+//!
+//! Only versions with the classic encoding are served, apart from ApiVersions 3. They have neither
+//! topic ids nor leader epochs that clients rely on.
+
+mod admin;
+mod codec;
+mod data;
+mod error;
+mod groups;
+#[cfg(test)]
+pub(crate) mod tests;
+
+use std::ops::RangeInclusive;
+
+pub use admin::*;
+use bytes::Bytes;
+pub(crate) use codec::messages;
+pub use codec::{DecodeError, Decoder, ELEMENTS_MAX, Encoder, Records, Wire};
+pub use data::*;
+pub use error::{ErrorCode, Failure};
+pub use groups::*;
+
+/// The body of a request.
+pub trait Request: Wire {
+    const API: Api;
+    type Response: Wire;
+}
+
+macro_rules! apis {
+    ($($api:ident = $key:literal, $versions:expr, $request:ty => $response:ty;)*) => {
+        /// An API that the broker serves. Its value is its key.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[non_exhaustive]
+        pub enum Api {
+            $($api = $key,)*
+        }
+
+        impl Api {
+            pub const ALL: &[Api] = &[$(Api::$api),*];
+
+            pub fn versions(self) -> RangeInclusive<i16> {
+                match self {
+                    $(Api::$api => $versions,)*
+                }
+            }
+        }
+
+        $(impl Request for $request {
+            const API: Api = Api::$api;
+            type Response = $response;
+        })*
+    };
+}
+
+apis! {
+    // Older librdkafka compresses only if version 0 is advertised. Its message format is refused.
+    Produce = 0, 0..=8, ProduceRequest => ProduceResponse;
+    Fetch = 1, 4..=11, FetchRequest => FetchResponse;
+    ListOffsets = 2, 1..=5, ListOffsetsRequest => ListOffsetsResponse;
+    Metadata = 3, 0..=8, MetadataRequest => MetadataResponse;
+    OffsetCommit = 8, 2..=7, OffsetCommitRequest => OffsetCommitResponse;
+    OffsetFetch = 9, 1..=5, OffsetFetchRequest => OffsetFetchResponse;
+    FindCoordinator = 10, 0..=2, FindCoordinatorRequest => FindCoordinatorResponse;
+    JoinGroup = 11, 0..=5, JoinGroupRequest => JoinGroupResponse;
+    Heartbeat = 12, 0..=3, HeartbeatRequest => HeartbeatResponse;
+    LeaveGroup = 13, 0..=3, LeaveGroupRequest => LeaveGroupResponse;
+    SyncGroup = 14, 0..=3, SyncGroupRequest => SyncGroupResponse;
+    DescribeGroups = 15, 0..=4, DescribeGroupsRequest => DescribeGroupsResponse;
+    ListGroups = 16, 0..=2, ListGroupsRequest => ListGroupsResponse;
+    ApiVersions = 18, 0..=3, ApiVersionsRequest => ApiVersionsResponse;
+    CreateTopics = 19, 0..=4, CreateTopicsRequest => CreateTopicsResponse;
+    DeleteTopics = 20, 0..=3, DeleteTopicsRequest => DeleteTopicsResponse;
+    DeleteRecords = 21, 0..=1, DeleteRecordsRequest => DeleteRecordsResponse;
+    InitProducerId = 22, 0..=1, InitProducerIdRequest => InitProducerIdResponse;
+    OffsetForLeaderEpoch = 23, 2..=3, OffsetForLeaderEpochRequest => OffsetForLeaderEpochResponse;
+    DescribeConfigs = 32, 0..=3, DescribeConfigsRequest => DescribeConfigsResponse;
+    AlterConfigs = 33, 0..=1, AlterConfigsRequest => AlterConfigsResponse;
+    CreatePartitions = 37, 0..=1, CreatePartitionsRequest => CreatePartitionsResponse;
+    DeleteGroups = 42, 0..=1, DeleteGroupsRequest => DeleteGroupsResponse;
+    IncrementalAlterConfigs = 44, 0..=0, IncrementalAlterConfigsRequest => AlterConfigsResponse;
+    OffsetDelete = 47, 0..=0, OffsetDeleteRequest => OffsetDeleteResponse;
+}
+
+messages! {
+    RequestHeader { api_key: i16; api_version: i16; correlation_id: i32; client_id: String; }
+
+    ApiVersionsRequest {}
+    ApiVersion { api_key: i16; min_version: i16; max_version: i16; }
+    ApiVersionsResponse {
+        error_code: ErrorCode;
+        api_keys: Vec<ApiVersion>;
+        throttle_time_ms: i32, in 1..;
+    }
+}
+
+impl RequestHeader {
+    /// Returns the API, if the broker serves it in this version.
+    pub fn api(&self) -> Option<Api> {
+        let api = Api::ALL.iter().copied().find(|api| *api as i16 == self.api_key)?;
+        api.versions().contains(&self.api_version).then_some(api)
+    }
+
+    /// Encodes the response to this request.
+    pub fn respond(&self, response: &impl Wire) -> Vec<Bytes> {
+        let mut encoder = Encoder::new(self.api_version);
+        encoder.write(&self.correlation_id);
+        encoder.write(response);
+        encoder.finish()
+    }
+
+    /// Encodes the response to ApiVersions. A version that is too new is answered in version 0, so
+    /// that the client can choose another.
+    pub fn respond_with_versions(&self) -> Vec<Bytes> {
+        let version = |api: &Api| ApiVersion {
+            api_key: *api as i16,
+            min_version: *api.versions().start(),
+            max_version: *api.versions().end(),
+        };
+        let api_keys = Api::ALL.iter().map(version).collect();
+        let response = ApiVersionsResponse { api_keys, ..Default::default() };
+        match self.api_version {
+            0..=2 => self.respond(&response),
+            3 => self.respond_flexibly(&response),
+            _ => RequestHeader { api_version: 0, ..self.clone() }.respond(&ApiVersionsResponse {
+                error_code: ErrorCode::UNSUPPORTED_VERSION,
+                ..response
+            }),
+        }
+    }
+
+    /// In the flexible encoding, an array has its length plus one as a varint, and each struct ends
+    /// with its number of tagged fields.
+    fn respond_flexibly(&self, response: &ApiVersionsResponse) -> Vec<Bytes> {
+        const NO_TAGS: i8 = 0;
+        let mut encoder = Encoder::new(self.api_version);
+        encoder.write(&self.correlation_id);
+        encoder.write(&response.error_code);
+        encoder.write(&i8::try_from(response.api_keys.len() + 1).expect("it is one varint byte"));
+        for api in &response.api_keys {
+            encoder.write(api);
+            encoder.write(&NO_TAGS);
+        }
+        encoder.write(&response.throttle_time_ms);
+        encoder.write(&NO_TAGS);
+        encoder.finish()
+    }
+}
+
+/// Encodes a request as a client would. The tests and the benchmark use this.
+pub fn encode_request<R: Request>(request: &R, version: i16, correlation_id: i32) -> Vec<Bytes> {
+    let (api_key, client_id) = (R::API as i16, String::new());
+    let mut encoder = Encoder::new(version);
+    encoder.write(&RequestHeader { api_key, api_version: version, correlation_id, client_id });
+    encoder.write(request);
+    encoder.finish()
+}

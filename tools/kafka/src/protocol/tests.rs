@@ -1,0 +1,186 @@
+//! Compares the codec with the `kafka-protocol` crate, and feeds it mutated messages.
+
+use std::fmt::Debug;
+
+use bytes::Bytes;
+use kafka_protocol::messages as oracle;
+use kafka_protocol::protocol::{Decodable, Encodable, Message};
+
+use super::{Api, DecodeError, Decoder, Encoder, ErrorCode, Records, Request, RequestHeader, Wire};
+
+/// Makes messages in which every number and string differs.
+pub(crate) struct Sampler {
+    pub(crate) version: i16,
+    last: i8,
+    /// The name and the text of each scalar field so far.
+    fields: Vec<(&'static str, String)>,
+}
+
+pub(crate) trait Sample: Debug {
+    fn sample(sampler: &mut Sampler) -> Self;
+}
+
+impl Sampler {
+    pub(crate) fn field<T: Sample>(&mut self, name: &'static str) -> T {
+        let value = T::sample(self);
+        let text = bare(&value);
+        if !text.contains(['[', '{']) {
+            self.fields.push((name, text));
+        }
+        value
+    }
+
+    fn next(&mut self) -> i8 {
+        self.last += 1;
+        self.last
+    }
+}
+
+macro_rules! samples {
+    ($($type:ty: $make:expr),*) => {$(
+        impl Sample for $type {
+            fn sample(sampler: &mut Sampler) -> $type {
+                $make(sampler.next())
+            }
+        }
+    )*};
+}
+
+samples!(
+    i8: i8::from, i16: i16::from, i32: i32::from, i64: i64::from,
+    bool: |n| n % 2 == 0,
+    ErrorCode: |n: i8| ErrorCode(n.into()),
+    String: |n| format!("s{n}"),
+    Bytes: |n| Bytes::from(format!("b{n}")),
+    Records: |n| Records(vec![format!("r{n}").repeat(600).into()])
+);
+
+impl<T: Sample> Sample for Option<T> {
+    fn sample(sampler: &mut Sampler) -> Option<T> {
+        Some(T::sample(sampler))
+    }
+}
+
+impl<T: Sample> Sample for Vec<T> {
+    fn sample(sampler: &mut Sampler) -> Vec<T> {
+        vec![T::sample(sampler)]
+    }
+}
+
+/// Formats a value without the names of its wrappers, such as `Some` and `BrokerId`.
+fn bare(value: &impl Debug) -> String {
+    let text = format!("{value:?}").replace(')', "");
+    let unwrapped = |word: &str| word.rsplit('(').next().unwrap().to_owned();
+    text.split(' ')
+        .map(|word| if word.contains('[') { word.into() } else { unwrapped(word) })
+        .collect::<Vec<_>>()
+        .join(" ")
+}
+
+fn encoded(message: &impl Wire, version: i16) -> Bytes {
+    let mut encoder = Encoder::new(version);
+    encoder.write(message);
+    Bytes::from(encoder.finish().concat()).slice(4..)
+}
+
+/// Checks that the oracle reads the same fields from our bytes, and writes the same bytes.
+fn check<M, O>(version: i16)
+where
+    M: Wire + Sample + PartialEq,
+    O: Decodable + Encodable + Message + Debug,
+{
+    let mut sampler = Sampler { version, last: 0, fields: Vec::new() };
+    let message = M::sample(&mut sampler);
+    let bytes = encoded(&message, version);
+    assert_eq!(Decoder::new(bytes.clone(), version).read::<M>().unwrap(), message);
+    fuzz::<M>(&bytes, version);
+    // The oracle lacks the versions that Kafka 4 has dropped.
+    if version < O::VERSIONS.min {
+        return;
+    }
+
+    let (mut rest, mut written) = (bytes.clone(), Vec::new());
+    let read = O::decode(&mut rest, version).unwrap();
+    read.encode(&mut written, version).unwrap();
+
+    assert_eq!(written, bytes, "version {version} of {message:?}");
+    let seen = bare(&read).replace(" }", ",");
+    for (name, text) in sampler.fields {
+        assert!(seen.contains(&format!(" {name}: {text},")), "{name}: {text} is not in {seen}");
+    }
+}
+
+/// Every truncation must be refused. A mutation must be refused, or survive a round trip.
+/// `PALISADE_FUZZ_SEEDS` sets how many mutations are tried.
+fn fuzz<M: Wire + Debug + PartialEq>(valid: &Bytes, version: i16) {
+    for end in 0..valid.len() {
+        assert!(Decoder::new(valid.slice(..end), version).read::<M>().is_err());
+    }
+    let seeds = std::env::var("PALISADE_FUZZ_SEEDS").map_or(200, |it| it.parse().unwrap());
+    for seed in (0..seeds).filter(|_| !valid.is_empty()) {
+        let (mut random, mut bytes) = (fastrand::Rng::with_seed(seed), valid.to_vec());
+        for _ in 0..random.u8(1..4) {
+            let at = random.usize(..bytes.len().min(128));
+            let word = [-1, i32::MAX, i32::MIN, 0, random.i32(..)][random.usize(..5)].to_be_bytes();
+            bytes[at..].iter_mut().zip(&word[random.usize(..4)..]).for_each(|(to, it)| *to = *it);
+        }
+        if let Ok(message) = Decoder::new(bytes.into(), version).read::<M>() {
+            let again = Decoder::new(encoded(&message, version), version).read::<M>();
+            assert_eq!(again, Ok(message), "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn every_version_matches_the_oracle_and_survives_mutations() {
+    let mut checked = vec![Api::ApiVersions];
+    macro_rules! check {
+        ($($request:ident),*) => {$(
+            type_of::<super::$request, oracle::$request>(&mut checked);
+        )*};
+    }
+    fn type_of<R, O>(checked: &mut Vec<Api>)
+    where
+        R: Request<Response: Sample + PartialEq> + Sample + PartialEq,
+        O: kafka_protocol::protocol::Request<Response: Debug> + Debug,
+    {
+        assert_eq!(R::API as i16, O::KEY);
+        for version in R::API.versions() {
+            check::<R, O>(version);
+            check::<R::Response, O::Response>(version);
+        }
+        checked.push(R::API);
+    }
+
+    check! {
+        ProduceRequest, FetchRequest, ListOffsetsRequest, MetadataRequest, OffsetCommitRequest,
+        OffsetFetchRequest, FindCoordinatorRequest, JoinGroupRequest, HeartbeatRequest,
+        LeaveGroupRequest, SyncGroupRequest, DescribeGroupsRequest, ListGroupsRequest,
+        CreateTopicsRequest, DeleteTopicsRequest, DeleteRecordsRequest, InitProducerIdRequest,
+        OffsetForLeaderEpochRequest, DescribeConfigsRequest, AlterConfigsRequest,
+        CreatePartitionsRequest, DeleteGroupsRequest, IncrementalAlterConfigsRequest,
+        OffsetDeleteRequest
+    }
+
+    assert_eq!(checked.len(), Api::ALL.len());
+}
+
+#[test]
+fn api_versions_answers_a_newer_client_in_version_0() {
+    for (asked, version, error_code) in [(0, 0, 0), (2, 2, 0), (3, 3, 0), (4, 0, 35)] {
+        let header = RequestHeader { api_version: asked, ..Default::default() };
+
+        let mut body = Bytes::from(header.respond_with_versions().concat()).slice(8..);
+
+        let response = oracle::ApiVersionsResponse::decode(&mut body, version).unwrap();
+        assert_eq!((response.error_code, response.api_keys.len()), (error_code, Api::ALL.len()));
+        assert!(body.is_empty());
+    }
+}
+
+#[test]
+fn huge_array_length_allocates_nothing() {
+    let mut decoder = Decoder::new(Bytes::from_static(b"\x7f\xff\xff\xff"), 1);
+
+    assert_eq!(decoder.read::<super::MetadataRequest>(), Err(DecodeError::TooManyElements));
+}

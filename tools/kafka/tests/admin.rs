@@ -1,0 +1,156 @@
+//! Topics, their configs and the binary's flags.
+
+use std::collections::BTreeMap;
+use std::process::Command;
+
+use palisade_kafka::protocol::{
+    AlterConfigsRequest, ChangedConfigs, ConfigChange, ConfigResource, CreatableTopic,
+    CreatePartitionsRequest, DescribeConfigsRequest, ErrorCode, GrowableTopic,
+    IncrementalAlterConfigsRequest, MetadataRequest, MetadataRequestTopic, ReplacedConfigs,
+    ReplicaAssignment,
+};
+
+use crate::broker::Broker;
+use crate::client::{Client, creatable};
+
+const TOPIC: i8 = 2;
+
+/// Returns the configs of the topic `t` that differ from their defaults.
+fn overrides(client: &mut Client) -> BTreeMap<String, String> {
+    let resources = vec![ConfigResource {
+        resource_type: TOPIC,
+        resource_name: "t".into(),
+        ..Default::default()
+    }];
+    let mut response = client.call(&DescribeConfigsRequest { resources, ..Default::default() });
+    let configs = response.results.remove(0).configs.into_iter();
+    configs.filter(|it| it.config_source == 1).map(|it| (it.name, it.value.unwrap())).collect()
+}
+
+/// Returns the error code and the number of partitions of each topic.
+fn topics(client: &mut Client, names: Option<&[&str]>) -> Vec<(i16, usize)> {
+    let topic = |name: &&str| MetadataRequestTopic { name: (*name).into() };
+    let topics = names.map(|names| names.iter().map(topic).collect());
+    let response = client.call(&MetadataRequest { topics, ..Default::default() });
+    response.topics.iter().map(|topic| (topic.error_code.0, topic.partitions.len())).collect()
+}
+
+#[test]
+fn illegal_topics_are_refused_with_a_reason() {
+    let broker = Broker::start(&[]);
+    let mut client = broker.connect();
+    client.create("taken", 1, &[]);
+    let assignments = vec![ReplicaAssignment { partition_index: 0, broker_ids: vec![99] }];
+    let names = ["", ".", "a/b", "x.__groups", "__kafka_groups", &"x".repeat(192)];
+    let bad_names = names.map(|name| (creatable(name, 1, &[]), 17));
+    let others = [
+        (creatable("taken", 1, &[]), 36),
+        (creatable("t", 0, &[]), 37),
+        (creatable("t", i32::MAX, &[]), 37),
+        (CreatableTopic { replication_factor: 2, ..creatable("t", 1, &[]) }, 38),
+        (CreatableTopic { assignments, ..creatable("t", -1, &[]) }, 39),
+        (creatable("t", 1, &[("cleanup.policy", "compact")]), 40),
+        (creatable("t", 1, &[("retention.ms", "soon")]), 40),
+        (creatable("t", 1, &[("made.up", "1")]), 40),
+        (creatable("t", 1, &[("palisade.majority.policy", "self-elect")]), 40),
+    ];
+
+    for (topic, code) in bad_names.into_iter().chain(others) {
+        let refusal = client.try_create(topic.clone());
+
+        assert_eq!(refusal.error_code.0, code, "{topic:?}: {refusal:?}");
+        assert!(refusal.error_message.is_some());
+    }
+    assert_eq!(topics(&mut client, None), [(0, 1)]);
+}
+
+#[test]
+fn configs_are_stored_changed_and_replaced() {
+    let broker = Broker::start(&[]);
+    let mut client = broker.connect();
+    let mut expected = vec![
+        ("palisade.majority.policy", "fail-closed"),
+        ("max.message.bytes", "900"),
+        ("retention.ms", "5000"),
+    ];
+    let map = |pairs: &[(&str, &str)]| {
+        pairs.iter().map(|it| (it.0.into(), it.1.into())).collect::<BTreeMap<_, _>>()
+    };
+    client.create("t", 1, &expected);
+    assert_eq!(overrides(&mut client), map(&expected));
+
+    let configs = vec![
+        ConfigChange { name: "retention.ms".into(), config_operation: 1, value: None },
+        ConfigChange {
+            name: "retention.bytes".into(),
+            config_operation: 0,
+            value: Some("70".into()),
+        },
+    ];
+    let resources =
+        vec![ChangedConfigs { resource_type: TOPIC, resource_name: "t".into(), configs }];
+    client.call(&IncrementalAlterConfigsRequest { resources, validate_only: false });
+    expected[2] = ("retention.bytes", "70");
+    assert_eq!(overrides(&mut client), map(&expected));
+
+    let configs = creatable("t", 1, &[("segment.ms", "9")]).configs;
+    let resources =
+        vec![ReplacedConfigs { resource_type: TOPIC, resource_name: "t".into(), configs }];
+    client.call(&AlterConfigsRequest { resources: resources.clone(), validate_only: true });
+    assert_eq!(overrides(&mut client), map(&expected));
+    client.call(&AlterConfigsRequest { resources, validate_only: false });
+    assert_eq!(overrides(&mut client), map(&[("segment.ms", "9")]));
+}
+
+#[test]
+fn topic_with_an_assignment_is_created_and_grows() {
+    let broker = Broker::start(&[]);
+    let mut client = broker.connect();
+    let assignment = |partition_index| ReplicaAssignment { partition_index, broker_ids: vec![1] };
+    let topic =
+        CreatableTopic { assignments: [1, 0].map(assignment).into(), ..creatable("t", -1, &[]) };
+    assert_eq!(client.try_create(topic).error_message, None);
+
+    let codes = [3, 3].map(|count| {
+        let topics = vec![GrowableTopic { name: "t".into(), count, assignments: None }];
+        client.call(&CreatePartitionsRequest { topics, ..Default::default() }).results[0].error_code
+    });
+
+    assert_eq!(codes, [ErrorCode::NONE, ErrorCode::INVALID_PARTITIONS]);
+    assert_eq!(topics(&mut client, None), [(0, 3)]);
+}
+
+#[test]
+fn creation_on_first_use_is_a_setting() {
+    let names = ["new", "a b", "new"];
+    for (setting, expected) in [("true", (0, 4)), ("false", (3, 0))] {
+        let broker =
+            Broker::start(&["--kafka-auto-create-topics", setting, "--kafka-partitions=4"]);
+
+        assert_eq!(topics(&mut broker.connect(), Some(&names)), [expected, (17, 0)]);
+    }
+}
+
+#[test]
+fn configuration_file_takes_the_keys_of_both_halves() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "rack = \"r7\"\nkafka-advertise = \"kafka.example:19092\"\n").unwrap();
+
+    let broker = Broker::start(&["--config", file.path().to_str().unwrap()]);
+
+    let listed = broker.connect().call(&MetadataRequest::default()).brokers.remove(0);
+    assert_eq!(
+        (&*listed.host, listed.port, listed.rack),
+        ("kafka.example", 19092, Some("r7".into()))
+    );
+}
+
+#[test]
+fn listening_on_every_address_needs_an_advertised_one() {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_palisade-kafka"));
+
+    let output = command.env_clear().args(["run", "--kafka-listen", "0.0.0.0:0"]).output().unwrap();
+
+    assert_eq!(output.status.code(), Some(2));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("--kafka-advertise"));
+}

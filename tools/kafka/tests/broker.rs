@@ -1,0 +1,73 @@
+//! A single broker as a process, on free loopback ports and in a directory of its own.
+
+use std::fs::File;
+use std::io::{BufRead, BufReader};
+use std::net::TcpListener;
+use std::process::{Child, Command, Stdio};
+
+use tempfile::TempDir;
+
+use crate::client::Client;
+
+pub(crate) struct Broker {
+    child: Child,
+    command: Command,
+    address: String,
+    directory: TempDir,
+}
+
+impl Broker {
+    pub(crate) fn start(flags: &[&str]) -> Broker {
+        let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+        // The voter must get its port again after a restart, so it has an address of its own.
+        let host = format!("127.{}.{}.1", fastrand::u8(1..), fastrand::u8(..));
+        let voter = TcpListener::bind((host, 0)).unwrap().local_addr().unwrap();
+        let mut command = Command::new(env!("CARGO_BIN_EXE_palisade-kafka"));
+        command.env_clear().args(["--json", "--unpinned", "--ends-with-parent"]).args(flags);
+        command
+            .arg("--data-dir")
+            .arg(directory.path().join("data"))
+            .arg(format!("--voter-listen={voter}"));
+        for flag in ["--listen", "--admin-listen", "--voter-admin-listen", "--kafka-listen"] {
+            command.args([flag, "127.0.0.1:0"]);
+        }
+        command.stdout(Stdio::piped()).stderr(File::create(directory.path().join("log")).unwrap());
+        let (child, address) = spawn(&mut command);
+        Broker { child, command, address, directory }
+    }
+
+    pub(crate) fn connect(&self) -> Client {
+        Client::connect(&self.address)
+    }
+
+    pub(crate) fn kill_and_restart(&mut self) {
+        self.child.kill().and_then(|()| self.child.wait()).unwrap();
+        (self.child, self.address) = spawn(&mut self.command);
+    }
+
+    /// Returns the most memory that the process has had resident.
+    pub(crate) fn peak_mebibytes(&self) -> u64 {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();
+        let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
+        peak.unwrap().trim().parse::<u64>().unwrap() >> 10
+    }
+}
+
+fn spawn(command: &mut Command) -> (Child, String) {
+    let mut child = command.spawn().unwrap();
+    let lines = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
+    let mut events = lines.map(|line| serde_json::from_str::<serde_json::Value>(&line).unwrap());
+    let serving = events.find(|event| event["event"] != "started").unwrap();
+    let address = serving["kafka_listen"].as_str().unwrap_or_else(|| panic!("{serving}"));
+    (child, address.to_owned())
+}
+
+/// A panic in one of the broker's tasks would only close a connection, so this looks for one.
+impl Drop for Broker {
+    fn drop(&mut self) {
+        self.child.kill().and_then(|()| self.child.wait()).unwrap();
+        let log = std::fs::read_to_string(self.directory.path().join("log")).unwrap();
+        eprint!("{log}");
+        assert!(std::thread::panicking() || !log.contains("panicked"));
+    }
+}

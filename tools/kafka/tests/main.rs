@@ -1,0 +1,11 @@
+//! Runs the `palisade-kafka` binary, and talks to it over TCP. The tests with real clients are in
+//! `clients/`.
+
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod admin;
+mod bad_input;
+mod broker;
+mod client;
+mod groups;
+mod records;

@@ -1,0 +1,77 @@
+//! Shows the records inside a batch that `palisade-kafka` has stored, which is opaque to the engine.
+
+use std::ops::ControlFlow;
+
+use palisade_engine::{Record, RecordLayout, WallTime};
+use palisade_kafka_records::Batch;
+
+use crate::output::record_to_json;
+
+/// A record to print.
+pub(crate) struct Shown<'a> {
+    pub(crate) offset: u64,
+    pub(crate) record: Record<'a>,
+    /// Whether the value is null, which only Kafka distinguishes from an empty one.
+    is_null: bool,
+}
+
+impl Shown<'_> {
+    pub(crate) fn to_json(&self, partition: u32, time_us: u64) -> serde_json::Value {
+        let mut line = record_to_json(partition, self.offset, time_us, &self.record);
+        if self.is_null {
+            line["record"] = serde_json::Value::Null;
+        }
+        line
+    }
+}
+
+/// Calls `show` for a batch's records from the offset `from` on. The batch takes `count` offsets.
+/// An opaque batch of another protocol counts as one record, even if it starts below `from`.
+pub(crate) fn for_each_record<'a, B>(
+    (layout, count): (RecordLayout, u32),
+    records: impl Iterator<Item = (u64, Record<'a>)>,
+    from: u64,
+    mut show: impl FnMut(Shown<'_>) -> std::io::Result<ControlFlow<B>>,
+) -> std::io::Result<ControlFlow<B>> {
+    let is_opaque = layout == RecordLayout::Opaque;
+    for (offset, record) in records.filter(|(offset, _)| *offset >= from || is_opaque) {
+        let kafka = is_opaque.then(|| Batch::parse(record.value()).ok()).flatten();
+        let flow = match kafka.filter(|batch| batch.count() == count) {
+            Some(batch) => show_kafka(batch, offset, from, &mut show)?,
+            None => show(Shown { offset, record, is_null: false })?,
+        };
+        if flow.is_break() {
+            return Ok(flow);
+        }
+    }
+    Ok(ControlFlow::Continue(()))
+}
+
+fn show_kafka<B>(
+    batch: Batch<'_>,
+    base_offset: u64,
+    from: u64,
+    mut show: impl FnMut(Shown<'_>) -> std::io::Result<ControlFlow<B>>,
+) -> std::io::Result<ControlFlow<B>> {
+    let invalid = |error| std::io::Error::other(format!("the batch at {base_offset}: {error}"));
+    let body = batch.body().map_err(invalid)?;
+    for (kafka, offset) in body.records().zip(base_offset..) {
+        let kafka = kafka.map_err(invalid)?;
+        if offset < from {
+            continue;
+        }
+        let owned = kafka.headers.map(|(name, value)| (String::from_utf8_lossy(name), value));
+        let owned: Vec<_> = owned.collect();
+        let headers: Vec<_> =
+            owned.iter().map(|(name, it)| (&**name, it.unwrap_or_default())).collect();
+        let time = WallTime(kafka.timestamp.max(0).unsigned_abs().saturating_mul(1000));
+        let record = Record::new(kafka.value.unwrap_or_default());
+        let record = record.with_headers(&headers).with_timestamp(time);
+        let record = kafka.key.map_or(record, |key| record.with_key(key));
+        let flow = show(Shown { offset, record, is_null: kafka.value.is_none() })?;
+        if flow.is_break() {
+            return Ok(flow);
+        }
+    }
+    Ok(ControlFlow::Continue(()))
+}
