@@ -1,0 +1,124 @@
+"""Runs brokers and voters as processes on loopback. It signals only the processes it started."""
+
+import json
+import os
+import random
+import shutil
+import signal
+import socket
+import subprocess
+from pathlib import Path
+
+from waiting import DEADLINE_S, wait_until
+
+BINARIES = Path(os.environ.get("PALISADE_BIN", Path(__file__).parent / "../../../target/release"))
+# Every `PALISADE_*` variable is a setting, and must not reach the processes from outside.
+ENVIRONMENT = {name: text for name, text in os.environ.items() if not name.startswith("PALISADE_")}
+
+# The ports are below the ephemeral range, so that no connection takes the port of a stopped
+# process. Each pytest worker has ports of its own.
+WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
+WORKERS = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
+PORTS = iter(random.sample(range(22000 + WORKER, 32000, WORKERS), 100))
+
+
+def free_address() -> str:
+    for port in PORTS:
+        with socket.socket() as probe:
+            try:
+                probe.bind(("127.0.0.1", port))
+            except OSError:
+                continue
+        return f"127.0.0.1:{port}"
+    raise RuntimeError("no port is free")
+
+
+class Process:
+    """A broker or a voter. A restart keeps its addresses and its data, and extends its log."""
+
+    def __init__(self, directory: Path, name: str, program: str, flags: str) -> None:
+        self.data = directory / name
+        self.log = directory / f"{name}.log"
+        self._command = [str(BINARIES / program), *flags.split()]
+        self._command += ["--name", name, "--data-dir", str(self.data)]
+        self.start()
+
+    def start(self) -> None:
+        with self.log.open("ab") as log:
+            self._log_position = log.tell()
+            self._child = subprocess.Popen(self._command, stdout=log, stderr=log, env=ENVIRONMENT)
+
+    def wait_until_serving(self) -> None:
+        def is_serving() -> bool:
+            assert self._child.poll() is None, f"{self.data.name} has exited"
+            return b"\nKafka broker " in b"\n" + self.log.read_bytes()[self._log_position :]
+
+        wait_until(f"{self.data.name} serves", is_serving)
+
+    def stop(self, how: signal.Signals) -> int:
+        self._child.send_signal(how)
+        return self._child.wait(DEADLINE_S)
+
+
+class Cluster:
+    """The processes of one cluster. `brokers` is keyed by the address of the Kafka port."""
+
+    def __init__(self, directory: Path) -> None:
+        self.brokers: dict[str, Process] = {}
+        self.voters: list[Process] = []
+        self._directory = directory
+        self._admin_addresses: list[str] = []
+
+    @property
+    def bootstrap(self) -> str:
+        return ",".join(self.brokers)
+
+    def start_single_broker(self) -> None:
+        admin = free_address()
+        self._admin_addresses.append(admin)
+        self._start_brokers(1, f"--voters n1={free_address()} --voter-admin-listen {admin}")
+
+    def start_three_brokers(self) -> None:
+        addresses = {f"v{number}": free_address() for number in (1, 2, 3)}
+        peers = ",".join(f"{name}={address}" for name, address in addresses.items())
+        for name, address in addresses.items():
+            admin = free_address()
+            self._admin_addresses.append(admin)
+            flags = f"sidecar run --peers {peers} --listen {address} --admin-listen {admin}"
+            self.voters.append(Process(self._directory, name, "palisade", flags))
+        self._start_brokers(3, f"--sidecars {','.join(addresses.values())}")
+
+    def _start_brokers(self, count: int, voter_flags: str) -> None:
+        for number in range(1, count + 1):
+            address = free_address()
+            flags = f"run --listen {free_address()} --admin-listen {free_address()} {voter_flags}"
+            flags += f" --kafka-listen {address} --shards 1 --unpinned"
+            self.brokers[address] = Process(self._directory, f"n{number}", "palisade-kafka", flags)
+        for broker in self.brokers.values():
+            broker.wait_until_serving()
+
+    def palisade(self, *arguments: str, stdin: str = "", check: bool = True) -> str:
+        """Runs the `palisade` command against this cluster, and returns its standard output."""
+        admin = ",".join(f"http://{address}" for address in self._admin_addresses)
+        return subprocess.run(
+            [BINARIES / "palisade", *arguments],
+            env=ENVIRONMENT | {"PALISADE_ADMIN": admin},
+            input=stdin,
+            stdout=subprocess.PIPE,
+            text=True,
+            timeout=DEADLINE_S,
+            check=check,
+        ).stdout
+
+    def has_majority(self) -> bool:
+        return json.loads(self.palisade("status", "--json", check=False))["majority"]["held"]
+
+    def print_logs(self) -> None:
+        for log in sorted(self._directory.glob("*.log")):
+            print(f"--- the end of {log}", *log.read_text().splitlines()[-60:], sep="\n")
+
+    def close(self) -> None:
+        """Kills the processes and deletes their data. The logs stay."""
+        for process in [*self.brokers.values(), *self.voters]:
+            process.stop(signal.SIGKILL)
+            shutil.rmtree(process.data, ignore_errors=True)

@@ -1,0 +1,90 @@
+"""confluent-kafka. The tests also use this client to prepare and inspect topics."""
+
+from typing import Any
+
+from confluent_kafka import (
+    OFFSET_BEGINNING,
+    Consumer,
+    ConsumerGroupTopicPartitions,
+    Producer,
+    TopicPartition,
+)
+from confluent_kafka.admin import AdminClient
+from confluent_kafka.cimpl import NewTopic
+
+from member import Member
+from records import Record
+from waiting import DEADLINE_S, wait_until
+
+Settings = dict[str, Any] | None
+
+
+def produce(bootstrap: str, topic: str, records: list[Record], settings: Settings = None) -> None:
+    errors = []
+    producer = Producer({"bootstrap.servers": bootstrap, **(settings or {})})
+    for record in records:
+        producer.produce(topic, **record.encode(), on_delivery=lambda e, _: errors.append(e))
+    producer.flush(DEADLINE_S)
+    assert errors == [None] * len(records), errors
+
+
+def consume(member: Member, settings: Settings = None) -> None:
+    def add(_: Consumer, changed: list[TopicPartition]) -> None:
+        member.note_assignment(member.partitions | {each.partition for each in changed})
+
+    def remove(_: Consumer, changed: list[TopicPartition]) -> None:
+        member.note_assignment(member.partitions - {each.partition for each in changed})
+
+    with open_consumer(member.bootstrap, member.group, settings) as consumer:
+        consumer.subscribe([member.topic], on_assign=add, on_revoke=remove)
+        while not member.stopping.is_set():
+            if (message := consumer.poll(0.05)) is not None:
+                member.records.append(decode(message))
+
+
+def open_consumer(bootstrap: str, group: str, settings: Settings = None) -> Consumer:
+    basics = {"bootstrap.servers": bootstrap, "group.id": group, "auto.offset.reset": "earliest"}
+    return Consumer(basics | (settings or {}))
+
+
+def decode(m: Any) -> Record:
+    assert m.error() is None, m.error()
+    return Record.decode(m.partition(), m.offset(), m.key(), m.value(), m.headers())
+
+
+def read_log(bootstrap: str, topic: str, partitions: int = 1) -> list[Record]:
+    """Reads each partition up to its present end, with a new consumer that needs no coordinator."""
+    records: list[Record] = []
+
+    def has_read_all() -> bool:
+        records.extend(decode(message) for message in consumer.consume(10_000, 0.05))
+        positions = {record.partition: record.offset + 1 for record in records}
+        return all(positions.get(index, 0) >= end for index, end in enumerate(ends))
+
+    settings = {"enable.auto.commit": False, "check.crcs": True}
+    with open_consumer(bootstrap, "unused", settings) as consumer:
+        assigned = [TopicPartition(topic, index, OFFSET_BEGINNING) for index in range(partitions)]
+        ends = [consumer.get_watermark_offsets(each, DEADLINE_S)[1] for each in assigned]
+        consumer.assign(assigned)
+        wait_until(f"{topic} is read to its end", has_read_all)
+    return sorted(records, key=lambda record: record.partition)
+
+
+def open_admin(bootstrap: str) -> AdminClient:
+    return AdminClient({"bootstrap.servers": bootstrap})
+
+
+def result(futures: dict[Any, Any]) -> Any:
+    """Returns the result of an admin call about one topic, partition or group."""
+    (future,) = futures.values()
+    return future.result(DEADLINE_S)
+
+
+def create_topic(bootstrap: str, topic: str, partitions: int = 1, **options: Any) -> None:
+    admin = open_admin(bootstrap)
+    result(admin.create_topics([NewTopic(topic, partitions, **options)]))
+
+
+def committed_offsets(admin: AdminClient, group: str) -> dict[int, int]:
+    answer = result(admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)]))
+    return {each.partition: each.offset for each in answer.topic_partitions}

@@ -1,0 +1,31 @@
+"""kafka-python."""
+
+from contextlib import closing
+
+from kafka import KafkaConsumer, KafkaProducer
+
+from member import Member
+from records import Record
+from waiting import DEADLINE_S
+
+
+def produce(bootstrap: str, topic: str, records: list[Record]) -> None:
+    with closing(KafkaProducer(bootstrap_servers=bootstrap)) as producer:
+        for delivery in [producer.send(topic, **record.encode()) for record in records]:
+            delivery.get(DEADLINE_S)
+
+
+def consume(member: Member) -> None:
+    consumer = KafkaConsumer(
+        member.topic,
+        bootstrap_servers=member.bootstrap,
+        group_id=member.group,
+        auto_offset_reset="earliest",
+    )
+    with closing(consumer):
+        while not member.stopping.is_set():
+            for batch in consumer.poll(200).values():
+                member.records += [
+                    Record.decode(m.partition, m.offset, m.key, m.value, m.headers) for m in batch
+                ]
+            member.note_assignment(each.partition for each in consumer.assignment())

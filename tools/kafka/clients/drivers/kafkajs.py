@@ -1,0 +1,27 @@
+"""kafkajs, through the script `kafkajs_commands.js`."""
+
+import json
+from pathlib import Path
+
+from drivers import program
+from member import Member
+from records import Record
+
+SCRIPT = ["node", str(Path(__file__).with_name("kafkajs_commands.js"))]
+
+
+def produce(bootstrap: str, topic: str, records: list[Record]) -> None:
+    program.run([*SCRIPT, "produce", bootstrap, topic], json.dumps(records))
+
+
+def consume(member: Member) -> None:
+    def on_line(line: str) -> None:
+        kind, _, rest = line.partition(" ")
+        if kind == "record":
+            partition, offset, key, value, headers = json.loads(rest)
+            member.records.append(Record(partition, offset, key, value, tuple(map(tuple, headers))))
+        elif kind == "assigned":
+            member.note_assignment(json.loads(rest))
+
+    command = [*SCRIPT, "consume", member.bootstrap, member.topic, member.group]
+    program.follow(command, member, on_line)

@@ -1,0 +1,35 @@
+"""Runs the clients that are separate programs."""
+
+import subprocess
+import threading
+from collections.abc import Callable
+
+from member import Member
+from waiting import DEADLINE_S
+
+
+def run(command: list[str], stdin: str = "") -> str:
+    return subprocess.check_output(command, input=stdin, encoding="utf-8", timeout=DEADLINE_S)
+
+
+def follow(command: list[str], member: Member, on_line: Callable[[str], None]) -> None:
+    """Passes on each line of both outputs, and sends SIGTERM when the member is stopping."""
+    child = subprocess.Popen(
+        command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, encoding="utf-8"
+    )
+
+    def read() -> None:
+        for line in child.stdout or ():
+            print(f"{command[0]} {child.pid}: {line[:300].rstrip()}")
+            on_line(line)
+
+    reader = threading.Thread(target=read, daemon=True)
+    reader.start()
+    try:
+        member.stopping.wait()
+        child.terminate()
+        # The member waits longer, so that a program that hangs is killed before the test ends.
+        assert child.wait(DEADLINE_S - 5) == 0, f"{command[0]} exited with {child.returncode}"
+    finally:
+        child.kill()
+        reader.join()
