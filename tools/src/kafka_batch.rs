@@ -1,4 +1,4 @@
-//! Shows the records inside a batch that `palisade-kafka` has stored, which is opaque to the engine.
+//! Shows the records inside a batch of `palisade-kafka`, which is opaque to the engine.
 
 use std::ops::ControlFlow;
 

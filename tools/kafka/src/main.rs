@@ -14,6 +14,7 @@ use palisade_process::runtime::{run_detached, start_tracing};
 use palisade_process::{configuration, node, warn_if_open};
 use palisade_sidecar::NodeAgent;
 use serde::Deserialize;
+use serde_json::json;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -94,11 +95,9 @@ async fn run(
     let serve = async |node: &NodeAgent| match Broker::start(node, config.clone()).await {
         Ok(broker) => {
             let (id, listen) = (broker.id(), broker.address());
+            let event = json!({ "event": "serving", "broker": id, "kafka_listen": listen });
             match json {
-                true => println!(
-                    "{}",
-                    serde_json::json!({ "event": "serving", "broker": id, "kafka_listen": listen })
-                ),
+                true => println!("{event}"),
                 false => println!("Kafka broker {id} at {listen}"),
             }
             std::future::pending().await

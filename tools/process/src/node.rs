@@ -25,8 +25,8 @@ pub async fn run(args: NodeRunArgs, json: bool) -> anyhow::Result<Outcome> {
     run_with(args, json, async |_node| std::future::pending().await).await
 }
 
-/// Like [`run`], and runs `serve` beside the node. `serve` starts again if the node does, is dropped
-/// before the node stops, and ends the process if it returns.
+/// Like [`run`], and runs `serve` beside the node. `serve` starts again if the node does, is
+/// dropped before the node stops, and ends the process if it returns.
 pub async fn run_with(
     args: NodeRunArgs,
     json: bool,

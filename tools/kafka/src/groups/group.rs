@@ -1,7 +1,7 @@
 //! The state machine of one classic consumer group. It does no I/O and reads no clock.
 //!
-//! A rebalance has two phases. All members join, and one of them is made the leader. The leader then
-//! sends an assignment, which all members collect with SyncGroup.
+//! A rebalance has two phases. All members join, and one of them is made the leader. The leader
+//! then sends an assignment, which all members collect with SyncGroup.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::RangeInclusive;

@@ -126,7 +126,7 @@ impl<'a> Fetch<'a> {
                 for stored in batches.iter().filter(|batch| !batch.is_marker()) {
                     let Some(batch) = cursor.convert(stored, self.allows_zstd) else { break };
                     let room_bytes = self.bytes.room(self.bytes_max);
-                    // The first batch is sent even if it is too large, or the client would be stuck.
+                    // The first batch is sent whatever its size, or the client would be stuck.
                     if self.bytes.get() > 0 && batch.len() > room_bytes.min(cursor.room_bytes) {
                         (cursor.is_done, is_full) = (true, is_full || batch.len() > room_bytes);
                         break;
@@ -174,8 +174,8 @@ impl Cursor {
         if (watermarks.committed..=watermarks.log_end).contains(&self.next) {
             return Vec::new();
         }
-        // "Out of range" makes a consumer skip or repeat records. A leader that was replaced without
-        // knowing it must not say that, so it first asks the other replicas.
+        // "Out of range" makes a consumer skip or repeat records. A leader that was replaced
+        // without knowing it must not say that, so it first asks the other replicas.
         let is_beyond = self.next > watermarks.log_end;
         let freshness = if is_beyond { Freshness::Latest } else { Freshness::Known };
         let bytes_max = room_bytes.min(self.room_bytes).max(1);

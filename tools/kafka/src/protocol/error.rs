@@ -2,7 +2,7 @@
 
 use super::{DecodeError, Decoder, Encoder, Wire};
 
-/// An error code. Clients differ in which codes they retry, so `docs/KAFKA.md` explains the choices.
+/// An error code. Clients differ in which ones they retry; see `docs/KAFKA.md`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ErrorCode(pub i16);
 
