@@ -75,3 +75,40 @@ fn show_kafka<B>(
     }
     Ok(ControlFlow::Continue(()))
 }
+
+#[cfg(test)]
+mod tests {
+    use palisade_kafka_records::BatchBuilder;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// Returns the offset, the key and the value of what is shown for an opaque batch at offset 10.
+    fn shown(payload: &[u8], from: u64) -> Vec<Value> {
+        let mut lines = Vec::new();
+        let show = |shown: Shown<'_>| {
+            let line = shown.to_json(0, 0);
+            lines.push(json!([line["offset"], line["key"], line["record"]]));
+            Ok(ControlFlow::<()>::Continue(()))
+        };
+        let records = [(10, Record::new(payload))].into_iter();
+        assert!(
+            for_each_record((RecordLayout::Opaque, 3), records, from, show).unwrap().is_continue()
+        );
+        lines
+    }
+
+    #[test]
+    fn only_kafka_batches_are_split_into_records() {
+        let mut batch = BatchBuilder::default();
+        for value in [Some(&b"first"[..]), Some(b"second"), None] {
+            batch.push(1, Some(b"k"), value, [].into_iter());
+        }
+
+        assert_eq!(
+            shown(&batch.finish(), 11),
+            [json!([11, "k", "second"]), json!([12, "k", null])]
+        );
+        assert_eq!(shown(b"other", 11), [json!([10, null, "other"])]);
+    }
+}

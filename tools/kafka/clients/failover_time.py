@@ -40,8 +40,12 @@ def main() -> None:
         try:
             cluster.start_three_brokers()
             confluent.create_topic(cluster.bootstrap, PARTITION[0], replication_factor=3)
-            with SteadyProducer(cluster.bootstrap, [PARTITION], is_idempotent=False) as producer:
-                pauses = [pause_s(cluster, producer) for _ in range(ROUNDS)]
+            pauses = []
+            for _ in range(ROUNDS):
+                # librdkafka avoids a broker for up to 10 s after it has failed to reach it. An old
+                # producer would wait that long for the broker that the last round has killed.
+                with SteadyProducer(cluster.bootstrap, [PARTITION], is_idempotent=False) as each:
+                    pauses.append(pause_s(cluster, each))
         finally:
             cluster.close()
     print(f"pause: {statistics.median(pauses):.2f} ({min(pauses):.2f}-{max(pauses):.2f}) s")

@@ -1,6 +1,6 @@
 //! Broken requests get an error code or a closed connection, while other clients are served.
 
-use std::io::Write;
+use std::io::{ErrorKind, Write};
 use std::net::Shutdown;
 
 use palisade_kafka::protocol::{Api, ErrorCode, ProduceRequest, encode_request};
@@ -139,12 +139,18 @@ fn clients_that_stall_hold_bounded_memory() {
     for _ in 0..60 {
         let (mut reader, mut sender) = (broker.connect(), broker.connect());
         (0..10).for_each(|_| reader.send(&fetch("t", &[0], i32::MAX)));
-        sender.stream.write_all(&(30_u32 << 20).to_be_bytes()).unwrap();
+        sender
+            .stream
+            .write_all(&[&(30_u32 << 20).to_be_bytes()[..], &[0; 9_000]].concat())
+            .unwrap();
         not_reading.push(reader);
         not_sending.push(sender);
     }
 
     assert_eq!(client.produce("t", 0, batch(None, &[1], 1 << 20)).base_offset, 20);
     assert!(!client.call(&fetch("t", &[0], 1)).responses[0].partitions[0].records.0[0].is_empty());
+    not_sending[0].stream.set_nonblocking(true).unwrap();
+    let unread = not_sending[0].stream.peek(&mut [0]).map_err(|error| error.kind());
+    assert_eq!(unread, Err(ErrorKind::WouldBlock), "the client had to wait for a timeout");
     assert!(broker.peak_mebibytes() < 700, "{} MiB", broker.peak_mebibytes());
 }

@@ -25,6 +25,10 @@ const REQUEST_BYTES_MAX: usize = 32 << 20;
 /// A larger request counts against the shard's budget, once this much of it has arrived.
 const SMALL_REQUEST_BYTES_MAX: usize = 4 << 10;
 
+/// A larger request moves to a budget of its own, once this much of it has arrived. A few senders
+/// that announce huge requests and then stall can thus not use up the budget of ordinary ones.
+const ORDINARY_REQUEST_BYTES_MAX: u32 = 1 << 20;
+
 /// The most Produce requests in flight on one connection.
 const IN_FLIGHT_MAX: u32 = 64;
 
@@ -220,19 +224,35 @@ async fn read_frame<'a>(
     if bytes <= SMALL_REQUEST_BYTES_MAX {
         return Ok((stream.read_exact(bytes).await?.ok_or(Closed::Ended)?, None));
     }
-    let is_buffered = bytes <= stream.buffered_bytes();
-    let head = stream.read_exact(if is_buffered { bytes } else { SMALL_REQUEST_BYTES_MAX }).await?;
-    let head = head.ok_or(Closed::Ended)?;
-    let budget = shard.request_budget.acquire_many(length).await.ok();
-    if is_buffered {
+    let ordinary = length.min(ORDINARY_REQUEST_BYTES_MAX);
+    let head_bytes = stream.buffered_bytes().clamp(SMALL_REQUEST_BYTES_MAX, ordinary as usize);
+    let head = stream.read_exact(head_bytes).await?.ok_or(Closed::Ended)?;
+    let budget = shard.request_budget.acquire_many(ordinary).await.ok();
+    let head = read_on(shard, stream, head, ordinary as usize).await?;
+    if length == ordinary {
         return Ok((head, budget));
     }
-    // The rest goes from the socket straight into the frame.
+    let large_budget = shard.large_request_budget.acquire_many(length).await.ok();
+    drop(budget);
+    Ok((read_on(shard, stream, head, bytes).await?, large_budget))
+}
+
+/// Extends `head` to `bytes`. The rest goes from the socket straight into the new buffer.
+async fn read_on(
+    shard: &Shard,
+    stream: &mut ByteStream<impl Connection>,
+    head: Bytes,
+    bytes: usize,
+) -> Result<Bytes, Closed> {
+    if head.len() == bytes {
+        return Ok(head);
+    }
     let mut frame = BytesMut::zeroed(bytes);
     let rest = stream.read_into(frame.split_off(head.len()));
     frame.copy_from_slice(&head);
+    drop(head);
     frame.unsplit(shard.within(TRANSFER_TIMEOUT, rest).await.ok_or(Closed::Timeout)??);
-    Ok((frame.freeze(), budget))
+    Ok(frame.freeze())
 }
 
 /// Sends the responses in the order of their requests. Those that are ready share a write.

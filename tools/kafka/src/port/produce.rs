@@ -103,13 +103,14 @@ impl Writers {
     }
 
     fn writer(&mut self, topic: String, index: i32, now: Duration) -> &mut Writer {
-        if self.0.len() == self.0.capacity() {
+        let key = (topic, index);
+        if self.0.len() == self.0.capacity() && !self.0.contains_key(&key) {
             let is_open = |(partition, _): &(Partition, _)| !partition.is_closed();
             self.0.retain(|_, it| {
                 it.appender.as_ref().is_some_and(is_open) || it.opener(now).is_some()
             });
         }
-        self.0.entry((topic, index)).or_default()
+        self.0.entry(key).or_default()
     }
 }
 
@@ -290,4 +291,37 @@ fn append_failed(error: AppendError) -> Failure {
         _ => ErrorCode::NOT_LEADER_OR_FOLLOWER,
     };
     code.because(error)
+}
+
+#[cfg(test)]
+mod tests {
+    use palisade_engine::{Engine, IoChoice, Offset};
+
+    use super::*;
+
+    fn batch(sequence: u64) -> Checked {
+        let producer = Producer { id: 7, epoch: 0, sequence };
+        let options = AppendOptions { producer, ..AppendOptions::default() };
+        let batch = RecordBatch::opaque("records".into(), 2).unwrap();
+        Checked { batch, options, log_append_time_ms: -1 }
+    }
+
+    #[tokio::test]
+    async fn batches_behind_a_refused_first_one_wait_for_its_retry() {
+        let directory = tempfile::tempdir_in(".").unwrap();
+        let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open().unwrap();
+        let log = engine.open_partition(&"t/0".parse().unwrap()).await.unwrap();
+        let (mut writer, now) = (Writer::default(), Duration::ZERO);
+        let not_leader = ErrorCode::NOT_LEADER_OR_FOLLOWER;
+
+        assert!(writer.submit(Err(not_leader), batch(0), now).await.is_err());
+        let second = writer.submit(Ok(log.clone()), batch(2), now).await;
+
+        assert_eq!(second.err().map(|failure| failure.code), Some(not_leader));
+        for sequence in [0, 2] {
+            let retry = writer.submit(Ok(log.clone()), batch(sequence), now).await.unwrap();
+            assert_eq!(retry.append.await.unwrap().base_offset, Offset(sequence));
+        }
+        engine.close().await.unwrap();
+    }
 }

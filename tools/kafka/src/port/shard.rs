@@ -13,7 +13,7 @@ use super::Arrival;
 use crate::cluster::Cluster;
 use crate::control::Control;
 
-/// The bytes of large requests that are not answered yet. Further ones wait.
+/// The bytes of requests that are not answered yet, in each of two budgets. Further ones wait.
 const REQUEST_BUDGET_BYTES: usize = 128 << 20;
 
 /// The bytes of fetched batches that are not sent yet. Further fetches get one batch each.
@@ -33,8 +33,9 @@ pub(super) struct Shard {
     pub(super) port: Arc<Port>,
     pub(super) index: ShardIndex,
     pub(super) runtime: Rc<dyn Runtime>,
-    /// One permit for each byte.
+    /// Both budgets have one permit for each byte.
     pub(super) request_budget: Semaphore,
+    pub(super) large_request_budget: Semaphore,
     fetched_bytes: Cell<usize>,
 }
 
@@ -46,8 +47,15 @@ pub(super) struct FetchedBytes<'a> {
 
 impl Shard {
     pub(super) fn new(port: Arc<Port>, index: ShardIndex, runtime: Rc<dyn Runtime>) -> Shard {
-        let request_budget = Semaphore::new(REQUEST_BUDGET_BYTES);
-        Shard { port, index, runtime, request_budget, fetched_bytes: Cell::new(0) }
+        let [request_budget, large_request_budget] = [REQUEST_BUDGET_BYTES; 2].map(Semaphore::new);
+        Shard {
+            port,
+            index,
+            runtime,
+            request_budget,
+            large_request_budget,
+            fetched_bytes: Cell::new(0),
+        }
     }
 
     pub(super) fn spawn(&self, task: impl Future<Output = ()> + 'static) {
