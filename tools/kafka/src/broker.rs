@@ -13,6 +13,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::cluster::{ADDRESS_LABEL, Cluster};
 use crate::control::Control;
+use crate::groups::Groups;
 use crate::port;
 
 /// How long the start waits until the other brokers can learn this one's address, and topics can be
@@ -80,12 +81,13 @@ impl Broker {
     pub async fn start(node: &NodeAgent, config: BrokerConfig) -> Result<Broker, StartError> {
         let cluster = Arc::new(Cluster::join(node, config).await.ok_or(StartError::NodeStopped)?);
         let (stop, stopping) = watch::channel(());
-        let control = Arc::new(Control::new(cluster.clone(), stopping.clone()));
         let mut tasks = JoinSet::new();
-        tasks.spawn(control.groups.coordinate());
+        let groups = Groups::start(cluster.clone(), &mut tasks);
+        let control = Arc::new(Control::new(cluster.clone(), groups, stopping.clone()));
         let address = port::open(&cluster, control, stopping).await?;
         tasks.spawn(publish_address(cluster.clone()));
         let settling = async {
+            // Of the tasks, only the one that publishes the address ends.
             tasks.join_next().await;
             while !node.majority().held {
                 sleep(Duration::from_millis(5)).await;

@@ -26,7 +26,7 @@ const CREATIONS_MAX: usize = 64;
 
 #[derive(Debug)]
 pub(crate) struct Control {
-    pub(crate) groups: Groups,
+    groups: Arc<Groups>,
     cluster: Arc<Cluster>,
     runtime: Handle,
     stopping: watch::Receiver<()>,
@@ -34,9 +34,13 @@ pub(crate) struct Control {
 }
 
 impl Control {
-    pub(crate) fn new(cluster: Arc<Cluster>, stopping: watch::Receiver<()>) -> Control {
+    pub(crate) fn new(
+        cluster: Arc<Cluster>,
+        groups: Arc<Groups>,
+        stopping: watch::Receiver<()>,
+    ) -> Control {
         Control {
-            groups: Groups::new(cluster.clone()),
+            groups,
             cluster,
             runtime: Handle::current(),
             stopping,
@@ -79,7 +83,7 @@ impl Control {
         mut body: Decoder,
         peer: IpAddr,
     ) -> Result<Vec<Bytes>, DecodeError> {
-        let (cluster, groups, version) = (&*self.cluster, &self.groups, header.api_version);
+        let (cluster, groups, version) = (&*self.cluster, &*self.groups, header.api_version);
         macro_rules! respond {
             ($response:expr) => {
                 header.respond(&$response.await)
@@ -119,8 +123,9 @@ impl Control {
         // Version 0 has no null array, and asks for all topics with an empty one.
         let names = request.topics.filter(|topics| version > 0 || !topics.is_empty());
         let names = names.map(|topics| distinct(topics.into_iter().map(|topic| topic.name)));
+        let table = cluster.table();
+        names.iter().flatten().for_each(|name| self.groups.notice(&table, name));
         if cluster.config.creates_topics && request.allow_auto_topic_creation {
-            let table = cluster.table();
             let mut missing: Vec<_> = names.iter().flatten().collect();
             missing.retain(|name| table.stream(name).is_none() && topics::check_name(name).is_ok());
             for name in missing.into_iter().take(CREATIONS_MAX) {

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use anyhow::Context;
 use palisade_sidecar::Voter;
 use palisade_sidecar::{IdentityError, NodeAgent, NodeConfig, NodeError, NodeOptions};
-use palisade_sidecar::{VoterConfig, VoterOptions};
+use palisade_sidecar::{StartError, VoterConfig, VoterOptions};
 use rustix::process::{Signal, set_parent_process_death_signal};
 
 use crate::advertised::{advertised, advertised_admin};
@@ -47,11 +47,7 @@ pub async fn run_with(
     warn_if_open("admin API", config.admin_listen);
     let voter = match own_voter {
         Some((config, options)) => {
-            let voter = sidecar::start(config, options, json).await;
-            Some(voter.context(
-                "the voter of this node (--voter-listen and --voter-admin-listen set its \
-                 addresses)",
-            )?)
+            Some(sidecar::start(config, options, json).await.map_err(explain_voter_error)?)
         }
         None => None,
     };
@@ -104,6 +100,16 @@ fn announce(config: &NodeConfig, options: &NodeOptions, agent: &NodeAgent, json:
         if let Some(advertise) = &options.advertise {
             println!("node {name} advertises {advertise}");
         }
+    }
+}
+
+fn explain_voter_error(error: anyhow::Error) -> anyhow::Error {
+    match error.downcast_ref() {
+        Some(StartError::Listen { .. }) => error.context(
+            "the voter of this node cannot listen; if no other instance is running, change \
+             --voter-listen or --voter-admin-listen",
+        ),
+        _ => error,
     }
 }
 

@@ -26,9 +26,8 @@ const POLICIES: [(&str, Policy); 3] = [
 ];
 
 /// These tune parts of Kafka's storage that Palisade lacks. Tools set them routinely, so they are
-/// stored and reported. They have no effect.
-const WITHOUT_EFFECT: [&str; 14] = [
-    "compression.type",
+/// stored and reported, as is `compression.type`. They have no effect.
+const WITHOUT_EFFECT: [&str; 13] = [
     "delete.retention.ms",
     "file.delete.delay.ms",
     "flush.messages",
@@ -86,7 +85,7 @@ impl TopicConfig {
         let value = value.map(str::trim);
         let number = |least: i64| {
             let parse = |text: &str| text.parse().ok().filter(|number: &i64| *number >= least);
-            let refuse = || invalid(&format!("expected a number from {least} on"));
+            let refuse = || invalid(&format!("expected a whole number of at least {least}"));
             value.map(|text| parse(text).ok_or_else(refuse)).transpose()
         };
         // Kafka has -1 for no limit, so its 0 becomes the smallest limit.
@@ -121,6 +120,11 @@ impl TopicConfig {
             }
             "message.timestamp.type" => {
                 one_of(&["CreateTime", "LogAppendTime"], "expected CreateTime or LogAppendTime")?;
+                self.set_label(name, value);
+            }
+            "compression.type" => {
+                let codecs = ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"];
+                one_of(&codecs, "expected producer, uncompressed or a codec")?;
                 self.set_label(name, value);
             }
             _ if !WITHOUT_EFFECT.contains(&name) => return Err(invalid("this is not supported")),

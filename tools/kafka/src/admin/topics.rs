@@ -78,6 +78,10 @@ async fn create(
     }
     let placement = placement(&cluster.table(), assignments.iter().map(|it| &it.broker_ids))?;
     let (partitions, replicas) = size_of_topic(cluster, asked, &placement)?;
+    if config.ack_quorum_min > replicas {
+        let rule = format!("min.insync.replicas exceeds the replication factor, {replicas}");
+        return Err(ErrorCode::INVALID_CONFIG.because(rule));
+    }
     let request = CreateStreamRequest {
         name: asked.name.clone(),
         partitions,

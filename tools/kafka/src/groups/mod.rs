@@ -13,16 +13,19 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use palisade_sidecar::RoutingTable;
 use palisade_sidecar::admin::{AdminChange, CreateStreamRequest};
 use palisade_sidecar::types::Policy;
+use tokio::sync::mpsc;
 use tokio::sync::oneshot::Receiver;
+use tokio::task::JoinSet;
 
 use self::commits::Commits;
 use self::coordinator::{Coordinators, PARTITIONS};
 use self::group::{Caller, Group, refused_join, refused_sync};
 use self::member::Client;
 use self::name::GroupName;
-use self::positions::Positions;
+use self::positions::{Positions, has_storage};
 use crate::admin::{propose, topics};
 use crate::cluster::{COORDINATOR_STREAM, Cluster, topic};
 use crate::control::distinct;
@@ -41,22 +44,33 @@ const MEMBER_ID_FIRST_SINCE: i16 = 4;
 /// From this version of LeaveGroup on, a request lists several members.
 const LEAVE_LIST_SINCE: i16 = 3;
 
+const UNPREPARED_MAX: usize = 64;
+
 /// Answers the requests about groups.
 #[derive(Debug)]
 pub(crate) struct Groups {
     cluster: Arc<Cluster>,
     coordinators: Arc<Coordinators>,
     positions: Positions,
+    /// The topics that clients have asked for, and that are not prepared for groups.
+    unprepared: mpsc::Sender<String>,
 }
 
 impl Groups {
-    pub(crate) fn new(cluster: Arc<Cluster>) -> Groups {
-        Groups { positions: Positions::new(cluster.clone()), cluster, coordinators: Arc::default() }
-    }
-
-    /// Returns the task that runs this broker's coordinators.
-    pub(crate) fn coordinate(&self) -> impl Future<Output = ()> + use<> {
-        self.coordinators.clone().run(self.cluster.clone())
+    /// Also spawns the coordinators, and the preparation of topics.
+    pub(crate) fn start(cluster: Arc<Cluster>, tasks: &mut JoinSet<()>) -> Arc<Groups> {
+        let (unprepared, mut topics) = mpsc::channel::<String>(UNPREPARED_MAX);
+        let (positions, coordinators) =
+            (Positions::new(cluster.clone()), Arc::<Coordinators>::default());
+        tasks.spawn(coordinators.clone().run(cluster.clone()));
+        let groups = Arc::new(Groups { cluster, coordinators, positions, unprepared });
+        let preparing = groups.clone();
+        tasks.spawn(async move {
+            while let Some(name) = topics.recv().await {
+                preparing.prepare_for(&name).await;
+            }
+        });
+        groups
     }
 
     pub(crate) fn commits(&self) -> Commits<'_> {
@@ -67,16 +81,25 @@ impl Groups {
         }
     }
 
+    /// Prepares a stream that `palisade stream create` has made, in the background.
+    pub(crate) fn notice(&self, table: &RoutingTable, name: &str) {
+        let is_prepared = has_storage(table, name) && table.stream(COORDINATOR_STREAM).is_some();
+        if !is_prepared && topic(table, name).is_some() {
+            // If the queue is full, the client's next request tries again.
+            drop(self.unprepared.try_send(name.to_owned()));
+        }
+    }
+
     /// Creates what the groups of a new topic need, so that they will not need the majority. If
     /// that fails, the first group tries again.
     pub(crate) async fn prepare_for(&self, name: &str) {
         if let Some(topic) = topic(&self.cluster.table(), name)
             && let Err(error) = self.positions.prepare(topic).await
         {
-            tracing::warn!(name, %error, "cannot create the storage of a topic's offsets yet");
+            tracing::info!(name, %error, "cannot create the storage of a topic's offsets yet");
         }
         if let Err(failure) = self.create_coordinators().await {
-            tracing::warn!(failure.message, "cannot create {COORDINATOR_STREAM} yet");
+            tracing::info!(failure.message, "cannot create {COORDINATOR_STREAM} yet");
         }
     }
 

@@ -27,7 +27,7 @@ pub(super) struct Positions {
     client: Mutex<(DataClient, HashMap<String, u128>)>,
 }
 
-fn has_storage(table: &RoutingTable, topic: &str) -> bool {
+pub(super) fn has_storage(table: &RoutingTable, topic: &str) -> bool {
     table.stream(&format!("{topic}{GROUPS_SUFFIX}")).is_some()
 }
 
