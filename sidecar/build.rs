@@ -13,7 +13,8 @@ const PRIME: u32 = 0x0100_0193;
 
 fn main() -> io::Result<()> {
     let mut digest = OFFSET_BASIS;
-    for directory in ["src", "../engine/src"] {
+    // A packaged crate has no engine beside it. A missing path would cause a rebuild every time.
+    for directory in ["src", "../engine/src"].into_iter().filter(|it| Path::new(it).is_dir()) {
         println!("cargo::rerun-if-changed={directory}");
         digest = add(digest, Path::new(directory))?;
     }

@@ -15,11 +15,12 @@ mod recover;
 use std::process::ExitCode;
 
 use anyhow::Context;
+use clap::CommandFactory;
 
 use cli::{Cli, Command, LogCommand, NodeCommand, SidecarCommand};
 use outcome::Outcome;
 use palisade_process::runtime::{multi_threaded, run_detached, start_tracing};
-use palisade_process::{node, outcome, sidecar, signals};
+use palisade_process::{manuals, node, outcome, sidecar, signals};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -64,6 +65,7 @@ fn run(cli: Cli) -> anyhow::Result<Outcome> {
         Command::Group(command) => run_detached(async move { client::group(&command, json).await }),
         Command::Queue(command) => run_detached(async move { client::queue(&command, json).await }),
         Command::Op(command) => single_threaded()?.block_on(admin::op(&command, json)),
+        Command::WriteManuals { share } => manuals::write(Cli::command(), &share),
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::num::{NonZeroU8, NonZeroU32};
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -11,7 +12,7 @@ use palisade_process::args::{NodeRunArgs, Peer};
 use palisade_process::outcome::{self, Outcome, UsageError};
 use palisade_process::paths::expand_path_arguments;
 use palisade_process::runtime::{run_detached, start_tracing};
-use palisade_process::{configuration, node, warn_if_open};
+use palisade_process::{configuration, manuals, node, warn_if_open};
 use palisade_sidecar::NodeAgent;
 use serde::Deserialize;
 use serde_json::json;
@@ -36,7 +37,10 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Run a broker of a cluster until SIGTERM or SIGINT.
-    Run(RunArgs),
+    Run(Box<RunArgs>),
+    /// Write the man pages and shell completions into a directory with the layout of /usr/share.
+    #[command(hide = true)]
+    WriteManuals { share: PathBuf },
 }
 
 #[derive(Debug, Args)]
@@ -76,7 +80,11 @@ fn main() -> ExitCode {
     let matches = expand_path_arguments(Cli::command()).get_matches();
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let (args, is_single) = match cli.command {
-        Some(Command::Run(args)) => (args, false),
+        Some(Command::Run(args)) => (*args, false),
+        Some(Command::WriteManuals { share }) => {
+            let written = manuals::write(Cli::command(), &share);
+            return written.unwrap_or_else(|error| outcome::report(&error, false)).into();
+        }
         None => (cli.single, true),
     };
     let json = args.json;
@@ -108,7 +116,7 @@ async fn run(
 }
 
 /// The file has the keys of `palisade node run`, and those that start with `kafka-`.
-fn read_configuration(path: Option<&std::path::Path>) -> anyhow::Result<(NodeRunArgs, KafkaArgs)> {
+fn read_configuration(path: Option<&Path>) -> anyhow::Result<(NodeRunArgs, KafkaArgs)> {
     let keys = configuration::<toml::Table>(path)?.into_iter();
     let (kafka, node): (toml::Table, toml::Table) = keys.partition(|it| it.0.starts_with("kafka-"));
     let invalid = |error| UsageError(format!("the configuration file: {error}"));

@@ -7,6 +7,7 @@
 
 pub mod advertised;
 pub mod args;
+pub mod manuals;
 pub mod node;
 pub mod outcome;
 pub mod paths;

@@ -131,6 +131,9 @@ pub(crate) enum Command {
     /// Look up the outcome of an admin change by its operation ID.
     #[command(subcommand)]
     Op(OpCommand),
+    /// Write the man pages and shell completions into a directory with the layout of /usr/share.
+    #[command(hide = true)]
+    WriteManuals { share: PathBuf },
 }
 
 #[derive(Debug, Args)]
@@ -141,7 +144,8 @@ pub(crate) struct QuickstartArgs {
     pub(crate) data_dir: Option<PathBuf>,
 
     /// A file with one record per line, or `-` for standard input. By default, the text files in
-    /// the current directory are repeated to make a million records.
+    /// the current directory are repeated to make a million records. Without any, the records
+    /// are generated.
     #[arg(long, value_name = "FILE")]
     pub(crate) input: Option<PathBuf>,
 

@@ -13,6 +13,8 @@ use crate::input::read_line;
 /// How many records the default input is repeated to.
 pub(crate) const RECORDS_DEFAULT: usize = 1_000_000;
 
+const LINES_GENERATED: usize = 100_000;
+
 /// The limit on text read from the current directory. It is enough for any source tree.
 const DIRECTORY_BYTES_MAX: usize = 64 << 20;
 
@@ -49,13 +51,14 @@ impl Input {
         Ok(Input { records: lines.len(), text, lines, source })
     }
 
-    /// Reads the text files of a directory, repeated to [`RECORDS_DEFAULT`] records.
+    /// Reads the text files of a directory, repeated to [`RECORDS_DEFAULT`] records. Without any,
+    /// the records are generated.
     pub(crate) fn from_directory(directory: &Path) -> anyhow::Result<Input> {
         let mut text = Vec::new();
         let files = collect_text(directory, &mut text)?;
         let lines = lines_of(&text);
         if lines.is_empty() {
-            bail!("{} has no text files; choose a file with --input", directory.display());
+            return Ok(Input::generated());
         }
         let source = format!(
             "{} lines of {files} text files in {}, repeated",
@@ -63,6 +66,14 @@ impl Input {
             directory.display()
         );
         Ok(Input { records: RECORDS_DEFAULT.max(lines.len()), text, lines, source })
+    }
+
+    /// Makes distinct lines of different lengths, so that the check notices a misplaced record.
+    fn generated() -> Input {
+        let line = |number: usize| format!("record {number} {}\n", ".".repeat(number % 64));
+        let text = (0..LINES_GENERATED).map(line).collect::<String>().into_bytes();
+        let source = format!("{LINES_GENERATED} generated lines, repeated");
+        Input { records: RECORDS_DEFAULT, lines: lines_of(&text), text, source }
     }
 
     /// Returns the number of records, including repeats.
@@ -184,11 +195,12 @@ mod tests {
     }
 
     #[test]
-    fn directory_without_text_is_refused_with_what_to_do() {
+    fn directory_without_text_gives_generated_records() {
         let directory = tempfile::tempdir().unwrap();
 
-        let error = Input::from_directory(directory.path()).unwrap_err();
+        let input = Input::from_directory(directory.path()).unwrap();
 
-        assert!(error.to_string().contains("--input"), "{error}");
+        assert_eq!(input.records(), RECORDS_DEFAULT);
+        assert_ne!(input.record(0), input.record(1));
     }
 }
