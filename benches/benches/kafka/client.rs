@@ -6,9 +6,8 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use palisade_benches::load::AppendWork;
 use palisade_kafka::protocol::{
-    Decoder, ErrorCode, FetchPartition, FetchRequest, FetchResponse, FetchTopic,
-    PartitionProduceData, ProduceRequest, ProduceResponse, Records, TopicProduceData, Wire,
-    encode_request,
+    ErrorCode, FetchPartition, FetchRequest, FetchTopic, PartitionProduceData, ProduceRequest,
+    Records, Request, TopicProduceData, decode_response, encode_request,
 };
 use palisade_kafka_records::Batch;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
@@ -23,13 +22,13 @@ async fn connect(address: SocketAddr) -> BufReader<TcpStream> {
     BufReader::new(stream)
 }
 
-async fn receive<T: Wire>(stream: &mut BufReader<TcpStream>, version: i16) -> T {
+async fn receive<R: Request>(stream: &mut BufReader<TcpStream>, version: i16) -> R::Response {
     let bytes = stream.read_u32().await.expect("the broker responds") as usize;
     let mut frame = Vec::with_capacity(bytes);
     while frame.len() < bytes {
         assert!(stream.read_buf(&mut frame).await.expect("the broker responds") > 0);
     }
-    Decoder::new(Bytes::from(frame).slice(4..), version).read().expect("the response is valid")
+    decode_response::<R>(frame.into(), version).expect("the response is valid").1
 }
 
 pub(crate) async fn produce(address: SocketAddr, topic: &str, batch: Bytes, work: AppendWork) {
@@ -41,7 +40,7 @@ pub(crate) async fn produce(address: SocketAddr, topic: &str, batch: Bytes, work
     let window = work.window as u64;
     for turn in 0..work.count + window {
         if turn >= window {
-            let response: ProduceResponse = receive(&mut stream, PRODUCE_VERSION).await;
+            let response = receive::<ProduceRequest>(&mut stream, PRODUCE_VERSION).await;
             assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
         }
         if turn < work.count {
@@ -63,7 +62,7 @@ pub(crate) async fn fetch(address: SocketAddr, topic: &str, from: u64, end: u64,
         let request = FetchRequest { max_bytes: bytes_max, topics, ..Default::default() };
         let frame = encode_request(&request, FETCH_VERSION, 0).concat();
         stream.write_all(&frame).await.expect("the broker reads");
-        let response: FetchResponse = receive(&mut stream, FETCH_VERSION).await;
+        let response = receive::<FetchRequest>(&mut stream, FETCH_VERSION).await;
         let partition = &response.responses[0].partitions[0];
         assert_eq!(partition.error_code, ErrorCode::NONE);
         let mut rest = &partition.records.0[0][..];

@@ -109,7 +109,7 @@ impl Control {
             Api::Heartbeat => respond!(groups.heartbeat(body.read()?)),
             Api::LeaveGroup => respond!(groups.leave(body.read()?, version)),
             Api::DescribeGroups => respond!(groups.describe(body.read()?)),
-            Api::ListGroups => respond!(groups.list()),
+            Api::ListGroups => respond!(groups.list(body.read()?)),
             Api::DeleteGroups => respond!(groups.delete(body.read()?)),
             Api::OffsetCommit => respond!(groups.commits().commit(body.read()?)),
             Api::OffsetFetch => respond!(groups.commits().fetch(body.read()?)),
@@ -131,7 +131,7 @@ impl Control {
             for name in missing.into_iter().take(CREATIONS_MAX) {
                 if let Err(failure) = topics::create_on_first_use(cluster, &self.groups, name).await
                 {
-                    tracing::debug!(name, failure.message, "a topic was not created on first use");
+                    tracing::info!(name, failure.message, "a topic was not created on first use");
                     break;
                 }
             }

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::num::{NonZeroU8, NonZeroU32};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use palisade_kafka::{Broker, BrokerConfig};
@@ -74,6 +75,9 @@ struct KafkaArgs {
     /// live brokers if that is less].
     #[arg(long, env = "PALISADE_KAFKA_REPLICAS", value_name = "N")]
     kafka_replicas: Option<NonZeroU8>,
+    /// How long the first rebalance of a group waits for more members [default: 500].
+    #[arg(long, env = "PALISADE_KAFKA_INITIAL_REBALANCE_DELAY_MS", value_name = "MS")]
+    kafka_initial_rebalance_delay_ms: Option<u32>,
 }
 
 fn main() -> ExitCode {
@@ -140,6 +144,11 @@ fn broker_config(flags: KafkaArgs, file: KafkaArgs) -> Result<BrokerConfig, Usag
     let partitions = flags.kafka_partitions.or(file.kafka_partitions);
     config.partitions = partitions.map_or(config.partitions, NonZeroU32::get);
     config.replicas = flags.kafka_replicas.or(file.kafka_replicas).map(NonZeroU8::get);
+    if let Some(ms) =
+        flags.kafka_initial_rebalance_delay_ms.or(file.kafka_initial_rebalance_delay_ms)
+    {
+        config.initial_rebalance_delay = Duration::from_millis(ms.into());
+    }
     Ok(config)
 }
 

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use palisade_kafka::protocol::{
     AlterConfigsRequest, ChangedConfigs, ConfigChange, ConfigResource, CreatableTopic,
-    CreatePartitionsRequest, DescribeConfigsRequest, ErrorCode, GrowableTopic,
+    CreatePartitionsRequest, CreateTopicsRequest, DescribeConfigsRequest, ErrorCode, GrowableTopic,
     IncrementalAlterConfigsRequest, MetadataRequest, MetadataRequestTopic, ReplacedConfigs,
     ReplicaAssignment,
 };
@@ -15,7 +15,7 @@ use crate::client::{Client, creatable};
 
 const TOPIC: i8 = 2;
 
-/// Returns the configs of the topic `t` that differ from their defaults.
+/// Returns the configs of the topic `t` that were set.
 fn overrides(client: &mut Client) -> BTreeMap<String, String> {
     let resources = vec![ConfigResource {
         resource_type: TOPIC,
@@ -61,6 +61,9 @@ fn illegal_topics_are_refused_with_a_reason() {
         assert_eq!(refusal.error_code.0, code, "{topic:?}: {refusal:?}");
         assert!(refusal.error_message.is_some());
     }
+    let twice =
+        CreateTopicsRequest { topics: vec![creatable("t", 1, &[]); 2], ..Default::default() };
+    assert_eq!(client.call(&twice).topics[0].error_code, ErrorCode::INVALID_REQUEST);
     assert_eq!(topics(&mut client, None), [(0, 1)]);
 }
 
@@ -72,6 +75,7 @@ fn configs_are_stored_changed_and_replaced() {
         ("palisade.majority.policy", "fail-closed"),
         ("max.message.bytes", "900"),
         ("retention.ms", "5000"),
+        ("cleanup.policy", "delete"),
     ];
     let map = |pairs: &[(&str, &str)]| {
         pairs.iter().map(|it| (it.0.into(), it.1.into())).collect::<BTreeMap<_, _>>()

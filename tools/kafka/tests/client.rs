@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use palisade_kafka::protocol::{
-    ConfigValue, CreatableTopic, CreateTopicsRequest, CreatedTopic, Decoder, ErrorCode,
-    FetchPartition, FetchRequest, FetchTopic, ListOffsetsPartition, ListOffsetsRequest,
-    ListOffsetsTopic, PartitionProduceData, PartitionProduceResponse, ProduceRequest, Records,
-    Request, TopicProduceData, encode_request,
+    ConfigValue, CreatableTopic, CreateTopicsRequest, CreatedTopic, ErrorCode, FetchPartition,
+    FetchRequest, FetchTopic, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+    PartitionProduceData, PartitionProduceResponse, ProduceRequest, Records, Request,
+    TopicProduceData, decode_response, encode_request,
 };
 use palisade_kafka_records::{Batch, BatchBuilder, Producer};
 
@@ -49,10 +49,11 @@ impl Client {
 
     /// Receives the next response, which must be that of the oldest request.
     pub(crate) fn receive<R: Request>(&mut self) -> R::Response {
-        let mut decoder = Decoder::new(self.receive_frame().unwrap(), *R::API.versions().end());
+        let frame = self.receive_frame().unwrap();
+        let (number, response) = decode_response::<R>(frame, *R::API.versions().end()).unwrap();
         self.received += 1;
-        assert_eq!(decoder.read::<i32>().unwrap(), self.received);
-        decoder.read().unwrap()
+        assert_eq!(number, self.received);
+        response
     }
 
     pub(crate) fn expect_no_response(&mut self) {

@@ -35,7 +35,8 @@ fn commit(client: &mut Client, offsets: &[(i32, i64, &str)]) -> Vec<i16> {
 
 fn committed(client: &mut Client) -> Vec<(i32, i64, String)> {
     let (code, topics) = client.until(|client| {
-        let response = client.call(&OffsetFetchRequest { group_id: GROUP.into(), topics: None });
+        let response =
+            client.call(&OffsetFetchRequest { group_id: GROUP.into(), ..Default::default() });
         (response.error_code, response.topics)
     });
     assert_eq!(code, ErrorCode::NONE);
@@ -55,7 +56,9 @@ fn offsets_keep_their_metadata_until_they_are_deleted() {
 
     let mut client = broker.connect();
     assert_eq!(committed(&mut client), [(0, 42, "note".into()), (1, 7, String::new())]);
-    assert_eq!(client.call(&ListGroupsRequest {}).groups[0].group_id, GROUP);
+    let mut listed =
+        |state: &str| client.call(&ListGroupsRequest { states_filter: vec![state.into()] }).groups;
+    assert_eq!((&*listed("empty")[0].group_id, listed("Stable").len()), (GROUP, 0));
     let partitions = vec![OffsetDeletePartition { partition_index: 0 }];
     let topics = vec![OffsetDeleteTopic { name: "t".into(), partitions }];
     client.call(&OffsetDeleteRequest { group_id: GROUP.into(), topics });

@@ -58,7 +58,7 @@ fn describe_topic(config: &TopicConfig) -> Vec<DescribedConfig> {
     let defaults = TopicConfig::default();
     let defaults = defaults.values();
     let describe = |(name, value): (&str, String)| {
-        let is_default = defaults.get(name) == Some(&value);
+        let is_default = defaults.get(name) == Some(&value) && !config.was_set(name);
         let config_source = if is_default { FROM_DEFAULT } else { FROM_TOPIC };
         let (name, value) = (name.to_owned(), Some(value));
         DescribedConfig { name, value, is_default, config_source, ..Default::default() }

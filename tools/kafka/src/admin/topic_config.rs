@@ -9,7 +9,8 @@ use palisade_sidecar::types::Policy;
 
 use crate::protocol::{ErrorCode, Failure};
 
-/// A config that a stream has no setting for is stored as a label with this prefix.
+/// Each config that was set is stored as a label with this prefix. If the stream has a setting for
+/// it, that setting has the current value, and the label only tells it from a default.
 const LABEL_PREFIX: &str = "kafka.";
 const BATCH_BYTES_LABEL: &str = "kafka.max.message.bytes";
 const TIMESTAMP_LABEL: &str = "kafka.message.timestamp.type";
@@ -114,34 +115,28 @@ impl TopicConfig {
             "unclean.leader.election.enable" => {
                 one_of(&["false"], "only an operator can accept a loss of records")?;
             }
-            "max.message.bytes" => {
-                let bytes = number(0)?.map(|it| it.unsigned_abs().min(MESSAGE_BYTES_MAX as u64));
-                self.set_label(name, bytes);
-            }
+            "max.message.bytes" => drop(number(0)?),
             "message.timestamp.type" => {
                 one_of(&["CreateTime", "LogAppendTime"], "expected CreateTime or LogAppendTime")?;
-                self.set_label(name, value);
             }
             "compression.type" => {
                 let codecs = ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"];
                 one_of(&codecs, "expected producer, uncompressed or a codec")?;
-                self.set_label(name, value);
             }
             _ if !WITHOUT_EFFECT.contains(&name) => return Err(invalid("this is not supported")),
-            _ if value.is_some_and(|value| value.len() > VALUE_BYTES_MAX) => {
-                return Err(invalid("the value is too long"));
-            }
-            _ => self.set_label(name, value),
+            _ => {}
         }
+        let key = format!("{LABEL_PREFIX}{name}");
+        match value {
+            Some(value) if value.len() > VALUE_BYTES_MAX => return Err(invalid("it is too long")),
+            Some(value) => self.labels.insert(key, value.to_owned()),
+            None => self.labels.remove(&key),
+        };
         Ok(())
     }
 
-    fn set_label(&mut self, name: &str, value: Option<impl ToString>) {
-        let key = format!("{LABEL_PREFIX}{name}");
-        match value {
-            Some(value) => self.labels.insert(key, value.to_string()),
-            None => self.labels.remove(&key),
-        };
+    pub(super) fn was_set(&self, name: &str) -> bool {
+        self.labels.contains_key(&format!("{LABEL_PREFIX}{name}"))
     }
 
     /// Returns the value of each config that has an effect or was set.
@@ -155,16 +150,18 @@ impl TopicConfig {
         let mut values = BTreeMap::from([
             ("cleanup.policy", "delete".to_owned()),
             ("compression.type", "producer".to_owned()),
-            ("max.message.bytes", MESSAGE_BYTES_MAX.to_string()),
             ("message.timestamp.type", "CreateTime".to_owned()),
+            ("unclean.leader.election.enable", "false".to_owned()),
+        ]);
+        values.extend(self.labels.iter().map(|(key, it)| (&key[LABEL_PREFIX.len()..], it.clone())));
+        values.extend([
+            ("max.message.bytes", batch_bytes_max(self.labels.get(BATCH_BYTES_LABEL)).to_string()),
             ("min.insync.replicas", self.ack_quorum_min.to_string()),
             ("palisade.majority.policy", policy),
             ("retention.bytes", limit(self.retention_bytes)),
             ("retention.ms", limit(self.retention_ms)),
             ("segment.bytes", segment_bytes.to_string()),
-            ("unclean.leader.election.enable", "false".to_owned()),
         ]);
-        values.extend(self.labels.iter().map(|(key, it)| (&key[LABEL_PREFIX.len()..], it.clone())));
         values
     }
 }
@@ -172,6 +169,10 @@ impl TopicConfig {
 /// Returns the labels of a stream that hold its Kafka configs.
 pub(super) fn own_labels(stream: &StreamRoute) -> BTreeMap<String, String> {
     stream.labels.clone().into_iter().filter(|(key, _)| key.starts_with(LABEL_PREFIX)).collect()
+}
+
+fn batch_bytes_max(label: Option<&String>) -> usize {
+    label.and_then(|bytes| bytes.parse().ok()).unwrap_or(usize::MAX).min(MESSAGE_BYTES_MAX)
 }
 
 /// The configs that Produce applies.
@@ -184,9 +185,8 @@ pub(crate) struct ProduceRules {
 impl ProduceRules {
     pub(crate) fn of(topic: Option<&StreamRoute>) -> ProduceRules {
         let label = |key| topic?.labels.get(key);
-        let bytes_max = label(BATCH_BYTES_LABEL).and_then(|bytes| bytes.parse().ok());
         ProduceRules {
-            batch_bytes_max: bytes_max.unwrap_or(MESSAGE_BYTES_MAX),
+            batch_bytes_max: batch_bytes_max(label(BATCH_BYTES_LABEL)),
             sets_append_time: label(TIMESTAMP_LABEL).is_some_and(|it| it == "LogAppendTime"),
         }
     }

@@ -32,14 +32,38 @@ pub(crate) fn check_name(name: &str) -> Result<(), Failure> {
     )))
 }
 
+/// The topics that one request names more than once, perhaps with different settings.
+struct Repeats(BTreeSet<String>);
+
+impl Repeats {
+    fn among<'a>(names: impl Iterator<Item = &'a String>) -> Repeats {
+        let mut seen = BTreeSet::new();
+        Repeats(names.filter(|name| !seen.insert(*name)).cloned().collect())
+    }
+
+    async fn refuse_or(
+        &self,
+        name: &str,
+        change: impl Future<Output = Result<(), Failure>>,
+    ) -> Result<(), Failure> {
+        match self.0.contains(name) {
+            true => Err(ErrorCode::INVALID_REQUEST.because("the request names this topic twice")),
+            false => change.await,
+        }
+    }
+}
+
 pub(crate) async fn create_all(
     cluster: &Cluster,
     groups: &Groups,
     request: CreateTopicsRequest,
 ) -> CreateTopicsResponse {
-    let mut topics = Vec::new();
+    let (mut topics, repeats) =
+        (Vec::new(), Repeats::among(request.topics.iter().map(|it| &it.name)));
     for asked in request.topics {
-        let created = create(cluster, groups, &asked, request.validate_only).await;
+        let created = repeats
+            .refuse_or(&asked.name, create(cluster, groups, &asked, request.validate_only))
+            .await;
         let (error_code, error_message) = Failure::fields_of(&created);
         topics.push(CreatedTopic { name: asked.name, error_code, error_message });
     }
@@ -190,9 +214,10 @@ pub(crate) async fn delete_all(
     cluster: &Cluster,
     request: DeleteTopicsRequest,
 ) -> DeleteTopicsResponse {
-    let mut responses = Vec::new();
+    let (mut responses, repeats) = (Vec::new(), Repeats::among(request.topic_names.iter()));
     for name in request.topic_names {
-        let (error_code, _) = Failure::fields_of(&delete(cluster, &name).await);
+        let (error_code, _) =
+            Failure::fields_of(&repeats.refuse_or(&name, delete(cluster, &name)).await);
         responses.push(DeletedTopic { name, error_code });
     }
     DeleteTopicsResponse { responses, ..Default::default() }
@@ -211,9 +236,11 @@ pub(crate) async fn grow_all(
     cluster: &Cluster,
     request: CreatePartitionsRequest,
 ) -> CreatePartitionsResponse {
-    let mut results = Vec::new();
+    let (mut results, repeats) =
+        (Vec::new(), Repeats::among(request.topics.iter().map(|it| &it.name)));
     for asked in request.topics {
-        let grown = grow(cluster, &asked, request.validate_only).await;
+        let grown =
+            repeats.refuse_or(&asked.name, grow(cluster, &asked, request.validate_only)).await;
         let (error_code, error_message) = Failure::fields_of(&grown);
         results.push(GrownTopic { name: asked.name, error_code, error_message });
     }

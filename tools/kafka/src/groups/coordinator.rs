@@ -15,7 +15,7 @@ use super::group::Group;
 use super::name::GroupName;
 use super::store::Store;
 use crate::cluster::{COORDINATOR_STREAM, Cluster};
-use crate::protocol::ErrorCode;
+use crate::protocol::{ErrorCode, ListedGroup};
 
 /// The partitions of the coordinators' stream. Adding more does not move any group.
 pub(super) const PARTITIONS: u32 = 8;
@@ -30,8 +30,7 @@ type Work = Box<dyn FnOnce(&mut Group, Duration) + Send>;
 
 enum Call {
     Group(GroupName, Work),
-    /// Lists the groups with their protocol types.
-    List(oneshot::Sender<Vec<(GroupName, String)>>),
+    List(oneshot::Sender<Vec<ListedGroup>>),
 }
 
 type Inboxes = HashMap<u32, mpsc::Sender<Call>>;
@@ -60,7 +59,7 @@ impl Coordinators {
         self.inboxes().keys().copied().collect()
     }
 
-    pub(super) async fn list(&self, partition: u32) -> Result<Vec<(GroupName, String)>, ErrorCode> {
+    pub(super) async fn list(&self, partition: u32) -> Result<Vec<ListedGroup>, ErrorCode> {
         self.send(partition, Call::List).await
     }
 
@@ -150,8 +149,11 @@ async fn serve(
         match call {
             None => return Ok(()),
             Some(Call::List(sender)) => {
-                let list =
-                    groups.iter().map(|(name, it)| (name.clone(), it.protocol_type().into()));
+                let list = groups.iter().map(|(name, group): (&GroupName, _)| ListedGroup {
+                    group_id: name.id(),
+                    protocol_type: group.protocol_type().to_owned(),
+                    group_state: group.state_name().to_owned(),
+                });
                 drop(sender.send(list.collect()));
             }
             Some(Call::Group(name, _))
@@ -164,6 +166,7 @@ async fn serve(
             }
             Some(Call::Group(name, work)) => {
                 let mut called = groups.remove(&name).unwrap_or_else(|| group(None));
+                called.tick(cluster.now());
                 work(&mut called, cluster.now());
                 apply_effects(&mut store, &name, &mut called).await?;
                 groups.extend(called.exists().then_some((name, called)));

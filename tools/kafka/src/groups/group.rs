@@ -305,14 +305,17 @@ impl Group {
         }
     }
 
-    pub(super) fn describe(&self) -> DescribedGroup {
-        let group_state = match self.state {
+    pub(super) fn state_name(&self) -> &'static str {
+        match self.state {
             State::Dead => "Dead",
             State::Empty { .. } => "Empty",
             State::PreparingRebalance { .. } => "PreparingRebalance",
             State::CompletingRebalance { .. } => "CompletingRebalance",
             State::Stable => "Stable",
-        };
+        }
+    }
+
+    pub(super) fn describe(&self) -> DescribedGroup {
         let protocol = Some(&self.protocol).filter(|_| self.state == State::Stable);
         let describe = |member: &Member| DescribedMember {
             member_id: member.stored.id.clone(),
@@ -325,7 +328,7 @@ impl Group {
                 .unwrap_or_default(),
         };
         DescribedGroup {
-            group_state: group_state.to_owned(),
+            group_state: self.state_name().to_owned(),
             protocol_type: self.protocol_type.clone(),
             protocol_data: protocol.cloned().unwrap_or_default(),
             members: self.members.values().map(describe).collect(),

@@ -33,9 +33,9 @@ use crate::protocol::{
     DeleteGroupsRequest, DeleteGroupsResponse, DeletedGroup, DescribeGroupsRequest,
     DescribeGroupsResponse, DescribedGroup, ErrorCode, Failure, FindCoordinatorRequest,
     FindCoordinatorResponse, HeartbeatRequest, HeartbeatResponse, JoinGroupRequest,
-    JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse, LeftMember, ListGroupsResponse,
-    ListedGroup, MemberIdentity, MetadataBroker, RequestHeader, SyncGroupRequest,
-    SyncGroupResponse,
+    JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse, LeftMember, ListGroupsRequest,
+    ListGroupsResponse, ListedGroup, MemberIdentity, MetadataBroker, RequestHeader,
+    SyncGroupRequest, SyncGroupResponse,
 };
 
 /// From this version of JoinGroup on, a new member first only gets its id.
@@ -253,27 +253,32 @@ impl Groups {
     }
 
     /// Lists the groups that this broker coordinates. A client asks every broker.
-    pub(crate) async fn list(&self) -> ListGroupsResponse {
-        let listing = async {
-            let with_offsets = self.positions.groups().await?;
-            if !with_offsets.is_empty() {
-                self.create_coordinators().await.or(Err(ErrorCode::COORDINATOR_NOT_AVAILABLE))?;
-            }
-            let partitions = self.coordinators.partitions();
-            let mut groups: BTreeMap<_, _> =
-                with_offsets.into_iter().map(|it| (it, String::new())).collect();
-            groups.retain(|name, _| partitions.contains(&name.partition(PARTITIONS)));
-            for partition in partitions {
-                let listed = self.coordinators.list(partition).await;
-                groups.extend(listed.or(Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS))?);
-            }
-            Ok(groups)
-        };
-        let listed = listing.await;
-        let (error_code, listed) = (ErrorCode::of(&listed), listed.unwrap_or_default().into_iter());
-        let groups =
-            listed.map(|(name, protocol_type)| ListedGroup { group_id: name.id(), protocol_type });
-        ListGroupsResponse { error_code, groups: groups.collect(), ..Default::default() }
+    pub(crate) async fn list(&self, request: ListGroupsRequest) -> ListGroupsResponse {
+        let listed = self.list_all().await;
+        let (error_code, mut groups) = (ErrorCode::of(&listed), listed.unwrap_or_default());
+        let states = distinct(request.states_filter.iter().map(|it| it.to_ascii_lowercase()));
+        groups.retain(|it| {
+            states.is_empty() || states.contains(&it.group_state.to_ascii_lowercase())
+        });
+        ListGroupsResponse { error_code, groups, ..Default::default() }
+    }
+
+    async fn list_all(&self) -> Result<Vec<ListedGroup>, ErrorCode> {
+        let with_offsets = self.positions.groups().await?;
+        if !with_offsets.is_empty() {
+            self.create_coordinators().await.or(Err(ErrorCode::COORDINATOR_NOT_AVAILABLE))?;
+        }
+        let partitions = self.coordinators.partitions();
+        let own = with_offsets.iter().filter(|it| partitions.contains(&it.partition(PARTITIONS)));
+        let empty =
+            |group_id| ListedGroup { group_id, group_state: "Empty".into(), ..Default::default() };
+        let mut groups: BTreeMap<_, _> = own.map(|name| (name.id(), empty(name.id()))).collect();
+        for partition in partitions {
+            let listed = self.coordinators.list(partition).await;
+            let listed = listed.or(Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS))?;
+            groups.extend(listed.into_iter().map(|group| (group.group_id.clone(), group)));
+        }
+        Ok(groups.into_values().collect())
     }
 
     pub(crate) async fn delete(&self, request: DeleteGroupsRequest) -> DeleteGroupsResponse {

@@ -136,9 +136,7 @@ impl Session {
         while self.streak.0 == shard.index || self.streak.1 < MOVE_AFTER_REQUESTS {
             let mut turn = turns.acquire().await.or(Err(Closed::Ended))?;
             let (frame, budget) = read_frame(shard, &mut stream).await?;
-            let mut body = Decoder::new(frame, 0);
-            let header: RequestHeader = body.read()?;
-            body.version = header.api_version;
+            let (header, body) = RequestHeader::split(frame)?;
             if header.api() != Some(Api::Produce) {
                 turn.merge(turns.acquire_many(IN_FLIGHT_MAX - 1).await.or(Err(Closed::Ended))?);
             }

@@ -1,4 +1,7 @@
-//! Kafka's classic encoding of values, and the macro that declares messages.
+//! Kafka's encodings of values, and the macro that declares messages.
+//!
+//! The classic encoding has lengths of fixed width. The *flexible* one has a varint of the length
+//! plus one, and ends each struct with tagged fields, of which this broker uses none.
 //!
 //! A length from the peer never allocates: an array grows as its elements are decoded, and one
 //! message has at most [`ELEMENTS_MAX`] of them.
@@ -17,7 +20,7 @@ const SHARED_BYTES_MIN: usize = 1 << 10;
 pub enum DecodeError {
     #[error("the message is truncated")]
     Truncated,
-    #[error("a length is negative")]
+    #[error("a length is invalid")]
     Length,
     #[error("a string is not UTF-8")]
     Utf8,
@@ -30,12 +33,13 @@ pub enum DecodeError {
 pub struct Decoder {
     rest: Bytes,
     pub version: i16,
+    pub is_flexible: bool,
     elements_left: usize,
 }
 
 impl Decoder {
     pub fn new(bytes: Bytes, version: i16) -> Decoder {
-        Decoder { rest: bytes, version, elements_left: ELEMENTS_MAX }
+        Decoder { rest: bytes, version, is_flexible: false, elements_left: ELEMENTS_MAX }
     }
 
     /// Reads the next value.
@@ -45,6 +49,43 @@ impl Decoder {
     /// [`DecodeError`]: the bytes are not such a value.
     pub fn read<T: Wire>(&mut self) -> Result<T, DecodeError> {
         T::decode(self)
+    }
+
+    /// Skips the tagged fields at the end of a struct.
+    ///
+    /// # Errors
+    ///
+    /// [`DecodeError`]: they are malformed.
+    pub fn end_struct(&mut self) -> Result<(), DecodeError> {
+        let count = if self.is_flexible { self.varint()? } else { 0 };
+        for _ in 0..count {
+            let (_tag, bytes) = (self.varint()?, self.varint()?);
+            self.take(bytes)?;
+        }
+        Ok(())
+    }
+
+    /// Reads a length, which is a `C` in the classic encoding. Returns `None` for a null value.
+    fn length<C: Wire + Into<i32>>(&mut self) -> Result<Option<usize>, DecodeError> {
+        if self.is_flexible {
+            return Ok(self.varint()?.checked_sub(1));
+        }
+        match self.read::<C>()?.into() {
+            -1 => Ok(None),
+            length => usize::try_from(length).map(Some).or(Err(DecodeError::Length)),
+        }
+    }
+
+    fn varint(&mut self) -> Result<usize, DecodeError> {
+        let mut value = 0;
+        for shift in (0..u32::BITS).step_by(7) {
+            let byte = self.read::<i8>()?.cast_unsigned();
+            value |= usize::from(byte & 0x7f) << shift;
+            if byte < 0x80 {
+                return Ok(value);
+            }
+        }
+        Err(DecodeError::Length)
     }
 
     fn take(&mut self, bytes: usize) -> Result<Bytes, DecodeError> {
@@ -60,6 +101,7 @@ impl Decoder {
 #[derive(Debug)]
 pub struct Encoder {
     pub version: i16,
+    pub is_flexible: bool,
     /// The finished parts. The first one starts with room for the frame's length.
     parts: Vec<Bytes>,
     first: Option<BytesMut>,
@@ -70,7 +112,7 @@ impl Encoder {
     pub fn new(version: i16) -> Encoder {
         let mut open = BytesMut::with_capacity(256);
         open.put_u32(0);
-        Encoder { version, parts: Vec::new(), first: None, open }
+        Encoder { version, is_flexible: false, parts: Vec::new(), first: None, open }
     }
 
     pub fn write<T: Wire>(&mut self, value: &T) {
@@ -81,12 +123,36 @@ impl Encoder {
         self.open.extend_from_slice(bytes);
     }
 
+    pub fn end_struct(&mut self) {
+        if self.is_flexible {
+            self.write_raw(&[0]);
+        }
+    }
+
+    /// Writes a length, which is a `C` in the classic encoding, or `None` for a null value.
+    fn length<C: Wire + From<i8> + TryFrom<usize>>(&mut self, length: Option<usize>) {
+        if !self.is_flexible {
+            let classic = length.map_or(Some(C::from(-1)), |length| length.try_into().ok());
+            return self.write(&classic.expect("strings are cut, and messages are below 2 GiB"));
+        }
+        let mut value = length.map_or(0, |length| length + 1);
+        while value >= 0x80 {
+            self.write_raw(&[value.to_le_bytes()[0] | 0x80]);
+            value >>= 7;
+        }
+        self.write_raw(&value.to_le_bytes()[..1]);
+    }
+
     /// Returns the parts of the frame, which starts with its length.
+    ///
+    /// # Panics
+    ///
+    /// If the frame exceeds 2 GiB.
     pub fn finish(mut self) -> Vec<Bytes> {
         self.end_part();
         let mut first = self.first.unwrap_or_default();
         let bytes = first.len() - 4 + self.parts.iter().map(Bytes::len).sum::<usize>();
-        first[..4].copy_from_slice(&length_of(bytes).to_be_bytes());
+        first[..4].copy_from_slice(&i32::try_from(bytes).expect("it is below 2 GiB").to_be_bytes());
         self.parts.insert(0, first.freeze());
         self.parts
     }
@@ -105,19 +171,6 @@ impl Encoder {
             part if part.is_empty() => {}
             part => self.parts.push(part.freeze()),
         }
-    }
-}
-
-fn length_of(count: usize) -> i32 {
-    i32::try_from(count).expect("messages are far below 2 GiB")
-}
-
-/// Returns `None` for the length of a null value.
-fn nullable(length: i32) -> Result<Option<usize>, DecodeError> {
-    if length == -1 {
-        Ok(None)
-    } else {
-        usize::try_from(length).map(Some).or(Err(DecodeError::Length))
     }
 }
 
@@ -163,7 +216,7 @@ impl Wire for bool {
 impl Wire for String {
     fn encode(&self, encoder: &mut Encoder) {
         let text = &self[..self.floor_char_boundary(i16::MAX as usize)];
-        encoder.write(&i16::try_from(text.len()).expect("it was cut"));
+        encoder.length::<i16>(Some(text.len()));
         encoder.write_raw(text.as_bytes());
     }
 
@@ -176,12 +229,13 @@ impl Wire for Option<String> {
     fn encode(&self, encoder: &mut Encoder) {
         match self {
             Some(text) => encoder.write(text),
-            None => encoder.write(&-1_i16),
+            None => encoder.length::<i16>(None),
         }
     }
 
     fn decode(decoder: &mut Decoder) -> Result<Option<String>, DecodeError> {
-        let Some(bytes) = nullable(decoder.read::<i16>()?.into())? else { return Ok(None) };
+        let Some(bytes) = decoder.length::<i16>()? else { return Ok(None) };
+        i16::try_from(bytes).or(Err(DecodeError::Length))?;
         String::from_utf8(decoder.take(bytes)?.to_vec()).map(Some).or(Err(DecodeError::Utf8))
     }
 }
@@ -189,12 +243,12 @@ impl Wire for Option<String> {
 /// The bytes are copied, because groups keep them long after the request.
 impl Wire for Bytes {
     fn encode(&self, encoder: &mut Encoder) {
-        encoder.write(&length_of(self.len()));
+        encoder.length::<i32>(Some(self.len()));
         encoder.share(self);
     }
 
     fn decode(decoder: &mut Decoder) -> Result<Bytes, DecodeError> {
-        let bytes = nullable(decoder.read()?)?.unwrap_or(0);
+        let bytes = decoder.length::<i32>()?.unwrap_or(0);
         Ok(Bytes::copy_from_slice(&decoder.take(bytes)?))
     }
 }
@@ -205,19 +259,19 @@ pub struct Records(pub Vec<Bytes>);
 
 impl Wire for Records {
     fn encode(&self, encoder: &mut Encoder) {
-        encoder.write(&length_of(self.0.iter().map(Bytes::len).sum()));
+        encoder.length::<i32>(Some(self.0.iter().map(Bytes::len).sum()));
         self.0.iter().for_each(|part| encoder.share(part));
     }
 
     fn decode(decoder: &mut Decoder) -> Result<Records, DecodeError> {
-        let bytes = nullable(decoder.read()?)?.unwrap_or(0);
+        let bytes = decoder.length::<i32>()?.unwrap_or(0);
         Ok(Records(vec![decoder.take(bytes)?]))
     }
 }
 
 impl<T: Wire> Wire for Vec<T> {
     fn encode(&self, encoder: &mut Encoder) {
-        encoder.write(&length_of(self.len()));
+        encoder.length::<i32>(Some(self.len()));
         self.iter().for_each(|element| encoder.write(element));
     }
 
@@ -230,12 +284,12 @@ impl<T: Wire> Wire for Option<Vec<T>> {
     fn encode(&self, encoder: &mut Encoder) {
         match self {
             Some(elements) => encoder.write(elements),
-            None => encoder.write(&-1_i32),
+            None => encoder.length::<i32>(None),
         }
     }
 
     fn decode(decoder: &mut Decoder) -> Result<Option<Vec<T>>, DecodeError> {
-        let Some(count) = nullable(decoder.read()?)? else { return Ok(None) };
+        let Some(count) = decoder.length::<i32>()? else { return Ok(None) };
         let left = decoder.elements_left.checked_sub(count);
         decoder.elements_left = left.ok_or(DecodeError::TooManyElements)?;
         (0..count).map(|_| decoder.read()).collect::<Result<_, _>>().map(Some)
@@ -265,15 +319,19 @@ macro_rules! messages {
                 $(if messages!(@has encoder.version $(, $versions)?) {
                     encoder.write(&self.$field);
                 })*
+                encoder.end_struct();
             }
 
             fn decode(
                 decoder: &mut $crate::protocol::Decoder,
             ) -> Result<$name, $crate::protocol::DecodeError> {
-                Ok($name { $($field: match messages!(@has decoder.version $(, $versions)?) {
-                    true => decoder.read()?,
-                    false => messages!(@default $($default)?),
-                },)* })
+                let message = $name {
+                    $($field: match messages!(@has decoder.version $(, $versions)?) {
+                        true => decoder.read()?,
+                        false => messages!(@default $($default)?),
+                    },)*
+                };
+                decoder.end_struct().map(|()| message)
             }
         }
 

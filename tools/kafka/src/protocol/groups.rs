@@ -87,13 +87,13 @@ messages! {
         member_assignment: Bytes;
     }
 
-    ListGroupsRequest {}
+    ListGroupsRequest { states_filter: Vec<String>, in 4..; }
     ListGroupsResponse {
         throttle_time_ms: i32, in 1..;
         error_code: ErrorCode;
         groups: Vec<ListedGroup>;
     }
-    ListedGroup { group_id: String; protocol_type: String; }
+    ListedGroup { group_id: String; protocol_type: String; group_state: String, in 4..; }
 
     DeleteGroupsRequest { groups_names: Vec<String>; }
     DeleteGroupsResponse { throttle_time_ms: i32; results: Vec<DeletedGroup>; }
@@ -118,7 +118,11 @@ messages! {
     TopicResult { name: String; partitions: Vec<PartitionResult>; }
     PartitionResult { partition_index: i32; error_code: ErrorCode; }
 
-    OffsetFetchRequest { group_id: String; topics: Option<Vec<OffsetFetchTopic>>; }
+    OffsetFetchRequest {
+        group_id: String;
+        topics: Option<Vec<OffsetFetchTopic>>;
+        require_stable: bool, in 7..;
+    }
     OffsetFetchTopic { name: String; partition_indexes: Vec<i32>; }
     OffsetFetchResponse {
         throttle_time_ms: i32, in 3..;

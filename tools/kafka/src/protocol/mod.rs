@@ -1,8 +1,7 @@
 //! The messages of Kafka's protocol that this broker serves, with the field names of its
 //! specification. No I/O.
 //!
-//! Only versions with the classic encoding are served, apart from ApiVersions 3. They have neither
-//! topic ids nor leader epochs that clients rely on.
+//! The versions that are served have neither topic ids, nor leader epochs that clients rely on.
 
 mod admin;
 mod codec;
@@ -61,14 +60,14 @@ apis! {
     ListOffsets = 2, 1..=5, ListOffsetsRequest => ListOffsetsResponse;
     Metadata = 3, 0..=8, MetadataRequest => MetadataResponse;
     OffsetCommit = 8, 2..=7, OffsetCommitRequest => OffsetCommitResponse;
-    OffsetFetch = 9, 1..=5, OffsetFetchRequest => OffsetFetchResponse;
+    OffsetFetch = 9, 1..=7, OffsetFetchRequest => OffsetFetchResponse;
     FindCoordinator = 10, 0..=2, FindCoordinatorRequest => FindCoordinatorResponse;
     JoinGroup = 11, 0..=5, JoinGroupRequest => JoinGroupResponse;
     Heartbeat = 12, 0..=3, HeartbeatRequest => HeartbeatResponse;
     LeaveGroup = 13, 0..=3, LeaveGroupRequest => LeaveGroupResponse;
     SyncGroup = 14, 0..=3, SyncGroupRequest => SyncGroupResponse;
     DescribeGroups = 15, 0..=4, DescribeGroupsRequest => DescribeGroupsResponse;
-    ListGroups = 16, 0..=2, ListGroupsRequest => ListGroupsResponse;
+    ListGroups = 16, 0..=4, ListGroupsRequest => ListGroupsResponse;
     ApiVersions = 18, 0..=3, ApiVersionsRequest => ApiVersionsResponse;
     CreateTopics = 19, 0..=4, CreateTopicsRequest => CreateTopicsResponse;
     DeleteTopics = 20, 0..=3, DeleteTopicsRequest => DeleteTopicsResponse;
@@ -95,7 +94,34 @@ messages! {
     }
 }
 
+impl Api {
+    /// Returns whether a version that is served has the flexible encoding.
+    pub fn is_flexible(self, version: i16) -> bool {
+        matches!(
+            (self, version),
+            (Api::ApiVersions | Api::ListGroups, 3..) | (Api::OffsetFetch, 6..)
+        )
+    }
+}
+
 impl RequestHeader {
+    /// Reads the header of a request, and returns it with a decoder for the body.
+    ///
+    /// # Errors
+    ///
+    /// [`DecodeError`]: the frame does not start with a header.
+    pub fn split(frame: Bytes) -> Result<(RequestHeader, Decoder), DecodeError> {
+        let mut decoder = Decoder::new(frame, 0);
+        // Its fields always have the classic encoding, but tagged fields may follow them.
+        let header: RequestHeader = decoder.read()?;
+        (decoder.version, decoder.is_flexible) = (header.api_version, header.is_flexible());
+        decoder.end_struct().map(|()| (header, decoder))
+    }
+
+    fn is_flexible(&self) -> bool {
+        self.api().is_some_and(|api| api.is_flexible(self.api_version))
+    }
+
     /// Returns the API, if the broker serves it in this version.
     pub fn api(&self) -> Option<Api> {
         let api = Api::ALL.iter().copied().find(|api| *api as i16 == self.api_key)?;
@@ -105,7 +131,12 @@ impl RequestHeader {
     /// Encodes the response to this request.
     pub fn respond(&self, response: &impl Wire) -> Vec<Bytes> {
         let mut encoder = Encoder::new(self.api_version);
+        encoder.is_flexible = self.is_flexible();
         encoder.write(&self.correlation_id);
+        // A client must be able to read this one header before it knows the broker's versions.
+        if self.api() != Some(Api::ApiVersions) {
+            encoder.end_struct();
+        }
         encoder.write(response);
         encoder.finish()
     }
@@ -120,32 +151,34 @@ impl RequestHeader {
         };
         let api_keys = Api::ALL.iter().map(version).collect();
         let response = ApiVersionsResponse { api_keys, ..Default::default() };
-        match self.api_version {
-            0..=2 => self.respond(&response),
-            3 => self.respond_flexibly(&response),
-            _ => RequestHeader { api_version: 0, ..self.clone() }.respond(&ApiVersionsResponse {
-                error_code: ErrorCode::UNSUPPORTED_VERSION,
-                ..response
-            }),
+        match self.api() {
+            Some(_) => self.respond(&response),
+            None => {
+                RequestHeader { api_version: 0, ..self.clone() }.respond(&ApiVersionsResponse {
+                    error_code: ErrorCode::UNSUPPORTED_VERSION,
+                    ..response
+                })
+            }
         }
     }
+}
 
-    /// In the flexible encoding, an array has its length plus one as a varint, and each struct ends
-    /// with its number of tagged fields.
-    fn respond_flexibly(&self, response: &ApiVersionsResponse) -> Vec<Bytes> {
-        const NO_TAGS: i8 = 0;
-        let mut encoder = Encoder::new(self.api_version);
-        encoder.write(&self.correlation_id);
-        encoder.write(&response.error_code);
-        encoder.write(&i8::try_from(response.api_keys.len() + 1).expect("it is one varint byte"));
-        for api in &response.api_keys {
-            encoder.write(api);
-            encoder.write(&NO_TAGS);
-        }
-        encoder.write(&response.throttle_time_ms);
-        encoder.write(&NO_TAGS);
-        encoder.finish()
+/// Decodes the frame of a response as a client would, and returns it with its correlation id.
+///
+/// # Errors
+///
+/// [`DecodeError`]: the frame is not such a response.
+pub fn decode_response<R: Request>(
+    frame: Bytes,
+    version: i16,
+) -> Result<(i32, R::Response), DecodeError> {
+    let mut decoder = Decoder::new(frame, version);
+    decoder.is_flexible = R::API.is_flexible(version);
+    let correlation_id = decoder.read()?;
+    if R::API != Api::ApiVersions {
+        decoder.end_struct()?;
     }
+    Ok((correlation_id, decoder.read()?))
 }
 
 /// Encodes a request as a client would. The tests and the benchmark use this.
@@ -153,6 +186,8 @@ pub fn encode_request<R: Request>(request: &R, version: i16, correlation_id: i32
     let (api_key, client_id) = (R::API as i16, String::new());
     let mut encoder = Encoder::new(version);
     encoder.write(&RequestHeader { api_key, api_version: version, correlation_id, client_id });
+    encoder.is_flexible = R::API.is_flexible(version);
+    encoder.end_struct();
     encoder.write(request);
     encoder.finish()
 }

@@ -77,23 +77,33 @@ fn bare(value: &impl Debug) -> String {
         .join(" ")
 }
 
-fn encoded(message: &impl Wire, version: i16) -> Bytes {
+/// A version, and whether it has the flexible encoding.
+type Format = (i16, bool);
+
+fn decoded<M: Wire>(bytes: Bytes, (version, is_flexible): Format) -> Result<M, DecodeError> {
+    let mut decoder = Decoder::new(bytes, version);
+    decoder.is_flexible = is_flexible;
+    decoder.read()
+}
+
+fn encoded(message: &impl Wire, (version, is_flexible): Format) -> Bytes {
     let mut encoder = Encoder::new(version);
+    encoder.is_flexible = is_flexible;
     encoder.write(message);
     Bytes::from(encoder.finish().concat()).slice(4..)
 }
 
 /// Checks that the oracle reads the same fields from our bytes, and writes the same bytes.
-fn check<M, O>(version: i16)
+fn check<M, O>(format @ (version, _): Format)
 where
     M: Wire + Sample + PartialEq,
     O: Decodable + Encodable + Message + Debug,
 {
     let mut sampler = Sampler { version, last: 0, fields: Vec::new() };
     let message = M::sample(&mut sampler);
-    let bytes = encoded(&message, version);
-    assert_eq!(Decoder::new(bytes.clone(), version).read::<M>().unwrap(), message);
-    fuzz::<M>(&bytes, version);
+    let bytes = encoded(&message, format);
+    assert_eq!(decoded::<M>(bytes.clone(), format).unwrap(), message);
+    fuzz::<M>(&bytes, format);
     // The oracle lacks the versions that Kafka 4 has dropped.
     if version < O::VERSIONS.min {
         return;
@@ -112,9 +122,9 @@ where
 
 /// Every truncation must be refused. A mutation must be refused, or survive a round trip.
 /// `PALISADE_FUZZ_SEEDS` sets how many mutations are tried.
-fn fuzz<M: Wire + Debug + PartialEq>(valid: &Bytes, version: i16) {
+fn fuzz<M: Wire + Debug + PartialEq>(valid: &Bytes, format: Format) {
     for end in 0..valid.len() {
-        assert!(Decoder::new(valid.slice(..end), version).read::<M>().is_err());
+        assert!(decoded::<M>(valid.slice(..end), format).is_err());
     }
     let seeds = std::env::var("PALISADE_FUZZ_SEEDS").map_or(200, |it| it.parse().unwrap());
     for seed in (0..seeds).filter(|_| !valid.is_empty()) {
@@ -124,8 +134,8 @@ fn fuzz<M: Wire + Debug + PartialEq>(valid: &Bytes, version: i16) {
             let word = [-1, i32::MAX, i32::MIN, 0, random.i32(..)][random.usize(..5)].to_be_bytes();
             bytes[at..].iter_mut().zip(&word[random.usize(..4)..]).for_each(|(to, it)| *to = *it);
         }
-        if let Ok(message) = Decoder::new(bytes.into(), version).read::<M>() {
-            let again = Decoder::new(encoded(&message, version), version).read::<M>();
+        if let Ok(message) = decoded::<M>(bytes.into(), format) {
+            let again = decoded::<M>(encoded(&message, format), format);
             assert_eq!(again, Ok(message), "seed {seed}");
         }
     }
@@ -146,8 +156,10 @@ fn every_version_matches_the_oracle_and_survives_mutations() {
     {
         assert_eq!(R::API as i16, O::KEY);
         for version in R::API.versions() {
-            check::<R, O>(version);
-            check::<R::Response, O::Response>(version);
+            let format = (version, R::API.is_flexible(version));
+            assert_eq!(format.1, O::header_version(version) == 2);
+            check::<R, O>(format);
+            check::<R::Response, O::Response>(format);
         }
         checked.push(R::API);
     }
@@ -168,7 +180,11 @@ fn every_version_matches_the_oracle_and_survives_mutations() {
 #[test]
 fn api_versions_answers_a_newer_client_in_version_0() {
     for (asked, version, error_code) in [(0, 0, 0), (2, 2, 0), (3, 3, 0), (4, 0, 35)] {
-        let header = RequestHeader { api_version: asked, ..Default::default() };
+        let header = RequestHeader {
+            api_key: Api::ApiVersions as i16,
+            api_version: asked,
+            ..Default::default()
+        };
 
         let mut body = Bytes::from(header.respond_with_versions().concat()).slice(8..);
 
