@@ -12,7 +12,6 @@ pub mod layout;
 pub mod log;
 pub mod mounted;
 pub mod neighbours;
-pub mod queue_history;
 pub mod real;
 pub mod rows;
 pub mod simulated;

@@ -7,10 +7,12 @@ mod cli;
 mod client;
 mod input;
 mod kafka_batch;
+mod local;
 mod log;
 mod output;
 mod quickstart;
 mod recover;
+mod torture;
 
 use std::process::ExitCode;
 
@@ -39,6 +41,7 @@ fn run(cli: Cli) -> anyhow::Result<Outcome> {
     let json = cli.json;
     match cli.command {
         Command::Quickstart(args) => multi_threaded()?.block_on(quickstart::run(&args, json)),
+        Command::Torture(args) => torture::run(&args, json),
         Command::Bench(command) => bench::run(&command, json),
         Command::Log(command) => single_threaded()?.block_on(run_log(&command, json)),
         Command::Sidecar(SidecarCommand::Run(args)) => run_detached(sidecar::run(args, json)),
@@ -85,10 +88,10 @@ fn single_threaded() -> anyhow::Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_current_thread().enable_all().build().context("starting a runtime")
 }
 
-/// Quickstart is quieter than the other commands, because it stops voters on purpose.
+/// The commands that inject faults on purpose are quieter than the others.
 fn log_level(cli: &Cli) -> &'static str {
     match cli.command {
-        Command::Quickstart(_) => "error,palisade_engine=warn",
+        Command::Quickstart(_) | Command::Torture(_) => "error,palisade_engine=warn",
         _ => "warn",
     }
 }

@@ -11,6 +11,10 @@ pub(crate) fn counted<N: Display + PartialEq + From<u8>>(count: N, one: &str) ->
     format!("{count} {one}{ending}")
 }
 
+pub(crate) fn escape_html(text: &str) -> String {
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
+}
+
 /// Formats a record for `--json`. All commands that print records use this format.
 pub(crate) fn record_to_json(
     partition: u32,
@@ -59,5 +63,10 @@ mod tests {
 
         assert_eq!(text["record"], "one");
         assert_eq!((&bytes["record_bytes"], &bytes["record"]), (&json!([255, 0]), &Value::Null));
+    }
+
+    #[test]
+    fn text_cannot_become_markup() {
+        assert_eq!(escape_html("<b>&"), "&lt;b&gt;&amp;");
     }
 }

@@ -25,4 +25,5 @@ mod ports;
 mod queues;
 mod recovery;
 mod released;
+mod torture;
 mod voter_procedures;

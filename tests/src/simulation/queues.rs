@@ -13,12 +13,12 @@ use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::SimulatedRuntime;
 use palisade_engine::queue::{Delivery, Queue, QueueError, QueueSettings, Settlement, delayed};
 use palisade_sidecar::state::Policy;
+use palisade_workload::queue_history::QueueHistory;
 
 use super::counter::Counter;
 use super::history::{Log, NodeRun};
 use super::run::{self, NODES, Outcome, RECOVERY_TIMEOUT, REPLICATED_STREAMS};
 use super::world::Cluster;
-use crate::queue_history::QueueHistory;
 
 const VISIBILITY: Duration = Duration::from_millis(800);
 /// A node's clock may run fast.

@@ -134,8 +134,8 @@ fn broker_config(flags: KafkaArgs, file: KafkaArgs) -> Result<BrokerConfig, Usag
         flags.kafka_advertise.or(file.kafka_advertise).map(|it| it.address(config.listen));
     if config.advertise.is_none() && config.listen.ip().is_unspecified() {
         return Err(UsageError(format!(
-            "clients cannot connect to --kafka-listen {}: set --kafka-advertise to the host name or \
-             address that they use for this machine",
+            "clients cannot connect to --kafka-listen {}: set --kafka-advertise to the host name \
+             or address that they use for this machine",
             config.listen
         )));
     }

@@ -74,6 +74,10 @@ pub struct SidecarRunArgs {
     #[arg(long, env = "PALISADE_STOP_WITHIN", value_parser = parse_duration, value_name = "TIME")]
     #[serde(deserialize_with = "duration")]
     pub stop_within: Option<Duration>,
+    /// Exit when the parent process exits.
+    #[arg(long, hide = true)]
+    #[serde(skip)]
+    pub ends_with_parent: bool,
 }
 
 #[derive(Debug, Default, Args, Deserialize)]
@@ -190,6 +194,7 @@ impl SidecarRunArgs {
             profile: self.profile.or(file.profile),
             timings: TimingChanges::over(self.timings, file.timings),
             stop_within: self.stop_within.or(file.stop_within),
+            ends_with_parent: self.ends_with_parent,
         }
     }
 }

@@ -6,12 +6,11 @@ use anyhow::Context;
 use palisade_sidecar::Voter;
 use palisade_sidecar::{IdentityError, NodeAgent, NodeConfig, NodeError, NodeOptions};
 use palisade_sidecar::{StartError, VoterConfig, VoterOptions};
-use rustix::process::{Signal, set_parent_process_death_signal};
 
 use crate::advertised::{advertised, advertised_admin};
 use crate::args::{Io, NodeRunArgs, SidecarRunArgs};
 use crate::outcome::{self, Outcome, Refusal, UsageError};
-use crate::signals::StopSignals;
+use crate::signals::{StopSignals, end_with_parent};
 use crate::timings::timings_of;
 use crate::{configuration, required, sidecar, warn_if_open};
 
@@ -34,8 +33,7 @@ pub async fn run_with(
 ) -> anyhow::Result<Outcome> {
     let mut signals = StopSignals::listen()?;
     if args.ends_with_parent {
-        let dying = set_parent_process_death_signal(Some(Signal::KILL));
-        dying.context("setting the parent-death signal")?;
+        end_with_parent()?;
     }
     let file = configuration(args.config.as_deref())?;
     let args = args.over(file);

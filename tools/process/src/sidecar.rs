@@ -9,7 +9,7 @@ use palisade_sidecar::{StartError, VoterConfig, VoterOptions};
 use crate::advertised::{advertised, advertised_admin};
 use crate::args::SidecarRunArgs;
 use crate::outcome::{Outcome, Refusal, UsageError};
-use crate::signals::StopSignals;
+use crate::signals::{StopSignals, end_with_parent};
 use crate::timings::timings_of;
 use crate::{configuration, required, warn_if_open};
 
@@ -19,6 +19,9 @@ const ADMIN_LISTEN: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 7401);
 /// Runs a voter until a signal arrives or the voter fails.
 pub async fn run(args: SidecarRunArgs, json: bool) -> anyhow::Result<Outcome> {
     let mut signals = StopSignals::listen()?;
+    if args.ends_with_parent {
+        end_with_parent()?;
+    }
     let file = configuration(args.config.as_deref())?;
     let args = args.over(file);
     let stop_within = args.stop_within;

@@ -91,6 +91,13 @@ impl StopSignals {
     }
 }
 
+/// Has the kernel kill this process when its parent exits.
+pub(crate) fn end_with_parent() -> anyhow::Result<()> {
+    let dying =
+        rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL));
+    dying.context("setting the parent-death signal")
+}
+
 fn is_another(last: Option<Instant>, now: Instant) -> bool {
     last.is_none_or(|last| now.duration_since(last) > DEBOUNCE)
 }

@@ -12,6 +12,7 @@ use plotters::style::BLACK;
 
 use super::meter::Point;
 use super::report::Report;
+use crate::output::escape_html;
 
 const SIZE: (u32, u32) = (960, 360);
 
@@ -37,7 +38,7 @@ fn page(report: &Report, points: &[Point]) -> anyhow::Result<String> {
          auto}svg{max-width:100%;height:auto}</style></head>\n<body><h1>palisade bench</h1>\n",
     );
     for line in report.lines() {
-        writeln!(page, "<p>{}</p>", escaped(&line))?;
+        writeln!(page, "<p>{}</p>", escape_html(&line))?;
     }
     for (title, unit, lines) in [
         ("Throughput, MB/s of records", "MB/s", throughput),
@@ -48,7 +49,7 @@ fn page(report: &Report, points: &[Point]) -> anyhow::Result<String> {
         writeln!(page, "<h2>{title}</h2>\n{svg}")?;
     }
     let json = serde_json::to_string_pretty(report)?;
-    writeln!(page, "<h2>Results</h2>\n<pre>{}</pre>\n</body></html>", escaped(&json))?;
+    writeln!(page, "<h2>Results</h2>\n<pre>{}</pre>\n</body></html>", escape_html(&json))?;
     Ok(page)
 }
 
@@ -103,10 +104,6 @@ fn plot(unit: &str, lines: &[Line]) -> Result<String, Box<dyn std::error::Error>
     Ok(svg)
 }
 
-fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -129,10 +126,5 @@ mod tests {
         let names: Vec<_> = lines.iter().map(|(name, _)| name.as_str()).collect();
         assert_eq!(names, ["a p50", "a p99", "b p50", "b p99"]);
         assert_eq!(lines[1].1, [(1.0, 4.0), (3.0, 4.0)]);
-    }
-
-    #[test]
-    fn text_cannot_become_markup() {
-        assert_eq!(escaped("<b>&"), "&lt;b&gt;&amp;");
     }
 }

@@ -13,6 +13,7 @@ mod rebalance;
 mod recover;
 mod status;
 mod stream;
+mod torture;
 mod voter;
 
 use std::path::PathBuf;
@@ -40,6 +41,7 @@ pub(crate) use stream::{
     StreamCommand, StreamCreateArgs, StreamDeleteArgs, StreamGrowArgs, StreamSetArgs,
     StreamShowArgs,
 };
+pub(crate) use torture::TortureArgs;
 pub(crate) use voter::{
     CanStopArgs, DrillCommand, ExplainArgs, VoterChangeArgs, VoterCommand, VoterReplaceArgs,
 };
@@ -73,6 +75,9 @@ impl Cli {
 pub(crate) enum Command {
     /// Run a demo cluster on this machine, inject failures, and verify that no record is lost.
     Quickstart(QuickstartArgs),
+    /// Kill, pause, restore and cut off the processes of a cluster on this machine, and check that
+    /// nothing acknowledged is lost. Exits with 1 if a check fails.
+    Torture(TortureArgs),
     /// Measure throughput and latency on this machine.
     #[command(subcommand)]
     Bench(crate::bench::args::BenchCommand),

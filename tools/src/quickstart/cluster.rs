@@ -1,7 +1,7 @@
 //! The demo cluster: three voters in this process, and three nodes in child processes. They
 //! communicate only over loopback sockets.
 
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
@@ -16,6 +16,7 @@ use palisade_sidecar::voter::Voter;
 
 use super::node_process::NodeProcess;
 use crate::cli::Io;
+use crate::local::{ChildProcess, free_addresses};
 
 const VOTERS: usize = 3;
 /// The number of data nodes.
@@ -52,7 +53,7 @@ impl Cluster {
             admin: addresses[1],
             sidecars: sidecars.join(","),
             io,
-            running: None,
+            process: ChildProcess::new(&format!("n{number}")),
         });
         let urls = admin_listen.iter().map(|address| format!("http://{address}")).collect();
         let mut cluster = Cluster {
@@ -153,8 +154,8 @@ impl Cluster {
 
     /// Stops the nodes gracefully, and then the voters.
     pub(crate) async fn stop(self) -> anyhow::Result<()> {
-        for node in self.nodes {
-            node.stop().await?;
+        for mut node in self.nodes {
+            node.process.stop().await?;
         }
         for voter in self.voters.into_iter().filter_map(|slot| slot.running) {
             voter.stop().await;
@@ -213,25 +214,4 @@ fn voters(directory: &Path, listen: &[SocketAddr], admin_listen: &[SocketAddr]) 
         running: None,
     };
     peers.iter().zip(listen.iter().zip(admin_listen)).map(slot).collect()
-}
-
-/// Picks free loopback ports below the ephemeral range, so that an outgoing connection cannot take
-/// the port of a stopped voter or node.
-fn free_addresses(count: usize) -> anyhow::Result<Vec<SocketAddr>> {
-    const FIRST: u16 = 20_000;
-    const LAST: u16 = 32_000;
-    const TRIES_MAX: usize = 1000;
-    let mut taken: Vec<TcpListener> = Vec::new();
-    for _ in 0..TRIES_MAX {
-        if taken.len() == count {
-            break;
-        }
-        // If the port is in use, the next iteration tries another.
-        taken.extend(TcpListener::bind((Ipv4Addr::LOCALHOST, fastrand::u16(FIRST..LAST))));
-    }
-    ensure!(taken.len() == count, "cannot find {count} free loopback ports from {FIRST} to {LAST}");
-    taken
-        .iter()
-        .map(|listener| listener.local_addr().context("asking for a loopback port"))
-        .collect()
 }

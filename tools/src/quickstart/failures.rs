@@ -47,8 +47,8 @@ pub(super) async fn fail_owner(
 
     let failed = SystemClock.now();
     match failure {
-        Failure::Closed => node.kill()?,
-        Failure::Silent => node.set_paused(true)?,
+        Failure::Closed => node.process.kill()?,
+        Failure::Silent => node.process.set_paused(true)?,
     }
     let appends = partitions.iter().map(|partition| append_one(client, stream, *partition, input));
     let offsets = futures_util::future::try_join_all(appends).await?;
@@ -89,7 +89,7 @@ pub(super) async fn bring_back(
     let node = cluster.node(&failed.node)?;
     match failure {
         Failure::Closed => node.start()?,
-        Failure::Silent => node.set_paused(false)?,
+        Failure::Silent => node.process.set_paused(false)?,
     }
     cluster.wait_for_replicas(&failed.node, stream, &history.ends()).await
 }

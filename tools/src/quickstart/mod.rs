@@ -20,7 +20,7 @@ pub(crate) mod report;
 mod verify;
 
 use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
@@ -32,7 +32,8 @@ use palisade_sidecar::client::DataClient;
 use palisade_sidecar::state::{Policy, StreamKind};
 
 use crate::cli::QuickstartArgs;
-use crate::outcome::{Outcome, Refusal};
+use crate::local::Scratch;
+use crate::outcome::Outcome;
 use crate::signals::StopSignals;
 use cluster::{Cluster, NODES};
 use failures::{Failure, bring_back, fail_owner};
@@ -67,7 +68,7 @@ pub(crate) async fn run(args: &QuickstartArgs, json: bool) -> anyhow::Result<Out
             &std::env::current_dir().context("getting the current directory")?,
         )?,
     };
-    let scratch = Scratch::new(args.data_dir.as_deref())?;
+    let scratch = Scratch::new("quickstart", args.data_dir.as_deref())?;
     let say = |text: &str| {
         if !json {
             // Ignore a closed pipe, because the cluster must still be stopped gracefully.
@@ -363,48 +364,4 @@ fn progress(records: u64, what: &'static str) -> ProgressBar {
 
 fn ms(duration: Duration) -> f64 {
     duration.as_secs_f64() * 1000.0
-}
-
-/// The directory for all files: either the user's, or a temporary one.
-#[derive(Debug)]
-enum Scratch {
-    Given(PathBuf),
-    Temporary(tempfile::TempDir),
-}
-
-impl Scratch {
-    fn new(given: Option<&Path>) -> anyhow::Result<Scratch> {
-        if let Some(path) = given {
-            std::fs::create_dir_all(path)
-                .with_context(|| format!("creating {}", path.display()))?;
-            let mut entries =
-                std::fs::read_dir(path).with_context(|| format!("listing {}", path.display()))?;
-            if entries.next().is_some() {
-                let text = format!(
-                    "{} is not empty: quickstart needs a new cluster; choose another directory",
-                    path.display()
-                );
-                anyhow::bail!(Refusal(text));
-            }
-            return Ok(Scratch::Given(path.to_owned()));
-        }
-        // /tmp may be in memory, which would inflate the results. Use the disk of the build or of
-        // the current directory.
-        let beside = ["target", "."].into_iter().map(Path::new).find(|path| path.is_dir());
-        let parent = beside.context("no directory to work in; choose one with --data-dir")?;
-        tempfile::Builder::new()
-            .prefix("quickstart-")
-            .tempdir_in(parent)
-            .map(Scratch::Temporary)
-            .with_context(|| {
-                format!("creating a directory in {}; choose one with --data-dir", parent.display())
-            })
-    }
-
-    fn path(&self) -> &Path {
-        match self {
-            Scratch::Given(path) => path,
-            Scratch::Temporary(directory) => directory.path(),
-        }
-    }
 }

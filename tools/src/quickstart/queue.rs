@@ -51,7 +51,7 @@ pub(super) async fn lose_owner(
     let owners = client.owners(QUEUE).await.context("looking up the queue's owner")?.owners;
     let node = cluster.node_at(&owners.first().context("the queue has no owner")?.address)?;
     let killed = SystemClock.now();
-    node.kill()?;
+    node.process.kill()?;
     let rest = finish(&mut queue, JOBS).await?;
     let failed =
         Failed { node: node.name.clone(), gap: SystemClock.now().elapsed_for_holder(killed) };

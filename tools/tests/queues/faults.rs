@@ -2,16 +2,15 @@
 //! lost, and that a queue can still be drained when it has filled its disk.
 
 use std::os::unix::fs::symlink;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use palisade_sidecar::client::{
     AppendOptions, ClientError, DataClient, DataClientConfig, DataError, QueueClient, RecordBatch,
     Settlement,
 };
 use palisade_tests::mounted::{EXT4, FileSystem, Mounted};
-use palisade_tests::queue_history::QueueHistory;
+use palisade_workload::queue_history::QueueRule;
+use palisade_workload::queue_workload::QueueWorkload;
 use tokio::runtime::Runtime;
 
 use super::{counts, create, ok};
@@ -21,77 +20,9 @@ use crate::harness::partitions::{NODES, VOTERS, owned};
 const VISIBILITY: Duration = Duration::from_secs(2);
 const DELIVERIES_MAX: u32 = 4;
 
-struct Workload {
-    client: DataClient,
-    started: Instant,
-    history: Mutex<QueueHistory>,
-    is_producing: AtomicBool,
-    acknowledged: AtomicU64,
-}
-
-impl Workload {
-    /// Sends each record once, so that a duplicate can only come from the queue.
-    async fn produce(self: Arc<Self>) {
-        for number in (0_u64..).step_by(5).take_while(|_| self.is_producing.load(Ordering::Relaxed))
-        {
-            let mut batch = RecordBatch::builder(0);
-            (number..number + 5).for_each(|it| batch.push(it.to_string().as_bytes()).unwrap());
-            let partition = u32::from(number % 2 == 0);
-            if self
-                .client
-                .append("jobs", partition, batch.finish(), AppendOptions::default())
-                .await
-                .is_ok()
-            {
-                (number..number + 5).for_each(|it| self.history.lock().unwrap().sent(it));
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    }
-
-    async fn consume(self: Arc<Self>, seed: u64) {
-        let (mut queue, mut random) =
-            (QueueClient::new(self.client.clone(), "jobs"), fastrand::Rng::with_seed(seed));
-        loop {
-            let asked = self.started.elapsed();
-            let Ok(records) = queue.receive(4, Duration::from_millis(100)).await else { continue };
-            let number = |value: &[u8]| str::from_utf8(value).unwrap().parse().unwrap();
-            let during = asked..self.started.elapsed();
-            for it in &records {
-                self.history.lock().unwrap().delivered(
-                    number(&it.value),
-                    it.receipt,
-                    it.deliveries,
-                    during.clone(),
-                );
-            }
-            for record in records {
-                let how = match random.u8(..12) {
-                    0 => continue,
-                    1 => Settlement::Reject,
-                    2 => Settlement::Release,
-                    _ => Settlement::Acknowledge,
-                };
-                let asked = self.started.elapsed();
-                // A retry is stale if the first attempt has succeeded, so no error is definite.
-                let is_confirmed = queue.settle(&[record.receipt], how).await.is_ok();
-                let during = asked..self.started.elapsed();
-                self.history.lock().unwrap().settled(
-                    number(&record.value),
-                    (record.receipt, how),
-                    is_confirmed,
-                    during,
-                );
-                self.acknowledged.fetch_add(is_confirmed.into(), Ordering::Relaxed);
-            }
-        }
-    }
-
-    fn until_progress(&self, cluster: &Cluster) {
-        let goal = self.acknowledged.load(Ordering::Relaxed) + 100;
-        cluster
-            .until("consumers make progress", || self.acknowledged.load(Ordering::Relaxed) > goal);
-    }
+fn until_progress(work: &QueueWorkload, cluster: &Cluster) {
+    let goal = work.settled() + 100;
+    cluster.until("consumers make progress", || work.settled() > goal);
 }
 
 /// Waits until one of `nodes` owns the queue's first partition.
@@ -120,38 +51,31 @@ fn queue_keeps_its_rules_through_kills_pauses_and_a_lost_majority() {
     );
     let client =
         DataClient::new(DataClientConfig::new(NODES.map(|node| cluster.address(node)).into()));
-    let (history, acknowledged) = Default::default();
-    let work = Arc::new(Workload {
-        client,
-        started: Instant::now(),
-        history,
-        is_producing: true.into(),
-        acknowledged,
-    });
+    let work = QueueWorkload::new(client, "jobs");
     let runtime = Runtime::new().unwrap();
-    let producer = runtime.spawn(work.clone().produce());
-    (0..4).for_each(|seed| drop(runtime.spawn(work.clone().consume(seed))));
-    work.until_progress(&cluster);
+    let producer = runtime.spawn(work.clone().produce(2, Duration::from_millis(20)));
+    let consumers = [0, 1, 2, 3].map(|seed| runtime.spawn(work.clone().consume(seed)));
+    until_progress(&work, &cluster);
 
     let killed = owner_among(&cluster, &NODES);
     cluster.kill(killed);
     let paused = owner_among(&cluster, &all_but(killed));
-    work.until_progress(&cluster);
+    until_progress(&work, &cluster);
     cluster.start(killed);
     cluster.until_serving();
     cluster.pause(paused);
     let last = owner_among(&cluster, &all_but(paused));
-    work.until_progress(&cluster);
+    until_progress(&work, &cluster);
     cluster.resume(paused);
-    work.until_progress(&cluster);
+    until_progress(&work, &cluster);
     VOTERS.iter().for_each(|voter| cluster.kill(voter));
-    work.until_progress(&cluster);
+    until_progress(&work, &cluster);
     cluster.kill(last);
     owner_among(&cluster, &all_but(last));
-    work.until_progress(&cluster);
+    until_progress(&work, &cluster);
     VOTERS.iter().chain([&last]).for_each(|name| cluster.start(name));
     cluster.until_serving();
-    work.is_producing.store(false, Ordering::Relaxed);
+    work.stop_producing();
     runtime.block_on(producer).unwrap();
 
     cluster.until("the queue is drained and every record is accounted for", || {
@@ -160,18 +84,18 @@ fn queue_keeps_its_rules_through_kills_pauses_and_a_lost_majority() {
             return false;
         }
         let letters = ok(&cluster, "consume dead --deadline 60s", "");
-        let mut history = work.history.lock().unwrap();
+        let mut history = work.history();
         letters.iter().for_each(|letter| {
             history.dead_lettered(letter["record"].as_str().unwrap().parse().unwrap())
         });
         let violations = history.check(VISIBILITY, DELIVERIES_MAX);
         // A dead record may not have been forwarded yet.
-        let is_unfinished =
-            |(rule, _): &(_, _)| *rule == palisade_tests::queue_history::QueueRule::Finished;
+        let is_unfinished = |(rule, _): &(_, _)| *rule == QueueRule::Finished;
         assert!(violations.iter().all(is_unfinished), "{violations:#?}");
         violations.first().inspect(|first| eprintln!("{first:?}")).is_none()
     });
-    let coverage = work.history.lock().unwrap().coverage();
+    assert!(!consumers.iter().any(|it| it.is_finished()), "a record came from no producer");
+    let coverage = work.history().coverage();
     assert!(coverage.iter().all(|count| *count > 0), "{coverage:?}");
 }
 

@@ -1,5 +1,4 @@
-//! What the clients of a queue have seen, and the checkers of its rules. The simulator and the
-//! tests with real processes share them.
+//! What the clients of a queue have seen, and the checkers of its rules. No I/O.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

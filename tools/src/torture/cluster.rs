@@ -1,0 +1,154 @@
+//! Three voters and three nodes as child processes on loopback. Each logs to a file beside its
+//! directory.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::net::SocketAddr;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, bail, ensure};
+use palisade_sidecar::admin::{AdminClient, CanStop};
+use palisade_sidecar::client::{DataClient, DataClientConfig};
+
+use super::clients::QUEUE;
+use super::network::PrivateNetwork;
+use super::until;
+use crate::cli::Io;
+use crate::local::{ChildProcess, free_addresses};
+
+/// The indexes of the processes.
+pub(super) const VOTERS: [usize; 3] = [0, 1, 2];
+pub(super) const NODES: [usize; 3] = [3, 4, 5];
+
+/// Short enough for many faults a minute, and long enough for a slow disk.
+const TIMINGS: &str = "lease=2s,node-silent=1s,election-min=250ms,election-max=400ms";
+
+pub(super) const ADMIN_DEADLINE: Duration = Duration::from_secs(2);
+
+pub(super) struct Member {
+    pub(super) name: String,
+    pub(super) directory: PathBuf,
+    pub(super) process: ChildProcess,
+    listen: SocketAddr,
+    admin: SocketAddr,
+}
+
+pub(super) struct Cluster {
+    pub(super) members: Vec<Member>,
+    pub(super) admin: AdminClient,
+    network: Option<PrivateNetwork>,
+    io: Io,
+}
+
+impl Cluster {
+    pub(super) fn start(
+        directory: &Path,
+        io: Io,
+        network: Option<PrivateNetwork>,
+    ) -> anyhow::Result<Cluster> {
+        let member = |(name, addresses): (&str, &[SocketAddr])| Member {
+            name: name.to_owned(),
+            directory: directory.join(name),
+            process: ChildProcess::new(name),
+            listen: addresses[0],
+            admin: addresses[1],
+        };
+        let (names, addresses) = (["v1", "v2", "v3", "n1", "n2", "n3"], free_addresses(12)?);
+        let members: Vec<_> = names.into_iter().zip(addresses.chunks(2)).map(member).collect();
+        let admin =
+            AdminClient::new(VOTERS.map(|it| format!("http://{}", members[it].admin)).into());
+        let mut cluster = Cluster { members, admin, network, io };
+        VOTERS.into_iter().chain(NODES).try_for_each(|index| cluster.restart(index))?;
+        Ok(cluster)
+    }
+
+    /// Starts a process that is not running.
+    pub(super) fn restart(&mut self, index: usize) -> anyhow::Result<()> {
+        let voters = VOTERS.map(|voter| &self.members[voter]);
+        let peers = voters.map(|it| format!("{}={}", it.name, it.listen)).join(",");
+        let sidecars = voters.map(|it| it.listen.to_string()).join(",");
+        let (mut command, member) = (ChildProcess::command()?, &mut self.members[index]);
+        match VOTERS.contains(&index) {
+            true => command.args(["sidecar", "run", "--peers", &peers]),
+            false => command
+                .args(["node", "run", "--sidecars", &sidecars, "--shards", "1", "--unpinned"])
+                .args(["--io", self.io.word()]),
+        };
+        let path = member.directory.with_extension("log");
+        let log = File::options().create(true).append(true).open(&path);
+        command
+            .args(["--ends-with-parent", "--profile", "fast", "--timings", TIMINGS])
+            .args(["--name", &member.name, "--listen", &member.listen.to_string()])
+            .args(["--admin-listen", &member.admin.to_string(), "--data-dir"])
+            .arg(&member.directory)
+            .stderr(log.with_context(|| format!("opening {}", path.display()))?);
+        if self.network.is_some() {
+            command.gid(PrivateNetwork::group_of(index));
+        }
+        member.process.start(command)
+    }
+
+    pub(super) fn can_cut(&self) -> bool {
+        self.network.is_some()
+    }
+
+    /// Cuts one process off from the others, or none. Clients still reach it.
+    pub(super) fn cut_off(&self, index: Option<usize>) -> anyhow::Result<()> {
+        let ports =
+            |index: usize| [self.members[index].listen.port(), self.members[index].admin.port()];
+        let network = self.network.as_ref().context("there is no private network")?;
+        network.cut_off(index.map(|index| (index, ports(index))), self.members.len())
+    }
+
+    pub(super) fn new_client(&self) -> DataClient {
+        DataClient::new(DataClientConfig::new(
+            NODES.map(|it| self.members[it].listen.to_string()).into(),
+        ))
+    }
+
+    /// Waits until all nodes have registered, and returns their names by id.
+    pub(super) async fn node_names(&self) -> anyhow::Result<BTreeMap<u32, String>> {
+        until(async || {
+            let nodes = self.admin.nodes(ADMIN_DEADLINE).await?;
+            ensure!(nodes.len() == NODES.len(), "only {} nodes have registered", nodes.len());
+            Ok(nodes.into_iter().map(|node| (node.id, node.name)).collect())
+        })
+        .await
+    }
+
+    /// Returns how many partitions of the logs each node owns, by name.
+    pub(super) async fn partitions_owned(&self) -> anyhow::Result<BTreeMap<String, usize>> {
+        let partitions =
+            until(async || Ok(self.admin.partitions(None, ADMIN_DEADLINE).await?)).await?;
+        let mut counts = BTreeMap::new();
+        let is_log = |name: &str| !name.contains(QUEUE);
+        for owner in partitions.into_iter().filter(|it| is_log(&it.name)).filter_map(|it| it.owner)
+        {
+            *counts.entry(owner).or_default() += 1;
+        }
+        Ok(counts)
+    }
+
+    /// Returns the index of the voters' leader, if one is known.
+    pub(super) async fn leader(&self) -> Option<usize> {
+        let leader = self.admin.status(ADMIN_DEADLINE).await.ok()?.majority.leader?;
+        self.members.iter().position(|member| member.name == leader)
+    }
+
+    /// Fails if a process has ended by itself.
+    pub(super) fn check_running(&mut self) -> anyhow::Result<()> {
+        self.members.iter_mut().try_for_each(|member| member.process.check_running())
+    }
+
+    /// Fails unless the cluster could lose any one process.
+    pub(super) async fn check_redundant(&self) -> anyhow::Result<()> {
+        for Member { name, .. } in &self.members {
+            if let CanStop::No(refusal) = self.admin.can_stop(name, ADMIN_DEADLINE).await? {
+                bail!("the cluster could not lose {name}: {refusal:?}");
+            }
+        }
+        Ok(())
+    }
+}

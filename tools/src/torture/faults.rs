@@ -1,0 +1,201 @@
+//! The faults, and the seeded choice among them. Each fault is over when its injection returns.
+
+use std::ops::Range;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::Context;
+use serde::Serialize;
+use tokio::time::sleep;
+
+use super::cluster::{Cluster, NODES, VOTERS};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Fault {
+    KillNode,
+    KillLeader,
+    KillAll,
+    StopNode,
+    PauseNode,
+    PauseLeader,
+    RestoreNode,
+    LoseMajority,
+    /// A node loses both other replicas and is killed. They restart without it.
+    StrandNode,
+    CutNode,
+    CutLeader,
+}
+
+/// Those that need no privileges come first.
+const FAULTS: [Fault; 11] = [
+    Fault::KillNode,
+    Fault::KillLeader,
+    Fault::KillAll,
+    Fault::StopNode,
+    Fault::PauseNode,
+    Fault::PauseLeader,
+    Fault::RestoreNode,
+    Fault::LoseMajority,
+    Fault::StrandNode,
+    Fault::CutNode,
+    Fault::CutLeader,
+];
+const UNPRIVILEGED: usize = 9;
+
+/// How long a fault lasts: from well within a lease to beyond it.
+const LASTS_MS: Range<u64> = 100..3_500;
+/// Long enough for the other nodes to take over.
+const TAKEOVER: Duration = Duration::from_secs(3);
+
+pub(super) struct Injector<'a> {
+    cluster: &'a mut Cluster,
+    random: fastrand::Rng,
+    /// The faults that are left in this round. Each round has every fault once.
+    round: Vec<Fault>,
+    /// Only one node is ever restored. Two could lose a record that only they had acknowledged.
+    restored: usize,
+}
+
+impl<'a> Injector<'a> {
+    pub(super) fn new(cluster: &'a mut Cluster, seed: u64) -> Injector<'a> {
+        let mut random = fastrand::Rng::with_seed(seed);
+        Injector {
+            cluster,
+            restored: NODES[random.usize(..NODES.len())],
+            random,
+            round: Vec::new(),
+        }
+    }
+
+    pub(super) fn cluster(&mut self) -> &mut Cluster {
+        self.cluster
+    }
+
+    pub(super) fn choose(&mut self) -> Fault {
+        loop {
+            if let Some(fault) = self.round.pop() {
+                return fault;
+            }
+            self.round =
+                FAULTS[..if self.cluster.can_cut() { FAULTS.len() } else { UNPRIVILEGED }].into();
+            self.random.shuffle(&mut self.round);
+        }
+    }
+
+    /// Returns a description of what was done.
+    pub(super) async fn inject(&mut self, fault: Fault) -> anyhow::Result<String> {
+        let (mut nodes, mut voters) = (NODES, VOTERS);
+        self.random.shuffle(&mut nodes);
+        self.random.shuffle(&mut voters);
+        let lasts = Duration::from_millis(self.random.u64(LASTS_MS));
+        let target = match fault {
+            Fault::KillLeader | Fault::PauseLeader | Fault::CutLeader => {
+                self.cluster.leader().await.unwrap_or(voters[0])
+            }
+            Fault::RestoreNode => self.restored,
+            _ => nodes[0],
+        };
+        let name = self.cluster.members[target].name.clone();
+        let time = format!("for {:.1} s", lasts.as_secs_f64());
+        Ok(match fault {
+            Fault::KillNode | Fault::KillLeader => {
+                self.kill(&[target], lasts).await?;
+                self.restart(&[target], Duration::ZERO).await?;
+                format!("kill {name} {time}")
+            }
+            Fault::KillAll => {
+                let all = [nodes, voters].concat();
+                self.kill(&all, Duration::ZERO).await?;
+                self.restart(&all, Duration::ZERO).await?;
+                "kill all processes".to_owned()
+            }
+            Fault::StopNode => {
+                self.cluster.members[target].process.stop().await?;
+                self.restart(&[target], Duration::ZERO).await?;
+                format!("restart {name} gracefully")
+            }
+            Fault::PauseNode | Fault::PauseLeader => {
+                self.cluster.members[target].process.set_paused(true)?;
+                sleep(lasts).await;
+                self.cluster.members[target].process.set_paused(false)?;
+                format!("pause {name} {time}")
+            }
+            Fault::CutNode | Fault::CutLeader => {
+                self.cluster.cut_off(Some(target))?;
+                sleep(lasts).await;
+                self.cluster.cut_off(None)?;
+                format!("cut off {name} {time}")
+            }
+            Fault::RestoreNode => {
+                self.restore(target).await?;
+                format!("restore {name} from a backup")
+            }
+            Fault::LoseMajority => {
+                self.kill(&voters[1..], lasts).await?;
+                self.kill(&[target], TAKEOVER).await?;
+                self.restart(&[voters[1], voters[2], target], Duration::ZERO).await?;
+                format!("kill two voters, and then {name}")
+            }
+            Fault::StrandNode => self.strand().await?,
+        })
+    }
+
+    /// Strands the node that owns the most partitions.
+    async fn strand(&mut self) -> anyhow::Result<String> {
+        let mut nodes = NODES;
+        let owned = self.cluster.partitions_owned().await?;
+        nodes.sort_by_key(|node| owned.get(&self.cluster.members[*node].name));
+        let [one, other, stranded] = nodes;
+        self.kill(&[one, other], Duration::from_millis(300)).await?;
+        self.kill(&[stranded], Duration::ZERO).await?;
+        self.restart(&[one, other], TAKEOVER).await?;
+        self.restart(&[stranded], Duration::ZERO).await?;
+        Ok(format!(
+            "kill {} after the other nodes, and restart it last",
+            self.cluster.members[stranded].name
+        ))
+    }
+
+    /// Backs a node up, lets it run on, and then puts the backup in its place.
+    async fn restore(&mut self, node: usize) -> anyhow::Result<()> {
+        let directory = self.cluster.members[node].directory.clone();
+        let backup = directory.with_extension("backup");
+        self.cluster.members[node].process.stop().await?;
+        let (from, to) = (directory.clone(), backup.clone());
+        let copied = tokio::task::spawn_blocking(move || copy(&from, &to)).await?;
+        copied.with_context(|| format!("copying {}", directory.display()))?;
+        self.restart(&[node], TAKEOVER).await?;
+        self.kill(&[node], Duration::ZERO).await?;
+        let replaced =
+            std::fs::remove_dir_all(&directory).and_then(|()| std::fs::rename(&backup, &directory));
+        replaced.with_context(|| format!("replacing {}", directory.display()))?;
+        self.restart(&[node], TAKEOVER).await
+    }
+
+    async fn kill(&mut self, indexes: &[usize], then_wait: Duration) -> anyhow::Result<()> {
+        for index in indexes {
+            let process = &mut self.cluster.members[*index].process;
+            process.check_running().and_then(|()| process.kill())?;
+        }
+        sleep(then_wait).await;
+        Ok(())
+    }
+
+    async fn restart(&mut self, indexes: &[usize], then_wait: Duration) -> anyhow::Result<()> {
+        indexes.iter().try_for_each(|index| self.cluster.restart(*index))?;
+        sleep(then_wait).await;
+        Ok(())
+    }
+}
+
+fn copy(from: &Path, to: &Path) -> std::io::Result<()> {
+    if !from.is_dir() {
+        return std::fs::copy(from, to).map(drop);
+    }
+    std::fs::create_dir(to)?;
+    std::fs::read_dir(from)?.try_for_each(|entry| {
+        let name = entry?.file_name();
+        copy(&from.join(&name), &to.join(&name))
+    })
+}

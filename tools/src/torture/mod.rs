@@ -1,0 +1,122 @@
+//! `palisade torture`: runs clients on a cluster of real processes, injects one fault after
+//! another, and then checks all that the clients have seen. It signals only the processes that it
+//! starts.
+
+mod clients;
+mod cluster;
+mod faults;
+mod network;
+mod timeline;
+mod verdict;
+
+use std::collections::BTreeMap;
+use std::io::{Write, stdout};
+use std::time::Duration;
+
+use anyhow::Context;
+use palisade_sidecar::client::Durability;
+use tokio::time::{Instant, sleep};
+
+use self::clients::Clients;
+use self::cluster::Cluster;
+use self::faults::{Fault, Injector};
+use self::network::PrivateNetwork;
+use self::timeline::Timeline;
+use self::verdict::Verdict;
+use crate::cli::TortureArgs;
+use crate::local::Scratch;
+use crate::outcome::Outcome;
+use crate::signals::StopSignals;
+
+/// How long the cluster may take to form, or to recover from a fault.
+const RECOVERY_WAIT: Duration = Duration::from_secs(120);
+
+pub(crate) fn run(args: &TortureArgs, json: bool) -> anyhow::Result<Outcome> {
+    // This may replace the process, so it comes before anything is started.
+    let network = PrivateNetwork::enter();
+    palisade_process::runtime::run_detached(torture(args, network, json))
+}
+
+async fn torture(
+    args: &TortureArgs,
+    network: Result<PrivateNetwork, String>,
+    json: bool,
+) -> anyhow::Result<Outcome> {
+    let mut interrupted = StopSignals::listen()?.first();
+    let scratch = Scratch::new("torture", args.data_dir.as_deref())?;
+    let html = args.html.as_ref().map(|path| {
+        std::fs::File::create(path).with_context(|| format!("creating {}", path.display()))
+    });
+    let html = html.transpose()?;
+    let mut verdict = Verdict::new(args.seed.unwrap_or_else(|| fastrand::u32(..).into()));
+    eprintln!("seed {}; the data and the logs are in {}", verdict.seed, scratch.path().display());
+    if let Err(reason) = &network {
+        verdict.skipped.push(format!("cutting off processes: {reason}"));
+    }
+
+    let mut cluster = Cluster::start(scratch.path(), args.io, network.ok())?;
+    let durability = if args.break_rule { Durability::Local } else { Durability::Committed };
+    let clients = Clients::start(&mut cluster, durability, verdict.seed).await?;
+    let names = cluster.node_names().await?;
+    let (mut timeline, mut faults) = (Timeline::new(names), Vec::new());
+    let started = Instant::now();
+    let injecting = async {
+        let mut injector = Injector::new(&mut cluster, verdict.seed);
+        // The broken rule shows only if an owner loses its replicas before it fails itself.
+        let mut first = args.break_rule.then_some(Fault::StrandNode);
+        while started.elapsed() < args.runtime && interrupted.try_recv().is_err() {
+            let (fault, began) =
+                (first.take().unwrap_or_else(|| injector.choose()), started.elapsed());
+            let text = injector.inject(fault).await?;
+            eprintln!("{:7.1} s  {text}", began.as_secs_f64());
+            faults.push((fault, text.clone(), began..started.elapsed()));
+            let recovered = clients.wait_for_recovery(injector.cluster()).await;
+            recovered.with_context(|| format!("after \"{text}\""))?;
+        }
+        anyhow::Ok(())
+    };
+    let sampling = async {
+        loop {
+            timeline.sample(started.elapsed(), clients.logs());
+            sleep(timeline::interval(args.runtime)).await;
+        }
+    };
+    let injected = tokio::select! {
+        injected = injecting => injected,
+        () = sampling => unreachable!("sampling does not end"),
+    };
+    verdict.violations.extend(injected.err().map(|error| format!("{error:#}")));
+    verdict.runtime_s = started.elapsed().as_secs();
+    verdict.faults = faults.len();
+    verdict.faults_by_kind = faults.iter().fold(BTreeMap::new(), |mut counts, (fault, ..)| {
+        *counts.entry(*fault).or_default() += 1;
+        counts
+    });
+    clients.finish_and_check(&cluster, &mut verdict).await;
+    drop(cluster);
+
+    verdict.conclude();
+    if let Some(mut file) = html {
+        file.write_all(timeline.page(&verdict, &faults).as_bytes())
+            .context("writing the timeline")?;
+    }
+    if !verdict.passed {
+        eprintln!("the data and the logs stay in {}", scratch.keep().display());
+    }
+    match json {
+        true => writeln!(stdout(), "{}", serde_json::to_string(&verdict)?)?,
+        false => writeln!(stdout(), "{}", verdict.lines().join("\n"))?,
+    }
+    Ok(if verdict.passed { Outcome::Done } else { Outcome::Failed })
+}
+
+/// Polls `attempt` until it succeeds. After [`RECOVERY_WAIT`], returns its last error.
+async fn until<T>(mut attempt: impl AsyncFnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
+    let deadline = Instant::now() + RECOVERY_WAIT;
+    loop {
+        match attempt().await {
+            Err(_) if Instant::now() < deadline => sleep(Duration::from_millis(50)).await,
+            ended => return ended.with_context(|| format!("waited {RECOVERY_WAIT:?} in vain")),
+        }
+    }
+}

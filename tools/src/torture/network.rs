@@ -1,0 +1,80 @@
+//! A network namespace that only this run uses, so that its firewall rules touch nothing else. The
+//! namespace has no name, and disappears with its last process.
+//!
+//! All processes share its loopback. Each has a group id of its own, by which the rules tell who
+//! has sent a packet.
+
+use std::os::unix::process::CommandExt as _;
+use std::process::Command;
+
+use anyhow::{Context, ensure};
+
+/// The namespace that this process has left, when it runs again inside a new one.
+const LEFT_VARIABLE: &str = "PALISADE_TORTURE_LEFT";
+
+/// Far above the ids that a machine's own groups have.
+const FIRST_GROUP: u32 = 64_900;
+
+const TABLE: &str = "add table ip torture; \
+    add chain ip torture cut { type filter hook output priority 0; }; flush chain ip torture cut";
+
+pub(super) struct PrivateNetwork(());
+
+impl PrivateNetwork {
+    /// Replaces this process with the same command in a new namespace, where this call returns.
+    /// If that is not possible, it returns the reason.
+    pub(super) fn enter() -> Result<PrivateNetwork, String> {
+        PrivateNetwork::try_to_enter().map_err(|error| format!("{error:#}"))
+    }
+
+    fn try_to_enter() -> anyhow::Result<PrivateNetwork> {
+        ensure!(rustix::process::geteuid().is_root(), "only root can make a network namespace");
+        let own =
+            std::fs::read_link("/proc/self/ns/net").context("finding the network namespace")?;
+        let parent = format!("/proc/{}/ns/net", std::os::unix::process::parent_id());
+        let is_shared = std::fs::read_link(parent).is_ok_and(|parent| parent == own);
+        if !is_shared && std::env::var_os(LEFT_VARIABLE).is_some_and(|left| left != own) {
+            run("ip", &["link", "set", "lo", "up"])?;
+            return Ok(PrivateNetwork(()));
+        }
+        // Once inside, there is no way back, so try everything in a throwaway namespace first.
+        let group = FIRST_GROUP.to_string();
+        run("unshare", &["--net", "--setgid", &group, "ip", "link", "set", "lo", "up"])?;
+        run("unshare", &["--net", "nft", &rules(Some((0, [1, 2])), 1)])?;
+        let mut again = Command::new("unshare");
+        again.args(["--net", "--"]).arg(std::env::current_exe()?).args(std::env::args_os().skip(1));
+        Err(again.env(LEFT_VARIABLE, own).exec()).context("running unshare")
+    }
+
+    pub(super) fn group_of(index: usize) -> u32 {
+        FIRST_GROUP + u32::try_from(index).expect("there are few processes")
+    }
+
+    /// Drops the packets between the process with these ports and the other `processes`.
+    pub(super) fn cut_off(
+        &self,
+        cut: Option<(usize, [u16; 2])>,
+        processes: usize,
+    ) -> anyhow::Result<()> {
+        run("nft", &[&rules(cut, processes)])
+    }
+}
+
+/// The first rule stops the connections that the process opens, and the second those to it.
+fn rules(cut: Option<(usize, [u16; 2])>, processes: usize) -> String {
+    let Some((index, [listen, admin])) = cut else { return TABLE.to_owned() };
+    let (own, end) = (PrivateNetwork::group_of(index), PrivateNetwork::group_of(processes));
+    let rule = "add rule ip torture cut meta skgid";
+    format!(
+        "{TABLE}; {rule} {own} tcp sport != {listen} tcp sport != {admin} drop; \
+         {rule} {FIRST_GROUP}-{end} tcp dport {{ {listen}, {admin} }} drop"
+    )
+}
+
+fn run(program: &str, arguments: &[&str]) -> anyhow::Result<()> {
+    let output = Command::new(program).args(arguments).output();
+    let output = output.with_context(|| format!("running {program}"))?;
+    let printed = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{program}: {}", printed.trim());
+    Ok(())
+}

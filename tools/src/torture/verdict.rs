@@ -1,0 +1,84 @@
+//! The result of a run. Scripts rely on its JSON keys.
+
+use std::collections::BTreeMap;
+
+use palisade_workload::log_history::LogFault;
+use palisade_workload::queue_history::QueueRule;
+use serde::Serialize;
+
+use super::faults::Fault;
+use crate::output::counted;
+
+const VIOLATIONS_LISTED_MAX: usize = 20;
+
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Verdict {
+    pub(super) passed: bool,
+    pub(super) seed: u64,
+    pub(super) runtime_s: u64,
+    /// The records of the streams and of the queue.
+    pub(super) acknowledged: usize,
+    lost: usize,
+    duplicated: usize,
+    reordered: usize,
+    pub(super) faults: usize,
+    pub(super) faults_by_kind: BTreeMap<Fault, usize>,
+    /// The faults that could not be injected, with the reason.
+    pub(super) skipped: Vec<String>,
+    queue: QueueCoverage,
+    /// The first violations. They include a cluster that does not recover.
+    pub(super) violations: Vec<String>,
+}
+
+#[derive(Debug, Default, Serialize)]
+struct QueueCoverage {
+    sent: usize,
+    redelivered_after_failover: usize,
+    dead_lettered: usize,
+}
+
+impl Verdict {
+    pub(super) fn new(seed: u64) -> Verdict {
+        Verdict { seed, ..Verdict::default() }
+    }
+
+    pub(super) fn add(&mut self, partition: &str, faults: Vec<(LogFault, String)>) {
+        for (fault, text) in faults {
+            match fault {
+                LogFault::Lost => self.lost += 1,
+                LogFault::Duplicated => self.duplicated += 1,
+                LogFault::Reordered => self.reordered += 1,
+                LogFault::Unexpected => {}
+            }
+            self.violations.push(format!("{partition}: {text}"));
+        }
+    }
+
+    pub(super) fn add_queue(&mut self, coverage: [usize; 3], violations: Vec<(QueueRule, String)>) {
+        let [sent, redelivered_after_failover, dead_lettered] = coverage;
+        self.queue = QueueCoverage { sent, redelivered_after_failover, dead_lettered };
+        self.acknowledged += sent;
+        for (rule, text) in violations {
+            self.lost += usize::from(rule == QueueRule::Finished);
+            self.duplicated += usize::from(rule == QueueRule::AcknowledgementIsFinal);
+            self.violations.push(format!("the queue breaks the rule {rule:?}: {text}"));
+        }
+    }
+
+    pub(super) fn conclude(&mut self) {
+        self.passed = self.violations.is_empty();
+        self.violations.truncate(VIOLATIONS_LISTED_MAX);
+    }
+
+    pub(super) fn lines(&self) -> Vec<String> {
+        let Verdict { seed, runtime_s, acknowledged, lost, duplicated, reordered, .. } = self;
+        let (word, faults) =
+            (if self.passed { "PASSED" } else { "FAILED" }, counted(self.faults, "fault"));
+        let summary = format!(
+            "{word}: {acknowledged} acknowledged, {lost} lost, {duplicated} duplicated, \
+             {reordered} reordered; {faults} in {runtime_s} s, seed {seed}"
+        );
+        let skipped = self.skipped.iter().map(|reason| format!("skipped {reason}"));
+        skipped.chain(self.violations.iter().cloned()).chain([summary]).collect()
+    }
+}

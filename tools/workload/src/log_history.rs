@@ -1,0 +1,111 @@
+//! What the writer and the reader of one partition have seen, and the checker of its log. No I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The packed epoch and the record at each offset. The writer's records are rising numbers.
+pub type Log = BTreeMap<u64, (u64, String)>;
+
+/// A way in which a log can break its promises.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LogFault {
+    /// A record that was acknowledged or read is not at its offset, or an offset has no record.
+    Lost,
+    /// A record is in the log more than once.
+    Duplicated,
+    /// A record or an epoch follows a later one, or the reader has skipped an offset.
+    Reordered,
+    /// The log has a record that was refused, or that no writer has sent.
+    Unexpected,
+}
+
+/// The events of one partition.
+#[derive(Debug, Default)]
+pub struct LogHistory {
+    /// The offset, the epoch and the record of each acknowledgement, in their order.
+    pub acknowledged: Vec<(u64, u64, String)>,
+    /// Records whose append was refused, so they must not be in the log.
+    pub refused: BTreeSet<String>,
+    /// The offset of each record that the reader has received, and the record.
+    pub read: Vec<(u64, String)>,
+}
+
+impl LogHistory {
+    /// Compares the history with the whole log at the end.
+    #[must_use]
+    pub fn check(&self, log: &Log) -> Vec<(LogFault, String)> {
+        let mut faults = Vec::new();
+        for (offset, epoch, record) in &self.acknowledged {
+            let found = log.get(offset);
+            if found.is_none_or(|found| (&found.0, &found.1) != (epoch, record)) {
+                let text = format!("{record} was acknowledged at {offset}, which has {found:?}");
+                faults.push((LogFault::Lost, text));
+            }
+        }
+        for ((offset, record), expected) in self.read.iter().zip(0..) {
+            if *offset != expected {
+                faults
+                    .push((LogFault::Reordered, format!("the reader got {offset} for {expected}")));
+                break;
+            }
+            if log.get(offset).is_none_or(|found| found.1 != *record) {
+                faults
+                    .push((LogFault::Lost, format!("{record} was read at {offset}, and is gone")));
+            }
+        }
+        let (mut seen, mut last, mut expected) = (BTreeSet::new(), (0, 0), 0);
+        for (offset, (epoch, record)) in log {
+            let mut report =
+                |fault, text| faults.push((fault, format!("{record} at {offset} {text}")));
+            if std::mem::replace(&mut expected, offset + 1) != *offset {
+                report(LogFault::Lost, "follows a gap");
+            }
+            match record.parse::<u64>() {
+                Err(_) => report(LogFault::Unexpected, "came from no writer"),
+                Ok(_) if self.refused.contains(record) => {
+                    report(LogFault::Unexpected, "was refused")
+                }
+                Ok(number) if !seen.insert(number) => {
+                    report(LogFault::Duplicated, "is a duplicate")
+                }
+                Ok(number) => {
+                    if *epoch < last.0 || number < last.1 {
+                        report(LogFault::Reordered, "follows a later record or epoch");
+                    }
+                    last = (*epoch, number);
+                }
+            }
+        }
+        faults
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The history in which the records 0 and 1 were acknowledged, 0 was read, and 5 was refused.
+    fn faults_of(log: &[(u64, u64, &str)]) -> Vec<LogFault> {
+        let history = LogHistory {
+            acknowledged: vec![(0, 1, "0".into()), (1, 1, "1".into())],
+            refused: ["5".into()].into(),
+            read: vec![(0, "0".into())],
+        };
+        let log = log.iter().map(|it| (it.0, (it.1, it.2.to_owned()))).collect();
+        history.check(&log).into_iter().map(|(fault, _)| fault).collect()
+    }
+
+    #[test]
+    fn each_broken_rule_is_found() {
+        use LogFault::{Duplicated, Lost, Reordered, Unexpected};
+        let after = |rest: &[_]| faults_of(&[&[(0, 1, "0"), (1, 1, "1")], rest].concat());
+
+        assert_eq!(after(&[(2, 2, "3")]), []);
+        assert_eq!(faults_of(&[(0, 1, "0")]), [Lost]);
+        assert_eq!(faults_of(&[]), [Lost; 3]);
+        assert_eq!(after(&[(3, 1, "2")]), [Lost]);
+        assert_eq!(after(&[(2, 1, "1")]), [Duplicated]);
+        assert_eq!(after(&[(2, 1, "3"), (3, 1, "2")]), [Reordered]);
+        assert_eq!(after(&[(2, 0, "2")]), [Reordered]);
+        assert_eq!(after(&[(2, 1, "5"), (3, 1, "junk")]), [Unexpected; 2]);
+    }
+}
