@@ -469,16 +469,24 @@ async fn node_that_fails_after_a_majority_loss_is_not_reported_as_serving() {
         view.nodes().all(|node| view.owned_count(node.id) > 0)
     })
     .await;
+    // Without a majority, the voter would never learn that a new partition has started.
+    until("the voter counts every partition as served", || {
+        voter.quorum_status().policies.iter().any(|shape| shape.partitions == 8)
+    })
+    .await;
     cluster.stop_voter(0).await;
     cluster.stop_voter(1).await;
     until("the loss is seen", || !voter.quorum_status().majority.held).await;
 
     cluster.nodes.remove(0).stop().await.unwrap();
 
-    until("its silence is seen", || voter.silent_nodes().len() == 1).await;
-    let status = voter.quorum_status();
-    let is_about_appends = |line: &&String| line.contains("appends");
-    assert!(status.stops.iter().any(|line| line.contains("no live owner")), "{:?}", status.stops);
-    assert_eq!(status.continues.iter().filter(is_about_appends).count(), 1, "{status:?}");
+    // The status limits how often it counts the partitions, so it can lag.
+    until("only the stopped node's partitions are reported as down", || {
+        let status = voter.quorum_status();
+        voter.silent_nodes().len() == 1
+            && status.stops.iter().any(|line| line.contains("no live owner"))
+            && status.continues.iter().filter(|line| line.contains("appends")).count() == 1
+    })
+    .await;
     cluster.stop().await;
 }
