@@ -71,7 +71,7 @@ pub struct Position {
     pub offset: Option<Offset>,
     /// The only generation that may commit.
     pub generation: u64,
-    /// The bytes that [`Groups::store`] has kept with the offset. A commit or a reset clears them.
+    /// The bytes that [`Groups::store`] kept with the offset. A join, commit or reset clears them.
     pub metadata: Bytes,
 }
 

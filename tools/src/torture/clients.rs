@@ -129,7 +129,7 @@ impl Clients {
         verdict.add_queue(history.coverage(), history.check(lock(), DELIVERIES_MAX));
     }
 
-    /// Fails while a record waits in the queue, or is on its way to the dead-letter stream.
+    /// Fails while the queue holds a record, including a dead letter that is not forwarded yet.
     async fn check_drained(&self, cluster: &Cluster) -> anyhow::Result<()> {
         let client = cluster.new_client();
         let counts = QueueClient::new(client.clone(), QUEUE).status().await?.counts;

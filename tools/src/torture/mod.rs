@@ -116,7 +116,7 @@ async fn until<T>(mut attempt: impl AsyncFnMut() -> anyhow::Result<T>) -> anyhow
     loop {
         match attempt().await {
             Err(_) if Instant::now() < deadline => sleep(Duration::from_millis(50)).await,
-            ended => return ended.with_context(|| format!("waited {RECOVERY_WAIT:?} in vain")),
+            ended => return ended.with_context(|| format!("gave up after {RECOVERY_WAIT:?}")),
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Finds the owners that have elected themselves. The routing table stands still without a
-//! majority, so only they know.
+//! Finds the owners that have elected themselves. The routing table is not updated without a
+//! majority, so the nodes must be asked directly.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
