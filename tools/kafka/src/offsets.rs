@@ -12,7 +12,7 @@ use crate::protocol::{
     ListedTopic, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, TrimmedPartition,
     TrimmedTopic,
 };
-use crate::stored::{as_kafka, read_failed};
+use crate::stored::{as_kafka, read_failed, served_at};
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
@@ -85,9 +85,9 @@ async fn first_in(
 ) -> Result<Option<Found>, ErrorCode> {
     let search = move || {
         let bytes = as_kafka(&stored)?;
-        let body = Batch::parse(&bytes).and_then(|batch| batch.body());
-        let body = body.or(Err(ErrorCode::CORRUPT_MESSAGE))?;
-        for (record, offset) in body.records().zip(stored.base_offset().0..) {
+        let batch = Batch::parse(&bytes).or(Err(ErrorCode::CORRUPT_MESSAGE))?;
+        let body = batch.body().or(Err(ErrorCode::CORRUPT_MESSAGE))?;
+        for (record, offset) in body.records().zip(served_at(&stored, &batch)..) {
             let found = record.or(Err(ErrorCode::CORRUPT_MESSAGE))?.timestamp;
             if offset >= from.0 && found >= timestamp {
                 return Ok(Some((offset.cast_signed(), found)));

@@ -28,6 +28,13 @@ pub(crate) fn as_kafka(stored: &StoredBatch) -> Result<Bytes, ErrorCode> {
     Ok(builder.finish().into())
 }
 
+/// Returns the offset at which to serve `batch`, the result of [`as_kafka`]. Another protocol's
+/// opaque batch is one record that may take several offsets. It gets the last of them, because a
+/// consumer would otherwise fetch it again and again.
+pub(crate) fn served_at(stored: &StoredBatch, batch: &Batch<'_>) -> u64 {
+    stored.next_offset().0 - u64::from(batch.count())
+}
+
 pub(crate) fn read_failed(error: ReadError) -> ErrorCode {
     match error {
         ReadError::BelowLogStart { .. } | ReadError::BeyondEnd { .. } => {

@@ -5,6 +5,7 @@ use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
 
+use palisade_sidecar::client::{DataClient, DataClientConfig};
 use tempfile::TempDir;
 
 use crate::client::Client;
@@ -13,31 +14,39 @@ pub(crate) struct Broker {
     child: Child,
     command: Command,
     address: String,
+    data_address: String,
     directory: TempDir,
 }
 
 impl Broker {
     pub(crate) fn start(flags: &[&str]) -> Broker {
         let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-        // The voter must get its port again after a restart, so it has an address of its own.
+        // These ports must be free again after a restart, so they get an address of their own.
         let host = format!("127.{}.{}.1", fastrand::u8(1..), fastrand::u8(..));
-        let voter = TcpListener::bind((host, 0)).unwrap().local_addr().unwrap();
+        let listeners = [(); 2].map(|()| TcpListener::bind((host.as_str(), 0)).unwrap());
+        let [voter, data_address] = listeners.map(|it| it.local_addr().unwrap().to_string());
         let mut command = Command::new(env!("CARGO_BIN_EXE_palisade-kafka"));
         command.env_clear().args(["--json", "--unpinned", "--ends-with-parent"]).args(flags);
-        command
-            .arg("--data-dir")
-            .arg(directory.path().join("data"))
-            .arg(format!("--voter-listen={voter}"));
-        for flag in ["--listen", "--admin-listen", "--voter-admin-listen", "--kafka-listen"] {
+        command.arg("--data-dir").arg(directory.path().join("data")).args([
+            "--voter-listen",
+            &voter,
+            "--listen",
+            &data_address,
+        ]);
+        for flag in ["--admin-listen", "--voter-admin-listen", "--kafka-listen"] {
             command.args([flag, "127.0.0.1:0"]);
         }
         command.stdout(Stdio::piped()).stderr(File::create(directory.path().join("log")).unwrap());
         let (child, address) = spawn(&mut command);
-        Broker { child, command, address, directory }
+        Broker { child, command, address, data_address, directory }
     }
 
     pub(crate) fn connect(&self) -> Client {
         Client::connect(&self.address)
+    }
+
+    pub(crate) fn data_client(&self) -> DataClient {
+        DataClient::new(DataClientConfig::new(vec![self.data_address.clone()]))
     }
 
     pub(crate) fn kill_and_restart(&mut self) {

@@ -1,10 +1,12 @@
 //! Produce, Fetch and ListOffsets.
 
+use palisade_engine::RecordBatch;
 use palisade_kafka::protocol::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic, ErrorCode, FetchRequest,
     FetchResponse, ProduceRequest,
 };
 use palisade_kafka_records::Producer;
+use palisade_sidecar::client::AppendOptions;
 
 use crate::broker::Broker;
 use crate::client::{base_offsets, batch, fetch, produce};
@@ -60,6 +62,23 @@ fn batch_is_served_as_it_arrived_from_any_of_its_offsets() {
     let response = client.call(&fetch("t", &[4], 10));
     assert_eq!(batches(&response), [[2]]);
     assert_eq!(response.responses[0].partitions[0].records.0[0][8..], sent[8..]);
+}
+
+#[test]
+fn consumer_gets_past_the_opaque_batch_of_another_protocol() {
+    let broker = Broker::start(&[]);
+    let mut client = broker.connect();
+    client.create("t", 1, &[]);
+    let opaque = RecordBatch::opaque("three records".into(), 3).unwrap().into();
+    let append =
+        async { broker.data_client().append("t", 0, opaque, AppendOptions::default()).await };
+    tokio::runtime::Runtime::new().unwrap().block_on(append).unwrap();
+
+    // A consumer drops records before its offset, and goes on after the last one that it has seen.
+    for offset in 0..3 {
+        assert_eq!(batches(&client.call(&fetch("t", &[offset], 1_000))), [[2]]);
+    }
+    assert_eq!(client.offset("t", 0, 0).0, 2);
 }
 
 #[test]

@@ -16,7 +16,7 @@ use crate::cluster::{millis, topic};
 use crate::protocol::{
     ErrorCode, FetchPartition, FetchRequest, FetchResponse, FetchedPartition, FetchedTopic, Records,
 };
-use crate::stored::{as_kafka, read_failed};
+use crate::stored::{as_kafka, read_failed, served_at};
 
 /// The most bytes of batches in one response, unless the first batch alone is larger.
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
@@ -200,7 +200,8 @@ impl Cursor {
 
     /// Adds a batch behind a new prefix with its offset, without copying its records.
     fn push(&mut self, stored: &StoredBatch, batch: &Bytes) {
-        let prefix = Batch::parse(batch).expect("it is valid").prefix_at(stored.base_offset().0);
+        let parsed = Batch::parse(batch).expect("it is valid");
+        let prefix = parsed.prefix_at(served_at(stored, &parsed));
         self.parts.extend([Bytes::copy_from_slice(&prefix), batch.slice(REWRITTEN_BYTES..)]);
         self.room_bytes = self.room_bytes.saturating_sub(batch.len());
         self.next = stored.next_offset();
