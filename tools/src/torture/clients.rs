@@ -46,7 +46,6 @@ impl Clients {
         durability: Durability,
         seed: u64,
     ) -> anyhow::Result<Clients> {
-        cluster.node_names().await?;
         for (name, policy) in STREAMS.into_iter().chain([(DEAD_LETTERS, Policy::SelfElect)]) {
             admitted(cluster.admin.create_stream(&stream(name, policy), RECOVERY_WAIT).await?)?;
         }

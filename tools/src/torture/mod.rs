@@ -54,10 +54,20 @@ async fn torture(
         verdict.skipped.push(format!("cutting off processes: {reason}"));
     }
 
-    let mut cluster = Cluster::start(scratch.path(), args.io, network.ok())?;
     let durability = if args.break_rule { Durability::Local } else { Durability::Committed };
-    let clients = Clients::start(&mut cluster, durability, verdict.seed).await?;
-    let names = cluster.node_names().await?;
+    let starting = async {
+        let mut cluster = Cluster::start(scratch.path(), args.io, network.ok())?;
+        let names = cluster.node_names().await?;
+        let clients = Clients::start(&mut cluster, durability, verdict.seed).await?;
+        anyhow::Ok((cluster, names, clients))
+    };
+    let (mut cluster, names, clients) = match starting.await {
+        Ok(started) => started,
+        Err(error) => {
+            keep_evidence(scratch);
+            return Err(error);
+        }
+    };
     let (mut timeline, mut faults) = (Timeline::new(names), Vec::new());
     let started = Instant::now();
     let injecting = async {
@@ -101,13 +111,17 @@ async fn torture(
             .context("writing the timeline")?;
     }
     if !verdict.passed {
-        eprintln!("the data and the logs stay in {}", scratch.keep().display());
+        keep_evidence(scratch);
     }
     match json {
         true => writeln!(stdout(), "{}", serde_json::to_string(&verdict)?)?,
         false => writeln!(stdout(), "{}", verdict.lines().join("\n"))?,
     }
     Ok(if verdict.passed { Outcome::Done } else { Outcome::Failed })
+}
+
+fn keep_evidence(scratch: Scratch) {
+    eprintln!("the data and the logs stay in {}", scratch.keep().display());
 }
 
 /// Polls `attempt` until it succeeds. After [`RECOVERY_WAIT`], returns its last error.
