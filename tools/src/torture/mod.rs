@@ -9,8 +9,8 @@ mod network;
 mod timeline;
 mod verdict;
 
-use std::collections::BTreeMap;
 use std::io::{Write, stdout};
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -54,22 +54,15 @@ async fn torture(
         verdict.skipped.push(format!("cutting off processes: {reason}"));
     }
 
-    let durability = if args.break_rule { Durability::Local } else { Durability::Committed };
-    let starting = async {
-        let mut cluster = Cluster::start(scratch.path(), args.io, network.ok())?;
-        let names = cluster.node_names().await?;
-        let clients = Clients::start(&mut cluster, durability, verdict.seed).await?;
-        anyhow::Ok((cluster, names, clients))
-    };
-    let (mut cluster, names, clients) = match starting.await {
+    let starting = start(args, scratch.path(), network.ok(), verdict.seed);
+    let (mut cluster, mut timeline, clients) = match starting.await {
         Ok(started) => started,
         Err(error) => {
             keep_evidence(scratch);
             return Err(error);
         }
     };
-    let (mut timeline, mut faults) = (Timeline::new(names), Vec::new());
-    let started = Instant::now();
+    let (started, mut faults) = (Instant::now(), Vec::new());
     let injecting = async {
         let mut injector = Injector::new(&mut cluster, verdict.seed);
         // The broken rule shows only if an owner loses its replicas before it fails itself.
@@ -98,10 +91,9 @@ async fn torture(
     verdict.violations.extend(injected.err().map(|error| format!("{error:#}")));
     verdict.runtime_s = started.elapsed().as_secs();
     verdict.faults = faults.len();
-    verdict.faults_by_kind = faults.iter().fold(BTreeMap::new(), |mut counts, (fault, ..)| {
-        *counts.entry(*fault).or_default() += 1;
-        counts
-    });
+    for (fault, ..) in &faults {
+        *verdict.faults_by_kind.entry(*fault).or_default() += 1;
+    }
     clients.finish_and_check(&cluster, &mut verdict).await;
     drop(cluster);
 
@@ -118,6 +110,20 @@ async fn torture(
         false => writeln!(stdout(), "{}", verdict.lines().join("\n"))?,
     }
     Ok(if verdict.passed { Outcome::Done } else { Outcome::Failed })
+}
+
+/// Returns once the cluster has formed and serves the clients.
+async fn start(
+    args: &TortureArgs,
+    directory: &Path,
+    network: Option<PrivateNetwork>,
+    seed: u64,
+) -> anyhow::Result<(Cluster, Timeline, Clients)> {
+    let mut cluster = Cluster::start(directory, args.io, network)?;
+    let timeline = Timeline::new(cluster.node_names().await?);
+    let durability = if args.break_rule { Durability::Local } else { Durability::Committed };
+    let clients = Clients::start(&mut cluster, durability, seed).await?;
+    Ok((cluster, timeline, clients))
 }
 
 fn keep_evidence(scratch: Scratch) {
