@@ -1,7 +1,10 @@
 //! Runs the cluster simulation for many seeds, and reports each violation with its seed and trace.
 
 use std::fmt::Debug;
+use std::num::NonZeroUsize;
 use std::process::ExitCode;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use clap::Parser;
@@ -14,6 +17,9 @@ use serde_json::{Value, json};
 
 /// One in this many seeds runs twice, to check that the run is deterministic.
 const REPLAYED_ONE_OF: u64 = 25;
+
+/// The usual stack of a main thread.
+const STACK_BYTES: usize = 8 << 20;
 
 /// Runs real engines and the real metadata state machine in virtual time, under faults, and checks
 /// every history.
@@ -35,6 +41,9 @@ struct Arguments {
     /// Runs queues and keyed state in place of logs.
     #[arg(long, conflicts_with = "copied")]
     queues: bool,
+    /// How many seeds run at once [default: one per core].
+    #[arg(long, value_name = "N")]
+    threads: Option<NonZeroUsize>,
     /// Prints one JSON object instead of text.
     #[arg(long)]
     json: bool,
@@ -123,32 +132,45 @@ impl Total {
     }
 }
 
-fn main() -> ExitCode {
-    let arguments = Arguments::parse();
-    let mut total = Total::default();
-    let run = |seed| {
-        if arguments.queues {
-            simulate_queues(seed, None)
-        } else {
-            simulate(seed, arguments.copied)
+/// Runs the seeds on `threads` threads. A run uses only its own thread, so a seed gives the same
+/// history with any number of them.
+fn run_seeds(arguments: &Arguments, threads: usize) -> Total {
+    let (total, started) = (Mutex::new(Total::default()), AtomicU64::new(0));
+    let run = |seed| match arguments.queues {
+        true => simulate_queues(seed, None),
+        false => simulate(seed, arguments.copied),
+    };
+    let work = || {
+        let numbers = std::iter::repeat_with(|| started.fetch_add(1, Ordering::Relaxed));
+        for number in numbers.take_while(|number| *number < arguments.seeds) {
+            let seed = arguments.first_seed.wrapping_add(number);
+            let outcome = run(seed);
+            let replay = seed.is_multiple_of(REPLAYED_ONE_OF).then(|| run(seed).fingerprint);
+            let mut total = total.lock().expect("no thread panics with the lock");
+            total.replayed += u64::from(replay.is_some());
+            total.differed.extend(replay.filter(|it| *it != outcome.fingerprint).map(|_| seed));
+            for (what, trace) in &outcome.failures {
+                eprintln!("seed {seed}: {what}");
+                trace.iter().for_each(|line| eprintln!("  {line}"));
+            }
+            total.add(outcome);
         }
     };
-    for seed in
-        (arguments.first_seed..).take(usize::try_from(arguments.seeds).unwrap_or(usize::MAX))
-    {
-        let outcome = run(seed);
-        if seed.is_multiple_of(REPLAYED_ONE_OF) {
-            total.replayed += 1;
-            if run(seed).fingerprint != outcome.fingerprint {
-                total.differed.push(seed);
-            }
+    std::thread::scope(|scope| {
+        for _ in 0..threads {
+            let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
+            thread.spawn_scoped(scope, work).expect("a thread can be started");
         }
-        for (what, trace) in &outcome.failures {
-            eprintln!("seed {seed}: {what}");
-            trace.iter().for_each(|line| eprintln!("  {line}"));
-        }
-        total.add(outcome);
-    }
+    });
+    let mut total = total.into_inner().expect("no thread has panicked");
+    total.failures.sort_by_key(|(seed, ..)| *seed);
+    total
+}
+
+fn main() -> ExitCode {
+    let arguments = Arguments::parse();
+    let threads = arguments.threads.or(std::thread::available_parallelism().ok());
+    let mut total = run_seeds(&arguments, threads.map_or(1, NonZeroUsize::get));
     if arguments.mutations {
         total.on_abstract = Tally::of(&Rule::ALL.map(mutate_abstract));
         total.on_engines =
