@@ -15,6 +15,7 @@ use super::{OpenEngine, ShardIndex};
 use crate::format::Member;
 use crate::id::{Epoch, NodeId, Offset, PartitionId};
 use crate::io::clock::ClockReading;
+use crate::io::tls::Tls;
 use crate::partition::{
     GateEvent, GateState, Grant, GrantError, GrantOutcome, HeldTerm, LeaseState, LeaseTerm,
     PromiseError, PromiseRequest, Promised, PushPoint, Renewal, SelfElectError,
@@ -211,6 +212,14 @@ impl Gate {
     /// Sets the names of the other nodes for use in log messages, replacing the previous ones.
     pub fn name_peers(&self, names: BTreeMap<NodeId, String>) {
         self.engine.gate.name_peers(names);
+    }
+
+    /// Uses TLS for the connections between replicas. Call this before
+    /// [`set_peers`](Self::set_peers) and before the engine listens for replicas.
+    ///
+    /// A node's certificate must have the name that [`name_peers`](Self::name_peers) gives it.
+    pub fn secure_peers(&self, tls: Tls) {
+        self.engine.gate.set_tls(tls);
     }
 
     /// Returns the queue of events for the coordinator. All handles share one queue, so each event

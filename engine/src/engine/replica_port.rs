@@ -20,9 +20,10 @@ use crate::format::DirectoryMode;
 use crate::id::{Epoch, PartitionId};
 use crate::io::disk::Disk;
 use crate::io::runtime::Runtime;
+use crate::io::tls::SecureConnection;
 use crate::io::transport::{Connection, DetachedConnection, Listener, Transport, TransportError};
 use crate::io::{Environment, ShardMain};
-use crate::partition::{PartitionSettings, PromiseError, PromiseRequest, Promised};
+use crate::partition::{GateState, PartitionSettings, PromiseError, PromiseRequest, Promised};
 use crate::replica::connection::{HANDSHAKE_TIMEOUT, HELLO_BYTES_MAX, LinkError, run_connection};
 use crate::replica::message::{Begin, Body, Hello, Message, Unable};
 use crate::replica::outbox::Outbox;
@@ -97,7 +98,8 @@ impl Engine {
 
 impl ReplicaPort {
     /// Serves one connection until it ends. `first` is the connection's first frame, which the
-    /// caller has already received.
+    /// caller has already received. After [`Gate::secure_peers`](crate::cluster::Gate::secure_peers),
+    /// pass a [`SecureConnection`].
     ///
     /// If the peer has as many shards as this engine, the connection moves to the shard of its
     /// partitions. Dropping the future still ends it.
@@ -116,10 +118,17 @@ impl ReplicaPort {
         if hello.cluster != self.hello.cluster {
             return Err(LinkError::OtherCluster { address: connection.peer() });
         }
+        let Some(gate) = self.gate() else { return Ok(()) };
+        let checked = gate.check_peer(hello.node, &connection.peer_identity());
+        checked.map_err(|source| LinkError::NotAMember { address: connection.peer(), source })?;
         match self.move_to_shard(&connection, &first).await {
             Some(ended) => ended.await.unwrap_or(Ok(())),
             None => self.serve_here(runtime, connection).await,
         }
+    }
+
+    fn gate(&self) -> Option<Arc<GateState>> {
+        Some(self.engine.upgrade()?.gate.clone())
     }
 
     /// Passes a connection to the shard of its partitions, if that is another thread.
@@ -265,7 +274,7 @@ impl ShardMain for ReplicaTask {
             }
             Job::Serve { connection, mut ended } => {
                 let serving = async {
-                    let connection = environment.transport.attach(connection)?;
+                    let connection = SecureConnection::attach(&environment.transport, connection)?;
                     self.port.serve_here(environment.runtime.clone(), connection).await
                 };
                 let result = match select(pin!(serving), pin!(ended.closed())).await {
@@ -316,9 +325,15 @@ async fn handshake_and_serve<C: Connection>(
     runtime: Rc<dyn Runtime>,
     connection: C,
 ) {
-    let greeting = pin!(connection.receive_up_to(HELLO_BYTES_MAX));
-    let first = match select(greeting, runtime.sleep(HANDSHAKE_TIMEOUT)).await {
-        futures_util::future::Either::Left((Ok(Some(first)), _)) => first,
+    let tls = port.gate().and_then(|gate| gate.tls());
+    let greeting = pin!(async {
+        let connection = SecureConnection::accept(connection, tls.as_ref()).await?;
+        connection.receive_up_to(HELLO_BYTES_MAX).await.map(|first| (connection, first))
+    });
+    let (connection, first) = match select(greeting, runtime.sleep(HANDSHAKE_TIMEOUT)).await {
+        futures_util::future::Either::Left((Ok((connection, Some(first))), _)) => {
+            (connection, first)
+        }
         _ => return,
     };
     let peer = connection.peer();

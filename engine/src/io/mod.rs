@@ -54,6 +54,7 @@ mod sockets;
 mod syncfs;
 mod system_clock;
 mod tasks;
+pub mod tls;
 pub mod transport;
 pub(crate) mod zeros;
 

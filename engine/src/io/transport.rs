@@ -7,6 +7,8 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
+use super::tls::{LayerState, PeerIdentity};
+
 /// The maximum frame size. A larger length prefix closes the connection before the frame is read.
 pub const FRAME_BYTES_MAX: usize = 16 << 20;
 
@@ -74,6 +76,19 @@ pub struct SharedListener {
 pub struct DetachedConnection {
     pub(super) socket: socket2::Socket,
     pub(super) peer: SocketAddr,
+    /// The state of a [`SecureConnection`](super::tls::SecureConnection).
+    pub(super) layer: Option<Box<LayerState>>,
+}
+
+impl DetachedConnection {
+    /// Returns the socket, unless it would continue without its TLS session.
+    pub(super) fn into_socket(self) -> Result<(socket2::Socket, SocketAddr), TransportError> {
+        if self.layer.is_some() {
+            let source = std::io::Error::other("only SecureConnection can attach this connection");
+            return Err(TransportError::Io { operation: "attach", address: self.peer, source });
+        }
+        Ok((self.socket, self.peer))
+    }
 }
 
 /// Accepts connections.
@@ -115,6 +130,11 @@ pub trait Listener: 'static {
 pub trait Connection: Clone + 'static {
     /// Returns the peer's address.
     fn peer(&self) -> SocketAddr;
+
+    /// Returns what TLS has proved about the peer.
+    fn peer_identity(&self) -> PeerIdentity {
+        PeerIdentity::Plaintext
+    }
 
     /// Sends the concatenation of `parts` as one frame, with vectored I/O where possible.
     ///
@@ -210,7 +230,7 @@ pub enum TransportError {
     /// A socket call failed, or the peer aborted the connection.
     #[error("{operation} {address}: {source}")]
     Io {
-        /// `listen`, `connect`, `accept`, `share`, `attach`, `send` or `receive`.
+        /// `listen`, `connect`, `accept`, `share`, `attach`, `send`, `receive` or a TLS handshake.
         operation: &'static str,
         /// The local address for a listener, otherwise the peer's address.
         address: SocketAddr,

@@ -20,6 +20,7 @@ use super::outbox::Outbox;
 use crate::format::FormatError;
 use crate::id::{NodeId, StorageId};
 use crate::io::runtime::Runtime;
+use crate::io::tls::{MemberError, PeerIdentity, SecureConnection, Tls};
 use crate::io::transport::{Connection, Transport, TransportError};
 
 /// The timeout for connecting, including the handshake.
@@ -65,6 +66,14 @@ pub enum LinkError {
         /// The node that answered.
         found: NodeId,
     },
+    /// The peer has not proved that it is the node that it claims to be.
+    #[error("{address} may not act as a replica: {source}")]
+    NotAMember {
+        /// The peer's address.
+        address: SocketAddr,
+        /// What is missing.
+        source: MemberError,
+    },
     /// The peer did not respond before the timeout.
     #[error("{address} did not answer in time")]
     Silent {
@@ -77,6 +86,10 @@ pub enum LinkError {
 pub(crate) trait ConnectionOwner {
     /// Returns a node's address, or `None` if it is not known yet.
     fn address_of(&self, node: NodeId) -> Option<SocketAddr>;
+    /// Returns the certificates, if the engine uses TLS.
+    fn tls(&self) -> Option<Tls>;
+    /// Checks that the other end of a connection may act as `node`.
+    fn check_peer(&self, node: NodeId, peer: &PeerIdentity) -> Result<(), MemberError>;
     /// Resolves at the next update of the node addresses after this call.
     fn addresses_changed(&self) -> OwnedNotified;
     /// Called when the handshake with a node succeeds, with the node's storage id.
@@ -143,7 +156,8 @@ pub(crate) async fn maintain_connection<T: Transport>(
             owner.upgrade().map(|owner| (owner.addresses_changed(), owner.address_of(remote.node)));
         let Some((changed, address)) = known else { return };
         if let Some(address) = address {
-            match handshake(&transport, runtime.as_ref(), &hello, remote.node, address).await {
+            let target = (remote.node, address);
+            match handshake(&transport, runtime.as_ref(), &hello, target, &owner).await {
                 Ok((connection, storage)) => {
                     retry_after = RETRY_AFTER_MIN;
                     let ended =
@@ -172,11 +186,16 @@ async fn handshake<T: Transport>(
     transport: &T,
     runtime: &dyn Runtime,
     (hello, shard): &(Hello, (u32, u32)),
-    node: NodeId,
-    address: SocketAddr,
-) -> Result<(T::Connection, StorageId), LinkError> {
+    (node, address): (NodeId, SocketAddr),
+    owner: &Weak<dyn ConnectionOwner>,
+) -> Result<(SecureConnection<T::Connection>, StorageId), LinkError> {
     let exchange = async {
-        let connection = transport.connect(address).await?;
+        let owner = || owner.upgrade().ok_or(LinkError::Silent { address });
+        let (tls, connection) = (owner()?.tls(), transport.connect(address).await?);
+        let connection =
+            SecureConnection::connect(connection, tls.as_ref().and_then(Tls::outgoing)).await?;
+        let checked = owner()?.check_peer(node, &connection.peer_identity());
+        checked.map_err(|source| LinkError::NotAMember { address, source })?;
         connection.send(vec![hello.encode_from(*shard)]).await?;
         let frame = connection.receive_up_to(HELLO_BYTES_MAX).await?.unwrap_or_default();
         let answer = Hello::decode(&frame)?;

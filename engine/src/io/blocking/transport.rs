@@ -54,7 +54,7 @@ impl Transport for TokioTransport {
     }
 
     fn attach(&self, detached: DetachedConnection) -> Result<TokioConnection, TransportError> {
-        let DetachedConnection { socket, peer } = detached;
+        let (socket, peer) = detached.into_socket()?;
         socket.set_nonblocking(true).map_err(failed("attach", peer))?;
         let stream = TcpStream::from_std(socket.into()).map_err(failed("attach", peer))?;
         Ok(TokioConnection::new(stream, peer))
@@ -220,7 +220,7 @@ impl Connection for TokioConnection {
         let duplicate = || SockRef::from(&self.shared.stream).try_clone();
         let socket = self.is_drained().then(duplicate)?.ok()?;
         self.shared.is_detached.store(true, Ordering::Relaxed);
-        Some(DetachedConnection { socket, peer: self.shared.peer })
+        Some(DetachedConnection { socket, peer: self.shared.peer, layer: None })
     }
 
     fn close(&self) {

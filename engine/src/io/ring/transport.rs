@@ -116,7 +116,7 @@ impl Transport for RingTransport {
     }
 
     fn attach(&self, detached: DetachedConnection) -> Result<RingConnection, TransportError> {
-        let DetachedConnection { socket, peer } = detached;
+        let (socket, peer) = detached.into_socket()?;
         socket.set_nonblocking(false).map_err(failed("attach", peer))?;
         Ok(self.connection(self.keep(socket), peer))
     }
@@ -291,7 +291,7 @@ impl Connection for RingConnection {
     fn detach(&self) -> Option<DetachedConnection> {
         let socket = self.shared.is_drained().then(|| self.shared.socket.try_clone())?.ok()?;
         self.shared.is_detached.set(true);
-        Some(DetachedConnection { socket, peer: self.shared.peer })
+        Some(DetachedConnection { socket, peer: self.shared.peer, layer: None })
     }
 
     fn close(&self) {

@@ -16,6 +16,7 @@ use super::lease::{LeaseTerm, SharedLease};
 use super::ownership_feed::OwnershipFeed;
 use super::push_order::PushPoint;
 use crate::id::NodeId;
+use crate::io::tls::{MemberError, PeerIdentity, Tls};
 use crate::replica::rules::Rules;
 
 /// The result of a lease renewal.
@@ -39,8 +40,9 @@ pub(crate) struct GateState {
     pub(crate) rules: Rules,
     peers: RwLock<BTreeMap<NodeId, SocketAddr>>,
     peers_changed: Arc<Notify>,
-    /// The names of the other nodes, for log messages.
+    /// The names of the other nodes, for log messages and for checking their certificates.
     names: RwLock<BTreeMap<NodeId, String>>,
+    tls: RwLock<Option<Tls>>,
     dropped: AtomicU64,
     leases: Mutex<Leases>,
 }
@@ -122,6 +124,22 @@ impl GateState {
 
     pub(crate) fn name_peers(&self, names: BTreeMap<NodeId, String>) {
         *self.names.write().unwrap_or_else(PoisonError::into_inner) = names;
+    }
+
+    pub(crate) fn set_tls(&self, tls: Tls) {
+        *self.tls.write().unwrap_or_else(PoisonError::into_inner) = Some(tls);
+    }
+
+    pub(crate) fn tls(&self) -> Option<Tls> {
+        self.tls.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Checks that the other end of a connection may act as `node`.
+    pub(crate) fn check_peer(&self, node: NodeId, peer: &PeerIdentity) -> Result<(), MemberError> {
+        let names = self.names.read().unwrap_or_else(PoisonError::into_inner);
+        // No certificate matches a node whose name is not known yet.
+        let name = names.get(&node).map_or("", String::as_str);
+        self.tls().map_or(Ok(()), |tls| tls.check_member(peer, Some(name)))
     }
 
     /// Returns a node's name for log messages, or its id if the name is unknown.

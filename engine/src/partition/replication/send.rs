@@ -9,6 +9,7 @@ use tokio::sync::futures::OwnedNotified;
 
 use crate::id::{NodeId, StorageId};
 use crate::io::disk::Disk;
+use crate::io::tls::{MemberError, PeerIdentity, Tls};
 use crate::partition::lifecycle::task_flags::Task;
 use crate::partition::log::{LogContext, PartitionLog};
 use crate::replica::connection::{ConnectionOwner, PeerConnection};
@@ -64,6 +65,14 @@ impl<D: Disk> LogContext<D> {
 impl<D: Disk> ConnectionOwner for LogContext<D> {
     fn address_of(&self, node: NodeId) -> Option<SocketAddr> {
         self.gate.peer(node)
+    }
+
+    fn tls(&self) -> Option<Tls> {
+        self.gate.tls()
+    }
+
+    fn check_peer(&self, node: NodeId, peer: &PeerIdentity) -> Result<(), MemberError> {
+        self.gate.check_peer(node, peer)
     }
 
     fn addresses_changed(&self) -> OwnedNotified {
