@@ -74,6 +74,7 @@
 //! | consume a queue, or store how far a log was read | [`client::QueueClient`], [`client::GroupClient`] |
 //! | serve your own protocol on a node | [`NodeAgent::engine`], [`NodeAgent::routes`], [`NodeOptions`] |
 //! | manage streams, nodes and voters, or read the cluster's status | [`admin::AdminClient`] |
+//! | use TLS, tokens and rights | [`security`] |
 //! | recover from the permanent loss of most voters | [`recovery`] |
 //! | look up a type in a request or a status report | [`types`] |
 //!
@@ -87,11 +88,12 @@
 pub mod admin;
 pub mod client;
 pub mod recovery;
+pub mod security;
 pub mod types;
 
 // The implementation. Outside tests, a module imports only modules to its right:
 // types > agent, voter > client, recovery > admin > session > controller, role > raft > wire >
-// status > state. The remaining modules are utilities that import none of these. Some modules are
+// status > state > security. The remaining modules are utilities that import none of these. Some modules are
 // public because the tools and the tests use them, and because every released path must keep
 // compiling.
 #[doc(hidden)]

@@ -19,7 +19,9 @@ use super::messages::{
     OperationEntry, PartitionEntry, PartitionHealth, StatusReport, StreamEntry,
 };
 use super::source::Page;
+use super::users::{USERS_PATH, UserEntry, UserRequest};
 use super::what_if::Outlook;
+use crate::security::Credentials;
 use crate::state::OperationId;
 use crate::status::node::NodeStatus;
 use crate::status::{Finding, VoterChange, VoterStatus};
@@ -83,13 +85,21 @@ const SERVER_DEADLINE_FRACTION: f64 = 0.9;
 #[derive(Clone, Debug)]
 pub struct AdminClient {
     urls: Vec<String>,
+    credentials: Credentials,
 }
 
 impl AdminClient {
     /// Creates a client for these addresses, each `http://HOST:PORT`. It does not connect yet.
     #[must_use]
     pub fn new(urls: Vec<String>) -> AdminClient {
-        AdminClient { urls }
+        AdminClient::with_credentials(urls, Credentials::default())
+    }
+
+    /// Like [`new`](Self::new), for a cluster with TLS. Each address is `https://HOST:PORT` or
+    /// `HOST:PORT`. An `http://` address is asked in plaintext, and never gets the token.
+    #[must_use]
+    pub fn with_credentials(urls: Vec<String>, credentials: Credentials) -> AdminClient {
+        AdminClient { urls, credentials }
     }
 
     /// Returns the cluster's status as seen by the first process that answers.
@@ -353,7 +363,15 @@ impl AdminClient {
         for (position, url) in self.urls.iter().enumerate() {
             let share = share_until(until, self.urls.len() - position);
             let connect = self.connect_within(share);
-            match send_request(url, method, path, Bytes::new(), (connect, share)).await? {
+            match send_request(
+                (url, &self.credentials),
+                method,
+                path,
+                Bytes::new(),
+                (connect, share),
+            )
+            .await?
+            {
                 Ok(reply) if reply.status == StatusCode::SERVICE_UNAVAILABLE => {
                     refused = Some(reply);
                 }
@@ -398,6 +416,30 @@ impl AdminClient {
         self.post("/v1/queues", &request, operation_id, deadline).await
     }
 
+    /// Lists all users.
+    ///
+    /// # Errors
+    ///
+    /// As for [`status`](Self::status).
+    pub async fn users(&self, deadline: Duration) -> Result<Vec<UserEntry>, AdminError> {
+        self.get_json(USERS_PATH, deadline).await
+    }
+
+    /// Creates, changes or deletes a user. Each node learns of it a few milliseconds later.
+    ///
+    /// # Errors
+    ///
+    /// As for [`change`](Self::change).
+    pub async fn change_user(
+        &self,
+        request: &UserRequest,
+        deadline: Duration,
+    ) -> Result<AdminAnswer, AdminError> {
+        let mut request = request.clone();
+        let operation_id = *request.operation_id.get_or_insert_with(OperationId::random);
+        self.post(USERS_PATH, &request, operation_id, deadline).await
+    }
+
     /// Like [`status`](Self::status), together with the queues and the consumer groups.
     ///
     /// # Errors
@@ -429,12 +471,20 @@ impl AdminClient {
             let path = format!("{route}?deadline_ms={}", left.as_millis());
             let connect = self.connect_within(share);
             if self.urls.len() > 1
-                && let Err(why) = check_responsive(url, share).await?
+                && let Err(why) = check_responsive((url, &self.credentials), share).await?
             {
                 tried.push(why);
                 continue;
             }
-            match send_request(url, &Method::POST, &path, body.clone(), (connect, share)).await? {
+            match send_request(
+                (url, &self.credentials),
+                &Method::POST,
+                &path,
+                body.clone(),
+                (connect, share),
+            )
+            .await?
+            {
                 Ok(reply) => match read::<AdminAnswer>(reply)? {
                     // This process cannot reach a majority, but another one may.
                     answer @ AdminAnswer::Refused { retry_after_ms: 1.., .. } => {
@@ -467,10 +517,13 @@ impl AdminClient {
 
 /// Checks whether a process responds at all. A stalled process would queue a change and might apply
 /// it long after the caller has given up, so it is skipped if there are other addresses.
-async fn check_responsive(url: &str, until: Instant) -> Result<Result<(), String>, AdminError> {
+async fn check_responsive(
+    target: (&str, &Credentials),
+    until: Instant,
+) -> Result<Result<(), String>, AdminError> {
     let until = until.min(Instant::now() + LIVENESS_TIMEOUT);
     let asked =
-        send_request(url, &Method::GET, "/ready/admin", Bytes::new(), (until, until)).await?;
+        send_request(target, &Method::GET, "/ready/admin", Bytes::new(), (until, until)).await?;
     Ok(match asked {
         Ok(_) => Ok(()),
         Err(Failure::NotSent(why) | Failure::Lost(why)) => Err(why),

@@ -16,12 +16,15 @@ use axum::response::Response;
 use axum::serve::{IncomingStream, Listener};
 use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::{TcpListener, TcpStream};
-
+use tokio::net::TcpListener;
 use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use super::server::problem;
+use super::source::BoxFuture;
 use crate::net::connection_limit::{ConnectionLimit, Evictable, Slot};
+use crate::net::refusals::log_refusal;
+use crate::net::stream::Stream;
+use crate::security::{PeerIdentity, Tls};
 
 /// The most open connections.
 pub(super) const CONNECTIONS_MAX: usize = 256;
@@ -39,17 +42,25 @@ const EVICTION_TIMEOUT: Duration = Duration::from_millis(50);
 /// A listener with a connection limit. At the limit, it evicts the longest idle connection.
 pub(super) struct LimitedListener {
     listener: TcpListener,
+    tls: Option<Tls>,
     limit: ConnectionLimit<Mutex<Progress>>,
     request_within: Duration,
 }
 
 /// One connection.
 pub(super) struct Connection {
-    stream: TcpStream,
+    socket: Socket,
     state: ConnectionState,
     request_within: Duration,
     end: Pin<Box<Sleep>>,
     _slot: Slot,
+}
+
+/// The TLS handshake runs on the connection's task and within its deadline, so it delays no other.
+enum Socket {
+    Handshaking(BoxFuture<'static, io::Result<Stream>>),
+    Open(Stream),
+    Failed,
 }
 
 /// The progress of a connection, shared with its request handlers and with the limiter.
@@ -58,6 +69,7 @@ pub(super) struct ConnectionState(Arc<Mutex<Progress>>);
 
 #[derive(Debug)]
 struct Progress {
+    peer: PeerIdentity,
     stage: Stage,
     since: Instant,
     /// When the connection times out, unless another stage begins first.
@@ -79,10 +91,16 @@ enum Stage {
 impl LimitedListener {
     pub(super) fn new(
         listener: TcpListener,
+        tls: Option<Tls>,
         connections_max: usize,
         request_within: Duration,
     ) -> LimitedListener {
-        LimitedListener { listener, limit: ConnectionLimit::new(connections_max), request_within }
+        LimitedListener {
+            listener,
+            tls,
+            limit: ConnectionLimit::new(connections_max),
+            request_within,
+        }
     }
 
     async fn acquire_slot(&self) -> Slot {
@@ -109,7 +127,12 @@ impl Listener for LimitedListener {
         self.limit.track(&state.0);
         let request_within = self.request_within;
         let end = Box::pin(sleep(request_within));
-        (Connection { stream, state, request_within, end, _slot: slot }, address)
+        let tls = self.tls.clone();
+        let socket = Socket::Handshaking(Box::pin(async move {
+            let accepted = Stream::accept(stream, tls.as_ref()).await;
+            accepted.inspect_err(|error| log_refusal(address, error))
+        }));
+        (Connection { socket, state, request_within, end, _slot: slot }, address)
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -122,11 +145,16 @@ impl ConnectionState {
         let since = Instant::now();
         let until = since + request_within;
         ConnectionState(Arc::new(Mutex::new(Progress {
+            peer: PeerIdentity::Plaintext,
             stage: Stage::Receiving,
             since,
             until,
             waker: None,
         })))
+    }
+
+    pub(super) fn peer_identity(&self) -> PeerIdentity {
+        self.lock().peer.clone()
     }
 
     fn enter(&self, stage: Stage, within: Duration) {
@@ -190,6 +218,25 @@ pub(super) async fn buffer_request(
 }
 
 impl Connection {
+    /// Finishes the handshake, and then polls `operation`.
+    fn poll_stream<T>(
+        &mut self,
+        context: &mut Context<'_>,
+        operation: impl FnOnce(Pin<&mut Stream>, &mut Context<'_>) -> Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        if let Socket::Handshaking(handshake) = &mut self.socket {
+            let accepted = ready!(handshake.as_mut().poll(context));
+            self.socket = Socket::Failed;
+            let stream = accepted?;
+            self.state.lock().peer = stream.peer_identity();
+            self.socket = Socket::Open(stream);
+        }
+        match &mut self.socket {
+            Socket::Open(stream) => operation(Pin::new(stream), context),
+            _ => Poll::Ready(Err(io::ErrorKind::NotConnected.into())),
+        }
+    }
+
     /// Returns the socket's result if it is ready. Otherwise waits for the connection's deadline.
     fn poll_deadline<T>(
         &mut self,
@@ -220,7 +267,7 @@ impl AsyncRead for Connection {
     ) -> Poll<io::Result<()>> {
         let connection = self.get_mut();
         let filled_before = buffer.filled().len();
-        let read = Pin::new(&mut connection.stream).poll_read(context, buffer);
+        let read = connection.poll_stream(context, |it, context| it.poll_read(context, buffer));
         let is_idle = connection.state.lock().stage == Stage::Idle;
         if is_idle && buffer.filled().len() > filled_before {
             connection.state.enter(Stage::Receiving, connection.request_within);
@@ -238,16 +285,20 @@ impl AsyncWrite for Connection {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         let connection = self.get_mut();
-        let written = Pin::new(&mut connection.stream).poll_write(context, bytes);
+        let written = connection.poll_stream(context, |it, context| it.poll_write(context, bytes));
         connection.poll_deadline(context, written)
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().stream).poll_flush(context)
+        let connection = self.get_mut();
+        let flushed = connection.poll_stream(context, AsyncWrite::poll_flush);
+        connection.poll_deadline(context, flushed)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().stream).poll_shutdown(context)
+        let connection = self.get_mut();
+        let closed = connection.poll_stream(context, AsyncWrite::poll_shutdown);
+        connection.poll_deadline(context, closed)
     }
 }
 
@@ -257,6 +308,7 @@ mod tests {
     use axum::middleware::from_fn;
     use axum::routing::get;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpStream;
     use tokio::sync::Barrier;
 
     use super::*;
@@ -272,7 +324,7 @@ mod tests {
     ) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let limited = LimitedListener::new(listener, connections_max, request_within);
+        let limited = LimitedListener::new(listener, None, connections_max, request_within);
         let slow = move || async move {
             barrier.wait().await;
             barrier.wait().await;

@@ -10,9 +10,15 @@ pub enum AdminError {
     #[error("no admin address was given")]
     NoAddress,
     /// An address is not of the form `http://HOST:PORT`.
-    #[error("{url:?} is not http://HOST:PORT")]
+    #[error("{url:?} is not http://HOST:PORT or https://HOST:PORT")]
     BadUrl {
         /// The invalid address.
+        url: String,
+    },
+    /// An address starts with `https://`, but the client has no certificate authority to trust.
+    #[error("{url} needs the cluster's certificate authority (--tls-ca)")]
+    NoAuthority {
+        /// The address.
         url: String,
     },
     /// No address could be reached; nothing was sent.
@@ -39,6 +45,21 @@ pub enum AdminError {
         /// The refusal, with its machine-readable reason.
         answer: Box<AdminAnswer>,
     },
+}
+
+impl AdminError {
+    /// Returns whether the client's credentials are missing or not sufficient.
+    #[must_use]
+    pub fn is_denied(&self) -> bool {
+        match self {
+            AdminError::Refused { answer, .. } => matches!(
+                &**answer,
+                AdminAnswer::Refused { reason, .. }
+                    if ["tls_required", "unauthenticated", "denied"].contains(&reason.as_str())
+            ),
+            error => matches!(error, AdminError::NoAuthority { .. }),
+        }
+    }
 }
 
 fn message_of(answer: &AdminAnswer) -> &str {

@@ -12,6 +12,8 @@ use tokio::time::{Instant, timeout_at};
 use super::error::AdminError;
 use super::messages::AdminAnswer;
 use super::source::AGE_HEADER;
+use crate::net::stream::Stream;
+use crate::security::Credentials;
 
 /// The largest response that is read.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
@@ -38,40 +40,59 @@ pub(super) enum Failure {
     Lost(String),
 }
 
+/// An address without a scheme uses TLS if the credentials do.
 pub(super) async fn send_request(
-    url: &str,
+    (url, credentials): (&str, &Credentials),
     method: &Method,
     path: &str,
     body: Bytes,
     (connect, until): (Instant, Instant),
 ) -> Result<Result<Reply, Failure>, AdminError> {
-    let base = url.trim_end_matches('/');
-    let base = if base.contains("://") { base.to_owned() } else { format!("http://{base}") };
+    let (base, scheme) = (url.trim_end_matches('/'), credentials.tls().map_or("http", |_| "https"));
+    let base = if base.contains("://") { base.to_owned() } else { format!("{scheme}://{base}") };
     let bad_url = || AdminError::BadUrl { url: url.to_owned() };
-    let parsed: Result<Uri, _> = base.parse();
-    let Some(authority) = parsed.ok().filter(|uri| uri.scheme_str() == Some("http")) else {
-        return Err(bad_url());
+    let Ok(parsed) = base.parse::<Uri>() else { return Err(bad_url()) };
+    let tls = match (parsed.scheme_str(), credentials.tls()) {
+        (Some("http"), _) => None,
+        (Some("https"), Some(tls)) => Some(tls),
+        (Some("https"), None) => return Err(AdminError::NoAuthority { url: url.to_owned() }),
+        _ => return Err(bad_url()),
     };
-    let Some(authority) = authority.authority().cloned() else { return Err(bad_url()) };
-    let request = Request::builder()
+    let Some(authority) = parsed.authority() else { return Err(bad_url()) };
+    let mut request = Request::builder()
         .method(method)
         .uri(path)
         .header("host", authority.as_str())
         .header("content-type", "application/json")
-        .header("connection", "close")
-        .body(Full::new(body));
-    let Ok(request) = request else { return Err(bad_url()) };
-    let address = authority.as_str().to_owned();
-    let stream = match timeout_at(connect, TcpStream::connect(&address)).await {
+        .header("connection", "close");
+    if let Some(token) = tls.and(credentials.token()) {
+        request = request.header("authorization", format!("Bearer {}", token.expose()));
+    }
+    let Ok(request) = request.body(Full::new(body)) else { return Err(bad_url()) };
+    let connecting =
+        async { Stream::connect(TcpStream::connect(authority.as_str()).await?, tls).await };
+    let stream = match timeout_at(connect, connecting).await {
         Ok(Ok(stream)) => stream,
         Ok(Err(error)) => return Ok(Err(Failure::NotSent(format!("{base}: {error}")))),
         Err(_) => return Ok(Err(Failure::NotSent(format!("{base}: no connection in time")))),
     };
     match timeout_at(until, exchange(stream, request)).await {
         Ok(Ok((status, age, body))) => Ok(Ok(Reply { url: base, status, age, body })),
+        // In TLS 1.3, the client learns only now that the server has refused its certificate.
+        Ok(Err(ref error)) if let Some(alert) = tls_alert(&**error) => {
+            Ok(Err(Failure::NotSent(format!("{base}: the certificate was refused: {alert}"))))
+        }
         Ok(Err(error)) => Ok(Err(Failure::Lost(format!("{base}: {error}{}", hint(&*error))))),
         Err(_) => Ok(Err(Failure::Lost(format!("{base}: no answer within the deadline")))),
     }
+}
+
+/// Returns the cause of an error, if the server has ended the TLS handshake with an alert.
+fn tls_alert<'e>(error: &'e (dyn std::error::Error + 'static)) -> Option<&'e std::io::Error> {
+    let mut causes = std::iter::successors(Some(error), |error| error.source());
+    causes
+        .find_map(|cause| cause.downcast_ref())
+        .filter(|error| Stream::is_certificate_refusal(error))
 }
 
 /// Returns a hint for a server that answered in a protocol other than HTTP.
@@ -82,7 +103,7 @@ fn hint(error: &(dyn std::error::Error + 'static)) -> &'static str {
 }
 
 async fn exchange(
-    stream: TcpStream,
+    stream: Stream,
     request: Request<Full<Bytes>>,
 ) -> Result<(StatusCode, Option<HeaderValue>, Bytes), Box<dyn std::error::Error + Send + Sync>> {
     let bytes_max = match request.uri().path() {

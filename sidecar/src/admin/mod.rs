@@ -7,6 +7,7 @@ mod changes;
 mod client;
 mod connection;
 mod error;
+mod guard;
 mod http;
 mod messages;
 mod metrics;
@@ -14,6 +15,7 @@ mod origin;
 mod queries;
 mod server;
 mod source;
+mod users;
 mod voter_routes;
 mod voter_source;
 mod what_if;
@@ -33,6 +35,7 @@ pub use metrics::{MetricKind, MetricsText, seconds};
 pub use server::{AdminServer, BODY_BYTES_MAX};
 #[doc(hidden)]
 pub use source::{AGE_HEADER, AdminSource, BoxFuture, Page, Readiness, Ready};
+pub use users::{UserEntry, UserRequest};
 #[doc(hidden)]
 pub use voter_source::VoterAdmin;
 #[cfg(test)]

@@ -202,7 +202,7 @@ pub(super) async fn proxy_if_no_metadata(
     response
 }
 
-fn no_metadata() -> Response {
+pub(super) fn no_metadata() -> Response {
     problem(
         StatusCode::SERVICE_UNAVAILABLE,
         "no_metadata",

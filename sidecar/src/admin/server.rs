@@ -21,7 +21,7 @@ use super::connection::{
 };
 use super::messages::AdminAnswer;
 use super::source::AdminSource;
-use super::{origin, queries, voter_routes};
+use super::{guard, origin, queries, users, voter_routes};
 use crate::descriptors::Descriptors;
 use crate::stop_flag::raised;
 
@@ -66,7 +66,8 @@ impl AdminServer {
                 raised(&mut stopping).await;
             };
             let connections_max = Descriptors::of_process().for_admin(CONNECTIONS_MAX);
-            let limited = LimitedListener::new(listener, connections_max, REQUEST_WITHIN);
+            let tls = source.access().security().tls().cloned();
+            let limited = LimitedListener::new(listener, tls, connections_max, REQUEST_WITHIN);
             let service =
                 router(source, address).into_make_service_with_connect_info::<ConnectionState>();
             let serving = axum::serve(limited, service).with_graceful_shutdown(stopped);
@@ -100,6 +101,7 @@ fn router(source: Source, bound: SocketAddr) -> Router {
     let lists = Router::new()
         .route("/v1/streams", get(queries::list_streams).post(routes::create_stream))
         .route("/v1/streams/{name}", get(queries::stream).delete(routes::delete_stream))
+        .route(users::USERS_PATH, get(users::list).post(users::change))
         .route("/v1/voters", get(voter_routes::list))
         .route("/v1/can-stop/{name}", get(voter_routes::can_stop))
         .route("/v1/explain", get(voter_routes::explain))
@@ -131,6 +133,7 @@ fn router(source: Source, bound: SocketAddr) -> Router {
                 "this route does not support that method",
             )
         })
+        .layer(from_fn_with_state(Arc::clone(&source), guard::check))
         .layer(from_fn_with_state((Arc::clone(&source), bound), origin::refuse_foreign))
         .layer(from_fn(buffer_request))
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))

@@ -13,7 +13,9 @@ use super::changes::queue_request::CreateQueueRequest;
 use super::changes::request::ChangeRequest;
 use super::messages::{AdminAnswer, StatusReport};
 use super::metrics::MetricsText;
+use super::users::UserRequest;
 use crate::role::MetadataRole;
+use crate::security::Access;
 use crate::state::{Refusal, View};
 use crate::status::Consumers;
 use crate::status::node::NodeStatus;
@@ -45,6 +47,18 @@ pub trait AdminSource: Send + Sync + std::fmt::Debug + 'static {
         let _ = (request, deadline);
         let refused = AdminAnswer::refused(&Refusal::QueueNotServed, &self.status().majority, 0);
         Box::pin(std::future::ready(refused))
+    }
+
+    /// Changes a user within `deadline`. The request has an operation id.
+    fn change_user(&self, request: UserRequest, deadline: Duration) -> BoxFuture<'_, AdminAnswer> {
+        let _ = (request, deadline);
+        let refusal = Refusal::BadUser { rule: "this process does not manage users".to_owned() };
+        Box::pin(std::future::ready(AdminAnswer::refused(&refusal, &self.status().majority, 0)))
+    }
+
+    /// Returns the process's TLS settings and users. By default, everything is allowed.
+    fn access(&self) -> Access {
+        Access::default()
     }
 
     /// Returns the queues and consumer groups that this process knows.

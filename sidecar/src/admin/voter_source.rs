@@ -10,10 +10,12 @@ use super::changes::request::{AdminChange, ChangeRequest};
 use super::messages::{AdminAnswer, NodeEntry, StatusReport, stream_of};
 use super::metrics::MetricsText;
 use super::source::{AdminSource, BoxFuture, Readiness, Ready};
+use super::users::UserRequest;
 use crate::role::MetadataRole;
+use crate::security::Access;
 use crate::session::SessionObserver;
 use crate::state::{
-    Command, Creation, Done, NodeId, OperationId, Outcome, Refusal, StreamKind, View,
+    Command, Creation, Done, NodeId, OperationId, Outcome, Refusal, StreamKind, UserCommand, View,
 };
 use crate::status::Consumers;
 use crate::status::{Answer, VoterRequest};
@@ -75,6 +77,16 @@ impl AdminSource for VoterAdmin {
         deadline: Duration,
     ) -> BoxFuture<'_, AdminAnswer> {
         Box::pin(submit_queue(&self.role, request, deadline))
+    }
+
+    fn change_user(&self, request: UserRequest, deadline: Duration) -> BoxFuture<'_, AdminAnswer> {
+        Box::pin(submit_user(&self.role, request, deadline))
+    }
+
+    fn access(&self) -> Access {
+        // A halted voter's users are out of date, so it serves only members.
+        let users = self.view().map(|view| view.users()).unwrap_or_default();
+        Access::fixed(self.role.security().clone(), users)
     }
 
     fn consumers(&self) -> Consumers {
@@ -234,6 +246,18 @@ async fn submit_queue(
         Ok(stream) if is_dry_run => dry_run(role, operation, |view| view.dry_run_creation(&stream)),
         Ok(stream) => role.propose_creation(Creation { operation, stream }, deadline).await.into(),
     }
+}
+
+async fn submit_user(role: &MetadataRole, request: UserRequest, deadline: Duration) -> AdminAnswer {
+    let operation = request.operation_id.unwrap_or_else(OperationId::random);
+    if let Some(reason) = role.halted() {
+        let refusal = Refusal::KeptOut { why: reason.to_owned() };
+        return AdminAnswer::refused(&refusal, &role.quorum_status().majority, RETRY_AFTER_MS);
+    }
+    if request.dry_run {
+        return dry_run(role, operation, |view| view.dry_run_user_change(&request.change));
+    }
+    role.propose_user(UserCommand { operation, change: request.change }, deadline).await.into()
 }
 
 /// Returns the answer that a change would get. Without a majority, every change is refused.

@@ -7,6 +7,7 @@ use std::sync::OnceLock;
 use tokio::net::TcpSocket;
 
 use super::config::NodeOptions;
+use crate::security::Security;
 
 /// The data and admin addresses of one node. The data port is bound at most once.
 #[derive(Debug)]
@@ -57,6 +58,16 @@ impl Addresses {
     /// Returns whether the data port serves appends and reads.
     pub(crate) fn serves_clients(&self) -> bool {
         !self.options.refuses_clients
+    }
+
+    pub(crate) fn security(&self) -> &Security {
+        &self.options.security
+    }
+
+    /// Returns every address at which the process listens.
+    pub(crate) fn listening(&self) -> impl Iterator<Item = SocketAddr> {
+        let own = [self.bound_data().unwrap_or(self.configured_data), self.bound_admin];
+        own.into_iter().chain(self.options.other_ports.iter().copied())
     }
 
     pub(crate) fn bound_admin(&self) -> SocketAddr {

@@ -10,6 +10,7 @@ use palisade_engine::partition::PartitionSettings;
 
 use super::directory::identity::IdentityError;
 use crate::role::Timings;
+use crate::security::Security;
 
 /// The configuration of a node. [`NodeConfig::new`] fills in the defaults.
 #[derive(Clone, Debug)]
@@ -89,6 +90,11 @@ pub struct NodeOptions {
     /// Whether the data port rejects the appends and reads of clients, so that they must use your
     /// protocol. Replication and lookups of owners still work. This is not authentication.
     pub refuses_clients: bool,
+    /// TLS and access control. The default is neither.
+    pub security: Security,
+    /// The addresses at which your own protocol listens. `palisade doctor` reports them like the
+    /// node's own, if other machines can use them without credentials.
+    pub other_ports: Vec<SocketAddr>,
 }
 
 /// The reason why a node could not start, is not ready, or has stopped.

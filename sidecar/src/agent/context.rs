@@ -14,13 +14,14 @@ use super::directory::DataDirectory;
 use super::lifecycle::Lifecycle;
 use super::sync::lock;
 use crate::role::Timings;
-use crate::wire::resolver::Resolver;
+use crate::security::Security;
+use crate::wire::connector::Connector;
 
 /// The configuration, identity, engine and lifecycle of one node.
 #[derive(Debug)]
 pub(crate) struct NodeContext {
     config: NodeConfig,
-    resolver: Resolver,
+    connector: Connector,
     directory: DataDirectory,
     addresses: Addresses,
     lifecycle: Lifecycle,
@@ -33,7 +34,7 @@ impl NodeContext {
     pub(crate) fn new(config: NodeConfig, directory: DataDirectory, addresses: Addresses) -> Self {
         NodeContext {
             config,
-            resolver: Resolver::default(),
+            connector: Connector::new(addresses.security().credentials()),
             directory,
             addresses,
             lifecycle: Lifecycle::default(),
@@ -46,8 +47,12 @@ impl NodeContext {
         &self.config
     }
 
-    pub(crate) fn resolver(&self) -> &Resolver {
-        &self.resolver
+    pub(crate) fn connector(&self) -> &Connector {
+        &self.connector
+    }
+
+    pub(crate) fn security(&self) -> &Security {
+        self.addresses.security()
     }
 
     pub(crate) fn directory(&self) -> &DataDirectory {

@@ -24,6 +24,7 @@ pub(crate) mod session;
 mod simulated_node;
 mod start;
 mod sync;
+mod users;
 mod wiring;
 
 pub use config::{NodeConfig, NodeError, NodeOptions};

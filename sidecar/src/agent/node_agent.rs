@@ -26,9 +26,11 @@ use super::routing::feed::Routes;
 use super::routing::labels::{self, LabelError};
 use super::session::{control, lease, quorum_watch};
 use super::sync::lock;
+use super::users::UserCopy;
 use super::wiring::Components;
 use super::{health, self_election};
 use crate::admin::AdminServer;
+use crate::security::Access;
 use crate::state::{LabelChange, LabelTarget};
 use crate::status::Majority;
 use crate::status::node::NodeStatus;
@@ -137,14 +139,20 @@ impl NodeAgent {
         check(&config, &options)?;
         let own_labels = own_labels(&config, &options)?;
         let (directory, name) = (config.data_directory.clone(), config.name.clone());
-        let locking = tokio::task::spawn_blocking(move || DataDirectory::open(&directory, &name));
+        let locking = tokio::task::spawn_blocking(move || {
+            DataDirectory::open(&directory, &name)
+                .map(|locked| (locked, UserCopy::load(&directory)))
+        });
         let Ok(directory) = locking.await else { return Err(NodeError::Stopped) };
-        let directory = directory?;
+        let (directory, users) = directory?;
         let (admin, admin_address) = bind_admin(config.admin_listen)?;
         let addresses = Addresses::new(options, config.listen, admin_address);
         let (lookups, lookup_queue) = OwnerLookups::new();
-        let node =
-            Arc::new(Components::new(NodeContext::new(config, directory, addresses), lookups));
+        let node = Arc::new(Components::new(
+            NodeContext::new(config, directory, addresses),
+            users,
+            lookups,
+        ));
         let (started, starting) = oneshot::channel();
         let (stopped, stopping) = oneshot::channel();
         let for_session_thread = node.clone();
@@ -244,6 +252,12 @@ impl NodeAgent {
     #[must_use]
     pub fn engine(&self) -> Option<Engine> {
         self.running.node.context.engine().cloned()
+    }
+
+    /// Returns the node's access control, for the clients of your own protocol.
+    #[must_use]
+    pub fn access(&self) -> Access {
+        self.running.node.users.access(&self.running.node.context)
     }
 
     /// Subscribes to the cluster's routing table. The node fetches it from the first call on, so
@@ -358,6 +372,7 @@ fn check(config: &NodeConfig, options: &NodeOptions) -> Result<(), NodeError> {
         let checked = crate::state::name::check_address(address);
         checked.map_err(|refusal| NodeError::Config { what: refusal.to_string() })?;
     }
+    options.security.check_own_name(&config.name).map_err(|what| NodeError::Config { what })?;
     if config.sidecars.is_empty() {
         let what = "no voter is configured; name at least one".to_owned();
         return Err(NodeError::Config { what });
@@ -428,6 +443,7 @@ fn run_session(
                     refresh::run(context, &node.peers),
                     node.routes.run(context, &node.quorum),
                     node.consumers.run(context),
+                    node.users.run(context, &node.quorum),
                     labels::publish(context, own_labels),
                     rollback::run(context.clone(), &node.peers),
                     self_election::run(node.self_election())

@@ -6,7 +6,6 @@
 
 use std::time::Duration;
 
-use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -14,12 +13,13 @@ use crate::agent::session::connect::{self, ConnectError};
 use crate::agent::session::lease::renewal_timeout;
 use crate::agent::session::voter_choice::VoterChoice;
 use crate::net::backoff::Backoff;
+use crate::net::stream::Stream;
 use crate::role::Timings;
 use crate::stop_flag::raised;
 use crate::wire::WireError;
+use crate::wire::connector::Connector;
 use crate::wire::frame::{MESSAGE_BYTES_MAX, RENEWAL_BYTES_MAX, read_frame, receive, send, within};
 use crate::wire::hello::{Hello, Lane};
-use crate::wire::resolver::Resolver;
 use crate::wire::session::{
     FromNode, FromVoter, Leader, Registered, Registration, RegistrationRefusal, Renewal,
     RenewalAnswer, RenewalOutcome,
@@ -65,7 +65,7 @@ impl SimulatedNode {
     /// Keeps a session with the leader until `stopping` is set, and returns the statistics.
     pub async fn run(self, mut stopping: watch::Receiver<bool>) -> LeaseAccount {
         let mut account = LeaseAccount::default();
-        let resolver = Resolver::default();
+        let connector = Connector::default();
         let start = fastrand::usize(..self.sidecars.len().max(1));
         let mut voters = VoterChoice::new(self.sidecars.clone(), start);
         let mut backoff = Backoff::new(self.timings.renew);
@@ -73,7 +73,7 @@ impl SimulatedNode {
         while let Some(voter) = voters.next() {
             let sessions_before = account.sessions;
             let ended = tokio::select! {
-                ended = self.session(&resolver, &voter, incarnation, &mut account) => ended,
+                ended = self.session(&connector, &voter, incarnation, &mut account) => ended,
                 () = raised(&mut stopping) => break,
             };
             if account.sessions > sessions_before {
@@ -106,7 +106,7 @@ impl SimulatedNode {
 
     async fn session(
         &self,
-        resolver: &Resolver,
+        connector: &Connector,
         voter: &str,
         incarnation: u64,
         account: &mut LeaseAccount,
@@ -114,7 +114,7 @@ impl SimulatedNode {
         let name = self.name.clone();
         let hello = Hello { lane: Lane::Control, cluster: None, name, node: None, incarnation };
         let timeout = self.timings.lease / 4;
-        let (mut control, welcome) = connect::open(resolver, voter, &hello, timeout).await?;
+        let (mut control, welcome) = connect::open(connector, voter, &hello, timeout).await?;
         let sent = Instant::now();
         send(&mut control, &FromNode::Register(self.registration(incarnation))).await?;
         let answering = receive(&mut control, MESSAGE_BYTES_MAX);
@@ -143,7 +143,7 @@ impl SimulatedNode {
             ..hello
         };
         let timeout = renewal_timeout(self.timings.lease, self.timings.renew);
-        let (mut lane, _) = connect::open(resolver, voter, &hello, timeout).await?;
+        let (mut lane, _) = connect::open(connector, voter, &hello, timeout).await?;
         tokio::select! {
             ended = take_pushes(control) => Err(ended.into()),
             ended = self.renew(&mut lane, timeout, account) => Ok(ended?),
@@ -163,7 +163,7 @@ impl SimulatedNode {
 
     async fn renew(
         &self,
-        lane: &mut TcpStream,
+        lane: &mut Stream,
         timeout: Duration,
         account: &mut LeaseAccount,
     ) -> Result<End, WireError> {
@@ -210,7 +210,7 @@ impl LeaseAccount {
 }
 
 /// Reads and discards pushes, and returns the error that ended the connection.
-async fn take_pushes(mut control: TcpStream) -> WireError {
+async fn take_pushes(mut control: Stream) -> WireError {
     loop {
         match read_frame(&mut control, MESSAGE_BYTES_MAX).await {
             Ok(Some(_push)) => {}

@@ -69,6 +69,9 @@ impl EngineStarter {
                 "the engine cannot use this path; nothing was deleted"
             );
         }
+        if let Some(tls) = context.security().tls() {
+            engine.gate().secure_peers(tls.clone());
+        }
         context.set_engine(engine.clone());
         self.listen(&engine).await
     }

@@ -12,6 +12,7 @@
 //! | [`Health`] | cluster clock, disk state, replica lag | health monitor |
 //! | [`RouteFeed`] | the routing table | its own task |
 //! | [`ConsumerHost`] | the open queues and consumer groups | its own tasks |
+//! | [`UserCopy`] | the users | its own task |
 
 use std::sync::Arc;
 
@@ -31,6 +32,7 @@ use super::session::lease::LeaseRenewer;
 use super::session::quorum_view::QuorumView;
 use super::session::state::SessionState;
 use super::start::EngineStarter;
+use super::users::UserCopy;
 use crate::descriptors::Descriptors;
 
 /// Handles to all components of one node. Only `NodeAgent` and the admin API, which reports on
@@ -47,11 +49,12 @@ pub(crate) struct Components {
     pub(crate) health: Arc<Health>,
     pub(crate) routes: RouteFeed,
     pub(crate) consumers: Arc<ConsumerHost>,
+    pub(crate) users: UserCopy,
     lookups: OwnerLookups,
 }
 
 impl Components {
-    pub(crate) fn new(context: NodeContext, lookups: OwnerLookups) -> Components {
+    pub(crate) fn new(context: NodeContext, users: UserCopy, lookups: OwnerLookups) -> Components {
         Components {
             context: Arc::new(context),
             session: Arc::default(),
@@ -63,6 +66,7 @@ impl Components {
             health: Arc::default(),
             routes: RouteFeed::default(),
             consumers: Arc::default(),
+            users,
             lookups,
         }
     }
@@ -126,6 +130,7 @@ impl Components {
             load: self.load.clone(),
             consumers: self.consumers.clone(),
             lookups: self.lookups.clone(),
+            access: self.users.access(&self.context),
         }
     }
 }

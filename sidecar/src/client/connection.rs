@@ -20,6 +20,8 @@ use super::activity::ActivityTracker;
 use super::error::ClientError;
 use super::frames::FrameReader;
 use super::node_list::NodeList;
+use crate::net::stream::Stream;
+use crate::security::Credentials;
 use crate::wire::consumers::{ConsumerCall, ConsumerRequest};
 use crate::wire::data::{Request, Response, head, head_as, split, split_as};
 use crate::wire::discovery::{FromClient, ToClient};
@@ -27,7 +29,8 @@ use crate::wire::encoded::{BatchFormat, Reply, RequestV11, ResponseV11, split_re
 use crate::wire::frame::{DATA_FRAME_BYTES_MAX, read_frame, within, write_frame};
 use crate::wire::hello::{Hello, HelloAnswer};
 use crate::wire::session::PartitionKey;
-use crate::wire::version::{VERSION_10, VERSION_11, VERSION_12};
+use crate::wire::users::Login;
+use crate::wire::version::{VERSION_10, VERSION_11, VERSION_12, VERSION_13};
 use crate::wire::{WireError, decode_as, encode_as};
 
 const WRITE_BUFFER_BYTES: usize = 64 << 10;
@@ -128,7 +131,7 @@ impl Connection {
     /// address list.
     pub(super) async fn open(
         (address, shard): (&str, u32),
-        hello: Hello,
+        (hello, credentials): (Hello, &Credentials),
         limits: Limits,
         connect_timeout: Duration,
         listed: Option<NodeList>,
@@ -136,13 +139,13 @@ impl Connection {
         let in_flight = InFlight { asked: HashMap::new(), last_activity: Instant::now() };
         let table = Arc::new(RequestTable(Mutex::new(Some(in_flight))));
         let opening = async {
-            let stream = TcpStream::connect(address).await?;
-            stream.set_nodelay(true)?;
+            let socket = TcpStream::connect(address).await?;
+            let stream = Stream::connect(socket, credentials.tls()).await?;
             let (reader, writer) = stream.into_split();
             let mut reader = ActivityTracker::new(reader, table.clone());
             let writer = ActivityTracker::new(writer, table.clone());
             let mut writer = BufWriter::with_capacity(WRITE_BUFFER_BYTES, writer);
-            let answer = handshake(&mut reader, &mut writer, hello).await?;
+            let answer = handshake(&mut reader, &mut writer, hello, credentials).await?;
             let shards = match &answer {
                 HelloAnswer::Welcome(welcome) if welcome.version >= VERSION_11 => {
                     attach(&mut reader, &mut writer, shard).await?.max(1)
@@ -339,7 +342,12 @@ async fn handshake(
     reader: &mut (impl AsyncRead + Unpin),
     writer: &mut (impl AsyncWrite + Unpin),
     hello: Hello,
+    credentials: &Credentials,
 ) -> Result<HelloAnswer, WireError> {
+    if let Some(token) = credentials.token() {
+        let login = Login { token: token.expose().to_owned() };
+        write_frame(writer, &[encode_as(VERSION_13, &login).into()]).await?;
+    }
     write_frame(writer, &[head(UNTRACKED, &Request::Hello(hello))]).await?;
     writer.flush().await?;
     let frame = read_frame(reader, DATA_FRAME_BYTES_MAX).await?.ok_or(WireError::Closed)?;

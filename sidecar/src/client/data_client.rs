@@ -14,6 +14,7 @@ use super::nodes::Nodes;
 use super::owners::KnownStream;
 use super::retry::{self, Repeat};
 use crate::admin::AdminClient;
+use crate::security::Credentials;
 use crate::state::StreamRole;
 use crate::wire::WireError;
 use crate::wire::consumers::{ConsumerCall, ConsumerRequest, ConsumerResponse};
@@ -160,7 +161,13 @@ impl DataClient {
     /// Creates a client. Connections are opened on first use.
     #[must_use]
     pub fn new(config: DataClientConfig) -> DataClient {
-        DataClient { nodes: Arc::new(Nodes::new(config)) }
+        DataClient::with_credentials(config, Credentials::default())
+    }
+
+    /// Like [`new`](Self::new), for a cluster with TLS.
+    #[must_use]
+    pub fn with_credentials(config: DataClientConfig, credentials: Credentials) -> DataClient {
+        DataClient { nodes: Arc::new(Nodes::new(config, credentials)) }
     }
 
     /// Lets this client and its clones ask `admin` for the nodes' addresses when no known address

@@ -16,6 +16,7 @@ use super::error::ClientError;
 use super::node_list::NodeList;
 use super::owners::{KnownStream, STREAMS_MAX};
 use super::shared_attempt::SharedAttempt;
+use crate::security::Credentials;
 use crate::wire::WireError;
 use crate::wire::data::{DataError, Request, Response};
 use crate::wire::encoded::Reply;
@@ -42,6 +43,7 @@ type Connecting = SharedAttempt<Arc<Connection>>;
 #[derive(Debug)]
 pub(super) struct Nodes {
     pub(super) config: DataClientConfig,
+    credentials: Credentials,
     pub(super) listed: NodeList,
     known: Mutex<Known>,
     /// Keyed by address.
@@ -83,9 +85,10 @@ pub(super) struct Searched {
 }
 
 impl Nodes {
-    pub(super) fn new(config: DataClientConfig) -> Nodes {
+    pub(super) fn new(config: DataClientConfig, credentials: Credentials) -> Nodes {
         Nodes {
             config,
+            credentials,
             listed: NodeList::default(),
             known: Mutex::default(),
             connections: Mutex::default(),
@@ -218,7 +221,9 @@ impl Nodes {
             // A client that only tails partitions may have no connection except its first long-poll
             // connection.
             let listed = (connection_number <= 1).then(|| self.listed.clone());
-            Connection::open(shard, hello, limits, config.connect_wait, listed).await.map(Arc::new)
+            Connection::open(shard, (hello, &self.credentials), limits, config.connect_wait, listed)
+                .await
+                .map(Arc::new)
         };
         shared.join(Duration::ZERO, |connection| connection.is_open(), opening).await
     }

@@ -3,3 +3,7 @@
 pub(crate) mod backoff;
 pub(crate) mod connection_limit;
 pub(crate) mod handshakes;
+pub(crate) mod refusals;
+pub(crate) mod stream;
+#[cfg_attr(not(feature = "tls"), path = "tls_disabled.rs")]
+mod tls_stream;

@@ -54,7 +54,7 @@ pub(crate) async fn write_frame<T: Serialize + Sync>(
     frame[..4].copy_from_slice(&length.to_le_bytes());
     frame[4..HEADER_BYTES].copy_from_slice(&crc.to_le_bytes());
     stream.write_all(&frame).await?;
-    Ok(())
+    Ok(stream.flush().await?)
 }
 
 /// Reads one value of at most `bytes_max` payload bytes.

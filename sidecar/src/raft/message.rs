@@ -13,6 +13,7 @@ use uuid::Uuid;
 use super::addresses::Reached;
 use super::history::History;
 use super::types::{RaftId, TypeConfig};
+use crate::state::UserCommand;
 use crate::state::{Creation, Proposal, StorageId};
 use crate::status::{Answer, LeaderLoad, VoterRequest};
 
@@ -81,6 +82,9 @@ pub(crate) enum HelloRefusal {
         "another process runs as voter {name:?} on a copy of this directory; stop one of the two"
     )]
     Duplicate { name: String },
+    /// Sent only by a voter that uses TLS.
+    #[error("{reason}")]
+    Unauthenticated { reason: String },
 }
 
 /// A request between voters. Each gets one [`Response`], in order.
@@ -117,6 +121,11 @@ pub(crate) enum Request {
     /// Like [`Request::Propose`]. It is sent only if every voter reads metadata layout 5.
     Create {
         creation: Creation,
+        deadline_ms: u64,
+    },
+    /// Like [`Request::Propose`]. It is sent only if every voter reads metadata layout 6.
+    ChangeUser {
+        command: UserCommand,
         deadline_ms: u64,
     },
 }

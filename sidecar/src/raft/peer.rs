@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use tokio::io::AsyncWriteExt as _;
-use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use uuid::Uuid;
@@ -25,7 +24,8 @@ use super::message::{
 };
 use super::state_machine::StateMachine;
 use super::types::{Member, RaftId, id_of_storage, is_founder};
-use crate::wire::resolver::Resolver;
+use crate::net::stream::Stream;
+use crate::wire::connector::Connector;
 
 /// The maximum number of idle connections to one voter.
 const IDLE_MAX: usize = 8;
@@ -83,7 +83,7 @@ impl CallError {
 #[derive(Debug)]
 pub(crate) struct Connection {
     name: String,
-    stream: TcpStream,
+    stream: Stream,
     /// The identity that the voter presented.
     pub(crate) greeting: Greeting,
     /// `None` from a voter of protocol version 6.
@@ -129,13 +129,13 @@ impl Connection {
 
     /// Waits until the peer closes the connection. A peer never sends unsolicited data.
     pub(crate) async fn closed(&self) {
-        while self.stream.readable().await.is_ok() && !self.is_closed() {}
+        while self.stream.socket().readable().await.is_ok() && !self.is_closed() {}
     }
 
     /// Returns whether the peer has closed the connection or sent unsolicited data.
     fn is_closed(&self) -> bool {
         let mut byte = [0];
-        !matches!(self.stream.try_read(&mut byte), Err(e) if e.kind() == io::ErrorKind::WouldBlock)
+        !matches!(self.stream.socket().try_read(&mut byte), Err(e) if e.kind() == io::ErrorKind::WouldBlock)
     }
 }
 
@@ -173,7 +173,7 @@ struct Shared {
     machine: StateMachine,
     introduction: Introduction,
     book: Mutex<AddressBook>,
-    resolver: Resolver,
+    connector: Connector,
     connect_timeout: Duration,
     backoff: Duration,
     idle: Mutex<BTreeMap<RaftId, Vec<Connection>>>,
@@ -187,6 +187,7 @@ impl Peers {
         machine: StateMachine,
         addresses: BTreeMap<String, String>,
         own_address: Option<OwnAddress>,
+        connector: Connector,
         connect_timeout: Duration,
         backoff: Duration,
     ) -> Peers {
@@ -198,7 +199,7 @@ impl Peers {
             machine,
             introduction: Introduction::new(own_address),
             book: Mutex::new(AddressBook::new(addresses)),
-            resolver: Resolver::default(),
+            connector,
             connect_timeout,
             backoff,
             idle,
@@ -301,15 +302,15 @@ impl Peers {
         }
     }
 
-    /// The handshake takes two round trips, and each gets the full timeout.
+    /// Connecting, which includes TLS, and the hello each get the full timeout.
     async fn handshake(
         &self,
         name: &str,
         address: &str,
-    ) -> io::Result<(TcpStream, HelloAnswer, Option<Introduction>)> {
+    ) -> io::Result<(Stream, HelloAnswer, Option<Introduction>)> {
         let within = self.shared.connect_timeout;
-        let mut stream = timeout(within, self.shared.resolver.connect(address)).await??;
-        stream.set_nodelay(true)?;
+        let mut stream = timeout(within, self.shared.connector.connect(address)).await??;
+        stream.check_server(name)?;
         let hello = Hello {
             version: PROTOCOL_VERSION,
             from: self.shared.name.clone(),
@@ -329,6 +330,7 @@ impl Peers {
                     "no voter answered: is this a voter's --listen address?",
                 ))
             }
+            Err(FrameError::Io { source }) => Err(source),
             Err(error) => Err(io::Error::other(error)),
         }
     }

@@ -1,6 +1,7 @@
 //! Checks that the voters presumed lost really are, by pinging each once at its last known address.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
@@ -8,6 +9,8 @@ use super::new_lineage::RecoveryError;
 use crate::raft::{
     CallError, HelloRefusal, Identity, Member, PeerReport, Peers, Request, Response, StateMachine,
 };
+use crate::security::Credentials;
+use crate::wire::connector::Connector;
 
 /// How long each voter has to respond before it counts as lost.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -31,9 +34,11 @@ pub(super) async fn check_no_majority(
     identity: Identity,
     machine: StateMachine,
     members: &[Member],
+    credentials: Credentials,
 ) -> Result<(), RecoveryError> {
     let own_id = identity.id;
-    let answers = probe_all(identity, machine, members.iter().filter(|m| m.id != own_id)).await;
+    let others = members.iter().filter(|member| member.id != own_id);
+    let answers = probe_all(identity, machine, others, credentials).await;
     let mut live = Vec::new();
     for (name, liveness) in answers {
         match liveness {
@@ -61,7 +66,8 @@ pub(super) async fn check_none_running(
     machine: StateMachine,
     members: &[Member],
 ) -> Result<(), RecoveryError> {
-    let answers = probe_all(identity, machine, members.iter()).await;
+    // A voter that requires TLS refuses this probe, which also shows that it is running.
+    let answers = probe_all(identity, machine, members.iter(), Credentials::default()).await;
     let is_live = |liveness: &Liveness| !matches!(liveness, Liveness::Lost);
     let live = answers.into_iter().filter(|(_, liveness)| is_live(liveness));
     let live: Vec<_> = live.map(|(name, _)| name).collect();
@@ -72,9 +78,10 @@ async fn probe_all<'m>(
     identity: Identity,
     machine: StateMachine,
     members: impl Iterator<Item = &'m Member>,
+    credentials: Credentials,
 ) -> Vec<(String, Liveness)> {
-    let peers =
-        Peers::new(identity, machine, BTreeMap::new(), None, RESPONSE_TIMEOUT, RESPONSE_TIMEOUT);
+    let (connector, wait) = (Connector::new(credentials), RESPONSE_TIMEOUT);
+    let peers = Peers::new(identity, machine, BTreeMap::new(), None, connector, wait, wait);
     let asked =
         members.map(async |member| (member.name.clone(), probe_member(&peers, member).await));
     futures_util::future::join_all(asked).await
@@ -96,6 +103,10 @@ async fn probe_member(peers: &Peers, member: &Member) -> Liveness {
             | HelloRefusal::Halted { .. } => Liveness::Lost,
             refusal => Liveness::Refused(refusal),
         },
+        // Wrong certificates must not make a running voter look lost.
+        Err(CallError::Connect { source, .. }) if source.kind() == ErrorKind::InvalidData => {
+            Liveness::Refused(HelloRefusal::Unauthenticated { reason: source.to_string() })
+        }
         Err(
             CallError::Connect { .. }
             | CallError::TimedOut { .. }

@@ -16,7 +16,7 @@ mod survivor;
 // The hidden items expose the metadata's internal types, for the command line.
 #[doc(hidden)]
 pub use difference::{Difference, differences};
-pub use new_lineage::{Plan, RecoveryError, apply, plan};
+pub use new_lineage::{Plan, RecoveryError, apply, apply_with, plan};
 pub use snapshot_file::{RestoreTarget, restore};
 #[doc(hidden)]
 pub use snapshot_file::{SnapshotSummary, inspect};

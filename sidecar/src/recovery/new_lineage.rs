@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::liveness::check_no_majority;
 use super::survivor::Survivor;
 use crate::raft::{StoppedError, StoppedVoter};
+use crate::security::Credentials;
 use crate::state::{Recovery, View};
 
 /// An error from planning or applying a recovery. Nothing was changed.
@@ -191,16 +192,38 @@ async fn open(data_dir: &Path) -> Result<(StoppedVoter, Plan), RecoveryError> {
 ///
 /// [`RecoveryError`]. Nothing was changed.
 pub async fn apply(data_dir: &Path, id: &str) -> Result<Plan, RecoveryError> {
-    apply_boxed(data_dir, id).await
+    apply_with(data_dir, id, Credentials::default()).await
+}
+
+/// Like [`apply`], for a cluster with TLS. The other voters are probed with `credentials`, which
+/// must have the survivor's certificate.
+///
+/// # Errors
+///
+/// As for [`apply`].
+pub async fn apply_with(
+    data_dir: &Path,
+    id: &str,
+    credentials: Credentials,
+) -> Result<Plan, RecoveryError> {
+    apply_boxed(data_dir, id, credentials).await
 }
 
 /// Boxes the future, so that it is compiled here and not in every crate that polls it.
 #[inline(never)]
-fn apply_boxed<'a>(data_dir: &'a Path, id: &'a str) -> BoxFuture<'a, Result<Plan, RecoveryError>> {
-    Box::pin(apply_plan(data_dir, id))
+fn apply_boxed<'a>(
+    data_dir: &'a Path,
+    id: &'a str,
+    credentials: Credentials,
+) -> BoxFuture<'a, Result<Plan, RecoveryError>> {
+    Box::pin(apply_plan(data_dir, id, credentials))
 }
 
-async fn apply_plan(data_dir: &Path, id: &str) -> Result<Plan, RecoveryError> {
+async fn apply_plan(
+    data_dir: &Path,
+    id: &str,
+    credentials: Credentials,
+) -> Result<Plan, RecoveryError> {
     let (stopped, plan) = open(data_dir).await?;
     if plan.id != id {
         return Err(RecoveryError::OtherPlan { given: id.to_owned(), found: plan.id });
@@ -208,7 +231,7 @@ async fn apply_plan(data_dir: &Path, id: &str) -> Result<Plan, RecoveryError> {
     let own = stopped.own_member();
     let own = own.ok_or_else(|| RecoveryError::Removed { path: data_dir.to_owned() })?;
     let (identity, machine) = (stopped.identity().clone(), stopped.machine.clone());
-    check_no_majority(data_dir, identity, machine, &stopped.voters()).await?;
+    check_no_majority(data_dir, identity, machine, &stopped.voters(), credentials).await?;
     let view = View::clone(&stopped.machine.view());
     let recovery = Recovery {
         lineage: plan.new_lineage,

@@ -4,6 +4,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::security::Security;
+
 /// The configuration of one voter.
 #[derive(Clone, Debug)]
 pub struct VoterConfig {
@@ -38,6 +40,8 @@ pub struct VoterOptions {
     /// The `host:port` at which others reach the admin API. The default is
     /// [`VoterConfig::admin_listen`].
     pub advertise_admin: Option<String>,
+    /// TLS and access control. The default is neither.
+    pub security: Security,
 }
 
 /// The timeouts and intervals of the metadata role and of leases. They must be the same on all
@@ -108,6 +112,12 @@ impl Timings {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
+    /// The certificate is not that of this voter.
+    #[error("{problem}")]
+    Certificate {
+        /// What the certificate lacks.
+        problem: String,
+    },
     /// The voter's name is not in `peers`.
     #[error("the name {name:?} is not among the peers")]
     NotAPeer {

@@ -28,6 +28,7 @@ use super::raft_node::RaftNode;
 use super::session_queue::SessionQueue;
 use crate::millis::millis;
 use crate::raft::{HelloRefusal, HostInfo, Member, PeerReport, Peers};
+use crate::security::Security;
 use crate::state::{NodeId, Refusal};
 use crate::status::{Answer, VoterHint};
 
@@ -36,6 +37,7 @@ pub(crate) struct VoterContext {
     pub(super) config: VoterConfig,
     /// The advertised address of the admin API.
     pub(super) admin_address: String,
+    pub(crate) security: Security,
     pub(super) lifecycle: Lifecycle,
     pub(super) directory: LocalDirectory,
     pub(super) node: RaftNode,

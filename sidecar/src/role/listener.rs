@@ -14,12 +14,14 @@ use tokio::time::{sleep, timeout};
 use super::context::VoterContext;
 use super::leadership::transfer;
 use super::membership::handshake::Caller;
-use super::session_queue::{SESSION_MAGIC, SessionConnection};
+use super::session_queue::SESSION_MAGIC;
 use crate::descriptors::Descriptors;
 use crate::net::handshakes::{PendingHandshake, PendingHandshakes};
+use crate::net::refusals::log_refusal;
+use crate::net::stream::Stream;
 use crate::raft::{
-    FRAME_BYTES_MAX, FrameError, HelloAnswer, PingDetails, Request, Response, VOTER_MAGIC,
-    read_frame, read_hello, write_answer, write_frame,
+    FRAME_BYTES_MAX, FrameError, HelloAnswer, HelloRefusal, PingDetails, Request, Response,
+    VOTER_MAGIC, read_frame, read_hello, write_answer, write_frame,
 };
 use crate::rare_warning::RareWarning;
 use crate::wire::port::{Port, http_refusal, send_and_drain};
@@ -68,12 +70,14 @@ pub(super) async fn run_listener(voter: Arc<VoterContext>, listener: TcpListener
 
 async fn serve(
     voter: &Arc<VoterContext>,
-    mut stream: TcpStream,
+    socket: TcpStream,
     from: SocketAddr,
     handshake: PendingHandshake,
     slots: &Semaphore,
 ) -> Result<(), FrameError> {
-    stream.set_nodelay(true)?;
+    let accepting = timeout(HELLO_TIMEOUT, Stream::accept(socket, voter.security.tls()));
+    let Ok(accepted) = accepting.await else { return Ok(()) };
+    let mut stream = accepted.inspect_err(|error| log_refusal(from, error))?;
     let mut magic = [0; 8];
     let Ok(read) = timeout(HELLO_TIMEOUT, stream.read_exact(&mut magic)).await else {
         return Ok(());
@@ -83,10 +87,10 @@ async fn serve(
         // Closing the connection makes the node try another voter.
         SESSION_MAGIC if voter.directory.is_halted() => Ok(()),
         SESSION_MAGIC => {
-            voter.sessions.push(SessionConnection { stream, from });
+            voter.sessions.push(stream, from);
             Ok(())
         }
-        VOTER_MAGIC => serve_voter(voter, stream, handshake, slots).await,
+        VOTER_MAGIC => serve_voter(voter, (stream, from), handshake, slots).await,
         _ => reject_wrong_port(voter, stream, magic).await,
     }
 }
@@ -94,7 +98,7 @@ async fn serve(
 /// Tells a client that meant to reach another port which port it has reached.
 async fn reject_wrong_port(
     voter: &VoterContext,
-    stream: TcpStream,
+    stream: Stream,
     first: [u8; 8],
 ) -> Result<(), FrameError> {
     let [a, b, c, d, version, ..] = first;
@@ -119,7 +123,7 @@ async fn reject_wrong_port(
 
 async fn serve_voter(
     voter: &Arc<VoterContext>,
-    mut stream: TcpStream,
+    (mut stream, from): (Stream, SocketAddr),
     handshake: PendingHandshake,
     slots: &Semaphore,
 ) -> Result<(), FrameError> {
@@ -130,6 +134,13 @@ async fn serve_voter(
             return write_answer(&mut stream, &HelloAnswer::Refused(refusal), None).await;
         }
     };
+    // This comes first, because a greeting alone can make this voter step aside.
+    let claimed = Some(caller.hello.from.as_str());
+    if let Err(error) = voter.security.check_member(&stream.peer_identity(), claimed) {
+        log_refusal(from, &error);
+        let refusal = HelloRefusal::Unauthenticated { reason: error.to_string() };
+        return write_answer(&mut stream, &HelloAnswer::Refused(refusal), None).await;
+    }
     let Some(answer) = caller.greet(voter).await else { return Ok(()) };
     let introduction = caller.introduction.as_ref().map(|_| voter.peers.introduction());
     write_answer(&mut stream, &answer, introduction).await?;
@@ -175,6 +186,10 @@ async fn answer_to(voter: &Arc<VoterContext>, caller: &Caller, request: Request)
         Request::Create { creation, deadline_ms } => {
             let deadline = Duration::from_millis(deadline_ms);
             Response::Propose(voter.propose_forwarded(creation.into(), deadline).await)
+        }
+        Request::ChangeUser { command, deadline_ms } => {
+            let deadline = Duration::from_millis(deadline_ms);
+            Response::Propose(voter.propose_forwarded(command.into(), deadline).await)
         }
         Request::Ping(report) => {
             voter.note_report(&report);

@@ -10,8 +10,10 @@ use tokio::time::{Instant, sleep_until};
 use super::config::{StartError, Timings, VoterConfig, VoterOptions};
 use super::context::VoterContext;
 use super::proposer::LeaderRequest;
-use super::session_queue::SessionConnection;
+use super::session_queue::{IncomingSessions, SessionConnection};
 use super::start;
+use crate::security::Security;
+use crate::state::UserCommand;
 use crate::state::{
     AnyProposal, Command, Creation, DIRECTORIES_LAYOUT, DirectoryCommand, LABELS_LAYOUT, NodeId,
     OperationId, Outcome, Proposal, View,
@@ -295,6 +297,19 @@ impl MetadataRole {
     #[must_use]
     pub fn leader_hint(&self) -> Option<VoterHint> {
         self.voter.hint(&self.voter.likely_leader()?)
+    }
+
+    pub(crate) fn security(&self) -> &Security {
+        &self.voter.security
+    }
+
+    pub(crate) async fn propose_user(&self, command: UserCommand, deadline: Duration) -> Answer {
+        self.voter.propose_user(command, deadline).await
+    }
+
+    /// Takes the receivers of the nodes' connections, with and without TLS.
+    pub(crate) fn incoming_sessions(&self) -> Option<IncomingSessions> {
+        self.voter.sessions.take_all()
     }
 
     /// Takes the receiver of node connections for the session server. Later calls return `None`.

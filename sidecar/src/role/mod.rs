@@ -30,6 +30,7 @@ pub(crate) use health::ClusterHealth;
 pub use health::{ReplicaState, ReplicaStatus};
 pub(crate) use membership::safety::{VoterState, VoterStates};
 pub use metadata_role::MetadataRole;
+pub(crate) use session_queue::IncomingSessions;
 pub use session_queue::{SESSION_MAGIC, SessionConnection};
 
 pub use crate::status::{

@@ -13,8 +13,8 @@ use super::proposal_queue::{ProposalBatches, PushError, Reply};
 use crate::millis::millis;
 use crate::raft::{Change, ProposeAnswer, RaftId, Request, Response, VoterNode};
 use crate::state::{
-    AnyProposal, Command, Creation, DirectoryCommand, NEWEST_LAYOUT, OperationId, Outcome,
-    Proposal, Refusal, encode,
+    AnyProposal, Command, Creation, DirectoryCommand, OperationId, Outcome, Proposal,
+    QUEUES_LAYOUT, Refusal, USERS_LAYOUT, UserCommand, encode,
 };
 use crate::status::{Answer, VoterRequest};
 
@@ -40,6 +40,7 @@ pub(crate) enum Attempt {
 pub(crate) enum LeaderRequest {
     Proposal { proposal: Proposal, bytes: usize },
     Creation { creation: Creation, bytes: usize },
+    User { command: Box<UserCommand>, bytes: usize },
     Voters(VoterRequest),
 }
 
@@ -48,6 +49,7 @@ impl LeaderRequest {
         match self {
             LeaderRequest::Proposal { proposal, .. } => proposal.operation,
             LeaderRequest::Creation { creation, .. } => creation.operation,
+            LeaderRequest::User { command, .. } => command.operation,
             LeaderRequest::Voters(request) => request.operation,
         }
     }
@@ -56,7 +58,7 @@ impl LeaderRequest {
     fn repeats_safely(&self) -> bool {
         match self {
             LeaderRequest::Proposal { proposal, .. } => proposal.repeats_safely(),
-            LeaderRequest::Creation { .. } => true,
+            LeaderRequest::Creation { .. } | LeaderRequest::User { .. } => true,
             // A membership change that is already in effect is not applied again.
             LeaderRequest::Voters(_) => true,
         }
@@ -66,11 +68,8 @@ impl LeaderRequest {
     /// A refusal does not if it came from before the log, or from the current membership.
     fn is_conclusive(&self, answer: &Answer) -> bool {
         match (self, answer) {
-            (
-                LeaderRequest::Proposal { .. } | LeaderRequest::Creation { .. },
-                Answer::Refused { retry_after, .. },
-            ) => retry_after.is_zero(),
             (LeaderRequest::Voters(_), Answer::Refused { .. }) => false,
+            (_, Answer::Refused { retry_after, .. }) => retry_after.is_zero(),
             _ => true,
         }
     }
@@ -82,6 +81,9 @@ impl LeaderRequest {
             }
             LeaderRequest::Creation { creation, .. } => {
                 Request::Create { creation: creation.clone(), deadline_ms }
+            }
+            LeaderRequest::User { command, .. } => {
+                Request::ChangeUser { command: UserCommand::clone(command), deadline_ms }
             }
             LeaderRequest::Voters(request) => {
                 Request::ChangeVoters { request: request.clone(), deadline_ms }
@@ -101,17 +103,30 @@ impl VoterContext {
 
     /// Proposes a creation from any voter, if every voter can read it.
     pub(crate) async fn propose_creation(&self, creation: Creation, deadline: Duration) -> Answer {
-        if self.node.view().layout().max(self.layout_read_by_all()) < NEWEST_LAYOUT {
-            return self.refuse(match self.route() {
-                Route::NoMajority => Refusal::NoMajority,
-                Route::NoLeader => Refusal::NoLeader,
-                _ => Refusal::VotersTooOld,
-            });
-        }
-        match self.checked_size(&creation) {
+        match self.check_layout(QUEUES_LAYOUT).and_then(|()| self.checked_size(&creation)) {
             Ok(bytes) => self.submit(LeaderRequest::Creation { creation, bytes }, deadline).await,
             Err(refused) => refused,
         }
+    }
+
+    /// Proposes a change of a user from any voter, if every voter can read it.
+    pub(crate) async fn propose_user(&self, command: UserCommand, deadline: Duration) -> Answer {
+        let command = Box::new(command);
+        match self.check_layout(USERS_LAYOUT).and_then(|()| self.checked_size(&command)) {
+            Ok(bytes) => self.submit(LeaderRequest::User { command, bytes }, deadline).await,
+            Err(refused) => refused,
+        }
+    }
+
+    fn check_layout(&self, layout: u8) -> Result<(), Answer> {
+        if self.node.view().layout().max(self.layout_read_by_all()) >= layout {
+            return Ok(());
+        }
+        Err(self.refuse(match self.route() {
+            Route::NoMajority => Refusal::NoMajority,
+            Route::NoLeader => Refusal::NoLeader,
+            _ => Refusal::VotersTooOld,
+        }))
     }
 
     /// Sends a request to the leader, and retries across leader changes until the deadline.
@@ -167,6 +182,9 @@ impl VoterContext {
             }
             (_, LeaderRequest::Creation { creation, bytes }) => {
                 self.propose_here(creation.clone(), *bytes, until).await
+            }
+            (_, LeaderRequest::User { command, bytes }) => {
+                self.propose_here(UserCommand::clone(command), *bytes, until).await
             }
             (_, LeaderRequest::Voters(request)) => self.change_voters(request, until).await,
         }
@@ -291,6 +309,7 @@ fn operation_of(proposal: &AnyProposal) -> OperationId {
     match proposal {
         AnyProposal::Public(proposal) => proposal.operation,
         AnyProposal::Directory(DirectoryCommand::Create(creation)) => creation.operation,
+        AnyProposal::Directory(DirectoryCommand::ChangeUser(command)) => command.operation,
         AnyProposal::Directory(_) => OperationId(uuid::Uuid::nil()),
     }
 }

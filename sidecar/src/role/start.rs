@@ -40,6 +40,7 @@ use crate::raft::{
     StateMachine, VoterDirectory,
 };
 use crate::state::name::{check_address, check_node_name};
+use crate::wire::connector::Connector;
 
 /// The number of entries between two snapshots.
 const SNAPSHOT_ENTRIES: u64 = 10_000;
@@ -91,6 +92,7 @@ async fn open_and_spawn(
         machine.clone(),
         config.peers.iter().cloned().collect(),
         own_address(&config, &options, bound),
+        Connector::new(options.security.credentials()),
         config.timings.voter_silent / 2,
         config.timings.heartbeat,
     );
@@ -104,6 +106,7 @@ async fn open_and_spawn(
     let file_system = host_info::file_system(&config.data_directory);
     let voter = Arc::new(VoterContext {
         admin_address: options.advertise_admin.unwrap_or_else(|| config.admin_listen.to_string()),
+        security: options.security,
         lifecycle: Lifecycle::new(),
         directory: LocalDirectory::new(directory, halt, file_system),
         node: RaftNode::new(id, raft, machine, log, followers),
@@ -212,6 +215,8 @@ async fn supervise(voter: Arc<VoterContext>, mut tasks: JoinSet<()>) {
 
 /// Validates the names and addresses. Returns the voter's Raft id if it is an initial voter.
 fn check(config: &VoterConfig, options: &VoterOptions) -> Result<Option<RaftId>, StartError> {
+    let own_name = options.security.check_own_name(&config.name);
+    own_name.map_err(|problem| StartError::Certificate { problem })?;
     let mut advertised = options.advertise.iter().chain(&options.advertise_admin);
     if let Some(address) = advertised.find(|address| check_address(address).is_err()) {
         return Err(StartError::BadAddress { name: config.name.clone(), address: address.clone() });

@@ -1,19 +1,21 @@
 //! Accepts the connections of nodes, checks their hello, and passes each to the handler for its
 //! kind, within that kind's connection limit.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::TcpStream;
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 
 use super::server::SessionContext;
 use super::{control, lease, lookup};
 use crate::descriptors::Descriptors;
 use crate::net::handshakes::{PendingHandshake, PendingHandshakes};
+use crate::net::refusals::log_refusal;
+use crate::net::stream::Stream;
 use crate::rare_warning::RareWarning;
-use crate::role::SessionConnection;
+use crate::role::IncomingSessions;
 use crate::state::{Node, NodeId, View};
 use crate::stop_flag::raised;
 use crate::wire::WireError;
@@ -70,7 +72,7 @@ impl ConnectionSlots {
 /// Serves connections until the server stops.
 pub(super) async fn run(
     context: Arc<SessionContext>,
-    mut connections: mpsc::Receiver<SessionConnection>,
+    mut connections: IncomingSessions,
     mut stopped: watch::Receiver<bool>,
 ) {
     let mut handshakes =
@@ -78,15 +80,14 @@ pub(super) async fn run(
     let mut lanes = JoinSet::new();
     loop {
         let connection = tokio::select! {
-            connection = connections.recv() => connection,
+            connection = connections.next() => connection,
             () = raised(&mut stopped) => break,
             Some(_ended) = lanes.join_next() => continue,
         };
-        let Some(connection) = connection else { break };
+        let Some((stream, from)) = connection else { break };
         let context = context.clone();
         handshakes.serve(&mut lanes, |handshake| async move {
-            let from = connection.from;
-            if let Err(error) = serve(&context, connection.stream, handshake).await {
+            if let Err(error) = serve(&context, (stream, from), handshake).await {
                 tracing::debug!(%from, %error, "a session connection ended");
             }
         });
@@ -98,10 +99,9 @@ pub(super) async fn run(
 
 async fn serve(
     context: &Arc<SessionContext>,
-    mut stream: TcpStream,
+    (mut stream, from): (Stream, SocketAddr),
     handshake: PendingHandshake,
 ) -> Result<(), WireError> {
-    stream.set_nodelay(true)?;
     let hello: Hello = match within(HELLO_TIMEOUT, receive(&mut stream, HELLO_BYTES_MAX)).await {
         // The node runs another release. The first byte of the answer tells it this voter's
         // version.
@@ -111,6 +111,12 @@ async fn serve(
         }
         hello => hello?,
     };
+    let security = context.role.security();
+    if let Err(error) = security.check_member(&stream.peer_identity(), Some(&hello.name)) {
+        log_refusal(from, &error);
+        let refusal = HelloRefusal::Unauthenticated { reason: error.to_string() };
+        return send(&mut stream, &HelloAnswer::Refused(refusal)).await;
+    }
     let view = context.role.view();
     let Some(cluster) = view.cluster.map(|cluster| cluster.as_u128()) else {
         return send(&mut stream, &HelloAnswer::Refused(HelloRefusal::NotReady)).await;

@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
 
 use super::convert::{frame_of, id_of, reported_terms_of};
 use super::registration::{self, Applicant};
 use super::server::SessionContext;
 use crate::controller::{EpochEvent, GrantSet, Promise, Reading, Run, chunk_grants};
+use crate::net::stream::Stream;
 use crate::state::{Duty, Epoch, LogPoint, Node, NodeId, StorageId, View};
 use crate::wire::WireError;
 use crate::wire::directory::{DirectoryAnswer, DirectoryRequest, NodeMessage, VoterMessage};
@@ -31,7 +31,7 @@ const MESSAGES_MAX: usize = 64;
 /// Serves one control connection until it ends.
 pub(super) async fn serve(
     context: Arc<SessionContext>,
-    mut stream: TcpStream,
+    mut stream: Stream,
     hello: Hello,
 ) -> Result<(), WireError> {
     let first = NodeMessage::receive(&mut stream, RENEWAL_BYTES_MAX);
@@ -81,7 +81,7 @@ pub(super) async fn serve(
 
 async fn run_session(
     context: &Arc<SessionContext>,
-    stream: TcpStream,
+    stream: Stream,
     run: Run,
     since: MetadataPoint,
     changes: watch::Receiver<()>,

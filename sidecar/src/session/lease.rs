@@ -6,10 +6,9 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use tokio::net::TcpStream;
-
 use super::server::SessionContext;
 use crate::controller::{NotRenewed, Reading, Run};
+use crate::net::stream::Stream;
 use crate::wire::WireError;
 use crate::wire::frame::{RENEWAL_BYTES_MAX, receive, send};
 use crate::wire::hello::Hello;
@@ -18,7 +17,7 @@ use crate::wire::session::{MetadataPoint, NotLeading, Renewal, RenewalAnswer, Re
 /// Answers the renewals of one node incarnation until it disconnects or falls silent.
 pub(super) async fn serve(
     context: &Arc<SessionContext>,
-    mut stream: TcpStream,
+    mut stream: Stream,
     hello: &Hello,
 ) -> Result<(), WireError> {
     let node = hello.node.ok_or(WireError::Unexpected { expected: "a registered node" })?;

@@ -4,9 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::TcpStream;
-
 use super::server::SessionContext;
+use crate::net::stream::Stream;
 use crate::state::{NodeId, View};
 use crate::wire::frame::{read_frame, send_encoded, within};
 use crate::wire::hello::Hello;
@@ -14,7 +13,7 @@ use crate::wire::session::health::{
     HealthAnswer, HealthReport, LookupAnswerV10, LookupV10, REPORT_BYTES_MAX, from_json, to_json,
 };
 use crate::wire::session::{Lookup, LookupAnswer, MetadataPoint, PartitionOwner, StreamOwners};
-use crate::wire::version::{VERSION_11, VERSION_12, Versioned};
+use crate::wire::version::{VERSION_11, VERSION_12, VERSION_13, Versioned};
 use crate::wire::{WireError, decode_as, encode_as};
 
 /// An idle connection is closed after this time. The node opens another for its next request.
@@ -23,7 +22,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Answers requests until the connection ends.
 pub(super) async fn serve(
     context: Arc<SessionContext>,
-    mut stream: TcpStream,
+    mut stream: Stream,
     hello: Hello,
 ) -> Result<(), WireError> {
     let mut last_report = None;
@@ -44,7 +43,7 @@ pub(super) async fn serve(
 
 async fn answer(
     context: &SessionContext,
-    stream: &mut TcpStream,
+    stream: &mut Stream,
     hello: &Hello,
     last_report: &mut Option<Arc<HealthReport>>,
 ) -> Result<(), WireError> {
@@ -63,6 +62,9 @@ async fn answer(
     if frame.first() == Some(&VERSION_12) {
         let answer = super::consumers::answer(context, decode_as(VERSION_12, &frame)?).await;
         return send_encoded(stream, &encode_as(VERSION_12, &answer)).await;
+    }
+    if frame.first() == Some(&VERSION_13) {
+        return super::users::feed(context, stream, decode_as(VERSION_13, &frame)?).await;
     }
     let answer = match Versioned::<Lookup, LookupV10>::decode(&frame)? {
         Versioned::V9(Lookup::Stream { name }) => {

@@ -16,6 +16,7 @@ mod routes;
 mod server;
 mod stamps;
 mod unknown_streams;
+mod users;
 
 pub use accept::LANES_MAX;
 pub use server::{NodeHealth, SessionObserver, SessionServer, SessionStatus};

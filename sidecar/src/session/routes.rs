@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::server::SessionContext;
+use crate::net;
 use crate::role::Answer;
 use crate::state::{
     DirectoryCommand, LabelChange, Labelled, Node, Partition, Refusal, Stream, View,
@@ -29,7 +29,7 @@ const UPDATES_PER_MESSAGE_MAX: usize = 128;
 
 pub(super) async fn serve(
     context: &SessionContext,
-    stream: &mut TcpStream,
+    stream: &mut net::stream::Stream,
     request: LookupV11,
 ) -> Result<(), WireError> {
     match request {
@@ -67,7 +67,7 @@ async fn set_labels(context: &SessionContext, change: LabelChange) -> LabelAnswe
 }
 
 /// Sends the whole table and then its changes, until the connection ends.
-async fn feed(context: &SessionContext, stream: &mut TcpStream) -> Result<(), WireError> {
+async fn feed(context: &SessionContext, stream: &mut net::stream::Stream) -> Result<(), WireError> {
     let (mut applied, mut sent) = (context.role.applied(), Arc::new(View::default()));
     // A halted voter's metadata may differ from the cluster's.
     while context.role.halted().is_none() {

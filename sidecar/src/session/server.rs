@@ -151,7 +151,7 @@ impl SessionServer {
     #[must_use]
     pub fn start(role: MetadataRole) -> SessionServer {
         let connections =
-            role.session_connections().expect("one session server takes a role's connections");
+            role.incoming_sessions().expect("one session server takes a role's connections");
         let timings = role.timings();
         let rules = lease_rules(&timings);
         let side = SideRuntime::start();

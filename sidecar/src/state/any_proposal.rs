@@ -6,7 +6,7 @@
 //! | first | second | layout |
 //! |---|---|---|
 //! | operation id: a length, then 16 bytes | [`Command`] | 2 |
-//! | no id: a length of 0 | [`DirectoryCommand`] | 3 to 5 |
+//! | no id: a length of 0 | [`DirectoryCommand`] | 3 to 6 |
 
 use std::fmt;
 
@@ -14,6 +14,7 @@ use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use uuid::Uuid;
 
+use super::apply::UserCommand;
 use super::command::{Command, Proposal};
 use super::directories::DirectoryCommand;
 use super::id::OperationId;
@@ -46,6 +47,12 @@ impl From<Proposal> for AnyProposal {
 impl From<Creation> for AnyProposal {
     fn from(creation: Creation) -> AnyProposal {
         AnyProposal::Directory(DirectoryCommand::Create(creation))
+    }
+}
+
+impl From<UserCommand> for AnyProposal {
+    fn from(command: UserCommand) -> AnyProposal {
+        AnyProposal::Directory(DirectoryCommand::ChangeUser(command))
     }
 }
 

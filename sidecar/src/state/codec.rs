@@ -3,8 +3,8 @@
 //!
 //! Layout 2 is released, and golden files pin its bytes. Layout 3 only extends it, with a new kind
 //! of log item (`any_proposal.rs`) and a table after the view (`View::encode`). Layout 4 adds one
-//! more command and table, for labels, and layout 5 does so for queues and consumer groups.
-//! `version1.rs` reads layout 1.
+//! more command and table, for labels, layout 5 does so for queues and consumer groups, and layout
+//! 6 for users. `version1.rs` reads layout 1.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -17,8 +17,12 @@ pub const STATE_VERSION: u8 = 2;
 pub(crate) const DIRECTORIES_LAYOUT: u8 = 3;
 /// The layout that stores labels.
 pub(crate) const LABELS_LAYOUT: u8 = 4;
-/// The newest layout that this program reads, which stores queues and consumer groups.
-pub(crate) const NEWEST_LAYOUT: u8 = 5;
+/// The layout that stores queues and consumer groups.
+pub(crate) const QUEUES_LAYOUT: u8 = 5;
+/// The layout that stores users.
+pub(crate) const USERS_LAYOUT: u8 = 6;
+/// The newest layout that this program reads.
+pub(crate) const NEWEST_LAYOUT: u8 = USERS_LAYOUT;
 
 /// A value that is stored on disk, and must therefore be readable in older layouts.
 pub(crate) trait Stored: Serialize + DeserializeOwned {

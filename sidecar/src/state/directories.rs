@@ -5,6 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::apply::UserCommand;
 use super::command::RegisterNode;
 use super::directory_history::{DirectoryHistory, Stamp};
 use super::id::{NodeId, PartitionId, StorageId};
@@ -16,8 +17,8 @@ use super::view::View;
 /// The maximum number of storage ids that are tracked per node.
 const STORAGES_MAX: usize = 16;
 
-/// A command that layout 2 lacks: a change to the record of data directories or to labels, or
-/// the creation of a queue or of consumer groups.
+/// A command that layout 2 lacks: a change to the record of data directories, to labels or to
+/// users, or the creation of a queue or of consumer groups.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum DirectoryCommand {
@@ -30,6 +31,8 @@ pub enum DirectoryCommand {
     SetLabels(LabelChange),
     /// Every voter must read layout 5.
     Create(Creation),
+    /// Every voter must read layout 6.
+    ChangeUser(UserCommand),
 }
 
 /// The last stamp of each storage id of each node. The most recently used id comes last.

@@ -36,11 +36,15 @@ mod view;
 mod work;
 
 pub(crate) use any_proposal::AnyProposal;
+pub use apply::UserCommand;
 pub use apply::{
     NODES_MAX, OPERATIONS_MAX, PARTITIONS_MAX, REPLICAS_MAX, Recovery, STREAMS_MAX, TOMBSTONES_MAX,
     VOTERS_MAX,
 };
-pub(crate) use codec::{DIRECTORIES_LAYOUT, LABELS_LAYOUT, NEWEST_LAYOUT, Stored, decode, encode};
+pub(crate) use codec::{
+    DIRECTORIES_LAYOUT, LABELS_LAYOUT, NEWEST_LAYOUT, QUEUES_LAYOUT, Stored, USERS_LAYOUT, decode,
+    encode,
+};
 pub use codec::{DecodeError, STATE_VERSION};
 pub use command::{
     Adopted, AlterStream, Command, CreateStream, ElectOwner, GrowStream, Moved, Proposal,

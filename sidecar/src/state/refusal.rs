@@ -348,10 +348,28 @@ pub enum Refusal {
     },
     /// Not every voter is known to read the metadata layout that the change needs.
     #[error(
-        "queues and consumer groups need every voter to run this release; upgrade the voters, and \
-         start or remove those that are down"
+        "queues, consumer groups and users need every voter to run this release; upgrade the \
+         voters, and start or remove those that are down"
     )]
     VotersTooOld,
+    /// A user with that name exists.
+    #[error("the user {name:?} already exists")]
+    UserExists {
+        /// The name.
+        name: String,
+    },
+    /// No user has that name.
+    #[error("there is no user {name:?}")]
+    UserNotFound {
+        /// The name.
+        name: String,
+    },
+    /// A user's name, rights or token are invalid.
+    #[error("{rule}")]
+    BadUser {
+        /// The rule that was broken.
+        rule: String,
+    },
 }
 
 /// Explains why a node cannot be retired, and what to do about it.
@@ -421,6 +439,9 @@ impl Refusal {
             Refusal::BadQueue { .. } => "bad_queue",
             Refusal::DeadLetterMissing { .. } => "dead_letter_missing",
             Refusal::VotersTooOld => "voters_too_old",
+            Refusal::UserExists { .. } => "user_exists",
+            Refusal::UserNotFound { .. } => "user_not_found",
+            Refusal::BadUser { .. } => "bad_user",
         }
     }
 }

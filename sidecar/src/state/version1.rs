@@ -302,6 +302,7 @@ impl From<View> for view::View {
             directories: super::directories::Directories::default(),
             labels: None,
             queues: None,
+            users: None,
             derived: view::Derived::default(),
         }
     }

@@ -10,7 +10,8 @@ use uuid::Uuid;
 
 use super::apply::Recovery;
 use super::codec::{
-    self, DIRECTORIES_LAYOUT, DecodeError, LABELS_LAYOUT, NEWEST_LAYOUT, STATE_VERSION,
+    self, DIRECTORIES_LAYOUT, DecodeError, LABELS_LAYOUT, QUEUES_LAYOUT, STATE_VERSION,
+    USERS_LAYOUT,
 };
 use super::copies::CopyFault;
 use super::directories::Directories;
@@ -23,6 +24,7 @@ use super::queues::QueueConfig;
 use super::setting::{NEVER, OWNERS_RETURN, RETURN_AFTER};
 use super::shared_map::SharedMap;
 use super::stream::{Descriptor, LogPoint, Partition, Policy, ReplicaSet, Stream, StreamSettings};
+use crate::security::Users;
 
 /// One value of the cluster's configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,6 +66,9 @@ pub struct View {
     /// Stored after the labels. `None` until the first creation of a queue or of consumer groups.
     #[serde(skip)]
     pub(super) queues: Option<SharedMap<Uuid, Arc<QueueConfig>>>,
+    /// Stored after the queues. `None` until the first change of a user.
+    #[serde(skip)]
+    pub(super) users: Option<Arc<Users>>,
     #[serde(skip)]
     pub(super) derived: Derived,
 }
@@ -125,8 +130,13 @@ impl View {
             LABELS_LAYOUT => {
                 codec::encode_as(LABELS_LAYOUT, &(self, &self.directories, &self.labels))
             }
+            QUEUES_LAYOUT => codec::encode_as(
+                QUEUES_LAYOUT,
+                &(self, &self.directories, &self.labels, &self.queues),
+            ),
             layout => {
-                codec::encode_as(layout, &(self, &self.directories, &self.labels, &self.queues))
+                let tables = (&self.directories, &self.labels, &self.queues, &self.users);
+                codec::encode_as(layout, &(self, tables))
             }
         }
     }
@@ -135,7 +145,8 @@ impl View {
     /// too old for a later one.
     pub(crate) fn layout(&self) -> u8 {
         match (self.labels.is_some(), self.directories.is_empty()) {
-            _ if self.queues.is_some() => NEWEST_LAYOUT,
+            _ if self.users.is_some() => USERS_LAYOUT,
+            _ if self.queues.is_some() => QUEUES_LAYOUT,
             (true, _) => LABELS_LAYOUT,
             (false, false) => DIRECTORIES_LAYOUT,
             (false, true) => STATE_VERSION,
@@ -145,6 +156,10 @@ impl View {
     /// Returns the labels of a node or a stream, if it has any.
     pub(crate) fn labels(&self, labelled: Labelled) -> Option<&BTreeMap<String, String>> {
         self.labels.as_ref()?.of(labelled)
+    }
+
+    pub(crate) fn users(&self) -> Arc<Users> {
+        self.users.clone().unwrap_or_default()
     }
 
     pub(crate) fn queue_config(&self, stream: Uuid) -> Option<&QueueConfig> {
@@ -158,7 +173,11 @@ impl View {
     /// [`DecodeError`] if the bytes are not a view in a supported version.
     pub fn decode(bytes: &[u8]) -> Result<View, DecodeError> {
         let mut view: View = match bytes.split_first() {
-            Some((&NEWEST_LAYOUT, rest)) => {
+            Some((&USERS_LAYOUT, rest)) => {
+                let (view, directories, labels, queues, users) = codec::take(rest)?;
+                View { directories, labels, queues, users, ..view }
+            }
+            Some((&QUEUES_LAYOUT, rest)) => {
                 let (view, directories, labels, queues) = codec::take(rest)?;
                 View { directories, labels, queues, ..view }
             }

@@ -1,6 +1,10 @@
 //! One result of `palisade doctor`.
 
+use std::net::SocketAddr;
+
 use serde::{Deserialize, Serialize};
+
+use crate::security::Security;
 
 /// A problem that an operator should fix.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -14,6 +18,20 @@ pub struct Finding {
 }
 
 impl Finding {
+    /// Reports the first address of a process that other machines can use without credentials.
+    pub(crate) fn of_open_port(
+        name: &str,
+        security: &Security,
+        addresses: impl IntoIterator<Item = SocketAddr>,
+    ) -> Option<Finding> {
+        let open = addresses.into_iter().find(|address| security.is_open_at(*address))?;
+        let what =
+            format!("{name} listens on {open}, where anyone who can connect has full access");
+        let advice = "give every voter and node a certificate with --tls-ca, --tls-cert and \
+                      --tls-key, and end with --tls-mode require and without --allow-anonymous";
+        Some(Finding::new("port_open", what, advice))
+    }
+
     pub(crate) fn new(code: &str, what: String, advice: &str) -> Finding {
         Finding { code: code.to_owned(), what, advice: advice.to_owned() }
     }

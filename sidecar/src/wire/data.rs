@@ -418,6 +418,12 @@ pub enum DataError {
         /// The rule that was broken.
         reason: String,
     },
+    /// The client's user lacks the right, was deleted, or has got another token.
+    #[error("{reason}")]
+    Denied {
+        /// The user and the missing right.
+        reason: String,
+    },
 }
 
 #[cfg(test)]

@@ -126,7 +126,7 @@ pub(crate) async fn send_encoded<W: AsyncWrite + Unpin>(
     frame.extend_from_slice(&length.to_le_bytes());
     frame.extend_from_slice(body);
     writer.write_all(&frame).await?;
-    Ok(())
+    Ok(writer.flush().await?)
 }
 
 fn frame_length(bytes: usize) -> Result<u32, WireError> {

@@ -167,6 +167,12 @@ pub enum HelloRefusal {
         /// The port that the caller needs.
         wanted: Port,
     },
+    /// The caller has not used TLS, or its credentials are missing or not valid for this purpose.
+    #[error("{reason}")]
+    Unauthenticated {
+        /// What is missing.
+        reason: String,
+    },
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 //! A frame's body starts with a version byte. Bytes from the network are validated and never cause
 //! a panic, and lengths are checked before memory is allocated.
 
+pub(crate) mod connector;
 pub(crate) mod consumers;
 pub mod data;
 pub(crate) mod directory;
@@ -15,6 +16,7 @@ pub mod records;
 pub(crate) mod resolver;
 pub(crate) mod routes;
 pub mod session;
+pub(crate) mod users;
 pub(crate) mod version;
 
 use serde::Serialize;

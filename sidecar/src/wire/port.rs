@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
+
+use crate::net::stream::Stream;
 
 /// How long a refused caller has to read the reason.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -71,7 +72,7 @@ pub(crate) fn http_refusal(reached: Port, admin: &str) -> String {
 
 /// Sends a final message and drains the connection. Closing a socket with unread input resets it,
 /// and the peer could lose the message.
-pub(crate) async fn send_and_drain(mut stream: TcpStream, message: &[u8]) -> std::io::Result<()> {
+pub(crate) async fn send_and_drain(mut stream: Stream, message: &[u8]) -> std::io::Result<()> {
     stream.write_all(message).await?;
     stream.shutdown().await?;
     let mut rest = stream.take(DRAIN_BYTES_MAX);

@@ -20,8 +20,10 @@ pub(crate) const VERSION_10: u8 = 10;
 pub(crate) const VERSION_11: u8 = 11;
 /// The version of queues and consumer groups.
 pub(crate) const VERSION_12: u8 = 12;
+/// The version of tokens and users.
+pub(crate) const VERSION_13: u8 = 13;
 /// The newest version that this build supports.
-pub(crate) const NEWEST_VERSION: u8 = VERSION_12;
+pub(crate) const NEWEST_VERSION: u8 = VERSION_13;
 
 /// A message of either version on one connection.
 #[derive(Clone, Debug, PartialEq, Eq)]

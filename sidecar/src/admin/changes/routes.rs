@@ -33,7 +33,35 @@ pub(crate) struct ChangeQuery {
     dry_run: bool,
 }
 
-type ChangeParameters = Result<Query<ChangeQuery>, QueryRejection>;
+pub(crate) type ChangeParameters = Result<Query<ChangeQuery>, QueryRejection>;
+
+/// How a change is to be made, according to its body and its query together.
+pub(crate) struct Terms {
+    /// It is always set.
+    pub(crate) operation_id: Option<OperationId>,
+    pub(crate) dry_run: bool,
+    pub(crate) deadline: Duration,
+}
+
+impl Terms {
+    pub(crate) fn of(
+        query: ChangeParameters,
+        operation_id: Option<OperationId>,
+        dry_run: bool,
+    ) -> Result<Terms, String> {
+        let Query(query) = query.map_err(|error| error.body_text())?;
+        if query.expected_version.is_some() {
+            return Err("expected_version belongs in the request body".to_owned());
+        }
+        let operation_id = operation_id.or(query.operation_id.map(OperationId));
+        let deadline = query.deadline_ms.map_or(DEADLINE_DEFAULT, Duration::from_millis);
+        Ok(Terms {
+            operation_id: Some(operation_id.unwrap_or_else(OperationId::random)),
+            dry_run: dry_run || query.dry_run,
+            deadline: deadline.min(DEADLINE_MAX),
+        })
+    }
+}
 
 /// `POST /v1/changes`: any change, as [`ChangeRequest`].
 pub(crate) async fn change(
@@ -108,18 +136,11 @@ async fn submit_with(
     request: ChangeRequest,
     config: QueueConfig,
 ) -> Response {
-    let query = match query {
-        Ok(Query(query)) => query,
-        Err(error) => return bad_request(&error.body_text()),
+    let terms = Terms::of(query, request.operation_id, request.dry_run);
+    let Terms { operation_id, dry_run, deadline } = match terms {
+        Ok(terms) => terms,
+        Err(message) => return bad_request(&message),
     };
-    if query.expected_version.is_some() {
-        return bad_request("expected_version belongs in the request body");
-    }
-    let operation = request.operation_id.or(query.operation_id.map(OperationId));
-    let operation_id = Some(operation.unwrap_or_else(OperationId::random));
-    let dry_run = request.dry_run || query.dry_run;
-    let deadline =
-        query.deadline_ms.map_or(DEADLINE_DEFAULT, Duration::from_millis).min(DEADLINE_MAX);
     to_response(match request.change {
         AdminChange::CreateStream(stream) if stream.kind == StreamKind::Queue => {
             let stream = CreateStreamRequest { dry_run, operation_id, ..stream };
@@ -129,7 +150,7 @@ async fn submit_with(
     })
 }
 
-fn to_response(answer: AdminAnswer) -> Response {
+pub(crate) fn to_response(answer: AdminAnswer) -> Response {
     let status = match &answer {
         AdminAnswer::Admitted { .. } => StatusCode::OK,
         AdminAnswer::Unknown { .. } => StatusCode::GATEWAY_TIMEOUT,

@@ -14,13 +14,14 @@ use super::refusal_cache::RefusalCache;
 use super::status::node_status;
 use crate::admin::{
     AdminAnswer, AdminClient, AdminError, AdminSource, BoxFuture, ChangeRequest,
-    CreateQueueRequest, MetricsText, NodeEntry, Page, Readiness, Ready, StatusReport,
+    CreateQueueRequest, MetricsText, NodeEntry, Page, Readiness, Ready, StatusReport, UserRequest,
 };
 use crate::agent::assignments::apply::partition_id;
 use crate::agent::health;
 use crate::agent::lifecycle::Phase;
 use crate::agent::sync::lock;
 use crate::agent::wiring::Components;
+use crate::security::Access;
 use crate::state::{Duty, Refusal, View};
 use crate::status::node::NodeStatus;
 use crate::status::{Consumers, QuorumStatus, partitions_of};
@@ -70,6 +71,16 @@ impl AdminSource for NodeAdmin {
         )
     }
 
+    fn change_user(&self, request: UserRequest, deadline: Duration) -> BoxFuture<'_, AdminAnswer> {
+        Box::pin(
+            self.forward(move |voters| async move { voters.change_user(&request, deadline).await }),
+        )
+    }
+
+    fn access(&self) -> Access {
+        self.node.users.access(&self.node.context)
+    }
+
     fn consumers(&self) -> Consumers {
         self.node.consumers.measured()
     }
@@ -112,10 +123,7 @@ impl AdminSource for NodeAdmin {
     }
 
     fn elsewhere(&self, path: String) -> BoxFuture<'_, Option<Page>> {
-        Box::pin(async move {
-            let voters = AdminClient::new(self.voters());
-            voters.proxy(&path, PROXY_TIMEOUT).await.ok()
-        })
+        Box::pin(async move { self.voters().proxy(&path, PROXY_TIMEOUT).await.ok() })
     }
 
     fn node(&self) -> Option<NodeStatus> {
@@ -191,11 +199,11 @@ impl NodeAdmin {
         self.node.quorum.status(now, &self.node.context.config().sidecars, lease)
     }
 
-    /// Returns the admin URLs of the voters that this node believes to be live.
-    fn voters(&self) -> Vec<String> {
+    /// Returns a client for the voters that this node believes to be live.
+    fn voters(&self) -> AdminClient {
         let voters = self.quorum().voters.into_iter().filter(|voter| voter.live);
-        let addresses = voters.filter_map(|voter| voter.admin_address);
-        addresses.map(|address| format!("http://{address}")).collect()
+        let addresses = voters.filter_map(|voter| voter.admin_address).collect();
+        AdminClient::with_credentials(addresses, self.node.context.security().credentials())
     }
 
     /// Returns this node's entry for the node list. Only the voters know the other entries.
@@ -231,7 +239,7 @@ impl NodeAdmin {
             self.changes_held_back.fetch_add(1, Ordering::Relaxed);
             return refusal;
         }
-        let answer = send(AdminClient::new(self.voters())).await;
+        let answer = send(self.voters()).await;
         let answer = answer.unwrap_or_else(|error| {
             // Nothing was sent. To this node, unreachable voters are the same as a lost majority.
             tracing::debug!(%error, "cannot forward the change to any voter");

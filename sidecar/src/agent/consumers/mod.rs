@@ -158,7 +158,8 @@ impl Hosting {
     fn new_client(&self) -> DataClient {
         let config = DataClientConfig::new(vec![self.context.addresses().advertised_data()]);
         let name = self.context.config().name.clone();
-        DataClient::new(DataClientConfig { name, deadline: CLIENT_DEADLINE, ..config })
+        let config = DataClientConfig { name, deadline: CLIENT_DEADLINE, ..config };
+        DataClient::with_credentials(config, self.context.security().credentials())
     }
 
     fn publish(&self, hosted: Result<Hosted, DataError>) {

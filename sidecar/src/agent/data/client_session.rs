@@ -14,6 +14,7 @@ use super::requests::{Requests, RequestsEnd};
 use super::responses::{REQUESTS_IN_FLIGHT_MAX, Responses};
 use super::server::ConnectionError;
 use super::shard_port::ShardPort;
+use crate::security::Caller;
 use crate::stop_flag::raised;
 use crate::wire::data::head_as;
 use crate::wire::discovery::{ADVERTISED_NODES_MAX, ToClient};
@@ -21,11 +22,20 @@ use crate::wire::encode_as;
 use crate::wire::encoded::ResponseV11;
 use crate::wire::version::{VERSION_10, VERSION_11};
 
+/// What a client has gained in its handshake.
+#[derive(Debug)]
+pub(super) struct Client {
+    /// The slot is held until the last response is sent, because a stopping node waits for all
+    /// slots.
+    pub(super) admitted: Arc<Admitted>,
+    pub(super) caller: Caller,
+}
+
 /// A client's connection that is being moved to another shard.
 #[derive(Debug)]
 pub(super) struct Handover {
     pub(super) connection: DetachedConnection,
-    pub(super) admitted: Arc<Admitted>,
+    pub(super) client: Client,
     /// The number of the request that asked for the shard.
     pub(super) number: u64,
 }
@@ -34,18 +44,12 @@ pub(super) struct Handover {
 pub(super) struct ClientSession<C> {
     stream: ByteStream<C>,
     port: Rc<ShardPort>,
-    /// The slot is held until the last response is sent, because a stopping node waits for all
-    /// slots.
-    admitted: Arc<Admitted>,
+    client: Client,
 }
 
 impl<C: Connection> ClientSession<C> {
-    pub(super) fn new(
-        connection: C,
-        port: Rc<ShardPort>,
-        admitted: Arc<Admitted>,
-    ) -> ClientSession<C> {
-        ClientSession { stream: ByteStream::new(connection), port, admitted }
+    pub(super) fn new(connection: C, port: Rc<ShardPort>, client: Client) -> ClientSession<C> {
+        ClientSession { stream: ByteStream::new(connection), port, client }
     }
 
     /// Serves a connection that this shard has accepted. `shards` has the inbox of each shard,
@@ -60,7 +64,7 @@ impl<C: Connection> ClientSession<C> {
             && let Some(connection) = self.stream.connection().detach()
         {
             // If the shard has ended, the connection closes.
-            drop(inbox.send(Handover { connection, admitted: self.admitted, number }));
+            drop(inbox.send(Handover { connection, client: self.client, number }));
             return Ok(());
         }
         self.serve_attached(number).await
@@ -72,7 +76,7 @@ impl<C: Connection> ClientSession<C> {
     }
 
     async fn run(&mut self, attached: Option<u64>) -> Result<RequestsEnd, ConnectionError> {
-        let ClientSession { stream, port, admitted } = self;
+        let ClientSession { stream, port, client: Client { admitted, caller } } = self;
         let (connection, responses) = (stream.connection().clone(), Responses::new(admitted));
         if let Some(number) = attached {
             let shards = u32::try_from(port.engine.shards()).expect("there are few shards");
@@ -81,7 +85,7 @@ impl<C: Connection> ClientSession<C> {
         let (watch_nodes, mut stopping) =
             (Notify::new(), port.service.context.lifecycle().watch_stop());
         let receiving = async {
-            let requests = Requests::new(stream, port, &responses);
+            let requests = Requests::new(stream, port, caller, &responses);
             tokio::select! {
                 biased;
                 () = raised(&mut stopping) => {}

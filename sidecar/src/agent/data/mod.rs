@@ -5,6 +5,7 @@ mod client_session;
 pub(crate) mod connections;
 mod consumer_calls;
 pub(crate) mod convert;
+mod handshake;
 mod outbox;
 pub(crate) mod owner_lookup;
 pub(crate) mod requests;

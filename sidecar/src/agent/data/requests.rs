@@ -20,12 +20,15 @@ use super::outbox::{Batches, Ticket};
 use super::responses::{Pending, REQUESTS_IN_FLIGHT_MAX, Responses};
 use super::server::ConnectionError;
 use super::shard_port::{READ_BYTES_MAX, ShardPort};
+use crate::security::{Action, Caller};
+use crate::state::GROUPS_SUFFIX;
 use crate::wire::consumers::{ConsumerCall, ConsumerRequest, QueueCall};
 use crate::wire::data::{
     AppendRequest, DataError, PREFIX_BYTES, ReadRequest, Request, Response, split_as,
 };
 use crate::wire::discovery::FromClient;
 use crate::wire::encoded::{Reply, RequestV11, split_request};
+use crate::wire::session::PartitionKey;
 use crate::wire::version::{VERSION_10, VERSION_11, VERSION_12};
 use crate::wire::{WireError, decode_as};
 
@@ -53,6 +56,7 @@ pub(super) enum RequestsEnd {
 pub(super) struct Requests<'a, C> {
     stream: &'a mut ByteStream<C>,
     port: &'a Rc<ShardPort>,
+    caller: &'a Caller,
     responses: &'a Responses<'a>,
     reads: Arc<Semaphore>,
     read_budget: Arc<Semaphore>,
@@ -62,11 +66,12 @@ impl<'a, C: Connection> Requests<'a, C> {
     pub(super) fn new(
         stream: &'a mut ByteStream<C>,
         port: &'a Rc<ShardPort>,
+        caller: &'a Caller,
         responses: &'a Responses<'a>,
     ) -> Requests<'a, C> {
         let [reads, read_budget] =
             [READS_IN_FLIGHT_MAX, READ_BUDGET_BYTES].map(Semaphore::new).map(Arc::new);
-        Requests { stream, port, responses, reads, read_budget }
+        Requests { stream, port, caller, responses, reads, read_budget }
     }
 
     /// Starts requests until the client closes the connection. `may_attach` says whether its first
@@ -194,21 +199,39 @@ impl<'a, C: Connection> Requests<'a, C> {
         encoding: u8,
         payload_bytes: usize,
     ) -> Result<(Rc<Partition>, Encoding), DataError> {
-        self.check_access(ticket)?;
+        self.check_access(ticket, request.partition, |stream| Action::Produce(stream))?;
         let partition = self.port.find_to_append(request.partition)?;
         let encoding = Encoding::from_byte(encoding).map_err(batch_refused)?;
         self.port.check_role(request.partition, encoding, payload_bytes)?;
         Ok((partition, encoding))
     }
 
-    fn check_access(&self, ticket: Ticket) -> Result<(), DataError> {
+    /// Checks that the client may do `action` with the stream of a partition.
+    fn check_access(
+        &self,
+        ticket: Ticket,
+        key: PartitionKey,
+        action: impl FnOnce(&str) -> Action<'_>,
+    ) -> Result<(), DataError> {
         match (self.port.service.context.addresses().serves_clients(), ticket.is_v11) {
-            (true, _) => Ok(()),
+            (true, _) if self.caller.is_unrestricted() => Ok(()),
+            (true, _) => self.check_right(self.port.lookup(key)?.name().stream.as_str(), action),
             (false, true) => Err(DataError::ClientsRefused),
             (false, false) => {
                 Err(DataError::Malformed { reason: DataError::ClientsRefused.to_string() })
             }
         }
+    }
+
+    /// The rights on a stream's consumer groups are those on the stream.
+    fn check_right(
+        &self,
+        stream: &str,
+        action: impl FnOnce(&str) -> Action<'_>,
+    ) -> Result<(), DataError> {
+        let checked =
+            self.caller.check(action(stream.strip_suffix(GROUPS_SUFFIX).unwrap_or(stream)));
+        checked.map_err(|error| DataError::Denied { reason: error.to_string() })
     }
 
     fn answer_append(&self, ticket: Ticket, started: Result<Append, DataError>) {
@@ -234,14 +257,17 @@ impl<'a, C: Connection> Requests<'a, C> {
                 }
             }
             Request::Watermarks(key) => {
-                let partition =
-                    self.check_access(ticket).and_then(|()| self.port.find_to_read(key));
+                let allowed = self.check_access(ticket, key, |stream| Action::Describe(stream));
+                let partition = allowed.and_then(|()| self.port.find_to_read(key));
                 let response =
                     partition.map(|it| Response::Watermarks(watermarks(it.watermarks())));
                 self.responses.respond(ticket, response.unwrap_or_else(Response::Failed));
             }
             // Other nodes ask this during a self-election, so it is served even if clients are not.
             Request::Owners { stream } => {
+                if let Err(error) = self.check_right(&stream, |stream| Action::Describe(stream)) {
+                    return self.responses.respond(ticket, Response::Failed(error));
+                }
                 let lookups = self.port.service.lookups.clone();
                 let work = async move {
                     let owners = lookups.ask(stream).await;
@@ -264,7 +290,10 @@ impl<'a, C: Connection> Requests<'a, C> {
         ticket: Ticket,
         request: ConsumerRequest,
     ) -> Result<(), DataError> {
-        self.check_access(ticket)?;
+        self.check_access(ticket, request.partition, |stream| match request.call {
+            ConsumerCall::Queue(QueueCall::Status) => Action::Describe(stream),
+            _ => Action::Consume(stream),
+        })?;
         let is_long_poll =
             matches!(request.call, ConsumerCall::Queue(QueueCall::WaitReady { wait_ms: 1.. }));
         let slot = is_long_poll.then(|| self.read_slot()).transpose()?;
@@ -285,7 +314,7 @@ impl<'a, C: Connection> Requests<'a, C> {
     }
 
     fn start_read(&self, ticket: Ticket, request: ReadRequest) -> Result<(), DataError> {
-        self.check_access(ticket)?;
+        self.check_access(ticket, request.partition, |stream| Action::Consume(stream))?;
         let slot = self.read_slot()?;
         let (port, budget) = (self.port.clone(), self.read_budget.clone());
         let work = async move {

@@ -1,6 +1,5 @@
-//! The data port's listener and handshake. Every shard accepts from one socket, and a connection
-//! then moves to the shard of its partitions. A request that reaches another shard takes one thread
-//! hop.
+//! The data port's listener. Every shard accepts from one socket, and a connection then moves to
+//! the shard of its partitions. A request that reaches another shard takes one thread hop.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -8,42 +7,34 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use palisade_engine::engine::{Engine, ShardIndex};
 use palisade_engine::io::disk::Disk;
-use palisade_engine::io::runtime::Runtime;
+use palisade_engine::io::tls::SecureConnection;
 use palisade_engine::io::transport::{
     Connection, Listener, SharedListener, Transport, TransportError,
 };
 use palisade_engine::io::{Environment, ShardMain};
-use palisade_engine::replica::{LinkError, is_hello};
+use palisade_engine::replica::LinkError;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::client_session::{ClientSession, Handover};
 use super::connections::{Admitted, DataConnections, Stage};
+use super::handshake::{Handshake, LINKS_MAX};
 use super::owner_lookup::OwnerLookups;
 use super::shard_port::ShardPort;
 use crate::agent::assignments::state::Assignments;
 use crate::agent::consumers::ConsumerHost;
 use crate::agent::context::NodeContext;
-use crate::agent::directory::rollback;
 use crate::agent::load::LoadMeter;
 use crate::agent::peers::PeerTable;
 use crate::agent::session::quorum_view::QuorumView;
 use crate::agent::session::state::SessionState;
 use crate::rare_warning::RareWarning;
+use crate::security::Access;
 use crate::stop_flag::raised;
 use crate::wire::WireError;
-use crate::wire::data::{Request, Response, head, split};
-use crate::wire::frame::HELLO_BYTES_MAX;
-use crate::wire::hello::{HelloAnswer, HelloRefusal, Lane, Welcome};
-use crate::wire::port::Port;
-use crate::wire::version::{NEWEST_VERSION, VERSION_10};
+use crate::wire::hello::HelloRefusal;
 
-/// The most replication connections from other nodes. Clients do not count against this limit.
-const LINKS_MAX: usize = 4_096;
-
-const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause after `accept` fails, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// A pause that is just long enough to let the ring submit and complete what is waiting.
@@ -64,6 +55,7 @@ pub(crate) struct DataService {
     pub(crate) load: Arc<LoadMeter>,
     pub(crate) consumers: Arc<ConsumerHost>,
     pub(crate) lookups: OwnerLookups,
+    pub(crate) access: Access,
 }
 
 /// The data port's task on one shard.
@@ -157,11 +149,10 @@ impl ShardMain for DataPort {
             }
         };
         let attaching = async {
-            while let Some(Handover { connection, admitted, number }) = self.inbox.recv().await {
-                match transport.attach(connection) {
+            while let Some(Handover { connection, client, number }) = self.inbox.recv().await {
+                match SecureConnection::attach(&transport, connection) {
                     Ok(connection) => {
-                        let session =
-                            ClientSession::new(connection.clone(), port.clone(), admitted);
+                        let session = ClientSession::new(connection.clone(), port.clone(), client);
                         let serving = close_after(connection, session.serve_attached(number));
                         port.runtime.spawn(Box::pin(serving));
                     }
@@ -253,47 +244,13 @@ impl Acceptor {
         handshake: Arc<Admitted>,
     ) -> Result<(), ConnectionError> {
         let mut stopping = self.port.service.context.lifecycle().watch_stop();
+        let greeting = Handshake { port: &self.port, links: &self.shards.links, slot: handshake };
         let client = tokio::select! {
-            client = self.greet(&connection, handshake) => client?,
+            client = greeting.run(connection) => client?,
             () = raised(&mut stopping) => None,
         };
-        let Some(admitted) = client else { return Ok(()) };
-        ClientSession::new(connection, self.port.clone(), admitted)
-            .serve(&self.shards.inboxes)
-            .await
-    }
-
-    /// Returns the slot of a client that was welcomed. Any other connection is served to its end.
-    async fn greet<C: Connection>(
-        &self,
-        connection: &C,
-        handshake: Arc<Admitted>,
-    ) -> Result<Option<Arc<Admitted>>, ConnectionError> {
-        let (service, runtime) = (&self.port.service, &self.port.runtime);
-        let Some(first) = first_frame(connection, &**runtime, &handshake).await? else {
-            return Ok(None);
-        };
-        if is_hello(&first) {
-            drop(handshake);
-            let Ok(_slot) = self.shards.links.try_acquire() else {
-                return Err(ConnectionError::Refused(HelloRefusal::TooMany {
-                    connections: LINKS_MAX,
-                }));
-            };
-            let replicas = self.port.engine.replica_port();
-            replicas.serve(runtime.clone(), connection.clone(), first).await?;
-            return Ok(None);
-        }
-        if first.first() == Some(&VERSION_10)
-            && let Some(answer) = rollback::answer_peer(&service.context, &first)
-        {
-            connection.send(vec![answer.into()]).await?;
-            return Ok(None);
-        }
-        let slot = service.connections.admit(Stage::Client, &**runtime).await;
-        drop(handshake);
-        answer_hello(connection, service, first, slot.is_some()).await?;
-        Ok(slot)
+        let Some((connection, client)) = client else { return Ok(()) };
+        ClientSession::new(connection, self.port.clone(), client).serve(&self.shards.inboxes).await
     }
 }
 
@@ -305,71 +262,4 @@ async fn close_after(
         tracing::debug!(peer = %connection.peer(), %error, "a data connection ended");
     }
     connection.close();
-}
-
-/// Receives the connection's first frame. Returns `None` if the connection closes, times out or is
-/// evicted first.
-async fn first_frame<C: Connection>(
-    connection: &C,
-    runtime: &dyn Runtime,
-    handshake: &Admitted,
-) -> Result<Option<Bytes>, ConnectionError> {
-    let first = tokio::select! {
-        biased;
-        frame = connection.receive_up_to(HELLO_BYTES_MAX) => frame,
-        () = runtime.sleep(HELLO_TIMEOUT) => return Ok(None),
-        () = handshake.evicted() => return Ok(None),
-    };
-    if let Err(TransportError::FrameTooLarge { bytes, .. }) = &first
-        && let Some(wanted) = wanted_port(*bytes)
-    {
-        // The oversized frame has closed the connection, so the caller cannot be sent this refusal.
-        return Err(ConnectionError::Refused(HelloRefusal::OtherPort {
-            reached: Port::Data,
-            wanted,
-        }));
-    }
-    Ok(first?)
-}
-
-/// Recognises the first bytes of another port's protocol, which were parsed here as a frame length,
-/// and returns that port.
-fn wanted_port(length: u64) -> Option<Port> {
-    Port::wanted_by(u32::try_from(length).ok()?.to_le_bytes())
-}
-
-/// Validates a client's hello and answers it. After an error the connection must be closed.
-async fn answer_hello<C: Connection>(
-    connection: &C,
-    service: &DataService,
-    hello: Bytes,
-    has_slot: bool,
-) -> Result<(), ConnectionError> {
-    let identity = service.context.directory().identity();
-    let membership = identity.membership;
-    let (cluster, node) = membership.map_or((0, 0), |known| (known.cluster, known.node));
-    let (number, checked) = match split::<Request>(hello) {
-        Ok((number, Request::Hello(hello), _)) => (number, hello.check(cluster, &[Lane::Data])),
-        Ok((number, ..)) => (number, Err(HelloRefusal::Lane { asked: Lane::Control })),
-        // A client of another release learns this node's wire version from the first byte of the
-        // response.
-        Err(WireError::Version { found, supported }) => {
-            (0, Err(HelloRefusal::Version { yours: found, mine: supported }))
-        }
-        Err(error) => return Err(error.into()),
-    };
-    let is_full = HelloRefusal::TooMany { connections: service.connections.clients_max() };
-    let checked = checked.and(if has_slot { Ok(()) } else { Err(is_full) });
-    let answer = match &checked {
-        Ok(()) => HelloAnswer::Welcome(Welcome {
-            cluster,
-            name: identity.name,
-            node,
-            incarnation: identity.incarnation,
-            version: NEWEST_VERSION,
-        }),
-        Err(refusal) => HelloAnswer::Refused(refusal.clone()),
-    };
-    connection.send(vec![head(number, &Response::Hello(answer))]).await?;
-    checked.map_err(ConnectionError::Refused)
 }

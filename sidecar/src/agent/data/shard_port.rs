@@ -57,9 +57,10 @@ impl ShardPort {
         }
     }
 
-    fn find(&self, key: PartitionKey) -> Result<Rc<Partition>, DataError> {
+    /// Returns this node's replica of a partition.
+    pub(super) fn lookup(&self, key: PartitionKey) -> Result<Rc<Partition>, DataError> {
         let mut partitions = self.partitions.borrow_mut();
-        let partition = match partitions.get(&key).filter(|partition| !partition.is_closed()) {
+        Ok(match partitions.get(&key).filter(|partition| !partition.is_closed()) {
             Some(partition) => partition.clone(),
             None => {
                 let partition = self.engine.partition(&partition_id(key));
@@ -70,7 +71,11 @@ impl ShardPort {
                 partitions.insert(key, partition.clone());
                 partition
             }
-        };
+        })
+    }
+
+    fn find(&self, key: PartitionKey) -> Result<Rc<Partition>, DataError> {
+        let partition = self.lookup(key)?;
         if partition.shard() != self.index {
             self.service.connections.count_forwarded();
         }

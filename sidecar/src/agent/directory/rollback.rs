@@ -161,7 +161,8 @@ async fn exchange(context: &NodeContext, peer: &Peer) -> Result<Option<PeerAnswe
     let own = own.ok_or(WireError::Unexpected { expected: "a node that has registered" })?;
     let remembered = context.directory().history().remembered(peer.node);
     let request = PeerRequest::Compare { cluster: own.cluster, from: own.node, remembered };
-    let mut stream = context.resolver().connect(&peer.address).await?;
+    let mut stream = context.connector().connect(&peer.address).await?;
+    stream.check_server(&peer.name)?;
     Versioned::<(), _>::V10(request).send(&mut stream).await?;
     let frame = read_frame(&mut stream, HELLO_BYTES_MAX).await?.ok_or(WireError::Closed)?;
     match frame.first() {
@@ -175,7 +176,7 @@ async fn ask_voter(context: &NodeContext, voter: &str) -> bool {
     let asking = async {
         let (hello, wait) =
             (control_hello(&context.directory().identity()), context.timings().renew);
-        let (mut stream, welcome) = connect::open(context.resolver(), voter, &hello, wait).await?;
+        let (mut stream, welcome) = connect::open(context.connector(), voter, &hello, wait).await?;
         if !welcome.speaks_v10() {
             return Ok::<_, ConnectError>(false);
         }

@@ -9,7 +9,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
@@ -22,7 +22,7 @@ const HEAD_BYTES: usize = 12;
 /// disk space.
 pub(crate) fn replace(path: &Path, magic: &[u8; 8], content: &[u8]) -> io::Result<()> {
     let directory = path.parent().unwrap_or(Path::new("."));
-    let aside = path.with_extension("new");
+    let aside = temporary(path);
     let mut file = File::options().write(true).create(true).truncate(false).open(&aside)?;
     file.write_all(magic)?;
     file.write_all(&crc32fast::hash(content).to_le_bytes())?;
@@ -36,6 +36,11 @@ pub(crate) fn replace(path: &Path, magic: &[u8; 8], content: &[u8]) -> io::Resul
         Err(error) => return Err(error.into()),
     }
     File::open(directory)?.sync_all()
+}
+
+/// Returns the file that [`replace`] writes before it renames.
+pub(crate) fn temporary(path: &Path) -> PathBuf {
+    path.with_extension("new")
 }
 
 /// Returns the payload of a file's bytes, or `None` if the magic number or the checksum is wrong.

@@ -44,7 +44,9 @@ impl Findings {
         let mut found = Vec::from_iter(self.check_wall_clock(context, health, now));
         found.extend(self.check_lease_clocks(context, now));
         found.extend(check_disk(context, health, stalled));
-        found.extend(check_kept_records(&context.config().name, health.kept_files()));
+        let (name, addresses) = (&context.config().name, context.addresses());
+        found.extend(Finding::of_open_port(name, context.security(), addresses.listening()));
+        found.extend(check_kept_records(name, health.kept_files()));
         for finding in found.iter().filter(|finding| !self.logged.contains(&finding.code)) {
             tracing::warn!(code = finding.code, "{}; {}", finding.what, finding.advice);
         }

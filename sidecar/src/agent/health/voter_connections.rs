@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::Clock;
-use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
@@ -18,6 +17,7 @@ use crate::agent::context::NodeContext;
 use crate::agent::session::connect::{self, ConnectError};
 use crate::agent::session::lookup::hello_of;
 use crate::agent::session::quorum_view::QuorumView;
+use crate::net::stream::Stream;
 use crate::wire::WireError;
 use crate::wire::frame::{HELLO_BYTES_MAX, within};
 use crate::wire::hello::{Hello, Welcome};
@@ -78,7 +78,7 @@ impl VoterConnections {
 
 /// An open connection and its handshake.
 struct VoterConnection {
-    stream: TcpStream,
+    stream: Stream,
     hello: Hello,
     welcome: Welcome,
 }
@@ -118,7 +118,7 @@ async fn report(
     let mut connection = match open.filter(|connection| connection.hello == hello) {
         Some(connection) => connection,
         None => {
-            let opening = connect::open(context.resolver(), address, &hello, ANSWER_WITHIN);
+            let opening = connect::open(context.connector(), address, &hello, ANSWER_WITHIN);
             let (stream, welcome) = opening.await?;
             VoterConnection { stream, hello, welcome }
         }

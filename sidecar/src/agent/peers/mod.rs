@@ -36,7 +36,11 @@ impl PeerTable {
 
     /// Returns the name of a node, or its id if the voters have not announced the node yet.
     pub(crate) fn name_of(&self, node: u32) -> String {
-        self.0.borrow().get(&node).map_or_else(|| node.to_string(), |peer| peer.name.clone())
+        self.known_name(node).unwrap_or_else(|| node.to_string())
+    }
+
+    pub(crate) fn known_name(&self, node: u32) -> Option<String> {
+        self.0.borrow().get(&node).map(|peer| peer.name.clone())
     }
 }
 

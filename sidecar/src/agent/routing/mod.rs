@@ -6,17 +6,16 @@ pub(crate) mod table;
 
 use std::time::Duration;
 
-use tokio::net::TcpStream;
-
 use super::context::NodeContext;
 use super::session::connect::{self, ConnectError};
 use super::session::lookup::hello_of;
+use crate::net::stream::Stream;
 use crate::wire::frame::{MESSAGE_BYTES_MAX, read_frame, send_encoded, within};
 use crate::wire::{WireError, decode_as, encode_as};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause before another voter is tried.
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Opens a lookup connection to `voter`, and sends one request of the wire version `version`.
 pub(super) async fn ask_as(
@@ -24,9 +23,9 @@ pub(super) async fn ask_as(
     context: &NodeContext,
     voter: &str,
     request: &(impl serde::Serialize + Sync),
-) -> Result<TcpStream, ConnectError> {
+) -> Result<Stream, ConnectError> {
     let (mut stream, welcome) =
-        connect::open(context.resolver(), voter, &hello_of(context), CONNECT_TIMEOUT).await?;
+        connect::open(context.connector(), voter, &hello_of(context), CONNECT_TIMEOUT).await?;
     if welcome.version < version {
         return Err(WireError::Version { found: welcome.version, supported: version }.into());
     }
@@ -36,7 +35,7 @@ pub(super) async fn ask_as(
 
 pub(super) async fn receive_as<T: serde::de::DeserializeOwned>(
     version: u8,
-    stream: &mut TcpStream,
+    stream: &mut Stream,
     timeout: Duration,
 ) -> Result<T, WireError> {
     let frame = within(timeout, read_frame(stream, MESSAGE_BYTES_MAX)).await?;

@@ -79,11 +79,12 @@ impl Probes {
         }
         for (owner, replicas) in to_ask {
             // Each probe opens a new connection: a node that completes the handshake is alive.
-            let client = DataClient::new(DataClientConfig {
+            let config = DataClientConfig {
                 name: context.config().name.clone(),
                 connect_wait: context.timings().node_silent,
                 ..DataClientConfig::new(Vec::new())
-            });
+            };
+            let client = DataClient::with_credentials(config, context.security().credentials());
             let address = peers.address_of(owner.get());
             self.asked.insert(owner);
             self.tasks.spawn(async move { (owner, probe(client, owner, address, replicas).await) });

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use tokio::io::AsyncWriteExt;
-use tokio::net::TcpStream;
 
+use crate::net::stream::Stream;
 use crate::role::SESSION_MAGIC;
 use crate::wire::WireError;
+use crate::wire::connector::Connector;
 use crate::wire::frame::{HELLO_BYTES_MAX, receive, send, within};
 use crate::wire::hello::{Hello, HelloAnswer, HelloRefusal, Welcome};
 use crate::wire::port::Port;
-use crate::wire::resolver::Resolver;
 
 /// The reason why a connection to a voter could not be opened.
 #[derive(Debug, thiserror::Error)]
@@ -34,17 +34,19 @@ pub(crate) enum ConnectError {
 
 /// Opens one connection to the voter at `address` within `timeout`.
 pub(crate) async fn open(
-    resolver: &Resolver,
+    connector: &Connector,
     address: &str,
     hello: &Hello,
     timeout: Duration,
-) -> Result<(TcpStream, Welcome), ConnectError> {
+) -> Result<(Stream, Welcome), ConnectError> {
     let opening = async {
-        let mut stream = resolver.connect(address).await?;
-        stream.set_nodelay(true)?;
+        let mut stream = connector.connect(address).await?;
         stream.write_all(&SESSION_MAGIC).await?;
         send(&mut stream, hello).await?;
         let answer: HelloAnswer = receive(&mut stream, HELLO_BYTES_MAX).await?;
+        if let HelloAnswer::Welcome(welcome) = &answer {
+            stream.check_server(&welcome.name)?;
+        }
         Ok((stream, answer))
     };
     let (stream, answer) = match within(timeout, opening).await {

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use palisade_engine::engine::Lease;
 use palisade_engine::io::clock::ClockReading;
-use tokio::net::TcpStream;
 
 use super::connect;
 use super::state::{SessionEnd, SessionState, SessionTarget};
@@ -15,6 +14,7 @@ use crate::agent::assignments::state::Assignments;
 use crate::agent::context::NodeContext;
 use crate::agent::load::LoadMeter;
 use crate::net::backoff::Backoff;
+use crate::net::stream::Stream;
 use crate::wire::WireError;
 use crate::wire::frame::{RENEWAL_BYTES_MAX, receive, send, within};
 use crate::wire::hello::{Hello, Lane};
@@ -78,7 +78,7 @@ async fn renew_at(
         incarnation: target.incarnation,
     };
     let timeout = renewal_timeout(target.lease, target.renew_every);
-    let opening = connect::open(renewer.context.resolver(), &target.address, &hello, timeout);
+    let opening = connect::open(renewer.context.connector(), &target.address, &hello, timeout);
     let (mut stream, _welcome) = opening.await?;
     let mut was_deferred = false;
     for sequence in 1.. {
@@ -117,7 +117,7 @@ async fn renew_at(
 
 async fn ask(
     renewer: &LeaseRenewer,
-    stream: &mut TcpStream,
+    stream: &mut Stream,
     sequence: u64,
     timeout: Duration,
 ) -> Result<RenewalAnswer, WireError> {

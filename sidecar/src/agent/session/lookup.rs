@@ -3,11 +3,10 @@
 
 use std::time::Duration;
 
-use tokio::net::TcpStream;
-
 use super::connect::{self, ConnectError};
 use super::voter_choice::VoterChoice;
 use crate::agent::context::NodeContext;
+use crate::net::stream::Stream;
 use crate::wire::WireError;
 use crate::wire::frame::{MESSAGE_BYTES_MAX, receive, send, within};
 use crate::wire::hello::{self, Hello};
@@ -36,7 +35,7 @@ pub(crate) struct LookupConnection {
 #[derive(Debug)]
 struct OpenConnection {
     voter: String,
-    stream: TcpStream,
+    stream: Stream,
 }
 
 impl LookupConnection {
@@ -112,7 +111,7 @@ impl LookupConnection {
         let voter = self.voters.next().ok_or(WireError::Closed)?;
         let hello = hello_of(context);
         let (stream, _welcome) =
-            connect::open(context.resolver(), &voter, &hello, VOTER_TIMEOUT).await?;
+            connect::open(context.connector(), &voter, &hello, VOTER_TIMEOUT).await?;
         Ok(OpenConnection { voter, stream })
     }
 }

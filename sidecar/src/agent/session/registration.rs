@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use tokio::net::TcpStream;
-
 use super::connect;
 use super::connect::ConnectError;
 use super::lease::use_lease;
@@ -11,6 +9,7 @@ use super::state::{SessionEnd, SessionState, SessionTarget};
 use crate::agent::config::NodeError;
 use crate::agent::context::NodeContext;
 use crate::agent::directory::identity::{Membership, NodeIdentity};
+use crate::net::stream::Stream;
 use crate::wire::WireError;
 use crate::wire::directory::{DirectoryAnswer, DirectoryRequest, NodeMessage, VoterMessage};
 use crate::wire::frame::{MESSAGE_BYTES_MAX, within};
@@ -34,7 +33,7 @@ pub(crate) enum SessionError {
 
 /// An accepted registration.
 pub(crate) struct Session {
-    pub(crate) stream: TcpStream,
+    pub(crate) stream: Stream,
     pub(crate) generation: u64,
     /// The data address that was registered.
     pub(crate) data_address: String,
@@ -61,7 +60,7 @@ pub(crate) async fn register(
     let (identity, timings) = (context.directory().identity(), context.timings());
     let hello = control_hello(&identity);
     let (mut stream, welcome) =
-        connect::open(context.resolver(), voter, &hello, timings.lease / 4).await?;
+        connect::open(context.connector(), voter, &hello, timings.lease / 4).await?;
     let own = registration(context, &identity);
     let (data_address, supports_stamps) = (own.data_address.clone(), welcome.speaks_v10());
     let request: NodeMessage = match supports_stamps {

@@ -30,6 +30,8 @@ impl MetadataRole {
         let streams = view.streams().map(|it| (it.name.as_str(), it.replicas, it.ack_quorum));
         let mut findings = examine(&summaries);
         findings.extend(voter.peer_findings());
+        let listening = [voter.config.listen, voter.config.admin_listen];
+        findings.extend(Finding::of_open_port(voter.name(), &voter.security, listening));
         findings.extend(check_streams(streams));
         // Use the current replica sets, not the stream's setting. A partition may have gained
         // replicas since, or lost some in a recovery.

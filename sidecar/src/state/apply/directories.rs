@@ -17,10 +17,8 @@ impl View {
         match command {
             DirectoryCommand::Register(register, history) => self.register_start(register, history),
             DirectoryCommand::SetLabels(change) => self.set_labels(change),
-            DirectoryCommand::Create(creation) => match self.apply_creation(creation) {
-                Outcome::Done(done) => Ok(done),
-                Outcome::Refused(refusal) => Err(refusal),
-            },
+            DirectoryCommand::Create(creation) => result_of(self.apply_creation(creation)),
+            DirectoryCommand::ChangeUser(command) => result_of(self.apply_user_command(command)),
             DirectoryCommand::NoteStamps(stamps) => {
                 for &(node, incarnation, stamp) in stamps {
                     let run = self.node(node).filter(|node| node.incarnation == incarnation);
@@ -98,5 +96,12 @@ impl View {
             self.put_partition(id, partition);
             owner.into_iter().for_each(|owner| self.touch_grants(owner));
         }
+    }
+}
+
+fn result_of(outcome: Outcome) -> Result<Done, Refusal> {
+    match outcome {
+        Outcome::Done(done) => Ok(done),
+        Outcome::Refused(refusal) => Err(refusal),
     }
 }

@@ -12,6 +12,7 @@ mod recovery;
 mod replicas;
 mod streams;
 mod tables;
+mod users;
 
 use std::sync::Arc;
 
@@ -29,6 +30,7 @@ pub use recovery::Recovery;
 pub use replicas::REPLICAS_MAX;
 #[cfg(test)]
 pub(super) use streams::derive_uuid;
+pub use users::UserCommand;
 
 /// The number of operation outcomes that are stored. The oldest is dropped first.
 pub const OPERATIONS_MAX: usize = 4096;

@@ -1,0 +1,122 @@
+//! The node's copy of the users. It follows a voter, and is stored in the file `users`, so that
+//! clients can authenticate after a restart without any voter.
+//!
+//! It is a [state file](crate::agent::directory::state_file) with magic `PALUSER1`. A lost or
+//! corrupt file admits no user until a voter answers. A node without TLS has no copy.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use super::context::NodeContext;
+use super::directory::state_file;
+use super::routing::{RETRY_PAUSE, ask_as, receive_as};
+use super::session::connect::ConnectError;
+use super::session::quorum_view::QuorumView;
+use crate::security::{Access, Users};
+use crate::stop_flag::raised;
+use crate::wire::users::{LookupV13, TableVersion, UserTable};
+use crate::wire::version::VERSION_13;
+use crate::wire::{decode_as, encode_as};
+
+const MAGIC: &[u8; 8] = b"PALUSER1";
+/// The format version of the file.
+const VERSION: u8 = 1;
+const FILE_NAME: &str = "users";
+
+/// A voter that sends nothing for this long is replaced by another.
+const SILENCE_MAX: Duration = Duration::from_secs(3);
+
+#[derive(Debug)]
+pub(crate) struct UserCopy {
+    users: watch::Sender<Arc<Users>>,
+    loaded: TableVersion,
+}
+
+impl UserCopy {
+    /// Reads the file. This blocks.
+    pub(crate) fn load(directory: &Path) -> UserCopy {
+        let path = directory.join(FILE_NAME);
+        let table = read(&path).unwrap_or_else(|error| {
+            if error.kind() != io::ErrorKind::NotFound {
+                tracing::warn!(path = %path.display(), %error, "cannot read the users; waiting for a voter");
+            }
+            UserTable::default()
+        });
+        UserCopy { loaded: table.version(), users: watch::Sender::new(table.users) }
+    }
+
+    pub(crate) fn access(&self, context: &NodeContext) -> Access {
+        Access::new(context.security().clone(), self.users.subscribe())
+    }
+
+    /// Follows the voters until the node stops.
+    pub(crate) async fn run(&self, context: &NodeContext, quorum: &QuorumView) {
+        if context.security().tls().is_none() {
+            return;
+        }
+        let (mut known, mut stopping) = (self.loaded, context.lifecycle().watch_stop());
+        let following = async {
+            for fallback in context.config().sidecars.iter().cycle() {
+                let voter = quorum.voter().unwrap_or_else(|| fallback.clone());
+                if let Err(error) = self.follow(context, quorum, &voter, &mut known).await {
+                    tracing::debug!(%error, voter, "the users are not being updated");
+                }
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+        };
+        tokio::select! {
+            () = following => {}
+            () = raised(&mut stopping) => {}
+        }
+    }
+
+    /// Applies one voter's newer tables until another voter is the better source.
+    async fn follow(
+        &self,
+        context: &NodeContext,
+        quorum: &QuorumView,
+        voter: &str,
+        known: &mut TableVersion,
+    ) -> Result<(), ConnectError> {
+        let request = LookupV13::WatchUsers { known: *known };
+        let mut stream = ask_as(VERSION_13, context, voter, &request).await?;
+        loop {
+            let newer: Option<UserTable> = receive_as(VERSION_13, &mut stream, SILENCE_MAX).await?;
+            if let Some(table) = newer {
+                self.users.send_replace(table.users.clone());
+                let (path, version) =
+                    (context.config().data_directory.join(FILE_NAME), table.version());
+                let storing = tokio::task::spawn_blocking(move || store(&path, &table));
+                if let Err(error) = storing.await.unwrap_or_else(|error| Err(error.into())) {
+                    // The next connection gets the table again. Until it is stored, a restart
+                    // without voters would bring back a deleted user.
+                    tracing::warn!(%error, "cannot store the users; trying again");
+                    tokio::time::sleep(SILENCE_MAX).await;
+                    return Ok(());
+                }
+                *known = version;
+            }
+            if quorum.voter().is_some_and(|better| better != voter) {
+                return Ok(());
+            }
+        }
+    }
+}
+
+fn read(path: &Path) -> io::Result<UserTable> {
+    let bytes = std::fs::read(path)?;
+    let content = state_file::content(MAGIC, &bytes).ok_or(io::ErrorKind::InvalidData)?;
+    decode_as(VERSION, content).map_err(io::Error::other)
+}
+
+fn store(path: &Path, table: &UserTable) -> io::Result<()> {
+    // Only the owner may read the file that will be renamed into place.
+    File::options().append(true).create(true).mode(0o600).open(state_file::temporary(path))?;
+    state_file::replace(path, MAGIC, &encode_as(VERSION, table))
+}

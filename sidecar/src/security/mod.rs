@@ -1,0 +1,41 @@
+//! TLS and access control. TLS needs the Cargo feature `tls`.
+//!
+//! A member gets its [`Security`] through [`NodeOptions`](crate::NodeOptions) or
+//! [`VoterOptions`](crate::VoterOptions), and a client gets [`Credentials`]. Users are created with
+//! [`AdminClient::change_user`](crate::admin::AdminClient::change_user). A broker that serves its
+//! own protocol checks its clients with [`NodeAgent::access`](crate::NodeAgent::access).
+//!
+//! ```no_run
+//! use palisade_sidecar::client::{DataClient, DataClientConfig};
+//! use palisade_sidecar::security::{Credentials, Tls, TlsFiles, TlsMode};
+//!
+//! # fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let tls = Tls::load(TlsFiles::new("ca.pem"), TlsMode::Require)?;
+//! let token = std::fs::read_to_string("billing.token")?.parse()?;
+//! let config = DataClientConfig::new(vec!["n1.example.org:7410".to_owned()]);
+//! let client = DataClient::with_credentials(config, Credentials::new(tls).with_token(token));
+//! # Ok(())
+//! # }
+//! ```
+
+mod access;
+mod caller;
+mod rights;
+mod scram;
+mod settings;
+mod token;
+mod users;
+
+pub use access::{Access, AccessError};
+pub use caller::{Caller, Permissions};
+#[doc(inline)]
+pub use palisade_engine::io::tls::{MEMBER_UNIT, PeerIdentity, Tls, TlsError, TlsFiles, TlsMode};
+pub use rights::{Action, Rights};
+pub use scram::{ScramExchange, ScramHash};
+pub use settings::{Credentials, Security};
+pub use token::{Token, TokenError, Verifier};
+pub use users::{USERS_MAX, User, UserChange};
+pub(crate) use users::{UserError, Users};
+
+/// The `tracing` target of the events that record who has made a change.
+pub const AUDIT_TARGET: &str = "audit";

@@ -1,0 +1,146 @@
+//! What a user may do.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// The prefix that covers every stream.
+const EVERY_STREAM: &str = "*";
+
+/// The most bytes in all prefixes of one user, with one more for each prefix.
+const PREFIXES_BYTES_MAX: usize = 4096;
+
+/// The rights of a user. The default is none. This type is stored as it is, so a new field needs a
+/// new metadata layout.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Rights {
+    /// May do everything, which includes changing users.
+    pub admin: bool,
+    /// May read the status, the metrics and the lists of the admin API, but no records.
+    pub status: bool,
+    /// May append to the streams whose names start with one of these. `*` stands for all streams.
+    pub produce: Vec<String>,
+    /// May read such streams, receive from such queues, and manage their consumer groups.
+    pub consume: Vec<String>,
+}
+
+/// Something that needs a right.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Action<'a> {
+    /// Changing the metadata, or reading users or a snapshot.
+    Administer,
+    /// Reading the status of the whole cluster.
+    ViewStatus,
+    /// Learning the addresses of the nodes. Any right allows it.
+    FindNodes,
+    /// Appending to this stream.
+    Produce(&'a str),
+    /// Reading this stream.
+    Consume(&'a str),
+    /// Learning the owners and offsets of this stream. Any right on it allows that.
+    Describe(&'a str),
+    /// Taking part in a broker's consumer group, which belongs to no single stream. The right to
+    /// consume any stream allows it.
+    JoinGroup,
+}
+
+impl Rights {
+    /// Returns whether these rights allow `action`.
+    #[must_use]
+    pub fn allow(&self, action: Action<'_>) -> bool {
+        let covers = |prefixes: &[String], stream: &str| {
+            prefixes.iter().any(|prefix| prefix == EVERY_STREAM || stream.starts_with(prefix))
+        };
+        let Rights { admin, status, produce, consume } = self;
+        *admin
+            || match action {
+                Action::Administer => false,
+                Action::ViewStatus => *status,
+                Action::FindNodes => *self != Rights::default(),
+                Action::Produce(stream) => covers(produce, stream),
+                Action::Consume(stream) => covers(consume, stream),
+                Action::Describe(it) => *status || covers(produce, it) || covers(consume, it),
+                Action::JoinGroup => !consume.is_empty(),
+            }
+    }
+
+    /// Returns the rule that these rights break, if any. An empty prefix is refused, because an
+    /// unset shell variable would otherwise grant every stream.
+    pub(super) fn broken_rule(&self) -> Option<String> {
+        let prefixes = || self.produce.iter().chain(&self.consume);
+        if prefixes().map(|prefix| prefix.len() + 1).sum::<usize>() > PREFIXES_BYTES_MAX {
+            return Some(format!(
+                "a user's prefixes have at most {PREFIXES_BYTES_MAX} bytes in all"
+            ));
+        }
+        let is_name = |prefix: &str| {
+            !prefix.is_empty()
+                && prefix.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
+        };
+        prefixes().find(|prefix| *prefix != EVERY_STREAM && !is_name(prefix)).map(|prefix| {
+            format!("{prefix:?} is neither the start of a stream's name, nor `*` for all streams")
+        })
+    }
+}
+
+impl fmt::Display for Action<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Action::Administer => f.write_str("administer the cluster"),
+            Action::ViewStatus => f.write_str("read the cluster's status"),
+            Action::FindNodes => f.write_str("list the nodes"),
+            Action::Produce(stream) => write!(f, "produce to {stream:.200}"),
+            Action::Consume(stream) => write!(f, "consume from {stream:.200}"),
+            Action::Describe(stream) => write!(f, "use {stream:.200}"),
+            Action::JoinGroup => f.write_str("use consumer groups"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_right_allows_only_its_own_actions() {
+        use Action::{Administer, Consume, Describe, FindNodes, JoinGroup, Produce, ViewStatus};
+        let all = [
+            Administer,
+            ViewStatus,
+            FindNodes,
+            JoinGroup,
+            Produce("orders.eu"),
+            Consume("orders.eu"),
+            Describe("orders.eu"),
+            Produce("order"),
+            Consume("order"),
+            Describe("order"),
+        ];
+        let allowed = |rights: Rights| all.map(|action| u8::from(rights.allow(action)));
+        let (none, orders) = (Rights::default, || vec!["orders".to_owned()]);
+
+        assert_eq!(allowed(none()), [0; 10]);
+        assert_eq!(allowed(Rights { admin: true, ..none() }), [1; 10]);
+        assert_eq!(allowed(Rights { status: true, ..none() }), [0, 1, 1, 0, 0, 0, 1, 0, 0, 1]);
+        assert_eq!(allowed(Rights { produce: orders(), ..none() }), [0, 0, 1, 0, 1, 0, 1, 0, 0, 0]);
+        assert_eq!(allowed(Rights { consume: orders(), ..none() }), [0, 0, 1, 1, 0, 1, 1, 0, 0, 0]);
+        let produce = vec!["*".to_owned()];
+        assert_eq!(allowed(Rights { produce, ..none() }), [0, 0, 1, 0, 1, 0, 1, 1, 0, 1]);
+    }
+
+    #[test]
+    fn empty_prefix_wildcard_and_long_list_are_refused() {
+        let rule = |consume: &[&str]| {
+            let consume = consume.iter().map(|it| (*it).to_owned()).collect();
+            Rights { consume, ..Rights::default() }.broken_rule()
+        };
+
+        assert_eq!([rule(&["*", "a.b-c_"]), rule(&["a"; 2048])], [None, None]);
+        for bad in [&[""][..], &["orders*"], &["a b"], &["a"; 2049]] {
+            assert!(rule(bad).is_some(), "{bad:?}");
+        }
+    }
+}
