@@ -3,12 +3,14 @@
 
 mod admin;
 mod bench;
+mod cert;
 mod cli;
 mod client;
 mod input;
 mod kafka_batch;
 mod local;
 mod log;
+mod new_file;
 mod output;
 mod quickstart;
 mod recover;
@@ -44,7 +46,7 @@ fn run(cli: Cli) -> anyhow::Result<Outcome> {
         Command::Torture(args) => torture::run(&args, json),
         Command::Bench(command) => bench::run(&command, json),
         Command::Log(command) => single_threaded()?.block_on(run_log(&command, json)),
-        Command::Sidecar(SidecarCommand::Run(args)) => run_detached(sidecar::run(args, json)),
+        Command::Sidecar(SidecarCommand::Run(args)) => run_detached(sidecar::run(*args, json)),
         Command::Node(NodeCommand::Run(args)) => run_detached(node::run(*args, json)),
         Command::Status(args) => single_threaded()?.block_on(admin::status(&args, json)),
         Command::Node(NodeCommand::Admin(command)) => {
@@ -57,6 +59,8 @@ fn run(cli: Cli) -> anyhow::Result<Outcome> {
         Command::Stream(command) => single_threaded()?.block_on(admin::stream(&command, json)),
         Command::Config(command) => single_threaded()?.block_on(admin::config(&command, json)),
         Command::Voter(command) => single_threaded()?.block_on(admin::voter(&command, json)),
+        Command::Cert(command) => cert::run(&command, json),
+        Command::User(command) => single_threaded()?.block_on(admin::user(&command, json)),
         Command::CanStop(args) => single_threaded()?.block_on(admin::can_stop(&args, json)),
         Command::Explain(args) => single_threaded()?.block_on(admin::explain(&args, json)),
         Command::Doctor(args) => single_threaded()?.block_on(admin::doctor(&args, json)),

@@ -3,13 +3,14 @@
 
 use std::fs::File;
 use std::io::Write as _;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use anyhow::Context;
-use palisade_sidecar::admin::AdminClient;
 use palisade_sidecar::recovery::{self, RecoveryError, RestoreTarget, Survivor};
 
 use crate::cli::{AdminArgs, RecoverCommand, SnapshotCommand, SnapshotRestoreArgs};
+use crate::new_file::SECRET;
 use crate::outcome::{Outcome, Refusal};
 use crate::output::counted;
 
@@ -47,8 +48,9 @@ pub(crate) async fn recover(command: &RecoverCommand, json: bool) -> anyhow::Res
                 plan.id
             );
         }
-        RecoverCommand::Apply { data_dir, plan } => {
-            let plan = recovery::apply(data_dir, plan).await.map_err(classify)?;
+        RecoverCommand::Apply { data_dir, plan, credentials } => {
+            let applied = recovery::apply_with(data_dir, plan, credentials.load()?).await;
+            let plan = applied.map_err(classify)?;
             if json {
                 println!("{}", serde_json::to_string(&plan)?);
             } else {
@@ -89,10 +91,12 @@ pub(crate) async fn snapshot(command: &SnapshotCommand, json: bool) -> anyhow::R
 }
 
 async fn save(path: &Path, admin: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {
-    let client = AdminClient::new(admin.admin.clone());
+    let client = admin.client()?;
     let bytes = client.snapshot(admin.deadline).await.context("requesting a snapshot")?;
     let writing = || format!("writing {}", path.display());
-    let mut file = File::create_new(path).with_context(writing)?;
+    // A snapshot has the hashes of the users' tokens.
+    let created = File::options().write(true).create_new(true).mode(SECRET).open(path);
+    let mut file = created.with_context(writing)?;
     file.write_all(&bytes).with_context(writing)?;
     file.sync_all().with_context(writing)?;
     // Verify the saved file now, with the same checks that a restore will apply.

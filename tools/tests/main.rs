@@ -25,5 +25,6 @@ mod ports;
 mod queues;
 mod recovery;
 mod released;
+mod security;
 mod torture;
 mod voter_procedures;

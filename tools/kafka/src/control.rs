@@ -1,11 +1,12 @@
-//! Answers every request other than Produce, Fetch and ApiVersions. These requests wait for other
-//! processes, so they run on a Tokio runtime and never on a shard.
+//! Answers every request other than Produce, Fetch and those of the login. These requests wait for
+//! other processes, so they run on a Tokio runtime and never on a shard.
 
 use std::collections::HashSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use palisade_sidecar::security::{Action, Permissions};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, watch};
 
@@ -15,8 +16,9 @@ use crate::groups::Groups;
 use crate::offsets;
 use crate::protocol::{
     Api, DecodeError, Decoder, ErrorCode, InitProducerIdRequest, InitProducerIdResponse,
-    MetadataRequest, MetadataResponse, RequestHeader,
+    MetadataRequest, MetadataResponse, MetadataTopic, RequestHeader,
 };
+use crate::security::rights;
 
 /// The most batches that are decompressed at once, which bounds the memory for them.
 const DECOMPRESSIONS_MAX: usize = 2;
@@ -54,12 +56,12 @@ impl Control {
         api: Api,
         header: RequestHeader,
         body: Decoder,
-        peer: IpAddr,
+        (peer, permissions): (IpAddr, Permissions),
     ) -> Option<Result<Vec<Bytes>, DecodeError>> {
         let (runtime, mut stopping) = (self.runtime.clone(), self.stopping.clone());
         let answering = async move {
             tokio::select! {
-                response = self.dispatch(api, &header, body, peer) => Some(response),
+                response = self.dispatch(api, &header, body, (peer, permissions)) => Some(response),
                 _ = stopping.changed() => None,
             }
         };
@@ -81,16 +83,21 @@ impl Control {
         api: Api,
         header: &RequestHeader,
         mut body: Decoder,
-        peer: IpAddr,
+        (peer, permissions): (IpAddr, Permissions),
     ) -> Result<Vec<Bytes>, DecodeError> {
         let (cluster, groups, version) = (&*self.cluster, &*self.groups, header.api_version);
+        if cluster.access.security().tls().is_some()
+            && let Some(refusal) = rights::refusal(api, header, body.clone(), &permissions)?
+        {
+            return Ok(refusal);
+        }
         macro_rules! respond {
             ($response:expr) => {
                 header.respond(&$response.await)
             };
         }
         Ok(match api {
-            Api::Metadata => respond!(self.metadata(body.read()?, version)),
+            Api::Metadata => respond!(self.metadata(body.read()?, version, &permissions)),
             Api::InitProducerId => header.respond(&init_producer_id(&body.read()?)),
             Api::ListOffsets => respond!(offsets::list(cluster, self, body.read()?)),
             Api::OffsetForLeaderEpoch => {
@@ -112,23 +119,43 @@ impl Control {
             Api::ListGroups => respond!(groups.list(body.read()?)),
             Api::DeleteGroups => respond!(groups.delete(body.read()?)),
             Api::OffsetCommit => respond!(groups.commits().commit(body.read()?)),
-            Api::OffsetFetch => respond!(groups.commits().fetch(body.read()?)),
+            Api::OffsetFetch => {
+                let mut response = groups.commits().fetch(body.read()?).await;
+                response.topics.retain(|it| permissions.check(Action::Describe(&it.name)).is_ok());
+                header.respond(&response)
+            }
             Api::OffsetDelete => respond!(groups.commits().delete(body.read()?)),
-            Api::Produce | Api::Fetch | Api::ApiVersions => unreachable!("a shard serves {api:?}"),
+            Api::Produce
+            | Api::Fetch
+            | Api::ApiVersions
+            | Api::SaslHandshake
+            | Api::SaslAuthenticate => unreachable!("a shard serves {api:?}"),
         })
     }
 
-    async fn metadata(&self, request: MetadataRequest, version: i16) -> MetadataResponse {
+    async fn metadata(
+        &self,
+        request: MetadataRequest,
+        version: i16,
+        permissions: &Permissions,
+    ) -> MetadataResponse {
         let cluster = &*self.cluster;
         // Version 0 has no null array, and asks for all topics with an empty one.
         let names = request.topics.filter(|topics| version > 0 || !topics.is_empty());
         let names = names.map(|topics| distinct(topics.into_iter().map(|topic| topic.name)));
+        let may_see = |name: &String| permissions.check(Action::Describe(name)).is_ok();
+        let (names, denied): (Option<Vec<_>>, Option<Vec<_>>) =
+            names.map(|names| names.into_iter().partition(may_see)).unzip();
         let table = cluster.table();
         names.iter().flatten().for_each(|name| self.groups.notice(&table, name));
-        if cluster.config.creates_topics && request.allow_auto_topic_creation {
+        let may_create = permissions.check(Action::Administer).is_ok();
+        if may_create && cluster.config.creates_topics && request.allow_auto_topic_creation {
             let mut missing: Vec<_> = names.iter().flatten().collect();
             missing.retain(|name| table.stream(name).is_none() && topics::check_name(name).is_ok());
             for name in missing.into_iter().take(CREATIONS_MAX) {
+                if cluster.access.security().tls().is_some() {
+                    rights::audit(permissions, Api::Metadata, std::slice::from_ref(name), true);
+                }
                 if let Err(failure) = topics::create_on_first_use(cluster, &self.groups, name).await
                 {
                     tracing::info!(name, failure.message, "a topic was not created on first use");
@@ -144,7 +171,12 @@ impl Control {
                 false => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
             }
         };
-        metadata::describe(cluster, names, why_missing).await
+        let mut response = metadata::describe(cluster, names, why_missing).await;
+        response.topics.retain(|topic| may_see(&topic.name));
+        let error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
+        let refused = |name| MetadataTopic { error_code, name, ..Default::default() };
+        response.topics.extend(denied.into_iter().flatten().map(refused));
+        response
     }
 }
 

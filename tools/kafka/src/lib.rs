@@ -20,6 +20,7 @@ mod groups;
 mod offsets;
 mod port;
 pub mod protocol;
+mod security;
 mod stored;
 
 pub use broker::{Broker, BrokerConfig, StartError};

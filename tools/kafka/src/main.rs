@@ -13,7 +13,7 @@ use palisade_process::args::{NodeRunArgs, Peer};
 use palisade_process::outcome::{self, Outcome, UsageError};
 use palisade_process::paths::expand_path_arguments;
 use palisade_process::runtime::{run_detached, start_tracing};
-use palisade_process::{configuration, manuals, node, warn_if_open};
+use palisade_process::{configuration, manuals, node};
 use palisade_sidecar::NodeAgent;
 use serde::Deserialize;
 use serde_json::json;
@@ -103,7 +103,6 @@ async fn run(
     let (node_file, kafka_file) = read_configuration(node.config.take().as_deref())?;
     let (node, config) = (node.over(node_file), broker_config(kafka, kafka_file)?);
     let node = if is_single { with_single_defaults(node) } else { node };
-    warn_if_open("Kafka port", config.listen);
     let serve = async |node: &NodeAgent| match Broker::start(node, config.clone()).await {
         Ok(broker) => {
             let (id, listen) = (broker.id(), broker.address());
@@ -116,7 +115,7 @@ async fn run(
         }
         Err(error) => error.into(),
     };
-    node::run_with(node, json, serve).await
+    node::run_with(node, Some(("Kafka port", config.listen)), json, serve).await
 }
 
 /// The file has the keys of `palisade node run`, and those that start with `kafka-`.

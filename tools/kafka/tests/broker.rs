@@ -13,7 +13,8 @@ use crate::client::Client;
 pub(crate) struct Broker {
     child: Child,
     command: Command,
-    address: String,
+    pub(crate) address: String,
+    pub(crate) admin: String,
     data_address: String,
     directory: TempDir,
 }
@@ -23,8 +24,8 @@ impl Broker {
         let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
         // These ports must be free again after a restart, so they get an address of their own.
         let host = format!("127.{}.{}.1", fastrand::u8(1..), fastrand::u8(..));
-        let listeners = [(); 2].map(|()| TcpListener::bind((host.as_str(), 0)).unwrap());
-        let [voter, data_address] = listeners.map(|it| it.local_addr().unwrap().to_string());
+        let listeners = [(); 3].map(|()| TcpListener::bind((host.as_str(), 0)).unwrap());
+        let [voter, data_address, admin] = listeners.map(|it| it.local_addr().unwrap().to_string());
         let mut command = Command::new(env!("CARGO_BIN_EXE_palisade-kafka"));
         command.env_clear().args(["--json", "--unpinned", "--ends-with-parent"]).args(flags);
         command.arg("--data-dir").arg(directory.path().join("data")).args([
@@ -32,13 +33,15 @@ impl Broker {
             &voter,
             "--listen",
             &data_address,
+            "--admin-listen",
+            &admin,
         ]);
-        for flag in ["--admin-listen", "--voter-admin-listen", "--kafka-listen"] {
+        for flag in ["--voter-admin-listen", "--kafka-listen"] {
             command.args([flag, "127.0.0.1:0"]);
         }
         command.stdout(Stdio::piped()).stderr(File::create(directory.path().join("log")).unwrap());
         let (child, address) = spawn(&mut command);
-        Broker { child, command, address, data_address, directory }
+        Broker { child, command, address, admin, data_address, directory }
     }
 
     pub(crate) fn connect(&self) -> Client {
@@ -52,6 +55,10 @@ impl Broker {
     pub(crate) fn kill_and_restart(&mut self) {
         self.child.kill().and_then(|()| self.child.wait()).unwrap();
         (self.child, self.address) = spawn(&mut self.command);
+    }
+
+    pub(crate) fn log(&self) -> String {
+        std::fs::read_to_string(self.directory.path().join("log")).unwrap()
     }
 
     /// Returns the most memory that the process has had resident.
@@ -75,7 +82,7 @@ fn spawn(command: &mut Command) -> (Child, String) {
 impl Drop for Broker {
     fn drop(&mut self) {
         self.child.kill().and_then(|()| self.child.wait()).unwrap();
-        let log = std::fs::read_to_string(self.directory.path().join("log")).unwrap();
+        let log = self.log();
         eprint!("{log}");
         assert!(std::thread::panicking() || !log.contains("panicked"));
     }

@@ -15,8 +15,8 @@ use palisade_kafka_records::{Batch, BatchBuilder, Producer};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(crate) struct Client {
-    pub(crate) stream: TcpStream,
+pub(crate) struct Client<S = TcpStream> {
+    pub(crate) stream: S,
     sent: i32,
     received: i32,
 }
@@ -25,6 +25,12 @@ impl Client {
     pub(crate) fn connect(address: &str) -> Client {
         let stream = TcpStream::connect(address).unwrap();
         stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+        Client::over(stream)
+    }
+}
+
+impl<S: Read + Write> Client<S> {
+    pub(crate) fn over(stream: S) -> Client<S> {
         Client { stream, sent: 0, received: 0 }
     }
 
@@ -69,7 +75,7 @@ impl Client {
     #[expect(clippy::disallowed_methods, reason = "the broker is another process")]
     pub(crate) fn until<T>(
         &mut self,
-        call: impl Fn(&mut Client) -> (ErrorCode, T),
+        call: impl Fn(&mut Client<S>) -> (ErrorCode, T),
     ) -> (ErrorCode, T) {
         for _ in 0..3_000 {
             match call(self) {

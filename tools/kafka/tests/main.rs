@@ -8,4 +8,7 @@ mod bad_input;
 mod broker;
 mod client;
 mod groups;
+#[path = "../../tests/security/pki.rs"]
+mod pki;
 mod records;
+mod security;

@@ -16,12 +16,13 @@ use serde::{Deserialize, Deserializer};
 use crate::advertised::Advertised;
 use crate::paths::expand_home;
 use crate::quantities::{parse_bytes, parse_duration};
+use crate::security::{MemberSettings, Mode};
 use crate::timings::TimingChanges;
 
 #[derive(Debug, Subcommand)]
 pub enum SidecarCommand {
     /// Run a voter until SIGTERM or SIGINT.
-    Run(SidecarRunArgs),
+    Run(Box<SidecarRunArgs>),
 }
 
 #[derive(Debug, Default, Args, Deserialize)]
@@ -70,6 +71,32 @@ pub struct SidecarRunArgs {
     /// Override individual timings of the profile, for example `lease=4s,renew=500ms`.
     #[arg(long, env = "PALISADE_TIMINGS", value_name = "NAME=TIME")]
     pub timings: Option<TimingChanges>,
+    /// The certificate authorities to trust, as a PEM file. The three TLS files are read again when
+    /// they change.
+    #[arg(long, env = "PALISADE_TLS_CA", value_name = "FILE", help_heading = "Security")]
+    #[serde(deserialize_with = "path")]
+    pub tls_ca: Option<PathBuf>,
+    /// This member's certificate, from `palisade cert issue --member NAME`.
+    #[arg(long, env = "PALISADE_TLS_CERT", value_name = "FILE", help_heading = "Security")]
+    #[serde(deserialize_with = "path")]
+    pub tls_cert: Option<PathBuf>,
+    /// The private key of --tls-cert.
+    #[arg(long, env = "PALISADE_TLS_KEY", value_name = "FILE", help_heading = "Security")]
+    #[serde(deserialize_with = "path")]
+    pub tls_key: Option<PathBuf>,
+    /// Move a running cluster through these modes in order, one rolling restart each [default:
+    /// require].
+    #[arg(
+        long,
+        env = "PALISADE_TLS_MODE",
+        value_enum,
+        value_name = "MODE",
+        help_heading = "Security"
+    )]
+    pub tls_mode: Option<Mode>,
+    /// Give every client all rights, with or without credentials.
+    #[arg(long, env = "PALISADE_ALLOW_ANONYMOUS", help_heading = "Security")]
+    pub allow_anonymous: bool,
     /// The time limit for a graceful shutdown [default: 20s].
     #[arg(long, env = "PALISADE_STOP_WITHIN", value_parser = parse_duration, value_name = "TIME")]
     #[serde(deserialize_with = "duration")]
@@ -167,6 +194,32 @@ pub struct NodeRunArgs {
     /// Override individual timings of the profile, for example `lease=4s,renew=500ms`.
     #[arg(long, env = "PALISADE_TIMINGS", value_name = "NAME=TIME")]
     pub timings: Option<TimingChanges>,
+    /// The certificate authorities to trust, as a PEM file. The three TLS files are read again when
+    /// they change.
+    #[arg(long, env = "PALISADE_TLS_CA", value_name = "FILE", help_heading = "Security")]
+    #[serde(deserialize_with = "path")]
+    pub tls_ca: Option<PathBuf>,
+    /// This member's certificate, from `palisade cert issue --member NAME`.
+    #[arg(long, env = "PALISADE_TLS_CERT", value_name = "FILE", help_heading = "Security")]
+    #[serde(deserialize_with = "path")]
+    pub tls_cert: Option<PathBuf>,
+    /// The private key of --tls-cert.
+    #[arg(long, env = "PALISADE_TLS_KEY", value_name = "FILE", help_heading = "Security")]
+    #[serde(deserialize_with = "path")]
+    pub tls_key: Option<PathBuf>,
+    /// Move a running cluster through these modes in order, one rolling restart each [default:
+    /// require].
+    #[arg(
+        long,
+        env = "PALISADE_TLS_MODE",
+        value_enum,
+        value_name = "MODE",
+        help_heading = "Security"
+    )]
+    pub tls_mode: Option<Mode>,
+    /// Give every client all rights, with or without credentials.
+    #[arg(long, env = "PALISADE_ALLOW_ANONYMOUS", help_heading = "Security")]
+    pub allow_anonymous: bool,
     /// The time limit for a graceful shutdown [default: 20s].
     #[arg(long, env = "PALISADE_STOP_WITHIN", value_parser = parse_duration, value_name = "TIME")]
     #[serde(deserialize_with = "duration")]
@@ -178,6 +231,11 @@ pub struct NodeRunArgs {
 }
 
 impl SidecarRunArgs {
+    pub(crate) fn security(&self) -> MemberSettings<'_> {
+        let files = [&self.tls_ca, &self.tls_cert, &self.tls_key];
+        MemberSettings { files, mode: self.tls_mode, allows_anonymous: self.allow_anonymous }
+    }
+
     /// Fills in the settings that are not set here from `file`.
     pub fn over(self, file: SidecarRunArgs) -> SidecarRunArgs {
         SidecarRunArgs {
@@ -193,6 +251,11 @@ impl SidecarRunArgs {
             failure_domain: self.failure_domain.or(file.failure_domain),
             profile: self.profile.or(file.profile),
             timings: TimingChanges::over(self.timings, file.timings),
+            tls_ca: self.tls_ca.or(file.tls_ca),
+            tls_cert: self.tls_cert.or(file.tls_cert),
+            tls_key: self.tls_key.or(file.tls_key),
+            tls_mode: self.tls_mode.or(file.tls_mode),
+            allow_anonymous: self.allow_anonymous || file.allow_anonymous,
             stop_within: self.stop_within.or(file.stop_within),
             ends_with_parent: self.ends_with_parent,
         }
@@ -200,6 +263,11 @@ impl SidecarRunArgs {
 }
 
 impl NodeRunArgs {
+    pub(crate) fn security(&self) -> MemberSettings<'_> {
+        let files = [&self.tls_ca, &self.tls_cert, &self.tls_key];
+        MemberSettings { files, mode: self.tls_mode, allows_anonymous: self.allow_anonymous }
+    }
+
     /// Fills in the settings that are not set here from `file`.
     pub fn over(self, file: NodeRunArgs) -> NodeRunArgs {
         NodeRunArgs {
@@ -223,6 +291,11 @@ impl NodeRunArgs {
             io: self.io.or(file.io),
             profile: self.profile.or(file.profile),
             timings: TimingChanges::over(self.timings, file.timings),
+            tls_ca: self.tls_ca.or(file.tls_ca),
+            tls_cert: self.tls_cert.or(file.tls_cert),
+            tls_key: self.tls_key.or(file.tls_key),
+            tls_mode: self.tls_mode.or(file.tls_mode),
+            allow_anonymous: self.allow_anonymous || file.allow_anonymous,
             stop_within: self.stop_within.or(file.stop_within),
             ends_with_parent: self.ends_with_parent,
         }

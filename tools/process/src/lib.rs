@@ -7,19 +7,20 @@
 
 pub mod advertised;
 pub mod args;
+pub mod certificates;
 pub mod manuals;
 pub mod node;
 pub mod outcome;
 pub mod paths;
 pub mod quantities;
 pub mod runtime;
+pub mod security;
 pub mod sidecar;
 pub mod signals;
 mod timings;
 
 use std::fs::File;
 use std::io::Read;
-use std::net::SocketAddr;
 use std::path::Path;
 
 use anyhow::Context;
@@ -53,15 +54,4 @@ fn required<T>(value: Option<T>, flag: &str) -> Result<T, UsageError> {
             "--{flag} is required, as a flag or as `{flag}` in the configuration file"
         ))
     })
-}
-
-/// Warns about an address that other machines may reach, because no port authenticates its callers.
-pub fn warn_if_open(what: &str, address: SocketAddr) {
-    if !address.ip().is_loopback() {
-        eprintln!(
-            "palisade: WARNING: the {what} listens on {address}, where other machines may reach \
-             it. It has no authentication or encryption, so anyone who can connect has full \
-             access."
-        );
-    }
 }

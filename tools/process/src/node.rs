@@ -1,18 +1,20 @@
 //! `palisade node run`: runs a node, and also a voter if the node is listed in `--voters`.
 
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 
 use anyhow::Context;
 use palisade_sidecar::Voter;
+use palisade_sidecar::security::Security;
 use palisade_sidecar::{IdentityError, NodeAgent, NodeConfig, NodeError, NodeOptions};
 use palisade_sidecar::{StartError, VoterConfig, VoterOptions};
 
 use crate::advertised::{advertised, advertised_admin};
 use crate::args::{Io, NodeRunArgs, SidecarRunArgs};
 use crate::outcome::{self, Outcome, Refusal, UsageError};
+use crate::security::{admin_url, warn_if_open};
 use crate::signals::{StopSignals, end_with_parent};
 use crate::timings::timings_of;
-use crate::{configuration, required, sidecar, warn_if_open};
+use crate::{configuration, required, sidecar};
 
 /// The default address of the data port.
 const LISTEN: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 7410);
@@ -21,13 +23,15 @@ const ADMIN_LISTEN: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 7411);
 
 /// Runs a node until a signal arrives or the node fails.
 pub async fn run(args: NodeRunArgs, json: bool) -> anyhow::Result<Outcome> {
-    run_with(args, json, async |_node| std::future::pending().await).await
+    run_with(args, None, json, async |_node| std::future::pending().await).await
 }
 
 /// Like [`run`], and runs `serve` beside the node. `serve` starts again if the node does, is
-/// dropped before the node stops, and ends the process if it returns.
+/// dropped before the node stops, and ends the process if it returns. `port` has the name and the
+/// address of the port that it opens.
 pub async fn run_with(
     args: NodeRunArgs,
+    port: Option<(&str, SocketAddr)>,
     json: bool,
     serve: impl AsyncFn(&NodeAgent) -> anyhow::Error,
 ) -> anyhow::Result<Outcome> {
@@ -38,11 +42,16 @@ pub async fn run_with(
     let file = configuration(args.config.as_deref())?;
     let args = args.over(file);
     let stop_within = args.stop_within;
-    let own_voter = voter_of(&args)?;
-    let (config, options) = config_of(args)?;
-    let (name, listen) = (config.name.clone(), config.listen);
-    warn_if_open("data port", listen);
-    warn_if_open("admin API", config.admin_listen);
+    let security = args.security().load()?;
+    let own_voter = voter_of(&args, &security)?;
+    let (config, mut options) = config_of(args)?;
+    let (name, own) =
+        (config.name.clone(), [("data port", config.listen), ("admin API", config.admin_listen)]);
+    for (what, address) in port.into_iter().chain(own) {
+        warn_if_open(what, address, &security);
+    }
+    options.security = security;
+    options.other_ports.extend(port.map(|(_, address)| address));
     let voter = match own_voter {
         Some((config, options)) => {
             Some(sidecar::start(config, options, json).await.map_err(explain_voter_error)?)
@@ -85,16 +94,17 @@ pub async fn run_with(
 /// Prints the addresses of a node that has started.
 fn announce(config: &NodeConfig, options: &NodeOptions, agent: &NodeAgent, json: bool) {
     let (name, directory) = (&config.name, config.data_directory.display().to_string());
-    let (listen, admin) = (agent.data_address().unwrap_or(config.listen), agent.admin_address());
+    let listen = agent.data_address().unwrap_or(config.listen);
+    let admin = admin_url(agent.admin_address(), &options.security);
     if json {
         let started = serde_json::json!({
-            "event": "started", "node": name, "listen": listen, "admin": format!("http://{admin}"),
+            "event": "started", "node": name, "listen": listen, "admin": admin,
             "data_dir": directory, "version": env!("CARGO_PKG_VERSION"),
             "advertise": options.advertise, "advertise_admin": options.advertise_admin,
         });
         println!("{started}");
     } else {
-        println!("node {name} at {listen}, admin API at http://{admin}, data in {directory}");
+        println!("node {name} at {listen}, admin API at {admin}, data in {directory}");
         if let Some(advertise) = &options.advertise {
             println!("node {name} advertises {advertise}");
         }
@@ -169,7 +179,10 @@ async fn wait_for_stop(
 }
 
 /// Returns the configuration of this node's voter, if the node is listed in `--voters`.
-fn voter_of(args: &NodeRunArgs) -> anyhow::Result<Option<(VoterConfig, VoterOptions)>> {
+fn voter_of(
+    args: &NodeRunArgs,
+    security: &Security,
+) -> anyhow::Result<Option<(VoterConfig, VoterOptions)>> {
     let voters = &args.voters;
     if !voters.is_empty() && voters.len().is_multiple_of(2) {
         let what = format!(
@@ -183,7 +196,7 @@ fn voter_of(args: &NodeRunArgs) -> anyhow::Result<Option<(VoterConfig, VoterOpti
     let Some(own) = own else { return Ok(None) };
     let data_dir = required(args.data_dir.clone(), "data-dir")?;
     let listen = args.voter_listen.or_else(|| own.address.parse().ok());
-    let config = sidecar::config_of(SidecarRunArgs {
+    let voter = SidecarRunArgs {
         name: args.name.clone(),
         data_dir: Some(data_dir.join("voter")),
         listen: Some(required(listen, "voter-listen")?),
@@ -197,8 +210,8 @@ fn voter_of(args: &NodeRunArgs) -> anyhow::Result<Option<(VoterConfig, VoterOpti
         profile: args.profile,
         timings: args.timings.clone(),
         ..SidecarRunArgs::default()
-    })?;
-    Ok(Some(config))
+    };
+    Ok(Some(sidecar::config_of(voter, security.clone())?))
 }
 
 fn config_of(args: NodeRunArgs) -> anyhow::Result<(NodeConfig, NodeOptions)> {

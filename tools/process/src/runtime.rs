@@ -3,6 +3,7 @@
 use std::io::IsTerminal;
 
 use anyhow::Context;
+use palisade_sidecar::security::AUDIT_TARGET;
 use tracing_subscriber::EnvFilter;
 
 use crate::outcome::Outcome;
@@ -32,7 +33,7 @@ pub fn multi_threaded() -> anyhow::Result<tokio::runtime::Runtime> {
 /// The quorum status has the useful part of that.
 pub fn start_tracing(default: &str, json: bool) {
     let filter = EnvFilter::try_from_env("PALISADE_LOG")
-        .unwrap_or_else(|_| EnvFilter::new(format!("{default},openraft=off")));
+        .unwrap_or_else(|_| EnvFilter::new(format!("{default},{AUDIT_TARGET}=info,openraft=off")));
     let events = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_ansi(std::io::stderr().is_terminal())

@@ -4,14 +4,16 @@ use std::net::Ipv4Addr;
 
 use anyhow::Context;
 use palisade_sidecar::Voter;
+use palisade_sidecar::security::Security;
 use palisade_sidecar::{StartError, VoterConfig, VoterOptions};
 
 use crate::advertised::{advertised, advertised_admin};
 use crate::args::SidecarRunArgs;
 use crate::outcome::{Outcome, Refusal, UsageError};
+use crate::security::{admin_url, warn_if_open};
 use crate::signals::{StopSignals, end_with_parent};
 use crate::timings::timings_of;
-use crate::{configuration, required, warn_if_open};
+use crate::{configuration, required};
 
 /// The default address of a voter's admin API.
 const ADMIN_LISTEN: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 7401);
@@ -25,7 +27,8 @@ pub async fn run(args: SidecarRunArgs, json: bool) -> anyhow::Result<Outcome> {
     let file = configuration(args.config.as_deref())?;
     let args = args.over(file);
     let stop_within = args.stop_within;
-    let (config, options) = config_of(args)?;
+    let security = args.security().load()?;
+    let (config, options) = config_of(args, security)?;
     let name = config.name.clone();
     let voter = start(config, options, json).await?;
     let failure = tokio::select! {
@@ -44,25 +47,26 @@ pub(crate) async fn start(
     json: bool,
 ) -> anyhow::Result<Voter> {
     let (name, listen, admin) = (config.name.clone(), config.listen, config.admin_listen);
-    warn_if_open("voter", listen);
-    warn_if_open("admin API", admin);
+    warn_if_open("voter", listen, &options.security);
+    warn_if_open("admin API", admin, &options.security);
     let directory = config.data_directory.display().to_string();
-    let VoterOptions { advertise, advertise_admin, .. } = options.clone();
+    let VoterOptions { advertise, advertise_admin, security, .. } = options.clone();
     let voter = Voter::start_with(config, options).await.map_err(|error| match error {
         StartError::Locked { .. } => Refusal(error.to_string()).into(),
+        StartError::Certificate { problem } => UsageError(problem).into(),
         error => anyhow::Error::new(error),
     });
     let voter = voter.with_context(|| format!("starting voter {name}"))?;
-    let admin = voter.admin_address();
+    let admin = admin_url(voter.admin_address(), &security);
     if json {
         let started = serde_json::json!({
-            "event": "started", "voter": name, "listen": listen, "admin": format!("http://{admin}"),
+            "event": "started", "voter": name, "listen": listen, "admin": admin,
             "data_dir": directory, "version": env!("CARGO_PKG_VERSION"),
             "advertise": advertise, "advertise_admin": advertise_admin,
         });
         println!("{started}");
     } else {
-        println!("voter {name} at {listen}, admin API at http://{admin}, data in {directory}");
+        println!("voter {name} at {listen}, admin API at {admin}, data in {directory}");
         if let Some(advertise) = advertise {
             println!("voter {name} advertises {advertise}");
         }
@@ -77,7 +81,10 @@ pub(crate) async fn stop(voter: Voter) -> anyhow::Result<()> {
     Ok(())
 }
 
-pub(crate) fn config_of(args: SidecarRunArgs) -> Result<(VoterConfig, VoterOptions), UsageError> {
+pub(crate) fn config_of(
+    args: SidecarRunArgs,
+    security: Security,
+) -> Result<(VoterConfig, VoterOptions), UsageError> {
     let name = required(args.name, "name")?;
     if args.join && !args.peers.is_empty() {
         let what =
@@ -97,6 +104,7 @@ pub(crate) fn config_of(args: SidecarRunArgs) -> Result<(VoterConfig, VoterOptio
     let admin_listen = args.admin_listen.unwrap_or_else(|| ADMIN_LISTEN.into());
     let (advertise, advertise_admin) = (args.advertise.as_ref(), args.advertise_admin.as_ref());
     let mut options = VoterOptions::default();
+    options.security = security;
     // Without `--advertise`, the others know the address from `--peers` or `voter add`, whatever is
     // bound.
     if advertise.is_some() {

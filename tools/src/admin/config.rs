@@ -5,7 +5,7 @@ use comfy_table::{ContentArrangement, Table};
 use palisade_sidecar::admin::{AdminChange, ConfigEntry};
 use palisade_sidecar::state::SETTINGS;
 
-use super::{classify, client, not_found, show, submit_and_print, terminal_size};
+use super::{classify, not_found, show, submit_and_print, terminal_size};
 use crate::cli::{ConfigCommand, ConfigGetArgs, ConfigSetArgs};
 use crate::input::parse_duration;
 use crate::outcome::Outcome;
@@ -21,7 +21,7 @@ pub(crate) async fn run(command: &ConfigCommand, json: bool) -> anyhow::Result<O
 }
 
 async fn get(args: &ConfigGetArgs, json: bool) -> anyhow::Result<Outcome> {
-    let settings = client(&args.admin).config(args.admin.deadline).await.map_err(classify)?;
+    let settings = args.admin.client()?.config(args.admin.deadline).await.map_err(classify)?;
     if let Some(key) = &args.key {
         let setting = settings.into_iter().find(|setting| setting.key == *key);
         let setting = setting.ok_or_else(|| not_found("setting", key))?;

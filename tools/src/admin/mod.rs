@@ -13,6 +13,7 @@ mod rebalance;
 mod status;
 mod status_page;
 mod stream;
+mod user;
 mod voter;
 mod watch_page;
 mod what_if;
@@ -20,7 +21,7 @@ mod what_if;
 use std::io::{ErrorKind, Write as _, stdout};
 
 use anyhow::Context;
-use palisade_sidecar::admin::{AdminAnswer, AdminChange, AdminClient, AdminError, ChangeRequest};
+use palisade_sidecar::admin::{AdminAnswer, AdminChange, AdminError, ChangeRequest};
 use palisade_sidecar::state::OperationId;
 use serde::Serialize;
 
@@ -31,15 +32,12 @@ pub(crate) use partition::run as partition;
 pub(crate) use rebalance::run as rebalance;
 pub(crate) use status::run as status;
 pub(crate) use stream::run as stream;
+pub(crate) use user::run as user;
 pub(crate) use voter::run as voter;
 pub(crate) use what_if::{can_stop, doctor, drill, explain};
 
-use crate::cli::{AdminArgs, ChangeArgs};
+use crate::cli::ChangeArgs;
 use crate::outcome::{AnsweredRefusal, Outcome, UsageError};
-
-fn client(args: &AdminArgs) -> AdminClient {
-    AdminClient::new(args.admin.clone())
-}
 
 /// Submits a change and prints the result.
 async fn submit_and_print(
@@ -57,14 +55,14 @@ async fn submit(change: AdminChange, args: &ChangeArgs) -> anyhow::Result<AdminA
         dry_run: args.dry_run,
         operation_id: args.operation_id.map(OperationId),
     };
-    let response = client(&args.admin).change(&request, args.admin.deadline).await;
+    let response = args.admin.client()?.change(&request, args.admin.deadline).await;
     response.map_err(classify)
 }
 
 /// Wraps an admin client error in the error type that selects its exit code.
-fn classify(error: AdminError) -> anyhow::Error {
+pub(crate) fn classify(error: AdminError) -> anyhow::Error {
     match &error {
-        AdminError::BadUrl { .. } | AdminError::NoAddress => {
+        AdminError::BadUrl { .. } | AdminError::NoAddress | AdminError::NoAuthority { .. } => {
             anyhow::Error::new(UsageError(error.to_string()))
         }
         AdminError::Refused { answer, .. } => AnsweredRefusal(answer.clone()).into(),

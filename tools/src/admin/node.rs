@@ -8,7 +8,7 @@ use palisade_sidecar::admin::{AdminChange, NodeEntry};
 use palisade_sidecar::state::Duty;
 
 use super::status_page::kept;
-use super::{api_name, classify, client, not_found, show, submit_and_print};
+use super::{api_name, classify, not_found, show, submit_and_print};
 use crate::cli::{AdminArgs, NodeAdminCommand, NodeDutyArgs, NodeShowArgs};
 use crate::outcome::Outcome;
 
@@ -26,12 +26,12 @@ pub(crate) async fn run(command: &NodeAdminCommand, json: bool) -> anyhow::Resul
 }
 
 async fn list(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {
-    let nodes = client(args).nodes(args.deadline).await.map_err(classify)?;
+    let nodes = args.client()?.nodes(args.deadline).await.map_err(classify)?;
     show(&nodes, json, |nodes| table(nodes))
 }
 
 async fn show_one(args: &NodeShowArgs, json: bool) -> anyhow::Result<Outcome> {
-    let nodes = client(&args.admin).nodes(args.admin.deadline).await.map_err(classify)?;
+    let nodes = args.admin.client()?.nodes(args.admin.deadline).await.map_err(classify)?;
     let node = nodes.into_iter().find(|node| node.name == args.name);
     let node = node.ok_or_else(|| not_found("node", &args.name))?;
     show(&node, json, |node| table(std::slice::from_ref(node)))

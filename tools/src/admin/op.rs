@@ -3,7 +3,7 @@
 use palisade_sidecar::admin::OperationEntry;
 use palisade_sidecar::state::{KeptBecause, OperationId, Progress, Stage};
 
-use super::{classify, client, not_found, show};
+use super::{classify, not_found, show};
 use crate::cli::{OpCommand, OpShowArgs};
 use crate::outcome::Outcome;
 
@@ -14,7 +14,7 @@ pub(crate) async fn run(command: &OpCommand, json: bool) -> anyhow::Result<Outco
 }
 
 async fn show_one(args: &OpShowArgs, json: bool) -> anyhow::Result<Outcome> {
-    let response = client(&args.admin).operation(OperationId(args.id), args.admin.deadline).await;
+    let response = args.admin.client()?.operation(OperationId(args.id), args.admin.deadline).await;
     let operation = response.map_err(classify)?;
     let operation = operation.ok_or_else(|| not_found("operation", &args.id.to_string()))?;
     show(&operation, json, text_of)

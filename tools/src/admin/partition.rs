@@ -6,7 +6,7 @@ use palisade_sidecar::admin::{AdminChange, PartitionHealth};
 use palisade_sidecar::role::ReplicaState;
 use palisade_sidecar::state::{FIRST_EVIDENCE, HISTORY_MAX};
 
-use super::{api_name, classify, client, not_found, show, submit_and_print};
+use super::{api_name, classify, not_found, show, submit_and_print};
 use crate::cli::{PartitionCommand, PartitionListArgs, PartitionShowArgs};
 use crate::outcome::Outcome;
 
@@ -41,7 +41,7 @@ pub(crate) async fn run(command: &PartitionCommand, json: bool) -> anyhow::Resul
 }
 
 async fn list(args: &PartitionListArgs, json: bool) -> anyhow::Result<Outcome> {
-    let client = client(&args.admin);
+    let client = args.admin.client()?;
     let partitions =
         client.partition_health(args.stream.as_deref(), None, args.admin.deadline).await;
     show(&partitions.map_err(classify)?, json, |partitions| table(partitions))
@@ -51,7 +51,7 @@ async fn find(args: &PartitionShowArgs) -> anyhow::Result<PartitionHealth> {
     let missing = || not_found("partition", &args.partition);
     let (stream, index) = args.partition.rsplit_once('/').ok_or_else(missing)?;
     let index = index.parse().map_err(|_not_a_number: std::num::ParseIntError| missing())?;
-    let client = client(&args.admin);
+    let client = args.admin.client()?;
     let found = client.partition_health(Some(stream), Some(index), args.admin.deadline).await;
     found.map_err(classify)?.pop().ok_or_else(missing)
 }

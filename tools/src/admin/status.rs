@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep_until};
 use super::consumers_page::consumers_page;
 use super::status_page::page;
 use super::watch_page::{WatchPage, redraw};
-use super::{classify, client, show, terminal_size};
+use super::{classify, show, terminal_size};
 use crate::cli::StatusArgs;
 use crate::outcome::Outcome;
 
@@ -22,7 +22,7 @@ const SIZE_UNKNOWN: (u16, u16) = (80, 24);
 pub(crate) async fn run(args: &StatusArgs, json: bool) -> anyhow::Result<Outcome> {
     if !args.watch {
         let status =
-            client(&args.admin).cluster_status(args.admin.deadline).await.map_err(classify)?;
+            args.admin.client()?.cluster_status(args.admin.deadline).await.map_err(classify)?;
         let is_terminal = stdout().is_terminal();
         return show(&status, json, |status| whole_page(status, is_terminal));
     }
@@ -37,7 +37,7 @@ async fn watch(args: &StatusArgs, json: bool) -> anyhow::Result<Outcome> {
     if stdout().is_terminal() && !json {
         return watch_on_screen(args).await;
     }
-    let client = client(&args.admin);
+    let client = args.admin.client()?;
     loop {
         let next = Instant::now() + WATCH_EVERY;
         let text = match &client.cluster_status(args.admin.deadline).await {
@@ -58,7 +58,7 @@ async fn watch(args: &StatusArgs, json: bool) -> anyhow::Result<Outcome> {
 
 /// Redraws the status in place on a terminal.
 async fn watch_on_screen(args: &StatusArgs) -> anyhow::Result<Outcome> {
-    let client = client(&args.admin);
+    let client = args.admin.client()?;
     let opened = Instant::now();
     let mut page = WatchPage::default();
     let _screen = Screen::open()?;

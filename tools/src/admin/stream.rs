@@ -13,7 +13,7 @@ use serde::de::IntoDeserializer;
 use serde::de::value::{Error as ValueError, StrDeserializer};
 use serde::{Deserialize, Serialize};
 
-use super::{api_name, classify, client, not_found, print_answer, show, submit_and_print};
+use super::{api_name, classify, not_found, print_answer, show, submit_and_print};
 use crate::cli::{
     AdminArgs, StreamCommand, StreamCreateArgs, StreamDeleteArgs, StreamGrowArgs, StreamSetArgs,
     StreamShowArgs,
@@ -75,13 +75,15 @@ async fn create_queue(
     let (change, admin) = (&args.change, &args.change.admin);
     let operation_id = change.operation_id.map(OperationId);
     let stream = CreateStreamRequest { dry_run: change.dry_run, operation_id, ..stream };
-    let answer =
-        client(admin).create_queue(&CreateQueueRequest::new(stream, config), admin.deadline).await;
+    let answer = admin
+        .client()?
+        .create_queue(&CreateQueueRequest::new(stream, config), admin.deadline)
+        .await;
     print_answer(&answer.map_err(classify)?, json)
 }
 
 async fn list(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {
-    let streams = client(args).streams(args.deadline).await.map_err(classify)?;
+    let streams = args.client()?.streams(args.deadline).await.map_err(classify)?;
     show(&streams, json, |streams| {
         let mut table = Table::new();
         table.load_preset(UTF8_FULL_CONDENSED);
@@ -118,7 +120,7 @@ struct StreamDetails {
 }
 
 async fn show_one(args: &StreamShowArgs, json: bool) -> anyhow::Result<Outcome> {
-    let client = client(&args.admin);
+    let client = args.admin.client()?;
     let deadline = args.admin.deadline / 2;
     let stream = client.stream(&args.name, deadline).await.map_err(classify)?;
     let stream = stream.ok_or_else(|| not_found("stream", &args.name))?;
@@ -179,7 +181,7 @@ async fn grow(args: &StreamGrowArgs, json: bool) -> anyhow::Result<Outcome> {
     // The previous count is only used in the warning. If it cannot be read, the change itself
     // reports the error.
     let admin = &args.change.admin;
-    let before = client(admin).stream(&args.name, admin.deadline / 4).await.ok().flatten();
+    let before = admin.client()?.stream(&args.name, admin.deadline / 4).await.ok().flatten();
     let before = before.map(|stream| stream.partitions);
     let change = AdminChange::GrowStream {
         name: args.name.clone(),

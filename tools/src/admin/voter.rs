@@ -9,7 +9,7 @@ use palisade_sidecar::admin::{AdminAnswer, AdminChange, AdminClient};
 use palisade_sidecar::role::{VoterChange, VoterStatus};
 use tokio::time::{Instant, sleep};
 
-use super::{classify, client, not_found, print_answer, show, submit, submit_and_print};
+use super::{classify, not_found, print_answer, show, submit, submit_and_print};
 use crate::cli::{AdminArgs, ChangeArgs, VoterChangeArgs, VoterCommand, VoterReplaceArgs};
 use crate::outcome::{Outcome, Refusal};
 
@@ -50,7 +50,7 @@ async fn change_voters(
 }
 
 async fn list(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {
-    let voters = client(args).voters(args.deadline).await.map_err(classify)?;
+    let voters = args.client()?.voters(args.deadline).await.map_err(classify)?;
     show(&voters, json, |voters| {
         let mut table = Table::new();
         table.load_preset(UTF8_FULL_CONDENSED);
@@ -104,7 +104,7 @@ async fn add(
 
 /// Waits until a learner has caught up. Prints a note and returns `false` if `until` passes first.
 async fn wait_for_promotion(until: Instant, name: &str, args: &AdminArgs) -> anyhow::Result<bool> {
-    let client = client(args);
+    let client = args.client()?;
     while Instant::now() < until {
         if find(&client, name, args).await?.is_some_and(|voter| !voter.learner) {
             return Ok(true);
@@ -126,7 +126,8 @@ async fn set_address(
     json: bool,
 ) -> anyhow::Result<Outcome> {
     let change_args = args.change();
-    let (client, until) = (client(&change_args.admin), Instant::now() + change_args.admin.deadline);
+    let (client, until) =
+        (change_args.admin.client()?, Instant::now() + change_args.admin.deadline);
     // With an unknown name, the same request would add a voter.
     find(&client, name, &change_args.admin).await?.ok_or_else(|| not_found("voter", name))?;
     let change = VoterChange::Add { name: name.to_owned(), address: address.to_owned() };
@@ -195,7 +196,7 @@ async fn plan_replacement(
 ) -> anyhow::Result<(Vec<VoterChange>, AdminAnswer)> {
     let add = VoterChange::Add { name: args.new.clone(), address: args.address.clone() };
     let remove = VoterChange::Remove { name: args.old.clone(), force: false };
-    let old = find(&client(&dry_run.admin), &args.old, &dry_run.admin).await?;
+    let old = find(&dry_run.admin.client()?, &args.old, &dry_run.admin).await?;
     let until = Instant::now() + STARTS_WITHIN.min(dry_run.admin.deadline);
     let mut added = submit(AdminChange::Voters(add.clone()), dry_run).await?;
     while is_refused_as(&added, "voter_unreachable") && Instant::now() < until {

@@ -7,7 +7,7 @@ use palisade_sidecar::admin::{AdminAnswer, CanStop, Outlook};
 use palisade_sidecar::role::Finding;
 use tokio::time::{Instant, sleep};
 
-use super::{api_name, classify, client, print_answer, show};
+use super::{api_name, classify, print_answer, show};
 use crate::cli::{AdminArgs, CanStopArgs, DrillCommand, ExplainArgs};
 use crate::outcome::Outcome;
 
@@ -15,7 +15,7 @@ use crate::outcome::Outcome;
 const REPORTS_WITHIN: Duration = Duration::from_secs(3);
 
 pub(crate) async fn can_stop(args: &CanStopArgs, json: bool) -> anyhow::Result<Outcome> {
-    let (client, deadline) = (client(&args.admin), args.admin.deadline);
+    let (client, deadline) = (args.admin.client()?, args.admin.deadline);
     let (started, wait_max) = (Instant::now(), REPORTS_WITHIN.min(deadline / 2));
     loop {
         let response =
@@ -36,7 +36,7 @@ pub(crate) async fn can_stop(args: &CanStopArgs, json: bool) -> anyhow::Result<O
 }
 
 pub(crate) async fn explain(args: &ExplainArgs, json: bool) -> anyhow::Result<Outcome> {
-    let response = client(&args.admin).explain(&args.if_lost, args.admin.deadline).await;
+    let response = args.admin.client()?.explain(&args.if_lost, args.admin.deadline).await;
     show(&response.map_err(classify)?, json, text_of)
 }
 
@@ -67,7 +67,7 @@ fn text_of(outlook: &Outlook) -> String {
 
 /// Prints the findings. The exit code is 1 if there are any.
 pub(crate) async fn doctor(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {
-    let findings = client(args).doctor(args.deadline).await.map_err(classify)?;
+    let findings = args.client()?.doctor(args.deadline).await.map_err(classify)?;
     show(&findings, json, |findings| {
         let line = |f: &Finding| format!("{}: {}\n  {}\n", f.code, f.what, f.advice);
         match findings.is_empty() {
@@ -80,7 +80,7 @@ pub(crate) async fn doctor(args: &AdminArgs, json: bool) -> anyhow::Result<Outco
 
 pub(crate) async fn drill(command: &DrillCommand, json: bool) -> anyhow::Result<Outcome> {
     let DrillCommand::LoseMajority { lasts, admin } = command;
-    let answer = client(admin).drill(*lasts, admin.deadline).await.map_err(classify)?;
+    let answer = admin.client()?.drill(*lasts, admin.deadline).await.map_err(classify)?;
     show(&answer, json, |answer| {
         let mut text = match lasts.is_zero() {
             true => "the drill has ended\n".to_owned(),

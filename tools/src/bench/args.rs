@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand, ValueEnum};
 use palisade_engine::Durability;
 
+use crate::cli::CredentialArgs;
 use crate::cli::Io;
 use crate::input::{parse_bytes, parse_count, parse_seconds};
 
@@ -94,6 +95,8 @@ pub(crate) struct ClusterArgs {
     /// starts a cluster in its own process, to which --shards, --arena and --io apply.
     #[arg(long, value_delimiter = ',', value_name = "URL")]
     pub(crate) admin: Vec<String>,
+    #[command(flatten)]
+    pub(crate) credentials: CredentialArgs,
     /// The number of replicas of each partition. A local cluster gets this many nodes.
     #[arg(long, value_name = "N", default_value_t = 1,
         value_parser = clap::value_parser!(u8).range(1..=16))]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use palisade_engine::Compression;
 
-use super::{parse_address, parse_duration};
+use super::{CredentialArgs, parse_address, parse_duration};
 use crate::client::Start;
 
 /// The flags that tell a client how to reach the cluster.
@@ -28,6 +28,8 @@ pub(crate) struct ClientArgs {
     /// How long to keep retrying one batch or one read.
     #[arg(long, default_value = "10s", value_parser = parse_duration, value_name = "TIME")]
     pub(crate) deadline: Duration,
+    #[command(flatten)]
+    pub(crate) credentials: CredentialArgs,
 }
 
 #[derive(Debug, Args)]

@@ -1,6 +1,7 @@
 //! The definition of the command line. The doc comments in this module are the `--help` texts, and
 //! the field names are flags that scripts rely on.
 
+mod cert;
 mod client;
 mod config;
 mod group;
@@ -14,15 +15,18 @@ mod recover;
 mod status;
 mod stream;
 mod torture;
+mod user;
 mod voter;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use palisade_sidecar::admin::AdminClient;
 
 use crate::input::{expand_path_arguments, parse_duration};
 
+pub(crate) use cert::{CertCommand, CertIssueArgs};
 pub(crate) use client::{ClientArgs, ConsumeArgs, ProduceArgs, ProducerName};
 pub(crate) use config::{ConfigCommand, ConfigGetArgs, ConfigSetArgs};
 pub(crate) use group::{GroupArgs, GroupCommand, GroupListArgs, GroupResetArgs};
@@ -32,6 +36,7 @@ pub(crate) use log::{
 pub(crate) use node::{NodeAdminCommand, NodeCommand, NodeDutyArgs, NodeShowArgs};
 pub(crate) use op::{OpCommand, OpShowArgs};
 pub(crate) use palisade_process::args::{Io, SidecarCommand, parse_address};
+pub(crate) use palisade_process::security::CredentialArgs;
 pub(crate) use partition::{PartitionCommand, PartitionListArgs, PartitionShowArgs};
 pub(crate) use queue::{QueueArgs, QueueCommand, QueueReceiveArgs, QueueSettleArgs, QueueWorkArgs};
 pub(crate) use rebalance::RebalanceArgs;
@@ -42,6 +47,7 @@ pub(crate) use stream::{
     StreamShowArgs,
 };
 pub(crate) use torture::TortureArgs;
+pub(crate) use user::{RightsArgs, UserCommand};
 pub(crate) use voter::{
     CanStopArgs, DrillCommand, ExplainArgs, VoterChangeArgs, VoterCommand, VoterReplaceArgs,
 };
@@ -106,6 +112,12 @@ pub(crate) enum Command {
     /// List, add, remove and replace voters.
     #[command(subcommand)]
     Voter(VoterCommand),
+    /// Create a certificate authority, and certificates for voters, nodes and users.
+    #[command(subcommand)]
+    Cert(CertCommand),
+    /// Create, list and delete users, and change their rights and tokens.
+    #[command(subcommand)]
+    User(UserCommand),
     /// Check whether a voter or node can be stopped without causing an outage.
     CanStop(CanStopArgs),
     /// Show what would keep working and what would stop if some voters or nodes were lost.
@@ -177,6 +189,14 @@ pub(crate) struct AdminArgs {
     /// How long to wait for a response.
     #[arg(long, default_value = "2s", value_parser = parse_duration, value_name = "TIME")]
     pub(crate) deadline: Duration,
+    #[command(flatten)]
+    pub(crate) credentials: CredentialArgs,
+}
+
+impl AdminArgs {
+    pub(crate) fn client(&self) -> anyhow::Result<AdminClient> {
+        Ok(AdminClient::with_credentials(self.admin.clone(), self.credentials.load()?))
+    }
 }
 
 /// The flags that every metadata change accepts.

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 
 use super::AdminArgs;
+use super::CredentialArgs;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RecoverCommand {
@@ -29,6 +30,8 @@ pub(crate) enum RecoverCommand {
         /// The plan ID that `recover plan` printed. Passing it accepts the losses in that plan.
         #[arg(long, value_name = "ID")]
         plan: String,
+        #[command(flatten)]
+        credentials: CredentialArgs,
     },
 }
 

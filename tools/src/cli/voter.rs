@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
+use super::CredentialArgs;
 use super::{AdminArgs, ChangeArgs, parse_duration};
 
 #[derive(Debug, Subcommand)]
@@ -54,6 +55,8 @@ pub(crate) struct VoterAdminArgs {
     /// How long to wait for a response.
     #[arg(long, default_value = "30s", value_parser = parse_duration, value_name = "TIME")]
     deadline: Duration,
+    #[command(flatten)]
+    credentials: CredentialArgs,
 }
 
 impl VoterChangeArgs {
@@ -65,7 +68,11 @@ impl VoterChangeArgs {
 
 impl VoterAdminArgs {
     pub(crate) fn admin(&self) -> AdminArgs {
-        AdminArgs { admin: self.admin.clone(), deadline: self.deadline }
+        AdminArgs {
+            admin: self.admin.clone(),
+            deadline: self.deadline,
+            credentials: self.credentials.clone(),
+        }
     }
 }
 

@@ -148,7 +148,8 @@ async fn streams(chosen: Option<&str>, args: &ClientArgs) -> anyhow::Result<Vec<
     if args.admin.is_empty() {
         bail!(UsageError("pass --stream, or --admin to search all streams".to_owned()));
     }
-    let all = AdminClient::new(args.admin.clone()).streams(args.deadline).await;
+    let admin = AdminClient::with_credentials(args.admin.clone(), args.credentials.load()?);
+    let all = admin.streams(args.deadline).await;
     let all = all.context("listing the streams; without a voter, pass --stream")?;
     let names: std::collections::BTreeSet<_> =
         all.iter().map(|stream| stream.name.as_str()).collect();

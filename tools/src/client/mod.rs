@@ -40,14 +40,15 @@ const GROWTH_PAUSE: Duration = Duration::from_secs(2);
 
 /// Creates a client, and waits until a node has responded to a lookup of `stream`.
 async fn connect(args: &ClientArgs, stream: &str) -> anyhow::Result<DataClient> {
-    let admin = AdminClient::new(args.admin.clone());
+    let credentials = args.credentials.load()?;
+    let admin = AdminClient::with_credentials(args.admin.clone(), credentials.clone());
     let nodes = match args.nodes.is_empty() {
         true => listed_nodes(&admin, args.deadline).await?,
         false => args.nodes.clone(),
     };
     let asked = format!("asking {} about {stream}", nodes.join(", "));
     let config = DataClientConfig { deadline: args.deadline, ..DataClientConfig::new(nodes) };
-    let client = DataClient::new(config);
+    let client = DataClient::with_credentials(config, credentials);
     if args.nodes.is_empty() {
         client.find_nodes_through(admin.clone());
     }
@@ -79,6 +80,7 @@ async fn listed_nodes(admin: &AdminClient, deadline: Duration) -> anyhow::Result
                 let wanted = nodes.into_iter().filter(|node| are_all_gone || !node.gone);
                 return Ok(wanted.map(|node| node.data_address).collect());
             }
+            Err(error) if error.is_denied() => return Err(crate::admin::classify(error)),
             Ok(_) | Err(AdminError::Unreachable { .. } | AdminError::Refused { .. })
                 if may_wait =>
             {
@@ -212,6 +214,10 @@ fn classify(error: ClientError) -> anyhow::Error {
         ClientError::Data(DataError::PositionBeyondEnd { .. }) => typed("position_beyond_end"),
         ClientError::Data(DataError::GroupsNotCreated { code, .. }) => typed(code),
         ClientError::Data(DataError::Invalid { .. }) => typed("invalid"),
+        ClientError::Data(DataError::Denied { .. }) => typed("denied"),
+        ClientError::Refused { refusal: HelloRefusal::Unauthenticated { .. }, .. } => {
+            typed("unauthenticated")
+        }
         ClientError::Wire(_)
         | ClientError::Data(DataError::Stopped { .. } | DataError::Corrupt { .. }) => {
             anyhow::Error::new(error)

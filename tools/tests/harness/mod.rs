@@ -176,6 +176,11 @@ impl Cluster {
         self.processes[name].directory.clone()
     }
 
+    /// Returns everything that a process has printed.
+    pub fn output(&self, name: &str) -> String {
+        std::fs::read_to_string(self.processes[name].output_path()).unwrap()
+    }
+
     /// Returns the `--listen` address of a process.
     pub fn address(&self, name: &str) -> String {
         self.processes[name].listen.to_string()

@@ -118,7 +118,7 @@ impl Process {
     }
 
     /// The output file is next to the data directory, not inside it.
-    fn output_path(&self) -> PathBuf {
+    pub fn output_path(&self) -> PathBuf {
         self.directory.with_extension("said")
     }
 }

@@ -12,6 +12,7 @@ use palisade_engine::id::{PartitionIndex, StreamId};
 use palisade_engine::{Engine, Epoch, Partition, PartitionId};
 use palisade_sidecar::admin::AdminClient;
 use palisade_sidecar::client::{DataClient, DataClientConfig};
+use palisade_sidecar::security::{Access, Credentials};
 use palisade_sidecar::{NodeAgent, NodeRoute, Routes, RoutingTable, StreamRoute};
 use tokio::time::{sleep, timeout};
 
@@ -38,6 +39,7 @@ pub(crate) struct Cluster {
     pub(crate) cluster_id: Option<String>,
     /// A client of this node's admin API, which forwards changes to the metadata leader.
     pub(crate) admin: AdminClient,
+    pub(crate) access: Access,
     data_address: SocketAddr,
     address: OnceLock<String>,
     routes: Routes,
@@ -56,17 +58,23 @@ impl Cluster {
                 None => sleep(Duration::from_millis(5)).await,
             }
         };
+        let access = node.access();
+        let credentials = access.security().credentials();
         Some(Cluster {
             config,
             node: node.clone(),
             engine,
             id,
             cluster_id: node.status().cluster,
-            admin: AdminClient::new(vec![format!("http://{}", node.admin_address())]),
+            admin: AdminClient::with_credentials(
+                vec![node.admin_address().to_string()],
+                credentials.clone(),
+            ),
+            access,
             data_address,
             address: OnceLock::new(),
             routes,
-            successors: Successors::new(data_client(data_address)),
+            successors: Successors::new(data_client(data_address, credentials)),
         })
     }
 
@@ -86,7 +94,7 @@ impl Cluster {
     }
 
     pub(crate) fn new_data_client(&self) -> DataClient {
-        data_client(self.data_address)
+        data_client(self.data_address, self.access.security().credentials())
     }
 
     /// Returns the time of a monotonic clock.
@@ -156,9 +164,10 @@ impl Cluster {
     }
 }
 
-fn data_client(own: SocketAddr) -> DataClient {
+fn data_client(own: SocketAddr, credentials: Credentials) -> DataClient {
     let config = DataClientConfig::new(vec![own.to_string()]);
-    DataClient::new(DataClientConfig { name: "kafka".into(), deadline: CLIENT_DEADLINE, ..config })
+    let config = DataClientConfig { name: "kafka".into(), deadline: CLIENT_DEADLINE, ..config };
+    DataClient::with_credentials(config, credentials)
 }
 
 /// Returns whether Kafka's clients see a stream. They see neither queues nor the state of groups.

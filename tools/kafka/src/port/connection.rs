@@ -12,12 +12,14 @@ use futures_util::future::LocalBoxFuture;
 use palisade_engine::ShardIndex;
 use palisade_engine::io::ByteStream;
 use palisade_engine::io::transport::{Connection, TransportError};
+use palisade_sidecar::security::Caller;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit, mpsc};
 
 use super::produce::Writers;
 use super::shard::{FetchedBytes, Shard};
-use super::{Arrival, fetch};
+use super::{Arrival, fetch, handshake};
 use crate::protocol::{Api, DecodeError, Decoder, RequestHeader};
+use crate::security::login::LoginError;
 
 /// The largest request.
 const REQUEST_BYTES_MAX: usize = 32 << 20;
@@ -42,13 +44,15 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 const MOVE_AFTER_REQUESTS: u32 = 8;
 
 #[derive(Debug, thiserror::Error)]
-enum Closed {
+pub(super) enum Closed {
     #[error("the connection has ended")]
     Ended,
     #[error(transparent)]
     Transport(#[from] TransportError),
     #[error(transparent)]
     Decode(#[from] DecodeError),
+    #[error(transparent)]
+    Login(#[from] LoginError),
     #[error("a request has {0} bytes; at most {REQUEST_BYTES_MAX} are allowed")]
     TooLarge(usize),
     #[error("version {version} of API {key} is not served")]
@@ -71,6 +75,7 @@ type Pending<'a> = LocalBoxFuture<'a, Result<Response<'a>, Closed>>;
 
 /// The state of a connection, which moves with it from shard to shard.
 pub(super) struct Session {
+    caller: Caller,
     writers: Writers,
     unread: Bytes,
     /// The shard that the last requests were for, and their number.
@@ -79,9 +84,21 @@ pub(super) struct Session {
 }
 
 impl Session {
-    pub(super) fn new(slot: OwnedSemaphorePermit) -> Session {
-        let (writers, unread) = (Writers::default(), Bytes::new());
-        Session { writers, unread, streak: (ShardIndex(0), 0), _slot: slot }
+    /// Authenticates the client of a new connection, and serves it.
+    pub(super) async fn accept(
+        shard: Rc<Shard>,
+        connection: impl Connection,
+        slot: OwnedSemaphorePermit,
+    ) {
+        let login = shard.until_stop(handshake::authenticate(&shard, connection.clone())).await;
+        match login.unwrap_or(Err(Closed::Ended)) {
+            Ok((connection, caller, unread)) => {
+                let (writers, streak) = (Writers::default(), (ShardIndex(0), 0));
+                let session = Box::new(Session { caller, writers, unread, streak, _slot: slot });
+                session.serve(shard, connection).await;
+            }
+            Err(closed) => close(&connection, closed),
+        }
     }
 
     pub(super) async fn serve(mut self: Box<Self>, shard: Rc<Shard>, connection: impl Connection) {
@@ -97,11 +114,7 @@ impl Session {
                 );
             }
         };
-        match closed {
-            Closed::Ended => {}
-            reason => tracing::info!(peer = %connection.peer(), %reason, "closed a connection"),
-        }
-        connection.close();
+        close(&connection, closed);
     }
 
     /// Serves requests until the connection should move, and all of them are answered.
@@ -163,7 +176,7 @@ impl Session {
         let (key, version) = (header.api_key, header.api_version);
         Ok(match header.api() {
             Some(Api::Produce) => {
-                let produce = self.writers.start(shard, body.read()?, version).await;
+                let produce = self.writers.start(shard, &self.caller, body.read()?, version).await;
                 self.note_shard(produce.only_shard());
                 Box::pin(async move {
                     match produce.finish(shard).await.ok_or(Closed::ProduceFailed)? {
@@ -173,7 +186,7 @@ impl Session {
                 })
             }
             Some(Api::Fetch) => {
-                let fetch = fetch::Fetch::new(shard, body.read()?, version);
+                let fetch = fetch::Fetch::new(shard, &self.caller, body.read()?, version);
                 self.note_shard(fetch.only_shard());
                 Box::pin(async move {
                     let (response, fetched) = fetch.run().await;
@@ -183,8 +196,12 @@ impl Session {
             _ if key == Api::ApiVersions as i16 => {
                 Box::pin(async move { respond(header.respond_with_versions(), None) })
             }
+            Some(Api::SaslHandshake | Api::SaslAuthenticate) => {
+                return Err(LoginError::OutOfOrder.into());
+            }
             Some(api) => {
-                let (control, peer) = (shard.port.control.clone(), connection.peer().ip());
+                let control = shard.port.control.clone();
+                let peer = (connection.peer().ip(), self.caller.permissions());
                 Box::pin(async move {
                     respond(
                         control.answer(api, header, body, peer).await.ok_or(Closed::Ended)??,
@@ -203,6 +220,14 @@ impl Session {
             (None, (last, _)) => (last, 0),
         };
     }
+}
+
+fn close(connection: &impl Connection, closed: Closed) {
+    match closed {
+        Closed::Ended => {}
+        reason => tracing::info!(peer = %connection.peer(), %reason, "closed a connection"),
+    }
+    connection.close();
 }
 
 /// Returns the shard of some partitions, if they all have the same.

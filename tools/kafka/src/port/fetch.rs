@@ -9,6 +9,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use palisade_engine::error::ReadError;
 use palisade_engine::{Epoch, Freshness, Offset, Partition, Read, ShardIndex, StoredBatch};
 use palisade_kafka_records::{Batch, Compression, REWRITTEN_BYTES};
+use palisade_sidecar::security::{Action, Caller};
 
 use super::connection::only_shard;
 use super::shard::{FetchedBytes, Shard};
@@ -61,13 +62,20 @@ fn size(bytes: i32) -> usize {
 }
 
 impl<'a> Fetch<'a> {
-    pub(super) fn new(shard: &'a Shard, request: FetchRequest, version: i16) -> Fetch<'a> {
+    pub(super) fn new(
+        shard: &'a Shard,
+        caller: &Caller,
+        request: FetchRequest,
+        version: i16,
+    ) -> Fetch<'a> {
         let (cluster, mut topics, mut cursors) = (&shard.port.cluster, Vec::new(), Vec::new());
         let table = cluster.table();
         for asked in request.topics {
             let stream = topic(&table, &asked.topic);
-            let cursor =
-                |it: &FetchPartition| Cursor::new(it, cluster.served(stream, it.partition));
+            let allowed = caller.check(Action::Consume(&asked.topic));
+            let allowed = allowed.or(Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED));
+            let served = |partition| allowed.and_then(|()| cluster.served(stream, partition));
+            let cursor = |it: &FetchPartition| Cursor::new(it, served(it.partition));
             cursors.extend(asked.partitions.iter().map(cursor));
             topics.push((asked.topic, asked.partitions.len()));
         }

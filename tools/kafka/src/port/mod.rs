@@ -3,6 +3,7 @@
 
 mod connection;
 mod fetch;
+mod handshake;
 mod produce;
 mod shard;
 
@@ -14,6 +15,7 @@ use std::time::Duration;
 
 use palisade_engine::ShardIndex;
 use palisade_engine::io::disk::Disk;
+use palisade_engine::io::tls::SecureConnection;
 use palisade_engine::io::transport::{
     Connection, DetachedConnection, Listener, SharedListener, Transport, TransportError,
 };
@@ -87,9 +89,10 @@ impl ShardMain for PortMain {
                 Arrival::Listener(shared) => transport
                     .attach_listener(shared)
                     .map(|listener| shard.spawn(accept(shard.clone(), listener))),
-                Arrival::Connection(detached, session) => transport
-                    .attach(detached)
-                    .map(|connection| shard.spawn(session.serve(shard.clone(), connection))),
+                Arrival::Connection(detached, session) => {
+                    SecureConnection::attach(&transport, detached)
+                        .map(|connection| shard.spawn(session.serve(shard.clone(), connection)))
+                }
             };
             if let Err(error) = attached {
                 tracing::warn!(%error, "cannot move a socket of the Kafka port to another shard");
@@ -113,7 +116,7 @@ async fn accept(shard: Rc<Shard>, listener: impl Listener) {
     while let Some(accepted) = shard.until_stop(listener.accept()).await {
         let problem = match (accepted, shard.port.slots.clone().try_acquire_owned()) {
             (Ok(connection), Ok(slot)) => {
-                shard.spawn(Box::new(Session::new(slot)).serve(shard.clone(), connection));
+                shard.spawn(Session::accept(shard.clone(), connection, slot));
                 has_warned = false;
                 continue;
             }

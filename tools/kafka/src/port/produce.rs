@@ -12,6 +12,7 @@ use palisade_engine::{
 };
 use palisade_kafka_records::{Batch, BatchError, Compression, set_append_time};
 use palisade_sidecar::StreamRoute;
+use palisade_sidecar::security::{Action, Caller};
 
 use super::connection::only_shard;
 use super::shard::Shard;
@@ -75,6 +76,7 @@ impl Writers {
     pub(super) async fn start(
         &mut self,
         shard: &Shard,
+        caller: &Caller,
         request: ProduceRequest,
         version: i16,
     ) -> Produce {
@@ -84,8 +86,12 @@ impl Writers {
         let table = cluster.table();
         for data in request.topic_data {
             let (stream, mut appends) = (topic(&table, &data.name), Vec::new());
+            let allowed = caller.check(Action::Produce(&data.name));
             for PartitionProduceData { index, mut records } in data.partition_data {
                 let submitting = async {
+                    allowed
+                        .as_ref()
+                        .map_err(|error| ErrorCode::TOPIC_AUTHORIZATION_FAILED.because(error))?;
                     let checked =
                         check(shard, stream, records.0.pop().unwrap_or_default(), terms).await?;
                     let writer = self.writer(data.name.clone(), index, cluster.now());

@@ -29,7 +29,7 @@ pub enum DecodeError {
 }
 
 /// Reads the values of one message.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Decoder {
     rest: Bytes,
     pub version: i16,

@@ -8,6 +8,7 @@ mod codec;
 mod data;
 mod error;
 mod groups;
+mod sasl;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -20,6 +21,7 @@ pub use codec::{DecodeError, Decoder, ELEMENTS_MAX, Encoder, Records, Wire};
 pub use data::*;
 pub use error::{ErrorCode, Failure};
 pub use groups::*;
+pub use sasl::*;
 
 /// The body of a request.
 pub trait Request: Wire {
@@ -68,6 +70,7 @@ apis! {
     SyncGroup = 14, 0..=3, SyncGroupRequest => SyncGroupResponse;
     DescribeGroups = 15, 0..=4, DescribeGroupsRequest => DescribeGroupsResponse;
     ListGroups = 16, 0..=4, ListGroupsRequest => ListGroupsResponse;
+    SaslHandshake = 17, 0..=1, SaslHandshakeRequest => SaslHandshakeResponse;
     ApiVersions = 18, 0..=3, ApiVersionsRequest => ApiVersionsResponse;
     CreateTopics = 19, 0..=4, CreateTopicsRequest => CreateTopicsResponse;
     DeleteTopics = 20, 0..=3, DeleteTopicsRequest => DeleteTopicsResponse;
@@ -76,6 +79,7 @@ apis! {
     OffsetForLeaderEpoch = 23, 2..=3, OffsetForLeaderEpochRequest => OffsetForLeaderEpochResponse;
     DescribeConfigs = 32, 0..=3, DescribeConfigsRequest => DescribeConfigsResponse;
     AlterConfigs = 33, 0..=1, AlterConfigsRequest => AlterConfigsResponse;
+    SaslAuthenticate = 36, 0..=1, SaslAuthenticateRequest => SaslAuthenticateResponse;
     CreatePartitions = 37, 0..=1, CreatePartitionsRequest => CreatePartitionsResponse;
     DeleteGroups = 42, 0..=1, DeleteGroupsRequest => DeleteGroupsResponse;
     IncrementalAlterConfigs = 44, 0..=0, IncrementalAlterConfigsRequest => AlterConfigsResponse;

@@ -171,7 +171,7 @@ fn every_version_matches_the_oracle_and_survives_mutations() {
         CreateTopicsRequest, DeleteTopicsRequest, DeleteRecordsRequest, InitProducerIdRequest,
         OffsetForLeaderEpochRequest, DescribeConfigsRequest, AlterConfigsRequest,
         CreatePartitionsRequest, DeleteGroupsRequest, IncrementalAlterConfigsRequest,
-        OffsetDeleteRequest
+        OffsetDeleteRequest, SaslHandshakeRequest, SaslAuthenticateRequest
     }
 
     assert_eq!(checked.len(), Api::ALL.len());

@@ -14,7 +14,7 @@ use palisade_sidecar::admin::{AdminClient, AdminError, PartitionEntry};
 use palisade_sidecar::state::Duty;
 use serde::Serialize;
 
-use super::{classify, client, show};
+use super::{classify, show};
 use crate::cli::RebalanceArgs;
 use crate::outcome::{AnsweredRefusal, Outcome};
 use crate::output::counted;
@@ -52,7 +52,7 @@ enum State {
 }
 
 pub(crate) async fn run(args: &RebalanceArgs, json: bool) -> anyhow::Result<Outcome> {
-    let (admin, deadline) = (client(&args.admin), args.admin.deadline);
+    let (admin, deadline) = (args.admin.client()?, args.admin.deadline);
     let Plan { moves, nodes, skipped } = make_plan(&admin, deadline).await.map_err(classify)?;
     let planned = |change| MoveReport { change, state: State::Planned, error: None };
     let moves = moves.into_iter().map(planned).collect();

@@ -6,6 +6,7 @@ use anyhow::{Context, bail};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use palisade_sidecar::admin::{AdminAnswer, AdminClient, CreateStreamRequest};
 use palisade_sidecar::client::{AppendOptions, DataClient, DataClientConfig, RecordBatch};
+use palisade_sidecar::security::Credentials;
 use palisade_sidecar::{NodeAgent, NodeConfig, Timings, Voter, VoterConfig};
 use tokio::runtime::Runtime;
 
@@ -24,6 +25,7 @@ pub(super) struct Cluster {
     pub(super) partitions: u32,
     addresses: Vec<String>,
     admin: AdminClient,
+    credentials: Credentials,
     local: Option<(Voter, Vec<NodeAgent>)>,
     is_remote: bool,
     runtime: Runtime,
@@ -47,7 +49,10 @@ impl Cluster {
             .transpose()?;
         let urls =
             local.as_ref().map(|(voter, _)| vec![format!("http://{}", voter.admin_address())]);
-        let admin = AdminClient::new(urls.unwrap_or_else(|| args.admin.clone()));
+        let credentials =
+            if local.is_some() { Credentials::default() } else { args.credentials.load()? };
+        let urls = urls.unwrap_or_else(|| args.admin.clone());
+        let admin = AdminClient::with_credentials(urls, credentials.clone());
         let nodes = runtime
             .block_on(admin.nodes(Duration::from_secs(5)))
             .context("asking for the nodes")?;
@@ -72,6 +77,7 @@ impl Cluster {
             partitions: request.partitions,
             addresses,
             admin,
+            credentials,
             local,
             is_remote: !args.admin.is_empty(),
             runtime,
@@ -81,7 +87,8 @@ impl Cluster {
     /// Returns a client with its own connections, which allows `depth` requests in flight.
     pub(super) fn client(&self, depth: usize) -> DataClient {
         let config = DataClientConfig::new(self.addresses.clone());
-        DataClient::new(DataClientConfig { in_flight_max: depth, deadline: TIMEOUT, ..config })
+        let config = DataClientConfig { in_flight_max: depth, deadline: TIMEOUT, ..config };
+        DataClient::with_credentials(config, self.credentials.clone())
     }
 
     /// Appends `batch` to each partition `count` times.

@@ -1,0 +1,214 @@
+//! TLS, SASL and rights on the Kafka port. `.ci/security-smoke` runs SCRAM with a real client.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::time::Duration;
+
+use palisade_kafka::protocol::{self as p, ErrorCode, Request, encode_request};
+use palisade_process::certificates::Holder;
+use palisade_sidecar::admin::{AdminAnswer, AdminClient, UserRequest};
+use palisade_sidecar::security::{Token, User, UserChange};
+use rustls::{ClientConnection, StreamOwned};
+use serde_json::json;
+
+use crate::broker::Broker;
+use crate::client::{Client, base_offsets, batch, creatable, fetch, produce};
+use crate::pki::Pki;
+
+type TlsClient = Client<StreamOwned<ClientConnection, TcpStream>>;
+
+const TOPIC: ErrorCode = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
+const GROUP: ErrorCode = ErrorCode::GROUP_AUTHORIZATION_FAILED;
+
+macro_rules! with {
+    ($message:ident { $($field:ident: $value:expr),* }) => {{
+        let mut message = p::$message::default();
+        $(message.$field = $value.into();)*
+        message
+    }};
+}
+
+/// A broker of two shards, with one record in each of the topics `mine` and `other`.
+struct Secured {
+    broker: Broker,
+    pki: Pki,
+}
+
+impl Secured {
+    fn start() -> Secured {
+        let pki = Pki::new();
+        pki.issue(Holder::Member("local", &[]));
+        let flags = pki.flags("local");
+        let flags: Vec<_> = flags.iter().map(String::as_str).chain(["--shards", "2"]).collect();
+        let secured = Secured { broker: Broker::start(&flags), pki };
+        let mut member = secured.connect(Some("local"));
+        for topic in ["mine", "other"] {
+            member.create(topic, 8, &[]);
+            assert_eq!(member.produce(topic, 0, batch(None, &[1], 1)).error_code, ErrorCode::NONE);
+        }
+        secured
+    }
+
+    fn connect(&self, certificate: Option<&str>) -> TlsClient {
+        Client::over(self.pki.connect(&self.broker.address, certificate))
+    }
+
+    fn change(&self, change: UserChange) {
+        let (urls, member) = (vec![self.broker.admin.clone()], self.pki.credentials(Some("local")));
+        let (admin, request) =
+            (AdminClient::with_credentials(urls, member), UserRequest::new(change));
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let answer = runtime.block_on(admin.change_user(&request, Duration::from_mins(1)));
+        assert!(matches!(answer, Ok(AdminAnswer::Admitted { .. })), "{answer:?}");
+    }
+
+    /// Creates a user, and returns a client that has logged in as that user.
+    fn user(&self, name: &str, rights: serde_json::Value) -> TlsClient {
+        let (token, rights) =
+            (Token::generate(name).unwrap(), serde_json::from_value(rights).unwrap());
+        self.pki.issue(Holder::User(name));
+        self.change(UserChange::Create(User::new(name, rights, Some(token.verifier()))));
+        let attempt = |_: &mut Client| match self.log_in(name, token.expose()) {
+            (ErrorCode::NONE, client) => (ErrorCode::NONE, client),
+            (_, client) => (ErrorCode::LEADER_NOT_AVAILABLE, client),
+        };
+        self.broker.connect().until(attempt).1
+    }
+
+    fn log_in(&self, user: &str, password: &str) -> (ErrorCode, TlsClient) {
+        let mut client = self.connect(None);
+        client.call(&with!(SaslHandshakeRequest { mechanism: "PLAIN" }));
+        let login = with!(SaslAuthenticateRequest { auth_bytes: format!("\0{user}\0{password}") });
+        (client.call(&login).error_code, client)
+    }
+
+    fn assert_unchanged(&self) {
+        let mut member = self.connect(Some("local"));
+        let topics = member.call(&p::MetadataRequest::default()).topics;
+        assert_eq!(topics.iter().map(|it| it.partitions.len()).collect::<Vec<_>>(), [8, 8]);
+        for topic in ["mine", "other"] {
+            assert_eq!([-2, -1].map(|time| member.offset(topic, 0, time).0), [0, 1]);
+        }
+    }
+}
+
+/// Returns whether the broker closes the connection instead of answering a Produce request.
+fn is_closed_on(mut stream: impl Read + Write) -> bool {
+    let request = encode_request(&produce("mine", 0, batch(None, &[1], 1)), 8, 1).concat();
+    let answered = stream.write_all(&request).and_then(|()| stream.read_exact(&mut [0]));
+    answered.is_err_and(|error| error.kind() != std::io::ErrorKind::WouldBlock)
+}
+
+/// Returns whether the response has `code`.
+fn refuses(
+    client: &mut TlsClient,
+    request: &impl Request<Response: std::fmt::Debug>,
+    code: ErrorCode,
+) -> bool {
+    format!("{:?}", client.call(request)).contains(&format!("{code:?}"))
+}
+
+#[test]
+fn client_without_valid_credentials_is_served_nothing() {
+    let secured = Secured::start();
+    secured.user("root", json!({ "admin": true }));
+    secured.pki.issue(Holder::User("unknown"));
+
+    assert!(is_closed_on(secured.broker.connect().stream));
+    for certificate in [None, Some("unknown"), Some("root-expired"), Some("root-foreign")] {
+        assert!(is_closed_on(secured.connect(certificate).stream), "{certificate:?}");
+    }
+    for password in ["", "secret", Token::generate("root").unwrap().expose()] {
+        let (code, client) = secured.log_in("root", password);
+        assert!(code == ErrorCode::SASL_AUTHENTICATION_FAILED && is_closed_on(client.stream));
+    }
+    let mut unfinished = secured.connect(None);
+    unfinished.call(&with!(SaslHandshakeRequest { mechanism: "SCRAM-SHA-256" }));
+    let challenge =
+        unfinished.call(&with!(SaslAuthenticateRequest { auth_bytes: "n,,n=root,r=a" }));
+    assert!(challenge.auth_bytes.starts_with(b"r=a") && is_closed_on(unfinished.stream));
+    let offered =
+        secured.broker.connect().call(&with!(SaslHandshakeRequest { mechanism: "PLAIN" }));
+    assert_eq!(
+        (offered.error_code, offered.mechanisms),
+        (ErrorCode::UNSUPPORTED_SASL_MECHANISM, vec![])
+    );
+
+    secured.assert_unchanged();
+    assert!(!is_closed_on(secured.connect(Some("root")).stream));
+}
+
+#[test]
+fn only_an_administrator_changes_topics() {
+    let secured = Secured::start();
+    let client =
+        &mut secured.user("app", json!({ "status": true, "produce": ["*"], "consume": ["*"] }));
+    let partitions = vec![with!(DeleteRecordsPartition { offset: 1 })];
+    let trimmed = p::DeleteRecordsTopic { name: "mine".into(), partitions };
+    let replaced = with!(ReplacedConfigs { resource_type: 2i8, resource_name: "mine" });
+    let changed = with!(ChangedConfigs { resource_type: 2i8, resource_name: "mine" });
+    let grown = with!(GrowableTopic { name: "mine", count: 9 });
+
+    assert_eq!(client.try_create(creatable("new", 1, &[])).error_code, TOPIC);
+    assert!(refuses(client, &with!(DeleteTopicsRequest { topic_names: ["mine".into()] }), TOPIC));
+    assert!(refuses(client, &with!(CreatePartitionsRequest { topics: [grown] }), TOPIC));
+    assert!(refuses(client, &with!(DeleteRecordsRequest { topics: [trimmed] }), TOPIC));
+    assert!(refuses(client, &with!(AlterConfigsRequest { resources: [replaced] }), TOPIC));
+    assert!(refuses(
+        client,
+        &with!(IncrementalAlterConfigsRequest { resources: [changed] }),
+        TOPIC
+    ));
+    assert!(refuses(client, &p::DeleteGroupsRequest { groups_names: vec!["g".into()] }, GROUP));
+    let first_use =
+        with!(MetadataRequest { topics: vec![p::MetadataRequestTopic { name: "new".into() }] });
+    assert!(refuses(client, &first_use, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
+
+    secured.assert_unchanged();
+    let is_logged = |line: &str| line.contains("user app") && line.contains("DeleteTopics");
+    assert!(secured.broker.log().lines().any(is_logged));
+}
+
+#[test]
+fn rights_on_topics_and_groups_follow_the_prefixes() {
+    let secured = Secured::start();
+    let reader = &mut secured.user("reader", json!({ "consume": ["mi"] }));
+    let writer = &mut secured.user("writer", json!({ "produce": ["mi"] }));
+    let commit = |name: &str| {
+        let topic = p::CommitTopic { name: name.into(), partitions: vec![Default::default()] };
+        with!(OffsetCommitRequest { group_id: "g", topics: [topic] })
+    };
+    let listed = p::ListOffsetsTopic { name: "other".into(), partitions: vec![Default::default()] };
+    let named = vec![p::MetadataRequestTopic { name: "other".into() }];
+
+    assert_eq!(writer.produce("other", 0, batch(None, &[1], 1)).error_code, TOPIC);
+    assert_eq!(reader.produce("mine", 0, batch(None, &[1], 1)).error_code, TOPIC);
+    assert!(
+        refuses(writer, &fetch("mine", &[0], 99), TOPIC)
+            && refuses(reader, &fetch("other", &[0], 99), TOPIC)
+    );
+    assert!(refuses(writer, &commit("mine"), TOPIC) && refuses(reader, &commit("other"), TOPIC));
+    assert!(refuses(writer, &with!(JoinGroupRequest { group_id: "g" }), GROUP));
+    assert!(refuses(reader, &with!(ListOffsetsRequest { topics: [listed] }), TOPIC));
+    assert!(refuses(reader, &with!(MetadataRequest { topics: named }), TOPIC));
+    assert_eq!(reader.call(&p::MetadataRequest::default()).topics.len(), 1);
+    secured.assert_unchanged();
+
+    // Ten requests in a row move the connection, with its TLS session, to the partition's shard.
+    for (partition, round) in
+        (1..8).flat_map(|partition| (0..10).map(move |round| (partition, round)))
+    {
+        assert_eq!(
+            writer.produce("mine", partition, batch(None, &[1], 100_000)).base_offset,
+            round
+        );
+    }
+    let fetched =
+        reader.call(&fetch("mine", &[1, 0], 2 << 20)).responses.remove(0).partitions.remove(1);
+    assert_eq!(base_offsets(&fetched.records), Vec::from_iter(0..10));
+    secured.change(UserChange::Delete { name: "reader".into() });
+    reader.until(|reader| match refuses(reader, &fetch("mine", &[0], 99), TOPIC) {
+        true => (ErrorCode::NONE, ()),
+        false => (ErrorCode::LEADER_NOT_AVAILABLE, ()),
+    });
+}

@@ -1,0 +1,83 @@
+//! Makes a certificate authority, and the certificates of members and users. No I/O.
+
+use std::time::{Duration, SystemTime};
+
+use palisade_sidecar::security::MEMBER_UNIT;
+use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair,
+    KeyUsagePurpose,
+};
+
+/// A certificate is valid from this long ago, because other clocks may be behind.
+const BACKDATED_BY: Duration = Duration::from_hours(1);
+
+/// A certificate and its private key, in PEM format.
+#[expect(missing_debug_implementations, reason = "it holds a secret")]
+pub struct Certified {
+    pub certificate: String,
+    pub key: String,
+}
+
+/// Who gets a certificate.
+#[derive(Clone, Copy, Debug)]
+pub enum Holder<'a> {
+    /// A voter or a node, with its host names and IP addresses.
+    Member(&'a str, &'a [String]),
+    User(&'a str),
+}
+
+impl Certified {
+    /// Creates an authority. Its name is random too, so that one file can hold two of them.
+    pub fn authority(expires: SystemTime) -> anyhow::Result<Certified> {
+        let name = format!("Palisade CA {:08x}", fastrand::u32(..));
+        let mut params = params(&name, &[], expires)?;
+        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+        let key = KeyPair::generate()?;
+        Ok(Certified { certificate: params.self_signed(&key)?.pem(), key: key.serialize_pem() })
+    }
+
+    /// Signs a new certificate with this authority.
+    pub fn issue(&self, holder: Holder<'_>, expires: SystemTime) -> anyhow::Result<Certified> {
+        // The parser's error may quote a part of the key.
+        let Ok(own_key) = KeyPair::from_pem(&self.key) else {
+            anyhow::bail!("the authority's key is not a private key in PKCS #8 format");
+        };
+        let issuer = Issuer::from_ca_cert_pem(&self.certificate, own_key)?;
+        let mut params = match holder {
+            Holder::User(name) => params(name, &[], expires)?,
+            Holder::Member(name, hosts) => {
+                let mut params = params(name, hosts, expires)?;
+                params.distinguished_name.push(DnType::OrganizationalUnitName, MEMBER_UNIT);
+                params.extended_key_usages.push(ServerAuth);
+                params
+            }
+        };
+        (params.is_ca, params.use_authority_key_identifier_extension) = (IsCa::ExplicitNoCa, true);
+        params.key_usages.push(KeyUsagePurpose::DigitalSignature);
+        params.extended_key_usages.push(ClientAuth);
+        let key = KeyPair::generate()?;
+        Ok(Certified {
+            certificate: params.signed_by(&key, &issuer)?.pem(),
+            key: key.serialize_pem(),
+        })
+    }
+}
+
+/// Returns the wall clock's time, by which peers check a certificate.
+#[expect(clippy::disallowed_methods, reason = "no simulation makes certificates")]
+pub fn now() -> SystemTime {
+    SystemTime::now()
+}
+
+fn params(name: &str, hosts: &[String], expires: SystemTime) -> anyhow::Result<CertificateParams> {
+    let date = |time: SystemTime| {
+        time.duration_since(SystemTime::UNIX_EPOCH).map(|it| rcgen::date_time_ymd(1970, 1, 1) + it)
+    };
+    let mut params = CertificateParams::new(hosts)?;
+    params.distinguished_name = DistinguishedName::new();
+    params.distinguished_name.push(DnType::CommonName, name);
+    (params.not_before, params.not_after) = (date(now() - BACKDATED_BY)?, date(expires)?);
+    Ok(params)
+}

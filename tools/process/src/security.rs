@@ -1,0 +1,139 @@
+//! Turns the TLS flags of a member or a client into the libraries' settings.
+
+use std::io::Read;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use clap::{Args, ValueEnum};
+use palisade_sidecar::security::{Credentials, Security, Tls, TlsFiles, TlsMode, Token};
+use serde::Deserialize;
+
+use crate::outcome::UsageError;
+
+/// No flag takes a token, because other users can see a command line.
+const TOKEN_VARIABLE: &str = "PALISADE_TOKEN";
+
+/// Far more than a token has.
+const TOKEN_FILE_BYTES_MAX: u64 = 4 << 10;
+
+/// How strictly a member uses TLS.
+#[derive(Clone, Copy, Debug, ValueEnum, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Mode {
+    /// Accept TLS and plaintext, and connect in plaintext.
+    Accept,
+    /// Accept TLS and plaintext, and connect with TLS.
+    Prefer,
+    /// Use only TLS. Clients must authenticate, unless --allow-anonymous is given.
+    Require,
+}
+
+/// The TLS settings of a voter or a node.
+#[derive(Debug)]
+pub(crate) struct MemberSettings<'a> {
+    /// The authorities, the certificate and the key.
+    pub(crate) files: [&'a Option<PathBuf>; 3],
+    pub(crate) mode: Option<Mode>,
+    pub(crate) allows_anonymous: bool,
+}
+
+impl MemberSettings<'_> {
+    pub(crate) fn load(&self) -> Result<Security, UsageError> {
+        let files = match self.files {
+            [Some(ca), Some(cert), Some(key)] => TlsFiles::new(ca).with_certificate(cert, key),
+            [None, None, None] if self.mode.is_none() => return Ok(Security::default()),
+            _ => return Err(UsageError("TLS needs --tls-ca, --tls-cert and --tls-key".to_owned())),
+        };
+        let mode = match self.mode {
+            Some(Mode::Accept) => TlsMode::Accept,
+            Some(Mode::Prefer) => TlsMode::Prefer,
+            Some(Mode::Require) | None => TlsMode::Require,
+        };
+        let security = Security::new(load(files, mode)?);
+        Ok(if self.allows_anonymous { security.allow_anonymous() } else { security })
+    }
+}
+
+/// The flags with which a client authenticates.
+#[derive(Clone, Debug, Args)]
+pub struct CredentialArgs {
+    /// Use TLS, and trust the certificate authorities in this PEM file.
+    #[arg(long, env = "PALISADE_TLS_CA", value_name = "FILE")]
+    #[arg(help_heading = "Security")]
+    tls_ca: Option<PathBuf>,
+    /// Authenticate with this certificate.
+    #[arg(long, env = "PALISADE_TLS_CERT", value_name = "FILE", requires_all = ["tls_ca", "tls_key"])]
+    #[arg(help_heading = "Security")]
+    tls_cert: Option<PathBuf>,
+    /// The private key of --tls-cert.
+    #[arg(long, env = "PALISADE_TLS_KEY", value_name = "FILE", requires = "tls_cert")]
+    #[arg(help_heading = "Security")]
+    tls_key: Option<PathBuf>,
+    /// Authenticate with the token in this file. The variable PALISADE_TOKEN can hold the token
+    /// itself. A token overrides a certificate.
+    #[arg(long, env = "PALISADE_TOKEN_FILE", value_name = "FILE")]
+    #[arg(help_heading = "Security")]
+    token_file: Option<PathBuf>,
+}
+
+impl CredentialArgs {
+    pub fn load(&self) -> anyhow::Result<Credentials> {
+        let token = match (&self.token_file, std::env::var(TOKEN_VARIABLE)) {
+            (Some(path), _) => Some(read_token(path)?),
+            (None, Ok(text)) if !text.is_empty() => Some(parse_token(&text, TOKEN_VARIABLE)?),
+            (None, _) => None,
+        };
+        let files = match (&self.tls_ca, self.tls_cert.as_ref().zip(self.tls_key.as_ref())) {
+            (Some(ca), Some((cert, key))) => TlsFiles::new(ca).with_certificate(cert, key),
+            (Some(ca), None) => TlsFiles::new(ca),
+            (None, _) if token.is_none() => return Ok(Credentials::default()),
+            (None, _) => {
+                return Err(
+                    UsageError("a token is sent only over TLS; pass --tls-ca".into()).into()
+                );
+            }
+        };
+        let credentials = Credentials::new(load(files, TlsMode::Require)?);
+        Ok(token.into_iter().fold(credentials, Credentials::with_token))
+    }
+}
+
+/// Reads a file that holds one token.
+pub fn read_token(path: &Path) -> anyhow::Result<Token> {
+    // Someone may pass the token itself, which must not appear in an error.
+    if path.to_str().is_some_and(|text| text.parse::<Token>().is_ok()) {
+        let what = format!("pass a file that holds the token, or set {TOKEN_VARIABLE}");
+        return Err(UsageError(what).into());
+    }
+    let mut bytes = Vec::new();
+    std::fs::File::open(path)
+        .and_then(|file| file.take(TOKEN_FILE_BYTES_MAX).read_to_end(&mut bytes))
+        .with_context(|| format!("reading {}", path.display()))?;
+    Ok(parse_token(&String::from_utf8_lossy(&bytes), &path.display().to_string())?)
+}
+
+fn parse_token(text: &str, source: &str) -> Result<Token, UsageError> {
+    text.parse().map_err(|error| UsageError(format!("{source}: {error}")))
+}
+
+fn load(files: TlsFiles, mode: TlsMode) -> Result<Tls, UsageError> {
+    Tls::load(files, mode).map_err(|error| UsageError(error.to_string()))
+}
+
+/// Warns about a port that other machines can use without credentials.
+pub fn warn_if_open(what: &str, address: SocketAddr, security: &Security) {
+    if security.is_open_at(address) {
+        let lacks = if security.requires_tls() { "" } else { " or encryption" };
+        eprintln!(
+            "palisade: WARNING: the {what} listens on {address}, where other machines may reach \
+             it. It has no authentication{lacks}, so anyone who can connect has full access. See \
+             --tls-cert and --tls-mode."
+        );
+    }
+}
+
+/// Returns the URL of a member's admin API.
+pub(crate) fn admin_url(address: SocketAddr, security: &Security) -> String {
+    format!("{}://{address}", security.tls().map_or("http", |_| "https"))
+}

@@ -1,0 +1,109 @@
+//! `palisade cert`, unusable certificates, and their replacement in running processes.
+
+use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
+
+use palisade_process::certificates::Holder;
+
+use super::pki::Pki;
+use super::secured::{As, MEMBER, Secured, output_of};
+
+fn palisade(pki: &Pki, arguments: &str) -> (i32, String) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_palisade"));
+    output_of(command.args(arguments.split(' ')).current_dir(pki.path("")), "")
+}
+
+#[test]
+fn cert_keeps_keys_private_and_replaces_nothing_by_accident() {
+    let pki = Pki::new();
+    let files = || {
+        ["ca.key", "ca.pem", "n1.key"]
+            .map(|it| std::fs::read(pki.path(&format!("d/{it}"))).unwrap())
+    };
+    assert_eq!(palisade(&pki, "cert issue --dir d --member n1").0, 1);
+    assert_eq!(palisade(&pki, "cert init --dir d").0, 0);
+    assert_eq!(palisade(&pki, "cert issue --dir d --member n1").0, 0);
+    let before = files();
+
+    for (arguments, code) in [
+        ("init", 3),
+        ("issue --member n1", 3),
+        ("issue --user ca --renew", 2),
+        ("issue --user ../u", 2),
+        ("issue --member n2 --host n2:7410", 2),
+        ("issue --member n2 --valid-for 9000y", 2),
+    ] {
+        assert_eq!(palisade(&pki, &format!("cert {arguments} --dir d")).0, code, "{arguments}");
+    }
+
+    assert_eq!(files(), before);
+    for key in ["d/ca.key", "d/n1.key"] {
+        assert_eq!(std::fs::metadata(pki.path(key)).unwrap().permissions().mode() & 0o777, 0o600);
+    }
+}
+
+#[test]
+fn member_does_not_start_with_a_certificate_that_its_peers_would_refuse() {
+    let pki = Pki::new();
+    [Holder::Member("v1", &[]), Holder::Member("v2", &[]), Holder::User("u")]
+        .into_iter()
+        .for_each(|it| pki.issue(it));
+    let run =
+        "sidecar run --name v1 --data-dir v1 --peers v1=127.0.0.1:0 --admin-listen 127.0.0.1:0";
+
+    for (certificate, key, reason) in [
+        ("v1-expired.pem", "v1-expired.key", "expired"),
+        ("v1-foreign.pem", "v1-foreign.key", "UnknownIssuer"),
+        ("v2.pem", "v2.key", "needs a certificate with CN=v1"),
+        ("u.pem", "u.key", "OU=palisade-member"),
+        ("v1.pem", "v2.key", "is not the key of v1.pem"),
+        ("v1.key", "v1.pem", "has no valid certificate"),
+        ("v1.pem", "missing", "cannot read missing"),
+        ("/dev/zero", "v1.key", "has more than"),
+    ] {
+        let (code, output) = palisade(
+            &pki,
+            &format!("{run} --tls-ca ca.pem --tls-cert {certificate} --tls-key {key}"),
+        );
+
+        assert!(code == 2 && output.contains(reason), "{certificate}: {code} {output}");
+    }
+    assert_eq!(palisade(&pki, &format!("{run} --tls-mode require")).0, 2);
+}
+
+#[test]
+fn cluster_changes_its_authority_without_a_restart() {
+    let (secured, next) = (Secured::formed(1, 2), Pki::new());
+    secured.add_user("old", "--status");
+    let read = |pki: &Pki, file: &str| std::fs::read_to_string(pki.path(file)).unwrap();
+    let write = |file: &str, text: &str| std::fs::write(secured.pki.path(file), text).unwrap();
+    let renew = |holder| {
+        let (Holder::Member(name, _) | Holder::User(name)) = holder;
+        next.issue(holder);
+        ["pem", "key"]
+            .map(|it| format!("{name}.{it}"))
+            .iter()
+            .for_each(|it| write(it, &read(&next, it)));
+    };
+    let names = secured.cluster.names();
+    let everywhere = |who, works: bool| {
+        for name in &names {
+            secured.cluster.until("the files are reloaded", || {
+                (secured.run(who, name, "node list", "").0 == 0) == works
+            });
+        }
+    };
+
+    write("n1.pem", "half written");
+    secured.cluster.until("n1 warns", || secured.cluster.output("n1").contains("keeping the old"));
+    everywhere(As::Certificate("old"), true);
+    write("ca.pem", &(read(&secured.pki, "ca.pem") + &read(&next, "ca.pem")));
+    names.iter().for_each(|name| renew(Holder::Member(name, &[])));
+    everywhere(MEMBER, true);
+    write("ca.pem", &read(&next, "ca.pem"));
+
+    everywhere(As::Certificate("old"), false);
+    everywhere(MEMBER, true);
+    secured.done(MEMBER, "stream create s --replicas 2", "");
+    secured.done(MEMBER, "produce s", "replicated over new connections\n");
+}
