@@ -12,6 +12,7 @@ mod bare;
 #[path = "../shared/cluster.rs"]
 mod cluster;
 mod node;
+mod tls;
 
 use std::collections::VecDeque;
 use std::process::{Command, Stdio};
@@ -275,7 +276,10 @@ fn main() {
     let node = Node::start(&scratch.join("one"), 1);
     if let Some(mut table) = table {
         compare_produce(&mut table, &node, &scratch);
+        let secured = tls::secured_node(&scratch.join("secured"));
         let _placed = Placed::off_the_shards(&node.engine);
+        tls::compare(&mut table, &secured, &node);
+        secured.stop();
         compare_latency(&mut table, &node);
         compare_reads(&mut table, &node);
         compare_appends(&mut table, &node);

@@ -21,7 +21,10 @@ pub(crate) struct Node {
 
 impl Node {
     pub(crate) fn start(directory: &Path, shards: usize) -> Node {
-        let cluster = Cluster::start(directory, 1, shards);
+        Node::of(Cluster::start(directory, 1, shards))
+    }
+
+    pub(crate) fn of(cluster: Cluster) -> Node {
         let agent = &cluster.nodes[0];
         let address = agent.data_address().expect("the node listens").to_string();
         Node { engine: agent.engine().expect("the engine is open"), address, cluster }

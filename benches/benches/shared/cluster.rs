@@ -7,8 +7,11 @@ use std::time::Duration;
 use palisade_benches::load::AppendWork;
 use palisade_sidecar::admin::{AdminAnswer, AdminClient, CreateStreamRequest};
 use palisade_sidecar::client::{AppendOptions, DataClient, DataClientConfig, RecordBatch};
+use palisade_sidecar::security::Security;
 use palisade_sidecar::types::StreamKind;
-use palisade_sidecar::{NodeAgent, NodeConfig, Timings, Voter, VoterConfig};
+use palisade_sidecar::{
+    NodeAgent, NodeConfig, NodeOptions, Timings, Voter, VoterConfig, VoterOptions,
+};
 use tokio::runtime::{Builder, Runtime};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -16,6 +19,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) struct Cluster {
     pub(crate) nodes: Vec<NodeAgent>,
     pub(crate) client: DataClient,
+    pub(crate) admin: AdminClient,
     voter: Voter,
     pub(crate) client_runtime: Runtime,
     pub(crate) voter_runtime: Runtime,
@@ -23,11 +27,24 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub(crate) fn start(directory: &Path, nodes: u8, shards: usize) -> Cluster {
+        Cluster::start_with(directory, nodes, shards, |_name| Security::default())
+    }
+
+    /// `security_of` has the settings of each member. The client acts as the voter.
+    pub(crate) fn start_with(
+        directory: &Path,
+        nodes: u8,
+        shards: usize,
+        security_of: impl Fn(&str) -> Security,
+    ) -> Cluster {
         let voter_runtime =
             Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
         let free = std::net::TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr());
         let listen = free.expect("a free port");
-        let voter = Voter::start(VoterConfig {
+        let mut options = VoterOptions::default();
+        options.security = security_of("v1");
+        let credentials = options.security.credentials();
+        let config = VoterConfig {
             name: "v1".to_owned(),
             data_directory: directory.join("v1"),
             listen,
@@ -35,8 +52,9 @@ impl Cluster {
             peers: vec![("v1".to_owned(), listen.to_string())],
             failure_domain: String::new(),
             timings: Timings::default(),
-        });
-        let voter = voter_runtime.block_on(voter).expect("the voter starts");
+        };
+        let voter =
+            voter_runtime.block_on(Voter::start_with(config, options)).expect("the voter starts");
         let start = |number| {
             let name = format!("n{number}");
             let config = NodeConfig::new(&name, directory.join(&name), vec![listen.to_string()]);
@@ -47,21 +65,29 @@ impl Cluster {
                 scrub_bytes_per_second: 0,
                 ..config
             };
-            let node = voter_runtime.block_on(NodeAgent::start(config)).expect("the node starts");
+            let mut options = NodeOptions::default();
+            options.security = security_of(&name);
+            let node = voter_runtime
+                .block_on(NodeAgent::start_with(config, options))
+                .expect("the node starts");
             voter_runtime.block_on(node.ready(TIMEOUT)).expect("the node gets a lease");
             node
         };
         let nodes: Vec<_> = (1..=nodes).map(start).collect();
         let addresses =
             nodes.iter().map(|node| node.data_address().expect("it listens").to_string());
-        let client = DataClient::new(DataClientConfig::new(addresses.collect()));
+        let client = DataClient::with_credentials(
+            DataClientConfig::new(addresses.collect()),
+            credentials.clone(),
+        );
+        let admin =
+            AdminClient::with_credentials(vec![voter.admin_address().to_string()], credentials);
         let client_runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
-        Cluster { nodes, client, voter, client_runtime, voter_runtime }
+        Cluster { nodes, client, admin, voter, client_runtime, voter_runtime }
     }
 
     /// Creates a stream with a replica on every node.
     pub(crate) fn create(&self, name: &str, kind: StreamKind, partitions: u32) {
-        let admin = AdminClient::new(vec![format!("http://{}", self.voter.admin_address())]);
         let replicas = u8::try_from(self.nodes.len()).expect("there are few nodes");
         let request = CreateStreamRequest {
             name: name.to_owned(),
@@ -70,7 +96,7 @@ impl Cluster {
             replicas,
             ..Default::default()
         };
-        let answer = self.voter_runtime.block_on(admin.create_stream(&request, TIMEOUT));
+        let answer = self.voter_runtime.block_on(self.admin.create_stream(&request, TIMEOUT));
         assert!(matches!(answer, Ok(AdminAnswer::Admitted { .. })), "{answer:?}");
     }
 
