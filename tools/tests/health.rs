@@ -129,8 +129,10 @@ fn dead_nodes_are_findings_and_their_owner_is_not_ready() {
     let followers: Vec<_> = NODES.into_iter().filter(|node| *node != owner).collect();
     append(&cluster);
     until_in_sync(&cluster);
-    cluster.until("only the single voter is a finding", || {
-        cluster.get("v1", "/v1/doctor").json.as_array().is_some_and(|found| found.len() == 1)
+    cluster.until("only the single voter and the open ports are findings", || {
+        let found = cluster.get("v1", "/v1/doctor").json;
+        let others = found.as_array().into_iter().flatten().filter(|it| it["code"] != "port_open");
+        others.count() == 1
     });
     assert_eq!(cluster.palisade(&["v1"], &["can-stop", followers[1]]).code, 0);
 
