@@ -34,7 +34,7 @@ pub enum PowerLoss {
 type Block = Option<Rc<[u8]>>;
 
 fn block_of(bytes: &[u8]) -> Block {
-    bytes.iter().any(|byte| *byte != 0).then(|| Rc::from(bytes))
+    (*bytes != [0; BLOCK_BYTES][..bytes.len()]).then(|| Rc::from(bytes))
 }
 
 /// A value with its history since it was last durable.
