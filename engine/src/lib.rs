@@ -87,6 +87,9 @@ pub mod status;
 pub mod engine;
 #[doc(hidden)]
 pub mod format;
+#[cfg(feature = "fuzzing")]
+#[doc(hidden)]
+pub mod fuzzing;
 mod journal;
 #[doc(hidden)]
 pub mod partition;

@@ -93,13 +93,16 @@ pub mod types;
 
 // The implementation. Outside tests, a module imports only modules to its right:
 // types > agent, voter > client, recovery > admin > session > controller, role > raft > wire >
-// status > state > security. The remaining modules are utilities that import none of these. Some modules are
-// public because the tools and the tests use them, and because every released path must keep
-// compiling.
+// status > state > security. The remaining modules are utilities that import none of these. Some
+// modules are public because the tools and the tests use them, and because every released path must
+// keep compiling.
 #[doc(hidden)]
 pub mod agent;
 mod controller;
 mod descriptors;
+#[cfg(feature = "fuzzing")]
+#[doc(hidden)]
+pub mod fuzzing;
 #[cfg(test)]
 mod golden;
 mod millis;

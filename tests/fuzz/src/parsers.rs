@@ -1,0 +1,141 @@
+//! The targets that call public parsers. They correct checksums first, which a fuzzer cannot guess.
+
+use std::hint::black_box;
+use std::sync::LazyLock;
+
+use bytes::Bytes;
+use palisade_engine::format::{self as f, BATCH_HEADER_BYTES, RecordBatch, StoredBatch};
+use palisade_kafka::protocol::{self as p, Api, Decoder, Request, RequestHeader};
+use palisade_kafka_records::{Batch, HEADER_BYTES, set_append_time};
+use palisade_sidecar::fuzzing as sidecar;
+use palisade_sidecar::state::View;
+
+use crate::seeds;
+
+/// Corrects the checksum of an envelope that covers `covered` bytes, or its own header.
+fn sealed(input: &[u8], covered: Option<usize>) -> Vec<u8> {
+    let mut bytes = input.to_vec();
+    let header_bytes = || input.get(6..8).map(|it| usize::from(u16::from_le_bytes([it[0], it[1]])));
+    if let Some(rest) = covered.or_else(header_bytes).and_then(|end| input.get(12..end)) {
+        let crc = crc32fast::hash(&[&input[..8], rest].concat());
+        bytes[8..12].copy_from_slice(&crc.to_le_bytes());
+    }
+    bytes
+}
+
+/// A stored batch, and its payload as a client would send it.
+pub(crate) fn batch(input: &[u8]) {
+    let bytes = Bytes::from(sealed(input, None));
+    black_box(StoredBatch::decode(&bytes).is_ok());
+    let Ok(stored) = StoredBatch::decode_trusted(&bytes) else { return };
+    black_box((stored.descriptor().is_ok(), stored.next_offset(), stored.iter().count()));
+    black_box(stored.record_bytes(stored.base_offset()));
+    for record in stored.stored_records().into_iter().flatten() {
+        black_box((record.offset(), record.timestamp(), record.headers().count()));
+    }
+    let payload = bytes.slice(BATCH_HEADER_BYTES..);
+    let (encoding, records, crc) = (stored.encoding(), stored.records(), crc32fast::hash(&payload));
+    let sent = RecordBatch::from_encoded(encoding, payload.clone(), records, crc);
+    let decoded = RecordBatch::decode(encoding, payload, records, crc);
+    assert_eq!(sent.is_ok(), decoded.is_ok(), "what a node accepts, a reader can decode");
+    if let Some(iterated) = decoded.as_ref().ok().and_then(|batch| batch.iter().ok()) {
+        let is_opaque = encoding.layout == f::RecordLayout::Opaque;
+        assert_eq!(iterated.count(), if is_opaque { 1 } else { records as usize });
+    }
+}
+
+/// Every structure that starts with an envelope.
+pub(crate) fn structure(input: &[u8]) {
+    for bytes in [sealed(input, None), sealed(input, Some(input.len()))] {
+        black_box([
+            f::Checkpoint::decode(&bytes).is_ok(),
+            f::Descriptor::decode(&bytes).is_ok(),
+            f::Footer::decode(&bytes).is_ok(),
+            f::FrameHeader::decode_table(&bytes).is_ok(),
+            f::GroupHeader::decode(&bytes).is_ok(),
+            f::Identity::decode(&bytes).is_ok(),
+            f::JournalHeader::decode(&bytes).is_ok(),
+            f::SegmentHeader::decode(&bytes).is_ok(),
+            f::decode_copy_list(&bytes).is_ok(),
+            f::decode_ledger(&bytes).is_ok(),
+        ]);
+    }
+}
+
+/// A log entry, applied to each of the golden snapshots.
+pub(crate) fn command(input: &[u8]) {
+    static VIEWS: LazyLock<Vec<View>> = LazyLock::new(|| {
+        seeds::snapshots().iter().map(|it| sidecar::snapshot(it).expect("it is valid")).collect()
+    });
+    VIEWS.iter().for_each(|view| sidecar::log_entry(view, input));
+}
+
+pub(crate) fn snapshot(input: &[u8]) {
+    if let Some(view) = sidecar::snapshot(input) {
+        black_box(view.nodes().map(|node| view.grants_for(node.id).len()).sum::<usize>());
+        let encoded = view.encode();
+        assert!(View::decode(&encoded).expect("an encoded view decodes").encode() == encoded);
+    }
+}
+
+pub(crate) fn kafka_request(input: &[u8]) {
+    fn round_trip<R: Request>(header: &RequestHeader, mut body: Decoder) -> bool {
+        let is_own = header.api() == Some(R::API);
+        if is_own && let Ok(request) = body.read::<R>() {
+            let encoded = Bytes::from(p::encode_request(&request, header.api_version, 1).concat());
+            let (_, mut body) = RequestHeader::split(encoded.slice(4..)).expect("it has a header");
+            body.read::<R>().expect("an encoded request decodes");
+        }
+        is_own
+    }
+    let Ok((header, body)) = RequestHeader::split(Bytes::copy_from_slice(input)) else { return };
+    macro_rules! each {
+        ($($request:ident),*) => { [$(round_trip::<p::$request>(&header, body.clone())),*] };
+    }
+    let decoded = each!(
+        ProduceRequest,
+        FetchRequest,
+        ListOffsetsRequest,
+        MetadataRequest,
+        OffsetCommitRequest,
+        OffsetFetchRequest,
+        FindCoordinatorRequest,
+        JoinGroupRequest,
+        HeartbeatRequest,
+        LeaveGroupRequest,
+        SyncGroupRequest,
+        DescribeGroupsRequest,
+        ListGroupsRequest,
+        CreateTopicsRequest,
+        DeleteTopicsRequest,
+        DeleteRecordsRequest,
+        InitProducerIdRequest,
+        OffsetForLeaderEpochRequest,
+        DescribeConfigsRequest,
+        AlterConfigsRequest,
+        CreatePartitionsRequest,
+        DeleteGroupsRequest,
+        IncrementalAlterConfigsRequest,
+        OffsetDeleteRequest,
+        SaslHandshakeRequest,
+        SaslAuthenticateRequest,
+        ApiVersionsRequest
+    );
+    assert_eq!(decoded.len(), Api::ALL.len(), "every API is listed");
+}
+
+pub(crate) fn kafka_batch(input: &[u8]) {
+    let mut bytes = input.to_vec();
+    if let Ok(length) = u32::try_from(input.len().saturating_sub(12))
+        && input.len() >= HEADER_BYTES
+    {
+        bytes[8..12].copy_from_slice(&length.to_be_bytes());
+        // This also corrects the checksum.
+        set_append_time(&mut bytes, 1);
+    }
+    for batch in [input, &bytes].into_iter().filter_map(|bytes| Batch::parse(bytes).ok()) {
+        let is_valid = batch.validate().is_ok();
+        let records = batch.body().ok().map(|body| body.records().map_while(Result::ok).count());
+        assert!(!is_valid || records == Some(batch.count() as usize));
+    }
+}

@@ -1,0 +1,84 @@
+//! Valid inputs, most of them from the golden files.
+
+use std::path::{Path, PathBuf};
+
+use palisade_kafka::protocol::Api;
+use palisade_kafka_records::BatchBuilder;
+
+type Seeds = Vec<Vec<u8>>;
+
+fn golden(directory: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(directory)
+}
+
+/// Reads the files whose names contain `part`, in the order of their names.
+pub(crate) fn files(directory: &Path, part: &str) -> Seeds {
+    let entries = std::fs::read_dir(directory).expect("the directory exists");
+    let mut names: Vec<_> =
+        entries.map(|entry| entry.expect("it is readable").file_name()).collect();
+    names.retain(|name| name.to_string_lossy().contains(part));
+    names.sort();
+    names.iter().map(|name| std::fs::read(directory.join(name)).expect("it is readable")).collect()
+}
+
+/// Reads the bytes in those lines of a sidecar's golden file that start with `kind`.
+fn samples(file: &str, kind: &str) -> Seeds {
+    let text = std::fs::read_to_string(golden("sidecar/src/golden").join(file)).expect("it exists");
+    let bytes = |hex: &str| {
+        let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).expect("it is hexadecimal");
+        (0..hex.len()).step_by(2).map(byte).collect()
+    };
+    let lines = text.lines().filter(|line| line.starts_with(kind));
+    lines.filter_map(|line| line.split(' ').nth(1)).map(bytes).collect()
+}
+
+pub(crate) fn batches() -> Seeds {
+    ["batch", "marker"].map(|part| files(&golden("engine/tests/golden"), part)).concat()
+}
+
+pub(crate) fn structures() -> Seeds {
+    files(&golden("engine/tests/golden"), ".v")
+}
+
+pub(crate) fn replica_frames() -> Seeds {
+    files(&golden("engine/tests/golden"), "replica")
+}
+
+pub(crate) fn wire_frames() -> Seeds {
+    samples("wire9.txt", "")
+}
+
+/// The target adds the length and the checksum.
+pub(crate) fn voter_frames() -> Seeds {
+    samples("voters6.txt", "").into_iter().map(|mut frame| frame.split_off(8)).collect()
+}
+
+pub(crate) fn log_entries() -> Seeds {
+    let log = files(&golden("sidecar/src/golden"), "state2.log").concat();
+    let (mut rest, mut entries) = (&log[..], samples("state2.txt", "Entry"));
+    while let Some((length, behind)) = rest.split_first_chunk() {
+        let entry;
+        (entry, rest) = behind.split_at(u32::from_le_bytes(*length) as usize);
+        entries.push(entry.to_vec());
+    }
+    entries
+}
+
+pub(crate) fn snapshots() -> Seeds {
+    files(&golden("sidecar/src/golden"), ".snapshot")
+}
+
+/// A header for each version of each API, before a body whose arrays have one item or none.
+pub(crate) fn kafka_requests() -> Seeds {
+    let request = |key: i16, version: i16| {
+        [&key.to_be_bytes()[..], &version.to_be_bytes(), &[0; 6], &[0, 0, 0, 1], &[0; 64]].concat()
+    };
+    Api::ALL.iter().flat_map(|api| api.versions().map(|it| request(*api as i16, it))).collect()
+}
+
+pub(crate) fn kafka_batches() -> Seeds {
+    let mut builder = BatchBuilder::default();
+    builder.push(1, Some(b"key"), Some(b"value"), [].into_iter());
+    builder.push(9, None, None, [].into_iter());
+    vec![builder.finish()]
+}
