@@ -17,6 +17,7 @@ mod harness;
 mod health;
 mod late_writes;
 mod launch;
+mod limits;
 mod log_commands;
 mod lost_majority;
 mod lost_replicas;

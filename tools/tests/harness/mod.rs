@@ -176,6 +176,14 @@ impl Cluster {
         self.processes[name].directory.clone()
     }
 
+    /// Returns the most memory that a running process has had resident.
+    pub fn peak_mebibytes(&self, name: &str) -> u64 {
+        let status = format!("/proc/{}/status", self.processes[name].id());
+        let status = std::fs::read_to_string(status).unwrap();
+        let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
+        peak.unwrap().trim().parse::<u64>().unwrap() >> 10
+    }
+
     /// Returns everything that a process has printed.
     pub fn output(&self, name: &str) -> String {
         std::fs::read_to_string(self.processes[name].output_path()).unwrap()

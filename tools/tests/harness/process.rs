@@ -82,6 +82,10 @@ impl Process {
         self.child = Some(command.spawn().unwrap());
     }
 
+    pub fn id(&self) -> u32 {
+        self.child.as_ref().expect("a running process").id()
+    }
+
     pub fn signal(&self, signal: Signal) {
         let child = self.child.as_ref().expect("a running process");
         let id = Pid::from_child(child);
