@@ -54,6 +54,15 @@ fn issue(args: &CertIssueArgs) -> anyhow::Result<[PathBuf; 2]> {
             ))
         );
     }
+    let [existing, _] = paths(&args.dir, name);
+    ensure!(
+        !args.renew || existing.exists(),
+        UsageError(format!("there is no {} to renew", existing.display()))
+    );
+    ensure!(
+        !args.renew || args.user.is_some() || !args.host.is_empty(),
+        UsageError("--renew needs the member's --host again".to_owned())
+    );
     let loopback = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
     let holder = match (&args.member, args.host.is_empty()) {
         (Some(_), true) => Holder::Member(name, &loopback),

@@ -98,8 +98,8 @@ impl Engine {
 
 impl ReplicaPort {
     /// Serves one connection until it ends. `first` is the connection's first frame, which the
-    /// caller has already received. After [`Gate::secure_peers`](crate::cluster::Gate::secure_peers),
-    /// pass a [`SecureConnection`].
+    /// caller has already received. After
+    /// [`Gate::secure_peers`](crate::cluster::Gate::secure_peers), pass a [`SecureConnection`].
     ///
     /// If the peer has as many shards as this engine, the connection moves to the shard of its
     /// partitions. Dropping the future still ends it.

@@ -95,8 +95,8 @@ impl AdminClient {
         AdminClient::with_credentials(urls, Credentials::default())
     }
 
-    /// Like [`new`](Self::new), for a cluster with TLS. Each address is `https://HOST:PORT` or
-    /// `HOST:PORT`. An `http://` address is asked in plaintext, and never gets the token.
+    /// Like [`new`](Self::new), for a cluster with TLS. If the credentials use TLS, so does every
+    /// request, whether its address starts with `https://`, with `http://` or with the host.
     #[must_use]
     pub fn with_credentials(urls: Vec<String>, credentials: Credentials) -> AdminClient {
         AdminClient { urls, credentials }

@@ -40,7 +40,7 @@ pub(super) enum Failure {
     Lost(String),
 }
 
-/// An address without a scheme uses TLS if the credentials do.
+/// Uses TLS if the credentials do, even for an `http://` address that predates them.
 pub(super) async fn send_request(
     (url, credentials): (&str, &Credentials),
     method: &Method,
@@ -48,16 +48,17 @@ pub(super) async fn send_request(
     body: Bytes,
     (connect, until): (Instant, Instant),
 ) -> Result<Result<Reply, Failure>, AdminError> {
-    let (base, scheme) = (url.trim_end_matches('/'), credentials.tls().map_or("http", |_| "https"));
-    let base = if base.contains("://") { base.to_owned() } else { format!("{scheme}://{base}") };
+    let tls = credentials.tls();
     let bad_url = || AdminError::BadUrl { url: url.to_owned() };
-    let Ok(parsed) = base.parse::<Uri>() else { return Err(bad_url()) };
-    let tls = match (parsed.scheme_str(), credentials.tls()) {
-        (Some("http"), _) => None,
-        (Some("https"), Some(tls)) => Some(tls),
-        (Some("https"), None) => return Err(AdminError::NoAuthority { url: url.to_owned() }),
+    let base = url.trim_end_matches('/');
+    let (scheme, rest) = base.split_once("://").unwrap_or(("http", base));
+    let base = match (scheme.to_ascii_lowercase().as_str(), tls) {
+        ("http" | "https", Some(_)) => format!("https://{rest}"),
+        ("http", None) => format!("http://{rest}"),
+        ("https", None) => return Err(AdminError::NoAuthority { url: url.to_owned() }),
         _ => return Err(bad_url()),
     };
+    let Ok(parsed) = base.parse::<Uri>() else { return Err(bad_url()) };
     let Some(authority) = parsed.authority() else { return Err(bad_url()) };
     let mut request = Request::builder()
         .method(method)
@@ -65,7 +66,7 @@ pub(super) async fn send_request(
         .header("host", authority.as_str())
         .header("content-type", "application/json")
         .header("connection", "close");
-    if let Some(token) = tls.and(credentials.token()) {
+    if let Some(token) = credentials.token() {
         request = request.header("authorization", format!("Bearer {}", token.expose()));
     }
     let Ok(request) = request.body(Full::new(body)) else { return Err(bad_url()) };

@@ -44,7 +44,8 @@ impl UserCopy {
         let path = directory.join(FILE_NAME);
         let table = read(&path).unwrap_or_else(|error| {
             if error.kind() != io::ErrorKind::NotFound {
-                tracing::warn!(path = %path.display(), %error, "cannot read the users; waiting for a voter");
+                let path = path.display();
+                tracing::warn!(%path, %error, "cannot read the users; waiting for a voter");
             }
             UserTable::default()
         });

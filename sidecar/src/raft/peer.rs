@@ -134,8 +134,8 @@ impl Connection {
 
     /// Returns whether the peer has closed the connection or sent unsolicited data.
     fn is_closed(&self) -> bool {
-        let mut byte = [0];
-        !matches!(self.stream.socket().try_read(&mut byte), Err(e) if e.kind() == io::ErrorKind::WouldBlock)
+        let read = self.stream.socket().try_read(&mut [0]);
+        !matches!(read, Err(e) if e.kind() == io::ErrorKind::WouldBlock)
     }
 }
 

@@ -80,10 +80,21 @@ async fn probe_all<'m>(
     members: impl Iterator<Item = &'m Member>,
     credentials: Credentials,
 ) -> Vec<(String, Liveness)> {
-    let (connector, wait) = (Connector::new(credentials), RESPONSE_TIMEOUT);
-    let peers = Peers::new(identity, machine, BTreeMap::new(), None, connector, wait, wait);
-    let asked =
-        members.map(async |member| (member.name.clone(), probe_member(&peers, member).await));
+    let [peers, plaintext] = [credentials, Credentials::default()].map(|credentials| {
+        let (connector, wait) = (Connector::new(credentials), RESPONSE_TIMEOUT);
+        Peers::new(identity.clone(), machine.clone(), BTreeMap::new(), None, connector, wait, wait)
+    });
+    let asked = members.map(async |member| {
+        let mut liveness = probe_member(&peers, member).await;
+        // TLS also fails at a proxy whose voter is gone. A running voter answers plaintext too, if
+        // only to refuse it.
+        if matches!(liveness, Liveness::Refused(HelloRefusal::Unauthenticated { .. }))
+            && matches!(probe_member(&plaintext, member).await, Liveness::Lost)
+        {
+            liveness = Liveness::Lost;
+        }
+        (member.name.clone(), liveness)
+    });
     futures_util::future::join_all(asked).await
 }
 

@@ -90,7 +90,7 @@ impl fmt::Display for Action<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Action::Administer => f.write_str("administer the cluster"),
-            Action::ViewStatus => f.write_str("read the cluster's status"),
+            Action::ViewStatus => f.write_str("read the status or the lists (the right --status)"),
             Action::FindNodes => f.write_str("list the nodes"),
             Action::Produce(stream) => write!(f, "produce to {stream:.200}"),
             Action::Consume(stream) => write!(f, "consume from {stream:.200}"),

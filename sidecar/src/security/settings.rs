@@ -66,7 +66,7 @@ impl Security {
         self.tls().map_or(Ok(()), |tls| tls.check_member(peer, claimed))
     }
 
-    /// Checks that the own certificate is that of the member `name`, and otherwise explains why not.
+    /// Checks that the own certificate is that of the member `name`. The error explains why not.
     pub(crate) fn check_own_name(&self, name: &str) -> Result<(), String> {
         let own = self.tls().map(Tls::identity);
         own.map_or(Ok(()), |own| self.check_member(&own, Some(name))).map_err(|error| {

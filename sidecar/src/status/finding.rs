@@ -1,10 +1,14 @@
 //! One result of `palisade doctor`.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::security::Security;
+
+/// How long before its end a certificate is reported.
+const EXPIRY_NOTICE: Duration = Duration::from_hours(30 * 24);
 
 /// A problem that an operator should fix.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,8 +22,35 @@ pub struct Finding {
 }
 
 impl Finding {
-    /// Reports the first address of a process that other machines can use without credentials.
-    pub(crate) fn of_open_port(
+    /// Checks the security of a process that listens at `addresses`.
+    pub(crate) fn of_security(
+        name: &str,
+        security: &Security,
+        addresses: impl IntoIterator<Item = SocketAddr>,
+    ) -> impl Iterator<Item = Finding> {
+        Finding::of_open_port(name, security, addresses)
+            .into_iter()
+            .chain(Finding::of_expiry(name, security))
+    }
+
+    fn of_expiry(name: &str, security: &Security) -> Option<Finding> {
+        let hours = security
+            .tls()?
+            .valid_for()
+            .filter(|left| *left < EXPIRY_NOTICE)?
+            .as_secs()
+            .div_ceil(3600);
+        let what = match hours {
+            0 => format!("the certificate of {name} has expired, so new connections fail"),
+            _ => format!("the certificate of {name} expires within {hours} h"),
+        };
+        let advice =
+            "replace its files, as `palisade cert issue --renew` does; no restart is needed";
+        Some(Finding::new("certificate_expires", what, advice))
+    }
+
+    /// Reports the first address that other machines can use without credentials.
+    fn of_open_port(
         name: &str,
         security: &Security,
         addresses: impl IntoIterator<Item = SocketAddr>,

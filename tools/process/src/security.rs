@@ -42,8 +42,14 @@ impl MemberSettings<'_> {
     pub(crate) fn load(&self) -> Result<Security, UsageError> {
         let files = match self.files {
             [Some(ca), Some(cert), Some(key)] => TlsFiles::new(ca).with_certificate(cert, key),
-            [None, None, None] if self.mode.is_none() => return Ok(Security::default()),
-            _ => return Err(UsageError("TLS needs --tls-ca, --tls-cert and --tls-key".to_owned())),
+            [None, None, None] if self.mode.is_none() && !self.allows_anonymous => {
+                return Ok(Security::default());
+            }
+            _ => {
+                let what = "TLS needs all of --tls-ca, --tls-cert and --tls-key, but a flag, a \
+                            PALISADE_ variable or the configuration file sets only a part of it";
+                return Err(UsageError(what.to_owned()));
+            }
         };
         let mode = match self.mode {
             Some(Mode::Accept) => TlsMode::Accept,
@@ -63,15 +69,15 @@ pub struct CredentialArgs {
     #[arg(help_heading = "Security")]
     tls_ca: Option<PathBuf>,
     /// Authenticate with this certificate.
-    #[arg(long, env = "PALISADE_TLS_CERT", value_name = "FILE", requires_all = ["tls_ca", "tls_key"])]
-    #[arg(help_heading = "Security")]
+    #[arg(long, env = "PALISADE_TLS_CERT", value_name = "FILE")]
+    #[arg(requires_all = ["tls_ca", "tls_key"], help_heading = "Security")]
     tls_cert: Option<PathBuf>,
     /// The private key of --tls-cert.
     #[arg(long, env = "PALISADE_TLS_KEY", value_name = "FILE", requires = "tls_cert")]
     #[arg(help_heading = "Security")]
     tls_key: Option<PathBuf>,
     /// Authenticate with the token in this file. The variable PALISADE_TOKEN can hold the token
-    /// itself. A token overrides a certificate.
+    /// itself.
     #[arg(long, env = "PALISADE_TOKEN_FILE", value_name = "FILE")]
     #[arg(help_heading = "Security")]
     token_file: Option<PathBuf>,
@@ -79,10 +85,17 @@ pub struct CredentialArgs {
 
 impl CredentialArgs {
     pub fn load(&self) -> anyhow::Result<Credentials> {
-        let token = match (&self.token_file, std::env::var(TOKEN_VARIABLE)) {
+        let variable = std::env::var(TOKEN_VARIABLE).ok().filter(|text| !text.is_empty());
+        // With a precedence, a forgotten variable would make a command act as someone else.
+        let given = [self.token_file.is_some(), variable.is_some(), self.tls_cert.is_some()];
+        if given.into_iter().filter(|is_given| *is_given).count() > 1 {
+            let what = "use only one of --token-file, --tls-cert and PALISADE_TOKEN; the variables \
+                        PALISADE_TOKEN_FILE and PALISADE_TLS_CERT count as those flags";
+            return Err(UsageError(what.to_owned()).into());
+        }
+        let token = match (&self.token_file, variable) {
             (Some(path), _) => Some(read_token(path)?),
-            (None, Ok(text)) if !text.is_empty() => Some(parse_token(&text, TOKEN_VARIABLE)?),
-            (None, _) => None,
+            (None, text) => text.map(|text| parse_token(&text, TOKEN_VARIABLE)).transpose()?,
         };
         let files = match (&self.tls_ca, self.tls_cert.as_ref().zip(self.tls_key.as_ref())) {
             (Some(ca), Some((cert, key))) => TlsFiles::new(ca).with_certificate(cert, key),
@@ -100,7 +113,7 @@ impl CredentialArgs {
 }
 
 /// Reads a file that holds one token.
-pub fn read_token(path: &Path) -> anyhow::Result<Token> {
+fn read_token(path: &Path) -> anyhow::Result<Token> {
     // Someone may pass the token itself, which must not appear in an error.
     if path.to_str().is_some_and(|text| text.parse::<Token>().is_ok()) {
         let what = format!("pass a file that holds the token, or set {TOKEN_VARIABLE}");

@@ -150,7 +150,11 @@ async fn streams(chosen: Option<&str>, args: &ClientArgs) -> anyhow::Result<Vec<
     }
     let admin = AdminClient::with_credentials(args.admin.clone(), args.credentials.load()?);
     let all = admin.streams(args.deadline).await;
-    let all = all.context("listing the streams; without a voter, pass --stream")?;
+    let all =
+        all.map_err(
+            |error| if error.is_denied() { crate::admin::classify(error) } else { error.into() },
+        );
+    let all = all.context("listing the streams; without a voter or that right, pass --stream")?;
     let names: std::collections::BTreeSet<_> =
         all.iter().map(|stream| stream.name.as_str()).collect();
     let with_groups = names.iter().filter_map(|name| name.strip_suffix(GROUPS_SUFFIX));

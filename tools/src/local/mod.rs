@@ -21,8 +21,10 @@ pub(crate) fn free_addresses(count: usize) -> anyhow::Result<Vec<SocketAddr>> {
         if taken.len() == count {
             break;
         }
-        // If the port is in use, the next iteration tries another.
-        taken.extend(TcpListener::bind((Ipv4Addr::LOCALHOST, fastrand::u16(FIRST..LAST))));
+        match TcpListener::bind((Ipv4Addr::LOCALHOST, fastrand::u16(FIRST..LAST))) {
+            Err(error) if error.kind() == std::io::ErrorKind::AddrInUse => {}
+            bound => taken.push(bound.context("binding a loopback port")?),
+        }
     }
     ensure!(taken.len() == count, "cannot find {count} free loopback ports from {FIRST} to {LAST}");
     taken

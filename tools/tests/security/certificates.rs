@@ -29,6 +29,8 @@ fn cert_keeps_keys_private_and_replaces_nothing_by_accident() {
         ("init", 3),
         ("issue --member n1", 3),
         ("issue --user ca --renew", 2),
+        ("issue --member n1 --renew", 2),
+        ("issue --user typo --renew", 2),
         ("issue --user ../u", 2),
         ("issue --member n2 --host n2:7410", 2),
         ("issue --member n2 --valid-for 9000y", 2),
@@ -68,7 +70,9 @@ fn member_does_not_start_with_a_certificate_that_its_peers_would_refuse() {
 
         assert!(code == 2 && output.contains(reason), "{certificate}: {code} {output}");
     }
-    assert_eq!(palisade(&pki, &format!("{run} --tls-mode require")).0, 2);
+    for flag in ["--tls-mode require", "--allow-anonymous", "--tls-ca ca.pem"] {
+        assert_eq!(palisade(&pki, &format!("{run} {flag}")).0, 2, "{flag}");
+    }
 }
 
 #[test]

@@ -63,6 +63,9 @@ fn admin_api_refuses_strangers_and_too_few_rights_and_logs_who_made_a_change() {
         }
     }
 
+    let ambiguous = "stream delete kept --token-file root.token";
+    assert_eq!(secured.run(As::Certificate("app"), "v1", ambiguous, "").0, 2);
+    assert_eq!(secured.run(As::Token("app"), "v1", "group list", "").0, 3);
     assert_eq!(state(), before);
     assert_eq!(secured.run(As::Certificate("root"), "n1", "stream create second", "").0, 0);
     let has_logged = |name: &str, parts: [&str; 3]| {

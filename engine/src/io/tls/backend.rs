@@ -3,6 +3,7 @@
 use std::io::{self, BufRead, IoSlice, Write};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::BytesMut;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -26,6 +27,8 @@ pub(super) struct Configs {
     /// `None` without an own certificate.
     server: Option<Arc<ServerConfig>>,
     identity: PeerIdentity,
+    /// When the own certificate expires, in seconds since the Unix epoch.
+    expires_s: Option<u64>,
 }
 
 impl Configs {
@@ -40,7 +43,12 @@ impl Configs {
             .with_custom_certificate_verifier(verifier.clone());
         let Some([chain_file, key_file]) = &contents.own else {
             let client = without_resumption(client.with_no_client_auth());
-            return Ok(Configs { client, server: None, identity: PeerIdentity::Anonymous });
+            return Ok(Configs {
+                client,
+                server: None,
+                identity: PeerIdentity::Anonymous,
+                expires_s: None,
+            });
         };
         let chain = certificates(chain_file)?;
         // The parser's error may quote a line of the key.
@@ -55,6 +63,9 @@ impl Configs {
             .build()
             .map_err(|error| contents.authorities.invalid(format!("is unusable: {error}")))?;
         let identity = identity_of(&chain[0]);
+        let parsed = x509_parser::parse_x509_certificate(&chain[0]).ok();
+        let expires_s =
+            parsed.and_then(|(_, it)| it.validity().not_after.timestamp().try_into().ok());
         if matches!(identity, PeerIdentity::Member(_)) {
             // Every peer would refuse such a certificate, and only their logs would say why.
             let (own, rest, now) = (&chain[0], &chain[1..], UnixTime::now());
@@ -74,11 +85,20 @@ impl Configs {
             .map_err(unfit)?;
         (server.session_storage, server.send_tls13_tickets) =
             (Arc::new(NoServerSessionStorage {}), 0);
-        Ok(Configs { client: without_resumption(client), server: Some(server.into()), identity })
+        Ok(Configs {
+            client: without_resumption(client),
+            server: Some(server.into()),
+            identity,
+            expires_s,
+        })
     }
 
     pub(super) fn identity(&self) -> PeerIdentity {
         self.identity.clone()
+    }
+
+    pub(super) fn valid_for(&self) -> Option<Duration> {
+        Some(Duration::from_secs(self.expires_s?.saturating_sub(UnixTime::now().as_secs())))
     }
 
     pub(super) fn connect(&self) -> io::Result<Session> {

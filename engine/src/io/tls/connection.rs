@@ -64,7 +64,8 @@ impl<C: Connection> SecureConnection<C> {
     /// Performs the server's handshake, if `tls` is set and the client starts one.
     ///
     /// A plaintext client is accepted in every [mode](super::TlsMode), so that it can be refused in
-    /// its own protocol. **Check [`peer_identity`](Connection::peer_identity) before you serve it.**
+    /// its own protocol. **Check [`peer_identity`](Connection::peer_identity) before you serve
+    /// it.**
     ///
     /// # Errors
     ///

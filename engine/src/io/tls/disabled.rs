@@ -1,6 +1,7 @@
 //! Stands in for `backend.rs` without the Cargo feature `tls`. Its types have no values.
 
 use std::io;
+use std::time::Duration;
 
 use bytes::BytesMut;
 
@@ -19,6 +20,10 @@ impl Configs {
     }
 
     pub(super) fn identity(&self) -> PeerIdentity {
+        match *self {}
+    }
+
+    pub(super) fn valid_for(&self) -> Option<Duration> {
         match *self {}
     }
 

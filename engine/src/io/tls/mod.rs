@@ -124,6 +124,12 @@ impl Tls {
         self.configs().identity()
     }
 
+    /// Returns for how much longer the own certificate is valid, if there is one.
+    #[must_use]
+    pub fn valid_for(&self) -> Option<Duration> {
+        self.configs().valid_for()
+    }
+
     /// Checks that a peer may act as a member: the one named `claimed`, or any for `None`.
     ///
     /// # Errors

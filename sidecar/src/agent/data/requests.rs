@@ -20,7 +20,7 @@ use super::outbox::{Batches, Ticket};
 use super::responses::{Pending, REQUESTS_IN_FLIGHT_MAX, Responses};
 use super::server::ConnectionError;
 use super::shard_port::{READ_BYTES_MAX, ShardPort};
-use crate::security::{Action, Caller};
+use crate::security::{AUDIT_TARGET, Action, Caller};
 use crate::state::GROUPS_SUFFIX;
 use crate::wire::consumers::{ConsumerCall, ConsumerRequest, QueueCall};
 use crate::wire::data::{
@@ -294,6 +294,16 @@ impl<'a, C: Connection> Requests<'a, C> {
             ConsumerCall::Queue(QueueCall::Status) => Action::Describe(stream),
             _ => Action::Consume(stream),
         })?;
+        if request.call == ConsumerCall::CreateGroups
+            && self.port.service.access.security().tls().is_some()
+        {
+            let (stream, permissions) = (
+                self.port.lookup(request.partition)?.name().stream.to_string(),
+                self.caller.permissions(),
+            );
+            let who = permissions.who();
+            tracing::info!(target: AUDIT_TARGET, who, stream, "consumer groups were requested");
+        }
         let is_long_poll =
             matches!(request.call, ConsumerCall::Queue(QueueCall::WaitReady { wait_ms: 1.. }));
         let slot = is_long_poll.then(|| self.read_slot()).transpose()?;

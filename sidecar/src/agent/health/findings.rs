@@ -45,7 +45,7 @@ impl Findings {
         found.extend(self.check_lease_clocks(context, now));
         found.extend(check_disk(context, health, stalled));
         let (name, addresses) = (&context.config().name, context.addresses());
-        found.extend(Finding::of_open_port(name, context.security(), addresses.listening()));
+        found.extend(Finding::of_security(name, context.security(), addresses.listening()));
         found.extend(check_kept_records(name, health.kept_files()));
         for finding in found.iter().filter(|finding| !self.logged.contains(&finding.code)) {
             tracing::warn!(code = finding.code, "{}; {}", finding.what, finding.advice);

@@ -31,7 +31,7 @@ impl MetadataRole {
         let mut findings = examine(&summaries);
         findings.extend(voter.peer_findings());
         let listening = [voter.config.listen, voter.config.admin_listen];
-        findings.extend(Finding::of_open_port(voter.name(), &voter.security, listening));
+        findings.extend(Finding::of_security(voter.name(), &voter.security, listening));
         findings.extend(check_streams(streams));
         // Use the current replica sets, not the stream's setting. A partition may have gained
         // replicas since, or lost some in a recovery.
