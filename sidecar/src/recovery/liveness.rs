@@ -80,27 +80,33 @@ async fn probe_all<'m>(
     members: impl Iterator<Item = &'m Member>,
     credentials: Credentials,
 ) -> Vec<(String, Liveness)> {
+    let is_tls = credentials.tls().is_some();
     let [peers, plaintext] = [credentials, Credentials::default()].map(|credentials| {
         let (connector, wait) = (Connector::new(credentials), RESPONSE_TIMEOUT);
         Peers::new(identity.clone(), machine.clone(), BTreeMap::new(), None, connector, wait, wait)
     });
     let asked = members.map(async |member| {
-        let mut liveness = probe_member(&peers, member).await;
-        // TLS also fails at a proxy whose voter is gone. A running voter answers plaintext too, if
-        // only to refuse it.
-        if matches!(liveness, Liveness::Refused(HelloRefusal::Unauthenticated { .. }))
-            && matches!(probe_member(&plaintext, member).await, Liveness::Lost)
-        {
-            liveness = Liveness::Lost;
-        }
+        let liveness = match probe_member(&peers, member).await {
+            Ok(liveness) => liveness,
+            // The error does not tell a refused certificate from a proxy whose voter is gone: both
+            // can break the connection. A running voter answers plaintext, if only to refuse it.
+            Err(error) if is_tls => match probe_member(&plaintext, member).await {
+                Ok(Liveness::Lost) | Err(_) => Liveness::Lost,
+                Ok(_) => {
+                    Liveness::Refused(HelloRefusal::Unauthenticated { reason: error.to_string() })
+                }
+            },
+            Err(_) => Liveness::Lost,
+        };
         (member.name.clone(), liveness)
     });
     futures_util::future::join_all(asked).await
 }
 
-async fn probe_member(peers: &Peers, member: &Member) -> Liveness {
+/// Returns what the response at a member's address shows, or an error if there is no response.
+async fn probe_member(peers: &Peers, member: &Member) -> Result<Liveness, CallError> {
     let ping = Request::Ping(PeerReport::default());
-    match peers.call(member, ping, RESPONSE_TIMEOUT).await {
+    Ok(match peers.call(member, ping, RESPONSE_TIMEOUT).await {
         Ok(Response::Ping(report)) => Liveness::Live { leads: report.leads },
         // The handshake succeeded, so the voter is running. A superseded voter closes the
         // connection at the first request.
@@ -114,16 +120,13 @@ async fn probe_member(peers: &Peers, member: &Member) -> Liveness {
             | HelloRefusal::Halted { .. } => Liveness::Lost,
             refusal => Liveness::Refused(refusal),
         },
-        // Wrong certificates must not make a running voter look lost.
-        Err(CallError::Connect { source, .. }) if source.kind() == ErrorKind::InvalidData => {
-            Liveness::Refused(HelloRefusal::Unauthenticated { reason: source.to_string() })
+        // The response has another member's certificate, or another protocol.
+        Err(CallError::Connect { source, .. }) if source.kind() == ErrorKind::Other => {
+            Liveness::Lost
         }
-        Err(
-            CallError::Connect { .. }
-            | CallError::TimedOut { .. }
-            | CallError::NoAddress { .. }
-            | CallError::Halted
-            | CallError::NotTheMember { .. },
-        ) => Liveness::Lost,
-    }
+        Err(CallError::NoAddress { .. } | CallError::Halted | CallError::NotTheMember { .. }) => {
+            Liveness::Lost
+        }
+        Err(error @ (CallError::Connect { .. } | CallError::TimedOut { .. })) => return Err(error),
+    })
 }
