@@ -9,7 +9,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use tokio::io::AsyncWriteExt as _;
+use tokio::io::{AsyncWriteExt as _, BufWriter};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use uuid::Uuid;
@@ -318,8 +318,10 @@ impl Peers {
             greeting: self.greeting(),
         };
         let answered = timeout(within, async {
-            stream.write_all(&VOTER_MAGIC).await?;
-            write_frame(&mut stream, &(&hello, &self.shared.introduction)).await?;
+            // A second write could fail before the alert that refuses a certificate is read.
+            let mut writer = BufWriter::new(&mut stream);
+            writer.write_all(&VOTER_MAGIC).await?;
+            write_frame(&mut writer, &(&hello, &self.shared.introduction)).await?;
             read_answer(&mut stream).await
         });
         match answered.await? {

@@ -152,12 +152,13 @@ fn recovery_does_not_take_voters_that_refuse_it_for_lost() {
     let plan: Value = serde_json::from_str(&plan).unwrap();
     let apply = format!("recover apply {directory} --plan {}", plan["id"].as_str().unwrap());
 
-    // A voter refuses a certificate after the caller's handshake has ended. The caller then sees an
-    // alert or a broken connection, whichever comes first, so that case is repeated.
-    let foreign = [As::Certificate("root-foreign"); 50];
+    // A voter refuses a certificate after the caller's handshake has ended. That races with the
+    // caller's first write, so the case is repeated.
+    let foreign = [As::Certificate("root-foreign"); 30];
     for who in [As::Plaintext, As::Anonymous, As::Certificate("v3")].into_iter().chain(foreign) {
         let (code, output) = secured.run(who, "v1", &apply, "");
         assert_eq!(code, 3, "{who:?}: {output}");
+        assert!(!output.contains("os error"), "{who:?}: {output}");
     }
 
     ["v1", "v2"].into_iter().for_each(|name| secured.cluster.kill(name));

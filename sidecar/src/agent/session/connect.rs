@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncWriteExt, BufWriter};
 
 use crate::net::stream::Stream;
 use crate::role::SESSION_MAGIC;
@@ -41,8 +41,10 @@ pub(crate) async fn open(
 ) -> Result<(Stream, Welcome), ConnectError> {
     let opening = async {
         let mut stream = connector.connect(address).await?;
-        stream.write_all(&SESSION_MAGIC).await?;
-        send(&mut stream, hello).await?;
+        // A second write could fail before the alert that refuses a certificate is read.
+        let mut writer = BufWriter::new(&mut stream);
+        writer.write_all(&SESSION_MAGIC).await?;
+        send(&mut writer, hello).await?;
         let answer: HelloAnswer = receive(&mut stream, HELLO_BYTES_MAX).await?;
         if let HelloAnswer::Welcome(welcome) = &answer {
             stream.check_server(&welcome.name)?;
