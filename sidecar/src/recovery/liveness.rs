@@ -103,10 +103,14 @@ async fn probe_all<'m>(
     futures_util::future::join_all(asked).await
 }
 
-/// Returns what the response at a member's address shows, or an error if there is no response.
 async fn probe_member(peers: &Peers, member: &Member) -> Result<Liveness, CallError> {
     let ping = Request::Ping(PeerReport::default());
-    Ok(match peers.call(member, ping, RESPONSE_TIMEOUT).await {
+    liveness_of(peers.call(member, ping, RESPONSE_TIMEOUT).await)
+}
+
+/// Interprets the response to a ping. Returns the error if there was no response.
+fn liveness_of(called: Result<Response, CallError>) -> Result<Liveness, CallError> {
+    Ok(match called {
         Ok(Response::Ping(report)) => Liveness::Live { leads: report.leads },
         // The handshake succeeded, so the voter is running. A superseded voter closes the
         // connection at the first request.
@@ -129,4 +133,23 @@ async fn probe_member(peers: &Peers, member: &Member) -> Result<Liveness, CallEr
         }
         Err(error @ (CallError::Connect { .. } | CallError::TimedOut { .. })) => return Err(error),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A voter that refuses a certificate can cause any of these errors.
+    #[test]
+    fn broken_connection_does_not_show_that_a_voter_is_lost() {
+        use ErrorKind::{BrokenPipe, ConnectionReset, InvalidData, TimedOut, UnexpectedEof};
+        for kind in [BrokenPipe, ConnectionReset, InvalidData, TimedOut, UnexpectedEof] {
+            let (name, address) = ("v1".to_owned(), "v1:7001".to_owned());
+
+            let liveness =
+                liveness_of(Err(CallError::Connect { name, address, source: kind.into() }));
+
+            assert!(liveness.is_err(), "{kind}: {liveness:?}");
+        }
+    }
 }

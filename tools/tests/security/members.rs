@@ -158,6 +158,7 @@ fn recovery_does_not_take_voters_that_refuse_it_for_lost() {
     for who in [As::Plaintext, As::Anonymous, As::Certificate("v3")].into_iter().chain(foreign) {
         let (code, output) = secured.run(who, "v1", &apply, "");
         assert_eq!(code, 3, "{who:?}: {output}");
+        assert!(!output.contains("os error"), "{who:?}: {output}");
     }
 
     ["v1", "v2"].into_iter().for_each(|name| secured.cluster.kill(name));
