@@ -272,15 +272,17 @@ impl FileContent {
     }
 
     /// Overwrites bytes both on the medium and in the cache, as a faulty device would.
-    pub(super) fn corrupt(&mut self, position: u64, bytes: &[u8]) {
-        for (index, byte) in (position..).zip(bytes) {
-            let offset = block_rest(index);
-            self.blocks.entry(index / BLOCK_BYTES_U64).or_default().patch(|block| {
+    pub(super) fn corrupt(&mut self, mut position: u64, mut bytes: &[u8]) {
+        while !bytes.is_empty() {
+            let start = block_rest(position);
+            let (part, rest) = bytes.split_at(bytes.len().min(BLOCK_BYTES - start));
+            self.blocks.entry(position / BLOCK_BYTES_U64).or_default().patch(|block| {
                 let mut patched =
                     block.as_ref().map_or_else(|| vec![0; BLOCK_BYTES], |b| b.to_vec());
-                patched[offset] = *byte;
+                patched[start..start + part.len()].copy_from_slice(part);
                 *block = block_of(&patched);
             });
+            (position, bytes) = (position + part.len() as u64, rest);
         }
     }
 
