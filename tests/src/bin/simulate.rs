@@ -15,6 +15,10 @@ use palisade_tests::simulation::{
 };
 use serde_json::{Value, json};
 
+/// With glibc's allocator, a sixth of a run's time goes to allocation.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// One in this many seeds runs twice, to check that the run is deterministic.
 const REPLAYED_ONE_OF: u64 = 25;
 

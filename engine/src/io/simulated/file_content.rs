@@ -67,14 +67,15 @@ impl<T: Clone> Versions<T> {
         self.unsynced.push((number, value));
     }
 
-    /// Removes and returns the values written up to `number`, oldest first.
-    fn take_through(&mut self, number: u64) -> Vec<T> {
-        let later = self.unsynced.partition_point(|(written, _)| *written <= number);
-        self.unsynced.drain(..later).map(|(_, value)| value).collect()
+    /// Removes the values written up to `number`, and returns the newest of them.
+    fn take_through(&mut self, number: u64) -> Option<T> {
+        let newest =
+            self.unsynced.partition_point(|(written, _)| *written <= number).checked_sub(1)?;
+        self.unsynced.drain(..=newest).next_back().map(|(_, value)| value)
     }
 
     fn make_durable(&mut self, number: u64) {
-        if let Some(newest) = self.take_through(number).pop() {
+        if let Some(newest) = self.take_through(number) {
             self.durable = newest;
             self.shown = None;
             self.is_unwritten = false;
@@ -84,7 +85,7 @@ impl<T: Clone> Versions<T> {
     /// Applies a failed sync. No later sync persists the value, and reads may or may not still see
     /// it.
     fn forget_unsynced(&mut self, number: u64, random: &mut Rng) {
-        if let Some(newest) = self.take_through(number).pop() {
+        if let Some(newest) = self.take_through(number) {
             if random.u8(..4) == 0 {
                 self.durable = newest.clone();
             }
@@ -298,8 +299,8 @@ impl FileContent {
             return;
         }
         let length = self.length_bytes();
-        self.blocks
-            .retain(|index, block| index * BLOCK_BYTES_U64 < length || !block.unsynced.is_empty());
+        let past_end = length.div_ceil(BLOCK_BYTES_U64)..;
+        self.blocks.extract_if(past_end, |_, block| block.unsynced.is_empty()).for_each(drop);
         let kept = block_rest(length);
         if kept > 0
             && let Some(last) = self.blocks.get_mut(&(length / BLOCK_BYTES_U64))
