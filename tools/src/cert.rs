@@ -12,10 +12,10 @@ use crate::new_file::{self, PUBLIC, SECRET};
 use crate::outcome::{Outcome, UsageError};
 
 /// The stem of the authority's files.
-const AUTHORITY: &str = "ca";
+pub(crate) const AUTHORITY: &str = "ca";
 
 /// About a century.
-const VALID_FOR_MAX: Duration = Duration::from_hours(24 * 36_525);
+pub(crate) const VALID_FOR_MAX: Duration = Duration::from_hours(24 * 36_525);
 
 pub(crate) fn run(command: &CertCommand, json: bool) -> anyhow::Result<Outcome> {
     let [certificate, key] = match command {
@@ -85,11 +85,16 @@ fn expiry(valid_for: Duration) -> anyhow::Result<SystemTime> {
     Ok(now() + valid_for)
 }
 
-fn paths(directory: &Path, name: &str) -> [PathBuf; 2] {
+/// Returns the paths of a certificate and its key.
+pub(crate) fn paths(directory: &Path, name: &str) -> [PathBuf; 2] {
     ["pem", "key"].map(|extension| directory.join(format!("{name}.{extension}")))
 }
 
-fn save(paths: [PathBuf; 2], new: &Certified, replaces: bool) -> anyhow::Result<[PathBuf; 2]> {
+pub(crate) fn save(
+    paths: [PathBuf; 2],
+    new: &Certified,
+    replaces: bool,
+) -> anyhow::Result<[PathBuf; 2]> {
     if let Some(path) = paths.iter().find(|path| !replaces && path.exists()) {
         let is_authority = path.file_stem().is_some_and(|stem| stem == AUTHORITY);
         let advice = if is_authority { "" } else { "; --renew replaces it" };

@@ -32,6 +32,17 @@ fn sound_cluster_passes_and_leaves_only_its_timeline() {
 }
 
 #[test]
+fn secured_cluster_passes() {
+    let directory = scratch();
+
+    let (code, verdict) =
+        torture(directory.path(), &["--runtime=4s", "--seed=3", "--tls", "--data-dir=d"]);
+
+    assert_eq!((code, &verdict["passed"]), (Some(0), &true.into()), "{verdict}");
+    assert!(directory.path().join("d/n1/users").exists(), "only a node with TLS stores the users");
+}
+
+#[test]
 fn acknowledging_before_replication_is_caught() {
     let directory = scratch();
 

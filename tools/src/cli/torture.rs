@@ -26,6 +26,9 @@ pub(crate) struct TortureArgs {
     /// Have the owners acknowledge records before they are replicated, to see the check fail.
     #[arg(long)]
     pub(crate) break_rule: bool,
+    /// Use TLS on every connection, and have the clients log in as a user.
+    #[arg(long)]
+    pub(crate) tls: bool,
     /// The I/O backend of the nodes.
     #[arg(long, value_enum, default_value = "auto")]
     pub(crate) io: Io,

@@ -2,9 +2,14 @@
 
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
+use tokio::time::{sleep, timeout};
+
+/// A process that takes longer than this to stop gracefully counts as hung.
+const STOP_WAIT: Duration = Duration::from_secs(120);
 
 /// A process, while it runs. Dropping this kills it.
 #[derive(Debug)]
@@ -66,9 +71,19 @@ impl ChildProcess {
         self.signal(Signal::TERM)?;
         // A paused process handles the signal only after it is resumed.
         self.signal(Signal::CONT)?;
-        let Some(mut child) = self.running.take() else { return Ok(()) };
-        let ended = tokio::task::spawn_blocking(move || child.wait()).await?;
-        let status = ended.with_context(|| format!("waiting for {}", self.name))?;
+        let Some(child) = &mut self.running else { return Ok(()) };
+        let exited = async {
+            loop {
+                match child.try_wait().transpose() {
+                    Some(status) => return status,
+                    None => sleep(Duration::from_millis(5)).await,
+                }
+            }
+        };
+        let hung = || format!("{} has not stopped within {STOP_WAIT:?}", self.name);
+        let status = timeout(STOP_WAIT, exited).await.with_context(hung)?;
+        let status = status.with_context(|| format!("waiting for {}", self.name))?;
+        self.running = None;
         ensure!(status.success(), "{} has stopped with {status}", self.name);
         Ok(())
     }

@@ -9,13 +9,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use palisade_sidecar::admin::{AdminClient, CanStop};
+use palisade_sidecar::admin::{AdminAnswer, AdminClient, CanStop, UserRequest};
 use palisade_sidecar::client::{DataClient, DataClientConfig};
+use palisade_sidecar::security::UserChange;
 
+use super::certificates::Certificates;
 use super::clients::QUEUE;
 use super::network::PrivateNetwork;
 use super::until;
-use crate::cli::Io;
+use crate::cli::{Io, TortureArgs};
 use crate::local::{ChildProcess, free_addresses};
 
 /// The indexes of the processes.
@@ -39,13 +41,14 @@ pub(super) struct Cluster {
     pub(super) members: Vec<Member>,
     pub(super) admin: AdminClient,
     network: Option<PrivateNetwork>,
+    certificates: Option<Certificates>,
     io: Io,
 }
 
 impl Cluster {
     pub(super) fn start(
         directory: &Path,
-        io: Io,
+        args: &TortureArgs,
         network: Option<PrivateNetwork>,
     ) -> anyhow::Result<Cluster> {
         let member = |(name, addresses): (&str, &[SocketAddr])| Member {
@@ -57,9 +60,13 @@ impl Cluster {
         };
         let (names, addresses) = (["v1", "v2", "v3", "n1", "n2", "n3"], free_addresses(12)?);
         let members: Vec<_> = names.into_iter().zip(addresses.chunks(2)).map(member).collect();
-        let admin =
-            AdminClient::new(VOTERS.map(|it| format!("http://{}", members[it].admin)).into());
-        let mut cluster = Cluster { members, admin, network, io };
+        let certificates =
+            args.tls.then(|| Certificates::create(directory.join("tls"), &names)).transpose()?;
+        let admin = AdminClient::with_credentials(
+            VOTERS.map(|it| format!("http://{}", members[it].admin)).into(),
+            certificates.as_ref().map(|it| it.operator.clone()).unwrap_or_default(),
+        );
+        let mut cluster = Cluster { members, admin, network, certificates, io: args.io };
         VOTERS.into_iter().chain(NODES).try_for_each(|index| cluster.restart(index))?;
         Ok(cluster)
     }
@@ -84,6 +91,9 @@ impl Cluster {
             .args(["--admin-listen", &member.admin.to_string(), "--data-dir"])
             .arg(&member.directory)
             .stderr(log.with_context(|| format!("opening {}", path.display()))?);
+        if let Some(certificates) = &self.certificates {
+            certificates.add_flags(&mut command, &member.name);
+        }
         if self.network.is_some() {
             command.gid(PrivateNetwork::group_of(index));
         }
@@ -103,9 +113,27 @@ impl Cluster {
     }
 
     pub(super) fn new_client(&self) -> DataClient {
-        DataClient::new(DataClientConfig::new(
-            NODES.map(|it| self.members[it].listen.to_string()).into(),
-        ))
+        DataClient::with_credentials(
+            DataClientConfig::new(NODES.map(|it| self.members[it].listen.to_string()).into()),
+            self.certificates.as_ref().map(|it| it.client.clone()).unwrap_or_default(),
+        )
+    }
+
+    /// With TLS, creates the clients' user, and waits until every node knows it.
+    pub(super) async fn create_user(&self) -> anyhow::Result<()> {
+        let Some(Certificates { user, client, .. }) = &self.certificates else { return Ok(()) };
+        let request = UserRequest::new(UserChange::Create(user.clone()));
+        until(async || match self.admin.change_user(&request, ADMIN_DEADLINE).await? {
+            AdminAnswer::Admitted { .. } => Ok(()),
+            AdminAnswer::Refused { reason, .. } if reason == "user_exists" => Ok(()),
+            answer => bail!("the user was not created: {answer:?}"),
+        })
+        .await?;
+        for address in NODES.map(|it| self.members[it].admin.to_string()) {
+            let node = AdminClient::with_credentials(vec![address], client.clone());
+            until(async || Ok(node.nodes(ADMIN_DEADLINE).await?)).await?;
+        }
+        Ok(())
     }
 
     /// Waits until all nodes have registered, and returns their names by id.

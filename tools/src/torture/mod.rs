@@ -2,6 +2,7 @@
 //! another, and then checks all that the clients have seen. It signals only the processes that it
 //! starts.
 
+mod certificates;
 mod clients;
 mod cluster;
 mod faults;
@@ -119,8 +120,9 @@ async fn start(
     network: Option<PrivateNetwork>,
     seed: u64,
 ) -> anyhow::Result<(Cluster, Timeline, Clients)> {
-    let mut cluster = Cluster::start(directory, args.io, network)?;
+    let mut cluster = Cluster::start(directory, args, network)?;
     let timeline = Timeline::new(cluster.node_names().await?);
+    cluster.create_user().await?;
     let durability = if args.break_rule { Durability::Local } else { Durability::Committed };
     let clients = Clients::start(&mut cluster, durability, seed).await?;
     Ok((cluster, timeline, clients))
