@@ -2,9 +2,11 @@
 
 use futures_util::future::join;
 use palisade_engine::error::{AppendError, ReadError};
+use palisade_engine::id::BLOCK_BYTES;
 use palisade_engine::{
     AppendOptions, Appended, Freshness, IoChoice, Offset, Partition, Producer, Read, Reader,
 };
+use palisade_tests::layout::{SegmentFile, segment_files};
 use palisade_tests::{RealWorld, SimulatedWorld, World, batch};
 
 use crate::TARGET;
@@ -188,4 +190,23 @@ fn sequence_reused_with_more_records_is_refused() {
     let refused = world.run(log.append(other, AppendOptions { producer, ..Default::default() }));
 
     assert!(matches!(refused, Err(AppendError::SequenceReused { .. })), "{refused:?}");
+}
+
+#[test]
+fn truncation_ends_although_a_group_was_written_over_a_later_one() {
+    let world = RealWorld::new(TARGET);
+    let engine = world.open();
+    world.run(fill(&world.partition(&engine), "old", 8));
+    world.close(engine);
+    let SegmentFile { path, groups } = segment_files(&world).remove(0);
+    let start = usize::try_from(groups[1].positions.start).unwrap();
+    let group = &world.read_file(&path)[start..start + BLOCK_BYTES];
+    world.overwrite(&path, groups[3].positions.start, group);
+    let engine = world.open();
+    let log = world.partition(&engine);
+
+    world.run(cut(&log, 6));
+
+    world.run(fill(&log, "new", 1));
+    assert_eq!(world.run(rest(&mut log.reader(Offset(5)))), ["old", "new"]);
 }

@@ -168,7 +168,9 @@ impl<D: Disk> PartitionLog<D> {
                 Err(error) => return Err(self.failed(error).await),
             };
             let header = GroupHeader::decode(block.as_slice()).ok();
-            let header = header.filter(|(header, _)| header.segment == closed.segment);
+            // A misdirected write can leave a valid header in the wrong place.
+            let header =
+                header.filter(|(it, _)| (it.segment, it.position) == (closed.segment, position));
             let Some((header, _)) = header else {
                 // The file is damaged near the truncation point. Keep its bytes, and end the
                 // segment by offset only.
