@@ -269,8 +269,9 @@ fn start_generation(
     transaction.write(&changes).map(|()| generation)
 }
 
+/// Generations are compared only for equality, so any stored counter has a successor.
 fn next_generation(transaction: &Transaction) -> u64 {
-    transaction.table().get(GENERATION_KEY).map_or(0, |last| decode(last).0) + 1
+    transaction.table().get(GENERATION_KEY).map_or(0, |last| decode(last).0).wrapping_add(1)
 }
 
 /// Returns the change that records `generation` as the last one.

@@ -7,8 +7,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use bytes::Buf;
-
+use super::progress::Progress;
 use super::receipt::GENERATION_SHIFT;
 use super::run::{DeadReason, Phase, Run};
 use super::run_table::RunTable;
@@ -74,19 +73,6 @@ pub(super) struct Now {
     pub(super) monotonic: Duration,
 }
 
-/// Stored as six little-endian integers, in this order.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Progress {
-    cursor: u64,
-    scanned: u64,
-    /// The records of the backlog that have no run. After damage, this is only an upper bound.
-    waiting: u64,
-    lock_last: u64,
-    /// The dead letters that were forwarded and not redriven.
-    forwarded: u64,
-    redriven_end: u64,
-}
-
 #[derive(Debug)]
 pub(super) struct Machine {
     settings: QueueSettings,
@@ -111,7 +97,7 @@ impl Machine {
     }
 
     /// Rebuilds the machine from its stored pairs, without any locks. `settings` replace the stored
-    /// ones. Returns `None` if the pairs are malformed.
+    /// ones. Returns `None` if the pairs are malformed or contradict each other.
     pub(super) fn load<'a>(
         pairs: impl Iterator<Item = (&'a [u8], &'a [u8])>,
         mut settings: Option<QueueSettings>,
@@ -130,11 +116,13 @@ impl Machine {
         // The previous owner's clock may have been ahead.
         let mut machine =
             Machine { progress: progress?, unchecked_start: Some(0), ..Machine::new(settings?, 0) };
-        let mut last_end = 0;
+        let (mut last_end, Progress { cursor, scanned, .. }) = (0, machine.progress);
         for (start, mut run) in runs {
-            if start < std::mem::replace(&mut last_end, run.end) || start >= run.end {
+            let is_ordered = last_end <= start && start < run.end && run.end <= scanned;
+            if !is_ordered || (start..run.end).contains(&cursor) {
                 return None;
             }
+            last_end = run.end;
             if run.phase == Phase::Ready && run.deliveries >= machine.settings.deliveries_max {
                 run.phase = Phase::dead(DeadReason::TimedOut);
             }
@@ -256,7 +244,8 @@ impl Machine {
         let until = now.monotonic + self.settings.visibility;
         let deliver = |run: &mut Run| {
             assert_eq!(run.phase, Phase::Ready);
-            (run.phase, run.deliveries) = (Phase::Locked { lock, until }, run.deliveries + 1);
+            run.phase = Phase::Locked { lock, until };
+            run.deliveries = run.deliveries.saturating_add(1);
         };
         self.runs.update(offsets, deliver).deliveries
     }
@@ -453,29 +442,6 @@ impl Machine {
             oldest_age: oldest.map(age),
             redriven_end: Offset(self.progress.redriven_end),
         }
-    }
-}
-
-impl Progress {
-    fn encode(self) -> Vec<u8> {
-        let Progress { cursor, scanned, waiting, lock_last, forwarded, redriven_end } = self;
-        [cursor, scanned, waiting, lock_last, forwarded, redriven_end]
-            .map(u64::to_le_bytes)
-            .concat()
-    }
-
-    fn decode(mut value: &[u8]) -> Option<Progress> {
-        let mut next = || value.try_get_u64_le().ok();
-        let (cursor, scanned, waiting) = (next()?, next()?, next()?);
-        let (lock_last, forwarded, redriven_end) = (next()?, next()?, next()?);
-        (cursor <= scanned).then_some(Progress {
-            cursor,
-            scanned,
-            waiting,
-            lock_last,
-            forwarded,
-            redriven_end,
-        })
     }
 }
 

@@ -34,6 +34,7 @@ mod headers;
 mod machine;
 #[cfg(test)]
 mod machine_tests;
+mod progress;
 mod receipt;
 mod records;
 mod request;

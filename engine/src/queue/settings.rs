@@ -77,6 +77,7 @@ impl QueueSettings {
             name => Some(StreamName::new(str::from_utf8(name).ok()?).ok()?),
         };
         Some(QueueSettings { visibility, deliveries_max, retry_backoff, dead_letter })
+            .filter(|settings| settings.check().is_ok())
     }
 }
 

@@ -78,6 +78,7 @@ impl StateTask for QueueTask {
             Some(state) => {
                 let pairs = state.table.scan(&[], None).map(|(key, value)| (&key[..], &value[..]));
                 Machine::load(pairs, settings)
+                    .filter(|machine| machine.scanned() <= partition.watermarks().log_end.0)
                     .ok_or(StateError::Undecodable { offset: state.snapshot_start })?
             }
         };

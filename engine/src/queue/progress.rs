@@ -1,0 +1,41 @@
+//! The offsets and counters of a queue, and their stored form.
+
+use bytes::Buf;
+
+/// Stored as six little-endian integers, in this order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Progress {
+    pub(super) cursor: u64,
+    pub(super) scanned: u64,
+    /// The records of the backlog that have no run. After damage, this is only an upper bound.
+    pub(super) waiting: u64,
+    pub(super) lock_last: u64,
+    /// The dead letters that were forwarded and not redriven.
+    pub(super) forwarded: u64,
+    pub(super) redriven_end: u64,
+}
+
+impl Progress {
+    pub(super) fn encode(self) -> Vec<u8> {
+        let Progress { cursor, scanned, waiting, lock_last, forwarded, redriven_end } = self;
+        [cursor, scanned, waiting, lock_last, forwarded, redriven_end]
+            .map(u64::to_le_bytes)
+            .concat()
+    }
+
+    pub(super) fn decode(mut value: &[u8]) -> Option<Progress> {
+        let mut next = || value.try_get_u64_le().ok();
+        let (cursor, scanned, waiting) = (next()?, next()?, next()?);
+        let (lock_last, forwarded, redriven_end) = (next()?, next()?, next()?);
+        // Each offset counts at most once, and the next generation of locks must fit.
+        let is_possible = cursor.max(waiting).max(forwarded) <= scanned && lock_last < 1 << 63;
+        is_possible.then_some(Progress {
+            cursor,
+            scanned,
+            waiting,
+            lock_last,
+            forwarded,
+            redriven_end,
+        })
+    }
+}
