@@ -40,12 +40,13 @@ impl Finding {
             .filter(|left| *left < EXPIRY_NOTICE)?
             .as_secs()
             .div_ceil(3600);
+        let which = format!("the certificate of {name}, or its authority,");
         let what = match hours {
-            0 => format!("the certificate of {name} has expired, so new connections fail"),
-            _ => format!("the certificate of {name} expires within {hours} h"),
+            0 => format!("{which} has expired, so new connections can fail"),
+            _ => format!("{which} expires within {hours} h"),
         };
-        let advice =
-            "replace its files, as `palisade cert issue --renew` does; no restart is needed";
+        let advice = "replace its files, as `palisade cert issue --renew` does, and change the \
+                      authority if this finding stays; no restart is needed";
         Some(Finding::new("certificate_expires", what, advice))
     }
 

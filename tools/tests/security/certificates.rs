@@ -4,6 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
 use palisade_process::certificates::Holder;
+use palisade_sidecar::security::{Tls, TlsFiles, TlsMode};
 
 use super::pki::Pki;
 use super::secured::{As, MEMBER, Secured, output_of};
@@ -42,6 +43,23 @@ fn cert_keeps_keys_private_and_replaces_nothing_by_accident() {
     for key in ["d/ca.key", "d/n1.key"] {
         assert_eq!(std::fs::metadata(pki.path(key)).unwrap().permissions().mode() & 0o777, 0o600);
     }
+}
+
+#[test]
+fn certificate_is_valid_no_longer_than_its_own_authority() {
+    let pki = Pki::new();
+    for arguments in ["init --dir d --valid-for 2d", "init --dir e --valid-for 1d"] {
+        assert_eq!(palisade(&pki, &format!("cert {arguments}")).0, 0);
+    }
+    assert_eq!(palisade(&pki, "cert issue --dir d --member n1").0, 0);
+    let both = ["d/ca.pem", "e/ca.pem"].map(|it| std::fs::read(pki.path(it)).unwrap());
+    std::fs::write(pki.path("both.pem"), both.concat()).unwrap();
+
+    let files = TlsFiles::new(pki.path("both.pem"))
+        .with_certificate(pki.path("d/n1.pem"), pki.path("d/n1.key"));
+    let left = Tls::load(files, TlsMode::Require).unwrap().valid_for().unwrap();
+
+    assert_eq!(left.as_secs().div_ceil(3600), 48);
 }
 
 #[test]

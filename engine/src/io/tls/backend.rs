@@ -27,7 +27,7 @@ pub(super) struct Configs {
     /// `None` without an own certificate.
     server: Option<Arc<ServerConfig>>,
     identity: PeerIdentity,
-    /// When the own certificate expires, in seconds since the Unix epoch.
+    /// When the own certificate or one of its issuers expires, in seconds since the Unix epoch.
     expires_s: Option<u64>,
 }
 
@@ -63,9 +63,7 @@ impl Configs {
             .build()
             .map_err(|error| contents.authorities.invalid(format!("is unusable: {error}")))?;
         let identity = identity_of(&chain[0]);
-        let parsed = x509_parser::parse_x509_certificate(&chain[0]).ok();
-        let expires_s =
-            parsed.and_then(|(_, it)| it.validity().not_after.timestamp().try_into().ok());
+        let expires_s = first_expiry_s(&chain, &certificates(&contents.authorities)?);
         if matches!(identity, PeerIdentity::Member(_)) {
             // Every peer would refuse such a certificate, and only their logs would say why.
             let (own, rest, now) = (&chain[0], &chain[1..], UnixTime::now());
@@ -276,6 +274,20 @@ fn roots(file: &PemFile) -> Result<RootCertStore, TlsError> {
         roots.add(certificate).map_err(|error| file.invalid(format!("is unusable: {error}")))?;
     }
     Ok(roots)
+}
+
+/// rustls ignores an authority's dates, but OpenSSL does not. If the authority was renewed under
+/// the same name, its latest certificate counts.
+fn first_expiry_s(chain: &[CertificateDer<'_>], authorities: &[CertificateDer<'_>]) -> Option<u64> {
+    let [chain, authorities] = [chain, authorities].map(|all| {
+        let parsed = all.iter().filter_map(|it| x509_parser::parse_x509_certificate(it).ok());
+        parsed.map(|(_, certificate)| certificate).collect::<Vec<_>>()
+    });
+    let issuer = chain.last()?.issuer();
+    let issuers = authorities.iter().filter(|it| it.subject() == issuer);
+    let authority = issuers.max_by_key(|it| it.validity().not_after);
+    let ends = chain.iter().chain(authority).map(|it| it.validity().not_after.timestamp());
+    ends.min()?.try_into().ok()
 }
 
 fn identity_of(certificate: &CertificateDer<'_>) -> PeerIdentity {

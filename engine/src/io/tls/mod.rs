@@ -124,7 +124,7 @@ impl Tls {
         self.configs().identity()
     }
 
-    /// Returns for how much longer the own certificate is valid, if there is one.
+    /// Returns for how much longer the own certificate and its issuers are valid, if there is one.
     #[must_use]
     pub fn valid_for(&self) -> Option<Duration> {
         self.configs().valid_for()
