@@ -318,6 +318,20 @@ impl Checkpoint {
         }
         Ok(())
     }
+
+    /// Checks that the segments of a clean or recovered log agree with its end.
+    /// Decoding leaves this out, so that one such row does not keep a whole shard from opening.
+    pub(crate) fn check_end(&self) -> Result<(), FormatError> {
+        self.check_order()?;
+        let closed_end = self.closed.last().map_or(Offset::ZERO, |closed| closed.end_offset);
+        let (start, end) = self
+            .active
+            .map_or((closed_end, self.next_offset), |it| (it.base_offset, it.durable.offset));
+        if ![closed_end, start, end].is_sorted() || end != self.next_offset {
+            return Err(ENVELOPE.field("next offset", self.next_offset.0));
+        }
+        Ok(())
+    }
 }
 
 #[cfg(test)]

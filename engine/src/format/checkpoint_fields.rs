@@ -79,7 +79,7 @@ pub(super) fn decode_checkpoint(
     fields: &mut FieldReader<'_>,
     version: u16,
 ) -> Result<Checkpoint, FormatError> {
-    let sequence = fields.u64()?;
+    let sequence = fields.bounded("sequence")?;
     let stream = StreamId(fields.u128()?);
     let partition = PartitionId { stream, index: PartitionIndex(fields.u32()?) };
     let stream_name = decode_name(fields)?;
@@ -99,7 +99,10 @@ pub(super) fn decode_checkpoint(
     let quarantined = fields.list(40, decode_range)?;
     let active = decode_active(fields)?;
     let next = match decode_flag(fields, "next segment")? {
-        true => Some(NextSegment { segment: SegmentId(fields.u64()?), file_bytes: fields.u64()? }),
+        true => Some(NextSegment {
+            segment: SegmentId(fields.u64()?),
+            file_bytes: fields.bounded("file bytes")?,
+        }),
         false => None,
     };
     let settings = decode_settings(fields)?;
@@ -187,10 +190,14 @@ pub(crate) fn encode_producer(fields: &mut FieldVec, entry: &ProducerEntry) {
 
 pub(crate) fn decode_producer(fields: &mut FieldReader<'_>) -> Result<ProducerEntry, FormatError> {
     let (id, epoch, sequence) = (fields.u64()?, fields.u32()?, fields.u64()?);
+    let (base_offset, records) = (Offset(fields.u64()?), fields.u32()?);
+    if base_offset.checked_add(records.into()).is_none() {
+        return Err(fields.refuse("base offset of a producer", base_offset.0));
+    }
     Ok(ProducerEntry {
         producer: Producer { id, epoch, sequence },
-        base_offset: Offset(fields.u64()?),
-        records: fields.u32()?,
+        base_offset,
+        records,
         append_time: WallTime(fields.u64()?),
         epoch: Epoch::from_packed(fields.u64()?),
     })
@@ -215,7 +222,7 @@ fn decode_closed(fields: &mut FieldReader<'_>) -> Result<ClosedSegment, FormatEr
         segment: SegmentId(fields.u64()?),
         base_offset: Offset(fields.u64()?),
         end_offset: Offset(fields.u64()?),
-        end_position: Position(fields.u64()?),
+        end_position: Position(fields.bounded("position")?),
         last_chain: Chain(fields.u64()?),
         first_time: WallTime(fields.u64()?),
         last_time: WallTime(fields.u64()?),
@@ -269,15 +276,15 @@ fn decode_active(fields: &mut FieldReader<'_>) -> Result<Option<ActiveSegment>, 
     }
     Ok(Some(ActiveSegment {
         segment: SegmentId(fields.u64()?),
-        file_bytes: fields.u64()?,
+        file_bytes: fields.bounded("file bytes")?,
         base_offset: Offset(fields.u64()?),
         first_time: WallTime(fields.u64()?),
         last_time: WallTime(fields.u64()?),
         durable: SegmentPoint {
-            position: Position(fields.u64()?),
+            position: Position(fields.bounded("position")?),
             offset: Offset(fields.u64()?),
             chain: Chain(fields.u64()?),
-            group: fields.u64()?,
+            group: fields.bounded("group number")?,
         },
     }))
 }

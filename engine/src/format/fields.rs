@@ -3,6 +3,9 @@
 use super::error::{FormatError, Structure};
 use crate::id::NameError;
 
+/// 64 PiB, or a million increments per second for two thousand years.
+const BOUNDED_END: u64 = 1 << 56;
+
 /// Writes fields into a slice that the caller has sized.
 pub(crate) struct FieldWriter<'a> {
     bytes: &'a mut [u8],
@@ -118,6 +121,15 @@ impl<'a> FieldReader<'a> {
 
     pub(crate) fn u64(&mut self) -> Result<u64, FormatError> {
         Ok(u64::from_le_bytes(self.array()?))
+    }
+
+    /// Reads a sequence number, a size or a position. Real ones stay far below the limit, which
+    /// leaves room to add to them without an overflow.
+    pub(crate) fn bounded(&mut self, field: &'static str) -> Result<u64, FormatError> {
+        match self.u64()? {
+            value if value < BOUNDED_END => Ok(value),
+            value => Err(self.refuse(field, value)),
+        }
     }
 
     pub(crate) fn u128(&mut self) -> Result<u128, FormatError> {

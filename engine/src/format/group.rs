@@ -145,7 +145,7 @@ impl GroupHeader {
         let batches = fields.u32()?;
         let segment = SegmentId(fields.u64()?);
         let position = Position(fields.u64()?);
-        let number = fields.u64()?;
+        let number = fields.bounded("number")?;
         let length_bytes = fields.u32()?;
         let reserved = fields.u32()?;
         let (base_offset, next_offset) = (Offset(fields.u64()?), Offset(fields.u64()?));

@@ -108,7 +108,7 @@ impl JournalHeader {
         let mut fields = HEADER.unwrap(bytes)?;
         let header = JournalHeader {
             journal: JournalId(fields.u64()?),
-            file_bytes: fields.u64()?,
+            file_bytes: fields.bounded("file bytes")?,
             created: WallTime(fields.u64()?),
         };
         fields.end()?;
@@ -247,7 +247,7 @@ impl FrameHeader {
         let header = FrameHeader {
             entries: fields.u32()?,
             journal: JournalId(fields.u64()?),
-            sequence: FrameSequence(fields.u64()?),
+            sequence: FrameSequence(fields.bounded("sequence")?),
             position: Position(fields.u64()?),
             durable: FrameSequence(fields.u64()?),
             tail: FrameSequence(fields.u64()?),

@@ -94,7 +94,7 @@ impl<'a> Commit<'a> {
         let mut fields = ENVELOPE.unwrap(bytes)?;
         let version = TableVersion {
             table: fields.u64()?,
-            generation: fields.u64()?,
+            generation: fields.bounded("generation")?,
             shard: fields.u32()?,
             shards: fields.u32()?,
         };

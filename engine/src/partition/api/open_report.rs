@@ -49,6 +49,9 @@ pub enum SetAsideReason {
     /// An I/O error occurred while the partition was being opened.
     #[error("{0}")]
     Disk(Arc<DiskError>),
+    /// The checkpoint has a valid checksum, but its fields contradict each other.
+    #[error("its checkpoint contradicts itself: {0}")]
+    Inconsistent(FormatError),
 }
 
 /// A range of records that were durable, but that recovery could not read.

@@ -8,7 +8,7 @@ use super::state::NoSpace;
 use super::task_flags::Task;
 use crate::format::{Descriptor, GROUP_HEADER_BYTES, Member, Policy, ReplicaSet};
 use crate::id::{BLOCK_BYTES, Epoch, NodeId};
-use crate::io::disk::{Disk, DiskError};
+use crate::io::disk::{Disk, DiskError, DiskOperation};
 use crate::partition::api::append::AppendError;
 use crate::partition::fencing::authority::{LeaseRule, Ownership};
 use crate::partition::log::{LogState, PartitionLog, is_sole};
@@ -58,7 +58,7 @@ impl<D: Disk> PartitionLog<D> {
         let activation = {
             let state = self.state.borrow();
             let grants_itself = self.context.is_standalone() && state.role.owned().is_none();
-            grants_itself.then(|| self.own_grant(&state))
+            grants_itself.then(|| self.own_grant(&state)).transpose()?
         };
         self.begin_changes(activation).await
     }
@@ -118,13 +118,11 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Returns the grant that a standalone engine gives itself. It always uses a new term, so no
     /// epoch is ever resumed.
-    fn own_grant(&self, state: &LogState<D>) -> Activation {
-        let term = state
-            .fence
-            .promised()
-            .term()
-            .checked_add(1)
-            .expect("a partition has fewer than 2^32 terms");
+    fn own_grant(&self, state: &LogState<D>) -> Result<Activation, DiskError> {
+        let term = state.fence.promised().term().checked_add(1).ok_or_else(|| {
+            let source = std::io::Error::other("the log has the highest term; it can only be read");
+            DiskError::new(DiskOperation::Write, &self.directory, None, source)
+        })?;
         let member = Member { node: NodeId::STANDALONE, storage: self.context.identity.storage };
         let descriptor = Descriptor {
             term,
@@ -135,7 +133,7 @@ impl<D: Disk> PartitionLog<D> {
             successors: Vec::new(),
         };
         let epoch = Epoch::named(term, NodeId::STANDALONE);
-        Activation { epoch, descriptor, rule: LeaseRule::Unbounded }
+        Ok(Activation { epoch, descriptor, rule: LeaseRule::Unbounded })
     }
 
     async fn allocate_marker_buffer(&self, descriptor: &Descriptor) -> crate::io::arena::Extent {

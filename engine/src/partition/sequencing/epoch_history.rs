@@ -89,6 +89,10 @@ impl EpochHistory {
     /// or above it. The first epoch is always kept.
     pub fn truncate(&mut self, end: Offset) {
         let kept = self.starts.partition_point(|entry| entry.start < end).max(1);
+        // If the first marker was damaged, the first epoch can start above the log start.
+        if let Some(first) = self.starts.first_mut() {
+            first.start = first.start.min(end);
+        }
         self.keep_first(kept);
     }
 

@@ -77,6 +77,12 @@ pub(crate) async fn replay_packs<D: Disk>(
         let mut cursor = RunCursor::default();
         for (index, run) in runs {
             let tail = &mut tails[index];
+            if run.base_offset < tail.segment.end_offset {
+                tracing::error!(path = %pack.path.display(), ?run, "a run overlaps earlier records");
+                let (path, positions) = (pack.path.clone(), run.positions());
+                tail.doubt.get_or_insert(DamagedRange { path, positions });
+                continue;
+            }
             tail.extend(pack, &run);
             if !run.has_state && !tail.reads_every_run {
                 continue;

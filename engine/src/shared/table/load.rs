@@ -3,7 +3,7 @@
 //! One commit is written at a time, to both copies. A commit that is invalid in both was therefore
 //! torn by a crash, unless a later one exists.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::PathBuf;
 
 use futures_util::future::join;
@@ -132,12 +132,27 @@ fn decode(
         }
     }
     let Content { rows, deleted, lost, mut packs } = content;
-    let rows: Result<_, _> = rows.into_values().map(Checkpoint::decode).collect();
     packs.sort_by_key(|pack| pack.sequence);
     let damaged_copy = damaged.map(|copy: usize| paths[copy].clone());
     let spare_copy = is_complete.iter().position(|it| *it).map(|complete| 1 - complete);
-    let rows = rows.map_err(|error| (0, error))?;
+    let rows = decode_rows(rows).map_err(|error| (0, error))?;
     Ok(StoredTable { version, rows, deleted, lost, packs, damaged_copy, spare_copy })
+}
+
+/// Refuses rows that would put two logs into one partition or one segment.
+fn decode_rows(rows: BTreeMap<PartitionId, &[u8]>) -> Result<Vec<Checkpoint>, FormatError> {
+    let mut segments = HashSet::with_capacity(rows.len());
+    let decode = |(partition, bytes): (PartitionId, _)| {
+        let row = Checkpoint::decode(bytes)?;
+        if row.partition != partition {
+            return Err(refuse("partition of a row", partition.index.0.into()));
+        }
+        match row.active.filter(|it| it.is_packed() && !segments.insert(it.segment)) {
+            Some(repeated) => Err(refuse("segment of a row", repeated.segment.0)),
+            None => Ok(row),
+        }
+    };
+    rows.into_iter().map(decode).collect()
 }
 
 /// The result of the commits so far.

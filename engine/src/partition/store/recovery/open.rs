@@ -272,6 +272,10 @@ impl<D: Disk> PartitionLog<D> {
                 Box::pin(open_files(&context, &directory, checkpoint, &mut store, is_raised));
             opened.await.map_err(|error| error.of(name))?
         };
+        if let Err(error) = checkpoint.check_end() {
+            let reason = SetAsideReason::Inconsistent(error);
+            return Err(OpenLogError::set_aside(&directory.path, reason).of(name_of(&checkpoint)));
+        }
         let has_directory = directory.exists();
         let log = PartitionLog::from_checkpoint(
             context,

@@ -45,9 +45,11 @@ fn restore<D: Disk>(context: &LogContext<D>, checkpoint: Checkpoint) -> LogState
     let is_committed =
         is_sole(context, descriptor.as_ref()) && has_only_been_sole(descriptor.as_ref());
     let committed = if is_committed { next_offset } else { committed };
+    let mut epochs = EpochHistory::from_entries(checkpoint.epochs);
+    epochs.end_at(next_offset);
     let mut sequencer = Sequencer::new(
         Watermarks::recovered(log_start, committed, next_offset),
-        EpochHistory::from_entries(checkpoint.epochs),
+        epochs,
         Producers::from_entries(&checkpoint.producers, context.limits.producers_max),
         last_time,
     );
