@@ -46,7 +46,7 @@ fn secured_cluster_passes() {
 fn acknowledging_before_replication_is_caught() {
     let directory = scratch();
 
-    let (code, verdict) = torture(directory.path(), &["--runtime=1s", "--break-rule"]);
+    let (code, verdict) = torture(directory.path(), &["--runtime=0s", "--break-rule"]);
 
     assert_eq!((code, &verdict["passed"]), (Some(1), &false.into()), "{verdict}");
     assert!(verdict["lost"].as_u64() > Some(0), "{verdict}");

@@ -13,7 +13,8 @@ pub(crate) struct TortureArgs {
     /// the current one is used, and removed unless a check fails.
     #[arg(long, value_name = "D")]
     pub(crate) data_dir: Option<PathBuf>,
-    /// How long new faults are started. The last one, and the checks, take a little longer.
+    /// How long new faults are started; there is at least one. The last one, and the checks, take
+    /// a little longer.
     #[arg(long, default_value = "1m", value_parser = parse_duration, value_name = "TIME")]
     pub(crate) runtime: Duration,
     /// Chooses the faults and their lengths. The timing of real processes still varies [default: a

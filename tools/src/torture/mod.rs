@@ -10,12 +10,14 @@ mod network;
 mod timeline;
 mod verdict;
 
-use std::io::{Write, stdout};
+use std::fs::File;
+use std::io::{ErrorKind, Write, stdout};
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context;
 use palisade_sidecar::client::Durability;
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 use self::clients::Clients;
@@ -43,14 +45,11 @@ async fn torture(
     network: Result<PrivateNetwork, String>,
     json: bool,
 ) -> anyhow::Result<Outcome> {
-    let mut interrupted = StopSignals::listen()?.first();
+    let interruption = watch_for_interruption()?;
     let scratch = Scratch::new("torture", args.data_dir.as_deref())?;
-    let html = args.html.as_ref().map(|path| {
-        std::fs::File::create(path).with_context(|| format!("creating {}", path.display()))
-    });
-    let html = html.transpose()?;
+    args.html.as_deref().map(check_writable).transpose()?;
     let mut verdict = Verdict::new(args.seed.unwrap_or_else(|| fastrand::u32(..).into()));
-    eprintln!("seed {}; the data and the logs are in {}", verdict.seed, scratch.path().display());
+    eprintln!("seed {}; working in {}", verdict.seed, scratch.path().display());
     if let Err(reason) = &network {
         verdict.skipped.push(format!("cutting off processes: {reason}"));
     }
@@ -68,7 +67,9 @@ async fn torture(
         let mut injector = Injector::new(&mut cluster, verdict.seed);
         // The broken rule shows only if an owner loses its replicas before it fails itself.
         let mut first = args.break_rule.then_some(Fault::StrandNode);
-        while started.elapsed() < args.runtime && interrupted.try_recv().is_err() {
+        // A run without any fault would prove nothing.
+        while faults.is_empty() || (started.elapsed() < args.runtime && !interruption.is_finished())
+        {
             let (fault, began) =
                 (first.take().unwrap_or_else(|| injector.choose()), started.elapsed());
             let text = injector.inject(fault).await?;
@@ -99,10 +100,6 @@ async fn torture(
     drop(cluster);
 
     verdict.conclude();
-    if let Some(mut file) = html {
-        file.write_all(timeline.page(&verdict, &faults).as_bytes())
-            .context("writing the timeline")?;
-    }
     if !verdict.passed {
         keep_evidence(scratch);
     }
@@ -110,7 +107,34 @@ async fn torture(
         true => writeln!(stdout(), "{}", serde_json::to_string(&verdict)?)?,
         false => writeln!(stdout(), "{}", verdict.lines().join("\n"))?,
     }
+    if let Some(path) = &args.html {
+        std::fs::write(path, timeline.page(&verdict, &faults))
+            .with_context(|| format!("writing {}", path.display()))?;
+    }
     Ok(if verdict.passed { Outcome::Done } else { Outcome::Failed })
+}
+
+/// Returns a task that ends at the first signal.
+fn watch_for_interruption() -> anyhow::Result<JoinHandle<()>> {
+    let signalled = StopSignals::listen()?.first();
+    Ok(tokio::spawn(async move {
+        if signalled.await.is_ok() {
+            eprintln!(
+                "interrupted: finishing one fault and the checks; a second signal exits at once, \
+                 and leaves the directory behind"
+            );
+        }
+    }))
+}
+
+/// Finds a wrong path before the run, and leaves an existing file as it is.
+fn check_writable(path: &Path) -> anyhow::Result<()> {
+    let checked = match File::create_new(path) {
+        Ok(_) => std::fs::remove_file(path),
+        Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(error),
+        Err(_) => File::options().append(true).open(path).map(drop),
+    };
+    checked.with_context(|| format!("creating {}", path.display()))
 }
 
 /// Returns once the cluster has formed and serves the clients.
@@ -140,5 +164,22 @@ async fn until<T>(mut attempt: impl AsyncFnMut() -> anyhow::Result<T>) -> anyhow
             Err(_) if Instant::now() < deadline => sleep(Duration::from_millis(50)).await,
             ended => return ended.with_context(|| format!("gave up after {RECOVERY_WAIT:?}")),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn checking_the_timeline_path_changes_no_file() {
+        let directory = tempfile::tempdir().unwrap();
+        let [old, new, wrong] = ["old", "new", "no/new"].map(|it| directory.path().join(it));
+        std::fs::write(&old, "kept").unwrap();
+
+        let results = [&old, &new, &wrong].map(|path| check_writable(path).is_ok());
+
+        assert_eq!(results, [true, true, false]);
+        assert_eq!((std::fs::read(old).unwrap(), new.exists()), (b"kept".to_vec(), false));
     }
 }

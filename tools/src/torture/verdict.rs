@@ -67,7 +67,9 @@ impl Verdict {
 
     pub(super) fn conclude(&mut self) {
         self.passed = self.violations.is_empty();
+        let unlisted = self.violations.len().saturating_sub(VIOLATIONS_LISTED_MAX);
         self.violations.truncate(VIOLATIONS_LISTED_MAX);
+        self.violations.extend((unlisted > 0).then(|| format!("and {unlisted} more")));
     }
 
     pub(super) fn lines(&self) -> Vec<String> {

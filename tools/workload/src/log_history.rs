@@ -37,7 +37,13 @@ impl LogHistory {
         for (offset, epoch, record) in &self.acknowledged {
             let found = log.get(offset);
             if found.is_none_or(|found| (&found.0, &found.1) != (epoch, record)) {
-                let text = format!("{record} was acknowledged at {offset}, which has {found:?}");
+                let instead = match found {
+                    None => "nothing".to_owned(),
+                    Some((_, other)) if other == record => "it from another epoch".to_owned(),
+                    Some((_, other)) => format!("record {other}"),
+                };
+                let text =
+                    format!("acknowledged record {record} is lost: offset {offset} has {instead}");
                 faults.push((LogFault::Lost, text));
             }
         }
