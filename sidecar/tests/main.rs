@@ -9,6 +9,7 @@ mod admin;
 mod data_port;
 mod embedding;
 mod harness;
+mod limits;
 mod load;
 mod membership;
 mod nodes;

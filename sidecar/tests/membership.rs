@@ -4,8 +4,10 @@
 use std::time::Duration;
 
 use crate::harness::{TIMEOUT, TWO_SECONDS, Voters, admit, create, free_address, register, until};
-use palisade_sidecar::role::{Answer, MetadataRole, VoterChange, VoterConfig, VoterRequest};
-use palisade_sidecar::state::{OperationId, Refusal};
+use palisade_sidecar::role::{
+    Answer, MetadataRole, Timings, VoterChange, VoterConfig, VoterRequest,
+};
+use palisade_sidecar::state::{OperationId, Refusal, VOTERS_MAX};
 use tokio::time::Instant;
 
 async fn change(voter: &MetadataRole, change: VoterChange) -> Answer {
@@ -302,4 +304,14 @@ async fn returning_voter_follows_a_leader_that_joined_in_its_absence() {
     until("it knows the fourth", || voting(voters.voter(2)).len() == 4).await;
     let leader = voters.voter(0).quorum_status().majority.leader;
     assert_eq!(leader.as_deref(), Some("v4"), "the new leader itself caught the voter up");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn voter_past_the_limit_is_refused() {
+    let mut voters = Voters::formed_with(VOTERS_MAX.try_into().unwrap(), Timings::default()).await;
+    let extra = start_waiting(&mut voters, "extra").await;
+
+    let refusal = refused(voters.voter(0), add(&voters, extra)).await;
+
+    assert_eq!(refusal, Refusal::LimitReached { limit: "voters".into(), value: VOTERS_MAX });
 }

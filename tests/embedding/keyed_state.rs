@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use palisade_engine::groups::{GroupError, Groups};
-use palisade_engine::keyed::{KEY_BYTES_MAX, KeyedState, StateBatch, StateError, VALUE_BYTES_MAX};
+use palisade_engine::keyed::{
+    KEY_BYTES_MAX, KeyedState, STATE_BYTES_MAX, StateBatch, StateError, VALUE_BYTES_MAX,
+};
 use palisade_engine::{AppendOptions, Offset, RecordBatch, Setting};
 use palisade_tests::world::name;
 use palisade_tests::{RealWorld, SimulatedWorld, World};
@@ -169,4 +171,22 @@ fn replaced_consumer_stays_fenced() -> Outcome {
         assert!(matches!(groups.join("a b", vec![0]).await, Err(GroupError::BadName)));
         Ok(())
     })
+}
+
+#[test]
+fn full_state_refuses_a_new_key_until_one_is_deleted() -> Outcome {
+    let world = RealWorld::new(TARGET);
+    let engine = world.open_as(|config| config.settings = Default::default())?;
+    let state = world.run(KeyedState::open(world.partition(&engine)))?;
+    let value = vec![7; VALUE_BYTES_MAX];
+    for number in 1..STATE_BYTES_MAX / VALUE_BYTES_MAX {
+        world.run(state.put(number.to_string(), &value))?;
+    }
+
+    let refused = world.run(state.put("new", &value));
+
+    assert!(matches!(refused, Err(StateError::Full { bytes_max: STATE_BYTES_MAX })), "{refused:?}");
+    world.run(state.put("1", &value))?;
+    world.run(state.delete("1"))?;
+    Ok(world.run(state.put("new", &value))?)
 }

@@ -8,6 +8,7 @@ mod links;
 mod managing;
 mod names;
 mod open_files;
+mod partition_limit;
 mod queues;
 mod reopening;
 mod truncations;
