@@ -1,12 +1,20 @@
 //! Entry points for `tests/fuzz` into parsers that are private. Each panics on a finding.
 
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use axum::http::{HeaderValue, header};
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use openraft::{Entry, EntryPayload};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::admin::guard::token_of;
+use crate::agent::NodeIdentity;
+use crate::agent::directory::{history, state_file};
 use crate::raft::{self, TypeConfig};
+use crate::security::{Access, Rights, Security, Token, User, UserChange, Users};
 use crate::state::{self, View};
 use crate::wire::session::health::{HealthReport, LookupV10, from_json};
 use crate::wire::{
@@ -77,7 +85,35 @@ pub fn log_entry(view: &View, bytes: &[u8]) {
 /// Decodes a snapshot file, after correcting its checksum.
 #[must_use]
 pub fn snapshot(bytes: &[u8]) -> Option<View> {
+    raft::decode_snapshot(&sealed(bytes)?).ok().map(|(_, view)| view)
+}
+
+/// Corrects the checksum of a voter's file.
+fn sealed(bytes: &[u8]) -> Option<Vec<u8>> {
     let crc = crc32fast::hash(bytes.get(16..)?).to_le_bytes();
-    let sealed = [&bytes[..12], &crc, &bytes[16..]].concat();
-    raft::decode_snapshot(&sealed).ok().map(|(_, view)| view)
+    Some([&bytes[..12], &crc, &bytes[16..]].concat())
+}
+
+/// Decodes bytes as a voter's identity file, and as the content of each small file of a node.
+pub fn member_file(bytes: &[u8]) {
+    drop(sealed(bytes).map(|file| raft::directory::decode(&file, Path::new("voter"), Some(1))));
+    std::hint::black_box(state_file::content(b"PALNODE1", bytes));
+    round_trip::<NodeIdentity>(bytes);
+    round_trip::<history::Stored>(bytes);
+    round_trip::<BTreeMap<u32, session::Peer>>(bytes);
+    round_trip::<users::UserTable>(bytes);
+}
+
+/// Returns an authenticator that knows only this token.
+#[must_use]
+pub fn access_for(token: &Token) -> Access {
+    let user = User::new(token.user(), Rights::default(), Some(token.verifier()));
+    let users = Users::default().changed(&UserChange::Create(user), 1).expect("the user is valid");
+    Access::fixed(Security::default(), users.into())
+}
+
+/// Returns the token in the value of an `Authorization` header.
+#[must_use]
+pub fn http_token(value: &[u8]) -> Option<String> {
+    token_of(&[(header::AUTHORIZATION, HeaderValue::from_bytes(value).ok()?)].into_iter().collect())
 }

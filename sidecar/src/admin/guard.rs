@@ -54,7 +54,7 @@ fn action_of(is_query: bool, path: &str) -> Option<Action<'static>> {
 
 /// Returns a bearer token, or the password of HTTP Basic, which a browser asks its user for. A
 /// malformed header gives a token that no user has.
-fn token_of(headers: &HeaderMap) -> Option<String> {
+pub(crate) fn token_of(headers: &HeaderMap) -> Option<String> {
     let value = headers.get(header::AUTHORIZATION)?;
     let parse = || {
         let (scheme, rest) = value.to_str().ok()?.split_once(' ')?;

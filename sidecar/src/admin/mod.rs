@@ -7,7 +7,7 @@ mod changes;
 mod client;
 mod connection;
 mod error;
-mod guard;
+pub(crate) mod guard;
 mod http;
 mod messages;
 mod metrics;

@@ -11,7 +11,7 @@ mod config;
 mod consumers;
 mod context;
 mod data;
-mod directory;
+pub(crate) mod directory;
 mod health;
 mod lifecycle;
 mod load;

@@ -276,7 +276,11 @@ fn encode(identity: &Identity) -> Vec<u8> {
     bytes
 }
 
-fn decode(bytes: &[u8], path: &Path, founder: Option<RaftId>) -> Result<Identity, DirectoryError> {
+pub(crate) fn decode(
+    bytes: &[u8],
+    path: &Path,
+    founder: Option<RaftId>,
+) -> Result<Identity, DirectoryError> {
     let damaged =
         |what: &str| DirectoryError::Damaged { path: path.to_owned(), what: what.to_owned() };
     let (header, payload) =

@@ -7,7 +7,7 @@ mod addresses;
 mod appends;
 mod commit_mark;
 mod digest;
-mod directory;
+pub(crate) mod directory;
 mod followers;
 mod frame;
 mod halt;

@@ -4,13 +4,14 @@
 //! mutates both from a fixed seed.
 
 mod directory;
-mod edits;
+mod logins;
 mod parsers;
 mod seeds;
+mod state;
 
 use std::path::Path;
 
-use directory::Part;
+use directory::{Part, edits};
 use palisade_sidecar::fuzzing as sidecar;
 
 /// One fuzz target.
@@ -20,19 +21,21 @@ pub struct Target {
     pub run: fn(&[u8]),
     /// Returns valid inputs to start from.
     seeds: fn() -> Vec<Vec<u8>>,
+    /// Changes an input in a way that suits its format. libFuzzer adds its own mutations.
+    pub mutate: fn(&mut Vec<u8>, &mut fastrand::Rng),
     /// How many mutated inputs `cargo test` runs.
     pub mutations: usize,
 }
 
 const fn parser(name: &'static str, run: fn(&[u8]), seeds: fn() -> Vec<Vec<u8>>) -> Target {
-    Target { name, run, seeds, mutations: 3_000 }
+    Target { name, run, seeds, mutate: mutate_bytes, mutations: 3_000 }
 }
 
 const fn recovery(name: &'static str, run: fn(&[u8])) -> Target {
-    Target { name, run, seeds: edits::seeds, mutations: 40 }
+    Target { name, run, seeds: edits::seeds, mutate: edits::mutate, mutations: 200 }
 }
 
-pub const TARGETS: [Target; 15] = [
+pub const TARGETS: [Target; 18] = [
     parser("batches", parsers::batch, seeds::batches),
     parser("structures", parsers::structure, seeds::structures),
     parser("replica_frames", palisade_engine::fuzzing::replica_frame, seeds::replica_frames),
@@ -43,6 +46,9 @@ pub const TARGETS: [Target; 15] = [
     parser("snapshots", parsers::snapshot, seeds::snapshots),
     parser("kafka_requests", parsers::kafka_request, seeds::kafka_requests),
     parser("kafka_batches", parsers::kafka_batch, seeds::kafka_batches),
+    parser("logins", logins::login, logins::seeds),
+    parser("member_files", parsers::member_file, seeds::member_files),
+    Target { mutations: 500, ..parser("state_entries", state::entry, state::seeds) },
     recovery("segments", |input| directory::recover(Part::Segments, input)),
     recovery("journals", |input| directory::recover(Part::Journals, input)),
     recovery("packs", |input| directory::recover(Part::Packs, input)),
@@ -60,23 +66,26 @@ impl Target {
     }
 }
 
+fn mutate_bytes(input: &mut Vec<u8>, random: &mut fastrand::Rng) {
+    for _ in 0..random.usize(1..4) {
+        let at = random.usize(..=input.len());
+        match (random.u8(..10), input.get_mut(at)) {
+            (0, _) => input.truncate(at),
+            (1, _) | (_, None) => input.insert(at, random.u8(..)),
+            // The largest integer, as a varint or in eight bytes.
+            (4, _) => drop(input.splice(at..=at, [0xff; 9].into_iter().chain([1]))),
+            (5, _) => input[at..].iter_mut().take(8).for_each(|byte| *byte = 0xff),
+            (2 | 3, Some(byte)) => *byte = [0, 1, 0x7f, 0x80, 0xff][random.usize(..5)],
+            (_, Some(byte)) => *byte ^= 1 << random.u8(..8),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use palisade_tests::FailureContext;
 
     use super::*;
-
-    fn mutate(input: &mut Vec<u8>, random: &mut fastrand::Rng) {
-        for _ in 0..random.usize(1..4) {
-            let at = random.usize(..=input.len().min(2_000));
-            match (random.u8(..8), input.get_mut(at)) {
-                (0, _) => input.truncate(at),
-                (1, _) | (_, None) => input.insert(at, random.u8(..)),
-                (2 | 3, Some(byte)) => *byte = [0, 1, 0x7f, 0x80, 0xff][random.usize(..5)],
-                (_, Some(byte)) => *byte ^= 1 << random.u8(..8),
-            }
-        }
-    }
 
     #[test]
     fn corpus_and_its_mutations_find_no_fault() {
@@ -84,7 +93,7 @@ mod tests {
             let (corpus, mut random) = (target.corpus(), fastrand::Rng::with_seed(1));
             assert!(!corpus.is_empty(), "{}", target.name);
             let mutated = corpus.iter().cycle().take(target.mutations).cloned().map(|mut input| {
-                mutate(&mut input, &mut random);
+                (target.mutate)(&mut input, &mut random);
                 input
             });
 

@@ -78,6 +78,12 @@ pub(crate) fn snapshot(input: &[u8]) {
     }
 }
 
+/// What a voter, a node or a broker stores beside the logs.
+pub(crate) fn member_file(input: &[u8]) {
+    sidecar::member_file(input);
+    black_box(palisade_kafka::fuzzing::is_stored_group(Bytes::copy_from_slice(input)));
+}
+
 pub(crate) fn kafka_request(input: &[u8]) {
     fn round_trip<R: Request>(header: &RequestHeader, mut body: Decoder) -> bool {
         let is_own = header.api() == Some(R::API);

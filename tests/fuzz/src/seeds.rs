@@ -68,6 +68,12 @@ pub(crate) fn snapshots() -> Seeds {
     files(&golden("sidecar/src/golden"), ".snapshot")
 }
 
+/// The start of each kind of file, before fields that are all zero.
+pub(crate) fn member_files() -> Seeds {
+    let starts: [&[u8]; 5] = [b"PALVOTER\x01", b"PALVOTER\x02", b"PALNODE1", b"\x01\x10", b""];
+    starts.map(|start| [start, &[0; 48]].concat()).into()
+}
+
 /// A header for each version of each API, before a body whose arrays have one item or none.
 pub(crate) fn kafka_requests() -> Seeds {
     let request = |key: i16, version: i16| {

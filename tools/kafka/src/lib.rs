@@ -16,6 +16,8 @@ mod admin;
 mod broker;
 mod cluster;
 mod control;
+#[doc(hidden)]
+pub mod fuzzing;
 mod groups;
 mod offsets;
 mod port;

@@ -27,7 +27,7 @@ const FILE_NAME: &str = "generation";
 const PEER_STORAGES_MAX: usize = 4;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Stored {
+pub(crate) struct Stored {
     history: DirectoryHistory,
     /// Another process remembers a stamp that the history lacks.
     is_behind: bool,

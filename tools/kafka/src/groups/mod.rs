@@ -7,7 +7,7 @@ mod group;
 mod member;
 mod name;
 mod positions;
-mod store;
+pub(crate) mod store;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

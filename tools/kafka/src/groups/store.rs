@@ -109,7 +109,7 @@ fn encode(group: &StoredGroup) -> Vec<u8> {
     encoder.finish().concat()
 }
 
-fn decode(bytes: Bytes) -> Option<StoredGroup> {
+pub(crate) fn decode(bytes: Bytes) -> Option<StoredGroup> {
     let mut decoder = Decoder::new(bytes, VERSION);
     let (_length, version): (i32, i16) = (decoder.read().ok()?, decoder.read().ok()?);
     decoder.read().ok().filter(|_| version == VERSION)
