@@ -316,21 +316,27 @@ impl Checkpoint {
         {
             return Err(ENVELOPE.field("durable position", active.durable.position.0));
         }
+        // Recovery closes the active segment, so the same order must hold for it.
+        if let Some(active) = &self.active
+            && ![self.closed_end(), active.base_offset, active.durable.offset].is_sorted()
+        {
+            return Err(ENVELOPE.field("active segment order", active.base_offset.0));
+        }
         Ok(())
     }
 
-    /// Checks that the segments of a clean or recovered log agree with its end.
-    /// Decoding leaves this out, so that one such row does not keep a whole shard from opening.
+    fn closed_end(&self) -> Offset {
+        self.closed.last().map_or(Offset::ZERO, |closed| closed.end_offset)
+    }
+
+    /// Checks that the segments agree with the next offset. Decoding cannot, because this holds
+    /// only for a clean or recovered log.
     pub(crate) fn check_end(&self) -> Result<(), FormatError> {
-        self.check_order()?;
-        let closed_end = self.closed.last().map_or(Offset::ZERO, |closed| closed.end_offset);
-        let (start, end) = self
-            .active
-            .map_or((closed_end, self.next_offset), |it| (it.base_offset, it.durable.offset));
-        if ![closed_end, start, end].is_sorted() || end != self.next_offset {
-            return Err(ENVELOPE.field("next offset", self.next_offset.0));
-        }
-        Ok(())
+        let agrees = match &self.active {
+            Some(active) => active.durable.offset == self.next_offset,
+            None => self.closed_end() <= self.next_offset,
+        };
+        if agrees { Ok(()) } else { Err(ENVELOPE.field("next offset", self.next_offset.0)) }
     }
 }
 

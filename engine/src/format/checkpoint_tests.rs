@@ -97,11 +97,13 @@ fn checkpoint_round_trips() {
 
 #[test]
 fn contradicting_checkpoint_is_refused() {
-    let broken: [fn(&mut Checkpoint); 5] = [
+    let broken: [fn(&mut Checkpoint); 7] = [
         |checkpoint| checkpoint.log_start = Offset(25),
         |checkpoint| checkpoint.committed = Offset(26),
         |checkpoint| checkpoint.epochs.reverse(),
         |checkpoint| checkpoint.closed.reverse(),
+        |checkpoint| checkpoint.active.as_mut().unwrap().base_offset = Offset(19),
+        |checkpoint| checkpoint.active.as_mut().unwrap().base_offset = Offset(26),
         |checkpoint| checkpoint.active.as_mut().unwrap().durable.position = Position(1),
     ];
     for change in broken {
