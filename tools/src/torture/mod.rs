@@ -103,13 +103,13 @@ async fn torture(
     if !verdict.passed {
         keep_evidence(scratch);
     }
-    match json {
-        true => writeln!(stdout(), "{}", serde_json::to_string(&verdict)?)?,
-        false => writeln!(stdout(), "{}", verdict.lines().join("\n"))?,
-    }
     if let Some(path) = &args.html {
         std::fs::write(path, timeline.page(&verdict, &faults))
             .with_context(|| format!("writing {}", path.display()))?;
+    }
+    match json {
+        true => writeln!(stdout(), "{}", serde_json::to_string(&verdict)?)?,
+        false => writeln!(stdout(), "{}", verdict.lines().join("\n"))?,
     }
     Ok(if verdict.passed { Outcome::Done } else { Outcome::Failed })
 }
