@@ -2,6 +2,7 @@
 
 pub(crate) mod backoff;
 pub(crate) mod connection_limit;
+pub(crate) mod drain;
 pub(crate) mod handshakes;
 pub(crate) mod refusals;
 pub(crate) mod stream;

@@ -12,6 +12,8 @@ use tokio::net::TcpStream;
 use tokio_rustls::rustls::{AlertDescription as Alert, Error};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
+use super::drain::drain;
+
 /// rustls asks for 4 KiB at a time, which would be as many system calls. Servers receive little,
 /// and have many connections.
 const CLIENT_READ_BYTES: usize = 64 << 10;
@@ -34,7 +36,15 @@ impl TlsStream {
 
     pub(super) async fn accept(socket: TcpStream, tls: &Tls) -> io::Result<TlsStream> {
         let socket = Socket(BufReader::with_capacity(SERVER_READ_BYTES, socket));
-        Ok(TlsStream(TlsAcceptor::from(tls.rustls_server()?).accept(socket).await?.into()))
+        match TlsAcceptor::from(tls.rustls_server()?).accept(socket).into_fallible().await {
+            Ok(stream) => Ok(TlsStream(stream.into())),
+            // A TLS 1.3 client sends its request without waiting for the verdict on its
+            // certificate. The handshake's error matters more than one from closing.
+            Err((error, socket)) => {
+                drop(drain(socket).await);
+                Err(error)
+            }
+        }
     }
 
     pub(super) fn is_certificate_refusal(error: &io::Error) -> bool {

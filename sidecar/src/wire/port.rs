@@ -2,18 +2,12 @@
 //! reached and which it needs.
 
 use std::fmt;
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::time::timeout;
+use tokio::io::AsyncWriteExt as _;
 
+use crate::net::drain::drain;
 use crate::net::stream::Stream;
-
-/// How long a refused caller has to read the reason.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
-/// The maximum bytes to discard from a refused caller in that time.
-const DRAIN_BYTES_MAX: u64 = 64 << 10;
 
 /// The purpose of a listening port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,16 +64,10 @@ pub(crate) fn http_refusal(reached: Port, admin: &str) -> String {
     )
 }
 
-/// Sends a final message and drains the connection. Closing a socket with unread input resets it,
-/// and the peer could lose the message.
+/// Sends a final message, and gives the peer time to read it.
 pub(crate) async fn send_and_drain(mut stream: Stream, message: &[u8]) -> std::io::Result<()> {
     stream.write_all(message).await?;
-    stream.shutdown().await?;
-    let mut rest = stream.take(DRAIN_BYTES_MAX);
-    let mut nowhere = tokio::io::sink();
-    // A peer that stays connected past the timeout has had time to read the message.
-    drop(timeout(DRAIN_TIMEOUT, tokio::io::copy(&mut rest, &mut nowhere)).await);
-    Ok(())
+    drain(stream).await
 }
 
 #[cfg(test)]

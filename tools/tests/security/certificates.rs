@@ -1,5 +1,6 @@
 //! `palisade cert`, unusable certificates, and their replacement in running processes.
 
+use std::io::{Read, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
@@ -128,4 +129,25 @@ fn cluster_changes_its_authority_without_a_restart() {
     everywhere(MEMBER, true);
     secured.done(MEMBER, "stream create s --replicas 2", "");
     secured.done(MEMBER, "produce s", "replicated over new connections\n");
+}
+
+/// In TLS 1.3, a client learns only at its first read that its certificate was refused. This one
+/// writes to the socket after the alert has arrived, which resets a connection that was closed.
+#[test]
+fn client_that_writes_before_it_reads_learns_why_its_certificate_was_refused() {
+    let secured = Secured::formed(1, 1);
+    let ports = ["v1", "n1"].map(|name| [secured.cluster.address(name), secured.admin(name)]);
+
+    for address in ports.as_flattened() {
+        for (stem, alert) in [("v1-foreign", "UnknownCA"), ("v1-expired", "CertificateExpired")] {
+            let mut stream = secured.pki.connect(address, Some(stem));
+            stream.flush().unwrap();
+            stream.sock.peek(&mut [0]).unwrap();
+
+            let written = (0..20).try_for_each(|_| stream.sock.write_all(b"request"));
+            let error = written.and_then(|()| stream.read(&mut [0])).unwrap_err();
+
+            assert!(error.to_string().contains(alert), "{address}, {stem}: {error}");
+        }
+    }
 }

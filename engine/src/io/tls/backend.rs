@@ -148,6 +148,12 @@ impl Session {
         Session(connection)
     }
 
+    /// Returns whether a handshake has failed because this side refused the peer's certificate.
+    pub(super) fn has_refused_certificate(error: &io::Error) -> bool {
+        let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+        matches!(cause, Some(rustls::Error::InvalidCertificate(_)))
+    }
+
     pub(super) fn is_handshaking(&self) -> bool {
         self.0.is_handshaking()
     }

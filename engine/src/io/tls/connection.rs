@@ -80,7 +80,13 @@ impl<C: Connection> SecureConnection<C> {
         // the limit of a first frame. Source: RFC 8446, 5.1.
         if matches!(first[..], [22, 3, 1..=4, ..]) {
             let session = tls.configs().accept().map_err(failed("accept", inner.peer()))?;
-            return Box::pin(Self::handshake(inner, session, first.into())).await;
+            let accepted = Box::pin(Self::handshake(inner.clone(), session, first.into())).await;
+            if let Err(TransportError::Io { source, .. }) = &accepted
+                && Session::has_refused_certificate(source)
+            {
+                Box::pin(drain(&inner)).await;
+            }
+            return accepted;
         }
         let mut state = LayerState::default();
         state.take_in(&first).map_err(failed("accept", inner.peer()))?;
@@ -265,6 +271,18 @@ impl LayerState {
         let wire = session.encrypt(&slices.collect::<Vec<_>>())?;
         frame.advance(ENCRYPTED_BYTES_MAX - room);
         Ok(wire.into())
+    }
+}
+
+/// Discards input until the refused client closes. A TLS 1.3 client sends its request without
+/// waiting for the verdict on its certificate. If that request reached a closed socket, the reset
+/// would fail the client's next write before it reads the alert.
+async fn drain(connection: &impl Connection) {
+    let mut discarded_bytes = 0;
+    while discarded_bytes < HANDSHAKE_BYTES_MAX
+        && let Ok(Some(bytes)) = connection.receive_bytes().await
+    {
+        discarded_bytes += bytes.len();
     }
 }
 

@@ -39,6 +39,10 @@ impl Configs {
 }
 
 impl Session {
+    pub(super) fn has_refused_certificate(_error: &io::Error) -> bool {
+        false
+    }
+
     pub(super) fn is_handshaking(&self) -> bool {
         match self.0 {}
     }
