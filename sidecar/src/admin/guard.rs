@@ -1,18 +1,17 @@
-//! Authenticates and authorizes every request to the admin API, and logs who has made a change.
+//! Authenticates and authorizes every request to the admin API.
 
-use axum::body::{Body, to_bytes};
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::Response;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 
+use super::audit;
 use super::connection::ConnectionState;
 use super::http::SNAPSHOT_PATH;
-use super::server::{BODY_BYTES_MAX, Source, bad_request, problem};
-use super::users::{USERS_PATH, UserRequest};
-use super::{ChangeRequest, CreateQueueRequest, CreateStreamRequest};
-use crate::security::{AUDIT_TARGET, AccessError, Action, Permissions, Token};
+use super::server::{Source, problem};
+use super::users::USERS_PATH;
+use crate::security::{AccessError, Action, Token};
 
 /// The middleware. It runs after the request has been buffered.
 pub(super) async fn check(
@@ -37,7 +36,10 @@ pub(super) async fn check(
     match (is_query, permissions.check(action)) {
         (true, Ok(())) => next.run(request).await,
         (true, Err(error)) => refusal(&error),
-        (false, allowed) => change(request, next, &permissions, allowed).await,
+        (false, allowed) => {
+            let refusal = allowed.err().map(|error| refusal(&error));
+            audit::change(request, next, permissions.who(), refusal).await
+        }
     }
 }
 
@@ -67,50 +69,6 @@ pub(crate) fn token_of(headers: &HeaderMap) -> Option<String> {
         (is_own && scheme.eq_ignore_ascii_case("basic")).then(|| password.to_owned())
     };
     Some(parse().unwrap_or_default())
-}
-
-/// Makes a change if it is allowed, and logs it in either case.
-async fn change(
-    request: Request,
-    next: Next,
-    permissions: &Permissions,
-    allowed: Result<(), AccessError>,
-) -> Response {
-    let (parts, body) = request.into_parts();
-    let body = match to_bytes(body, BODY_BYTES_MAX).await {
-        Ok(body) => body,
-        Err(error) => return bad_request(&error.to_string()),
-    };
-    let (who, route) =
-        (permissions.who().to_owned(), format!("{} {}", parts.method, parts.uri.path()));
-    let change = describe(parts.uri.path(), &body);
-    // A client that disconnects cancels its request's future, but must not escape the log.
-    let answering = tokio::spawn(async move {
-        let response = match allowed {
-            Ok(()) => next.run(Request::from_parts(parts, Body::from(body))).await,
-            Err(error) => refusal(&error),
-        };
-        let status = response.status().as_u16();
-        tracing::info!(target: AUDIT_TARGET, who, route, change, status, "a change was requested");
-        response
-    });
-    answering.await.unwrap_or_else(|error| {
-        problem(StatusCode::INTERNAL_SERVER_ERROR, "failed", &error.to_string())
-    })
-}
-
-/// Describes the body of a change. Only what was parsed is shown, and never a token's hashes.
-fn describe(path: &str, body: &[u8]) -> Option<String> {
-    fn parsed<T: serde::de::DeserializeOwned + std::fmt::Debug>(body: &[u8]) -> Option<String> {
-        serde_json::from_slice::<T>(body).ok().map(|request| format!("{request:?}"))
-    }
-    match path {
-        USERS_PATH => parsed::<UserRequest>(body),
-        "/v1/changes" => parsed::<ChangeRequest>(body),
-        "/v1/streams" => parsed::<CreateStreamRequest>(body),
-        "/v1/queues" => parsed::<CreateQueueRequest>(body),
-        _ => None,
-    }
 }
 
 fn refusal(error: &AccessError) -> Response {

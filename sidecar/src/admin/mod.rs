@@ -3,6 +3,7 @@
 //! Use [`AdminClient`] to inspect a cluster and to change its metadata. The other types here are
 //! the bodies of its requests and responses. Every call returns within the caller's deadline.
 
+mod audit;
 mod changes;
 mod client;
 mod connection;
