@@ -62,6 +62,14 @@ impl AnsweredRefusal {
             retry_after_ms: 0,
         }))
     }
+
+    /// Names the flags that avoid this refusal. The server cannot, because it has other clients.
+    fn hint(&self) -> Option<&'static str> {
+        let AdminAnswer::Refused { reason, .. } = &*self.0 else { return None };
+        ["tls_required", "unauthenticated"].contains(&reason.as_str()).then_some(
+            "hint: pass --tls-ca, and either --token-file or both --tls-cert and --tls-key",
+        )
+    }
 }
 
 impl fmt::Display for AnsweredRefusal {
@@ -132,6 +140,9 @@ pub fn report(error: &anyhow::Error, json: bool) -> Outcome {
         println!("{}", to_json(outcome, answered, &error_chain(error)));
     } else {
         eprintln!("palisade: {}", error_chain(error));
+        if let Some(hint) = answered.and_then(AnsweredRefusal::hint) {
+            eprintln!("{hint}");
+        }
     }
     outcome
 }

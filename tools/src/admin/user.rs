@@ -60,11 +60,11 @@ async fn submit_with_token(
 ) -> anyhow::Result<AdminAnswer> {
     new_file::write(path, &format!("{}\n", token.expose()), SECRET, false)?;
     let answer = submit(change, args).await;
-    if !matches!(
-        answer,
-        Ok(AdminAnswer::Admitted { dry_run: false, .. } | AdminAnswer::Unknown { .. })
-    ) {
-        std::fs::remove_file(path).with_context(|| format!("removing {}", path.display()))?;
+    match answer {
+        Ok(AdminAnswer::Admitted { dry_run: false, .. } | AdminAnswer::Unknown { .. }) => {
+            eprintln!("saved the token in {}", path.display());
+        }
+        _ => std::fs::remove_file(path).with_context(|| format!("removing {}", path.display()))?,
     }
     answer
 }

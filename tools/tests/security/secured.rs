@@ -98,7 +98,9 @@ impl Secured {
     /// Creates a user with a token and a certificate, and waits until every process knows it.
     pub(super) fn add_user(&self, name: &str, rights: &str) {
         self.pki.issue(Holder::User(name));
-        self.done(MEMBER, &format!("user create {name} --save-token {name}.token {rights}"), "");
+        let create = format!("user create {name} --save-token {name}.token {rights}");
+        let output = self.done(MEMBER, &create, "");
+        assert!(output.contains(&format!("saved the token in {name}.token")), "{output}");
         let token = self.token(name);
         for member in self.cluster.running() {
             self.cluster.until("the user is known", || {
