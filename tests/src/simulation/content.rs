@@ -31,6 +31,14 @@ const NAME_BYTES: usize = 8;
 
 /// Builds the batch with this name.
 pub(super) fn batch_of(name: BatchName) -> RecordBatch {
+    let mut batch = RecordBatch::builder();
+    for record in records_of(name) {
+        batch.push(&record).expect("the records fit in a batch");
+    }
+    batch.finish()
+}
+
+fn records_of(name: BatchName) -> impl Iterator<Item = Vec<u8>> {
     let seed = u64::from(name.client) << 32 | u64::from(name.number);
     let mut random = Rng::with_seed(seed);
     let (records_max, sizes) = if name.client >= BULK_CLIENT_FIRST && random.u32(..BULK_ONE_OF) == 0
@@ -41,16 +49,14 @@ pub(super) fn batch_of(name: BatchName) -> RecordBatch {
     } else {
         (RECORDS_MAX, NAME_BYTES..SHORT_BYTES)
     };
-    let mut batch = RecordBatch::builder();
-    for record in 0..random.u32(1..=records_max) {
+    (0..random.u32(1..=records_max)).map(move |record| {
         let mut bytes = vec![0; random.usize(sizes.clone())];
         random.fill(&mut bytes);
         if record == 0 {
             bytes[..NAME_BYTES].copy_from_slice(&seed.to_le_bytes());
         }
-        batch.push(&bytes).expect("the records fit in a batch");
-    }
-    batch.finish()
+        bytes
+    })
 }
 
 /// Identifies a stored batch and its offsets.
@@ -63,13 +69,13 @@ pub(super) fn placed(stored: &StoredBatch) -> PlacedBatch {
     }
 }
 
-/// The name of a stored batch, or `None` if any byte differs from what its client sent.
+/// The name of a stored batch, or `None` if any record differs from what its client sent.
 fn name_of(stored: &StoredBatch) -> Option<BatchName> {
     let (_, first) = stored.iter().next()?;
     let (seed, _) = first.split_first_chunk::<NAME_BYTES>()?;
     let [client, number] = halves(u64::from_le_bytes(*seed));
     let name = BatchName { client, number };
-    (stored.payload() == batch_of(name).payload()).then_some(name)
+    stored.iter().map(|(_, record)| record).eq(records_of(name)).then_some(name)
 }
 
 fn halves(number: u64) -> [u32; 2] {

@@ -552,7 +552,8 @@ impl DiskState {
 
     fn check_space(&self, inode: Inode, position: u64, length: usize) -> io::Result<()> {
         let Some(content) = self.files.get(&inode) else { return Ok(()) };
-        if content.bytes_to_allocate(position, length) > self.space().available_bytes {
+        let needed_bytes = content.bytes_to_allocate(position, length);
+        if needed_bytes > 0 && needed_bytes > self.space().available_bytes {
             return Err(rustix::io::Errno::NOSPC.into());
         }
         Ok(())

@@ -274,18 +274,21 @@ impl Runtime for TaskGroup {
     }
 }
 
-/// The woken tasks that are not yet in a round. This is a set, so the order of wake-ups, even from
-/// several threads, cannot affect the run.
+/// The woken tasks that are not yet in a round.
 #[derive(Debug, Default)]
-struct Woken(Mutex<BTreeSet<u64>>);
+struct Woken(Mutex<Vec<u64>>);
 
 impl Woken {
     fn add(&self, tasks: impl IntoIterator<Item = u64>) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).extend(tasks);
     }
 
-    fn take(&self) -> BTreeSet<u64> {
-        std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    /// Moves the tasks to an empty round. They are sorted, so the order of wake-ups, even from
+    /// several threads, cannot affect the run.
+    fn move_to(&self, round: &mut Vec<u64>) {
+        std::mem::swap(round, &mut self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        round.sort_unstable();
+        round.dedup();
     }
 }
 
@@ -423,7 +426,7 @@ impl Scheduler {
     fn next_ready(&self) -> Option<u64> {
         let mut round = self.round.borrow_mut();
         if round.is_empty() {
-            round.extend(self.woken.take());
+            self.woken.move_to(&mut round);
             self.round_number.set(self.round_number.get() + 1);
         }
         if round.is_empty() {
