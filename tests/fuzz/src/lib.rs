@@ -35,7 +35,7 @@ const fn recovery(name: &'static str, run: fn(&[u8])) -> Target {
     Target { name, run, seeds: edits::seeds, mutate: edits::mutate, mutations: 200 }
 }
 
-pub const TARGETS: [Target; 18] = [
+pub const TARGETS: [Target; 19] = [
     parser("batches", parsers::batch, seeds::batches),
     parser("structures", parsers::structure, seeds::structures),
     parser("replica_frames", palisade_engine::fuzzing::replica_frame, seeds::replica_frames),
@@ -53,6 +53,10 @@ pub const TARGETS: [Target; 18] = [
     recovery("journals", |input| directory::recover(Part::Journals, input)),
     recovery("packs", |input| directory::recover(Part::Packs, input)),
     recovery("tables", |input| directory::recover(Part::Tables, input)),
+    Target {
+        mutations: 50,
+        ..recovery("bulk_files", |input| directory::recover(Part::BulkFiles, input))
+    },
     recovery("directory", |input| directory::recover(Part::Everything, input)),
 ];
 

@@ -1,12 +1,13 @@
 //! The intact data directories that the fuzzer damages.
 
 use std::path::PathBuf;
-use std::sync::LazyLock;
+use std::sync::OnceLock;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
 use palisade_engine::{AppendOptions, EngineConfig, Offset, Partition, Producer};
-use palisade_tests::slow_partitions::{FEW_PARTITIONS, small_journal};
+use palisade_tests::slow_partitions::{FEW_PARTITIONS, medium_journal, small_journal};
 use palisade_tests::world::name;
 use palisade_tests::{SimulatedWorld, SlowPartitions, World, batch};
 
@@ -15,9 +16,14 @@ use super::structures::Structure;
 /// The first has segment files, and the others are packed.
 pub(super) const PARTITIONS: usize = 3;
 
-/// A directory after a clean close, and one after a kill.
-pub(super) static SAMPLES: LazyLock<[Vec<SampleFile>; 2]> =
-    LazyLock::new(|| [false, true].map(build));
+/// The records of a sample, and with them the kinds of its files.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Workload {
+    /// Short records go through the circular journal, and are copied into packs.
+    Short,
+    /// Long records go to bulk files, which become packs.
+    Long,
+}
 
 pub(super) struct SampleFile {
     pub(super) path: PathBuf,
@@ -32,26 +38,56 @@ pub(crate) fn small_engine(config: &mut EngineConfig) {
     config.settings.segment_bytes = config.settings.first_segment_bytes;
 }
 
-/// The record that a partition has at `offset`.
-pub(super) fn record(partition: &Partition, offset: Offset) -> Bytes {
-    format!("{}@{offset};", partition.name()).repeat(100).into()
+impl Workload {
+    /// Returns a directory after a clean close, or after a kill.
+    pub(super) fn sample(self, is_killed: bool) -> &'static [SampleFile] {
+        static SAMPLES: [[OnceLock<Vec<SampleFile>>; 2]; 2] =
+            [const { [const { OnceLock::new() }; 2] }; 2];
+        SAMPLES[self as usize][usize::from(is_killed)].get_or_init(|| build(self, is_killed))
+    }
+
+    pub(super) fn configure(self, config: &mut EngineConfig) {
+        small_engine(config);
+        if let Workload::Long = self {
+            medium_journal(config);
+            config.arena_bytes = 8 << 20;
+        }
+    }
+
+    /// The record that a partition has at `offset`.
+    pub(super) fn record(self, partition: &Partition, offset: Offset) -> Bytes {
+        let is_long = matches!(self, Workload::Long) && partition.id().index.0 > 0;
+        format!("{}@{offset};", partition.name()).repeat(if is_long { 2_800 } else { 100 }).into()
+    }
 }
 
-fn build(is_killed: bool) -> Vec<SampleFile> {
+fn build(workload: Workload, is_killed: bool) -> Vec<SampleFile> {
     let world = SimulatedWorld::new(1);
-    let engine = world.open_as(small_engine).expect("the engine opens");
-    world.run(async {
+    let engine = world.open_as(|config| workload.configure(config)).expect("the engine opens");
+    let partitions = world.run(async {
         let open = async |name| engine.open_partition(&name).await.expect("it opens");
         let mut partitions = vec![open(SlowPartitions::name(0)).await];
-        append_rounds(&partitions, 3).await;
+        append_rounds(workload, &partitions, 3).await;
         partitions[0].roll().await.expect("no fault occurs");
-        append_rounds(&partitions, 2).await;
+        append_rounds(workload, &partitions, 2).await;
         join_all((1..FEW_PARTITIONS).map(|index| open(name(&format!("empty/{index}"))))).await;
         partitions.extend(join_all((1..PARTITIONS).map(SlowPartitions::name).map(open)).await);
-        append_rounds(&partitions, 20).await;
-        partitions[1].trim(Offset(2)).await.expect("no fault occurs");
-        append_rounds(&partitions, 3).await;
+        partitions
     });
+    match workload {
+        Workload::Short => world.run(append_rounds(workload, &partitions, 20)),
+        Workload::Long => {
+            // The pauses let the simulated disk create the bulk files.
+            let has_pack = (0..100).any(|_| {
+                world.run(append_rounds(workload, &partitions[1..], 1));
+                world.runtime().run_for(Duration::from_millis(5));
+                engine.pack_metrics()[0].in_place_bytes > 0
+            });
+            assert!(has_pack, "{:?}", engine.pack_metrics());
+        }
+    }
+    world.run(partitions[1].trim(Offset(2))).expect("no fault occurs");
+    world.run(append_rounds(workload, &partitions, 3));
     match is_killed {
         true => world.kill(engine),
         false => world.close(engine),
@@ -63,13 +99,13 @@ fn build(is_killed: bool) -> Vec<SampleFile> {
     world.files().into_iter().map(read).collect()
 }
 
-async fn append_rounds(partitions: &[Partition], rounds: usize) {
+async fn append_rounds(workload: Workload, partitions: &[Partition], rounds: usize) {
     let append = async |partition: &Partition| {
         let offset = partition.watermarks().log_end;
         let producer = Producer { id: 1, epoch: 1, sequence: offset.0 };
         let options = AppendOptions { producer, ..AppendOptions::default() };
-        let appended = partition.append(batch(&[record(partition, offset)]), options).await;
-        appended.expect("no fault occurs");
+        let record = workload.record(partition, offset);
+        partition.append(batch(&[record]), options).await.expect("no fault occurs");
     };
     for _ in 0..rounds {
         join_all(partitions.iter().map(append)).await;
