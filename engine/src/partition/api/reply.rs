@@ -6,8 +6,8 @@
 
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, ready};
 
 use atomic_waker::AtomicWaker;
@@ -20,10 +20,12 @@ const IDLE_MAX: usize = 4096;
 /// A slot has two ends: the sender and the receiver.
 const ENDS: u8 = 2;
 
+type IdleSlots<T> = ArrayQueue<Arc<ReplySlot<T>>>;
+
 /// One shard's pool of idle reply slots. Clones share the pool.
 #[derive(Debug)]
 pub(crate) struct ReplyPool<T> {
-    idle: Arc<ArrayQueue<Arc<ReplySlot<T>>>>,
+    idle: Arc<IdleSlots<T>>,
 }
 
 #[derive(Debug)]
@@ -34,16 +36,20 @@ struct ReplySlot<T> {
     waiter: AtomicWaker,
     /// How many of the two ends are alive.
     ends: AtomicU8,
+    /// Where the slot returns. It is weak because the pool owns its idle slots.
+    pool: Weak<IdleSlots<T>>,
 }
 
 impl<T> ReplySlot<T> {
-    fn new() -> ReplySlot<T> {
-        ReplySlot {
+    #[cold]
+    fn new(pool: &Arc<IdleSlots<T>>) -> Arc<ReplySlot<T>> {
+        Arc::new(ReplySlot {
             answer: ArrayQueue::new(1),
             is_ended: AtomicBool::new(false),
             waiter: AtomicWaker::new(),
             ends: AtomicU8::new(ENDS),
-        }
+            pool: Arc::downgrade(pool),
+        })
     }
 }
 
@@ -54,9 +60,8 @@ impl<T> ReplyPool<T> {
 
     /// Returns the sender and the receiver of one reply.
     pub(crate) fn pair(&self) -> (Reply<T>, Answer<T>) {
-        let slot = self.idle.pop().unwrap_or_else(|| Arc::new(ReplySlot::new()));
-        let answer = End { slot: slot.clone(), idle: self.idle.clone() };
-        (Reply { end: End { slot, idle: self.idle.clone() } }, Answer { end: answer })
+        let slot = self.idle.pop().unwrap_or_else(|| ReplySlot::new(&self.idle));
+        (Reply { end: End { slot: slot.clone() } }, Answer { end: End { slot } })
     }
 }
 
@@ -70,7 +75,6 @@ impl<T> Clone for ReplyPool<T> {
 #[derive(Debug)]
 struct End<T> {
     slot: Arc<ReplySlot<T>>,
-    idle: Arc<ArrayQueue<Arc<ReplySlot<T>>>>,
 }
 
 impl<T> Drop for End<T> {
@@ -80,12 +84,17 @@ impl<T> Drop for End<T> {
         if self.slot.ends.fetch_sub(1, Ordering::AcqRel) > 1 {
             return;
         }
-        drop(self.slot.answer.pop());
+        // Popping from an empty queue costs a memory fence.
+        if !self.slot.answer.is_empty() {
+            drop(self.slot.answer.pop());
+        }
         drop(self.slot.waiter.take());
         self.slot.is_ended.store(false, Ordering::Relaxed);
         self.slot.ends.store(ENDS, Ordering::Relaxed);
-        // If the pool is full, the slot is freed.
-        drop(self.idle.push(self.slot.clone()));
+        // If the pool is full or gone, the slot is freed.
+        if let Some(pool) = self.slot.pool.upgrade() {
+            drop(pool.push(self.slot.clone()));
+        }
     }
 }
 
@@ -121,12 +130,10 @@ pub(crate) struct Answer<T> {
 impl<T> Answer<T> {
     fn try_take(&self) -> Poll<Option<T>> {
         let slot = &self.end.slot;
-        // Load the flag first: a value is always pushed before its sender is dropped.
-        let is_ended = slot.is_ended.load(Ordering::Acquire);
-        match slot.answer.pop() {
-            Some(answer) => Poll::Ready(Some(answer)),
-            None if is_ended => Poll::Ready(None),
-            None => Poll::Pending,
+        // Sending drops the sender, so the flag follows every value.
+        match slot.is_ended.load(Ordering::Acquire) {
+            true => Poll::Ready(slot.answer.pop()),
+            false => Poll::Pending,
         }
     }
 }
@@ -198,6 +205,22 @@ mod tests {
         drop(reply);
 
         assert_eq!(Pin::new(&mut answer).poll(context), Poll::Ready(None));
+    }
+
+    #[test]
+    fn reply_arrives_after_its_pool_is_gone_and_no_slot_leaks() {
+        let answers = pool();
+        let context = &mut Context::from_waker(Waker::noop());
+        let (reply, mut answer) = answers.pair();
+        let idle_slot = Arc::downgrade(&answers.pair().0.end.slot);
+        let used_slot = Arc::downgrade(&reply.end.slot);
+
+        drop(answers);
+        reply.send(7);
+
+        assert_eq!(Pin::new(&mut answer).poll(context), Poll::Ready(Some(7)));
+        drop(answer);
+        assert_eq!((idle_slot.strong_count(), used_slot.strong_count()), (0, 0));
     }
 
     #[test]
