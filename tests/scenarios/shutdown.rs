@@ -1,7 +1,9 @@
 //! L35: the engine stops with reads and writes in flight, and every future resolves.
 
+use std::pin::pin;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use futures_util::future::{join, join_all};
 use palisade_engine::error::{AppendError, OpenError, ReadError};
 use palisade_engine::io::simulated::FaultKind;
@@ -118,6 +120,30 @@ fn l35_process_that_dies_under_load_leaves_no_future_hanging() {
         drop((partition, engine));
         drop(world.open());
     }
+}
+
+/// The roll's task is dropped after the shard, and then admits the append that waited for it.
+#[test]
+fn append_behind_a_roll_resolves_when_the_shard_dies() {
+    let mut interrupted = 0;
+    for micros in (50..2_000).step_by(50) {
+        let world = SimulatedWorld::new(micros);
+        let engine = world.open();
+        let partition = world.partition(&engine);
+        let append = || partition.append(batch(&["record".into()]), AppendOptions::default());
+        world.run(append()).expect("no fault occurs");
+        let mut roll = pin!(partition.roll());
+        assert!(roll.as_mut().now_or_never().is_none());
+        world.runtime().run_for(Duration::from_micros(10));
+        let waiting = append();
+        world.runtime().run_for(Duration::from_micros(micros));
+
+        world.kill(engine);
+
+        let answer = waiting.now_or_never().unwrap_or_else(|| panic!("it hangs at {micros} us"));
+        interrupted += usize::from(answer.is_err());
+    }
+    assert!(interrupted > 0, "every append was acknowledged before the kill");
 }
 
 /// The first append after an open starts the log. The start waits for an earlier close, and then

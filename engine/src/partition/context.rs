@@ -139,13 +139,6 @@ impl<D: Disk, L: ShardMember> ShardContext<D, L> {
         SegmentId(self.random.borrow_mut().u64(1..))
     }
 
-    /// Drops the queued partitions when the shard ends, cleanly or not. They hold this context, and
-    /// the reference cycle would leave their callers waiting forever.
-    pub(crate) fn release_logs(&self) {
-        // Move them out first, because their destructors may borrow these queues.
-        drop((self.run_queue.take_all(), self.connections.take_senders()));
-    }
-
     /// Records that a small group or frame is in flight. The shard then polls instead of parking,
     /// for as long as such a write usually takes.
     pub(crate) fn note_short_write(&self) {

@@ -179,7 +179,7 @@ impl<D: Disk> PartitionLog<D> {
     /// Schedules the partition to submit its writes at the end of this loop iteration.
     pub(crate) fn schedule_submit(self: &Rc<Self>) {
         if self.tasks.claim(Task::Submit) {
-            self.context.run_queue.push(self.clone());
+            self.context.run_queue.push(self);
         }
     }
 }

@@ -31,7 +31,7 @@ pub(crate) struct Connections<L> {
     /// repairing.
     subscribers: RefCell<BTreeMap<PartitionId, Weak<L>>>,
     /// The partitions that may have entries to send at the end of this loop iteration.
-    senders: RefCell<Vec<Rc<L>>>,
+    senders: RefCell<Vec<Weak<L>>>,
     /// The partitions that are blocked by a full connection.
     blocked: RefCell<Vec<Weak<L>>>,
     /// The partitions whose followers may not know the committed point.
@@ -115,15 +115,15 @@ impl<L> Connections<L> {
     }
 
     /// Queues a partition that has entries to send at the end of this loop iteration.
-    pub(crate) fn push_sender(&self, log: Rc<L>) {
-        self.senders.borrow_mut().push(log);
+    pub(crate) fn push_sender(&self, log: &Rc<L>) {
+        self.senders.borrow_mut().push(Rc::downgrade(log));
     }
 
     pub(crate) fn has_senders(&self) -> bool {
         !self.senders.borrow().is_empty()
     }
 
-    pub(crate) fn take_senders(&self) -> Vec<Rc<L>> {
+    pub(crate) fn take_senders(&self) -> Vec<Weak<L>> {
         self.senders.take()
     }
 

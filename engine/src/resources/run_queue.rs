@@ -5,18 +5,21 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
 use atomic_waker::AtomicWaker;
 
 /// The partitions, and the journal, that wait for the shard's loop.
+///
+/// The references are weak because each partition holds this queue. A cycle would outlive a shard
+/// that dies, and leave the partition's callers waiting forever.
 pub(crate) struct RunQueue<L> {
     waker: Arc<AtomicWaker>,
     /// These partitions submit at the end of this loop iteration.
-    ready: RefCell<VecDeque<Rc<L>>>,
+    ready: RefCell<VecDeque<Weak<L>>>,
     /// These partitions linger for one loop iteration, to collect more appends.
-    lingering: RefCell<Vec<Rc<L>>>,
+    lingering: RefCell<Vec<Weak<L>>>,
     is_journal_ready: Cell<bool>,
     is_journal_lingering: Cell<bool>,
     /// The remaining loop iterations in which the shard polls for a short write instead of parking.
@@ -41,17 +44,18 @@ impl<L> RunQueue<L> {
     }
 
     /// Lets a partition submit at the end of this loop iteration. The caller avoids duplicates.
-    pub(crate) fn push(&self, log: Rc<L>) {
+    pub(crate) fn push(&self, log: &Rc<L>) {
         let mut ready = self.ready.borrow_mut();
         // The loop does not park while the queue has entries.
         if ready.is_empty() {
             self.waker.wake();
         }
-        ready.push_back(log);
+        ready.push_back(Rc::downgrade(log));
     }
 
     pub(crate) fn pop(&self) -> Option<Rc<L>> {
-        self.ready.borrow_mut().pop_front()
+        let mut ready = self.ready.borrow_mut();
+        std::iter::from_fn(|| ready.pop_front()).find_map(|log| log.upgrade())
     }
 
     /// Returns whether a partition or the journal has work at the end of this loop iteration.
@@ -61,7 +65,7 @@ impl<L> RunQueue<L> {
 
     /// Returns whether a partition other than `log` submits at the end of this loop iteration.
     pub(crate) fn has_other_than(&self, log: &L) -> bool {
-        self.ready.borrow().iter().any(|ready| !std::ptr::eq(Rc::as_ptr(ready), log))
+        self.ready.borrow().iter().any(|ready| !std::ptr::eq(ready.as_ptr(), log))
     }
 
     /// Lets the journal submit at the end of this loop iteration.
@@ -76,8 +80,8 @@ impl<L> RunQueue<L> {
     }
 
     /// Lets a partition submit at the end of the next loop iteration.
-    pub(crate) fn linger(&self, log: Rc<L>) {
-        self.lingering.borrow_mut().push(log);
+    pub(crate) fn linger(&self, log: &Rc<L>) {
+        self.lingering.borrow_mut().push(Rc::downgrade(log));
     }
 
     /// Lets the journal submit at the end of the next loop iteration.
@@ -95,7 +99,7 @@ impl<L> RunQueue<L> {
         if self.is_journal_lingering.take() {
             self.push_journal();
         }
-        for log in self.lingering.borrow_mut().drain(..) {
+        for log in self.lingering.borrow_mut().drain(..).filter_map(|log| log.upgrade()) {
             schedule(&log);
         }
     }
@@ -111,11 +115,6 @@ impl<L> RunQueue<L> {
         self.polling_iterations.set(left.saturating_sub(1));
         left > 0
     }
-
-    /// Empties the queue, and returns its partitions for the caller to drop.
-    pub(crate) fn take_all(&self) -> (VecDeque<Rc<L>>, Vec<Rc<L>>) {
-        (self.ready.take(), self.lingering.take())
-    }
 }
 
 #[cfg(test)]
@@ -125,11 +124,13 @@ mod tests {
     #[test]
     fn lingering_partition_runs_after_those_that_are_ready() {
         let queue = RunQueue::new(Arc::default());
-        queue.linger(Rc::new("lingering"));
+        let (lingering, ready) = (Rc::new("lingering"), Rc::new("ready"));
+        queue.linger(&lingering);
         assert!(!queue.has_work());
 
-        queue.push(Rc::new("ready"));
-        queue.end_linger(|log| queue.push(log.clone()));
+        queue.push(&Rc::new("dropped"));
+        queue.push(&ready);
+        queue.end_linger(|log| queue.push(log));
 
         let order: Vec<_> = std::iter::from_fn(|| queue.pop()).map(|log| *log).collect();
         assert_eq!(order, ["ready", "lingering"]);

@@ -587,12 +587,6 @@ async fn apply_change<D: Disk>(
     }
 }
 
-impl<D: Disk> Drop for Shard<D> {
-    fn drop(&mut self) {
-        self.context.release_logs();
-    }
-}
-
 impl<D: Disk> std::fmt::Debug for Shard<D> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Shard").field("setup", &self.setup).finish_non_exhaustive()

@@ -28,7 +28,7 @@ impl<D: Disk> LogContext<D> {
     /// Schedules the partition to send to its followers at the end of this loop iteration.
     pub(crate) fn schedule_send(&self, log: &Rc<PartitionLog<D>>) {
         if log.tasks.claim(Task::Send) {
-            self.connections.push_sender(log.clone());
+            self.connections.push_sender(log);
             self.run_queue.wake();
         }
     }
@@ -39,7 +39,7 @@ impl<D: Disk> LogContext<D> {
         if !self.connections.has_senders() {
             return;
         }
-        for log in self.connections.take_senders() {
+        for log in self.connections.take_senders().iter().filter_map(Weak::upgrade) {
             log.tasks.finish(Task::Send);
             log.send_to_followers();
         }

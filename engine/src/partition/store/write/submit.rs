@@ -76,7 +76,7 @@ impl<D: Disk> PartitionLog<D> {
             }
             Way::Expect => {
                 state.pipeline.note_linger_iteration();
-                self.context.run_queue.linger(self.clone());
+                self.context.run_queue.linger(self);
                 None
             }
             Way::Direct | Way::Gather => None,
