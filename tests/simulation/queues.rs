@@ -23,6 +23,12 @@ fn queues_keep_their_rules_under_faults() {
     assert!(reached.redelivered_by_successors > 0 && reached.dead_letters > 0, "{reached:?}");
 }
 
+/// In this seed, the queue is drained while the response to an acknowledgement is in flight.
+#[test]
+fn history_includes_an_acknowledgement_with_a_late_response() {
+    assert_eq!(simulate_queues(281_600_586, None).failures, []);
+}
+
 #[test]
 fn each_checker_finds_its_defect() {
     for (defect, rule) in [

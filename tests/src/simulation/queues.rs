@@ -62,7 +62,7 @@ pub fn simulate_queues(seed: u64, defect: Option<QueueDefect>) -> Outcome {
         let counter = Counter::start(&cluster, create("counter", Policy::SelfElect));
         let faults = run::inject_faults(&runtime, &cluster, runtime.fork_random());
         let deadline = runtime.now() + RECOVERY_TIMEOUT;
-        let is_done = || counter.is_done() && queues.iter().all(|queue| queue.is_drained.get());
+        let is_done = || counter.is_done() && queues.iter().all(|queue| queue.is_done());
         while !is_done() && runtime.now() < deadline {
             runtime.run_for(Duration::from_millis(100));
         }
@@ -121,17 +121,31 @@ struct Clients {
     open: RefCell<BTreeMap<u32, (NodeRun, Queue)>>,
     history: RefCell<QueueHistory>,
     is_drained: Cell<bool>,
+    consumers_running: Cell<u32>,
 }
 
 impl Clients {
     fn start(cluster: &Rc<Cluster>, log: Log, defect: Option<QueueDefect>) -> Rc<Clients> {
         let (open, history, is_drained) = Default::default();
-        let clients =
-            Rc::new(Clients { cluster: cluster.clone(), log, defect, open, history, is_drained });
+        let clients = Rc::new(Clients {
+            cluster: cluster.clone(),
+            log,
+            defect,
+            open,
+            history,
+            is_drained,
+            consumers_running: Cell::new(CONSUMERS),
+        });
         cluster.outside.spawn(Box::pin(clients.clone().produce()));
         cluster.outside.spawn(Box::pin(clients.clone().forward()));
         (0..CONSUMERS).for_each(|_| cluster.outside.spawn(Box::pin(clients.clone().consume())));
         clients
+    }
+
+    /// Whether the history is complete. The queue can be empty before a consumer has the response
+    /// to its last acknowledgement.
+    fn is_done(&self) -> bool {
+        self.is_drained.get() && self.consumers_running.get() == 0
     }
 
     /// Returns the queue on some node that believes that it is the owner.
@@ -243,6 +257,7 @@ impl Clients {
                 }
             }
         }
+        self.consumers_running.set(self.consumers_running.get() - 1);
     }
 
     async fn settle(&self, queue: &Queue, deliveries: &[Delivery], how: Settlement) {
