@@ -62,7 +62,7 @@ pub fn simulate_queues(seed: u64, defect: Option<QueueDefect>) -> Outcome {
         let counter = Counter::start(&cluster, create("counter", Policy::SelfElect));
         let faults = run::inject_faults(&runtime, &cluster, runtime.fork_random());
         let deadline = runtime.now() + RECOVERY_TIMEOUT;
-        let is_done = || counter.is_done() && queues.iter().all(|queue| queue.is_done());
+        let is_done = || counter.is_done() && queues.iter().all(|it| it.unfinished().is_none());
         while !is_done() && runtime.now() < deadline {
             runtime.run_for(Duration::from_millis(100));
         }
@@ -72,14 +72,7 @@ pub fn simulate_queues(seed: u64, defect: Option<QueueDefect>) -> Outcome {
             let history = queue.history.borrow();
             let violations = history.check(LOCK_MIN, DELIVERIES_MAX).into_iter();
             failures.extend(violations.map(|(rule, what)| format!("{rule:?}: {what}")));
-            let last = || {
-                format!(
-                    "Served: {:?} is not drained: {}",
-                    queue.log,
-                    cluster.last_refusal(queue.log)
-                )
-            };
-            failures.extend((!queue.is_drained.get()).then(last));
+            failures.extend(queue.unfinished().map(|what| format!("Served: {what}")));
             let [_, moved, dead] = history.coverage();
             outcome.reached.redelivered_by_successors += moved;
             outcome.reached.dead_letters += dead;
@@ -142,10 +135,15 @@ impl Clients {
         clients
     }
 
-    /// Whether the history is complete. The queue can be empty before a consumer has the response
-    /// to its last acknowledgement.
-    fn is_done(&self) -> bool {
-        self.is_drained.get() && self.consumers_running.get() == 0
+    /// Returns why the history is not complete yet. The queue can be empty before a consumer has
+    /// the response to its last acknowledgement.
+    fn unfinished(&self) -> Option<String> {
+        let state = match (self.is_drained.get(), self.consumers_running.get()) {
+            (true, 0) => return None,
+            (true, _) => "has a consumer that has not finished",
+            (false, _) => "is not drained",
+        };
+        Some(format!("{:?} {state}: {}", self.log, self.cluster.last_refusal(self.log)))
     }
 
     /// Returns the queue on some node that believes that it is the owner.
