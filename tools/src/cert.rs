@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, ensure};
+use humantime::format_rfc3339_seconds as date;
+use palisade_process::certificate_details::CertificateDetails;
 use palisade_process::certificates::{Certified, Holder, now};
 
 use crate::cli::{CertCommand, CertIssueArgs};
@@ -17,27 +19,47 @@ pub(crate) const AUTHORITY: &str = "ca";
 /// About a century.
 pub(crate) const VALID_FOR_MAX: Duration = Duration::from_hours(24 * 36_525);
 
+/// The hosts of a member without `--host`.
+const LOOPBACK: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
+
+/// A certificate that was saved.
+struct Written {
+    paths: [PathBuf; 2],
+    expires: SystemTime,
+    hosts: Vec<String>,
+}
+
 pub(crate) fn run(command: &CertCommand, json: bool) -> anyhow::Result<Outcome> {
-    let [certificate, key] = match command {
+    let Written { paths, expires, hosts } = match command {
         CertCommand::Init { dir, valid_for } => init(dir, *valid_for)?,
         CertCommand::Issue(args) => issue(args)?,
-    }
-    .map(|path| path.display().to_string());
-    match json {
-        true => println!("{}", serde_json::json!({ "certificate": certificate, "key": key })),
-        false => println!("wrote {certificate}, and its secret key {key}"),
+    };
+    let [certificate, key] = paths.map(|path| path.display().to_string());
+    let expires = date(expires).to_string();
+    if json {
+        let written = serde_json::json!({
+            "certificate": certificate, "key": key, "expires": expires, "hosts": hosts,
+        });
+        println!("{written}");
+    } else {
+        println!("wrote {certificate}, and its secret key {key}\n  valid until {expires}");
+        if !hosts.is_empty() {
+            println!("  for the hosts {}", hosts.join(", "));
+        }
     }
     Ok(Outcome::Done)
 }
 
-fn init(directory: &Path, valid_for: Duration) -> anyhow::Result<[PathBuf; 2]> {
-    let authority = Certified::authority(expiry(valid_for)?)?;
+fn init(directory: &Path, valid_for: Duration) -> anyhow::Result<Written> {
+    let expires = expiry(valid_for)?;
+    let authority = Certified::authority(expires)?;
     std::fs::create_dir_all(directory)
         .with_context(|| format!("creating {}", directory.display()))?;
-    save(paths(directory, AUTHORITY), &authority, false)
+    let paths = save(paths(directory, AUTHORITY), &authority, false)?;
+    Ok(Written { paths, expires, hosts: Vec::new() })
 }
 
-fn issue(args: &CertIssueArgs) -> anyhow::Result<[PathBuf; 2]> {
+fn issue(args: &CertIssueArgs) -> anyhow::Result<Written> {
     let name = args.member.as_ref().or(args.user.as_ref()).expect("clap requires one of them");
     let is_plain = |text: &str, marks: &[u8]| {
         !text.is_empty() && text.bytes().all(|it| it.is_ascii_alphanumeric() || marks.contains(&it))
@@ -55,29 +77,55 @@ fn issue(args: &CertIssueArgs) -> anyhow::Result<[PathBuf; 2]> {
         );
     }
     let [existing, _] = paths(&args.dir, name);
-    ensure!(
-        !args.renew || existing.exists(),
-        UsageError(format!("there is no {} to renew", existing.display()))
-    );
-    ensure!(
-        !args.renew || args.user.is_some() || !args.host.is_empty(),
-        UsageError("--renew needs the member's --host again".to_owned())
-    );
-    let loopback = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
-    let holder = match (&args.member, args.host.is_empty()) {
-        (Some(_), true) => Holder::Member(name, &loopback),
-        (Some(_), false) => Holder::Member(name, &args.host),
-        (None, _) => Holder::User(name),
+    let hosts = match args.renew {
+        true => hosts_for_renewal(args, &existing)?,
+        false if args.member.is_some() && args.host.is_empty() => {
+            LOOPBACK.map(str::to_owned).into()
+        }
+        false => args.host.clone(),
     };
-    let [certificate, key] = paths(&args.dir, AUTHORITY).map(|path| {
+    let holder =
+        if args.member.is_some() { Holder::Member(name, &hosts) } else { Holder::User(name) };
+    let files = paths(&args.dir, AUTHORITY);
+    let [certificate, key] = files.each_ref().map(|path| {
         let advice = || format!("reading {}, which `palisade cert init` creates", path.display());
-        std::fs::read_to_string(&path).with_context(advice)
+        std::fs::read_to_string(path).with_context(advice)
     });
     let authority = Certified { certificate: certificate?, key: key? };
-    let issued = authority.issue(holder, expiry(args.valid_for)?);
-    let issued =
-        issued.with_context(|| format!("using the authority in {}", args.dir.display()))?;
-    save(paths(&args.dir, name), &issued, args.renew)
+    let using = || format!("using {} and {}", files[0].display(), files[1].display());
+    let (expires, authority_expires) =
+        (expiry(args.valid_for)?, authority.expires().with_context(using)?);
+    let issued = authority.issue(holder, expires).with_context(using)?;
+    let paths = save(paths(&args.dir, name), &issued, args.renew)?;
+    if authority_expires < expires {
+        eprintln!(
+            "palisade: WARNING: the authority is valid only until {}, and clients may refuse \
+             this certificate after that",
+            date(authority_expires)
+        );
+    }
+    Ok(Written { paths, expires, hosts })
+}
+
+/// Returns the hosts of the certificate that replaces `path`. A renewal must keep the role, or a
+/// member would not start again.
+fn hosts_for_renewal(args: &CertIssueArgs, path: &Path) -> anyhow::Result<Vec<String>> {
+    let shown = path.display();
+    ensure!(path.exists(), UsageError(format!("there is no {shown} to renew")));
+    let pem = std::fs::read(path).with_context(|| format!("reading {shown}"))?;
+    let Some(old) = CertificateDetails::all_in(&pem).next() else {
+        ensure!(
+            args.user.is_some() || !args.host.is_empty(),
+            UsageError(format!("{shown} has no certificate to take the hosts from; pass --host"))
+        );
+        return Ok(args.host.clone());
+    };
+    let role = if old.is_member { "member" } else { "user" };
+    ensure!(
+        old.is_member == args.member.is_some(),
+        UsageError(format!("{shown} is the certificate of a {role}; renew it with --{role}"))
+    );
+    Ok(if old.is_member && args.host.is_empty() { old.hosts } else { args.host.clone() })
 }
 
 fn expiry(valid_for: Duration) -> anyhow::Result<SystemTime> {
@@ -97,7 +145,10 @@ pub(crate) fn save(
 ) -> anyhow::Result<[PathBuf; 2]> {
     if let Some(path) = paths.iter().find(|path| !replaces && path.exists()) {
         let is_authority = path.file_stem().is_some_and(|stem| stem == AUTHORITY);
-        let advice = if is_authority { "" } else { "; --renew replaces it" };
+        let advice = match is_authority {
+            true => "; a new authority needs another --dir",
+            false => "; --renew replaces it",
+        };
         return Err(new_file::exists(path, advice).into());
     }
     new_file::write(&paths[1], &new.key, SECRET, replaces)?;

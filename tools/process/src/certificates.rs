@@ -2,12 +2,15 @@
 
 use std::time::{Duration, SystemTime};
 
+use anyhow::Context;
 use palisade_sidecar::security::MEMBER_UNIT;
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair,
     KeyUsagePurpose,
 };
+
+use crate::certificate_details::CertificateDetails;
 
 /// A certificate is valid from this long ago, because other clocks may be behind.
 const BACKDATED_BY: Duration = Duration::from_hours(1);
@@ -38,13 +41,15 @@ impl Certified {
         Ok(Certified { certificate: params.self_signed(&key)?.pem(), key: key.serialize_pem() })
     }
 
+    /// Returns when this authority ends.
+    pub fn expires(&self) -> anyhow::Result<SystemTime> {
+        Ok(self.signer()?.0.expires)
+    }
+
     /// Signs a new certificate with this authority.
     pub fn issue(&self, holder: Holder<'_>, expires: SystemTime) -> anyhow::Result<Certified> {
-        // The parser's error may quote a part of the key.
-        let Ok(own_key) = KeyPair::from_pem(&self.key) else {
-            anyhow::bail!("the authority's key is not a private key in PKCS #8 format");
-        };
-        let issuer = Issuer::from_ca_cert_pem(&self.certificate, own_key)?;
+        let (own, own_key) = self.signer()?;
+        let issuer = Issuer::from_ca_cert_der(&own.der.into(), own_key)?;
         let mut params = match holder {
             Holder::User(name) => params(name, &[], expires)?,
             Holder::Member(name, hosts) => {
@@ -62,6 +67,20 @@ impl Certified {
             certificate: params.signed_by(&key, &issuer)?.pem(),
             key: key.serialize_pem(),
         })
+    }
+
+    /// Returns the key and its certificate. While a cluster changes its authority, there are
+    /// several certificates.
+    fn signer(&self) -> anyhow::Result<(CertificateDetails, KeyPair)> {
+        // The parser's error may quote a part of the key.
+        let Ok(key) = KeyPair::from_pem(&self.key) else {
+            anyhow::bail!("the authority's key is not a private key in PKCS #8 format");
+        };
+        let own = CertificateDetails::all_in(self.certificate.as_bytes())
+            .filter(|it| it.public_key == key.public_key_raw())
+            .max_by_key(|it| it.expires)
+            .context("the authority's key belongs to none of its certificates")?;
+        Ok((own, key))
     }
 }
 

@@ -7,6 +7,7 @@
 
 pub mod advertised;
 pub mod args;
+pub mod certificate_details;
 pub mod certificates;
 pub mod manuals;
 pub mod node;

@@ -4,8 +4,9 @@ use std::io::{Read, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
+use palisade_process::certificate_details::CertificateDetails;
 use palisade_process::certificates::Holder;
-use palisade_sidecar::security::{Tls, TlsFiles, TlsMode};
+use palisade_sidecar::security::{PeerIdentity, Tls, TlsFiles, TlsMode};
 
 use super::pki::Pki;
 use super::secured::{As, MEMBER, Secured, output_of};
@@ -31,7 +32,7 @@ fn cert_keeps_keys_private_and_replaces_nothing_by_accident() {
         ("init", 3),
         ("issue --member n1", 3),
         ("issue --user ca --renew", 2),
-        ("issue --member n1 --renew", 2),
+        ("issue --user n1 --renew", 2),
         ("issue --user typo --renew", 2),
         ("issue --user ../u", 2),
         ("issue --member n2 --host n2:7410", 2),
@@ -46,19 +47,63 @@ fn cert_keeps_keys_private_and_replaces_nothing_by_accident() {
     }
 }
 
+/// Loads the certificate `d/n1.pem`, which must be from an authority in the file `authorities`.
+fn load_member(pki: &Pki, authorities: &str) -> Tls {
+    let files = TlsFiles::new(pki.path(authorities));
+    let files = files.with_certificate(pki.path("d/n1.pem"), pki.path("d/n1.key"));
+    Tls::load(files, TlsMode::Require).unwrap()
+}
+
+#[test]
+fn renewal_keeps_the_hosts_unless_it_names_others() {
+    let pki = Pki::new();
+    let hosts = |flags: &str| {
+        let (code, output) = palisade(&pki, &format!("cert issue --dir d --member n1 {flags}"));
+        assert_eq!(code, 0, "{output}");
+        let pem = std::fs::read(pki.path("d/n1.pem")).unwrap();
+        CertificateDetails::all_in(&pem).next().unwrap().hosts
+    };
+    assert_eq!(palisade(&pki, "cert init --dir d").0, 0);
+
+    assert_eq!(hosts("--host n1.example,10.0.0.1,fd00::1"), ["n1.example", "10.0.0.1", "fd00::1"]);
+    assert_eq!(hosts("--renew"), ["n1.example", "10.0.0.1", "fd00::1"]);
+    assert_eq!(hosts("--renew --host other.example"), ["other.example"]);
+    std::fs::write(pki.path("d/n1.pem"), "damaged").unwrap();
+    assert_eq!(palisade(&pki, "cert issue --dir d --member n1 --renew").0, 2);
+    assert_eq!(hosts("--renew --host n1.example"), ["n1.example"]);
+}
+
+#[test]
+fn cert_signs_only_as_the_authority_that_its_key_belongs_to() {
+    let pki = Pki::new();
+    for arguments in ["init --dir d", "init --dir e", "issue --dir d --member n1"] {
+        assert_eq!(palisade(&pki, &format!("cert {arguments}")).0, 0);
+    }
+    let read = |file| std::fs::read(pki.path(file)).unwrap();
+    let (before, renew) = (read("d/n1.pem"), "cert issue --dir d --member n1 --renew");
+    std::fs::write(pki.path("d/ca.key"), read("e/ca.key")).unwrap();
+
+    let (code, output) = palisade(&pki, renew);
+    assert!(code == 1 && output.contains("d/ca.key: the authority's key belongs to"), "{output}");
+    assert_eq!(read("d/n1.pem"), before);
+
+    std::fs::write(pki.path("d/ca.pem"), [read("d/ca.pem"), read("e/ca.pem")].concat()).unwrap();
+    assert_eq!(palisade(&pki, renew).0, 0);
+    assert_eq!(load_member(&pki, "e/ca.pem").identity(), PeerIdentity::Member("n1".to_owned()));
+}
+
 #[test]
 fn certificate_is_valid_no_longer_than_its_own_authority() {
     let pki = Pki::new();
     for arguments in ["init --dir d --valid-for 2d", "init --dir e --valid-for 1d"] {
         assert_eq!(palisade(&pki, &format!("cert {arguments}")).0, 0);
     }
-    assert_eq!(palisade(&pki, "cert issue --dir d --member n1").0, 0);
+    let (code, output) = palisade(&pki, "cert issue --dir d --member n1");
+    assert!(code == 0 && output.contains("the authority is valid only until"), "{output}");
     let both = ["d/ca.pem", "e/ca.pem"].map(|it| std::fs::read(pki.path(it)).unwrap());
     std::fs::write(pki.path("both.pem"), both.concat()).unwrap();
 
-    let files = TlsFiles::new(pki.path("both.pem"))
-        .with_certificate(pki.path("d/n1.pem"), pki.path("d/n1.key"));
-    let left = Tls::load(files, TlsMode::Require).unwrap().valid_for().unwrap();
+    let left = load_member(&pki, "both.pem").valid_for().unwrap();
 
     assert_eq!(left.as_secs().div_ceil(3600), 48);
 }
