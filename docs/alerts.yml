@@ -183,6 +183,23 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "This node does not know the cluster time, and expires no records by age."
+      - alert: PalisadeCertificateExpires
+        expr: palisade_certificate_valid_seconds < 30 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The certificate of this process, or its authority, expires within 30 days."
+          action: "Renew it with `palisade cert issue --renew`. No restart is needed."
+      - alert: PalisadeCertificateExpiresSoon
+        expr: palisade_certificate_valid_seconds < 2 * 86400
+        labels: { severity: critical }
+        annotations:
+          summary: "New connections to and from this process fail within two days, or already do."
+      - alert: PalisadeCertificateFilesUnusable
+        expr: palisade_certificate_files_usable == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "This process cannot load its TLS files, so it cannot restart. Its log says why."
       - alert: PalisadeProcessDown
         expr: up == 0 and on (job, instance) last_over_time(palisade_build_info[1d])
         for: 1m

@@ -24,6 +24,10 @@ tests:
         values: "0.01x30"
       - series: 'palisade_clock_confirmed{job="a", instance="n1"}'
         values: "1x30"
+      - series: 'palisade_certificate_valid_seconds{job="a", instance="v1"}'
+        values: "3000000x30"
+      - series: 'palisade_certificate_files_usable{job="a", instance="v1"}'
+        values: "1x9 0 1x20"
       - series: 'palisade_voter_halted{job="a", instance="v1"}'
         values: "0x30"
       - series: 'palisade_appends_disk_full_total{job="a", instance="n1"}'
@@ -263,4 +267,25 @@ tests:
         eval_time: 10m
         exp_samples:
           - labels: '{alertname="PalisadeRecordsKeptAside", job="a"}'
+            value: 1
+  - name: two certificates expire, and the files of a third are unusable
+    interval: 1m
+    input_series:
+      - series: 'palisade_majority_held{job="a", instance="v1"}'
+        values: "1x30"
+      - series: 'palisade_certificate_valid_seconds{job="a", instance="v1"}'
+        values: "2000000x30"
+      - series: 'palisade_certificate_valid_seconds{job="a", instance="v2"}'
+        values: "0x30"
+      - series: 'palisade_certificate_files_usable{job="a", instance="n1"}'
+        values: "0x30"
+    promql_expr_test:
+      - expr: count by (alertname, job, cluster, node) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - labels: '{alertname="PalisadeCertificateExpires", job="a"}'
+            value: 2
+          - labels: '{alertname="PalisadeCertificateExpiresSoon", job="a"}'
+            value: 1
+          - labels: '{alertname="PalisadeCertificateFilesUnusable", job="a"}'
             value: 1

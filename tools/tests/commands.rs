@@ -288,7 +288,11 @@ fn alerts_and_dashboard_use_only_metrics_that_exist() {
         cluster.get("n1", "/metrics").text.contains("palisade_partitions_without_owner{")
     });
     let printed = printed();
-    let known = metric_names(&printed);
+    let mut known = metric_names(&printed);
+    // Only a process with TLS prints these, which `security/certificates.rs` checks.
+    known.extend(metric_names(
+        "palisade_certificate_valid_seconds palisade_certificate_files_usable",
+    ));
     let docs = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/");
 
     for file in ["alerts.yml", "grafana.json"] {

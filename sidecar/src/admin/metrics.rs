@@ -6,6 +6,7 @@ use std::fmt::{Display, Write as _};
 use super::messages::StatusReport;
 use super::source::{Readiness, Ready};
 use crate::role::MetadataRole;
+use crate::security::Tls;
 use crate::status::{Consumers, GroupSummary};
 use crate::status::{Job, PolicyShape};
 use crate::wire::consumers::QueueCounts;
@@ -178,6 +179,16 @@ pub(super) fn of_status(status: &StatusReport, readiness: &Readiness, text: &mut
     let ready = ready.into_iter().filter(|(_, ready)| **ready != Ready::NotHere);
     let ready = ready.map(|(job, ready)| (job.to_owned(), u8::from(*ready == Ready::Yes)));
     text.gauges("ready", "1 if /ready/WORK answers 200", "work", ready);
+}
+
+/// Writes the metrics of a process that has a certificate.
+pub(super) fn of_certificate(tls: &Tls, text: &mut MetricsText) {
+    if let Some(left) = tls.valid_for() {
+        let help = "Time until the certificate or its authority expires";
+        text.gauge("certificate_valid_seconds", help, left.as_secs());
+    }
+    let help = "1 if the TLS files can be loaded, as a restart requires";
+    text.gauge("certificate_files_usable", help, u8::from(tls.reload_error().is_none()));
 }
 
 /// Writes a voter's metrics about the nodes and their replicas.

@@ -155,6 +155,9 @@ pub(super) async fn metrics(State(source): State<Source>) -> Response {
     let mut text = MetricsText::default();
     metrics::of_status(&source.status(), &source.readiness(), &mut text);
     source.metrics(&mut text);
+    if let Some(tls) = source.access().security().tls() {
+        metrics::of_certificate(tls, &mut text);
+    }
     if let Some(role) = source.role() {
         metrics::of_health(role, &mut text);
     }

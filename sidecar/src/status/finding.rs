@@ -31,6 +31,14 @@ impl Finding {
         Finding::of_open_port(name, security, addresses)
             .into_iter()
             .chain(Finding::of_expiry(name, security))
+            .chain(Finding::of_certificate_files(name, security))
+    }
+
+    fn of_certificate_files(name: &str, security: &Security) -> Option<Finding> {
+        let error = security.tls()?.reload_error()?;
+        let what = format!("{name} cannot load its TLS files, and uses the old ones: {error}");
+        let advice = "repair the files; the process cannot restart with them";
+        Some(Finding::new("certificate_files_unusable", what, advice))
     }
 
     fn of_expiry(name: &str, security: &Security) -> Option<Finding> {

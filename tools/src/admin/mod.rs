@@ -6,6 +6,7 @@
 
 mod config;
 mod consumers_page;
+mod doctor;
 mod node;
 mod op;
 mod partition;
@@ -26,6 +27,7 @@ use palisade_sidecar::state::OperationId;
 use serde::Serialize;
 
 pub(crate) use config::run as config;
+pub(crate) use doctor::run as doctor;
 pub(crate) use node::run as node;
 pub(crate) use op::run as op;
 pub(crate) use partition::run as partition;
@@ -34,7 +36,7 @@ pub(crate) use status::run as status;
 pub(crate) use stream::run as stream;
 pub(crate) use user::run as user;
 pub(crate) use voter::run as voter;
-pub(crate) use what_if::{can_stop, doctor, drill, explain};
+pub(crate) use what_if::{can_stop, drill, explain};
 
 use crate::cli::ChangeArgs;
 use crate::outcome::{AnsweredRefusal, Outcome, UsageError};

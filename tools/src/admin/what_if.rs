@@ -1,14 +1,13 @@
-//! `palisade can-stop`, `explain`, `doctor` and `drill`: the commands that predict or simulate the
-//! effect of an outage.
+//! `palisade can-stop`, `explain` and `drill`: the commands that predict or simulate the effect of
+//! an outage.
 
 use std::time::Duration;
 
 use palisade_sidecar::admin::{AdminAnswer, CanStop, Outlook};
-use palisade_sidecar::role::Finding;
 use tokio::time::{Instant, sleep};
 
 use super::{api_name, classify, print_answer, show};
-use crate::cli::{AdminArgs, CanStopArgs, DrillCommand, ExplainArgs};
+use crate::cli::{CanStopArgs, DrillCommand, ExplainArgs};
 use crate::outcome::Outcome;
 
 /// How long `can-stop` waits for the report of a node that has just started or become an owner.
@@ -66,18 +65,6 @@ fn text_of(outlook: &Outlook) -> String {
 }
 
 /// Prints the findings. The exit code is 1 if there are any.
-pub(crate) async fn doctor(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {
-    let findings = args.client()?.doctor(args.deadline).await.map_err(classify)?;
-    show(&findings, json, |findings| {
-        let line = |f: &Finding| format!("{}: {}\n  {}\n", f.code, f.what, f.advice);
-        match findings.is_empty() {
-            true => "nothing found\n".to_owned(),
-            false => findings.iter().map(line).collect(),
-        }
-    })?;
-    Ok(if findings.is_empty() { Outcome::Done } else { Outcome::Failed })
-}
-
 pub(crate) async fn drill(command: &DrillCommand, json: bool) -> anyhow::Result<Outcome> {
     let DrillCommand::LoseMajority { lasts, admin } = command;
     let answer = admin.client()?.drill(*lasts, admin.deadline).await.map_err(classify)?;

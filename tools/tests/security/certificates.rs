@@ -176,6 +176,31 @@ fn cluster_changes_its_authority_without_a_restart() {
     secured.done(MEMBER, "produce s", "replicated over new connections\n");
 }
 
+#[test]
+fn metrics_and_doctor_show_the_certificate_of_every_voter_and_node() {
+    let secured = Secured::formed(3, 1);
+    secured.add_user("watcher", "--status");
+    let token = secured.token("watcher");
+    let voters = ["v1", "v2", "v3"].map(|name| secured.admin(name)).join(",");
+    let doctor = || secured.run(MEMBER, "v1", &format!("doctor --admin {voters}"), "").1;
+
+    for name in ["v3", "n1"] {
+        let left_s = secured.metric(name, "certificate_valid_seconds", &token);
+        assert_eq!(left_s.div_ceil(3600), 24);
+        let path = secured.pki.path(&format!("{name}.pem"));
+        let (intact, finding) = (std::fs::read(&path).unwrap(), format!("{name} cannot load its"));
+        for (content, is_usable) in [(&b"damaged"[..], false), (&intact, true)] {
+            std::fs::write(&path, content).unwrap();
+            secured.cluster.until("the files are read again", || {
+                secured.metric(name, "certificate_files_usable", &token) == u64::from(is_usable)
+                    && doctor().contains(&finding) != is_usable
+            });
+        }
+    }
+
+    assert_eq!(doctor().matches("certificate_expires").count(), 4);
+}
+
 /// In TLS 1.3, a client learns only at its first read that its certificate was refused. This one
 /// writes to the socket after the alert has arrived, which resets a connection that was closed.
 #[test]

@@ -1,6 +1,6 @@
 //! A cluster of real processes whose members have certificates, and commands with credentials.
 
-use std::io::{Read, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
 
@@ -124,17 +124,30 @@ impl Secured {
 
     /// Sends a request such as `GET /` over TLS, with a token. Returns the status, or 0.
     pub(super) fn http(&self, name: &str, request: &str, token: Option<&Token>) -> u16 {
-        let address = self.admin(name);
-        if TcpStream::connect(&address).is_err() {
+        if TcpStream::connect(self.admin(name)).is_err() {
             return 0;
         }
+        let mut line = *b"HTTP/1.1 000";
+        let answered = self.send(name, request, token).and_then(|mut it| it.read_exact(&mut line));
+        answered.map_or(0, |()| str::from_utf8(&line[9..]).unwrap().parse().unwrap())
+    }
+
+    /// Returns the value of `palisade_METRIC`.
+    pub(super) fn metric(&self, name: &str, metric: &str, token: &Token) -> u64 {
+        let response = BufReader::new(self.send(name, "GET /metrics", Some(token)).unwrap());
+        let prefix = format!("palisade_{metric} ");
+        let value = |line: String| line.strip_prefix(&prefix)?.parse().ok();
+        response.lines().map(Result::unwrap).find_map(value).unwrap()
+    }
+
+    fn send(&self, name: &str, request: &str, token: Option<&Token>) -> io::Result<impl Read> {
+        let address = self.admin(name);
         let bearer = token.map(|token| format!("authorization: Bearer {}\r\n", token.expose()));
         let head =
             format!("{request} HTTP/1.1\r\nhost: {address}\r\n{}\r\n", bearer.unwrap_or_default());
-        let (mut stream, mut line) = (self.pki.connect(&address, None), *b"HTTP/1.1 000");
-        let answered =
-            stream.write_all(head.as_bytes()).and_then(|()| stream.read_exact(&mut line));
-        answered.map_or(0, |()| str::from_utf8(&line[9..]).unwrap().parse().unwrap())
+        let mut stream = self.pki.connect(&address, None);
+        stream.write_all(head.as_bytes())?;
+        Ok(stream)
     }
 
     pub(super) fn until_ready(&self, name: &str, role: &str) {

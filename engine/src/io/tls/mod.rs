@@ -83,9 +83,17 @@ pub enum MemberError {
 #[derive(Clone, Debug)]
 pub struct Tls {
     mode: TlsMode,
-    configs: Arc<RwLock<Configs>>,
+    state: Arc<RwLock<State>>,
     /// Dropping the last sender ends the thread.
     _reloading: mpsc::Sender<()>,
+}
+
+/// What the reloading thread updates.
+#[derive(Debug)]
+struct State {
+    configs: Configs,
+    /// Why the latest content of the files is not in use.
+    reload_error: Option<String>,
 }
 
 impl Tls {
@@ -96,14 +104,15 @@ impl Tls {
     /// [`TlsError`]: a file is missing or invalid, or the key does not belong to the certificate.
     pub fn load(files: TlsFiles, mode: TlsMode) -> Result<Tls, TlsError> {
         let contents = Contents::read(&files)?;
-        let configs = Arc::new(RwLock::new(Configs::new(&contents)?));
+        let state = State { configs: Configs::new(&contents)?, reload_error: None };
+        let state = Arc::new(RwLock::new(state));
         let (reloading, dropped) = mpsc::channel();
-        let shared = configs.clone();
+        let shared = state.clone();
         std::thread::Builder::new()
             .name("palisade-tls".to_owned())
             .spawn(move || reload(&files, contents, &shared, &dropped))
             .map_err(|source| TlsError::Thread { source })?;
-        Ok(Tls { mode, configs, _reloading: reloading })
+        Ok(Tls { mode, state, _reloading: reloading })
     }
 
     /// Returns the mode.
@@ -130,6 +139,13 @@ impl Tls {
         self.configs().valid_for()
     }
 
+    /// Returns why the files cannot be loaded now, if they cannot. Their earlier content stays in
+    /// use, but a restart would fail.
+    #[must_use]
+    pub fn reload_error(&self) -> Option<String> {
+        self.state.read().unwrap_or_else(PoisonError::into_inner).reload_error.clone()
+    }
+
     /// Checks that a peer may act as a member: the one named `claimed`, or any for `None`.
     ///
     /// # Errors
@@ -152,7 +168,7 @@ impl Tls {
     }
 
     fn configs(&self) -> Configs {
-        self.configs.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.state.read().unwrap_or_else(PoisonError::into_inner).configs.clone()
     }
 }
 
@@ -160,28 +176,27 @@ impl Tls {
 fn reload(
     files: &TlsFiles,
     mut loaded: Contents,
-    configs: &RwLock<Configs>,
+    state: &RwLock<State>,
     dropped: &mpsc::Receiver<()>,
 ) {
-    let mut reported = None;
+    let lock = || state.write().unwrap_or_else(PoisonError::into_inner);
     while dropped.recv_timeout(RELOAD_INTERVAL) == Err(RecvTimeoutError::Timeout) {
         let reloaded = Contents::read(files).and_then(|contents| {
             if contents == loaded {
                 return Ok(());
             }
             let new = Configs::new(&contents)?;
-            let mut current = configs.write().unwrap_or_else(PoisonError::into_inner);
-            if new.identity() != current.identity() {
+            if new.identity() != lock().configs.identity() {
                 return Err(TlsError::OtherSubject);
             }
-            (*current, loaded) = (new, contents);
+            (lock().configs, loaded) = (new, contents);
             tracing::info!("loaded new TLS certificates");
             Ok(())
         });
         let problem = reloaded.err().map(|error| error.to_string());
+        let reported = std::mem::replace(&mut lock().reload_error, problem.clone());
         if let Some(error) = problem.as_ref().filter(|_| problem != reported) {
             tracing::warn!(error, "cannot load the new TLS certificates; keeping the old ones");
         }
-        reported = problem;
     }
 }
