@@ -32,8 +32,9 @@ fn sound_cluster_passes_and_leaves_only_its_timeline() {
 }
 
 #[test]
-fn secured_cluster_passes() {
+fn secured_cluster_passes_on_a_new_file_system() {
     let directory = scratch();
+    std::fs::create_dir_all(directory.path().join("d/lost+found")).unwrap();
 
     let (code, verdict) =
         torture(directory.path(), &["--runtime=4s", "--seed=3", "--tls", "--data-dir=d"]);

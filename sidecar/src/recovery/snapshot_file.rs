@@ -103,11 +103,11 @@ async fn restore_directory(file: &Path, target: &RestoreTarget) -> Result<u64, R
         return Err(RecoveryError::NoLog { path: file.to_owned() });
     }
     let unreadable = |source| RecoveryError::unreadable(path, source);
+    // The root of a new file system has `lost+found`.
     let is_used = path.exists()
         && std::fs::read_dir(path)
             .map_err(|e| RecoveryError::unreadable(path, e))?
-            .next()
-            .is_some();
+            .any(|entry| !entry.is_ok_and(|it| it.file_name() == "lost+found"));
     if is_used {
         return Err(RecoveryError::NotEmpty { path: path.clone() });
     }

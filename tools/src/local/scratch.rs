@@ -20,7 +20,8 @@ impl Scratch {
                 .with_context(|| format!("creating {}", path.display()))?;
             let mut entries =
                 std::fs::read_dir(path).with_context(|| format!("listing {}", path.display()))?;
-            if entries.next().is_some() {
+            // The root of a new file system has `lost+found`.
+            if entries.any(|entry| !entry.is_ok_and(|it| it.file_name() == "lost+found")) {
                 let text = format!(
                     "{} is not empty: {command} needs a new cluster; choose another directory",
                     path.display()
