@@ -1,5 +1,7 @@
 //! Logs who has requested a change from the admin API. It never logs a token or a hash of one.
 
+use std::net::IpAddr;
+
 use axum::body::{Body, to_bytes};
 use axum::extract::Request;
 use axum::http::StatusCode;
@@ -19,6 +21,7 @@ pub(super) async fn change(
     request: Request,
     next: Next,
     who: &str,
+    from: IpAddr,
     refusal: Option<Response>,
 ) -> Response {
     let (parts, body) = request.into_parts();
@@ -35,7 +38,9 @@ pub(super) async fn change(
             None => next.run(Request::from_parts(parts, Body::from(body))).await,
         };
         let status = response.status().as_u16();
-        tracing::info!(target: AUDIT_TARGET, who, route, status, change, "a change was requested");
+        tracing::info!(
+            target: AUDIT_TARGET, who, %from, route, status, change, "a change was requested"
+        );
         response
     });
     answering.await.unwrap_or_else(|error| {

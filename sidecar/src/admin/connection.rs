@@ -65,7 +65,10 @@ enum Socket {
 
 /// The progress of a connection, shared with its request handlers and with the limiter.
 #[derive(Clone, Debug)]
-pub(super) struct ConnectionState(Arc<Mutex<Progress>>);
+pub(super) struct ConnectionState {
+    pub(super) address: SocketAddr,
+    progress: Arc<Mutex<Progress>>,
+}
 
 #[derive(Debug)]
 struct Progress {
@@ -123,8 +126,8 @@ impl Listener for LimitedListener {
     async fn accept(&mut self) -> (Connection, SocketAddr) {
         let (stream, address) = Listener::accept(&mut self.listener).await;
         let slot = self.acquire_slot().await;
-        let state = ConnectionState::new(self.request_within);
-        self.limit.track(&state.0);
+        let state = ConnectionState::new(address, self.request_within);
+        self.limit.track(&state.progress);
         let request_within = self.request_within;
         let end = Box::pin(sleep(request_within));
         let tls = self.tls.clone();
@@ -141,16 +144,17 @@ impl Listener for LimitedListener {
 }
 
 impl ConnectionState {
-    fn new(request_within: Duration) -> ConnectionState {
+    fn new(address: SocketAddr, request_within: Duration) -> ConnectionState {
         let since = Instant::now();
         let until = since + request_within;
-        ConnectionState(Arc::new(Mutex::new(Progress {
+        let progress = Progress {
             peer: PeerIdentity::Plaintext,
             stage: Stage::Receiving,
             since,
             until,
             waker: None,
-        })))
+        };
+        ConnectionState { address, progress: Arc::new(Mutex::new(progress)) }
     }
 
     pub(super) fn peer_identity(&self) -> PeerIdentity {
@@ -165,7 +169,7 @@ impl ConnectionState {
     }
 
     fn lock(&self) -> MutexGuard<'_, Progress> {
-        lock(&self.0)
+        lock(&self.progress)
     }
 }
 

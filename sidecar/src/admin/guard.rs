@@ -38,7 +38,7 @@ pub(super) async fn check(
         (true, Err(error)) => refusal(&error),
         (false, allowed) => {
             let refusal = allowed.err().map(|error| refusal(&error));
-            audit::change(request, next, permissions.who(), refusal).await
+            audit::change(request, next, permissions.who(), connection.address.ip(), refusal).await
         }
     }
 }

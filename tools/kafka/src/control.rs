@@ -87,7 +87,7 @@ impl Control {
     ) -> Result<Vec<Bytes>, DecodeError> {
         let (cluster, groups, version) = (&*self.cluster, &*self.groups, header.api_version);
         if cluster.access.security().tls().is_some()
-            && let Some(refusal) = rights::refusal(api, header, body.clone(), &permissions)?
+            && let Some(refusal) = rights::refusal(api, header, body.clone(), (peer, &permissions))?
         {
             return Ok(refusal);
         }
@@ -97,7 +97,7 @@ impl Control {
             };
         }
         Ok(match api {
-            Api::Metadata => respond!(self.metadata(body.read()?, version, &permissions)),
+            Api::Metadata => respond!(self.metadata(body.read()?, version, (peer, &permissions))),
             Api::InitProducerId => header.respond(&init_producer_id(&body.read()?)),
             Api::ListOffsets => respond!(offsets::list(cluster, self, body.read()?)),
             Api::OffsetForLeaderEpoch => {
@@ -137,7 +137,7 @@ impl Control {
         &self,
         request: MetadataRequest,
         version: i16,
-        permissions: &Permissions,
+        (peer, permissions): (IpAddr, &Permissions),
     ) -> MetadataResponse {
         let cluster = &*self.cluster;
         // Version 0 has no null array, and asks for all topics with an empty one.
@@ -154,7 +154,12 @@ impl Control {
             missing.retain(|name| table.stream(name).is_none() && topics::check_name(name).is_ok());
             for name in missing.into_iter().take(CREATIONS_MAX) {
                 if cluster.access.security().tls().is_some() {
-                    rights::audit(permissions, Api::Metadata, std::slice::from_ref(name), true);
+                    rights::audit(
+                        (peer, permissions),
+                        Api::Metadata,
+                        std::slice::from_ref(name),
+                        true,
+                    );
                 }
                 if let Err(failure) = topics::create_on_first_use(cluster, &self.groups, name).await
                 {

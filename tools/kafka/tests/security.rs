@@ -165,7 +165,9 @@ fn only_an_administrator_changes_topics() {
     assert!(refuses(client, &first_use, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
 
     secured.assert_unchanged();
-    let is_logged = |line: &str| line.contains("user app") && line.contains("DeleteTopics");
+    let is_logged = |line: &str| {
+        ["user app", r#""from":"127."#, "DeleteTopics"].iter().all(|it| line.contains(it))
+    };
     assert!(secured.broker.log().lines().any(is_logged));
 }
 

@@ -77,6 +77,7 @@ fn admin_api_refuses_strangers_and_too_few_rights_and_logs_who_made_a_change() {
     assert!(has_logged("v1", ["user root", r#""name":"kept""#, "status=200"]));
     assert!(has_logged("v1", ["user watcher", "thief", "status=403"]));
     assert!(has_logged("n1", ["user root", "second", "status=200"]));
+    assert!(has_logged("v1", ["user watcher", " from=", "status=403"]));
 }
 
 #[test]

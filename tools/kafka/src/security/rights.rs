@@ -1,6 +1,8 @@
 //! The rights that the requests to [`Control`](crate::control::Control) need. A request that names
 //! one forbidden topic is refused as a whole.
 
+use std::net::IpAddr;
+
 use bytes::Bytes;
 use palisade_sidecar::security::{AUDIT_TARGET, Action, Permissions};
 
@@ -24,9 +26,9 @@ pub(crate) fn refusal(
     api: Api,
     header: &RequestHeader,
     body: Decoder,
-    permissions: &Permissions,
+    (peer, permissions): (IpAddr, &Permissions),
 ) -> Result<Option<Vec<Bytes>>, DecodeError> {
-    let mut check = Check { header, body, permissions };
+    let mut check = Check { header, body, peer, permissions };
     let is_admin = permissions.check(Action::Administer).is_ok();
     match api {
         Api::CreateTopics
@@ -59,9 +61,16 @@ pub(crate) fn refusal(
 }
 
 /// Logs who has asked for a change.
-pub(crate) fn audit(permissions: &Permissions, api: Api, names: &[String], is_allowed: bool) {
+pub(crate) fn audit(
+    (from, permissions): (IpAddr, &Permissions),
+    api: Api,
+    names: &[String],
+    is_allowed: bool,
+) {
     let (who, names) = (permissions.who(), &names[..names.len().min(16)]);
-    tracing::info!(target: AUDIT_TARGET, who, ?api, ?names, is_allowed, "a change was requested");
+    tracing::info!(
+        target: AUDIT_TARGET, who, %from, ?api, ?names, is_allowed, "a change was requested"
+    );
 }
 
 type Checked = Result<Option<Vec<Bytes>>, DecodeError>;
@@ -69,6 +78,7 @@ type Checked = Result<Option<Vec<Bytes>>, DecodeError>;
 struct Check<'a> {
     header: &'a RequestHeader,
     body: Decoder,
+    peer: IpAddr,
     permissions: &'a Permissions,
 }
 
@@ -147,7 +157,7 @@ impl Check<'_> {
                 header.respond(&with!(DeleteGroupsResponse { results }))
             }
         };
-        audit(self.permissions, api, &names, is_allowed);
+        audit((self.peer, self.permissions), api, &names, is_allowed);
         Ok((!is_allowed).then_some(response))
     }
 
