@@ -9,6 +9,7 @@
 
 use std::fmt::Debug;
 use std::ops::{Bound, RangeBounds};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
@@ -117,6 +118,10 @@ fn create(path: &Path) -> Result<(), StoreError> {
     if temporary.try_exists().map_err(redb::StorageError::from)? {
         std::fs::remove_file(&temporary).map_err(redb::StorageError::from)?;
     }
+    // The log has the hashes of the users' tokens. redb fills an empty file.
+    let private =
+        std::fs::File::options().write(true).create_new(true).mode(0o600).open(&temporary);
+    drop(private.map_err(redb::StorageError::from)?);
     LogStore::on(Database::create(&temporary)?)?.close();
     std::fs::rename(&temporary, path).map_err(redb::StorageError::from)?;
     let directory = path.parent().expect("a file has a parent directory");

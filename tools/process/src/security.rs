@@ -79,7 +79,8 @@ pub struct CredentialArgs {
     /// Authenticate with the token in this file. The variable PALISADE_TOKEN can hold the token
     /// itself.
     #[arg(long, env = "PALISADE_TOKEN_FILE", value_name = "FILE")]
-    #[arg(help_heading = "Security")]
+    // Someone may set the variable to the token itself.
+    #[arg(hide_env_values = true, help_heading = "Security")]
     token_file: Option<PathBuf>,
 }
 

@@ -7,7 +7,8 @@ use palisade_process::certificates::Holder;
 use palisade_sidecar::client::{ClientError, DataError};
 use palisade_sidecar::security::Token;
 
-use super::secured::{As, MEMBER, Secured};
+use super::pki::Pki;
+use super::secured::{As, MEMBER, Secured, output_of};
 
 /// Clients that prove no identity, with a part of the message that each gets.
 fn strangers(secured: &Secured, user: &str) -> [(As<'static>, &'static str); 6] {
@@ -174,10 +175,15 @@ fn users_are_checked_without_any_voter_and_no_secret_is_printed_or_stored() {
     secured.cluster.start("v1");
     secured.until_done(As::Token("app"), "v1", "consume s");
     assert!(secured.done(As::Token("app"), "consume s", "").starts_with("before\nafter\n"));
-    assert_eq!(std::fs::metadata(&stored).unwrap().permissions().mode() & 0o777, 0o600);
+    for file in [stored, secured.cluster.directory("v1").join("log.redb")] {
+        assert_eq!(std::fs::metadata(file).unwrap().permissions().mode() & 0o777, 0o600);
+    }
+    let mut help = std::process::Command::new(env!("CARGO_BIN_EXE_palisade"));
+    let help =
+        output_of(help.args(["status", "--help"]).env("PALISADE_TOKEN_FILE", app.expose()), "");
     let secret = app.expose().rsplit('.').next().unwrap();
     let key = std::fs::read_to_string(secured.pki.path("n1.key")).unwrap();
-    for text in [shown, secured.cluster.output("v1"), secured.cluster.output("n1")] {
+    for text in [shown, help.1, secured.cluster.output("v1"), secured.cluster.output("n1")] {
         assert!(
             ![secret, key.lines().nth(1).unwrap(), "stored_key"].iter().any(|it| text.contains(it))
         );
