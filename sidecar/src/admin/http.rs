@@ -80,9 +80,9 @@ pub(super) async fn send_request(
     match timeout_at(until, exchange(stream, request)).await {
         Ok(Ok((status, age, body))) => Ok(Ok(Reply { url: base, status, age, body })),
         // In TLS 1.3, the client learns only now that the server has refused its certificate.
-        Ok(Err(ref error)) if let Some(alert) = tls_alert(&**error) => {
-            Ok(Err(Failure::NotSent(format!("{base}: the certificate was refused: {alert}"))))
-        }
+        Ok(Err(ref error)) if let Some(alert) = tls_alert(&**error) => Ok(Err(Failure::NotSent(
+            format!("{base}: this client's certificate was refused: {alert}"),
+        ))),
         Ok(Err(error)) => Ok(Err(Failure::Lost(format!("{base}: {error}{}", hint(&*error))))),
         Err(_) => Ok(Err(Failure::Lost(format!("{base}: no answer within the deadline")))),
     }

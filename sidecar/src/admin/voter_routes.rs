@@ -127,5 +127,6 @@ fn no_cluster() -> Response {
 }
 
 fn no_voter() -> Response {
-    problem(StatusCode::SERVICE_UNAVAILABLE, "no_voter", "this process is not a voter; ask a voter")
+    let message = "this process is not a voter, and could not ask one; ask a voter directly";
+    problem(StatusCode::SERVICE_UNAVAILABLE, "no_voter", message)
 }

@@ -30,6 +30,9 @@ impl Stream {
         let Some(tls) = tls else { return Ok(Stream::Plain(socket)) };
         let stream = Box::pin(TlsStream::connect(socket, tls)).await.map_err(|error| {
             let hint = match error.kind() {
+                _ if TlsStream::is_unknown_issuer(&error) => {
+                    " (is --tls-ca the authority of that cluster?)"
+                }
                 io::ErrorKind::InvalidData => "",
                 _ => " (does that process have a certificate?)",
             };

@@ -21,6 +21,10 @@ impl TlsStream {
         false
     }
 
+    pub(super) fn is_unknown_issuer(_error: &io::Error) -> bool {
+        false
+    }
+
     pub(super) fn peer_identity(&self) -> PeerIdentity {
         match *self {}
     }

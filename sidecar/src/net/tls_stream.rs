@@ -9,7 +9,7 @@ use rustix::net::SendFlags;
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, BufReader, Interest, ReadBuf};
 use tokio::net::TcpStream;
-use tokio_rustls::rustls::{AlertDescription as Alert, Error};
+use tokio_rustls::rustls::{AlertDescription as Alert, CertificateError, Error};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::drain::drain;
@@ -59,6 +59,11 @@ impl TlsStream {
                     | Alert::UnsupportedCertificate
             ))
         )
+    }
+
+    pub(super) fn is_unknown_issuer(error: &io::Error) -> bool {
+        let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+        matches!(cause, Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)))
     }
 
     pub(super) fn peer_identity(&self) -> PeerIdentity {

@@ -94,7 +94,9 @@ impl fmt::Display for Action<'_> {
             Action::FindNodes => f.write_str("list the nodes"),
             Action::Produce(stream) => write!(f, "produce to {stream:.200}"),
             Action::Consume(stream) => write!(f, "consume from {stream:.200}"),
-            Action::Describe(stream) => write!(f, "use {stream:.200}"),
+            Action::Describe(stream) => {
+                write!(f, "use {stream:.200} (the right --produce or --consume)")
+            }
             Action::JoinGroup => f.write_str("use consumer groups"),
         }
     }

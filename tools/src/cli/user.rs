@@ -22,7 +22,7 @@ pub(crate) enum UserCommand {
     },
     /// List the users and their rights.
     List(AdminArgs),
-    /// Replace all rights of a user. Its open connections follow at once.
+    /// Replace all rights of a user; without flags, it has none. Open connections follow at once.
     SetRights {
         /// The user.
         name: String,

@@ -154,7 +154,7 @@ async fn streams(chosen: Option<&str>, args: &ClientArgs) -> anyhow::Result<Vec<
         all.map_err(
             |error| if error.is_denied() { crate::admin::classify(error) } else { error.into() },
         );
-    let all = all.context("listing the streams; without a voter or that right, pass --stream")?;
+    let all = all.context("cannot list the streams, so name one with --stream")?;
     let names: std::collections::BTreeSet<_> =
         all.iter().map(|stream| stream.name.as_str()).collect();
     let with_groups = names.iter().filter_map(|name| name.strip_suffix(GROUPS_SUFFIX));

@@ -96,7 +96,8 @@ impl<'a> Injector<'a> {
             Fault::RestoreNode => self.restored,
             _ => nodes[0],
         };
-        let name = self.cluster.members[target].name.clone();
+        let role = if VOTERS.contains(&target) { "the leader " } else { "" };
+        let name = format!("{role}{}", self.cluster.members[target].name);
         let time = format!("for {:.1} s", lasts.as_secs_f64());
         Ok(match fault {
             Fault::KillNode | Fault::KillLeader => {

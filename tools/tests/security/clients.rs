@@ -67,6 +67,9 @@ fn admin_api_refuses_strangers_and_too_few_rights_and_logs_who_made_a_change() {
     for who in [As::Plaintext, As::Anonymous] {
         assert!(secured.run(who, "v1", "status", "").1.contains("--token-file"), "{who:?}");
     }
+    let other = Pki::new();
+    let foreign = format!("status --tls-ca {}", other.path("ca.pem"));
+    assert!(secured.run(As::Plaintext, "v1", &foreign, "").1.contains("is --tls-ca the authority"));
     let ambiguous = "stream delete kept --token-file root.token";
     assert_eq!(secured.run(As::Certificate("app"), "v1", ambiguous, "").0, 2);
     assert_eq!(secured.run(As::Token("app"), "v1", "group list", "").0, 3);
