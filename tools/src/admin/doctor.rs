@@ -23,6 +23,7 @@ pub(crate) async fn run(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome>
     let mut findings = first.map_err(classify)?;
     for answer in others {
         let found = answer.unwrap_or_else(|error| {
+            // The findings of the other voters say whether that is a fault.
             eprintln!("palisade: one address was not checked: {error}");
             Vec::new()
         });

@@ -109,10 +109,13 @@ impl Cluster {
         }
     }
 
-    /// Adds a flag to the command line of one process, for its next start.
+    /// Adds a flag for the next start of one process. It replaces the value of an earlier call.
     pub fn add_flag(&mut self, name: &str, flag: &str, value: &str) {
         let process = self.processes.get_mut(name).unwrap();
-        process.flags.extend([flag.to_owned(), value.to_owned()]);
+        match process.flags.iter().position(|it| it == flag) {
+            Some(at) => process.flags[at + 1] = value.to_owned(),
+            None => process.flags.extend([flag.to_owned(), value.to_owned()]),
+        }
     }
 
     /// Starts a process, without waiting for it to respond.

@@ -10,6 +10,7 @@ use palisade_sidecar::security::{PeerIdentity, Tls, TlsFiles, TlsMode};
 
 use super::pki::Pki;
 use super::secured::{As, MEMBER, Secured, output_of};
+use crate::harness::Cluster;
 
 fn palisade(pki: &Pki, arguments: &str) -> (i32, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_palisade"));
@@ -199,6 +200,34 @@ fn metrics_and_doctor_show_the_certificate_of_every_voter_and_node() {
     }
 
     assert_eq!(doctor().matches("certificate_expires").count(), 4);
+}
+
+#[test]
+fn voter_that_only_its_old_connections_keep_in_the_cluster_is_reported() {
+    let (mut secured, other) = (Secured::around(Cluster::new(3, 0)), Pki::new());
+    // Only v3 also trusts the other authority, so it accepts its own certificate from there.
+    let both = [&secured.pki, &other].map(|pki| std::fs::read(pki.path("ca.pem")).unwrap());
+    std::fs::write(other.path("both.pem"), both.concat()).unwrap();
+    secured.cluster.add_flag("v3", "--tls-ca", &other.path("both.pem"));
+    let secured = secured.started();
+    let install = |pki: &Pki| {
+        pki.issue(Holder::Member("v3", &[]));
+        for file in ["v3.pem", "v3.key"] {
+            let content = std::fs::read(pki.path(file)).unwrap();
+            std::fs::write(secured.pki.path(file), content).unwrap();
+        }
+    };
+    let is_reported = || {
+        let output = secured.run(MEMBER, "v1", "doctor", "").1;
+        output.contains("voter v1 cannot open a new connection to v3")
+    };
+    secured.until_done(MEMBER, "v1", "can-stop v2");
+
+    install(&other);
+    secured.cluster.until("doctor reports it", is_reported);
+
+    install(&secured.pki);
+    secured.cluster.until("the finding ends", || !is_reported());
 }
 
 /// In TLS 1.3, a client learns only at its first read that its certificate was refused. This one

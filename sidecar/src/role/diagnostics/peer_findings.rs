@@ -1,5 +1,5 @@
-//! Findings about voters that answer but have halted, diverged or are too far apart. Both `doctor`
-//! and the status show them.
+//! Findings about voters that answer but have halted, have diverged, cannot reconnect or are too
+//! far apart. Both `doctor` and the status show them.
 
 use std::time::Duration;
 
@@ -29,6 +29,8 @@ impl VoterContext {
             if contact.answers(timings.voter_silent) {
                 findings.extend(contact.differs_at.map(|index| differing(own, &name, index)));
                 findings.extend(contact.lost_index.map(|index| rolled_back(&name, index)));
+                let failed_handshake = contact.handshake_error.as_ref();
+                findings.extend(failed_handshake.map(|error| cannot_reconnect(own, &name, error)));
                 findings.extend(
                     contact.round_trip().and_then(|it| check_round_trip(own, &name, it, &timings)),
                 );
@@ -89,6 +91,15 @@ fn rolled_back(name: &str, index: u64) -> Finding {
              further entries"
     );
     finding("voter_rolled_back", what, "replace it: `palisade voter replace`")
+}
+
+fn cannot_reconnect(own: &str, other: &str, error: &str) -> Finding {
+    let what = format!(
+        "voter {own} cannot open a new connection to {other}, and relies on an old one: {error}"
+    );
+    let advice = "renew the certificate that has expired or is no longer trusted, and restart no \
+                  voter until then";
+    finding("voters_cannot_reconnect", what, advice)
 }
 
 /// A vote and a leader check each wait for one round trip. Half of their timeout is reserved for

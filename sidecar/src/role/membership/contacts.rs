@@ -38,6 +38,8 @@ pub(crate) struct Contact {
     pub(crate) differs_at: Option<u64>,
     /// An index that it acknowledged to this voter as the leader, and no longer has.
     pub(crate) lost_index: Option<u64>,
+    /// Why a new TLS handshake with it fails, while an earlier connection is still open.
+    pub(crate) handshake_error: Option<String>,
     round_trips: VecDeque<Duration>,
 }
 
@@ -168,7 +170,12 @@ impl Contacts {
 
     /// Records that the connection has ended. That alone does not make the member unreachable.
     pub(crate) fn record_disconnect(&self, name: &str) {
-        self.update(name, |contact| contact.run = None);
+        self.update(name, |contact| (contact.run, contact.handshake_error) = (None, None));
+    }
+
+    /// Records the outcome of a new TLS handshake with a member that is connected.
+    pub(crate) fn record_handshake(&self, name: &str, error: Option<String>) {
+        self.update(name, |contact| contact.handshake_error = error);
     }
 
     /// Records a failed connection attempt, with the member's refusal if it sent one.

@@ -2,7 +2,10 @@
 //! live without asking a leader. The set of pinged members follows the membership.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::io::ErrorKind;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
@@ -11,6 +14,9 @@ use super::contacts::Pong;
 use crate::raft::{CallError, Connection, HelloRefusal, Member};
 use crate::role::context::VoterContext;
 use crate::role::diagnostics::host_info;
+
+/// How often a voter with TLS checks that it can open a new connection to a member.
+const HANDSHAKE_CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Runs one ping task for each other member, and follows changes of the membership.
 pub(crate) async fn run_pings(voter: Arc<VoterContext>) {
@@ -61,7 +67,10 @@ async fn ping_member(voter: Arc<VoterContext>, member: Member) {
                     voter.contacts.note_difference(&member.name, None);
                 }
                 run = connection.run();
-                let has_answered = ping_until_lost(&voter, &member, connection).await;
+                let has_answered = tokio::select! {
+                    has_answered = ping_until_lost(&voter, &member, connection) => has_answered,
+                    never = check_handshakes(&voter, &member) => match never {},
+                };
                 voter.contacts.record_disconnect(&member.name);
                 if !has_answered {
                     // A superseded voter accepts the handshake and then closes the connection.
@@ -84,6 +93,25 @@ async fn ping_member(voter: Arc<VoterContext>, member: Member) {
         }
         voter.contacts.record_failure(&member.name, refused);
         sleep(timings.ping).await;
+    }
+}
+
+/// An open connection outlives the certificates that it was opened with. Only a new handshake shows
+/// whether two voters would find each other again.
+async fn check_handshakes(voter: &VoterContext, member: &Member) -> Infallible {
+    loop {
+        sleep(HANDSHAKE_CHECK_INTERVAL).await;
+        if voter.security.tls().is_none() {
+            continue;
+        }
+        let error = match voter.peers.connect(member).await {
+            Err(CallError::Connect { source, .. }) if source.kind() == ErrorKind::InvalidData => {
+                Some(source.to_string())
+            }
+            // The pings notice a member that is down, or that refuses this voter.
+            _ => None,
+        };
+        voter.contacts.record_handshake(&member.name, error);
     }
 }
 
