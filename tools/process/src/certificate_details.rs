@@ -1,5 +1,6 @@
 //! Reads what `palisade cert` needs to know about an existing certificate. It verifies nothing.
 
+use std::io::Cursor;
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
 
@@ -21,7 +22,10 @@ pub struct CertificateDetails {
 impl CertificateDetails {
     /// Returns the well-formed certificates of a PEM file, in their order.
     pub fn all_in(pem: &[u8]) -> impl Iterator<Item = CertificateDetails> {
-        Pem::iter_from_buffer(pem).map_while(Result::ok).filter_map(CertificateDetails::of)
+        // The parser does not skip the byte order mark of a Windows editor.
+        let text = String::from_utf8_lossy(pem).replace('\u{feff}', "");
+        let blocks = Pem::iter_from_reader(Cursor::new(text));
+        blocks.map_while(Result::ok).filter_map(CertificateDetails::of)
     }
 
     fn of(block: Pem) -> Option<CertificateDetails> {

@@ -94,6 +94,27 @@ fn cert_signs_only_as_the_authority_that_its_key_belongs_to() {
 }
 
 #[test]
+fn authority_that_is_appended_to_a_file_is_used_or_reported() {
+    let pki = Pki::new();
+    for arguments in ["init --dir d", "issue --dir d --member n1"] {
+        assert_eq!(palisade(&pki, &format!("cert {arguments}")).0, 0);
+    }
+    let [old, new] =
+        ["ca.pem", "d/ca.pem"].map(|it| std::fs::read_to_string(pki.path(it)).unwrap());
+    let load = |content: &[u8]| {
+        std::fs::write(pki.path("d/ca.pem"), content).unwrap();
+        Tls::load(TlsFiles::new(pki.path("d/ca.pem")), TlsMode::Require)
+    };
+    let utf16: Vec<u8> = new.encode_utf16().flat_map(u16::to_le_bytes).collect();
+
+    assert!(load(format!("{}{new}", old.trim_end()).as_bytes()).is_err());
+    assert!(load(&[old.as_bytes(), &utf16].concat()).is_err());
+    load(format!("{old}\u{feff}{}", new.replace('\n', "\r\n")).as_bytes()).unwrap();
+    assert_eq!(palisade(&pki, "cert issue --dir d --member n1 --renew").0, 0);
+    load_member(&pki, "d/ca.pem");
+}
+
+#[test]
 fn certificate_is_valid_no_longer_than_its_own_authority() {
     let pki = Pki::new();
     for arguments in ["init --dir d --valid-for 2d", "init --dir e --valid-for 1d"] {

@@ -20,6 +20,8 @@ use rustls::{
 use super::files::{Contents, PemFile, TlsError};
 use super::{MEMBER_UNIT, MemberError, PeerIdentity, Tls};
 
+const BEGIN: &[u8] = b"-----BEGIN CERTIFICATE-----";
+
 /// The configurations for one content of the files.
 #[derive(Clone, Debug)]
 pub(super) struct Configs {
@@ -54,8 +56,13 @@ impl Configs {
         // The parser's error may quote a line of the key.
         let key = PrivateKeyDer::from_pem_slice(&key_file.bytes)
             .or(Err(key_file.invalid("has no unencrypted private key in PEM format")))?;
-        let unfit = |error| {
-            key_file.invalid(format!("is not the key of {}: {error}", chain_file.path.display()))
+        let unfit = |error| match error {
+            rustls::Error::InvalidCertificate(error) => chain_file.invalid(format!(
+                "is not a usable X.509 version 3 certificate (OpenSSL makes version 1 unless it \
+                 is given an extension): {error}"
+            )),
+            error => key_file
+                .invalid(format!("is not the key of {}: {error}", chain_file.path.display())),
         };
         let client = client.with_client_auth_cert(chain.clone(), key.clone_key()).map_err(unfit)?;
         let clients = WebPkiClientVerifier::builder_with_provider(roots, provider.clone())
@@ -271,7 +278,13 @@ fn certificates(file: &PemFile) -> Result<Vec<CertificateDer<'static>>, TlsError
     // The file may also hold a key, and the parser's error may quote a line of it.
     let found = CertificateDer::pem_slice_iter(&file.bytes).collect::<Result<Vec<_>, _>>().ok();
     let invalid = || file.invalid("has no valid certificate in PEM format");
-    found.filter(|found| !found.is_empty()).ok_or_else(invalid)
+    let found = found.filter(|found| !found.is_empty()).ok_or_else(invalid)?;
+    // The parser skips a certificate whose first line has anything before it.
+    let begun = file.bytes.windows(BEGIN.len()).filter(|it| *it == BEGIN).count();
+    match begun == found.len() {
+        true => Ok(found),
+        false => Err(file.invalid("has a certificate that does not start on a line of its own")),
+    }
 }
 
 fn roots(file: &PemFile) -> Result<RootCertStore, TlsError> {

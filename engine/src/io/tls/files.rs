@@ -51,7 +51,7 @@ pub enum TlsError {
         problem: String,
     },
     /// A reloaded certificate has another name or role than the one in use.
-    #[error("the certificate has another name or role than before")]
+    #[error("the file of the own certificate now has another name or role than before")]
     OtherSubject,
     /// The thread that reloads the files could not be started.
     #[error("cannot start a thread: {source}")]
@@ -94,12 +94,17 @@ impl PemFile {
         if let Err(reason) = read {
             return Err(TlsError::Read { path, reason });
         }
-        // Some Windows editors start a text file with a byte order mark.
-        let file =
-            PemFile { path, bytes: bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&bytes).into() };
-        match bytes.len() as u64 > FILE_BYTES_MAX {
-            true => Err(file.invalid(format!("has more than {FILE_BYTES_MAX} bytes"))),
-            false => Ok(file),
+        let is_too_long = bytes.len() as u64 > FILE_BYTES_MAX;
+        // Some Windows editors start a text file with a byte order mark. In a file that was joined
+        // from several, it can be anywhere.
+        let text = String::from_utf8_lossy(&bytes).replace('\u{feff}', "");
+        let file = PemFile { path, bytes: text.into_bytes() };
+        if is_too_long {
+            Err(file.invalid(format!("has more than {FILE_BYTES_MAX} bytes")))
+        } else if file.bytes.contains(&0) {
+            Err(file.invalid("is binary or UTF-16; save it in PEM format, as UTF-8"))
+        } else {
+            Ok(file)
         }
     }
 
