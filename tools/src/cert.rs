@@ -27,10 +27,12 @@ struct Written {
     paths: [PathBuf; 2],
     expires: SystemTime,
     hosts: Vec<String>,
+    /// The subject of the authority that has signed it.
+    issuer: String,
 }
 
 pub(crate) fn run(command: &CertCommand, json: bool) -> anyhow::Result<Outcome> {
-    let Written { paths, expires, hosts } = match command {
+    let Written { paths, expires, hosts, issuer } = match command {
         CertCommand::Init { dir, valid_for } => init(dir, *valid_for)?,
         CertCommand::Issue(args) => issue(args)?,
     };
@@ -39,10 +41,12 @@ pub(crate) fn run(command: &CertCommand, json: bool) -> anyhow::Result<Outcome> 
     if json {
         let written = serde_json::json!({
             "certificate": certificate, "key": key, "expires": expires, "hosts": hosts,
+            "issuer": issuer,
         });
         println!("{written}");
     } else {
-        println!("wrote {certificate}, and its secret key {key}\n  valid until {expires}");
+        println!("wrote {certificate}, and its secret key {key}");
+        println!("  signed by {issuer}, and valid until {expires}");
         if !hosts.is_empty() {
             println!("  for the hosts {}", hosts.join(", "));
         }
@@ -56,7 +60,7 @@ fn init(directory: &Path, valid_for: Duration) -> anyhow::Result<Written> {
     std::fs::create_dir_all(directory)
         .with_context(|| format!("creating {}", directory.display()))?;
     let paths = save(paths(directory, AUTHORITY), &authority, false)?;
-    Ok(Written { paths, expires, hosts: Vec::new() })
+    Ok(Written { paths, expires, hosts: Vec::new(), issuer: authority.details()?.subject })
 }
 
 fn issue(args: &CertIssueArgs) -> anyhow::Result<Written> {
@@ -88,23 +92,24 @@ fn issue(args: &CertIssueArgs) -> anyhow::Result<Written> {
         if args.member.is_some() { Holder::Member(name, &hosts) } else { Holder::User(name) };
     let files = paths(&args.dir, AUTHORITY);
     let [certificate, key] = files.each_ref().map(|path| {
-        let advice = || format!("reading {}, which `palisade cert init` creates", path.display());
+        let advice = || {
+            format!("reading the authority's {} (`palisade cert init` creates one)", path.display())
+        };
         std::fs::read_to_string(path).with_context(advice)
     });
     let authority = Certified { certificate: certificate?, key: key? };
     let using = || format!("using {} and {}", files[0].display(), files[1].display());
-    let (expires, authority_expires) =
-        (expiry(args.valid_for)?, authority.expires().with_context(using)?);
+    let (expires, signer) = (expiry(args.valid_for)?, authority.details().with_context(using)?);
     let issued = authority.issue(holder, expires).with_context(using)?;
     let paths = save(paths(&args.dir, name), &issued, args.renew)?;
-    if authority_expires < expires {
+    if signer.expires < expires {
         eprintln!(
             "palisade: WARNING: the authority is valid only until {}, and clients may refuse \
              this certificate after that",
-            date(authority_expires)
+            date(signer.expires)
         );
     }
-    Ok(Written { paths, expires, hosts })
+    Ok(Written { paths, expires, hosts, issuer: signer.subject })
 }
 
 /// Returns the hosts of the certificate that replaces `path`. A renewal must keep the role, or a

@@ -11,10 +11,15 @@ use x509_parser::pem::Pem;
 /// One certificate of a PEM file.
 #[derive(Debug)]
 pub struct CertificateDetails {
+    /// Its subject, such as `CN=n1`.
+    pub subject: String,
     pub is_member: bool,
     /// Its host names and IP addresses.
     pub hosts: Vec<String>,
     pub expires: SystemTime,
+    /// The encoded names, which peers compare byte by byte.
+    pub(crate) subject_der: Vec<u8>,
+    pub(crate) issuer_der: Vec<u8>,
     pub(crate) public_key: Vec<u8>,
     pub(crate) der: Vec<u8>,
 }
@@ -36,8 +41,16 @@ impl CertificateDetails {
             parsed.subject().iter_organizational_unit().any(|it| it.as_str() == Ok(MEMBER_UNIT));
         let expires_s = parsed.validity().not_after.timestamp().try_into().ok()?;
         let expires = SystemTime::UNIX_EPOCH + Duration::from_secs(expires_s);
-        let public_key = parsed.public_key().subject_public_key.data.to_vec();
-        Some(CertificateDetails { is_member, hosts, expires, public_key, der: block.contents })
+        Some(CertificateDetails {
+            subject: parsed.subject().to_string(),
+            is_member,
+            hosts,
+            expires,
+            subject_der: parsed.subject().as_raw().to_vec(),
+            issuer_der: parsed.issuer().as_raw().to_vec(),
+            public_key: parsed.public_key().subject_public_key.data.to_vec(),
+            der: block.contents,
+        })
     }
 }
 

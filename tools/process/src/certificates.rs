@@ -41,9 +41,9 @@ impl Certified {
         Ok(Certified { certificate: params.self_signed(&key)?.pem(), key: key.serialize_pem() })
     }
 
-    /// Returns when this authority ends.
-    pub fn expires(&self) -> anyhow::Result<SystemTime> {
-        Ok(self.signer()?.0.expires)
+    /// Returns the certificate as which this authority signs.
+    pub fn details(&self) -> anyhow::Result<CertificateDetails> {
+        Ok(self.signer()?.0)
     }
 
     /// Signs a new certificate with this authority.
@@ -63,10 +63,16 @@ impl Certified {
         params.key_usages.push(KeyUsagePurpose::DigitalSignature);
         params.extended_key_usages.push(ClientAuth);
         let key = KeyPair::generate()?;
-        Ok(Certified {
-            certificate: params.signed_by(&key, &issuer)?.pem(),
-            key: key.serialize_pem(),
-        })
+        let certificate = params.signed_by(&key, &issuer)?.pem();
+        // rcgen keeps only one value for each attribute of a name.
+        let issued = CertificateDetails::all_in(certificate.as_bytes()).next();
+        anyhow::ensure!(
+            issued.is_some_and(|it| it.issuer_der == own.subject_der),
+            "cannot sign as {:?}, probably because that name repeats an attribute; use the \
+             authority's own tools",
+            own.subject
+        );
+        Ok(Certified { certificate, key: key.serialize_pem() })
     }
 
     /// Returns the key and its certificate. While a cluster changes its authority, there are
@@ -74,12 +80,13 @@ impl Certified {
     fn signer(&self) -> anyhow::Result<(CertificateDetails, KeyPair)> {
         // The parser's error may quote a part of the key.
         let Ok(key) = KeyPair::from_pem(&self.key) else {
-            anyhow::bail!("the authority's key is not a private key in PKCS #8 format");
+            anyhow::bail!("the authority's key is not an unencrypted private key in PEM format");
         };
         let own = CertificateDetails::all_in(self.certificate.as_bytes())
             .filter(|it| it.public_key == key.public_key_raw())
             .max_by_key(|it| it.expires)
-            .context("the authority's key belongs to none of its certificates")?;
+            .context("the authority's key belongs to none of its certificates; append the certificate of \
+                 that key, or put the right key back")?;
         Ok((own, key))
     }
 }
