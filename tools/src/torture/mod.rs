@@ -50,6 +50,9 @@ async fn torture(
     args.html.as_deref().map(check_writable).transpose()?;
     let mut verdict = Verdict::new(args.seed.unwrap_or_else(|| fastrand::u32(..).into()));
     eprintln!("seed {}; working in {}", verdict.seed, scratch.path().display());
+    if args.break_rule {
+        eprintln!("--break-rule: owners acknowledge too early on purpose, so this run should fail");
+    }
     if let Err(reason) = &network {
         verdict.skipped.push(format!("cutting off processes: {reason}"));
     }
