@@ -178,7 +178,8 @@ fn check_maintenance(voters: &[VoterSummary]) -> Option<Finding> {
 
 fn check_domains(voters: &[VoterSummary]) -> Vec<Finding> {
     let mut by_domain: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for voter in voters {
+    // A voter that has not answered yet has reported neither its version nor its domain.
+    for voter in voters.iter().filter(|voter| !voter.version.is_empty()) {
         by_domain.entry(&voter.failure_domain).or_default().push(&voter.name);
     }
     let majority = voters.len() / 2 + 1;
@@ -305,10 +306,14 @@ mod tests {
     #[test]
     fn each_fault_is_found_alone() {
         type Fault = fn(&mut Vec<VoterSummary>);
-        let faults: [(&str, Fault); 12] = [
+        let faults: [(&str, Fault); 13] = [
             ("even_voters", |voters| voters.extend(healthy(4).pop())),
             ("single_voter", |voters| voters.truncate(1)),
             ("voter_silent", |voters| voters[1].live = false),
+            ("voter_silent", |voters| {
+                let unheard = &mut voters[1];
+                (unheard.live, unheard.version, unheard.failure_domain) = Default::default();
+            }),
             ("no_margin_in_maintenance", |voters| voters[0].in_maintenance = true),
             ("shared_failure_domain", |voters| voters[2].failure_domain = "rack-1".into()),
             ("failure_domain_unknown", |voters| voters[2].failure_domain.clear()),
