@@ -85,8 +85,10 @@ impl Certified {
         let own = CertificateDetails::all_in(self.certificate.as_bytes())
             .filter(|it| it.public_key == key.public_key_raw())
             .max_by_key(|it| it.expires)
-            .context("the authority's key belongs to none of its certificates; append the certificate of \
-                 that key, or put the right key back")?;
+            .context(
+                "the authority's key belongs to none of its certificates; append the certificate \
+                 of that key, or put the right key back",
+            )?;
         Ok((own, key))
     }
 }

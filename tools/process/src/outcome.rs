@@ -67,8 +67,8 @@ impl AnsweredRefusal {
     fn hint(&self) -> Option<&'static str> {
         let AdminAnswer::Refused { reason, .. } = &*self.0 else { return None };
         ["tls_required", "unauthenticated"].contains(&reason.as_str()).then_some(
-            "hint: a client needs --tls-ca, and a user's current --token-file, or its --tls-cert and \
-             --tls-key; an administrator creates users and tokens with `palisade user`",
+            "hint: a client needs --tls-ca, and a user's current --token-file, or its --tls-cert \
+             and --tls-key; an administrator creates users and tokens with `palisade user`",
         )
     }
 }

@@ -12,6 +12,7 @@ use crate::outcome::Outcome;
 /// The findings that a voter does not learn about other voters.
 const LOCAL_CODES: [&str; 3] = ["port_open", "certificate_expires", "certificate_files_unusable"];
 
+/// Prints the findings. The exit code is 1 if there are any.
 pub(crate) async fn run(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {
     let credentials = args.credentials.load()?;
     let ask = async |urls: &[String]| {

@@ -64,7 +64,6 @@ fn text_of(outlook: &Outlook) -> String {
     text + &format!("as of {} ms ago\n", outlook.age_ms)
 }
 
-/// Prints the findings. The exit code is 1 if there are any.
 pub(crate) async fn drill(command: &DrillCommand, json: bool) -> anyhow::Result<Outcome> {
     let DrillCommand::LoseMajority { lasts, admin } = command;
     let answer = admin.client()?.drill(*lasts, admin.deadline).await.map_err(classify)?;
