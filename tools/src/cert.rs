@@ -1,16 +1,17 @@
 //! `palisade cert`: creates a certificate authority, and certificates for members and users.
 
+use std::io::ErrorKind;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use humantime::format_rfc3339_seconds as date;
 use palisade_process::certificate_details::CertificateDetails;
 use palisade_process::certificates::{Certified, Holder, now};
 
 use crate::cli::{CertCommand, CertIssueArgs};
-use crate::new_file::{self, PUBLIC, SECRET};
+use crate::new_file::{self, NewFile, PUBLIC, SECRET};
 use crate::outcome::{Outcome, UsageError};
 
 /// The stem of the authority's files.
@@ -91,13 +92,7 @@ fn issue(args: &CertIssueArgs) -> anyhow::Result<Written> {
     let holder =
         if args.member.is_some() { Holder::Member(name, &hosts) } else { Holder::User(name) };
     let files = paths(&args.dir, AUTHORITY);
-    let [certificate, key] = files.each_ref().map(|path| {
-        let advice = || {
-            format!("reading the authority's {} (`palisade cert init` creates one)", path.display())
-        };
-        std::fs::read_to_string(path).with_context(advice)
-    });
-    let authority = Certified { certificate: certificate?, key: key? };
+    let authority = read_authority(&files)?;
     let using = || format!("using {} and {}", files[0].display(), files[1].display());
     let (expires, signer) = (expiry(args.valid_for)?, authority.details().with_context(using)?);
     let issued = authority.issue(holder, expires).with_context(using)?;
@@ -110,6 +105,20 @@ fn issue(args: &CertIssueArgs) -> anyhow::Result<Written> {
         );
     }
     Ok(Written { paths, expires, hosts, issuer: signer.subject })
+}
+
+fn read_authority(files: &[PathBuf; 2]) -> anyhow::Result<Certified> {
+    let advice = match files.iter().any(|path| path.exists()) {
+        true => "copy it here from where the authority is kept",
+        false => "`palisade cert init` creates an authority",
+    };
+    let [certificate, key] = files.each_ref().map(|path| match std::fs::read_to_string(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            bail!("the authority's {} is missing; {advice}", path.display())
+        }
+        text => text.with_context(|| format!("reading the authority's {}", path.display())),
+    });
+    Ok(Certified { certificate: certificate?, key: key? })
 }
 
 /// Returns the hosts of the certificate that replaces `path`. A renewal must keep the role, or a
@@ -151,12 +160,19 @@ pub(crate) fn save(
     if let Some(path) = paths.iter().find(|path| !replaces && path.exists()) {
         let is_authority = path.file_stem().is_some_and(|stem| stem == AUTHORITY);
         let advice = match is_authority {
-            true => "; a new authority needs another --dir",
-            false => "; --renew replaces it",
+            true => "a new authority needs another --dir",
+            false => "--renew replaces it",
         };
         return Err(new_file::exists(path, advice).into());
     }
-    new_file::write(&paths[1], &new.key, SECRET, replaces)?;
-    new_file::write(&paths[0], &new.certificate, PUBLIC, replaces)?;
+    // Both files are complete before either is replaced, because a key fits only its certificate.
+    let files = [
+        NewFile::prepare(&paths[1], &new.key, SECRET)?,
+        NewFile::prepare(&paths[0], &new.certificate, PUBLIC)?,
+    ];
+    if replaces {
+        files.iter().try_for_each(NewFile::inherit_access)?;
+    }
+    files.into_iter().try_for_each(|file| file.publish(replaces))?;
     Ok(paths)
 }

@@ -11,7 +11,7 @@ use palisade_sidecar::state::OperationId;
 
 use super::{classify, print_answer, show};
 use crate::cli::{ChangeArgs, RightsArgs, UserCommand};
-use crate::new_file::{self, SECRET};
+use crate::new_file::{NewFile, SECRET};
 use crate::outcome::{Outcome, UsageError};
 
 pub(crate) async fn run(command: &UserCommand, json: bool) -> anyhow::Result<Outcome> {
@@ -58,7 +58,7 @@ async fn submit_with_token(
     (token, path): (&Token, &Path),
     args: &ChangeArgs,
 ) -> anyhow::Result<AdminAnswer> {
-    new_file::write(path, &format!("{}\n", token.expose()), SECRET, false)?;
+    NewFile::prepare(path, &format!("{}\n", token.expose()), SECRET)?.publish(false)?;
     let answer = submit(change, args).await;
     match answer {
         Ok(AdminAnswer::Admitted { dry_run: false, .. } | AdminAnswer::Unknown { .. }) => {

@@ -41,7 +41,8 @@ pub(crate) struct CertIssueArgs {
     /// How long the certificate is valid.
     #[arg(long, default_value = "365d", value_parser = parse_duration, value_name = "TIME")]
     pub(crate) valid_for: Duration,
-    /// Replace an existing certificate and its key. Without --host, it keeps its hosts.
+    /// Replace an existing certificate and its key. The files keep their owner, group and mode.
+    /// Without --host, the certificate keeps its hosts.
     #[arg(long)]
     pub(crate) renew: bool,
 }

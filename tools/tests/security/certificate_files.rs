@@ -1,6 +1,7 @@
 //! `palisade cert`, and the certificate files that a process accepts or refuses at its start.
 
-use std::os::unix::fs::PermissionsExt;
+use std::fs::Permissions;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::process::Command;
 
 use palisade_process::certificate_details::CertificateDetails;
@@ -70,6 +71,84 @@ fn renewal_keeps_the_hosts_unless_it_names_others() {
     std::fs::write(pki.path("d/n1.pem"), "damaged").unwrap();
     assert_eq!(palisade(&pki, "cert issue --dir d --member n1 --renew").0, 2);
     assert_eq!(hosts("--renew --host n1.example"), ["n1.example"]);
+}
+
+#[test]
+fn renewal_keeps_the_owner_group_and_mode_of_the_files() {
+    let pki = Pki::new();
+    for arguments in ["init --dir d", "issue --dir d --member n1"] {
+        assert_eq!(palisade(&pki, &format!("cert {arguments}")).0, 0);
+    }
+    let files = ["d/n1.key", "d/n1.pem"].map(|it| pki.path(it));
+    for (file, mode) in files.iter().zip([0o640, 0o440]) {
+        std::fs::set_permissions(file, Permissions::from_mode(mode)).unwrap();
+        if rustix::process::geteuid().is_root() {
+            std::os::unix::fs::chown(file, Some(65_534), Some(65_533)).unwrap();
+        } else {
+            palisade_tests::skipped("a change of a file's owner needs root");
+        }
+    }
+    let access = || {
+        let metadata = files.each_ref().map(|it| std::fs::metadata(it).unwrap());
+        metadata.map(|it| (it.uid(), it.gid(), it.mode()))
+    };
+    let (before, old_key) = (access(), std::fs::read(&files[0]).unwrap());
+
+    assert_eq!(palisade(&pki, "cert issue --dir d --member n1 --renew").0, 0);
+
+    assert_eq!(access(), before);
+    assert_ne!(std::fs::read(&files[0]).unwrap(), old_key);
+}
+
+#[test]
+fn renewal_that_would_take_away_access_replaces_neither_file() {
+    let pki = Pki::new();
+    let without_chown = |program: &str, arguments: &str| {
+        let mut command = Command::new("setpriv");
+        command.args(["--inh-caps=-chown", "--bounding-set=-chown", program]);
+        command.args(arguments.split(' ')).current_dir(pki.path("")).output()
+    };
+    let can_drop_chown = without_chown("true", "").is_ok_and(|it| it.status.success());
+    if !rustix::process::geteuid().is_root() || !can_drop_chown {
+        return palisade_tests::skipped("a renewal without CAP_CHOWN needs root and setpriv");
+    }
+    for arguments in ["init --dir d", "issue --dir d --member n1"] {
+        assert_eq!(palisade(&pki, &format!("cert {arguments}")).0, 0);
+    }
+    let files = ["d/n1.key", "d/n1.pem"].map(|it| pki.path(it));
+    let contents = || files.each_ref().map(|it| std::fs::read(it).unwrap());
+    let renew = "cert issue --dir d --member n1 --renew";
+
+    // Each case gives the certificate an owner and a mode. Its group is always a foreign one.
+    for (owner, mode, code) in [(65_534, 0o644, 1), (0, 0o640, 1), (0, 0o644, 0)] {
+        std::os::unix::fs::chown(&files[1], Some(owner), Some(65_533)).unwrap();
+        std::fs::set_permissions(&files[1], Permissions::from_mode(mode)).unwrap();
+        let before = contents();
+
+        let output = without_chown(env!("CARGO_BIN_EXE_palisade"), renew).unwrap();
+
+        assert_eq!(output.status.code(), Some(code), "{owner} {mode:o}: {output:?}");
+        assert_eq!(contents() == before, code == 1, "{owner} {mode:o}");
+        assert_eq!(std::fs::read_dir(pki.path("d")).unwrap().count(), 4);
+    }
+}
+
+#[test]
+fn missing_file_of_an_existing_authority_does_not_suggest_a_new_authority() {
+    let pki = Pki::new();
+    let issue = "cert issue --dir d --member n1";
+    assert!(palisade(&pki, issue).1.contains("cert init"));
+    assert_eq!(palisade(&pki, "cert init --dir d").0, 0);
+    assert_eq!(palisade(&pki, issue).0, 0);
+
+    for file in ["d/ca.key", "d/ca.pem"] {
+        std::fs::rename(pki.path(file), pki.path("vault")).unwrap();
+        let (code, output) = palisade(&pki, &format!("{issue} --renew"));
+        std::fs::rename(pki.path("vault"), pki.path(file)).unwrap();
+
+        assert!(code == 1 && output.contains(&format!("{file} is missing; copy it")), "{output}");
+        assert!(!output.contains("cert init"), "{output}");
+    }
 }
 
 #[test]
