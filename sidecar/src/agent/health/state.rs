@@ -1,7 +1,8 @@
 //! [`Health`]: the results of the health monitor, as the rest of the node reads them.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use palisade_engine::io::clock::Clock;
@@ -10,10 +11,14 @@ use tokio::time::{Instant, timeout_at};
 
 use super::cluster_clock::{BootedAt, ClusterClock};
 use super::disk_watch::DiskWatch;
+use crate::agent::sync::lock;
 use crate::status::Finding;
 use crate::wire::session::health::HealthReport;
 
-/// The health of one node. Only the health monitor changes it.
+/// The most findings of the embedding program in one report.
+const PROGRAM_FINDINGS_MAX: usize = 16;
+
+/// The health of one node. The health monitor measures it, and the program may add findings.
 #[derive(Debug, Default)]
 pub(crate) struct Health {
     clock: Arc<ClusterClock>,
@@ -22,6 +27,8 @@ pub(crate) struct Health {
     kept_files: AtomicUsize,
     /// Properties of the data directory's file system that put records at risk.
     storage_findings: OnceLock<Vec<Finding>>,
+    /// The findings of the program that embeds the node, by subject.
+    program_findings: Mutex<BTreeMap<String, Finding>>,
     report: watch::Sender<Arc<HealthReport>>,
     /// Asks for a report before the next one is due.
     report_now: Notify,
@@ -67,8 +74,19 @@ impl Health {
         }
     }
 
-    /// Publishes a new report.
-    pub(super) fn publish(&self, report: HealthReport) {
+    /// Replaces the program's finding about `subject`, or withdraws it for `None`.
+    pub(crate) fn set_program_finding(&self, subject: &str, finding: Option<Finding>) {
+        let mut findings = lock(&self.program_findings);
+        match finding {
+            Some(finding) => findings.insert(subject.to_owned(), finding),
+            None => findings.remove(subject),
+        };
+    }
+
+    /// Publishes a new report, together with the program's findings.
+    pub(super) fn publish(&self, mut report: HealthReport) {
+        let added = lock(&self.program_findings);
+        report.findings.extend(added.values().take(PROGRAM_FINDINGS_MAX).cloned());
         self.report.send_replace(Arc::new(report));
     }
 
@@ -119,6 +137,18 @@ mod tests {
     use futures_util::FutureExt as _;
 
     use super::*;
+
+    #[test]
+    fn finding_of_the_program_is_reported_until_it_is_withdrawn() {
+        let health = Health::default();
+        for finding in [Some(Finding::new("code", "what".to_owned(), "advice")), None] {
+            health.set_program_finding("subject", finding.clone());
+
+            health.publish(HealthReport::default());
+
+            assert_eq!(health.report().findings, Vec::from_iter(finding));
+        }
+    }
 
     #[tokio::test]
     async fn grant_requests_a_report_and_waits_for_the_cluster_time() {
