@@ -15,8 +15,9 @@ pub use crate::agent::{LeaseStatus, NodePartition, NodeStatus, ShardCounters};
 pub use crate::role::{ReplicaState, ReplicaStatus};
 #[doc(inline)]
 pub use crate::state::{
-    CopyFault, Duty, FailedCopies, FailedCopy, GROUPS_SUFFIX, Kept, KeptBecause, LABEL_BYTES_MAX,
-    OperationId, Policy, Progress, QueueConfig, Reason, Refusal, Stage, StreamKind,
+    CopyFault, Duty, FailedCopies, FailedCopy, GROUPS_SUFFIX, KAFKA_GROUPS_STREAM, Kept,
+    KeptBecause, LABEL_BYTES_MAX, OperationId, Policy, Progress, QueueConfig, Reason, Refusal,
+    Stage, StreamKind,
 };
 #[doc(inline)]
 pub use crate::status::{

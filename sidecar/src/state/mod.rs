@@ -66,7 +66,7 @@ pub use outcome::{Done, Operation, Outcome};
 pub(crate) use placement::replacement;
 #[doc(hidden)]
 pub use queues::Creation;
-pub use queues::{GROUPS_SUFFIX, QueueConfig};
+pub use queues::{GROUPS_SUFFIX, KAFKA_GROUPS_STREAM, QueueConfig};
 pub(crate) use queues::{LETTERS_PARTITION, NewStream, StreamRole};
 pub use refusal::Refusal;
 pub(crate) use setting::{ADMISSION, CANARY_INTERVAL, MANUAL};

@@ -18,6 +18,10 @@ use crate::millis::millis;
 /// The consumer groups of the stream `NAME` are stored in the stream `NAME` with this suffix.
 pub const GROUPS_SUFFIX: &str = ".__groups";
 
+/// The stream in which Kafka brokers store the members of their groups. It has the role of a log,
+/// but accepts no records from clients and no retention limit.
+pub const KAFKA_GROUPS_STREAM: &str = "__kafka_groups";
+
 /// Owners append all dead letters to this partition of the dead-letter stream.
 pub(crate) const LETTERS_PARTITION: u32 = 0;
 
