@@ -315,6 +315,12 @@ impl NodeAgent {
         self.running.node.connections.forwarded()
     }
 
+    /// Makes `palisade doctor` report a problem of your program. A finding replaces the previous
+    /// one with the same `subject`, and `None` withdraws it. At most 16 are reported at once.
+    pub fn set_finding(&self, subject: &str, finding: Option<crate::types::Finding>) {
+        self.running.node.health.set_program_finding(subject, finding);
+    }
+
     /// Stops the node gracefully. It stops accepting requests, answers those in flight, releases
     /// its epochs and its lease, and closes the engine.
     ///
