@@ -48,6 +48,7 @@ pub(crate) struct ConsumerHost {
     measured: Mutex<HashMap<PartitionId, Consumers>>,
     /// The runtime of the session thread, because a shard must never wait for another process.
     runtime: OnceLock<Handle>,
+    pub(super) routes: Arc<super::routing::feed::RouteFeed>,
 }
 
 /// What the task of one partition uses.
