@@ -42,6 +42,7 @@ mod reservations;
 mod retention;
 mod rolls;
 mod scans;
+mod shard_counts;
 mod shard_turns;
 mod shutdown;
 mod tables;

@@ -15,6 +15,7 @@ use super::table::load::{StoredTable, load_table};
 use super::table::state::{Row, TableChange, TableState};
 use super::table::writer::Table;
 use super::{FileIo, Pack, SharedError};
+use crate::format::PackedSegment;
 use crate::format::pack::{PackEntry, PackId};
 use crate::id::PartitionId;
 use crate::io::disk::{Disk, DiskError};
@@ -43,6 +44,7 @@ pub(crate) async fn reshard<D: Disk>(
         let directory = old.shard(data_directory, shard);
         tables.extend(load_table(io, &directory).await?.map(|table| (directory, table)));
     }
+    renumber_packs(&mut tables);
     let path = new.path(data_directory);
     let unfinished = path.with_added_extension(UNFINISHED);
     io.disk.create_directory(&unfinished).await?;
@@ -56,6 +58,22 @@ pub(crate) async fn reshard<D: Disk>(
     }
     io.disk.rename(&unfinished, &path).await?;
     Ok(remove_others(io, data_directory, new).await?)
+}
+
+/// Gives every pack a sequence of its own. A merged pack takes the sequence of its last input, so
+/// among equal sequences it would pass packs with later records.
+fn renumber_packs(tables: &mut [(ShardDirectory, StoredTable)]) {
+    let mut packs: Vec<_> = tables.iter_mut().flat_map(|(_, table)| &mut table.packs).collect();
+    packs.sort_by_key(|pack| pack.sequence);
+    let renumber =
+        |(pack, sequence): (&mut PackEntry, u64)| std::mem::replace(&mut pack.sequence, sequence);
+    let old: Vec<_> = packs.into_iter().zip(1..).map(renumber).collect();
+    for row in tables.iter_mut().flat_map(|(_, table)| &mut table.rows) {
+        if let Some(packed) = row.active.as_ref().and_then(PackedSegment::of_active) {
+            let last_pack = old.partition_point(|it| *it <= packed.last_pack) as u64;
+            row.active = Some(PackedSegment { last_pack, ..packed }.as_active());
+        }
+    }
 }
 
 async fn build_shard<D: Disk>(

@@ -73,12 +73,12 @@ impl Rewrite<'_> {
         }
         let head = |input: u8, index: usize| {
             let run = plan.runs[usize::from(input)].get(index)?;
-            Some(Reverse((run.segment, input, index)))
+            Some(Reverse((run.segment, run.base_offset, run.next_offset, input, index)))
         };
         let inputs = (0..=u8::MAX).take(self.inputs.len());
         let mut heads: BinaryHeap<_> = inputs.filter_map(|input| head(input, 0)).collect();
         let (mut end, mut pacer) = (None, Pacer::new(reader.io.runtime.as_ref()));
-        while let Some(Reverse((segment, input, index))) = heads.pop() {
+        while let Some(Reverse((segment, _, _, input, index))) = heads.pop() {
             let run = &plan.runs[usize::from(input)][index];
             if end > Some((segment, run.base_offset)) {
                 let (what, value) = (Structure::PackIndex, run.base_offset.0);

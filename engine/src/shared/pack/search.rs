@@ -2,6 +2,9 @@
 //!
 //! The segment's offsets rise from pack to pack. So a search bisects the packs whose times and
 //! filters admit the segment, and then reads the following ones concurrently.
+//!
+//! Release 0.2.0 broke that order when it merged packs after a change of the shard count. A search
+//! therefore asks every pack that could fill a gap before it reports one.
 
 use std::ops::{Range, RangeInclusive};
 use std::path::Path;
@@ -51,6 +54,14 @@ enum Probe {
 struct Found<'p> {
     runs: Vec<(&'p Pack, Run)>,
     failure: Option<SharedError>,
+}
+
+impl Found<'_> {
+    fn note_failure(&mut self, error: SharedError) {
+        if self.failure.is_none() || error.is_inconclusive() {
+            self.failure = Some(error);
+        }
+    }
 }
 
 impl PackedRead {
@@ -146,6 +157,36 @@ impl PackedRead {
         packs: &'p [Rc<Pack>],
         time: WallTime,
     ) -> Found<'p> {
+        let mut found = self.find_in_order(reader, packs, time).await;
+        for pack in packs {
+            let first = found.runs.first().map(|(_, run)| *run);
+            if first.is_some_and(|first| first.base_offset <= self.offsets.start) {
+                break;
+            }
+            let times = &pack.entry.times;
+            if *times.end() < time || first.is_some_and(|first| first.last_time < *times.start()) {
+                continue;
+            }
+            match self.probe(reader, pack, time).await {
+                Ok(Probe::Runs(runs))
+                    if first.is_none_or(|first| runs[0].base_offset < first.base_offset) =>
+                {
+                    found.runs = vec![(pack, runs[0])];
+                }
+                Ok(_) => {}
+                Err(error) => found.note_failure(error),
+            }
+        }
+        found
+    }
+
+    /// Like [`find`](Self::find), but may miss the runs of a pack that is out of order.
+    async fn find_in_order<'p, D: Disk>(
+        &self,
+        reader: &PackReader<D>,
+        packs: &'p [Rc<Pack>],
+        time: WallTime,
+    ) -> Found<'p> {
         let mut packs: Vec<&Pack> = packs.iter().map(Rc::as_ref).collect();
         let (mut low, mut high) = (0, packs.len());
         // A pack that cannot be read is no guide. It stays in the list, in case it is needed.
@@ -186,10 +227,7 @@ impl PackedRead {
                 // An unreadable pack before this one cannot have held the target.
                 Ok(Probe::Earlier) => found.failure = None,
                 Ok(Probe::Absent) => {}
-                Err(error) if found.failure.is_none() || error.is_inconclusive() => {
-                    found.failure = Some(error);
-                }
-                Err(_) => {}
+                Err(error) => found.note_failure(error),
             }
         }
         found
