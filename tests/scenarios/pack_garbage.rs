@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use palisade_engine::error::AppendError;
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::{Engine, EngineConfig, Partition, offline};
+use palisade_engine::{Engine, EngineConfig, Partition, Setting, offline};
 use palisade_tests::real::run_real;
 use palisade_tests::slow_partitions::{medium_journal, small_journal};
 use palisade_tests::{
@@ -43,6 +43,23 @@ fn space_falls_below_twice_the_live_bytes() {
     world.run(slow.delete(&engine, &partitions[1]));
     world.runtime().run_for(COLLECTED_WITHIN);
     assert_eq!(files_with(&world, "pack").len(), 0);
+}
+
+#[test]
+fn truncated_records_do_not_count_towards_the_size_limit() {
+    let (world, slow) = (SimulatedWorld::new(4), SlowPartitions::new(1, 1_000));
+    let (engine, partitions) = fill(&world, &slow, 0);
+    world.run(partitions[0].set(Setting::RetentionBytes(Some(200_000)))).unwrap();
+
+    for kept in 1..=10 {
+        world.run(slow.append_rounds(&partitions, 50));
+        world.run(slow.truncate(&partitions[0], 5 * kept));
+    }
+    world.run(partitions[0].apply_retention()).unwrap();
+
+    world.run(slow.check(&engine));
+    let bytes: u64 = engine.partitions().iter().map(|it| it.segment_bytes).sum();
+    assert!((50_000..100_000).contains(&bytes), "{bytes}");
 }
 
 #[test]

@@ -130,6 +130,32 @@ impl PackedRead {
         }
     }
 
+    /// Returns the size of the batches, from the indexes and the last run. Unreadable batches do not
+    /// count.
+    pub(crate) async fn stored_bytes<D: Disk>(
+        mut self,
+        reader: &PackReader<D>,
+        packs: &[Rc<Pack>],
+    ) -> u64 {
+        let (end, mut total) = (self.offsets.end, 0);
+        while !self.offsets.is_empty() {
+            let Found { runs, .. } = self.find(reader, packs, WallTime::UNKNOWN).await;
+            let next = runs.last().map(|(_, run)| run.next_offset);
+            self.offsets.start = next.filter(|next| *next > self.offsets.start).unwrap_or(end);
+            for (pack, run) in runs {
+                if run.next_offset <= end {
+                    total += u64::from(run.bytes);
+                } else if let Ok(bytes) =
+                    reader.bytes(pack, run.position.0..run.positions().end.0).await
+                {
+                    let kept = run_parts(&run, &bytes).take_while(|part| part.offsets.start < end);
+                    total += kept.last().map_or(0, |part| part.range.end as u64);
+                }
+            }
+        }
+        total
+    }
+
     /// Skips the runs that were appended before `time`. Returns the offset at which to continue the
     /// search, or `None` if the segment has no later record.
     pub(crate) async fn skip_before<D: Disk>(

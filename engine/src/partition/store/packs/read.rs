@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 
 use crate::format::{ClosedSegment, StoredBatch};
-use crate::id::Offset;
+use crate::id::{BLOCK_BYTES, Offset, Position};
 use crate::io::clock::WallTime;
 use crate::io::disk::Disk;
 use crate::partition::api::read::ReadError;
@@ -35,6 +35,20 @@ impl<D: Disk> PartitionLog<D> {
         let (read, packs) = self.plan_packed_read(segment, offsets, bytes_max);
         let _permit = self.context.read_queue.acquire(read.bytes_max.max(1), priority).await;
         read.read(&self.context.store.shared.reader, &packs, &self.packs_path()).await
+    }
+
+    /// Returns a packed segment that ends at `to`. Retention counts its size, so a size that is too
+    /// small merely keeps records longer.
+    pub(in crate::partition::store) async fn truncated_packed(
+        &self,
+        segment: &ClosedSegment,
+        to: Offset,
+    ) -> ClosedSegment {
+        let start = segment.base_offset.max(self.state.borrow().sequencer.watermarks().log_start);
+        let (read, packs) = self.plan_packed_read(segment, start..to, READ_BYTES_MAX);
+        let bytes = read.stored_bytes(&self.context.store.shared.reader, &packs).await;
+        let end_position = Position(bytes.max(1).next_multiple_of(BLOCK_BYTES as u64));
+        ClosedSegment { end_offset: to, end_position, ..*segment }
     }
 
     fn plan_packed_read(

@@ -143,7 +143,7 @@ impl<D: Disk> PartitionLog<D> {
         };
         let Some(closed) = holder else { return Ok(None) };
         if closed.is_packed() {
-            return Ok(Some(ClosedSegment { end_offset: to, ..closed }));
+            return Ok(Some(Box::pin(self.truncated_packed(&closed, to)).await));
         }
         let path = segment_path(&self.directory, closed.segment);
         let disk = &self.context.disk;
