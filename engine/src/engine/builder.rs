@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::Engine;
-use super::config::{Coordinator, EngineConfig, IoChoice, SHARDS_MAX};
+use super::config::{Coordinator, EngineConfig, IoChoice, SHARDS_MAX, default_shards};
 use super::open_error::OpenError;
 use crate::id::StorageId;
 use crate::partition::{PartitionSettings, ShardLimits};
@@ -14,17 +14,19 @@ use crate::partition::{PartitionSettings, ShardLimits};
 #[derive(Clone, Debug)]
 pub struct EngineBuilder {
     config: EngineConfig,
+    has_default_shards: bool,
 }
 
 impl EngineBuilder {
     pub(super) fn new(data_directory: PathBuf) -> EngineBuilder {
-        EngineBuilder { config: EngineConfig::new(data_directory) }
+        EngineBuilder { config: EngineConfig::new(data_directory), has_default_shards: true }
     }
 
     /// Sets the number of shard threads, clamped to between 1 and [`SHARDS_MAX`].
     #[must_use]
     pub fn shards(mut self, shards: usize) -> EngineBuilder {
         self.config.shards = shards.clamp(1, SHARDS_MAX);
+        self.has_default_shards = false;
         self
     }
 
@@ -44,11 +46,14 @@ impl EngineBuilder {
 
     /// Sets the size of each shard's buffer arena, 64 MiB by default.
     ///
-    /// With io_uring the whole arena is resident from the start, and by default there is one shard
-    /// for each core.
+    /// With io_uring the whole arena is resident from the start, so its size limits the default
+    /// of [`EngineConfig::shards`].
     #[must_use]
     pub fn arena_bytes(mut self, arena_bytes: usize) -> EngineBuilder {
         self.config.arena_bytes = arena_bytes;
+        if self.has_default_shards {
+            self.config.shards = default_shards(&self.config.data_directory, arena_bytes);
+        }
         self
     }
 

@@ -1,10 +1,12 @@
 //! The configuration of an engine: its settings and their defaults.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::id::{NodeId, StorageId};
+use crate::io::memory_limit::memory_bytes_max;
 use crate::partition::{PartitionSettings, ShardLimits};
 use crate::replica::rules::Rules;
+use crate::shared::{Layout, SHARED};
 
 /// The maximum number of shards in one engine.
 pub const SHARDS_MAX: usize = 64;
@@ -12,6 +14,11 @@ pub const SHARDS_MAX: usize = 64;
 /// The minimum size of a shard's arena. Checkpoints, the journal and segment preallocation all need
 /// buffers from it.
 pub const ARENA_BYTES_MIN: usize = 1 << 20;
+
+const ARENA_BYTES_DEFAULT: usize = 64 << 20;
+
+/// By default, the arenas take at most this fraction (1/n) of the memory that the process may use.
+const ARENAS_SHARE: u64 = 4;
 
 /// How the engine performs disk and socket I/O.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -43,8 +50,10 @@ pub struct EngineConfig {
     /// The directory that holds all data. It is created if it is missing. A relative path is
     /// resolved when the engine opens.
     pub data_directory: PathBuf,
-    /// The number of shard threads, at most [`SHARDS_MAX`]. The default is one for each core.
-    /// Opening a directory with another number copies its packs.
+    /// The number of shard threads, at most [`SHARDS_MAX`]. Opening a directory with another
+    /// number copies its packs, so the default is the directory's own. A new directory gets one
+    /// shard for each core, or fewer if their arenas would take more than a quarter of the memory
+    /// that the process may use.
     pub shards: usize,
     /// Whether each shard is pinned to a core; `true` by default.
     ///
@@ -81,16 +90,17 @@ pub struct EngineConfig {
 }
 
 impl EngineConfig {
-    /// Returns the default configuration for a data directory.
+    /// Returns the default configuration for a data directory. It reads the number of shards from
+    /// the directory, if that exists.
     #[must_use]
     pub fn new(data_directory: impl Into<PathBuf>) -> EngineConfig {
-        let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+        let data_directory = data_directory.into();
         EngineConfig {
-            data_directory: data_directory.into(),
-            shards: cores.min(SHARDS_MAX),
+            shards: default_shards(&data_directory, ARENA_BYTES_DEFAULT),
+            data_directory,
             pin_shards: true,
             io: IoChoice::default(),
-            arena_bytes: 64 << 20,
+            arena_bytes: ARENA_BYTES_DEFAULT,
             limits: ShardLimits::default(),
             verify_payloads: true,
             settings: PartitionSettings::default(),
@@ -100,4 +110,23 @@ impl EngineConfig {
             rules: Rules::default(),
         }
     }
+
+    /// Returns the number of shards that a data directory was last opened with, even while it is in
+    /// use. Returns `None` if it has never had a partition, or cannot be read; opening it reports
+    /// why.
+    #[must_use]
+    pub fn stored_shards(data_directory: &Path) -> Option<usize> {
+        let entries = std::fs::read_dir(data_directory.join(SHARED)).ok()?.flatten();
+        let layout =
+            entries.filter_map(|entry| Layout::parse(entry.file_name().to_str()?)).max()?;
+        Some(layout.shards as usize)
+    }
+}
+
+pub(super) fn default_shards(data_directory: &Path, arena_bytes: usize) -> usize {
+    EngineConfig::stored_shards(data_directory).unwrap_or_else(|| {
+        let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+        let fitting = memory_bytes_max() / ARENAS_SHARE / arena_bytes.max(ARENA_BYTES_MIN) as u64;
+        usize::try_from(fitting).unwrap_or(usize::MAX).min(cores).clamp(1, SHARDS_MAX)
+    })
 }

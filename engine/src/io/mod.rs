@@ -38,6 +38,7 @@ mod in_flight;
 mod interrupts;
 #[expect(unsafe_code, reason = "a memory map of an immutable file")]
 mod map;
+pub(crate) mod memory_limit;
 pub(crate) mod prefetch;
 #[doc(hidden)]
 pub mod probe;

@@ -34,6 +34,14 @@ impl SharedError {
         }
     }
 
+    /// Returns whether the error proves that `file` is missing or invalid.
+    pub(crate) fn is_damage_of(&self, file: &Path) -> bool {
+        match self {
+            SharedError::Invalid { path, .. } => path == file && !self.is_inconclusive(),
+            SharedError::Disk(error) => error.path == file && error.is_missing(),
+        }
+    }
+
     /// The file and the bytes that could not be read.
     pub(crate) fn place(&self) -> DamagedRange {
         match self {

@@ -18,7 +18,10 @@ use super::{FileIo, Pack, SharedError};
 use crate::format::PackedSegment;
 use crate::format::pack::{PackEntry, PackId};
 use crate::id::PartitionId;
-use crate::io::disk::{Disk, DiskError};
+use crate::io::disk::{Disk, DiskError, DiskOperation};
+
+/// The size of both copies of a small table on a nearly full disk.
+const TABLE_BYTES_MIN: u64 = 32 << 10;
 
 /// Makes the layout of `shared/`, if there is one, match `shards`. No shard may be running.
 pub(crate) async fn reshard<D: Disk>(
@@ -44,6 +47,21 @@ pub(crate) async fn reshard<D: Disk>(
         let directory = old.shard(data_directory, shard);
         tables.extend(load_table(io, &directory).await?.map(|table| (directory, table)));
     }
+    let needed_bytes = needed_bytes(io, &tables, shards).await?;
+    let available_bytes = io.disk.space(data_directory).await?.available_bytes;
+    let no_space = || {
+        let text = format!(
+            "changing from {from} to {shards} shards copies the packs, which takes at least \
+             {needed_bytes} bytes, and {available_bytes} are free; the directory still opens with \
+             {from}",
+            from = old.shards
+        );
+        let source = std::io::Error::new(std::io::ErrorKind::StorageFull, text);
+        DiskError::new(DiskOperation::Write, data_directory, None, source).into()
+    };
+    if needed_bytes > available_bytes {
+        return Err(no_space());
+    }
     renumber_packs(&mut tables);
     let path = new.path(data_directory);
     let unfinished = path.with_added_extension(UNFINISHED);
@@ -53,11 +71,35 @@ pub(crate) async fn reshard<D: Disk>(
         let directory = new.shard_in(&unfinished, shard);
         if let Err(error) = build_shard(io, &tables, directory, &is_ours, &mut random).await {
             remove_others(io, data_directory, old).await?;
-            return Err(error);
+            let is_full = matches!(&error, SharedError::Disk(error) if error.is_full());
+            return Err(if is_full { no_space() } else { error });
         }
     }
     io.disk.rename(&unfinished, &path).await?;
     Ok(remove_others(io, data_directory, new).await?)
+}
+
+/// Estimates the size of the new layout: its tables, and the live runs.
+async fn needed_bytes<D: Disk>(
+    io: &FileIo<D>,
+    tables: &[(ShardDirectory, StoredTable)],
+    shards: usize,
+) -> Result<u64, SharedError> {
+    let (reader, mut bytes) = (PackReader::new(io.clone()), shards as u64 * TABLE_BYTES_MIN);
+    for (directory, table) in tables {
+        let mut state = TableState::new(directory.clone());
+        table.rows.iter().for_each(|it| state.apply(TableChange::Row(it.partition, Row::of(it))));
+        let live = state.live_segments();
+        for pack in table.packs.iter().map(|entry| Pack::new(directory, entry.clone())) {
+            let count = |run| bytes += u64::from(live.needs(&pack, &run)) * u64::from(run.bytes);
+            match reader.for_each_run(&pack, count).await {
+                Err(error) if error.is_inconclusive() => return Err(error),
+                // The copy reports a damaged pack.
+                _ => {}
+            }
+        }
+    }
+    Ok(bytes)
 }
 
 /// Gives every pack a sequence of its own. A merged pack takes the sequence of its last input, so
@@ -94,7 +136,7 @@ async fn build_shard<D: Disk>(
         lost.for_each(|(id, generation)| state.apply(TableChange::Lost(*id, *generation)));
     }
     let (reader, live) = (PackReader::new(io.clone()), state.live_segments());
-    let mut missing = BTreeSet::new();
+    let mut kept = BTreeSet::new();
     for (from, entry) in old.iter().flat_map(|(at, it)| it.packs.iter().map(move |pack| (at, pack)))
     {
         let inputs = [Rc::new(Pack::new(from, entry.clone()))];
@@ -103,10 +145,19 @@ async fn build_shard<D: Disk>(
         let entry: PackEntry = match rewrite.run(&reader).await {
             Ok(Rewritten::Pack(entry)) => entry,
             Ok(Rewritten::Nothing | Rewritten::Cancelled) => continue,
-            // Reads keep reporting the file, and recovery the loss.
-            Err(SharedError::Disk(error)) if error.is_missing() && error.path == inputs[0].path => {
-                if !missing.insert(entry.id) {
+            // The pack is kept as it is. Reads keep reporting the file, and recovery the loss.
+            Err(error) if error.is_damage_of(&inputs[0].path) => {
+                if !kept.insert(entry.id) {
                     continue;
+                }
+                tracing::error!(%error, "a pack is damaged; it is linked instead of copied");
+                let is_missing = matches!(error, SharedError::Disk(_));
+                if !is_missing
+                    && let Err(cause) =
+                        io.disk.link(&inputs[0].path, &directory.pack_path(entry.id)).await
+                {
+                    tracing::error!(%cause, "cannot link a damaged pack");
+                    return Err(error);
                 }
                 entry.clone()
             }

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use palisade_engine::EngineConfig;
 use palisade_engine::engine::{IoChoice, OpenError};
 use palisade_engine::partition::PartitionSettings;
 
@@ -28,7 +29,8 @@ pub struct NodeConfig {
     pub sidecars: Vec<String>,
     /// The node's rack or other failure domain. May be empty.
     pub rack: String,
-    /// The number of shards, which are the threads that serve partitions.
+    /// The number of shards, which are the threads that serve partitions. The default is that of
+    /// the data directory, and 1 for a new one.
     pub shards: usize,
     /// Whether each shard is pinned to a core. Turn this off for nodes that share a machine,
     /// because they would all choose the same cores.
@@ -51,6 +53,7 @@ impl NodeConfig {
     #[must_use]
     pub fn new(name: &str, data_directory: PathBuf, sidecars: Vec<String>) -> NodeConfig {
         let loopback = SocketAddr::from(([127, 0, 0, 1], 0));
+        let shards = EngineConfig::stored_shards(&data_directory).unwrap_or(1);
         NodeConfig {
             name: name.to_owned(),
             data_directory,
@@ -58,7 +61,7 @@ impl NodeConfig {
             admin_listen: loopback,
             sidecars,
             rack: String::new(),
-            shards: 1,
+            shards,
             pin_shards: true,
             io: IoChoice::Auto,
             arena_bytes: 64 << 20,

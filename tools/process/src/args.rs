@@ -172,7 +172,8 @@ pub struct NodeRunArgs {
     /// racks.
     #[arg(long, env = "PALISADE_RACK", value_name = "R")]
     pub rack: Option<String>,
-    /// The number of shards (engine threads) [default: one per core].
+    /// The number of shards (engine threads) [default: that of the data directory; for a new one,
+    /// one per core within the memory limit].
     #[arg(long, env = "PALISADE_SHARDS", value_name = "N")]
     pub shards: Option<usize>,
     /// Do not pin shards to cores. Use this when several nodes share a machine, because they would

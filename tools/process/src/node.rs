@@ -3,6 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
 use anyhow::Context;
+use palisade_engine::EngineConfig;
 use palisade_sidecar::Voter;
 use palisade_sidecar::security::Security;
 use palisade_sidecar::{IdentityError, NodeAgent, NodeConfig, NodeError, NodeOptions};
@@ -230,10 +231,7 @@ fn config_of(args: NodeRunArgs) -> anyhow::Result<(NodeConfig, NodeOptions)> {
     options.advertise = advertised(config.listen, advertise)?;
     options.advertise_admin = advertised_admin(config.admin_listen, advertise_admin, advertise)?;
     config.rack = args.rack.unwrap_or_default();
-    config.shards = match args.shards {
-        Some(shards) => shards,
-        None => std::thread::available_parallelism().context("counting cores")?.get(),
-    };
+    config.shards = args.shards.unwrap_or_else(|| EngineConfig::new(&config.data_directory).shards);
     config.pin_shards = !args.unpinned;
     if let Some(rate) = args.scrub_bytes_per_second {
         config.scrub_bytes_per_second = rate;
