@@ -103,6 +103,55 @@ fn full_disk_rejects_appends_until_a_trim_frees_space() {
     world.run(slow.check(&engine));
 }
 
+/// Appends until the disk stays full, and returns the number of records.
+fn fill_disk(world: &SimulatedWorld, slow: &SlowPartitions, partitions: &[Partition]) -> usize {
+    let burst = || {
+        world.runtime().run_for(COLLECTED_WITHIN);
+        partitions.iter().cycle().take_while(|it| world.run(slow.append(it)).is_ok()).count()
+    };
+    std::iter::repeat_with(burst).take_while(|records| *records > 0).sum()
+}
+
+#[test]
+fn small_share_of_garbage_is_freed_on_a_full_disk() {
+    for count in [3, 12] {
+        let (world, slow) = (SimulatedWorld::new(5), SlowPartitions::new(count, 3_000));
+        world.storage().set_capacity_bytes(8 << 20);
+        let (engine, partitions) = fill(&world, &slow, 0);
+        let deleted = fill_disk(&world, &slow, &partitions) / count;
+        let full = engine.pack_metrics()[0];
+
+        world.run(slow.delete(&engine, &partitions[0]));
+
+        world.runtime().run_for(COLLECTED_WITHIN);
+        let rewritten = engine.pack_metrics()[0];
+        assert!(rewritten.pack_bytes + deleted as u64 * 300 < full.pack_bytes, "{rewritten:?}");
+        fill_disk(&world, &slow, &partitions[1..]);
+        // The table's own growth takes some of the space on so small a disk.
+        let refilled = engine.pack_metrics()[0];
+        assert!(refilled.reclaimable_bytes < deleted as u64 * 1_000, "{refilled:?}");
+        world.run(slow.check(&engine));
+    }
+}
+
+#[test]
+fn small_share_of_garbage_is_reported_and_kept_until_space_is_short() {
+    let (world, slow) = (SimulatedWorld::new(6), SlowPartitions::new(4, 3_000));
+    let (engine, partitions) = fill(&world, &slow, 200);
+    world.run(slow.delete(&engine, &partitions[0]));
+    world.runtime().run_for(COLLECTED_WITHIN);
+    let before = engine.pack_metrics()[0];
+    assert!((400_000..650_000).contains(&before.reclaimable_bytes), "{before:?}");
+
+    let space = world.storage().space();
+    world.storage().set_capacity_bytes((space.total_bytes - space.available_bytes) / 8 * 9);
+    world.runtime().run_for(COLLECTED_WITHIN);
+
+    let after = engine.pack_metrics()[0];
+    assert!(after.pack_bytes + 300_000 < before.pack_bytes, "{after:?}");
+    assert!(after.reclaimable_bytes + 300_000 < before.reclaimable_bytes, "{after:?}");
+}
+
 #[test]
 fn deletion_frees_a_disk_that_another_program_has_filled() {
     let (world, slow) = (SimulatedWorld::new(3), SlowPartitions::new(4, 4_000));

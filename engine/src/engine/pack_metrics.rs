@@ -10,6 +10,8 @@ pub struct PackMetrics {
     pub packs: u64,
     /// The bytes of batches in them, including garbage that has not been collected.
     pub pack_bytes: u64,
+    /// The garbage that the last collection has left in them. It is freed when space is short.
+    pub reclaimable_bytes: u64,
     /// Packs written from the journal since the engine opened.
     pub flushes: u64,
     /// Bytes of batches that flushes did not copy, because their frames became part of a pack.
@@ -27,6 +29,7 @@ impl Engine {
         let of_shards = self.shared.counters.iter().map(|counters| PackMetrics {
             packs: counters.log.packs.get(),
             pack_bytes: counters.log.pack_bytes.get(),
+            reclaimable_bytes: counters.log.pack_garbage_bytes.get(),
             flushes: counters.log.packs_written.get(),
             in_place_bytes: counters.log.pack_bytes_in_place.get(),
             rewritten_bytes: counters.log.pack_bytes_rewritten.get(),

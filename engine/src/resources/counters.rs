@@ -59,6 +59,7 @@ pub(crate) struct LogCounters {
     /// The packs that exist, and the bytes of their batches.
     pub(crate) packs: Counter,
     pub(crate) pack_bytes: Counter,
+    pub(crate) pack_garbage_bytes: Counter,
     /// Packs written from the journal. The next field counts the bytes that merges and garbage
     /// collection have copied.
     pub(crate) packs_written: Counter,

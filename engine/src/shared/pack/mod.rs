@@ -26,6 +26,11 @@ pub(crate) struct Pack {
     is_covered: Cell<bool>,
     /// A rewrite could not read the pack, so it is left as it is.
     is_damaged: Cell<bool>,
+    /// The bytes that a rewrite would have freed at the last collection.
+    pub(crate) garbage_bytes: Cell<u64>,
+    /// The estimated bytes of dropped records that a rewrite had to keep, because their batches also
+    /// have live ones.
+    pub(crate) inseparable_bytes: Cell<u64>,
 }
 
 impl Pack {
@@ -35,6 +40,8 @@ impl Pack {
             summary: OnceCell::new(),
             is_covered: Cell::new(entry.is_covered),
             is_damaged: Cell::new(false),
+            garbage_bytes: Cell::new(0),
+            inseparable_bytes: Cell::new(0),
             entry,
         }
     }

@@ -1,4 +1,4 @@
-//! Copies the live runs of neighbouring packs into one new pack.
+//! Copies the live batches of neighbouring packs into one new pack.
 //!
 //! Batches are copied without being checked. They keep their checksums, so a damaged one stays
 //! damaged and is never dropped in silence.
@@ -8,6 +8,7 @@ use std::collections::BinaryHeap;
 use std::rc::Rc;
 
 use super::reader::{PackReader, RunCursor};
+use super::run_parts::narrow;
 use super::writer::{NewPack, PackWriter};
 use super::{Pacer, Pack};
 use crate::format::pack::{PackEntry, Run};
@@ -118,7 +119,9 @@ impl Rewrite<'_> {
                 let positions = run.position.0..run.positions().end.0;
                 return Err(SharedError::invalid(&pack.path, positions, source));
             }
-            writer.push(run, batches);
+            let needed = self.live.needed_offsets(pack, run).expect("the plan has only live runs");
+            let (run, batches) = narrow(run, batches, &needed);
+            writer.push(&run, batches);
             if writer.is_write_due() {
                 if (self.is_cancelled)() {
                     return Ok(Rewritten::Cancelled);

@@ -40,6 +40,25 @@ pub(super) fn run_parts(run: &Run, bytes: &[u8]) -> impl Iterator<Item = RunPart
     })
 }
 
+/// Removes the batches of `run` that lie wholly outside `offsets`.
+pub(super) fn narrow<'a>(run: &Run, bytes: &'a [u8], offsets: &Range<Offset>) -> (Run, &'a [u8]) {
+    if *offsets == (run.base_offset..run.next_offset) {
+        return (*run, bytes);
+    }
+    let overlaps = |it: &RunPart| it.offsets.end > offsets.start && it.offsets.start < offsets.end;
+    let mut parts = run_parts(run, bytes).filter(overlaps);
+    let Some(first) = parts.next() else { return (*run, bytes) };
+    let last = parts.last().unwrap_or_else(|| first.clone());
+    let kept = &bytes[first.range.start..last.range.end];
+    let narrowed = Run {
+        base_offset: first.offsets.start,
+        next_offset: last.offsets.end,
+        bytes: u32::try_from(kept.len()).expect("it is part of a run"),
+        ..*run
+    };
+    (narrowed, kept)
+}
+
 fn header_at(run: &Run, bytes: &[u8], at: usize) -> Option<BatchHeader> {
     let header = BatchHeader::decode(bytes.get(at..)?).ok()?;
     let end = at + header.total_bytes();

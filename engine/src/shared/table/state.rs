@@ -74,11 +74,18 @@ pub(crate) struct LiveSegments(HashMap<SegmentId, Range<Offset>>);
 impl LiveSegments {
     /// Returns whether a run of `pack` is still needed.
     pub(crate) fn needs(&self, pack: &Pack, run: &Run) -> bool {
-        self.0.get(&run.segment).is_some_and(|live| {
-            // Recovery extends a growing segment by its uncovered runs, markers included.
-            let is_replayed = live.end == OPEN_END && !pack.is_covered();
-            is_replayed || run.base_offset.max(live.start) < run.next_offset.min(live.end)
-        })
+        self.needed_offsets(pack, run).is_some()
+    }
+
+    /// The offsets of a run of `pack` that are still needed, or `None` if the run is garbage.
+    pub(crate) fn needed_offsets(&self, pack: &Pack, run: &Run) -> Option<Range<Offset>> {
+        let live = self.0.get(&run.segment)?;
+        // Recovery extends a growing segment by its uncovered runs, markers included.
+        if live.end == OPEN_END && !pack.is_covered() {
+            return Some(run.base_offset..run.next_offset);
+        }
+        let offsets = run.base_offset.max(live.start)..run.next_offset.min(live.end);
+        (!offsets.is_empty()).then_some(offsets)
     }
 }
 

@@ -138,6 +138,8 @@ fn of_packs(shards: &[PackMetrics], text: &mut MetricsText) {
     let sum = |of: fn(&PackMetrics) -> u64| shards.iter().map(of).sum::<u64>();
     text.gauge("packs", "Files that slow partitions share", sum(|shard| shard.packs));
     text.gauge("pack_bytes", "Bytes in packs, including garbage", sum(|shard| shard.pack_bytes));
+    let help = "Garbage in packs that is freed when space is short";
+    text.gauge("pack_reclaimable_bytes", help, sum(|shard| shard.reclaimable_bytes));
     let help = "Bytes that merges and garbage collection have copied";
     text.counter("pack_rewritten_bytes_total", help, sum(|shard| shard.rewritten_bytes));
     let help = "Bytes of medium batches that were written once";

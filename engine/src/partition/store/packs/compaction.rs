@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
 
+use super::garbage::PackUsage;
 use crate::format::pack::PackId;
 use crate::io::disk::{Disk, DiskError};
 use crate::partition::log::{LogContext, PartitionLog};
@@ -20,9 +21,6 @@ use crate::shared::{
 
 /// The interval at which a shard checks for garbage and free space.
 const TICK: Duration = Duration::from_secs(1);
-
-/// After a collection, the next one waits for this many times its duration.
-const COLLECTION_PAUSE_FACTOR: u32 = 10;
 
 /// The number of ticks between two checks for idle partitions with segment files.
 const IDLE_TICKS: u32 = 30;
@@ -49,7 +47,8 @@ impl<D: Disk> LogContext<D> {
                 let Some(context) = context.upgrade().filter(|it| !it.is_closing()) else { return };
                 let shared = &context.store.shared;
                 let has_recycled = context.counters.recycled_bytes.get() > 0;
-                if tick == 1 || has_recycled || !shared.space.is_enough() {
+                let has_garbage = context.counters.pack_garbage_bytes.get() > 0;
+                if tick == 1 || has_recycled || has_garbage || !shared.space.is_enough() {
                     context.measure_write_space().await;
                 }
                 if has_recycled && !shared.space.is_enough() {
@@ -59,9 +58,11 @@ impl<D: Disk> LogContext<D> {
                 if tick == IDLE_TICKS {
                     context.demote_idle();
                 }
-                let is_due = context.clock.now().boottime >= shared.next_collection.get();
-                if is_due && shared.table.state_mut().take_garbage() {
-                    shared.is_garbage_due.set(true);
+                let (now, pressure) = (context.clock.now().boottime, shared.space.pressure());
+                if shared
+                    .collections
+                    .check(now, pressure, || shared.table.state_mut().take_garbage())
+                {
                     context.request_compaction();
                 }
             }
@@ -71,6 +72,8 @@ impl<D: Disk> LogContext<D> {
     pub(in crate::partition::store) fn publish_packs(&self) {
         let state = self.store.shared.table.state();
         self.counters.packs.set(state.packs().len() as u64);
+        let garbage = state.packs().iter().map(|pack| pack.garbage_bytes.get());
+        self.counters.pack_garbage_bytes.set(garbage.sum());
         self.counters.pack_bytes.set(state.packs().iter().map(|it| it.entry.data_bytes()).sum());
     }
 
@@ -104,33 +107,38 @@ impl<D: Disk> LogContext<D> {
     async fn compact(&self) -> Result<(), SharedError> {
         let shared = &self.store.shared;
         while !self.is_closing() {
-            if shared.is_garbage_due.take() {
+            if let Some(erases) = shared.collections.begin(shared.space.pressure()) {
                 let began = self.clock.now().boottime;
-                let collected = self.collect_garbage().await;
-                let now = self.clock.now().boottime;
-                let pause = now.saturating_sub(began) * COLLECTION_PAUSE_FACTOR;
+                let collected = self.collect_garbage(erases).await;
+                shared.collections.end(began, self.clock.now().boottime);
                 self.measure_write_space().await;
-                // Nothing competes with a collection while appends are rejected.
-                shared.next_collection.set(if shared.space.is_enough() {
-                    now + pause
-                } else {
-                    now
-                });
+                if erases && collected.is_err() {
+                    shared.request_erasure();
+                }
                 collected?;
             }
-            let Some(inputs) = self.choose_merge().filter(|_| shared.space.is_enough()) else {
-                if self.is_cover_due() {
-                    self.cover().await?;
-                }
-                break;
-            };
-            if !self.cover().await? {
+            if !self.merge_if_due().await? {
                 break;
             }
-            let live = shared.table.state().live_segments();
-            self.rewrite(inputs, &live).await?;
         }
         Ok(())
+    }
+
+    /// Returns whether it has merged any packs.
+    async fn merge_if_due(&self) -> Result<bool, SharedError> {
+        let shared = &self.store.shared;
+        let Some(inputs) = self.choose_merge().filter(|_| shared.space.is_enough()) else {
+            if self.is_cover_due() {
+                self.cover().await?;
+            }
+            return Ok(false);
+        };
+        if !self.cover().await? {
+            return Ok(false);
+        }
+        let live = shared.table.state().live_segments();
+        self.rewrite(inputs, &live).await?;
+        Ok(true)
     }
 
     /// Runs a merge that is due and takes no time. A process that appends once and exits adds a
@@ -213,9 +221,10 @@ impl<D: Disk> LogContext<D> {
         result
     }
 
-    /// Deletes the packs without live runs, then rewrites those that are less than half live. The
-    /// emptiest come first, because they free the most space and need the least.
-    async fn collect_garbage(&self) -> Result<(), SharedError> {
+    /// Deletes the packs without live runs, then rewrites those with enough garbage, or with any
+    /// dropped record if it `erases`. The emptiest come first, because they free the most space and
+    /// need the least.
+    async fn collect_garbage(&self, erases: bool) -> Result<(), SharedError> {
         let shared = &self.store.shared;
         if let Err(error) = self.cover().await {
             tracing::warn!(%error, "cannot save the table's rows; the newest packs are kept");
@@ -227,29 +236,57 @@ impl<D: Disk> LogContext<D> {
         };
         let mut sparse = Vec::new();
         for pack in packs.into_iter().take_while(|_| !self.is_closing()) {
-            let mut live_bytes = 0;
-            let count =
-                |run| live_bytes += u64::from(live.needs(&pack, &run)) * u64::from(run.bytes);
-            match shared.reader.for_each_run(&pack, count).await {
-                Ok(()) if live_bytes == 0 => self.replace_packs(vec![pack], None).await?,
-                Ok(()) if 2 * live_bytes < pack.entry.data_bytes() && !pack.is_damaged() => {
-                    sparse.push((live_bytes, pack));
+            match self.measure_pack(&pack, &live).await {
+                Ok(usage) if !usage.has_live_run => self.replace_packs(vec![pack], None).await?,
+                Ok(usage) if usage.garbage_bytes() > 0 && !pack.is_damaged() => {
+                    // A merge waits until nothing holds its inputs.
+                    sparse.push((usage, Rc::downgrade(&pack)));
                 }
-                Ok(()) => {}
+                Ok(_) => {}
                 Err(_) if !self.keeps(StorageRule::UnreadablePackKept) => {
                     self.replace_packs(vec![pack], None).await?;
                 }
                 Err(error) => self.leave_damaged(&[pack], error)?,
             }
         }
-        sparse.sort_by_key(|(live_bytes, _)| *live_bytes);
-        for (_, pack) in sparse.into_iter().take_while(|_| !self.is_closing()) {
-            self.rewrite(vec![pack], &live).await?;
+        self.publish_packs();
+        sparse.sort_by_key(|(usage, _)| usage.live_bytes);
+        for (usage, pack) in sparse.into_iter().take_while(|_| !self.is_closing()) {
+            let pressure = shared.space.pressure();
+            shared.collections.note_pressure(pressure);
+            let is_due = usage.is_worth_rewriting(pressure) || (erases && usage.dropped_bytes > 0);
+            let Some(pack) = pack.upgrade().filter(|_| is_due) else { continue };
+            if let Some(new) = self.rewrite(vec![pack], &live).await? {
+                new.inseparable_bytes.set(self.measure_pack(&new, &live).await?.dropped_bytes);
+                new.garbage_bytes.set(0);
+            }
+            self.measure_write_space().await;
+            // A long collection must not let the small packs of new flushes pile up.
+            self.merge_if_due().await?;
         }
+        self.publish_packs();
         Ok(())
     }
 
-    async fn rewrite(&self, inputs: Vec<Rc<Pack>>, live: &LiveSegments) -> Result<(), SharedError> {
+    async fn measure_pack(
+        &self,
+        pack: &Pack,
+        live: &LiveSegments,
+    ) -> Result<PackUsage, SharedError> {
+        let mut usage = PackUsage::new(pack.entry.data_bytes());
+        let add = |run| usage.add(&run, live.needed_offsets(pack, &run));
+        self.store.shared.reader.for_each_run(pack, add).await?;
+        usage.keep(pack.inseparable_bytes.get());
+        pack.garbage_bytes.set(usage.garbage_bytes());
+        Ok(usage)
+    }
+
+    /// Returns the pack that has replaced `inputs`, if there is one.
+    async fn rewrite(
+        &self,
+        inputs: Vec<Rc<Pack>>,
+        live: &LiveSegments,
+    ) -> Result<Option<Rc<Pack>>, SharedError> {
         let shared = &self.store.shared;
         let (id, last) = (PackId(self.new_segment_id().0), &inputs[inputs.len() - 1]);
         let output = NewPack::in_directory(shared.table.directory(), id, last.entry.sequence);
@@ -257,12 +294,13 @@ impl<D: Disk> LogContext<D> {
         match (Rewrite { inputs: &inputs, live, output, is_cancelled }).run(&shared.reader).await {
             Ok(Rewritten::Pack(entry)) => {
                 self.counters.pack_bytes_rewritten.add(entry.data_bytes());
-                Ok(self.replace_packs(inputs, Some((TableChange::Pack(entry), path))).await?)
+                self.replace_packs(inputs, Some((TableChange::Pack(entry), path))).await?;
             }
-            Ok(Rewritten::Nothing) => Ok(self.replace_packs(inputs, None).await?),
-            Ok(Rewritten::Cancelled) => Ok(()),
-            Err(error) => self.leave_damaged(&inputs, error),
+            Ok(Rewritten::Nothing) => self.replace_packs(inputs, None).await?,
+            Ok(Rewritten::Cancelled) => {}
+            Err(error) => self.leave_damaged(&inputs, error)?,
         }
+        Ok(shared.table.state().packs().iter().rfind(|pack| pack.entry.id == id).cloned())
     }
 
     /// Excludes the pack that caused `error` from further rewrites. Returns any other error.

@@ -4,6 +4,7 @@ mod bulk_files;
 mod compaction;
 mod flush;
 mod flush_plan;
+mod garbage;
 mod promotion;
 mod read;
 pub(crate) mod shared_store;

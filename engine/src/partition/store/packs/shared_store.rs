@@ -4,10 +4,10 @@ use std::cell::{Cell, RefCell};
 use std::path::PathBuf;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::sync::Mutex;
 
+use super::garbage::CollectionSchedule;
 use super::write_space::WriteSpace;
 use crate::id::Offset;
 use crate::io::disk::{Disk, DiskError};
@@ -48,9 +48,7 @@ pub(crate) struct SharedStore<D: Disk, L> {
     pub(super) flush: Job,
     pub(super) compaction: Job,
     pub(super) bulk_files: Job,
-    pub(super) is_garbage_due: Cell<bool>,
-    /// No collection starts before this time, on CLOCK_BOOTTIME.
-    pub(super) next_collection: Cell<Duration>,
+    pub(super) collections: CollectionSchedule,
     pub(super) is_maintained: Cell<bool>,
     next_sequence: Cell<u64>,
     /// The number of flushes that have failed for lack of space or descriptors, and the last error
@@ -78,8 +76,7 @@ impl<D: Disk, L> SharedStore<D, L> {
             flush: Job::default(),
             compaction: Job::default(),
             bulk_files: Job::default(),
-            is_garbage_due: Cell::new(false),
-            next_collection: Cell::default(),
+            collections: CollectionSchedule::default(),
             is_maintained: Cell::new(false),
             next_sequence: Cell::new(1),
             flush_failure: RefCell::default(),
@@ -93,6 +90,11 @@ impl<D: Disk, L> SharedStore<D, L> {
 
     pub(crate) fn close_cached_files(&self) {
         self.reader.close_all();
+    }
+
+    /// Makes the next collection remove every dropped record from the packs.
+    pub(in crate::partition::store) fn request_erasure(&self) {
+        self.collections.request_erasure();
     }
 
     /// The sequence of the next pack.

@@ -15,6 +15,17 @@ const RESERVE_BYTES_MAX: u64 = 512 << 20;
 /// The size of a merged pack, in journals.
 const MERGED_JOURNALS: u64 = 4;
 
+/// How urgently the disk needs space.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Pressure {
+    #[default]
+    None,
+    /// Less than twice the reserve is free.
+    Low,
+    /// Packed partitions reject appends.
+    Full,
+}
+
 /// The free space at the last measurement.
 #[derive(Debug)]
 pub(crate) struct WriteSpace {
@@ -45,6 +56,14 @@ impl WriteSpace {
     #[inline]
     pub(super) fn is_enough(&self) -> bool {
         self.available_bytes.get() >= self.reserve_bytes.get()
+    }
+
+    pub(super) fn pressure(&self) -> Pressure {
+        match self.available_bytes.get() / self.reserve_bytes.get() {
+            0 => Pressure::Full,
+            1 => Pressure::Low,
+            _ => Pressure::None,
+        }
     }
 
     /// Returns whether a file of `bytes` leaves more than the reserve.

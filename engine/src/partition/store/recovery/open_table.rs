@@ -47,7 +47,8 @@ impl<D: Disk> LogContext<D> {
         packs.into_iter().for_each(|pack| state.apply(TableChange::Pack(pack)));
         deleted.iter().for_each(|id| state.apply(TableChange::Deleted(*id)));
         lost.into_iter().for_each(|(id, lost)| state.apply(TableChange::Lost(id, lost)));
-        state.note_garbage();
+        // Nothing records how long the garbage has been there.
+        shared.request_erasure();
         shared.table.restore(state, Some(version), spare_copy);
 
         let mut directories: BTreeMap<_, _> =
