@@ -77,6 +77,31 @@ fn engine_does_not_open_or_delete_anything_without_its_table() {
 }
 
 #[test]
+fn table_that_lacks_its_last_commits_in_both_copies_is_refused() {
+    for damage in ["truncated", "zeroed", "older"] {
+        let (world, slow) = (SimulatedWorld::new(9), SlowPartitions::new(3, 3_000));
+        world.close(fill(&world, &slow, 10).0);
+        let tables = files_with(&world, "table");
+        let older = world.read_file(&tables[0]);
+        world.close(fill(&world, &slow, 10).0);
+        let (files, intact) = (world.files(), world.read_file(&tables[0]));
+        let last = intact.chunks(4096).rposition(|block| block.starts_with(b"PTBL")).unwrap();
+        for table in &tables {
+            match damage {
+                "truncated" => world.set_length(table, last as u64 * 4096),
+                "zeroed" => world.overwrite(table, last as u64 * 4096, &[0; 4096]),
+                _ => world.overwrite(table, 0, &older),
+            }
+        }
+
+        let error = world.open_as(small_journal).expect_err(damage);
+
+        assert!(matches!(error, OpenError::BadSharedFile { .. }), "{error}");
+        assert_eq!(world.files(), files);
+    }
+}
+
+#[test]
 fn engine_does_not_open_without_its_shared_directory() {
     let (world, slow) = killed_after_a_trim(6);
     let (shared, elsewhere) = (Path::new("/data/shared"), Path::new("/elsewhere"));

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 
 use futures_util::future::join;
 
+use super::end_mark::EndMark;
 use super::state::TableState;
 use crate::format::table::{Commit, TableEntry, TableVersion};
 use crate::id::{BLOCK_BYTES, Position};
@@ -103,6 +104,10 @@ impl<D: Disk> TableFiles<D> {
     pub(super) fn needed_bytes(state: &TableState) -> u64 {
         let commits = state.row_count() / SNAPSHOT_ROWS_MAX + 1;
         2 * ((state.snapshot_bytes_max() + 2 * commits * BLOCK_BYTES) as u64 + SMALL_STEP_BYTES)
+    }
+
+    pub(super) fn end(&self) -> EndMark {
+        EndMark { generation: self.version.generation, position: self.end }
     }
 
     pub(super) fn is_snapshot_due(&self) -> bool {

@@ -1,13 +1,14 @@
 //! Reads a table. Each commit is taken from whichever copy has it intact.
 //!
 //! One commit is written at a time, to both copies. A commit that is invalid in both was therefore
-//! torn by a crash, unless a later one exists.
+//! torn by a crash, unless a later one exists or the end mark is beyond it.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::PathBuf;
 
 use futures_util::future::join;
 
+use super::end_mark::EndMark;
 use crate::format::pack::PackEntry;
 use crate::format::table::{Commit, TableEntry, TableVersion};
 use crate::format::{Checkpoint, FormatError, Structure};
@@ -19,6 +20,8 @@ use crate::shared::{FileIo, ShardDirectory, SharedError};
 #[derive(Debug)]
 pub(crate) struct StoredTable {
     pub(crate) version: TableVersion,
+    /// The end of the last commit.
+    end_bytes: usize,
     /// Ordered by partition.
     pub(crate) rows: Vec<Checkpoint>,
     pub(crate) deleted: BTreeSet<PartitionId>,
@@ -29,6 +32,21 @@ pub(crate) struct StoredTable {
     pub(crate) damaged_copy: Option<PathBuf>,
     /// The index of a copy that has nothing which the other lacks.
     pub(crate) spare_copy: Option<usize>,
+}
+
+impl StoredTable {
+    /// Refuses a table that lacks commits which had been durable.
+    fn check_end(&self, mark: EndMark) -> Result<(), FormatError> {
+        let (generation, bytes) = (self.version.generation, self.end_bytes);
+        let needed = usize::try_from(mark.position.0).unwrap_or(usize::MAX);
+        if generation < mark.generation {
+            return Err(refuse("generation", generation));
+        }
+        if generation == mark.generation && bytes < needed {
+            return Err(FormatError::Truncated { what: Structure::Table, bytes, needed });
+        }
+        Ok(())
+    }
 }
 
 /// Reads the table in `directory`. Returns `None` if the shard has never had one.
@@ -57,6 +75,12 @@ pub(crate) async fn load_table<D: Disk>(
     let table = decode([&copies[0], &copies[1]], place, &paths).map_err(|(at, source)| {
         SharedError::invalid(&paths[0], at as u64..(at + BLOCK_BYTES) as u64, source)
     })?;
+    if let Some(mark) = EndMark::list(io, directory).await?.into_iter().max() {
+        let positions = table.end_bytes as u64..mark.position.0.max(table.end_bytes as u64);
+        table
+            .check_end(mark)
+            .map_err(|source| SharedError::invalid(&paths[0], positions, source))?;
+    }
     Ok(Some(table))
 }
 
@@ -136,7 +160,7 @@ fn decode(
     let damaged_copy = damaged.map(|copy: usize| paths[copy].clone());
     let spare_copy = is_complete.iter().position(|it| *it).map(|complete| 1 - complete);
     let rows = decode_rows(rows).map_err(|error| (0, error))?;
-    Ok(StoredTable { version, rows, deleted, lost, packs, damaged_copy, spare_copy })
+    Ok(StoredTable { version, end_bytes: at, rows, deleted, lost, packs, damaged_copy, spare_copy })
 }
 
 /// Refuses rows that would put two logs into one partition or one segment.

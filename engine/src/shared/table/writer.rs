@@ -9,6 +9,7 @@ use std::rc::Rc;
 
 use tokio::sync::{Mutex, Notify};
 
+use super::end_mark::EndMark;
 use super::files::TableFiles;
 use super::state::{TableChange, TableState};
 use crate::format::table::TableVersion;
@@ -34,6 +35,8 @@ pub(crate) struct Table<D: Disk> {
     files: Mutex<Option<TableFiles<D>>>,
     /// The index of a copy on disk that has nothing which the other lacks.
     spare_copy: Cell<Option<usize>>,
+    /// The end mark on disk, if it is known.
+    end_mark: Cell<Option<EndMark>>,
     queued: RefCell<(Vec<TableChange>, Rc<Outcome>)>,
     is_committing: Cell<bool>,
 }
@@ -49,6 +52,7 @@ impl<D: Disk> Table<D> {
             version: Cell::new(TableVersion { table, generation: 0, shard, shards }),
             files: Mutex::new(None),
             spare_copy: Cell::new(None),
+            end_mark: Cell::new(None),
             queued: RefCell::default(),
             is_committing: Cell::new(false),
         })
@@ -120,6 +124,17 @@ impl<D: Disk> Table<D> {
             }
             outcome.result.get_or_init(|| result);
             outcome.done.notify_waiters();
+            self.mark_end(files.as_ref()).await;
+        }
+    }
+
+    async fn mark_end(&self, files: Option<&TableFiles<D>>) {
+        let Some(end) = files.map(TableFiles::end) else { return };
+        match end.write(&self.io, &self.directory, self.end_mark.take()).await {
+            Ok(()) => self.end_mark.set(Some(end)),
+            Err(error) => {
+                tracing::warn!(%error, "cannot mark the end of a table; the next commit will")
+            }
         }
     }
 
@@ -159,7 +174,10 @@ impl<D: Disk> Table<D> {
 
     /// Writes the state to new files.
     pub(crate) async fn write_snapshot(&self) -> Result<(), DiskError> {
-        self.replace_making_room(&mut *self.files.lock().await).await
+        let mut files = self.files.lock().await;
+        self.replace_making_room(&mut files).await?;
+        self.mark_end(files.as_ref()).await;
+        Ok(())
     }
 
     /// Writes a snapshot. On a full disk it takes the space of one old copy, or no trim could ever

@@ -35,7 +35,8 @@ impl<D: Disk> LogContext<D> {
         found: &mut FoundStreams,
     ) -> Result<(), OpenLogError> {
         let shared = &self.store.shared;
-        let StoredTable { version, rows, deleted, lost, packs, damaged_copy, spare_copy } = table;
+        let StoredTable { version, rows, deleted, lost, packs, damaged_copy, spare_copy, .. } =
+            table;
         if let Some(path) = damaged_copy {
             tracing::warn!(path = %path.display(),
                 "one copy of the table is damaged; rewriting it");
