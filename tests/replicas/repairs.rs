@@ -1,5 +1,7 @@
 //! Damaged records are repaired from another replica.
 
+mod lost_files;
+
 use std::path::Path;
 use std::time::Duration;
 

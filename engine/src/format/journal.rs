@@ -70,6 +70,7 @@ pub struct JournalMark {
     /// The journal that the shard was using.
     pub journal: JournalId,
     /// Earlier frames are not replayed, because their records are in segments or were truncated.
+    /// Both 0 and 1 mean all frames, and only 1 means that the journal may not have been created.
     pub from: FrameSequence,
 }
 

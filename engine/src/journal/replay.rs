@@ -9,7 +9,7 @@ use super::classify::{ClassifiedJournal, classify};
 use super::fault::JournalFault;
 use super::file::{has_marker, journal_path};
 use super::scan::{PartContent, ReplayError, ScannedJournal, bulk_number, bulk_start, scan};
-use crate::format::{BatchHeader, FrameSequence};
+use crate::format::{BatchHeader, Checkpoint, FrameSequence};
 use crate::id::{JournalId, Offset, PartitionId, Position};
 use crate::io::disk::{Disk, OpenMode};
 use crate::io::runtime::Runtime;
@@ -79,10 +79,26 @@ impl Replay {
         DamagedRange { path: bulk_path(&self.path, number), positions }
     }
 
+    /// Like [`tail_of`](Self::tail_of). The end is also in doubt if it is below the durable end in
+    /// `row`: frames that were zeroed, or deleted with their bulk file, leave no other trace.
+    pub(crate) fn tail_of_row(
+        &self,
+        row: &Checkpoint,
+        from: FrameSequence,
+        end: Offset,
+        gap: Option<DamagedRange>,
+    ) -> ReplayedTail<'_> {
+        let mut tail = self.tail_of(row.partition, from, end, gap);
+        if tail.end < row.next_offset {
+            tail.doubt.get_or_insert_with(|| self.place(&(Position::ZERO..Position::ZERO)));
+        }
+        tail
+    }
+
     /// Returns a partition's records from frame `from` on that follow `end`, the end of its
     /// segments. `gap` is a range at the end of the last segment that held, or may have held, more
     /// records.
-    pub(crate) fn tail_of(
+    fn tail_of(
         &self,
         partition: PartitionId,
         from: FrameSequence,
@@ -91,8 +107,8 @@ impl Replay {
     ) -> ReplayedTail<'_> {
         let mut tail = ReplayedTail { following: Vec::new(), end, doubt: None };
         let Some(journal) = &self.classified else {
-            // A mark above the first frame also proves that the file existed.
-            let was_there = self.was_created || from > FrameSequence(1);
+            // The marker may have been deleted together with the file.
+            let was_there = self.was_created || from != FrameSequence(1);
             let gone = was_there.then(|| self.place(&(Position::ZERO..Position::ZERO)));
             tail.doubt = gap.or(gone);
             return tail;

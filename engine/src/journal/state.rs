@@ -9,7 +9,7 @@ use super::bulk::BulkFiles;
 use super::entries::EntryId;
 use super::live_frames::LiveFrames;
 use super::space::Space;
-use crate::format::{FRAME_BYTES_MAX, FRAME_ENTRY_BYTES, FrameHeader, FrameSequence};
+use crate::format::{FRAME_BYTES_MAX, FRAME_ENTRY_BYTES, FrameHeader, FrameSequence, JournalMark};
 use crate::id::{BLOCK_BYTES, JournalId, Position};
 use crate::io::arena::{Extent, SharedExtent};
 use crate::io::disk::Disk;
@@ -70,6 +70,8 @@ pub(crate) struct Journal<D: Disk, O> {
     memory_bytes_max: usize,
     group_bytes_max: usize,
     file: JournalFile<D::File>,
+    /// Whether the file has ever been durable.
+    was_created: bool,
     pub(crate) bulk: BulkFiles<D::File>,
     pub(crate) frames: LiveFrames<O>,
     /// The owners whose write buffers go into the next frame.
@@ -101,6 +103,7 @@ impl<D: Disk, O> Journal<D, O> {
             } else {
                 JournalFile::NotCreated
             },
+            was_created: false,
             frames: LiveFrames::new(),
             waiting: VecDeque::new(),
             waiting_bytes: 0,
@@ -149,6 +152,20 @@ impl<D: Disk, O> Journal<D, O> {
             Some(file) => JournalFile::Ready { file, space, is_freezing: false },
             None => JournalFile::Unavailable,
         };
+    }
+
+    /// Makes the marks from now on say that the file exists.
+    pub(crate) fn note_created(&mut self) {
+        self.was_created = true;
+    }
+
+    /// The mark of a partition whose oldest entry, if it has one, is in frame `first`.
+    pub(crate) fn mark(&self, first: Option<FrameSequence>) -> JournalMark {
+        let from = match first.unwrap_or(self.frames.next_sequence()) {
+            FrameSequence(1) if self.was_created => FrameSequence(0),
+            from => from,
+        };
+        JournalMark { journal: self.id, from }
     }
 
     /// Lets a failed creation be tried again.

@@ -98,8 +98,8 @@ impl<F: FnMut(&StoredBatch) -> ControlFlow<()> + 'static> Task for ReadTask<F> {
         };
         let tail = replayed.as_ref().zip(mark);
         let gap = segments.last().and_then(|segment| segment.gap.clone());
-        let tail = tail
-            .map(|(replayed, mark)| replayed.tail_of(checkpoint.partition, mark.from, stored, gap));
+        let tail =
+            tail.map(|(replayed, mark)| replayed.tail_of_row(checkpoint, mark.from, stored, gap));
         let end = tail.as_ref().map_or(stored, |tail| tail.end);
         let log_start = checkpoint.log_start;
         let from = self.from.unwrap_or(log_start);

@@ -376,7 +376,7 @@ impl<D: Disk> PartitionVerifier<'_, D> {
         };
         let stored = segments.last().map_or(checkpoint.next_offset, |segment| segment.end.offset);
         let gap = segments.last().and_then(|segment| segment.gap.clone());
-        let tail = journal.tail_of(checkpoint.partition, mark.from, stored, gap);
+        let tail = journal.tail_of_row(checkpoint, mark.from, stored, gap);
         for following in tail.following {
             match following {
                 ReplayItem::Batch(header, batch) => {

@@ -43,6 +43,15 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
+    /// Writes the row again if it names the journal.
+    pub(in crate::partition::store) async fn save_journal_mark(&self) -> Result<(), DiskError> {
+        let mut store = self.files.checkpoints.lock().await;
+        match self.files.is_clean() || self.has_ended() {
+            true => Ok(()),
+            false => self.write_locked(&mut store, CheckpointIntent::default()).await,
+        }
+    }
+
     async fn write_locked(
         &self,
         store: &mut RowWriter,

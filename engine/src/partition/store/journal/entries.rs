@@ -183,9 +183,7 @@ impl<D: Disk> PartitionLog<D> {
 
     /// The first journal frame that may hold batches missing from the segments.
     pub(in crate::partition::store) fn journal_mark(&self, state: &LogState<D>) -> JournalMark {
-        let journal = self.context.store.journal.borrow();
-        let from = state.store.journaled.first().unwrap_or(journal.frames.next_sequence());
-        JournalMark { journal: journal.id(), from }
+        self.context.store.journal.borrow().mark(state.store.journaled.first())
     }
 }
 

@@ -3,9 +3,11 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
+
 use crate::format::JournalHeader;
 use crate::id::JournalId;
-use crate::io::disk::Disk;
+use crate::io::disk::{Disk, DiskError};
 use crate::journal::{create_journal, note_failure, remove_journal, set_journal_aside};
 use crate::partition::log::LogContext;
 use crate::partition::store::segments::orphans::SET_ASIDE;
@@ -46,8 +48,7 @@ impl<D: Disk> LogContext<D> {
                 _ => {
                     let created = context.clock.wall();
                     let header = JournalHeader { journal, file_bytes, created };
-                    let (disk, directory) = (&context.disk, &context.directory);
-                    match create_journal(disk, context.runtime.as_ref(), directory, &header).await {
+                    match context.create_journal(&header).await {
                         Ok(file) => Some(file),
                         Err(error) => {
                             tracing::warn!(%error,
@@ -68,6 +69,18 @@ impl<D: Disk> LogContext<D> {
                 context.store.journal.borrow_mut().allow_create();
             }
         }));
+    }
+
+    /// Creates the file, and records that in the rows of the partitions that have already started.
+    /// Their recovery then knows that a missing journal is a loss.
+    async fn create_journal(&self, header: &JournalHeader) -> Result<D::File, DiskError> {
+        let file =
+            create_journal(&self.disk, self.runtime.as_ref(), &self.directory, header).await?;
+        self.store.journal.borrow_mut().note_created();
+        let mut started = self.members.all();
+        started.retain(|log| !log.files.is_clean());
+        let saved = join_all(started.iter().map(|log| log.save_journal_mark())).await;
+        saved.into_iter().collect::<Result<(), _>>().map(|()| file)
     }
 
     /// Creates the journal if necessary. Returns whether it accepts entries.

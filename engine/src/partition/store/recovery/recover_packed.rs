@@ -97,7 +97,7 @@ fn journal_tail<'a>(
 ) -> ReplayedTail<'a> {
     let (end, doubt) = (tail.segment.end_offset, tail.doubt.clone());
     match journal.zip(row.journal) {
-        Some((journal, mark)) => journal.tail_of(row.partition, mark.from, end, doubt),
+        Some((journal, mark)) => journal.tail_of_row(row, mark.from, end, doubt),
         None => ReplayedTail { following: Vec::new(), end, doubt },
     }
 }

@@ -174,7 +174,7 @@ pub(crate) async fn append_replayed<D: Disk>(
     };
     let replay = context.replay(mark.journal).await?;
     let place = gap.as_ref().map(|gap| gap.place.clone());
-    let tail = replay.tail_of(checkpoint.partition, mark.from, end, place);
+    let tail = replay.tail_of_row(checkpoint, mark.from, end, place);
     note_lost(&tail, gap, checkpoint.partition, recovery);
     let mut contents: Vec<Content> = Vec::new();
     let mut epochs: Vec<EpochStart> = Vec::new();

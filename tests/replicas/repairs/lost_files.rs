@@ -1,0 +1,85 @@
+//! A replica notices that it has lost a file, counts for no election, and is repaired.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use palisade_engine::cluster::{PromiseError, UnknownLog};
+use palisade_engine::id::Position;
+use palisade_engine::replica::rules::Rules;
+use palisade_tests::Cluster;
+
+use crate::{append_all, check_log};
+
+const RECORDS: u64 = 60;
+
+fn fill(cluster: &Cluster) {
+    cluster.run(async {
+        cluster.elect_and_wait(0, &cluster.set(&[0, 1, 2], 2)).await;
+        append_all(&cluster.replica(0), 0..RECORDS).await;
+        cluster.committed_on(&[0, 1, 2], RECORDS).await;
+    });
+}
+
+/// The files of node 1 below a directory that hold a text.
+fn files_with(cluster: &Cluster, directory: &str, text: &str) -> Vec<PathBuf> {
+    let storage = cluster.storage(1);
+    let mut files = storage.files(&Path::new("/data").join(directory));
+    files.retain(|file| {
+        let bytes = storage.read_file(file).expect("it exists");
+        bytes.windows(text.len()).any(|found| found == text.as_bytes())
+    });
+    assert!(!files.is_empty(), "nothing in {directory} holds {text}");
+    files
+}
+
+/// Why node 1 does not count for an election, if it does not.
+fn abstention(cluster: &Cluster) -> Option<UnknownLog> {
+    match cluster.run(cluster.ask(1, &cluster.set(&[0, 1, 2], 2))) {
+        Ok(_) => None,
+        Err(PromiseError::Unknown { reason }) => Some(reason),
+        Err(error) => panic!("{error}"),
+    }
+}
+
+/// Node 1 gets its records back without a read or a scrub, and then counts again.
+fn check_repair(cluster: &Cluster) {
+    cluster.isolate(1, false);
+    cluster.run(async {
+        cluster.elect_and_wait(0, &cluster.set(&[0, 1, 2], 2)).await;
+        cluster.sleep(Duration::from_secs(15)).await;
+        check_log(cluster, 1, 0..RECORDS).await;
+    });
+    assert_eq!(cluster.engine(1).failed_copies(), []);
+    assert_eq!(abstention(cluster), None);
+}
+
+#[test]
+fn journals_that_are_gone_with_their_markers_are_a_loss() {
+    for cluster in [Cluster::packed(1, 3), Cluster::crowded(2, 3, Rules::default())] {
+        fill(&cluster);
+        cluster.kill(1);
+        cluster.isolate(1, true);
+
+        cluster.storage(1).move_away(Path::new("/data/journals"), Path::new("/gone")).unwrap();
+        cluster.start(1);
+
+        assert_eq!(abstention(&cluster), Some(UnknownLog::EndLost));
+    }
+}
+
+#[test]
+fn zeroed_frames_below_the_saved_end_are_a_loss() {
+    let cluster = Cluster::packed(3, 3);
+    fill(&cluster);
+    cluster.run(cluster.sleep(Duration::from_secs(3)));
+    cluster.lose_power(1);
+    cluster.isolate(1, true);
+    let journal = files_with(&cluster, "journals", "record 59").remove(0);
+    let length = cluster.storage(1).read_file(&journal).unwrap().len();
+
+    cluster.storage(1).corrupt(&journal, Position(4096), &vec![0; length - 4096]).unwrap();
+    cluster.start(1);
+
+    assert_eq!(abstention(&cluster), Some(UnknownLog::EndLost));
+    check_repair(&cluster);
+}
