@@ -12,6 +12,7 @@ mod clean_close;
 mod damage;
 mod damage_anywhere;
 mod deferred_sync;
+mod deleted_files;
 mod deletions;
 mod device_errors;
 mod directories;

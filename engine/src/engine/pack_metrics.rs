@@ -20,6 +20,9 @@ pub struct PackMetrics {
     pub rewritten_bytes: u64,
     /// Partitions that have moved from the packs to segment files of their own.
     pub promotions: u64,
+    /// Whether a file of the shard's journal was deleted or truncated while in use. Its partitions
+    /// then write to segment files instead of packs until the engine is opened again.
+    pub has_lost_journal: bool,
 }
 
 impl Engine {
@@ -34,6 +37,7 @@ impl Engine {
             in_place_bytes: counters.log.pack_bytes_in_place.get(),
             rewritten_bytes: counters.log.pack_bytes_rewritten.get(),
             promotions: counters.log.promotions.get(),
+            has_lost_journal: counters.log.lost_journals.get() > 0,
         });
         of_shards.collect()
     }

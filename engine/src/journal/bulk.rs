@@ -139,6 +139,11 @@ impl<F: Clone> BulkFiles<F> {
         self.ready.push_back(BulkFile { file, number, space, frames: Vec::new(), end });
     }
 
+    /// The numbers of the files that take frames or will, each with the end of its space for them.
+    pub(super) fn ready(&self) -> impl Iterator<Item = (u64, Position)> {
+        self.ready.iter().map(|file| (file.number, file.space.end))
+    }
+
     /// Wants no more files, because the file system cannot allocate them.
     pub(crate) fn disable(&mut self) {
         (self.space, self.is_file_wanted) = (None, false);

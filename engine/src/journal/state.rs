@@ -3,10 +3,13 @@
 
 use std::collections::VecDeque;
 use std::ops::Range;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::bulk::BulkFiles;
+use super::bulk_file::bulk_path;
 use super::entries::EntryId;
+use super::file::journal_path;
 use super::live_frames::LiveFrames;
 use super::space::Space;
 use crate::format::{FRAME_BYTES_MAX, FRAME_ENTRY_BYTES, FrameHeader, FrameSequence, JournalMark};
@@ -152,6 +155,16 @@ impl<D: Disk, O> Journal<D, O> {
             Some(file) => JournalFile::Ready { file, space, is_freezing: false },
             None => JournalFile::Unavailable,
         };
+    }
+
+    /// The files that new frames may go to, each with its length.
+    pub(crate) fn files(&self, data_directory: &Path) -> Vec<(PathBuf, u64)> {
+        if !self.is_ready() {
+            return Vec::new();
+        }
+        let path = journal_path(data_directory, self.id);
+        let bulk = self.bulk.ready().map(|(number, end)| (bulk_path(&path, number), end.0));
+        bulk.chain([(path.clone(), self.file_bytes)]).collect()
     }
 
     /// Makes the marks from now on say that the file exists.

@@ -97,6 +97,8 @@ pub(crate) struct LogCounters {
     /// Segments found damaged while the shard ran. The next fields count the repaired segments, and
     /// the records fetched from other replicas for them.
     pub(crate) damaged_segments: Counter,
+    /// 1 once a file of the journal was found deleted or truncated.
+    pub(crate) lost_journals: Counter,
     pub(crate) repaired_segments: Counter,
     pub(crate) repaired_records: Counter,
     /// Bytes read by the scrubber.

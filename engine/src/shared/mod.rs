@@ -7,6 +7,7 @@
 mod error;
 mod file_io;
 mod layout;
+mod listing;
 mod pack;
 mod parent_syncs;
 mod reshard;
@@ -15,6 +16,7 @@ mod table;
 pub(crate) use error::SharedError;
 pub(crate) use file_io::{FileIo, Reclaim};
 pub(crate) use layout::{Layout, SHARED, SHARED_IS_GONE, ShardDirectory};
+pub(crate) use listing::Listing;
 pub(crate) use pack::merge_policy::{UNMERGED_PACKS_MAX, choose_merge};
 pub(crate) use pack::reader::PackReader;
 pub(crate) use pack::replay::{PackedTail, replay_packs};

@@ -338,7 +338,9 @@ impl SessionContext {
             control.contains_key(&member.0) && self.leases().is_renewing(member, now)
         };
         let is_stray = |id: &PartitionId| {
-            view.partition(*id).is_some_and(|partition| is_stray(partition, node, is_online))
+            // A member that has lost files needs the old replicas for its repair.
+            let is_intact = |member| is_online(member) && view.serves(member, *id);
+            view.partition(*id).is_some_and(|partition| is_stray(partition, node, is_intact))
         };
         let left: Vec<_> = copies.into_iter().map(id_of).filter(is_stray).collect();
         terms_of(&view, &left)

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use palisade_engine::cluster::{PromiseError, UnknownLog};
 use palisade_engine::id::Position;
+use palisade_engine::partition::CopyFault;
 use palisade_engine::replica::rules::Rules;
 use palisade_tests::Cluster;
 
@@ -81,5 +82,70 @@ fn zeroed_frames_below_the_saved_end_are_a_loss() {
     cluster.start(1);
 
     assert_eq!(abstention(&cluster), Some(UnknownLog::EndLost));
+    check_repair(&cluster);
+}
+
+#[test]
+fn replica_without_all_of_a_pack_or_segment_abstains_until_it_is_repaired() {
+    for variant in 0..8 {
+        let [is_packed, is_truncated, is_running] = [1, 2, 4].map(|bit| variant & bit != 0);
+        let cluster =
+            if is_packed { Cluster::packed(variant, 3) } else { Cluster::new(variant, 3) };
+        fill(&cluster);
+        cluster.isolate(1, true);
+        // Recovery moves the records to packs, or closes their segments.
+        cluster.kill(1);
+        cluster.start(1);
+        if !is_running {
+            cluster.kill(1);
+        }
+        let file = files_with(&cluster, if is_packed { "shared" } else { "streams" }, "record 10")
+            .remove(0);
+
+        match is_truncated {
+            true => cluster.storage(1).cut(&file, 8192).unwrap(),
+            false => cluster.storage(1).move_away(&file, Path::new("/gone")).unwrap(),
+        }
+        match is_running {
+            true => cluster.run(cluster.sleep(Duration::from_secs(6))),
+            false => cluster.start(1),
+        }
+
+        assert_eq!(abstention(&cluster), Some(UnknownLog::FilesLost), "variant {variant}");
+        assert_eq!(cluster.engine(1).failed_copies()[0].1, CopyFault::FilesLost);
+        check_repair(&cluster);
+    }
+}
+
+#[test]
+fn replica_stops_when_its_open_segment_is_deleted_and_is_repaired_after_a_restart() {
+    let cluster = Cluster::new(4, 3);
+    fill(&cluster);
+    cluster.isolate(1, true);
+    let file = files_with(&cluster, "streams", "record 59").remove(0);
+
+    cluster.storage(1).move_away(&file, Path::new("/gone")).unwrap();
+    cluster.run(cluster.sleep(Duration::from_secs(6)));
+
+    assert_eq!(cluster.engine(1).failed_copies()[0].1, CopyFault::Stopped);
+    cluster.kill(1);
+    cluster.start(1);
+    assert_eq!(abstention(&cluster), Some(UnknownLog::EndLost));
+    check_repair(&cluster);
+}
+
+#[test]
+fn scrubber_reads_the_open_segment() {
+    let cluster = Cluster::new(5, 3);
+    cluster.kill(1);
+    cluster.start_as(1, |config| {
+        config.limits.scrub_bytes_per_second = 1 << 20;
+        config.limits.scrub_every = Duration::from_secs(5);
+    });
+    fill(&cluster);
+
+    super::damage(&cluster, 1, RECORDS - 1);
+
+    cluster.run(cluster.until(|| super::repaired_records(&cluster, 1) == 1));
     check_repair(&cluster);
 }

@@ -79,12 +79,17 @@ pub struct Promised {
     /// Whether the replica has lost records that it had reported. It can follow an owner, but does
     /// not count towards a seal.
     pub(crate) has_lost_end: bool,
+    /// Whether those records were in a file that is gone, and may lie anywhere in the log.
+    pub(crate) has_lost_files: bool,
 }
 
 impl Promised {
-    /// Converts the promise into a vote for a seal. Fails if the replica has lost its tail.
+    /// Converts the promise into a vote for a seal. Fails if the replica has lost records.
     pub(crate) fn for_seal(self) -> Result<Promised, PromiseError> {
         match self.has_lost_end {
+            true if self.has_lost_files => {
+                Err(PromiseError::Unknown { reason: UnknownLog::FilesLost })
+            }
             true => Err(PromiseError::Unknown { reason: UnknownLog::EndLost }),
             false => Ok(self),
         }
@@ -177,4 +182,7 @@ pub enum UnknownLog {
     /// The replica has lost durable records at the end of its log.
     #[error("durable records are missing at the end of its log")]
     EndLost,
+    /// A file with some of the replica's records is missing or too short, and is not repaired yet.
+    #[error("a file with some of its records is missing or too short")]
+    FilesLost,
 }

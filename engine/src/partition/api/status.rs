@@ -28,6 +28,9 @@ pub enum CopyFault {
     TooLittleMemory,
     /// The disk is full. The replica accepts appends again once there is space.
     DiskFull,
+    /// A file with some of the replica's records is missing or too short. The replica follows its
+    /// owner, and fetches the records from the other replicas.
+    FilesLost,
 }
 
 /// The shared state of one open partition. An append touches only the first two fields.
@@ -58,6 +61,7 @@ pub(crate) struct SharedStatus {
     deleted: AtomicBool,
     halted: AtomicBool,
     lacks_memory: AtomicBool,
+    has_lost_files: AtomicBool,
     stopped: OnceLock<Arc<DiskError>>,
 }
 
@@ -131,6 +135,10 @@ impl SharedStatus {
 
     pub(crate) fn set_damaged(&self, segments: usize) {
         self.damaged_segments.store(segments as u64, Ordering::Relaxed);
+    }
+
+    pub(crate) fn set_lost_files(&self, has_lost_files: bool) {
+        self.has_lost_files.store(has_lost_files, Ordering::Release);
     }
 
     pub(crate) fn set_disk_full(&self, is_full: bool) {
@@ -209,6 +217,9 @@ impl SharedStatus {
         }
         if self.halted.load(Ordering::Acquire) {
             return Some(CopyFault::Halted);
+        }
+        if self.has_lost_files.load(Ordering::Acquire) {
+            return Some(CopyFault::FilesLost);
         }
         if self.lacks_memory.load(Ordering::Acquire) {
             return Some(CopyFault::TooLittleMemory);

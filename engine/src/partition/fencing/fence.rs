@@ -69,6 +69,14 @@ impl Fence {
         if loss_generation > self.loss_generation { Doubt::default() } else { self.suspect_flags }
     }
 
+    /// Returns whether the sets that precede the promised term can be sealed without one member.
+    pub(crate) fn can_abstain(&self) -> bool {
+        self.descriptor().is_some_and(|known| match known.seal_sets.as_slice() {
+            [] => known.set.ack_quorum > 1,
+            sets => sets.iter().all(|set| set.ack_quorum > 1),
+        })
+    }
+
     /// Returns whether the committed prefix is the same on every replica. After an unclean election
     /// that is unknown until this log has matched the new owner's.
     pub(crate) fn is_confirmed(&self) -> bool {

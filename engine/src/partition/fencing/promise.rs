@@ -95,6 +95,8 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     fn promised(&self, state: &LogState<D>) -> Promised {
+        // Such a replica still knows where its log ends, so it votes if no election works without it.
+        let has_lost_files = self.files.has_loss() && state.fence.can_abstain();
         Promised {
             partition: self.id,
             epoch: state.fence.promised(),
@@ -102,7 +104,8 @@ impl<D: Disk> PartitionLog<D> {
             last: state.sequencer.durable_point(),
             committed: state.sequencer.committed_point(),
             log_start: state.sequencer.watermarks().log_start,
-            has_lost_end: state.fence.suspect_flags().lost_end.is_some(),
+            has_lost_end: state.fence.suspect_flags().lost_end.is_some() || has_lost_files,
+            has_lost_files,
         }
     }
 

@@ -78,6 +78,9 @@ impl<D: Disk> PartitionLog<D> {
         let (epoch, sets, descriptor) = {
             let state = self.state.borrow();
             state.check_electable()?;
+            if self.files.has_loss() {
+                return Err(SelfElectError::LogUnknown);
+            }
             let descriptor =
                 state.fence.descriptor().cloned().ok_or(SelfElectError::NoDescriptor)?;
             let (promised, committed) = (state.fence.promised(), state.sequencer.committed_point());

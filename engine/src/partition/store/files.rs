@@ -78,6 +78,11 @@ impl<D: Disk> StoreFiles<D> {
         LazyCell::get(&self.repairs).map(Box::as_ref)
     }
 
+    /// Returns whether records are unreadable because a file is missing or too short.
+    pub(crate) fn has_loss(&self) -> bool {
+        self.known_repairs().is_some_and(Repairs::has_loss)
+    }
+
     pub(super) fn has_recycled(&self) -> bool {
         LazyCell::get(&self.recycled).is_some_and(|recycled| recycled.has_files())
     }

@@ -43,6 +43,7 @@ pub(crate) use read::disk_read::segment_read_error;
 pub(crate) use read::map::MapSource;
 pub(crate) use recovery::found::FoundPartition;
 pub(crate) use recovery::open::find_partitions;
+pub(crate) use repair::file_audit::audit_shared_files;
 pub(crate) use segments::orphans::SET_ASIDE;
 pub(crate) use segments::set_aside::parse_kept_name;
 

@@ -14,7 +14,7 @@ use super::files::TableFiles;
 use super::state::{TableChange, TableState};
 use crate::format::table::TableVersion;
 use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode};
-use crate::shared::{FileIo, ShardDirectory};
+use crate::shared::{FileIo, Listing, ShardDirectory};
 
 /// The result of one commit, for all who wait for it.
 #[derive(Default)]
@@ -170,6 +170,24 @@ impl<D: Disk> Table<D> {
         let appended = files.as_mut().expect("the table has files").append(&self.io, &commit).await;
         files.take_if(|_| appended.is_err());
         appended
+    }
+
+    /// Writes the table again if a copy has been deleted or truncated. `earlier` may be outdated; it only
+    /// saves holding up the commits for a listing.
+    pub(crate) async fn restore_lost_copies(&self, earlier: &Listing) -> Result<(), DiskError> {
+        let mut files = self.files.lock().await;
+        let Some(end) = files.as_ref().map(TableFiles::end) else { return Ok(()) };
+        let (directory, paths) = (&self.directory.path, self.directory.table_paths());
+        let lacks = |listing: &Listing| paths.iter().any(|it| listing.lacks(it, end.position.0));
+        if lacks(earlier) && lacks(&Listing::read(&self.io.disk, directory).await?) {
+            tracing::error!(directory = %directory.display(),
+                "a copy of the table was deleted or truncated; writing the table again");
+            self.spare_copy.set(None);
+            self.replace(&mut files).await?;
+            self.end_mark.set(None);
+            self.mark_end(files.as_ref()).await;
+        }
+        Ok(())
     }
 
     /// Writes the state to new files.

@@ -44,7 +44,7 @@ pub(crate) async fn run(
 fn wire_fault((id, fault): (palisade_engine::id::PartitionId, EngineFault)) -> FailedCopy {
     let fault = match fault {
         EngineFault::SetAside => CopyFault::SetAside,
-        EngineFault::Missing => CopyFault::Missing,
+        EngineFault::Missing | EngineFault::FilesLost => CopyFault::Missing,
         EngineFault::Halted => CopyFault::Halted,
         EngineFault::TooLittleMemory => CopyFault::TooLittleMemory,
         EngineFault::DiskFull => CopyFault::DiskFull,

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use palisade_engine::Engine;
 use palisade_engine::io::clock::Clock;
 use palisade_engine::io::probe::probe_storage;
 use palisade_engine::partition::LeaseState;
@@ -46,6 +47,10 @@ impl Findings {
         found.extend(check_disk(context, health, stalled));
         let (name, addresses) = (&context.config().name, context.addresses());
         found.extend(Finding::of_security(name, context.security(), addresses.listening()));
+        if let Some(engine) = context.engine() {
+            found.extend(check_journals(name, engine));
+            found.extend(check_records(name, engine));
+        }
         found.extend(check_kept_records(name, health.kept_files()));
         for finding in found.iter().filter(|finding| !self.logged.contains(&finding.code)) {
             tracing::warn!(code = finding.code, "{}; {}", finding.what, finding.advice);
@@ -112,6 +117,30 @@ fn check_disk(
     let error = health.disk().error()?;
     let what = format!("the data directory of node {name} cannot be written: {error}");
     Some(Finding::new("disk_failing", what, advice))
+}
+
+fn check_journals(name: &str, engine: &Engine) -> Option<Finding> {
+    engine.pack_metrics().iter().any(|shard| shard.has_lost_journal).then(|| {
+        let what = format!("a journal of node {name} was deleted or truncated while in use");
+        let advice = "stop the node with SIGTERM and start it again; until then its small appends \
+                      are slower";
+        Finding::new("journal_lost", what, advice)
+    })
+}
+
+fn check_records(name: &str, engine: &Engine) -> Option<Finding> {
+    // This saves listing every partition of a healthy node.
+    engine.metrics().shards.iter().find(|shard| shard.damaged_segments > 0)?;
+    let mut damaged = engine.partitions().into_iter().filter(|it| it.damaged_segments > 0);
+    let first = damaged.next()?.name;
+    let more = match damaged.count() {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    let what = format!("node {name} has missing or damaged records in {first}{more}");
+    let advice = "the node fetches them from the other replicas, so start any that are down; \
+                  without an intact replica, restore the files that the node's log names";
+    Some(Finding::new("records_damaged", what, advice))
 }
 
 /// Checks the file system of the data directory.

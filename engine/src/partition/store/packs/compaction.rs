@@ -13,6 +13,7 @@ use super::garbage::PackUsage;
 use crate::format::pack::PackId;
 use crate::io::disk::{Disk, DiskError};
 use crate::partition::log::{LogContext, PartitionLog};
+use crate::partition::store::repair::file_audit::FileAudit;
 use crate::replica::rules::StorageRule;
 use crate::shared::{
     LiveSegments, NewPack, Pacer, Pack, Rewrite, Rewritten, SharedError, TableChange,
@@ -40,6 +41,7 @@ impl<D: Disk> LogContext<D> {
         if self.store.shared.is_maintained.replace(true) {
             return;
         }
+        FileAudit::start(self);
         let (context, runtime) = (Rc::downgrade(self), self.runtime.clone());
         self.runtime.spawn(Box::pin(async move {
             for tick in (1..=IDLE_TICKS).cycle() {

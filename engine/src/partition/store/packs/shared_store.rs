@@ -97,6 +97,11 @@ impl<D: Disk, L> SharedStore<D, L> {
         self.collections.request_erasure();
     }
 
+    /// The partitions that have, or are getting, an open segment file.
+    pub(in crate::partition::store) fn hot_partitions(&self) -> Vec<Weak<L>> {
+        self.hot.borrow().iter().map(|(log, _)| log.clone()).collect()
+    }
+
     /// The sequence of the next pack.
     pub(in crate::partition::store) fn next_sequence(&self) -> u64 {
         self.next_sequence.get()

@@ -16,7 +16,7 @@ use super::found::{FoundDirectory, FoundPartition, name_of};
 use super::recover::{Recovered, recover};
 use crate::format::{Checkpoint, IDENTITY};
 use crate::id::{PartitionId, PartitionIndex, StreamId};
-use crate::io::disk::{DirectoryLook, Disk, DiskError, DiskOperation};
+use crate::io::disk::{DirectoryLook, Disk, DiskError, DiskOperation, OpenMode};
 use crate::partition::api::open_report::{Recovery, SetAside, SetAsideReason};
 use crate::partition::log::{LogContext, PartitionLog};
 use crate::partition::store::checkpoint::row_writer::RowWriter;
@@ -26,8 +26,10 @@ use crate::partition::store::layout::{
     unless_missing,
 };
 use crate::partition::store::open_error::{OpenLogError, failed};
+use crate::partition::store::repair::file_audit::audit_segments;
 use crate::partition::store::segments::orphans::{Removal, remove_or_set_aside};
 use crate::segment::segment_id_of_name;
+use crate::shared::Listing;
 
 /// The partition directories inspected in one disk request. The overhead of a request is about that
 /// of inspecting one directory.
@@ -263,6 +265,8 @@ impl<D: Disk> PartitionLog<D> {
             return Err(OpenLogError::set_aside(&directory.path, SetAsideReason::UnknownFile));
         }
         let is_raised = context.store.found_promises.raise_promise(&mut checkpoint);
+        let closed_files: Vec<_> =
+            checkpoint.closed.iter().filter(|it| !it.is_packed()).copied().collect();
         let (checkpoint, scanned, set_aside) = if is_only_a_row && !is_raised {
             (checkpoint, None, Vec::new())
         } else {
@@ -285,6 +289,7 @@ impl<D: Disk> PartitionLog<D> {
             store,
         );
         log.publish_segments(&log.state.borrow());
+        audit_segments(&log, &closed_files, &Listing::of(directory.entries));
         Ok((log, recovery.or(scanned), set_aside))
     }
 }
@@ -302,7 +307,15 @@ async fn open_files<D: Disk>(
     let failed = |error| failed(directory, error);
     found.sync(context, !store.has_row()).await.map_err(failed)?;
     found.remove_recycled(context).await.map_err(failed)?;
-    if !found.is_whole(&checkpoint).map_err(failed)? || !checkpoint.clean {
+    let is_whole = match found.is_whole(&checkpoint) {
+        // An empty file takes its place. Recovery reports the lost tail, and the owner sends it again.
+        Err(missing) if checkpoint.descriptor.as_ref().is_some_and(|it| it.set.ack_quorum > 1) => {
+            let create = async || context.disk.open(&missing.path, OpenMode::CreateNew).await;
+            context.with_file_descriptor(create).await.map(|_| false)
+        }
+        is_whole => is_whole,
+    };
+    if !is_whole.map_err(failed)? || !checkpoint.clean {
         let Recovered { checkpoint, recovery, set_aside } =
             recover(context, directory, checkpoint, store).await?;
         return Ok((checkpoint, Some(recovery), set_aside));

@@ -1,5 +1,6 @@
-//! Scrubbing, and the rebuilding of a damaged segment from other replicas.
+//! Finds lost files and damaged records, and rebuilds their segments from other replicas.
 
+pub(crate) mod file_audit;
 pub(crate) mod rebuild_segment;
 pub(crate) mod schedule;
 pub(crate) mod scrub;

@@ -24,13 +24,29 @@ use crate::segment::{recycled_path, segment_path};
 impl<D: Disk> PartitionLog<D> {
     /// Records that a segment is damaged, and starts a repair if possible.
     pub(in crate::partition::store) fn report_damage(self: &Rc<Self>, segment: SegmentId) {
-        if self.files.repairs.report_damage(segment) {
+        if self.note_damage(segment) {
+            self.repair_if_due();
+        }
+    }
+
+    /// Records that a file with records of a segment is missing or too short. The watchdog starts the
+    /// repair, because the shard may still be opening.
+    pub(in crate::partition::store) fn report_loss(&self, segment: SegmentId) {
+        self.files.repairs.report_loss(segment);
+        self.note_damage(segment);
+        self.watch(Duty::Repair);
+    }
+
+    /// Returns `false` if the damage was known.
+    fn note_damage(&self, segment: SegmentId) -> bool {
+        let is_new = self.files.repairs.report_damage(segment);
+        if is_new {
             self.context.counters.damaged_segments.add(1);
             tracing::error!(partition = %self.id, %segment,
                 directory = %self.directory.display(), "a segment is damaged");
-            self.publish_damage(&self.state.borrow());
-            self.repair_if_due();
         }
+        self.publish_damage(&self.state.borrow());
+        is_new
     }
 
     /// Clears the damage records of removed segments.
@@ -214,6 +230,7 @@ impl<D: Disk> PartitionLog<D> {
     /// Publishes the number of damaged segments.
     pub(in crate::partition::store) fn publish_damage(&self, state: &LogState<D>) {
         self.status.set_damaged(self.damaged(state).len());
+        self.status.set_lost_files(self.files.has_loss() && !self.sources(state).is_empty());
     }
 
     /// The other replicas' nodes, which may have the lost records.

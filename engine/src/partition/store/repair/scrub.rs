@@ -1,10 +1,10 @@
-//! The scrubber: periodically reads a shard's closed segments at a limited rate, to find damage
+//! The scrubber: periodically reads a shard's segments at a limited rate, to find damage
 //! while other replicas can still repair it.
 
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
-use crate::format::{ClosedSegment, PackedSegment};
+use crate::format::ClosedSegment;
 use crate::io::disk::{Disk, OpenMode};
 use crate::partition::log::{LogContext, PartitionLog};
 use crate::partition::store::read::disk_read::bytes_of;
@@ -49,12 +49,10 @@ impl<D: Disk> LogContext<D> {
         let logs: Vec<Weak<PartitionLog<D>>> =
             self.members.all().iter().map(Rc::downgrade).collect();
         for log in logs {
-            let closed = log.upgrade().map(|log| {
-                let segments = &log.state.borrow().store.segments;
-                // A slow partition's packed segment may stay open for years.
-                let packed = segments.packed().map(PackedSegment::as_closed);
-                segments.closed().iter().copied().chain(packed).collect::<Vec<_>>()
-            });
+            // A slow partition's last segment may stay open for years.
+            let closed = log
+                .upgrade()
+                .map(|log| Vec::from_iter(log.state.borrow().store.segments.durable_parts()));
             for closed in closed.unwrap_or_default() {
                 let Some(log) = log.upgrade().filter(|_| !self.is_closing()) else { break };
                 let is_damaged = match closed.is_packed() {
@@ -78,7 +76,7 @@ impl<D: Disk> PartitionLog<D> {
     async fn is_damaged(&self, closed: &ClosedSegment) -> bool {
         let _pin = {
             let state = self.state.borrow();
-            if !state.store.segments.closed().contains(closed) {
+            if closed.base_offset == closed.end_offset || !state.store.segments.contains(closed) {
                 return false;
             }
             self.files.read_segments.pin(closed.segment)
@@ -88,8 +86,7 @@ impl<D: Disk> PartitionLog<D> {
         let file = match self.context.with_file_descriptor(open).await {
             Ok(file) => file,
             Err(error) => {
-                return error.is_missing()
-                    && self.state.borrow().store.segments.closed().contains(closed);
+                return error.is_missing() && self.state.borrow().store.segments.contains(closed);
             }
         };
         let reader = SegmentReader::new(self.context.disk.clone(), file, closed.segment);

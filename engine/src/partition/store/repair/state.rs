@@ -20,6 +20,8 @@ pub(crate) struct Repairs {
     /// Segments in which a read or a scrub found damage, in addition to those that the checkpoint
     /// quarantines.
     found: RefCell<BTreeSet<SegmentId>>,
+    /// Those among them that lack records because a file is missing or too short.
+    lost: RefCell<BTreeSet<SegmentId>>,
     is_running: Cell<bool>,
     /// Repairs go round-robin, so that a segment which no replica can supply does not block the
     /// others.
@@ -40,6 +42,15 @@ impl Repairs {
 
     pub(crate) fn forget_damage(&self, segment: SegmentId) {
         self.found.borrow_mut().remove(&segment);
+        self.lost.borrow_mut().remove(&segment);
+    }
+
+    pub(crate) fn report_loss(&self, segment: SegmentId) {
+        self.lost.borrow_mut().insert(segment);
+    }
+
+    pub(crate) fn has_loss(&self) -> bool {
+        !self.lost.borrow().is_empty()
     }
 
     pub(crate) fn has_damage(&self) -> bool {

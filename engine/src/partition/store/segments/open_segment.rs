@@ -80,6 +80,11 @@ impl<D: Disk> WritableSegment<D> {
     /// The checkpoint's entry for this segment once it is closed.
     pub(crate) fn as_closed(&self) -> ClosedSegment {
         assert!(self.is_durable(), "a segment is closed when all of it is durable");
+        self.durable_part()
+    }
+
+    /// The durable groups, as if the segment were closed after them.
+    pub(crate) fn durable_part(&self) -> ClosedSegment {
         ClosedSegment {
             segment: self.writer.segment(),
             base_offset: self.writer.base_offset(),

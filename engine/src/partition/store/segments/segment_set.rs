@@ -187,6 +187,23 @@ impl<D: Disk> SegmentSet<D> {
         self.written().find(|written| written.writer.segment() == segment)
     }
 
+    /// The durable parts of all segments, closed or not, oldest first.
+    pub(crate) fn durable_parts(&self) -> impl Iterator<Item = ClosedSegment> {
+        let written =
+            self.full_segment().into_iter().chain(self.active()).map(WritableSegment::durable_part);
+        self.closed
+            .iter()
+            .copied()
+            .chain(written)
+            .chain(self.packed().map(PackedSegment::as_closed))
+    }
+
+    /// Returns whether all of an earlier durable part is still in the log.
+    pub(crate) fn contains(&self, part: &ClosedSegment) -> bool {
+        self.durable_parts()
+            .any(|it| it.segment == part.segment && it.end_offset >= part.end_offset)
+    }
+
     /// The bytes in the segments that are not closed.
     pub(crate) fn written_bytes(&self) -> u64 {
         let packed = self.packed.map(|packed| packed.bytes);

@@ -150,6 +150,10 @@ impl<D: Disk> PartitionLog<D> {
         let open = async || disk.open(&path, OpenMode::Read).await;
         let file = match self.context.with_file_descriptor(open).await {
             Ok(file) => file,
+            Err(error) if error.is_missing() => {
+                let state = SegmentState::Quarantined;
+                return Ok(Some(ClosedSegment { end_offset: to, state, ..closed }));
+            }
             Err(error) => return Err(self.failed(error).await),
         };
         let last = Offset(to.0 - 1);
