@@ -17,6 +17,7 @@ mod deletions;
 mod device_errors;
 mod directories;
 mod epochs;
+mod erasure;
 mod full_disk;
 mod holes;
 mod idle_partitions;

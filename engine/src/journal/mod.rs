@@ -30,4 +30,5 @@ pub(crate) use file::{
 pub(crate) use live_frames::{FrameHold, LiveFrames};
 pub(crate) use replay::{DamagedRange, Replay, ReplayItem, ReplayedTail, replay};
 pub(crate) use scan::ReplayError;
+pub(crate) use space::Lap;
 pub(crate) use state::{FrameWrite, Journal};

@@ -7,18 +7,42 @@ use std::ops::Range;
 use crate::format::FIRST_FRAME_POSITION;
 use crate::id::Position;
 
+/// How far the frames have gone round the file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Lap {
+    count: u64,
+    position: u64,
+}
+
+impl Lap {
+    /// The point at which every frame before this one has been overwritten.
+    pub(crate) fn next(self) -> Lap {
+        Lap { count: self.count + 1, ..self }
+    }
+}
+
 /// The space between the header and the end of a journal file.
 #[derive(Debug)]
 pub(super) struct Space {
     end: u64,
     head: u64,
+    /// The highest end of any frame.
+    used_end: u64,
+    /// The laps that reached `used_end`. A shorter one leaves old frames behind it.
+    laps: u64,
     /// The live frames, oldest first.
     live: VecDeque<Range<u64>>,
 }
 
 impl Space {
     pub(super) fn new(file_bytes: u64) -> Space {
-        Space { end: file_bytes, head: FIRST_FRAME_POSITION.0, live: VecDeque::new() }
+        Space {
+            end: file_bytes,
+            head: FIRST_FRAME_POSITION.0,
+            used_end: 0,
+            laps: 0,
+            live: VecDeque::new(),
+        }
     }
 
     /// Returns the position for a frame of `bytes`, or `None` if it would overlap a live frame.
@@ -56,9 +80,15 @@ impl Space {
     /// Allocates the range that [`find_space`](Self::find_space) finds.
     pub(super) fn place(&mut self, bytes: usize) -> Option<Position> {
         let position = self.find_space(bytes)?;
+        self.laps += u64::from(position.0 < self.head && self.head == self.used_end);
         self.head = position.0 + bytes as u64;
+        self.used_end = self.used_end.max(self.head);
         self.live.push_back(position.0..self.head);
         Some(position)
+    }
+
+    pub(super) fn lap(&self) -> Lap {
+        Lap { count: self.laps, position: self.head }
     }
 
     /// Frees the oldest frame's space.

@@ -8,12 +8,14 @@ use std::time::Duration;
 
 use super::bulk::BulkFiles;
 use super::bulk_file::bulk_path;
-use super::entries::EntryId;
+use super::entries::{EntryId, EntrySpan};
 use super::file::journal_path;
 use super::live_frames::LiveFrames;
-use super::space::Space;
+use super::space::{Lap, Space};
 use crate::format::{FRAME_BYTES_MAX, FRAME_ENTRY_BYTES, FrameHeader, FrameSequence, JournalMark};
-use crate::id::{BLOCK_BYTES, JournalId, Position};
+use crate::id::{
+    BLOCK_BYTES, Epoch, JournalId, Offset, PartitionId, PartitionIndex, Position, StreamId,
+};
 use crate::io::arena::{Extent, SharedExtent};
 use crate::io::disk::Disk;
 
@@ -315,6 +317,25 @@ impl<D: Disk, O> Journal<D, O> {
     pub(crate) fn grow_frame(&mut self, buffer: Extent) {
         assert!(self.fits(buffer.len()), "the journal has space for the frame");
         self.frames.open.grow(buffer);
+    }
+
+    /// How far the frames have got. `None` if the journal takes no frames, or has never had one.
+    pub(crate) fn lap(&self) -> Option<Lap> {
+        let JournalFile::Ready { space, is_freezing: false, .. } = &self.file else { return None };
+        (self.frames.next_sequence() > FrameSequence(1)).then(|| space.lap())
+    }
+
+    /// Adds an entry without batches, so that a frame is written only to overwrite an old one. The
+    /// open frame must have room.
+    pub(crate) fn push_filler(&mut self)
+    where
+        O: Default,
+    {
+        let partition = PartitionId { stream: StreamId(0), index: PartitionIndex(0) };
+        let span =
+            EntrySpan { base_offset: Offset::ZERO, next_offset: Offset::ZERO, epoch: Epoch::NONE };
+        let id = self.frames.push((partition, O::default()), None, span, 0, |_| {});
+        self.frames.disown(id, id);
     }
 
     /// Frees the buffer of an open frame without entries.

@@ -56,8 +56,8 @@ pub use replication::lag_meter::ReplicaLag;
 pub use sequencing::watermarks::Watermarks;
 pub(crate) use store::{
     CHECKPOINT, FoundPartition, MapSource, OpenLogError, ReplicaListError, SET_ASIDE, STREAMS,
-    audit_shared_files, find_partitions, list_streams, listed_replicas, parse_kept_name,
-    partition_directory, remove_stream, replica_lists, segment_read_error,
+    find_partitions, list_streams, listed_replicas, parse_kept_name, partition_directory,
+    remove_stream, replica_lists, segment_read_error,
 };
 pub(crate) use write::append_reply::{AppendReply, AppendWindow};
 pub(crate) use write::batch::{AppendBatch, Reserved};

@@ -36,7 +36,7 @@ use crate::journal::{JournalFault, list_journals, remove_unfinished_journals};
 use crate::partition::{
     AppendError, ChangeError, FileBudget, FoundPartition, GateState, GrantError, LogContext,
     OpenLogError, PartitionLog, ReadError, SelfElectError, SetAside, ShardLimits, SharedStatus,
-    audit_shared_files, find_partitions, replica_lists,
+    find_partitions, replica_lists,
 };
 use crate::shared::{FileIo, Layout, ParentSyncs};
 
@@ -188,8 +188,7 @@ impl<D: Disk> Shard<D> {
         opened.empty_streams = found.empty_streams;
         opened.is_import_postponed = found.is_import_postponed;
         opened.replica_lists = replica_lists(&shard.context.disk, &shard.context.directory).await?;
-        Box::pin(audit_shared_files(&shard.context)).await?;
-        Box::pin(shard.context.merge_tiny_packs()).await;
+        Box::pin(shard.context.open_packs()).await?;
         shard.context.end_opening(shard.setup.file_budget);
         Ok((shard, opened))
     }

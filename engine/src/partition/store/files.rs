@@ -31,6 +31,8 @@ pub(crate) struct StoreFiles<D: Disk> {
     is_unsaved: Cell<bool>,
     /// The partition is in the shard's list of hot partitions.
     is_hot: Cell<bool>,
+    /// Records were dropped since the erasure last looked at the files.
+    has_dropped: Cell<bool>,
     permit: RefCell<Option<FilePermit>>,
     /// Why background work last gave up waiting for a file descriptor.
     shortage: RefCell<Option<Arc<DiskError>>>,
@@ -52,6 +54,7 @@ impl<D: Disk> StoreFiles<D> {
             has_directory: Cell::new(has_directory),
             is_unsaved: Cell::new(false),
             is_hot: Cell::new(false),
+            has_dropped: Cell::new(false),
             permit: RefCell::default(),
             shortage: RefCell::default(),
         }
@@ -131,6 +134,14 @@ impl<D: Disk> StoreFiles<D> {
     /// Records that a row with all runs is being written. Returns whether the last one lacks some.
     pub(super) fn take_unsaved(&self) -> bool {
         self.is_unsaved.take()
+    }
+
+    pub(super) fn note_dropped(&self) {
+        self.has_dropped.set(true);
+    }
+
+    pub(super) fn take_dropped(&self) -> bool {
+        self.has_dropped.take()
     }
 
     pub(super) fn is_hot(&self) -> bool {

@@ -19,6 +19,7 @@
 //! the disk is full, and `stop` after a disk error.
 
 mod checkpoint;
+mod erasure;
 pub(super) mod files;
 mod import;
 mod journal;
@@ -43,7 +44,6 @@ pub(crate) use read::disk_read::segment_read_error;
 pub(crate) use read::map::MapSource;
 pub(crate) use recovery::found::FoundPartition;
 pub(crate) use recovery::open::find_partitions;
-pub(crate) use repair::file_audit::audit_shared_files;
 pub(crate) use segments::orphans::SET_ASIDE;
 pub(crate) use segments::set_aside::parse_kept_name;
 

@@ -44,6 +44,8 @@ pub(crate) struct ShardStore<D: Disk, L> {
     pub(super) index_rebuilds: Gauge,
     /// Partitions that have accepted appends since the shard opened.
     pub(super) started: Gauge,
+    /// The trims, truncations and deletions since the shard opened.
+    pub(super) drops: Cell<u64>,
     /// Held by a recovery scan that is short of memory, so that such scans run one at a time.
     pub(super) large_scan: Mutex<()>,
     /// The journals of earlier incarnations, while partitions are recovered from them.
@@ -76,10 +78,15 @@ impl<D: Disk, L> ShardStore<D, L> {
             small_writes: Gauge::default(),
             index_rebuilds: Gauge::default(),
             started: Gauge::default(),
+            drops: Cell::new(0),
             large_scan: Mutex::default(),
             replays: Mutex::default(),
             has_unsaved_recovery: Cell::new(false),
         }
+    }
+
+    pub(super) fn note_drop(&self) {
+        self.drops.set(self.drops.get() + 1);
     }
 
     /// Removes files that are no longer part of any log.

@@ -145,6 +145,7 @@ impl<D: Disk> PartitionLog<D> {
 impl<D: Disk> LogContext<D> {
     /// Durably deletes a partition from the table.
     pub(crate) async fn delete_row(&self, partition: PartitionId) -> Result<(), DiskError> {
+        self.store.note_drop();
         self.store.shared.table.commit([TableChange::Deleted(partition)]).await
     }
 }

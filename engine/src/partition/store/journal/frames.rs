@@ -55,7 +55,7 @@ impl<D: Disk> LogContext<D> {
 
     /// Returns whether the open frame has room for one more batch, after growing it if necessary.
     #[inline]
-    pub(super) fn make_room_in_frame(&self, batch_bytes: usize) -> bool {
+    pub(in crate::partition::store) fn make_room_in_frame(&self, batch_bytes: usize) -> bool {
         let has_room = self.store.journal.borrow().frames.has_room(batch_bytes);
         has_room || self.grow_frame_for_batch(batch_bytes).is_some()
     }

@@ -10,10 +10,12 @@ use std::time::Duration;
 use futures_util::stream::{self, StreamExt};
 
 use super::garbage::PackUsage;
+use super::write_space::Pressure;
 use crate::format::pack::PackId;
 use crate::io::disk::{Disk, DiskError};
 use crate::partition::log::{LogContext, PartitionLog};
-use crate::partition::store::repair::file_audit::FileAudit;
+use crate::partition::store::erasure::Eraser;
+use crate::partition::store::repair::file_audit::{FileAudit, audit_shared_files};
 use crate::replica::rules::StorageRule;
 use crate::shared::{
     LiveSegments, NewPack, Pacer, Pack, Rewrite, Rewritten, SharedError, TableChange,
@@ -42,6 +44,7 @@ impl<D: Disk> LogContext<D> {
             return;
         }
         FileAudit::start(self);
+        Eraser::start(self);
         let (context, runtime) = (Rc::downgrade(self), self.runtime.clone());
         self.runtime.spawn(Box::pin(async move {
             for tick in (1..=IDLE_TICKS).cycle() {
@@ -79,7 +82,7 @@ impl<D: Disk> LogContext<D> {
         self.counters.pack_bytes.set(state.packs().iter().map(|it| it.entry.data_bytes()).sum());
     }
 
-    pub(super) async fn measure_write_space(&self) {
+    pub(in crate::partition::store) async fn measure_write_space(&self) {
         match self.disk.space(&self.directory).await {
             Ok(space) => self.store.shared.space.update(space),
             Err(error) => tracing::warn!(%error, "cannot measure the free disk space"),
@@ -143,9 +146,16 @@ impl<D: Disk> LogContext<D> {
         Ok(true)
     }
 
+    /// Does the work on packs that an open waits for, once the partitions are open.
+    pub(crate) async fn open_packs(&self) -> Result<(), SharedError> {
+        audit_shared_files(self).await?;
+        self.merge_tiny_packs().await;
+        Ok(())
+    }
+
     /// Runs a merge that is due and takes no time. A process that appends once and exits adds a
     /// pack, but would cancel every merge in the background.
-    pub(crate) async fn merge_tiny_packs(&self) {
+    async fn merge_tiny_packs(&self) {
         let shared = &self.store.shared;
         let _compaction = shared.compaction.lock.lock().await;
         let is_tiny = |packs: &Vec<Rc<Pack>>| {
@@ -252,9 +262,14 @@ impl<D: Disk> LogContext<D> {
             }
         }
         self.publish_packs();
+        let mut pressure = Pressure::None;
         sparse.sort_by_key(|(usage, _)| usage.live_bytes);
         for (usage, pack) in sparse.into_iter().take_while(|_| !self.is_closing()) {
-            let pressure = shared.space.pressure();
+            // Stopping just above the reserve would have appends rejected again at once.
+            pressure = match shared.space.pressure() {
+                Pressure::None => Pressure::None,
+                now => now.max(pressure),
+            };
             shared.collections.note_pressure(pressure);
             let is_due = usage.is_worth_rewriting(pressure) || (erases && usage.dropped_bytes > 0);
             let Some(pack) = pack.upgrade().filter(|_| is_due) else { continue };

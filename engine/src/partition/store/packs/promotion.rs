@@ -193,6 +193,13 @@ impl<D: Disk> PartitionLog<D> {
 
     async fn demote(self: &Rc<Self>) -> Result<(), ChangeError> {
         let Ok(_changing) = self.changing.try_lock() else { return Ok(()) };
+        self.demote_locked().await
+    }
+
+    /// Closes the active segment, and removes the files without records. The caller holds `changing`.
+    pub(in crate::partition::store) async fn demote_locked(
+        self: &Rc<Self>,
+    ) -> Result<(), ChangeError> {
         if self.has_ended() || self.state.borrow().lifecycle.is_starting() {
             return Ok(());
         }

@@ -102,6 +102,11 @@ impl<D: Disk, L> SharedStore<D, L> {
         self.hot.borrow().iter().map(|(log, _)| log.clone()).collect()
     }
 
+    /// Returns whether the reserve was free at the last measurement.
+    pub(in crate::partition::store) fn has_space(&self) -> bool {
+        self.space.is_enough()
+    }
+
     /// The sequence of the next pack.
     pub(in crate::partition::store) fn next_sequence(&self) -> u64 {
         self.next_sequence.get()

@@ -103,6 +103,10 @@ impl<D: Disk> PartitionLog<D> {
     ) -> Result<(ClosedSegment, Restored), RepairError> {
         let (mut rebuild, before) = self.begin_rebuild(old).await?;
         let has_records = rebuild.next < rebuild.end.offset;
+        if !has_records && old.base_offset < old.end_offset {
+            // An empty file could not stand for the offsets that were trimmed.
+            return Err(RepairError::Gone);
+        }
         let mut batches =
             if has_records { self.take_next(&mut rebuild).await? } else { Vec::new() };
         let base_offset = batches.first().map_or(old.base_offset, StoredBatch::base_offset);

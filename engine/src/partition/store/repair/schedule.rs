@@ -131,7 +131,8 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    async fn repair(
+    /// Replaces a segment by a new file with its untrimmed records.
+    pub(in crate::partition::store) async fn repair(
         self: &Rc<Self>,
         segment: SegmentId,
         even_if_intact: bool,

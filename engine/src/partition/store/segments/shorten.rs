@@ -73,6 +73,13 @@ impl<D: Disk> PartitionLog<D> {
     pub(crate) async fn free(&self, dropped: Dropped) {
         self.publish_segments(&self.state.borrow());
         self.remove_segments(&dropped.0).await;
+        self.note_drop();
+    }
+
+    /// Has the bytes of dropped records erased from the files that stay.
+    pub(in crate::partition::store) fn note_drop(&self) {
+        self.files.note_dropped();
+        self.context.store.note_drop();
     }
 
     /// Frees the space that was allocated for future appends to an empty log.

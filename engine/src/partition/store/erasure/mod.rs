@@ -1,0 +1,106 @@
+//! Removes the bytes of trimmed, truncated and deleted records from the files that stay in use.
+//!
+//! Each round notes where such bytes may be, and the next round removes those that the normal
+//! traffic has not. Source: `docs/design/shared-storage.md`.
+
+mod journal;
+mod segments;
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use self::segments::{Remains, shrink_first_segment};
+use crate::io::disk::Disk;
+use crate::journal::Lap;
+use crate::partition::log::LogContext;
+
+/// The time between two rounds. Bytes stay for at most two.
+const ROUND: Duration = Duration::from_secs(30 * 60);
+
+/// The interval at which a shard that is short of space looks for trimmed segments.
+const TICK: Duration = Duration::from_secs(1);
+
+/// The work that one round has left for the next.
+struct Pending<D: Disk> {
+    lap: Option<Lap>,
+    logs: Vec<Remains<D>>,
+}
+
+/// The erasure of one shard.
+pub(super) struct Eraser<D: Disk> {
+    pending: Option<Pending<D>>,
+    /// On CLOCK_BOOTTIME.
+    next_round: Duration,
+    /// The shard's count of drops at the last round, and at the last shortage of space.
+    erased_drops: Option<u64>,
+    shrunk_drops: Option<u64>,
+}
+
+impl<D: Disk> Eraser<D> {
+    /// Runs rounds until the shard closes.
+    pub(super) fn start(context: &Rc<LogContext<D>>) {
+        let (shard, runtime) = (Rc::downgrade(context), context.runtime.clone());
+        let next_round = context.clock.now().boottime + ROUND;
+        let mut eraser =
+            Eraser { pending: None, next_round, erased_drops: None, shrunk_drops: None };
+        context.runtime.spawn(Box::pin(async move {
+            loop {
+                runtime.sleep(TICK).await;
+                let Some(context) = shard.upgrade().filter(|it| !it.is_closing()) else { return };
+                eraser.shrink_if_short(&context).await;
+                if context.clock.now().boottime >= eraser.next_round {
+                    eraser.run_round(&context).await;
+                }
+            }
+        }));
+    }
+
+    async fn shrink_if_short(&mut self, context: &LogContext<D>) {
+        let drops = Some(context.store.drops.get());
+        if self.shrunk_drops == drops {
+            return;
+        }
+        if drops > Some(0) {
+            context.measure_write_space().await;
+        }
+        if context.store.shared.has_space() {
+            return;
+        }
+        self.shrunk_drops = drops;
+        for log in context.members.all().iter().filter(|log| log.files.has_directory()) {
+            if let Err(error) = shrink_first_segment(log).await {
+                tracing::warn!(partition = %log.id, %error, "cannot shrink a trimmed segment");
+            }
+        }
+    }
+
+    async fn run_round(&mut self, context: &Rc<LogContext<D>>) {
+        let now = context.clock.now().boottime;
+        self.next_round = now + ROUND;
+        let (due, drops) = (self.pending.take(), context.store.drops.get());
+        // The first round also looks for what earlier incarnations have dropped.
+        let erased = self.erased_drops.replace(drops);
+        if erased != Some(drops) {
+            let mut logs = Vec::new();
+            for log in context.members.all().iter().filter(|log| log.files.has_directory()) {
+                logs.extend(Remains::find(log, erased.is_none()).await);
+            }
+            let lap = context.store.journal.borrow().lap().filter(|_| drops > 0);
+            self.pending = Some(Pending { lap, logs });
+        }
+        let Some(Pending { lap, logs }) = due else { return };
+        for remains in logs {
+            remains.erase().await;
+        }
+        if let Some(lap) = lap
+            && !journal::overwrite(context, lap, now + ROUND / 2).await
+        {
+            tracing::warn!("the journal may still hold dropped records; retrying later");
+            context.store.note_drop();
+        }
+        // This comes last, because the journal's records have just been flushed to a pack.
+        if drops > 0 {
+            context.store.shared.request_erasure();
+        }
+    }
+}
