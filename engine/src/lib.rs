@@ -127,9 +127,9 @@ pub use partition::producers::BATCHES_KEPT;
 pub use partition::{AppendError, ReadError};
 #[doc(inline)]
 pub use partition::{
-    AppendOptions, Appended, Durability, EpochEnd, Freshness, PartitionSettings, PartitionSpec,
-    Read, ReadAnswer, RetentionLimits, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, Sequences, Setting,
-    ShardLimits, Verification, Wait, Watermarks,
+    AppendOptions, Appended, Durability, EpochEnd, Freshness, LogBounds, PartitionSettings,
+    PartitionSpec, Read, ReadAnswer, RetentionLimits, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN,
+    Sequences, Setting, ShardLimits, Verification, Wait, Watermarks,
 };
 
 // The examples in the README and in the embedding guide are doctests of this crate.

@@ -22,8 +22,8 @@ use crate::io::disk::DiskError;
 use crate::io::runtime::Runtime;
 use crate::partition::{
     AppendBatch, AppendError, AppendOptions, AppendReply, AppendTerms, ChangeError, EpochEnd,
-    MapSource, PartitionSettings, Read, ReadAnswer, ReadError, ReadMode, Sequences, Setting,
-    UncheckedAnswer, Verification, Wait, Watermarks,
+    Freshness, LogBounds, MapSource, PartitionSettings, Read, ReadAnswer, ReadError, ReadMode,
+    Sequences, Setting, UncheckedAnswer, Verification, Wait, Watermarks,
 };
 use crate::segment::PayloadCheck;
 use crate::shard::{Change, PartitionRecord, Query, Request, Sent, Slot};
@@ -317,7 +317,7 @@ impl Partition {
     ///
     /// The check is local, and is repeated before the read returns. An owner that is cut off learns
     /// of its successor late, unless the policy is `fail-closed`. To rule that out, also set
-    /// [`Freshness::Latest`](crate::Freshness::Latest), which asks the other replicas.
+    /// [`Freshness::Latest`], which asks the other replicas.
     ///
     /// # Errors
     ///
@@ -412,6 +412,20 @@ impl Partition {
     /// ownership or its lease.
     pub async fn wait_for(&self, offset: Offset) -> Result<Watermarks, ReadError> {
         self.query(|reply| Query::WaitFor(offset, reply)).await
+    }
+
+    /// Returns the watermarks and the epochs of the log.
+    ///
+    /// With [`Freshness::Latest`], the committed end covers every record that was acknowledged
+    /// before the call. The owner proves that by asking an ack quorum. Unless the policy is
+    /// `self-elect`, a lease that was requested after the call proves it too.
+    ///
+    /// # Errors
+    ///
+    /// [`ReadError::Closed`] or [`ReadError::LeaseExpired`]. With [`Freshness::Latest`], also
+    /// [`ReadError::NotOwner`], or [`ReadError::NotConfirmed`], after which the call may be retried.
+    pub async fn bounds(&self, freshness: Freshness) -> Result<LogBounds, ReadError> {
+        self.query(|reply| Query::Bounds(freshness, reply)).await
     }
 
     /// Returns where `epoch` ends, like Kafka's `OffsetForLeaderEpoch`. A consumer that has read

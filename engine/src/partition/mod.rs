@@ -29,6 +29,8 @@ pub use crate::resources::limits::ShardLimits;
 pub(crate) use crate::resources::{Counter, LogCounters};
 pub(crate) use api::append::AppendTerms;
 pub use api::append::{AppendError, AppendOptions, Appended, Durability, Sequences, UnknownReason};
+pub(crate) use api::bounds::Bookmark;
+pub use api::bounds::LogBounds;
 pub use api::change::ChangeError;
 pub use api::grant::{Grant, GrantError, GrantOutcome, SelfElectError};
 pub use api::open_report::{LostRecords, Recovery, SetAside, SetAsideReason};

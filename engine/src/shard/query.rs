@@ -11,7 +11,9 @@ use super::shard::Shard;
 use crate::id::{Epoch, Offset};
 use crate::io::clock::WallTime;
 use crate::io::disk::Disk;
-use crate::partition::{EpochEnd, MapSource, PartitionSettings, ReadError, Watermarks};
+use crate::partition::{
+    EpochEnd, Freshness, LogBounds, MapSource, PartitionSettings, ReadError, Watermarks,
+};
 
 /// A question about one partition, with its reply channel.
 pub(crate) enum Query {
@@ -19,6 +21,7 @@ pub(crate) enum Query {
     OffsetAt(WallTime, Reply<Offset, ReadError>),
     WaitFor(Offset, Reply<Watermarks, ReadError>),
     EpochEnd(Epoch, Reply<Option<EpochEnd>, ReadError>),
+    Bounds(Freshness, Reply<LogBounds, ReadError>),
     Settings(Reply<PartitionSettings, ReadError>),
 }
 
@@ -42,6 +45,9 @@ impl<D: Disk> Shard<D> {
                 drop(reply.send(answer));
             })),
             Query::EpochEnd(epoch, reply) => drop(reply.send(log.epoch_end(epoch))),
+            Query::Bounds(freshness, reply) => {
+                self.answer(reply, async move { log.bounds(freshness).await });
+            }
             Query::Settings(reply) => drop(reply.send(log.settings())),
         }
     }

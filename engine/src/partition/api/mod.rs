@@ -1,6 +1,7 @@
 //! Requests, replies, errors, settings and status of a partition: plain values, without I/O.
 
 pub(crate) mod append;
+pub(crate) mod bounds;
 pub(crate) mod change;
 pub(crate) mod grant;
 pub(crate) mod open_report;

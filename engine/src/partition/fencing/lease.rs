@@ -117,6 +117,8 @@ pub struct SharedLease {
     boottime_ns: AtomicU64,
     monotonic_raw_ns: AtomicU64,
     duration_ns: AtomicU64,
+    /// When the last lease was requested, on the boot clock.
+    sent_ns: AtomicU64,
 }
 
 impl SharedLease {
@@ -124,6 +126,7 @@ impl SharedLease {
     pub fn set(&self, lease: LeaseTerm) {
         self.duration_ns.store(nanoseconds(lease.duration), Ordering::Release);
         self.store(Deadline::of(lease));
+        self.sent_ns.store(nanoseconds(lease.sent.boottime), Ordering::Release);
     }
 
     /// Drops the lease, so that every later check fails.
@@ -142,6 +145,11 @@ impl SharedLease {
         let after = self.version.load(Ordering::Acquire);
         let whole = before == after && before.is_multiple_of(2);
         deadline.state_at(now, whole, || self.duration_ns.load(Ordering::Acquire))
+    }
+
+    /// Returns whether the node has got a lease that it requested after `reading`.
+    pub(crate) fn was_requested_after(&self, reading: ClockReading) -> bool {
+        self.sent_ns.load(Ordering::Acquire) > nanoseconds(reading.boottime)
     }
 
     fn store(&self, deadline: Deadline) {
