@@ -20,17 +20,20 @@
 //! # }
 //! ```
 
-// The stored pairs, with little-endian integers except in keys:
-//
-// | key | value |
-// |---|---|
-// | `n` | the last generation, a `u64` |
-// | `p`, the group, a zero, a `u32` partition | the generation; then any offset and metadata |
+mod stored_group;
+mod stream_view;
 
-use bytes::{Buf, Bytes};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
+use bytes::Bytes;
+
+use self::stored_group::{
+    Change, POSITION, StoredGroup, checked_name, decode, encode, position_key, prefix, split_key,
+};
+pub use self::stream_view::StreamView;
 use crate::engine::Partition;
-use crate::id::{Offset, StreamName};
+use crate::id::Offset;
 use crate::keyed::StateError;
 use crate::keyed::entry::Purpose;
 use crate::keyed::transaction::{Transaction, Transactions};
@@ -38,16 +41,24 @@ use crate::keyed::transaction::{Transaction, Transactions};
 /// The most bytes of metadata in one position. Source: Kafka's `offset.metadata.max.bytes`.
 pub const METADATA_BYTES_MAX: usize = 4096;
 
+/// The key of the last generation, a little-endian `u64`.
 const GENERATION_KEY: &[u8] = b"n";
-const POSITION_PREFIX: &[u8] = b"p";
+/// The most keys that one step of a longer change adds or deletes.
+const STEP_KEYS_MAX: u16 = 256;
+/// The most keys that such a step looks at. Each step costs a round trip to the replicas.
+const STEP_SCANNED_MAX: usize = 8_192;
 
 /// The consumer groups of one stream. A handle is cheap to clone.
 ///
 /// A position is the next offset that a group reads in a partition. The positions live in a
 /// partition of their own, which follows the rules of a [`KeyedState`](crate::keyed::KeyedState).
 /// This type does not know the stream, so it accepts any partition number and any offset.
+/// [`against`](Self::against) lets it follow a stream that loses records or grows.
 #[derive(Clone, Debug)]
-pub struct Groups(Transactions);
+pub struct Groups {
+    state: Transactions,
+    view: Arc<StreamView>,
+}
 
 /// The result of [`Groups::join`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,6 +84,9 @@ pub struct Position {
     pub generation: u64,
     /// The bytes that [`Groups::store`] kept with the offset. A join, commit or reset clears them.
     pub metadata: Bytes,
+    /// Whether the log has lost records since the position was stored. `offset` is then at most the
+    /// point of the loss.
+    pub predates_loss: bool,
 }
 
 /// Why a call on [`Groups`] failed. Only [`State`](Self::State) may have changed anything.
@@ -82,9 +96,11 @@ pub enum GroupError {
     /// The name does not follow the rules of a stream's name.
     #[error("a group's name has 1 to 200 of the characters a-z A-Z 0-9 . _ - and no leading dot")]
     BadName,
-    /// Another consumer has joined, or the group was reset or deleted. Stop reading, or join again.
+    /// Another consumer has joined, the group was reset or deleted, or the partition has lost
+    /// records. Stop reading, or join again.
     #[error(
-        "another consumer has taken over partition {partition}, or the group was reset or deleted"
+        "another consumer has taken over partition {partition}, or the group was reset or deleted, \
+         or the partition has lost records"
     )]
     Fenced {
         /// The first partition that this generation no longer holds.
@@ -105,7 +121,18 @@ impl Groups {
     ///
     /// As for [`KeyedState::open`](crate::keyed::KeyedState::open).
     pub async fn open(partition: Partition) -> Result<Groups, StateError> {
-        Transactions::open(&partition, Purpose::Groups).await.map(Groups)
+        let state = Transactions::open(&partition, Purpose::Groups).await?;
+        Ok(Groups { state, view: Arc::default() })
+    }
+
+    /// Returns a handle whose calls compare the positions with the stream.
+    ///
+    /// It stores each position with the epoch of the record before it. Once a later view shows that
+    /// the log has lost records, the position reads as the point of the loss if that is lower, and
+    /// its consumer is fenced.
+    #[must_use]
+    pub fn against(&self, view: StreamView) -> Groups {
+        Groups { state: self.state.clone(), view: Arc::new(view) }
     }
 
     /// Makes the caller the group's consumer of `partitions`, and fences their previous consumers.
@@ -115,15 +142,13 @@ impl Groups {
     ///
     /// [`GroupError::BadName`] or [`GroupError::State`].
     pub async fn join(&self, group: &str, partitions: Vec<u32>) -> Result<Joined, GroupError> {
-        let prefix = prefix_of(group)?;
-        let join = move |transaction: &mut Transaction| {
-            let stored = |partition| transaction.table().get(&key_of(&prefix, partition));
-            let offset = |partition| stored(partition).and_then(|value| decode(value).1);
-            let positions: Vec<_> = partitions.iter().map(|it| (*it, offset(*it))).collect();
-            let generation = start_generation(transaction, &prefix, &positions)?;
-            Ok(Joined { generation, offsets: positions.into_iter().map(|it| it.1).collect() })
-        };
-        self.0.run(join).await?
+        self.change(group, move |stored, generation| {
+            let offset = |at: &u32| stored.position(*at).and_then(|it| it.offset);
+            let offsets: Vec<_> = partitions.iter().map(offset).collect();
+            let positions = partitions.iter().zip(&offsets).map(|(at, it)| bare(*at, *it));
+            Ok((generation, positions.collect(), Joined { generation, offsets }))
+        })
+        .await
     }
 
     /// Durably and atomically stores the next offset to read in each partition.
@@ -138,21 +163,16 @@ impl Groups {
         generation: u64,
         offsets: Vec<(u32, Offset)>,
     ) -> Result<(), GroupError> {
-        let prefix = prefix_of(group)?;
-        let commit = move |transaction: &mut Transaction| {
-            let change = |(partition, offset)| {
-                let key = key_of(&prefix, partition);
-                match transaction.table().get(&key).map(decode) {
-                    Some((holder, _)) if holder == generation => {
-                        Ok((key, Some(encode(generation, Some(offset)))))
-                    }
-                    _ => Err(GroupError::Fenced { partition }),
+        self.change(group, move |stored, _unused| {
+            let position = |(partition, offset)| match stored.position(partition) {
+                Some(held) if held.generation == generation && !held.predates_loss => {
+                    Ok(bare(partition, Some(offset)))
                 }
+                _ => Err(GroupError::Fenced { partition }),
             };
-            let changes: Vec<_> = offsets.into_iter().map(change).collect::<Result<_, _>>()?;
-            Ok(transaction.write(&changes)?)
-        };
-        self.0.run(commit).await?
+            Ok((generation, offsets.into_iter().map(position).collect::<Result<_, _>>()?, ()))
+        })
+        .await
     }
 
     /// Sets positions, and fences the consumers of those partitions. The group is created if it
@@ -162,11 +182,8 @@ impl Groups {
     ///
     /// As for [`join`](Self::join).
     pub async fn reset(&self, group: &str, offsets: Vec<(u32, Offset)>) -> Result<(), GroupError> {
-        let prefix = prefix_of(group)?;
-        let positions: Vec<_> =
-            offsets.into_iter().map(|(at, offset)| (at, Some(offset))).collect();
-        self.0.run(move |it| start_generation(it, &prefix, &positions)).await??;
-        Ok(())
+        let positions = offsets.into_iter().map(|(at, offset)| bare(at, Some(offset))).collect();
+        self.change(group, move |_stored, generation| Ok((generation, positions, ()))).await
     }
 
     /// Like [`reset`](Self::reset), for a broker that assigns the partitions itself. It keeps some
@@ -180,21 +197,42 @@ impl Groups {
         group: &str,
         positions: Vec<(u32, Option<(Offset, Bytes)>)>,
     ) -> Result<(), GroupError> {
-        let (prefix, bytes_max) = (prefix_of(group)?, METADATA_BYTES_MAX);
+        self.store_unless_lost(group, positions, BTreeSet::new()).await
+    }
+
+    /// Like [`store`](Self::store), for a consumer that knows of no loss in the partitions
+    /// `checked`.
+    ///
+    /// # Errors
+    ///
+    /// [`GroupError::Fenced`] if the position in one of them [predates a
+    /// loss](Position::predates_loss), and those of [`store`](Self::store).
+    pub async fn store_unless_lost(
+        &self,
+        group: &str,
+        positions: Vec<(u32, Option<(Offset, Bytes)>)>,
+        checked: BTreeSet<u32>,
+    ) -> Result<(), GroupError> {
+        let bytes_max = METADATA_BYTES_MAX;
         let sizes = positions.iter().filter_map(|(_, position)| Some(position.as_ref()?.1.len()));
         if let Some(bytes) = sizes.max().filter(|bytes| *bytes > bytes_max) {
             return Err(StateError::TooLarge { what: "metadata", bytes, bytes_max }.into());
         }
-        let store = move |transaction: &mut Transaction| {
-            let generation = next_generation(transaction);
-            let value = |(offset, metadata): (Offset, Bytes)| {
-                [&encode(generation, Some(offset))[..], &metadata].concat()
-            };
-            let changes =
-                positions.into_iter().map(|(at, it)| (key_of(&prefix, at), it.map(value)));
-            transaction.write(&changes.chain([counter(generation)]).collect::<Vec<_>>())
-        };
-        Ok(self.0.run(store).await??)
+        let deletes = positions.iter().any(|(_, position)| position.is_none());
+        self.change(group, move |stored, generation| {
+            let is_lost = |at: &u32| stored.position(*at).is_some_and(|it| it.predates_loss);
+            if let Some(partition) = checked.into_iter().find(is_lost) {
+                return Err(GroupError::Fenced { partition });
+            }
+            let value = |(offset, metadata)| (Some(offset), metadata);
+            Ok((
+                generation,
+                positions.into_iter().map(|(at, it)| (at, it.map(value))).collect(),
+                (),
+            ))
+        })
+        .await?;
+        if deletes { self.sweep(group).await } else { Ok(()) }
     }
 
     /// Deletes a group's positions, and fences its consumers.
@@ -203,17 +241,28 @@ impl Groups {
     ///
     /// [`GroupError::NotFound`], and those of [`join`](Self::join).
     pub async fn delete(&self, group: &str) -> Result<(), GroupError> {
-        let prefix = prefix_of(group)?;
-        let delete = move |transaction: &mut Transaction| {
-            let keys = transaction.table().scan(&prefix, None);
-            let changes: Vec<_> = keys.map(|(key, _)| (key.clone(), None::<Bytes>)).collect();
-            if changes.is_empty() {
-                Err(GroupError::NotFound)
-            } else {
-                Ok(transaction.write(&changes)?)
-            }
-        };
-        self.0.run(delete).await?
+        self.change(group, |stored, generation| match stored.partitions() {
+            none if none.is_empty() => Err(GroupError::NotFound),
+            all => Ok((generation, all.into_iter().map(|at| (at, None)).collect(), ())),
+        })
+        .await?;
+        self.sweep(group).await
+    }
+
+    /// Brings all groups up to date with the [view](Self::against). A group gets the position 0 in
+    /// each partition that was added after its creation. A position that was stored without a view
+    /// of its log gets its epoch. Call this before other calls when the stream has grown.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`StateError`]. Some groups may be up to date, and the call is safe to repeat.
+    pub async fn catch_up(&self) -> Result<(), StateError> {
+        let mut next = Some(Bytes::new());
+        while let Some(after) = next {
+            let view = self.view.clone();
+            next = self.state.run(move |it| catch_up_after(it, &view, after)).await??;
+        }
+        Ok(())
     }
 
     /// Returns at most `count_max` positions of one group or of all, ordered by group and
@@ -228,106 +277,135 @@ impl Groups {
         after: Option<(&str, u32)>,
         count_max: usize,
     ) -> Result<Vec<Position>, GroupError> {
-        let prefix = group.map_or_else(|| Ok(POSITION_PREFIX.to_vec()), prefix_of)?;
-        let after = after.map(|(group, at)| prefix_of(group).map(|prefix| key_of(&prefix, at)));
-        let after = after.transpose()?;
+        let group = group.map(checked_name).transpose()?;
+        let prefix = group.map_or_else(|| vec![POSITION], |name| prefix(POSITION, &name));
+        let after = after.map(|(group, at)| checked_name(group).map(|it| position_key(&it, at)));
+        let (after, view) = (after.transpose()?, self.view.clone());
         let list = move |transaction: &mut Transaction| {
-            let pairs = transaction.table().scan(&prefix, after.as_deref()).take(count_max);
-            pairs.filter_map(|(key, value)| position_of(key, value)).collect()
+            let table = transaction.table();
+            let pairs = table.scan(&prefix, after.as_deref()).take(count_max);
+            let keys = pairs.filter_map(|(key, _)| split_key(key));
+            keys.filter_map(|(name, at)| StoredGroup::new(name, table, &view).position(at))
+                .collect()
         };
-        Ok(self.0.run(list).await?)
+        Ok(self.state.run(list).await?)
     }
 
     /// Returns whether the state has closed, after which every call fails.
     #[must_use]
     pub fn is_closed(&self) -> bool {
-        self.0.task().is_closed()
+        self.state.task().is_closed()
     }
 
     /// Waits until the state has closed, and returns the reason.
     pub async fn closed(&self) -> StateError {
-        self.0.task().closed().await
+        self.state.task().closed().await
     }
 
     /// Finishes the calls so far, and closes the state for all clones of this handle.
     pub async fn close(&self) {
-        self.0.task().close().await;
+        self.state.task().close().await;
+    }
+
+    /// Atomically stores the positions that `decide` returns, under the generation that it returns.
+    /// `decide` is offered a new generation. One counter serves all groups, so that a consumer
+    /// stays fenced when its group is deleted and created again.
+    async fn change<T: Send + 'static>(
+        &self,
+        group: &str,
+        decide: impl FnOnce(&StoredGroup<'_>, u64) -> Decision<T> + Send + 'static,
+    ) -> Result<T, GroupError> {
+        let (name, view) = (checked_name(group)?, self.view.clone());
+        let change = move |transaction: &mut Transaction| {
+            let stored = StoredGroup::new(&name, transaction.table(), &view);
+            // Generations are compared only for equality, so any stored counter has a successor.
+            let last = transaction.table().get(GENERATION_KEY).map_or(0, |last| decode(last).0);
+            let (generation, positions, answer) = decide(&stored, last.wrapping_add(1))?;
+            let (mut changes, mut checks) = (Vec::new(), Vec::new());
+            if generation == last.wrapping_add(1) {
+                changes.push((GENERATION_KEY.to_vec(), Some(encode(generation, None))));
+            }
+            checks.extend(stored.create().filter(|_| !positions.is_empty()));
+            for (at, position) in positions {
+                checks.extend(position.as_ref().and_then(|it| stored.set_bookmark(at, it.0)));
+                let value = position.map(|it| [&encode(generation, it.0)[..], &it.1].concat());
+                changes.push((position_key(&name, at), value));
+            }
+            write_checked(transaction, changes, checks)?;
+            Ok(answer)
+        };
+        self.state.run(change).await?
+    }
+
+    /// Deletes the keys that belonged to a group's deleted positions.
+    async fn sweep(&self, group: &str) -> Result<(), GroupError> {
+        loop {
+            let (name, view) = (group.to_owned(), self.view.clone());
+            let step = move |transaction: &mut Transaction| {
+                let stored = StoredGroup::new(&name, transaction.table(), &view);
+                let changes = stored.sweep(STEP_KEYS_MAX.into());
+                transaction.write(&changes).map(|()| changes.len())
+            };
+            if self.state.run(step).await?? < STEP_KEYS_MAX.into() {
+                return Ok(());
+            }
+        }
     }
 }
 
-/// Stores positions under a new generation. One counter serves all groups, so that a consumer stays
-/// fenced when its group is deleted and created again.
-fn start_generation(
+/// A partition with its offset and metadata, or with `None` to delete its position.
+type NewPosition = (u32, Option<(Option<Offset>, Bytes)>);
+
+/// A generation, the positions to store under it, and the result of the call.
+type Decision<T> = Result<(u64, Vec<NewPosition>, T), GroupError>;
+
+fn bare(partition: u32, offset: Option<Offset>) -> NewPosition {
+    (partition, Some((offset, Bytes::new())))
+}
+
+/// The limits on a batch and on the state are promised to the positions, so `checks` are left to
+/// [`Groups::catch_up`] if they do not fit as well.
+fn write_checked(
     transaction: &mut Transaction,
-    prefix: &[u8],
-    positions: &[(u32, Option<Offset>)],
-) -> Result<u64, StateError> {
-    let generation = next_generation(transaction);
-    let position =
-        |&(at, offset): &(u32, _)| (key_of(prefix, at), Some(encode(generation, offset)));
-    let changes: Vec<_> = positions.iter().map(position).chain([counter(generation)]).collect();
-    transaction.write(&changes).map(|()| generation)
-}
-
-/// Generations are compared only for equality, so any stored counter has a successor.
-fn next_generation(transaction: &Transaction) -> u64 {
-    transaction.table().get(GENERATION_KEY).map_or(0, |last| decode(last).0).wrapping_add(1)
-}
-
-/// Returns the change that records `generation` as the last one.
-fn counter(generation: u64) -> (Vec<u8>, Option<Vec<u8>>) {
-    (GENERATION_KEY.to_vec(), Some(encode(generation, None)))
-}
-
-fn prefix_of(group: &str) -> Result<Vec<u8>, GroupError> {
-    match StreamName::new(group) {
-        Ok(_) => Ok([POSITION_PREFIX, group.as_bytes(), &[0]].concat()),
-        Err(_) => Err(GroupError::BadName),
+    mut changes: Vec<Change>,
+    checks: Vec<Change>,
+) -> Result<(), StateError> {
+    let (replaced, added): (Vec<Change>, Vec<Change>) =
+        checks.into_iter().partition(|(key, _)| transaction.table().get(key).is_some());
+    let (required, without_added) = (changes.len(), changes.len() + replaced.len());
+    changes.extend(replaced.into_iter().chain(added));
+    for count in [changes.len(), without_added] {
+        match transaction.write(&changes[..count]) {
+            Err(StateError::TooLarge { .. } | StateError::Full { .. }) => {}
+            written => return written,
+        }
     }
+    transaction.write(&changes[..required])
 }
 
-fn key_of(prefix: &[u8], partition: u32) -> Vec<u8> {
-    [prefix, &partition.to_be_bytes()].concat()
-}
-
-fn encode(generation: u64, offset: Option<Offset>) -> Vec<u8> {
-    [generation].into_iter().chain(offset.map(|it| it.0)).flat_map(u64::to_le_bytes).collect()
-}
-
-fn decode(value: &Bytes) -> (u64, Option<Offset>) {
-    let mut value = &value[..];
-    (value.try_get_u64_le().unwrap_or(0), value.try_get_u64_le().ok().map(Offset))
-}
-
-fn position_of(key: &[u8], value: &Bytes) -> Option<Position> {
-    let (name, partition) = key.strip_prefix(POSITION_PREFIX)?.split_last_chunk()?;
-    let group = String::from_utf8_lossy(name.strip_suffix(&[0])?).into_owned();
-    let (generation, offset) = decode(value);
-    let metadata = value.slice(value.len().min(2 * size_of::<u64>())..);
-    Some(Position {
-        group,
-        partition: u32::from_be_bytes(*partition),
-        offset,
-        generation,
-        metadata,
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn positions_keep_their_bytes() {
-        let (key, value) = (key_of(&prefix_of("g").unwrap(), 3), encode(2, Some(Offset(9))));
-
-        assert_eq!(key, b"pg\0\0\0\0\x03");
-        assert_eq!(value, b"\x02\0\0\0\0\0\0\0\x09\0\0\0\0\0\0\0");
-        let (group, metadata) = ("g".to_owned(), Bytes::new());
-        let expected =
-            Position { group, partition: 3, offset: Some(Offset(9)), generation: 2, metadata };
-        assert_eq!(position_of(&key, &value.clone().into()), Some(expected));
-        let noted = [&value[..], b"note"].concat().into();
-        assert_eq!(position_of(&key, &noted).unwrap().metadata, "note");
+/// Takes one step of [`Groups::catch_up`], and returns the key after which the next one starts.
+fn catch_up_after(
+    transaction: &mut Transaction,
+    view: &StreamView,
+    after: Bytes,
+) -> Result<Option<Bytes>, StateError> {
+    let (table, mut changes, mut next) = (transaction.table(), Vec::new(), None);
+    let mut last_name = None;
+    for (key, _) in table.scan(&[POSITION], Some(&after)).take(STEP_SCANNED_MAX) {
+        if let Some((name, partition)) = split_key(key) {
+            let stored = StoredGroup::new(name, table, view);
+            if last_name.replace(name) != Some(name) {
+                changes.extend(stored.grow(STEP_KEYS_MAX.into()));
+            }
+            changes.extend(stored.complete_bookmark(partition));
+        }
+        if changes.is_empty() {
+            next = Some(key.clone());
+        } else if changes.len() >= STEP_KEYS_MAX.into() {
+            break;
+        }
     }
+    transaction.write(&changes)?;
+    // A group may have further partitions to add, so the next step starts at the first change.
+    Ok(if changes.is_empty() { next } else { next.or(Some(after)) })
 }

@@ -3,6 +3,7 @@
 mod backpressure;
 mod custom_disk;
 mod foreign_protocols;
+mod group_positions;
 mod keyed_state;
 mod links;
 mod managing;
