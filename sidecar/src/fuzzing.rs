@@ -18,8 +18,8 @@ use crate::security::{Access, Rights, Security, Token, User, UserChange, Users};
 use crate::state::{self, View};
 use crate::wire::session::health::{HealthReport, LookupV10, from_json};
 use crate::wire::{
-    consumers, data, decode_as, directory, discovery, encode_as, encoded, hello, routes, session,
-    users,
+    consumers, data, decode_as, directory, discovery, encode_as, encoded, hello, reads, routes,
+    session, users,
 };
 
 /// Checks that a value which decodes is encoded in a way that decodes to the same bytes again.
@@ -40,6 +40,8 @@ pub fn data_frame(frame: &[u8]) {
     drop(encoded::split_response(shared()));
     drop(data::split_as::<consumers::ConsumerRequest>(12, shared()));
     drop(data::split_as::<consumers::ConsumerResponse>(12, shared()));
+    drop(data::split_as::<reads::RequestV14>(14, shared()));
+    drop(data::split_as::<reads::ResponseV14>(14, shared()));
     round_trip::<users::Login>(frame);
     round_trip::<discovery::ToClient>(frame);
     round_trip::<directory::PeerRequest>(frame);

@@ -1,5 +1,6 @@
 //! `palisade produce` and `palisade consume` against three real voters and two real nodes.
 
+mod complete_reads;
 mod keyed_records;
 mod running_clients;
 

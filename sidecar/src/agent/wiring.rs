@@ -47,7 +47,7 @@ pub(crate) struct Components {
     pub(crate) connections: Arc<DataConnections>,
     pub(crate) load: Arc<LoadMeter>,
     pub(crate) health: Arc<Health>,
-    pub(crate) routes: RouteFeed,
+    pub(crate) routes: Arc<RouteFeed>,
     pub(crate) consumers: Arc<ConsumerHost>,
     pub(crate) users: UserCopy,
     lookups: OwnerLookups,
@@ -55,6 +55,7 @@ pub(crate) struct Components {
 
 impl Components {
     pub(crate) fn new(context: NodeContext, users: UserCopy, lookups: OwnerLookups) -> Components {
+        let consumers = Arc::<ConsumerHost>::default();
         Components {
             context: Arc::new(context),
             session: Arc::default(),
@@ -64,8 +65,8 @@ impl Components {
             connections: Arc::new(DataConnections::new(Descriptors::of_process())),
             load: Arc::default(),
             health: Arc::default(),
-            routes: RouteFeed::default(),
-            consumers: Arc::default(),
+            routes: consumers.routes.clone(),
+            consumers,
             users,
             lookups,
         }

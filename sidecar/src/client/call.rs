@@ -82,7 +82,7 @@ impl Call<'_> {
             true => (self.nodes.connection(&owner.address, owner.key).await?, None),
             false => self.nodes.long_poll_connection(&owner.address, owner.key).await?,
         };
-        let request = make(owner.key);
+        let request = connection.adapt(make(owner.key));
         if !connection.understands(&request, payload.1) {
             return Err(ClientError::NodeTooOld { address: owner.address });
         }

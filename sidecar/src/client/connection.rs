@@ -28,9 +28,10 @@ use crate::wire::discovery::{FromClient, ToClient};
 use crate::wire::encoded::{BatchFormat, Reply, RequestV11, ResponseV11, split_response};
 use crate::wire::frame::{DATA_FRAME_BYTES_MAX, read_frame, within, write_frame};
 use crate::wire::hello::{Hello, HelloAnswer};
+use crate::wire::reads::{RequestV14, ResponseV14};
 use crate::wire::session::PartitionKey;
 use crate::wire::users::Login;
-use crate::wire::version::{VERSION_10, VERSION_11, VERSION_12, VERSION_13};
+use crate::wire::version::{VERSION_10, VERSION_11, VERSION_12, VERSION_13, VERSION_14};
 use crate::wire::{WireError, decode_as, encode_as};
 
 const WRITE_BUFFER_BYTES: usize = 64 << 10;
@@ -81,6 +82,7 @@ pub(super) type Answer = (Reply, Payload);
 pub(super) enum Outgoing<'a> {
     Data(Request),
     Consumer(ConsumerRequest<&'a ConsumerCall>),
+    V14(RequestV14<&'a ConsumerCall>),
 }
 
 /// The batches of a response.
@@ -202,11 +204,26 @@ impl Connection {
         self.shards
     }
 
+    /// Replaces a request of version 14 with its predecessor, if the node is older.
+    pub(super) fn adapt<'r>(&self, request: Outgoing<'r>) -> Outgoing<'r> {
+        match request {
+            Outgoing::V14(newer) if self.version < VERSION_14 => match newer {
+                RequestV14::Bounds { partition, .. } => {
+                    Outgoing::Data(Request::Watermarks(partition))
+                }
+                RequestV14::Read { request, .. } => Outgoing::Data(Request::Read(request)),
+                RequestV14::InSession { request, .. } => Outgoing::Consumer(request),
+            },
+            request => request,
+        }
+    }
+
     /// Returns whether the node understands a request whose payload has this encoding.
     pub(super) fn understands(&self, request: &Outgoing<'_>, encoding: u8) -> bool {
         match request {
             Outgoing::Data(_) => encoding == 0 || self.version >= VERSION_11,
             Outgoing::Consumer(_) => self.version >= VERSION_12,
+            Outgoing::V14(_) => self.version >= VERSION_14,
         }
     }
 
@@ -241,6 +258,7 @@ impl Connection {
         let submitted = Submitted { number, answer, address, table };
         let parts = match request {
             Outgoing::Consumer(request) => [head_as(VERSION_12, number, request), payload],
+            Outgoing::V14(request) => [head_as(VERSION_14, number, request), payload],
             Outgoing::Data(request) if self.version >= VERSION_11 => {
                 [head_as(VERSION_11, number, &RequestV11::Data { request, encoding }), payload]
             }
@@ -429,6 +447,10 @@ fn split_answer(frame: Bytes) -> Result<(u64, Reply, Payload), WireError> {
     if frame.first() == Some(&VERSION_12) {
         let (number, response, bytes) = split_as(VERSION_12, frame)?;
         return Ok((number, Reply::Consumer(response), Payload { bytes, formats: Vec::new() }));
+    }
+    if frame.first() == Some(&VERSION_14) {
+        let (number, ResponseV14::Bounds(bounds), bytes) = split_as(VERSION_14, frame)?;
+        return Ok((number, Reply::Bounds(bounds), Payload { bytes, formats: Vec::new() }));
     }
     match split_response(frame)? {
         (number, ResponseV11::Data { response, formats }, bytes) => {

@@ -13,6 +13,7 @@ use super::error::ClientError;
 use super::nodes::Nodes;
 use super::owners::KnownStream;
 use super::retry::{self, Repeat};
+use super::stale_replicas::StaleReplicas;
 use crate::admin::AdminClient;
 use crate::security::Credentials;
 use crate::state::StreamRole;
@@ -23,6 +24,7 @@ use crate::wire::data::{
     Watermarks,
 };
 use crate::wire::encoded::Reply;
+use crate::wire::reads::{Bounds, Guarantee, RequestV14};
 use crate::wire::records::{ReceivedBatch, RecordBatch};
 use crate::wire::session::{PartitionKey, StreamOwners};
 
@@ -65,6 +67,12 @@ pub struct ReadOutcome {
     pub watermarks: Watermarks,
     /// The time since the owner last heard from the metadata majority.
     pub metadata_age: Duration,
+}
+
+/// The response to a read that names an epoch.
+pub(super) enum Fetched {
+    Batches(ReadOutcome),
+    OtherEpoch(Bounds),
 }
 
 /// Maps a key to a partition.
@@ -125,6 +133,7 @@ pub fn partition_of(key: &[u8], partitions: u32) -> u32 {
 #[derive(Clone, Debug)]
 pub struct DataClient {
     nodes: Arc<Nodes>,
+    stale: Option<Arc<StaleReplicas>>,
 }
 
 /// An append that has been sent.
@@ -167,7 +176,14 @@ impl DataClient {
     /// Like [`new`](Self::new), for a cluster with TLS.
     #[must_use]
     pub fn with_credentials(config: DataClientConfig, credentials: Credentials) -> DataClient {
-        DataClient { nodes: Arc::new(Nodes::new(config, credentials)) }
+        DataClient { nodes: Arc::new(Nodes::new(config, credentials)), stale: None }
+    }
+
+    /// Returns a clone whose reads and watermarks need no owner. They come from the most advanced
+    /// replica that answers, and may lack the newest acknowledged records.
+    #[must_use]
+    pub fn with_stale_reads(&self) -> DataClient {
+        DataClient { nodes: self.nodes.clone(), stale: Some(Arc::default()) }
     }
 
     /// Lets this client and its clones ask `admin` for the nodes' addresses when no known address
@@ -248,7 +264,10 @@ impl DataClient {
     /// Reads about `bytes_max` bytes of committed batches, starting at the offset `from`.
     ///
     /// At the end of the log it waits up to `wait` for a new batch. Transient failures are retried
-    /// until the deadline.
+    /// until the deadline. If the result is empty, or reaches the committed end with a `wait` of
+    /// zero, no record beyond it was acknowledged before the call.
+    ///
+    /// To follow a log for long, use a [`PartitionReader`](super::PartitionReader).
     ///
     /// # Errors
     ///
@@ -263,17 +282,34 @@ impl DataClient {
         bytes_max: usize,
         wait: Duration,
     ) -> Result<ReadOutcome, ClientError> {
+        match self.fetch((stream, partition), from, Guarantee::Complete, bytes_max, wait).await? {
+            Fetched::Batches(outcome) => Ok(outcome),
+            Fetched::OtherEpoch(_) => Err(unexpected("a read answer")),
+        }
+    }
+
+    pub(super) async fn fetch(
+        &self,
+        (stream, partition): (&str, u32),
+        from: u64,
+        guarantee: Guarantee,
+        bytes_max: usize,
+        wait: Duration,
+    ) -> Result<Fetched, ClientError> {
+        let guarantee = if self.stale.is_some() { Guarantee::Stale } else { guarantee };
         let bytes_max = u32::try_from(bytes_max).unwrap_or(u32::MAX);
         let until = Instant::now() + wait;
         let make = |partition| {
             // A retry waits only for the remaining time.
             let left = until.saturating_duration_since(Instant::now());
             let wait_ms = u32::try_from(left.as_millis()).unwrap_or(u32::MAX);
-            Outgoing::Data(Request::Read(ReadRequest { partition, from, bytes_max, wait_ms }))
+            let request = ReadRequest { partition, from, bytes_max, wait_ms };
+            Outgoing::V14(RequestV14::Read { request, guarantee })
         };
-        let (response, payload) = self.ask(stream, partition, make, wait).await?;
-        let Reply::Data(Response::Read(answer)) = response else {
-            return Err(unexpected("a read answer"));
+        let (answer, payload) = match self.ask_replica(stream, partition, make, wait).await? {
+            (Reply::Data(Response::Read(answer)), payload) => (answer, payload),
+            (Reply::Bounds(bounds), _) => return Ok(Fetched::OtherEpoch(bounds)),
+            _ => return Err(unexpected("a read answer")),
         };
         let outcome = ReadOutcome {
             batches: ReceivedBatch::cut_encoded(&answer.batches, &payload.formats, payload.bytes)?,
@@ -293,25 +329,43 @@ impl DataClient {
                 nodes.search(&stream, is_newer).await
             });
         }
-        Ok(outcome)
+        Ok(Fetched::Batches(outcome))
     }
 
-    /// Returns a partition's watermarks, as its owner reports them.
+    /// Returns a partition's watermarks. The committed end covers every record that was
+    /// acknowledged before the call.
     ///
     /// # Errors
     ///
-    /// [`ClientError`] if the partition does not exist or no owner answered.
+    /// [`ClientError`] if the partition does not exist or no owner could confirm that in time.
     pub async fn watermarks(
         &self,
         stream: &str,
         partition: u32,
     ) -> Result<Watermarks, ClientError> {
-        let make = |key| Outgoing::Data(Request::Watermarks(key));
-        let answer = self.ask(stream, partition, make, Duration::ZERO).await?;
-        match answer.0 {
-            Reply::Data(Response::Watermarks(watermarks)) => Ok(watermarks),
-            _ => Err(unexpected("watermarks")),
-        }
+        Ok(self.bounds(stream, partition).await?.watermarks)
+    }
+
+    /// Returns the watermarks of the last known owner, even if it cannot confirm that it still is
+    /// the owner. Use them for a diagnosis, and never as the end of the log.
+    ///
+    /// # Errors
+    ///
+    /// [`ClientError`] if the partition does not exist or that node did not answer.
+    pub async fn unconfirmed_watermarks(
+        &self,
+        stream: &str,
+        partition: u32,
+    ) -> Result<Watermarks, ClientError> {
+        let make = |partition| Outgoing::V14(RequestV14::Bounds { partition, is_stale: true });
+        Ok(bounds_of(self.ask(stream, partition, make, Duration::ZERO).await?.0)?.watermarks)
+    }
+
+    /// Like [`watermarks`](Self::watermarks), with the log's epochs.
+    pub(crate) async fn bounds(&self, stream: &str, partition: u32) -> Result<Bounds, ClientError> {
+        let is_stale = self.stale.is_some();
+        let make = |partition| Outgoing::V14(RequestV14::Bounds { partition, is_stale });
+        bounds_of(self.ask_replica(stream, partition, make, Duration::ZERO).await?.0)
     }
 
     /// Returns the offset of the first record appended at or after `time_us`, or the committed end
@@ -401,6 +455,11 @@ impl DataClient {
         self.nodes.stream_id(stream)
     }
 
+    /// Returns the cached partition count of a stream, or 0 if there is none.
+    pub(crate) fn known_partitions(&self, stream: &str) -> u32 {
+        self.nodes.partitions(stream)
+    }
+
     /// Returns the uuid of a stream, and looks it up if necessary.
     pub(super) async fn known_stream_id(&self, stream: &str) -> Result<u128, ClientError> {
         match self.stream_id(stream) {
@@ -443,10 +502,25 @@ impl DataClient {
         call: &ConsumerCall,
         wait: Duration,
     ) -> Result<(ConsumerResponse, Bytes), ClientError> {
-        let make = |partition| Outgoing::Consumer(ConsumerRequest { partition, call });
+        self.consume_in(None, stream, partition, call, wait).await
+    }
+
+    /// Like [`consume`](Self::consume), on behalf of a broker's session if there is one.
+    pub(super) async fn consume_in(
+        &self,
+        session: Option<u64>,
+        stream: &str,
+        partition: u32,
+        call: &ConsumerCall,
+        wait: Duration,
+    ) -> Result<(ConsumerResponse, Bytes), ClientError> {
+        let make = |partition| match (session, ConsumerRequest { partition, call }) {
+            (Some(session), request) => Outgoing::V14(RequestV14::InSession { session, request }),
+            (None, request) => Outgoing::Consumer(request),
+        };
         match self.ask(stream, partition, make, wait).await? {
             (Reply::Consumer(response), payload) => Ok((response, payload.bytes)),
-            (Reply::Data(_), _) => Err(unexpected("the result of a consumer's call")),
+            _ => Err(unexpected("the result of a consumer's call")),
         }
     }
 
@@ -469,6 +543,25 @@ impl DataClient {
             failed_epoch: 0,
             refusals: 0,
         }
+    }
+
+    /// Like [`ask`](Self::ask), but a client with stale reads first tries any replica.
+    async fn ask_replica<'r>(
+        &self,
+        stream: &str,
+        index: u32,
+        make: impl Fn(PartitionKey) -> Outgoing<'r>,
+        wait: Duration,
+    ) -> Result<Answer, ClientError> {
+        if let Some(replicas) = &self.stale {
+            let key = PartitionKey { stream: Box::pin(self.known_stream_id(stream)).await?, index };
+            match Box::pin(replicas.ask(&self.nodes, key, make(key), wait)).await {
+                Some((Reply::Data(Response::Failed(error)), _)) => return Err(error.into()),
+                Some(answer) => return Ok(answer),
+                None => {}
+            }
+        }
+        self.ask(stream, index, make, wait).await
     }
 
     /// Sends an idempotent request, with retries, and returns its response.
@@ -579,6 +672,16 @@ fn acknowledgement(answer: Result<Answer, ClientError>) -> Result<Appended, Clie
         Reply::Data(Response::Appended(appended)) => Ok(appended),
         Reply::Data(Response::Failed(error)) => Err(error.into()),
         _ => Err(unexpected("an acknowledgement")),
+    }
+}
+
+pub(super) fn bounds_of(reply: Reply) -> Result<Bounds, ClientError> {
+    match reply {
+        Reply::Bounds(bounds) => Ok(bounds),
+        Reply::Data(Response::Watermarks(watermarks)) => {
+            Ok(Bounds { watermarks, ..Bounds::default() })
+        }
+        _ => Err(unexpected("watermarks")),
     }
 }
 

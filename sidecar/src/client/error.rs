@@ -102,6 +102,22 @@ pub enum ClientError {
     /// The node's response was malformed or unexpected.
     #[error("invalid response: {0}")]
     Wire(Arc<WireError>),
+    /// The log has lost records that a [`PartitionReader`](super::PartitionReader) had passed, and
+    /// new records take their offsets. The reader's next read starts at `to`.
+    #[error(
+        "{stream}/{partition} has lost its records from offset {to} on, and new records take their \
+         offsets; this consumer had reached {from}"
+    )]
+    Truncated {
+        /// The stream's name.
+        stream: String,
+        /// The partition.
+        partition: u32,
+        /// The offset that the reader had reached.
+        from: u64,
+        /// The first offset whose record was lost.
+        to: u64,
+    },
 }
 
 impl From<WireError> for ClientError {

@@ -15,12 +15,16 @@ use crate::wire::data::DataError;
 ///
 /// The positions are stored in a stream of their own, which the first change creates. Only that
 /// creation needs the metadata majority.
+///
+/// A group starts at offset 0 in a partition that is added after its creation. If a partition loses
+/// records, its positions go back to the point of the loss, and its consumers are fenced.
 #[derive(Clone, Debug)]
 pub struct GroupClient {
     client: DataClient,
     stream: String,
     /// The name of the stream that stores the positions.
     storage: String,
+    session: Option<u64>,
 }
 
 /// A consumer that holds some partitions of a group, until another one joins for them.
@@ -40,7 +44,18 @@ impl GroupClient {
             client,
             stream: stream.to_owned(),
             storage: format!("{stream}{GROUPS_SUFFIX}"),
+            session: None,
         }
+    }
+
+    /// Returns a client through which a broker acts for one consumer. `session` is a random number
+    /// that identifies it.
+    ///
+    /// Once a partition has lost records, [`store`](Self::store) fails there with
+    /// [`DataError::GroupFenced`] until the same session has called [`load`](Self::load).
+    #[must_use]
+    pub fn in_session(self, session: u64) -> GroupClient {
+        GroupClient { session: Some(session), ..self }
     }
 
     /// Becomes the group's consumer of `partitions`, and fences their previous consumers. The group
@@ -218,7 +233,7 @@ impl GroupClient {
     async fn call(&self, call: GroupCall) -> Result<ConsumerResponse, ClientError> {
         Ok(self
             .client
-            .consume(&self.storage, 0, &ConsumerCall::Groups(call), Duration::ZERO)
+            .consume_in(self.session, &self.storage, 0, &ConsumerCall::Groups(call), Duration::ZERO)
             .await?
             .0)
     }

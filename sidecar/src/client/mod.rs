@@ -17,6 +17,7 @@ mod group_client;
 mod node_list;
 mod nodes;
 mod owners;
+mod partition_reader;
 mod pipeline;
 mod producer_client;
 mod queue_client;
@@ -24,6 +25,7 @@ mod queue_record;
 mod redrive;
 mod retry;
 mod shared_attempt;
+mod stale_replicas;
 
 #[doc(inline)]
 pub use crate::wire::consumers::{GroupPosition, QueueCounts, StoredOffset};
@@ -42,6 +44,7 @@ pub use group_client::{GroupClient, GroupMember};
 pub use palisade_engine::queue::{DELAY_HEADER, Receipt, Settlement};
 #[doc(no_inline)]
 pub use palisade_engine::{Compression, Record, RecordLayout, WallTime, error::BatchError};
+pub use partition_reader::PartitionReader;
 pub use producer_client::ProducerClient;
 pub use queue_client::{QueueClient, QueueStatus};
 pub use queue_record::QueueRecord;

@@ -351,7 +351,7 @@ impl Nodes {
 
     /// Returns the addresses to query, in order: those from the admin API, the configured ones,
     /// those of owners, and those that nodes advertised.
-    fn addresses(&self) -> Vec<String> {
+    pub(super) fn addresses(&self) -> Vec<String> {
         let (listed, advertised) = (self.listed.addresses(), self.listed.advertised());
         let known = lock(&self.known);
         let all =

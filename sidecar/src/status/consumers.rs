@@ -42,7 +42,8 @@ pub struct GroupSummary {
     pub stream: String,
     /// The group's name.
     pub group: String,
-    /// The records after the group's positions, in the partitions that it has joined.
+    /// The records after the group's positions, in the partitions that it has joined and in those
+    /// that were added after its creation.
     pub lag: u64,
 }
 

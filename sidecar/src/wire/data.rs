@@ -380,7 +380,8 @@ pub enum DataError {
     },
     /// The consumer no longer holds a partition of its group. Stop reading, or join again.
     #[error(
-        "another consumer has taken over partition {partition}, or the group was reset or deleted"
+        "another consumer has taken over partition {partition}, or the group was reset or deleted, \
+         or the partition has lost records"
     )]
     GroupFenced {
         /// The first such partition.

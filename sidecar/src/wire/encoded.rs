@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::WireError;
 use super::consumers::ConsumerResponse;
 use super::data::{Request, Response, split, split_as};
+use super::reads::Bounds;
 use super::version::VERSION_11;
 
 /// A request from a client to a node.
@@ -34,6 +35,7 @@ pub(crate) enum ResponseV11 {
 pub(crate) enum Reply {
     Data(Response),
     Consumer(ConsumerResponse),
+    Bounds(Bounds),
 }
 
 impl From<Response> for Reply {

@@ -12,6 +12,7 @@ pub(crate) mod encoded;
 pub mod frame;
 pub mod hello;
 pub mod port;
+pub(crate) mod reads;
 pub mod records;
 pub(crate) mod resolver;
 pub(crate) mod routes;

@@ -22,8 +22,10 @@ pub(crate) const VERSION_11: u8 = 11;
 pub(crate) const VERSION_12: u8 = 12;
 /// The version of tokens and users.
 pub(crate) const VERSION_13: u8 = 13;
+/// The version of stale reads, and of reads that notice a loss.
+pub(crate) const VERSION_14: u8 = 14;
 /// The newest version that this build supports.
-pub(crate) const NEWEST_VERSION: u8 = VERSION_13;
+pub(crate) const NEWEST_VERSION: u8 = VERSION_14;
 
 /// A message of either version on one connection.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -105,6 +105,10 @@ pub(crate) struct ConsumeArgs {
     /// applies only to partitions without a position. An earlier consumer of the group is fenced.
     #[arg(long, value_name = "NAME")]
     pub(crate) group: Option<String>,
+    /// Read from the most advanced replica that answers, even if no owner can confirm the end of
+    /// the log. The newest acknowledged records may be missing.
+    #[arg(long, conflicts_with_all = ["group", "follow"])]
+    pub(crate) stale: bool,
     /// Exit after this many records.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) max: Option<u64>,

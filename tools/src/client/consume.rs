@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use futures_util::future::join_all;
-use palisade_sidecar::client::{ClientError, DataClient, DataError, ReadOutcome};
+use palisade_sidecar::client::{
+    ClientError, DataClient, DataError, PartitionReader, ReadOutcome, Watermarks,
+};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::time::{Instant, sleep};
 
@@ -38,17 +40,20 @@ type Answer = (u32, u64, Result<ReadOutcome, ClientError>);
 
 pub(crate) async fn run(args: &ConsumeArgs, json: bool) -> anyhow::Result<Outcome> {
     let client = super::connect(&args.client, &args.stream).await?;
+    let client = if args.stale { client.with_stale_reads() } else { client };
     let read = super::partitions(&client, &args.client, &args.stream, args.partition).await?;
     if client.is_queue(&args.stream).await.map_err(super::classify)? {
         return Err(super::classify(DataError::NotALog.into()));
     }
     let (answers, arriving) = channel(READS_WAITING_MAX);
+    let positions = Positions::new(&client, &args.stream, args.group.clone());
     let scan = |partition, from| Scan {
         client: client.clone(),
         stream: args.stream.clone(),
         partition,
         from,
         is_followed: args.follow,
+        positions: positions.clone(),
         timeout_after: args.client.deadline,
     };
     // Without a voter, only the partitions that a node currently serves are known.
@@ -59,19 +64,13 @@ pub(crate) async fn run(args: &ConsumeArgs, json: bool) -> anyhow::Result<Outcom
     if let (Start::Offset(offset), false) = (args.from, args.follow) {
         check_offset(&client, &args.stream, &read, offset, is_complete).await?;
     }
-    let positions = Positions::new(&client, &args.stream, args.group.clone());
     let starts = positions.join(&read, args.from).await.map_err(super::classify)?;
     for (partition, from) in read.iter().zip(starts) {
         tokio::spawn(scan(*partition, from).run(answers.clone()));
     }
     if args.follow && args.partition.is_none() {
         let later = scan(0, if is_complete { Start::Oldest } else { args.from });
-        tokio::spawn(follow_growth(
-            later,
-            positions.clone(),
-            read.into_iter().collect(),
-            answers.clone(),
-        ));
+        tokio::spawn(follow_growth(later, read.into_iter().collect(), answers.clone()));
     }
     drop(answers);
     write_out(arriving, &positions, args, json).await?;
@@ -154,12 +153,7 @@ async fn check_offset(
 /// Starts a scan, based on `later`, for each partition that is discovered and is not in `read` yet.
 /// Once a voter has reported the partition count, any further partition is new and is read from its
 /// first record.
-async fn follow_growth(
-    mut later: Scan,
-    positions: Positions,
-    mut read: BTreeSet<u32>,
-    answers: Sender<Answer>,
-) {
+async fn follow_growth(mut later: Scan, mut read: BTreeSet<u32>, answers: Sender<Answer>) {
     while !answers.is_closed() {
         sleep(GROWTH_PAUSE).await;
         // A failed lookup is retried in the next iteration.
@@ -168,7 +162,7 @@ async fn follow_growth(
         let new: BTreeSet<_> =
             served.chain(0..known.partitions).filter(|it| !read.contains(it)).collect();
         let new = Vec::from_iter(new);
-        let starts = match positions.join(&new, later.from).await {
+        let starts = match later.positions.join(&new, later.from).await {
             Ok(starts) => starts,
             Err(error) if is_transient(&error) => continue,
             // If the receiver is gone, it has already reported its own error.
@@ -192,7 +186,8 @@ struct Scan {
     partition: u32,
     from: Start,
     is_followed: bool,
-    /// How long to retry when a new owner does not yet have records that are known to exist.
+    positions: Positions,
+    /// How long to retry when a new owner of an earlier release denies records that exist.
     timeout_after: Duration,
 }
 
@@ -204,33 +199,55 @@ impl Scan {
         }
     }
 
-    async fn read_to_end(&self, answers: &Sender<Answer>) -> Result<(), ClientError> {
+    async fn open(&self) -> Result<PartitionReader, ClientError> {
         let (client, stream, partition) = (&self.client, &self.stream, self.partition);
-        let mut next = loop {
-            match self.from.offset_in(client, stream, partition).await {
+        let mut reader = PartitionReader::open(client.clone(), stream, partition).await?;
+        match self.from {
+            Start::Oldest => {}
+            Start::End => reader.seek(reader.watermarks().committed),
+            from => reader.seek(from.offset_in(client, stream, partition).await?),
+        }
+        let (offset, Watermarks { committed, log_end, .. }) =
+            (reader.position(), reader.watermarks());
+        // The partition was down at the join, and has come back without records that the group had
+        // read. Or a Kafka client has stored this offset.
+        if offset > log_end && self.positions.stored(partition).await.is_some() {
+            return Err(DataError::PositionBeyondEnd { partition, offset, committed }.into());
+        }
+        Ok(reader)
+    }
+
+    async fn read_to_end(&self, answers: &Sender<Answer>) -> Result<(), ClientError> {
+        let (stream, partition) = (&self.stream, self.partition);
+        let mut reader = loop {
+            match self.open().await {
                 Err(error) if self.is_followed && is_transient(&error) => {
                     sleep(UNREACHABLE_PAUSE).await
                 }
-                found => break found?,
+                opened => break opened?,
             }
         };
-        let end = match self.is_followed {
-            true => u64::MAX,
-            false => client.watermarks(stream, partition).await?.committed,
-        };
+        let end = if self.is_followed { u64::MAX } else { reader.watermarks().committed };
         let wait = if self.is_followed { FOLLOW_WAIT } else { Duration::ZERO };
         // An offset that a node has reported exists, even if a new owner denies it before it is
         // ready.
         let mut is_known = !matches!(self.from, Start::Offset(_)) || !self.is_followed;
         let mut missing_since = None;
         let mut has_warned = false;
-        while next < end {
-            match client.read(stream, partition, next, READ_BYTES, wait).await {
+        while reader.position() < end {
+            let next = reader.position();
+            match reader.read(READ_BYTES, wait).await {
+                // The log has lost records that it had when this command started.
+                Ok(answer) if !self.is_followed && answer.next_offset == next => {
+                    if missing_since.get_or_insert_with(Instant::now).elapsed() > self.timeout_after
+                    {
+                        return Err(DataError::BeyondEnd { committed: next }.into());
+                    }
+                    sleep(UNREACHABLE_PAUSE).await;
+                }
                 Ok(answer) => {
-                    let from = next;
-                    next = answer.next_offset;
                     (is_known, has_warned, missing_since) = (true, false, None);
-                    if answers.send((partition, from, Ok(answer))).await.is_err() {
+                    if answers.send((partition, next, Ok(answer))).await.is_err() {
                         return Ok(());
                     }
                 }
@@ -239,7 +256,13 @@ impl Scan {
                         "{stream}/{partition}: offset {next} has been trimmed; continuing at \
                          {log_start}"
                     );
-                    next = log_start;
+                    reader.seek(log_start);
+                }
+                // A group's consumer is fenced by the loss, and its next run goes back.
+                Err(lost @ ClientError::Truncated { to, .. })
+                    if self.is_followed && !self.positions.has_group() =>
+                {
+                    eprintln!("{lost}; continuing at {to}");
                 }
                 // Another partition may be longer, and this one may still reach the offset.
                 Err(ClientError::Data(DataError::BeyondEnd { committed })) if !is_known => {

@@ -17,7 +17,7 @@ use crate::cli::{ClientArgs, GroupArgs, GroupCommand, GroupListArgs, GroupResetA
 use crate::outcome::{Outcome, UsageError};
 use crate::output::counted;
 
-/// A group's progress in the partitions that it has joined.
+/// A group's progress in the partitions in which it has a position.
 #[derive(Debug, Serialize)]
 struct Progress {
     stream: String,
@@ -43,7 +43,7 @@ pub(crate) async fn run(command: &GroupCommand, json: bool) -> anyhow::Result<Ou
             let (client, stream) = find(args).await?;
             show(&client, &stream, &args.name, json).await?
         }
-        GroupCommand::Reset(args) => reset(args, json).await?,
+        GroupCommand::Reset(args) => return reset(args, json).await,
         GroupCommand::Delete(args) => {
             let (client, stream) = find(args).await?;
             GroupClient::new(client, &stream).delete(&args.name).await.map_err(classify)?;
@@ -100,7 +100,7 @@ async fn show(
     Ok(format!("group {group} of {stream}, {} behind\n{table}", counted(progress.lag, "record")))
 }
 
-async fn reset(args: &GroupResetArgs, json: bool) -> anyhow::Result<String> {
+async fn reset(args: &GroupResetArgs, json: bool) -> anyhow::Result<Outcome> {
     let (client, stream) = find(&args.group).await?;
     let partitions =
         super::partitions(&client, &args.group.client, &stream, args.partition).await?;
@@ -112,7 +112,12 @@ async fn reset(args: &GroupResetArgs, json: bool) -> anyhow::Result<String> {
         .reset(&args.group.name, &offsets)
         .await
         .map_err(classify)?;
-    show(&client, &stream, &args.group.name, json).await
+    writeln!(stdout(), "{}", show(&client, &stream, &args.group.name, json).await?)?;
+    // Without a voter, only the partitions that a node currently serves were reset.
+    let count = client.partitions(&stream).await.map_err(classify)?;
+    let is_complete =
+        args.partition.is_some() || count.is_some_and(|all| all as usize == partitions.len());
+    Ok(if is_complete { Outcome::Done } else { Outcome::Unknown })
 }
 
 /// Connects to the chosen stream, or to the only one that has the group.

@@ -206,6 +206,7 @@ fn classify(error: ClientError) -> anyhow::Error {
             )
             .into()
         }
+        ClientError::Truncated { .. } => typed("records_lost"),
         ClientError::Data(DataError::ForeignReceipt { .. }) => typed("foreign_receipt"),
         ClientError::Data(DataError::NotAQueue) => typed("not_a_queue"),
         ClientError::Data(DataError::NotALog) => typed("not_a_log"),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures_util::future::try_join_all;
 use palisade_sidecar::client::{ClientError, DataClient, GroupClient, GroupMember};
 use tokio::sync::Mutex;
 
@@ -48,13 +49,14 @@ impl Positions {
             GroupClient::new(self.client.clone(), &self.stream).join(group, partitions).await?;
         // `end` and times move, so the next run must not resolve them again.
         if !matches!(from, Start::Oldest | Start::Offset(_)) {
-            let mut first = Vec::new();
-            for partition in partitions.iter().filter(|it| member.position(**it).is_none()) {
-                first.push((
-                    *partition,
-                    from.offset_in(&self.client, &self.stream, *partition).await?,
-                ));
-            }
+            let new = partitions.iter().copied().filter(|it| member.position(*it).is_none());
+            let resolve = |partition| async move {
+                from.offset_in(&self.client, &self.stream, partition)
+                    .await
+                    .map(|at| (partition, at))
+            };
+            let resolving: Vec<_> = new.map(resolve).collect();
+            let first = try_join_all(resolving).await?;
             member.commit(&first).await?;
         }
         let starts =
@@ -63,6 +65,16 @@ impl Positions {
         members.by_partition.extend(partitions.iter().map(|it| (*it, members.all.len())));
         members.all.push(member);
         Ok(starts)
+    }
+
+    pub(super) fn has_group(&self) -> bool {
+        self.group.is_some()
+    }
+
+    /// Returns the group's position in a partition that this consumer has joined.
+    pub(super) async fn stored(&self, partition: u32) -> Option<u64> {
+        let members = self.members.lock().await;
+        members.all[*members.by_partition.get(&partition)?].position(partition)
     }
 
     /// Stores that every record of a partition below `end` has been written out.

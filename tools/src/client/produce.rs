@@ -222,8 +222,10 @@ impl<'a> Writers<'a> {
 /// replicas have not confirmed.
 async fn waiting_owner(client: &DataClient, stream: &str, sent: &[Sent]) -> Option<String> {
     let partition = sent.iter().find(|sent| sent.is_unanswered)?.partition;
-    let marks =
-        timeout(OWNER_ANSWERS_WITHIN, client.watermarks(stream, partition)).await.ok()?.ok()?;
+    let marks = timeout(OWNER_ANSWERS_WITHIN, client.unconfirmed_watermarks(stream, partition))
+        .await
+        .ok()?
+        .ok()?;
     (marks.log_end > marks.committed).then(|| {
         format!(
             "unknown outcome: the owner of {stream}/{partition} is up, but too few of its replicas \

@@ -1,98 +1,202 @@
-//! Hosts the consumer groups of one stream: checks positions against its ends, and measures lag.
+//! Hosts the consumer groups of one stream: keeps their positions valid while the stream grows or
+//! loses records, and measures lag.
+
+mod informed;
+mod known_stream;
 
 use std::collections::{BTreeSet, HashMap};
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, Weak};
 
-use futures_util::stream::{self, StreamExt};
-use palisade_engine::groups::{GroupError, Groups, Position};
-use palisade_engine::id::{PartitionIndex, StreamId};
-use palisade_engine::{Engine, PartitionId};
+use palisade_engine::Offset;
+use palisade_engine::groups::{GroupError, Groups, Joined, Position};
+use palisade_engine::keyed::StateError;
 use tokio::time::sleep;
 
+use self::informed::Informed;
+use self::known_stream::KnownStream;
 use super::errors::{group_failed, state_failed};
-use super::{Hosted, Hosting, MEASURE_EVERY};
+use super::{ConsumerHost, Hosted, Hosting, MEASURE_EVERY};
 use crate::agent::sync::lock;
-use crate::client::{ClientError, DataClient};
 use crate::state::GROUPS_SUFFIX;
 use crate::status::{Consumers, GroupSummary};
-use crate::wire::consumers::LIST_MAX;
-use crate::wire::data::{DataError, Watermarks};
+use crate::wire::consumers::{LIST_MAX, StoredOffset};
+use crate::wire::data::DataError;
 
-/// The most lookups of a partition's end in flight.
-const LOOKUPS_IN_FLIGHT_MAX: usize = 64;
 /// Each time this many positions or partitions add one interval to the pause between measurements.
 const MEASURED_PER_INTERVAL: usize = 5_000;
 
-/// The groups of one stream, and what is known about the ends of its partitions.
+/// The groups of one stream. A shard may call its methods.
 #[derive(Debug)]
 pub(crate) struct GroupService {
     pub(crate) groups: Groups,
-    stream: String,
-    stream_id: OnceLock<StreamId>,
-    client: DataClient,
-    /// The log start and the committed end that each partition's owner has last reported.
-    bounds: Mutex<HashMap<u32, (u64, u64)>>,
+    stream: Arc<KnownStream>,
+    host: Weak<ConsumerHost>,
+    /// The number of partitions that all groups know of.
+    grown_to: AtomicU32,
+    informed: Mutex<Informed>,
 }
 
 impl GroupService {
-    /// Returns whether an offset is known not to lie beyond its partition's end.
-    pub(crate) fn is_within(&self, engine: &Engine, (index, offset): (u32, u64)) -> bool {
-        let local = |stream: &StreamId| {
-            engine.partition(&PartitionId { stream: *stream, index: PartitionIndex(index) })
-        };
-        lock(&self.bounds).get(&index).is_some_and(|(_, end)| offset <= *end)
-            || self
-                .stream_id
-                .get()
-                .and_then(local)
-                .is_some_and(|it| offset <= it.watermarks().committed.0)
+    pub(crate) async fn join(
+        &self,
+        group: &str,
+        partitions: Vec<u32>,
+    ) -> Result<Joined, DataError> {
+        self.refresh(partitions.iter().copied().collect()).await?;
+        self.follow_growth().await.map_err(state_failed)?;
+        let groups = self.groups.against(self.stream.view(partitions.iter().copied()));
+        groups.join(group, partitions).await.map_err(group_failed)
     }
 
-    /// Asks the partitions' owners, and refuses an offset beyond its partition's end.
-    pub(crate) async fn check(self: Arc<Self>, offsets: Vec<(u32, u64)>) -> Result<(), DataError> {
-        let ends = stream::iter(offsets).map(|(partition, offset)| {
-            let service = &self;
-            async move { (partition, offset, service.refresh(partition).await) }
-        });
-        let mut ends = ends.buffer_unordered(LOOKUPS_IN_FLIGHT_MAX);
-        while let Some((partition, offset, end)) = ends.next().await {
-            match end {
-                Ok(marks) if offset <= marks.committed => {}
-                // A new owner's committed end lags until its epoch has started.
-                Ok(marks) if offset <= marks.log_end => {
-                    return Err(DataError::Busy { retry_after_ms: 20 });
-                }
-                Ok(Watermarks { committed, .. }) => {
-                    return Err(DataError::PositionBeyondEnd { partition, offset, committed });
-                }
-                Err(error @ ClientError::UnknownPartition { .. }) => {
-                    return Err(DataError::Invalid { reason: error.to_string() });
-                }
-                Err(error) => {
-                    let reason = format!("the end of partition {partition} is unknown: {error}");
-                    return Err(DataError::Unavailable { reason });
-                }
+    pub(crate) async fn commit(
+        &self,
+        group: &str,
+        generation: u64,
+        offsets: &[(u32, u64)],
+    ) -> Result<(), DataError> {
+        let (groups, offsets) = self.checked(offsets).await?;
+        groups.commit(group, generation, offsets).await.map_err(group_failed)
+    }
+
+    pub(crate) async fn reset(&self, group: &str, offsets: &[(u32, u64)]) -> Result<(), DataError> {
+        self.refresh(offsets.iter().map(|(partition, _)| *partition).collect()).await?;
+        let (groups, offsets) = self.checked(offsets).await?;
+        groups.reset(group, offsets).await.map_err(group_failed)
+    }
+
+    /// Stores a consumer's progress in a `session`. Without one, it sets the offsets like a reset.
+    pub(crate) async fn store(
+        &self,
+        group: &str,
+        offsets: Vec<(u32, Option<StoredOffset>)>,
+        session: Option<u64>,
+    ) -> Result<(), DataError> {
+        let (mut stored, mut unknown) = (BTreeSet::new(), BTreeSet::new());
+        for (partition, new) in &offsets {
+            let Some(new) = new else { continue };
+            stored.insert(*partition);
+            let is_known = session.is_some() && self.stream.covers(*partition, new.offset).await;
+            if !is_known && !self.stream.is_silent(*partition) {
+                unknown.insert(*partition);
             }
         }
+        self.refresh(unknown).await?;
+        self.follow_growth().await.map_err(state_failed)?;
+        let view = self.stream.view(stored.iter().copied());
+        stored.retain(|at| {
+            session.is_some_and(|id| !lock(&self.informed).take(id, group, *at, &view))
+        });
+        let convert = |it: StoredOffset| (Offset(it.offset), it.metadata.into());
+        let offsets = offsets.into_iter().map(|(at, it)| (at, it.map(convert))).collect();
+        self.groups
+            .against(view)
+            .store_unless_lost(group, offsets, stored)
+            .await
+            .map_err(group_failed)
+    }
+
+    pub(crate) async fn delete(&self, group: &str) -> Result<(), DataError> {
+        self.groups.delete(group).await.map_err(group_failed)
+    }
+
+    /// Returns a page of positions, after comparing them with the logs as they are now.
+    pub(crate) async fn positions(
+        &self,
+        group: Option<&str>,
+        after: Option<(&str, u32)>,
+        count_max: usize,
+        session: Option<u64>,
+    ) -> Result<Vec<Position>, DataError> {
+        self.follow_growth().await.map_err(state_failed)?;
+        let stored = self.groups.positions(group, after, count_max).await.map_err(group_failed)?;
+        if stored.is_empty() {
+            return Ok(stored);
+        }
+        self.refresh(partitions_of(&stored)).await?;
+        let view = self.stream.whole_view();
+        let page = self.groups.against(view.clone()).positions(group, after, count_max).await;
+        let page = page.map_err(group_failed)?;
+        if let Some(session) = session {
+            lock(&self.informed).note(session, &page, &view);
+        }
+        Ok(page)
+    }
+
+    /// Refuses an offset beyond its partition's end. Usually that end is known without a request.
+    async fn checked(
+        &self,
+        offsets: &[(u32, u64)],
+    ) -> Result<(Groups, Vec<(u32, Offset)>), DataError> {
+        let mut unknown = HashMap::new();
+        for &(partition, offset) in offsets {
+            if !self.stream.covers(partition, offset).await {
+                unknown.insert(partition, offset);
+            }
+        }
+        if !unknown.is_empty() {
+            let stream = self.stream.clone();
+            self.host()?.off_shard(async move { stream.check(unknown).await }).await?;
+        }
+        let groups = self.groups.against(self.stream.view(offsets.iter().map(|it| it.0)));
+        Ok((groups, offsets.iter().map(|&(at, offset)| (at, Offset(offset))).collect()))
+    }
+
+    async fn refresh(&self, partitions: BTreeSet<u32>) -> Result<(), DataError> {
+        if partitions.is_empty() {
+            return Ok(());
+        }
+        let stream = self.stream.clone();
+        let refreshing = async move {
+            stream.refresh(partitions).await;
+            Ok(())
+        };
+        self.host()?.off_shard(refreshing).await
+    }
+
+    fn host(&self) -> Result<Arc<ConsumerHost>, DataError> {
+        self.host.upgrade().ok_or(DataError::Stopping)
+    }
+
+    async fn follow_growth(&self) -> Result<(), StateError> {
+        let has_grown = self.stream.partitions() > self.grown_to.load(Ordering::Acquire);
+        if has_grown { self.catch_up().await } else { Ok(()) }
+    }
+
+    async fn catch_up(&self) -> Result<(), StateError> {
+        let view = self.stream.whole_view();
+        let partitions = view.partitions.unwrap_or(0);
+        match self.groups.against(view).catch_up().await {
+            // The groups must stay available, or nobody could find and delete the unused ones.
+            Err(error @ StateError::Full { .. }) => tracing::warn!(stream = self.stream.name(),
+                %error, "some consumer groups may skip records in new or recovered partitions"),
+            done => done?,
+        }
+        self.grown_to.fetch_max(partitions, Ordering::AcqRel);
         Ok(())
     }
 
-    /// Returns a partition's watermarks, as its owner reports them now.
-    async fn refresh(&self, partition: u32) -> Result<Watermarks, ClientError> {
-        let marks = self.client.watermarks(&self.stream, partition).await?;
-        if let Some(id) = self.client.stream_id(&self.stream) {
-            self.stream_id.get_or_init(|| StreamId(id));
+    /// Refreshes the ends of all logs that have a position, and returns the positions.
+    async fn measure(&self, epochs_seen: &mut u64) -> Result<Vec<Position>, GroupError> {
+        self.follow_growth().await?;
+        let positions = self.all_positions().await?;
+        self.stream.refresh(partitions_of(&positions)).await;
+        let seen_now = self.stream.epochs_seen();
+        if seen_now == *epochs_seen {
+            return Ok(positions);
         }
-        lock(&self.bounds).insert(partition, (marks.log_start, marks.committed));
-        Ok(marks)
+        self.catch_up().await?;
+        *epochs_seen = seen_now;
+        self.all_positions().await
     }
 
     async fn all_positions(&self) -> Result<Vec<Position>, GroupError> {
+        let groups = self.groups.against(self.stream.whole_view());
         let mut all: Vec<Position> = Vec::new();
         loop {
             let after = all.last().map(|last| (last.group.as_str(), last.partition));
-            let page = self.groups.positions(None, after, LIST_MAX).await?;
+            let page = groups.positions(None, after, LIST_MAX).await?;
             let is_last = page.len() < LIST_MAX;
             all.extend(page);
             if is_last {
@@ -102,21 +206,15 @@ impl GroupService {
     }
 
     /// A partition whose owner does not answer counts with its last known end.
-    async fn lags(&self, positions: &[Position]) -> Vec<GroupSummary> {
-        let partitions: BTreeSet<_> = positions.iter().map(|position| position.partition).collect();
-        let refresh = |partition| async move {
-            if let Err(error) = self.refresh(partition).await {
-                tracing::debug!(self.stream, partition, %error, "a lag is out of date");
-            }
-        };
-        stream::iter(partitions).for_each_concurrent(LOOKUPS_IN_FLIGHT_MAX, refresh).await;
-        let bounds = lock(&self.bounds).clone();
+    fn lags(&self, positions: &[Position]) -> Vec<GroupSummary> {
+        let logs = self.stream.whole_view().logs;
         let lag = |position: &Position| {
-            let (start, end) = bounds.get(&position.partition).copied().unwrap_or_default();
-            end.saturating_sub(position.offset.map_or(0, |offset| offset.0).max(start))
+            let marks = logs.get(&position.partition).map(|log| log.watermarks).unwrap_or_default();
+            let next = position.offset.unwrap_or(Offset::ZERO).max(marks.log_start);
+            marks.committed.0.saturating_sub(next.0)
         };
         let summary = |group: &[Position]| GroupSummary {
-            stream: self.stream.clone(),
+            stream: self.stream.name().to_owned(),
             group: group[0].group.clone(),
             lag: group.iter().map(lag).fold(0, u64::saturating_add),
         };
@@ -124,31 +222,43 @@ impl GroupService {
     }
 }
 
+fn partitions_of(positions: &[Position]) -> BTreeSet<u32> {
+    positions.iter().map(|position| position.partition).collect()
+}
+
 /// Serves the groups until they fail, and returns the reason.
 pub(super) async fn host(hosting: &Hosting) -> DataError {
+    let Some(engine) = hosting.context.engine().cloned() else { return DataError::Stopping };
+    let routes = hosting.host.routes.subscribe();
     let groups = match Groups::open(hosting.partition.clone()).await {
         Ok(groups) => groups,
         Err(error) => return state_failed(error),
     };
     let name = hosting.partition.name().stream.as_str();
+    let name = name.strip_suffix(GROUPS_SUFFIX).unwrap_or(name);
     let service = Arc::new(GroupService {
         groups,
-        stream: name.strip_suffix(GROUPS_SUFFIX).unwrap_or(name).to_owned(),
-        stream_id: OnceLock::new(),
-        client: hosting.new_client(),
-        bounds: Mutex::default(),
+        stream: Arc::new(KnownStream::new(name, hosting.new_client(), engine, routes)),
+        host: Arc::downgrade(&hosting.host),
+        grown_to: AtomicU32::new(0),
+        informed: Mutex::default(),
     });
     hosting.publish(Ok(Hosted::Groups(service.clone())));
     tokio::select! {
         closed = service.groups.closed() => state_failed(closed),
-        Err(error) = measure(hosting, &service) => group_failed(error),
+        never = publish_lags(hosting, &service) => match never {},
     }
 }
 
-async fn measure(hosting: &Hosting, service: &GroupService) -> Result<Infallible, GroupError> {
+async fn publish_lags(hosting: &Hosting, service: &GroupService) -> Infallible {
+    let mut epochs_seen = 0;
     loop {
-        let positions = service.all_positions().await?;
-        let groups = service.lags(&positions).await;
+        // An owner that cannot confirm its positions reports none, because a successor may.
+        let positions = service.measure(&mut epochs_seen).await.unwrap_or_else(|error| {
+            tracing::debug!(stream = service.stream.name(), %error, "the lags are unknown");
+            Vec::new()
+        });
+        let groups = service.lags(&positions);
         hosting.publish_measured(Consumers { queues: Vec::new(), groups });
         let intervals = 1 + positions.len() / MEASURED_PER_INTERVAL;
         sleep(MEASURE_EVERY.saturating_mul(u32::try_from(intervals).unwrap_or(u32::MAX))).await;

@@ -10,7 +10,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::outbox::Batches;
 use super::shard_port::{READ_BYTES_MAX, READ_WAIT_MAX, ShardPort};
-use crate::agent::consumers::errors::{group_failed, queue_failed};
+use crate::agent::consumers::errors::queue_failed;
 use crate::agent::consumers::groups::GroupService;
 use crate::agent::consumers::{Hosted, voters};
 use crate::state::{QueueConfig, StreamRole};
@@ -30,6 +30,7 @@ const LOADED_MAX: usize = READ_BYTES_MAX / METADATA_BYTES_MAX;
 pub(super) async fn serve(
     port: &ShardPort,
     ConsumerRequest { partition: key, call }: ConsumerRequest,
+    session: Option<u64>,
     budget: Arc<Semaphore>,
 ) -> Result<(ConsumerResponse, Batches), DataError> {
     let partition = port.find_to_read(key)?;
@@ -41,7 +42,9 @@ pub(super) async fn serve(
         },
         (ConsumerCall::Queue(_), _) => Err(DataError::NotAQueue),
         (ConsumerCall::Groups(call), StreamRole::Groups) => match hosted(port, &partition)? {
-            Hosted::Groups(service) => serve_groups(port, &service, call, budget).await,
+            Hosted::Groups(service) => {
+                Box::pin(serve_groups(&service, call, session, budget)).await
+            }
             Hosted::Queue(_) => Err(DataError::NotALog),
         },
         (ConsumerCall::Groups(_), _) => {
@@ -149,32 +152,28 @@ fn delivered(deliveries: &[Delivery]) -> (ConsumerResponse, Batches) {
 }
 
 async fn serve_groups(
-    port: &ShardPort,
-    service: &Arc<GroupService>,
+    service: &GroupService,
     call: GroupCall,
+    session: Option<u64>,
     budget: Arc<Semaphore>,
 ) -> Result<(ConsumerResponse, Batches), DataError> {
-    let (groups, mut permit) = (&service.groups, None);
+    let (done, mut permit) = (|()| ConsumerResponse::Done, None);
     let response = match call {
         GroupCall::Join { group, partitions } => {
-            groups.join(&group, partitions).await.map(|joined| {
+            service.join(&group, partitions).await.map(|joined| {
                 let offsets = joined.offsets.iter().map(|offset| offset.map(|it| it.0)).collect();
                 ConsumerResponse::Joined { generation: joined.generation, offsets }
             })
         }
         GroupCall::Commit { group, generation, offsets } => {
-            let offsets = checked(port, service, offsets).await?;
-            groups.commit(&group, generation, offsets).await.map(|()| ConsumerResponse::Done)
+            service.commit(&group, generation, &offsets).await.map(done)
         }
-        GroupCall::Reset { group, offsets } => {
-            let offsets = checked(port, service, offsets).await?;
-            groups.reset(&group, offsets).await.map(|()| ConsumerResponse::Done)
-        }
-        GroupCall::Delete { group } => groups.delete(&group).await.map(|()| ConsumerResponse::Done),
+        GroupCall::Reset { group, offsets } => service.reset(&group, &offsets).await.map(done),
+        GroupCall::Delete { group } => service.delete(&group).await.map(done),
         GroupCall::Positions { group, after } => {
             permit = reserve(budget, READ_BYTES_MAX).await;
             let after = after.as_ref().map(|(group, partition)| (group.as_str(), *partition));
-            groups.positions(group.as_deref(), after, LIST_MAX).await.map(|positions| {
+            service.positions(group.as_deref(), after, LIST_MAX, None).await.map(|positions| {
                 let convert = |it: Position| GroupPosition {
                     group: it.group,
                     partition: it.partition,
@@ -185,17 +184,15 @@ async fn serve_groups(
             })
         }
         GroupCall::Store { group, offsets } => {
-            let convert = |it: StoredOffset| (Offset(it.offset), it.metadata.into());
-            let offsets = offsets.into_iter().map(|(at, it)| (at, it.map(convert))).collect();
-            groups.store(&group, offsets).await.map(|()| ConsumerResponse::Done)
+            service.store(&group, offsets, session).await.map(done)
         }
         GroupCall::Load { group, after } => {
             permit = reserve(budget, READ_BYTES_MAX).await;
             let after = after.map(|partition| (group.as_str(), partition));
-            groups.positions(Some(&group), after, LOADED_MAX).await.map(loaded)
+            service.positions(Some(&group), after, LOADED_MAX, session).await.map(loaded)
         }
     };
-    Ok((response.map_err(group_failed)?, Batches { permit, ..Batches::default() }))
+    Ok((response?, Batches { permit, ..Batches::default() }))
 }
 
 fn loaded(page: Vec<Position>) -> ConsumerResponse {
@@ -203,18 +200,4 @@ fn loaded(page: Vec<Position>) -> ConsumerResponse {
     let convert =
         |it: Position| Some((it.partition, StoredOffset::new(it.offset?.0, it.metadata.into())));
     ConsumerResponse::Loaded { offsets: page.into_iter().filter_map(convert).collect(), after }
-}
-
-/// Refuses an offset beyond its partition's end. Usually that end is known without a request.
-async fn checked(
-    port: &ShardPort,
-    service: &Arc<GroupService>,
-    offsets: Vec<(u32, u64)>,
-) -> Result<Vec<(u32, Offset)>, DataError> {
-    let unknown: Vec<_> =
-        offsets.iter().copied().filter(|it| !service.is_within(&port.engine, *it)).collect();
-    if !unknown.is_empty() {
-        Box::pin(port.service.consumers.off_shard(service.clone().check(unknown))).await?;
-    }
-    Ok(offsets.into_iter().map(|(partition, offset)| (partition, Offset(offset))).collect())
 }

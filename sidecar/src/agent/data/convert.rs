@@ -168,6 +168,7 @@ pub(crate) fn read_failed(error: ReadError, has_others: bool) -> DataError {
         ReadError::LeaseExpired => DataError::LeaseExpired,
         ReadError::NotOwner => DataError::NotOwner,
         ReadError::Busy { retry_after } => DataError::Busy { retry_after_ms: millis(retry_after) },
+        ReadError::NotConfirmed { .. } => DataError::Unavailable { reason: error.to_string() },
         ReadError::Closed => DataError::Stopping,
         error => DataError::Stopped { reason: error.to_string() },
     }

@@ -6,7 +6,8 @@ use tokio::sync::OwnedSemaphorePermit;
 use crate::wire::WIRE_VERSION;
 use crate::wire::data::push_head;
 use crate::wire::encoded::{BatchFormat, Reply, ResponseV11};
-use crate::wire::version::{VERSION_11, VERSION_12};
+use crate::wire::reads::ResponseV14;
+use crate::wire::version::{VERSION_11, VERSION_12, VERSION_14};
 
 /// A payload below this size is copied next to its head, which costs less than its own `iovec`.
 const SHARED_BYTES_MIN: usize = 1 << 10;
@@ -47,6 +48,9 @@ impl Outbox {
         match reply.into() {
             Reply::Consumer(response) => {
                 push_head(&mut self.open, VERSION_12, ticket.number, &response)
+            }
+            Reply::Bounds(bounds) => {
+                push_head(&mut self.open, VERSION_14, ticket.number, &ResponseV14::Bounds(bounds))
             }
             Reply::Data(response) if ticket.is_v11 => push_head(
                 &mut self.open,

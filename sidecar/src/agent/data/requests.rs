@@ -15,7 +15,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 use super::connections::Admitted;
 use super::consumer_calls;
-use super::convert::{batch_refused, options_of, watermarks};
+use super::convert::{batch_refused, options_of};
 use super::outbox::{Batches, Ticket};
 use super::responses::{Pending, REQUESTS_IN_FLIGHT_MAX, Responses};
 use super::server::ConnectionError;
@@ -28,8 +28,9 @@ use crate::wire::data::{
 };
 use crate::wire::discovery::FromClient;
 use crate::wire::encoded::{Reply, RequestV11, split_request};
+use crate::wire::reads::{Bounds, Guarantee, RequestV14};
 use crate::wire::session::PartitionKey;
-use crate::wire::version::{VERSION_10, VERSION_11, VERSION_12};
+use crate::wire::version::{VERSION_10, VERSION_11, VERSION_12, VERSION_14};
 use crate::wire::{WireError, decode_as};
 
 /// The most reads in flight on one connection. Further reads are rejected as busy.
@@ -101,9 +102,15 @@ impl<'a, C: Connection> Requests<'a, C> {
                 let (number, request, _) = split_as(VERSION_12, frame)?;
                 self.discard(unread_bytes).await?;
                 let ticket = Ticket { number, is_v11: true };
-                if let Err(error) = self.start_consumer_call(ticket, request) {
+                if let Err(error) = self.start_consumer_call(ticket, request, None) {
                     self.responses.respond(ticket, Response::Failed(error));
                 }
+                continue;
+            }
+            if frame.first() == Some(&VERSION_14) {
+                let (number, request, _) = split_as(VERSION_14, frame)?;
+                self.discard(unread_bytes).await?;
+                self.start_v14(Ticket { number, is_v11: true }, request);
                 continue;
             }
             let is_v11 = frame.first() == Some(&VERSION_11);
@@ -202,7 +209,7 @@ impl<'a, C: Connection> Requests<'a, C> {
         self.check_access(ticket, request.partition, |stream| Action::Produce(stream))?;
         let partition = self.port.find_to_append(request.partition)?;
         let encoding = Encoding::from_byte(encoding).map_err(batch_refused)?;
-        self.port.check_role(request.partition, encoding, payload_bytes)?;
+        self.port.check_role(&partition, encoding, payload_bytes)?;
         Ok((partition, encoding))
     }
 
@@ -252,16 +259,15 @@ impl<'a, C: Connection> Requests<'a, C> {
                 self.answer_append(ticket, started);
             }
             Request::Read(request) => {
-                if let Err(error) = self.start_read(ticket, request) {
+                if let Err(error) = self.start_read(ticket, request, Guarantee::Complete) {
                     self.responses.respond(ticket, Response::Failed(error));
                 }
             }
             Request::Watermarks(key) => {
-                let allowed = self.check_access(ticket, key, |stream| Action::Describe(stream));
-                let partition = allowed.and_then(|()| self.port.find_to_read(key));
-                let response =
-                    partition.map(|it| Response::Watermarks(watermarks(it.watermarks())));
-                self.responses.respond(ticket, response.unwrap_or_else(Response::Failed));
+                let reply = |bounds: Bounds| Response::Watermarks(bounds.watermarks).into();
+                if let Err(error) = self.start_bounds(ticket, key, false, reply) {
+                    self.responses.respond(ticket, Response::Failed(error));
+                }
             }
             // Other nodes ask this during a self-election, so it is served even if clients are not.
             Request::Owners { stream } => {
@@ -285,10 +291,43 @@ impl<'a, C: Connection> Requests<'a, C> {
         }
     }
 
+    fn start_v14(&self, ticket: Ticket, request: RequestV14) {
+        let started = match request {
+            RequestV14::Bounds { partition, is_stale } => {
+                self.start_bounds(ticket, partition, is_stale, Reply::Bounds)
+            }
+            RequestV14::Read { request, guarantee } => self.start_read(ticket, request, guarantee),
+            RequestV14::InSession { session, request } => {
+                self.start_consumer_call(ticket, request, Some(session))
+            }
+        };
+        if let Err(error) = started {
+            self.responses.respond(ticket, Response::Failed(error));
+        }
+    }
+
+    fn start_bounds(
+        &self,
+        ticket: Ticket,
+        key: PartitionKey,
+        is_stale: bool,
+        reply: fn(Bounds) -> Reply,
+    ) -> Result<(), DataError> {
+        self.check_access(ticket, key, |stream| Action::Describe(stream))?;
+        let port = self.port.clone();
+        let work = async move {
+            let bounds = port.bounds(key, is_stale).await;
+            (bounds.map_or_else(|error| Response::Failed(error).into(), reply), Batches::default())
+        };
+        self.responses.await_later(Pending::Other(ticket, Box::pin(work)));
+        Ok(())
+    }
+
     fn start_consumer_call(
         &self,
         ticket: Ticket,
         request: ConsumerRequest,
+        session: Option<u64>,
     ) -> Result<(), DataError> {
         self.check_access(ticket, request.partition, |stream| match request.call {
             ConsumerCall::Queue(QueueCall::Status) => Action::Describe(stream),
@@ -310,7 +349,7 @@ impl<'a, C: Connection> Requests<'a, C> {
         let (port, budget) = (self.port.clone(), self.read_budget.clone());
         let work = async move {
             let _slot = slot;
-            match consumer_calls::serve(&port, request, budget).await {
+            match consumer_calls::serve(&port, request, session, budget).await {
                 Ok((response, batches)) => (Reply::Consumer(response), batches),
                 Err(error) => (Response::Failed(error).into(), Batches::default()),
             }
@@ -323,16 +362,19 @@ impl<'a, C: Connection> Requests<'a, C> {
         self.reads.clone().try_acquire_owned().ok().ok_or(DataError::Busy { retry_after_ms: 10 })
     }
 
-    fn start_read(&self, ticket: Ticket, request: ReadRequest) -> Result<(), DataError> {
+    fn start_read(
+        &self,
+        ticket: Ticket,
+        request: ReadRequest,
+        guarantee: Guarantee,
+    ) -> Result<(), DataError> {
         self.check_access(ticket, request.partition, |stream| Action::Consume(stream))?;
         let slot = self.read_slot()?;
         let (port, budget) = (self.port.clone(), self.read_budget.clone());
         let work = async move {
-            let answer = port.read(request, ticket.is_v11, budget).await;
+            let answer = port.read(request, guarantee, ticket.is_v11, budget).await;
             drop(slot);
-            let (response, batches) =
-                answer.unwrap_or_else(|error| (Response::Failed(error), Batches::default()));
-            (response.into(), batches)
+            answer.unwrap_or_else(|error| (Response::Failed(error).into(), Batches::default()))
         };
         self.responses.await_later(Pending::Other(ticket, Box::pin(work)));
         Ok(())

@@ -10,8 +10,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::{
-    Encoding, Engine, Offset, Partition, Read, ReadAnswer, ReadError, RecordLayout, ShardIndex,
-    Wait,
+    Encoding, Engine, Epoch, Freshness, Offset, Partition, Read, ReadAnswer, ReadError,
+    RecordLayout, ShardIndex, Wait,
 };
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -19,8 +19,10 @@ use super::convert::{read_answer, read_failed};
 use super::outbox::Batches;
 use super::server::DataService;
 use crate::agent::assignments::apply::partition_id;
-use crate::state::StreamRole;
-use crate::wire::data::{DataError, ReadRequest, Response};
+use crate::state::{KAFKA_GROUPS_STREAM, StreamRole};
+use crate::wire::data::{DataError, ReadRequest};
+use crate::wire::encoded::Reply;
+use crate::wire::reads::{Bounds, Guarantee};
 use crate::wire::session::PartitionKey;
 
 /// The most batch bytes in one read response, unless the first batch alone is larger.
@@ -84,9 +86,9 @@ impl ShardPort {
 
     /// Finds a partition that this node may read from.
     ///
-    /// While the metadata majority is held, a replica that does not own the partition may be stale,
-    /// so the client is redirected to the owner. Without a majority any replica serves reads. So
-    /// does a replica that was granted ownership but whose disk is too full to record that.
+    /// While the metadata majority is held, the client is redirected to the owner. A replica that
+    /// cannot become the owner, for lack of a majority or of disk space, is left to prove that its
+    /// log is complete.
     pub(super) fn find_to_read(&self, key: PartitionKey) -> Result<Rc<Partition>, DataError> {
         let (partition, service) = (self.find(key)?, &self.service);
         let may_be_stale = || service.context.lifecycle().has_failed() || service.quorum.is_held();
@@ -116,14 +118,14 @@ impl ShardPort {
     /// Checks that clients may append such a batch to this kind of stream.
     pub(super) fn check_role(
         &self,
-        key: PartitionKey,
+        partition: &Partition,
         encoding: Encoding,
         bytes: usize,
     ) -> Result<(), DataError> {
         let refuse = |reason: &str| Err(DataError::Malformed { reason: reason.to_owned() });
-        match StreamRole::of(key.stream) {
-            StreamRole::Log => Ok(()),
-            StreamRole::Groups => {
+        match StreamRole::of(partition.id().stream.0) {
+            StreamRole::Log if partition.name().stream.as_str() != KAFKA_GROUPS_STREAM => Ok(()),
+            StreamRole::Log | StreamRole::Groups => {
                 refuse("this stream stores consumer groups, and accepts no records")
             }
             StreamRole::Queue if encoding.layout == RecordLayout::Opaque => {
@@ -133,19 +135,57 @@ impl ShardPort {
         }
     }
 
+    /// Returns a log's bounds. Unless `is_stale`, they cover every acknowledged record.
+    pub(super) async fn bounds(
+        &self,
+        key: PartitionKey,
+        is_stale: bool,
+    ) -> Result<Bounds, DataError> {
+        let bounds = match is_stale {
+            true => self.find(key)?.bounds(Freshness::Known).await,
+            false => self.find_to_read(key)?.bounds(Freshness::Latest).await,
+        };
+        bounds.map(|log| Bounds::of(&log)).map_err(|error| read_failed(error, false))
+    }
+
     /// Serves a read within `budget`, which has one permit for each byte.
     pub(super) async fn read(
         &self,
         request: ReadRequest,
+        guarantee: Guarantee,
         is_v11: bool,
         budget: Arc<Semaphore>,
-    ) -> Result<(Response, Batches), DataError> {
-        let partition = self.find_to_read(request.partition)?;
+    ) -> Result<(Reply, Batches), DataError> {
+        let (key, is_stale) = (request.partition, guarantee == Guarantee::Stale);
+        let partition = if is_stale { self.find(key)? } else { self.find_to_read(key)? };
         if StreamRole::of(request.partition.stream) != StreamRole::Log {
             let reason = DataError::NotALog.to_string();
             return Err(if is_v11 { DataError::NotALog } else { DataError::Malformed { reason } });
         }
-        let (answer, permit) = read_within(&partition, request, budget).await.map_err(|error| {
+        let mut epoch = partition.serving_epoch().map(Epoch::packed);
+        let is_expected = |epoch: Option<u64>| match guarantee {
+            Guarantee::InEpoch(expected) => epoch.unwrap_or(0) == expected,
+            Guarantee::Complete | Guarantee::Stale => true,
+        };
+        if !is_stale && (epoch.is_none() || !is_expected(epoch)) {
+            let bounds = self.bounds(key, false).await?;
+            epoch = bounds.epoch();
+            if !is_expected(epoch) {
+                return Ok((Reply::Bounds(bounds), Batches::default()));
+            }
+        }
+        let mut read = read_within(&partition, request, budget).await;
+        if !is_stale && reports_end(read.as_ref().map(|(answer, _)| answer), request) {
+            // The confirmation may be slow, so it holds only the budget that the batches need.
+            if let Ok((answer, Some(permit))) = &mut read {
+                let bytes = answer.batches.iter().map(|batch| batch.payload().len()).sum();
+                drop(permit.split(permit.num_permits().saturating_sub(bytes)));
+            }
+            if self.bounds(key, false).await?.epoch() != epoch {
+                return Err(DataError::NotOwner);
+            }
+        }
+        let (answer, permit) = read.map_err(|error| {
             // A self-elected owner has no grant, and always has other replicas.
             let replicas = self.service.assignments.inbox().replica_count(request.partition);
             read_failed(error, replicas != Some(1))
@@ -153,7 +193,17 @@ impl ShardPort {
         let metadata_age = self.service.session.metadata_age(self.service.context.now());
         let (response, batches) = read_answer(answer, metadata_age, is_v11)?;
         self.service.connections.count_read(batches.payloads.iter().map(Bytes::len).sum());
-        Ok((response, Batches { permit, ..batches }))
+        Ok((response.into(), Batches { permit, ..batches }))
+    }
+}
+
+/// Returns whether a reader would conclude that the log has no further records. A long poll that
+/// gets records does not, so tailing pays for no confirmation.
+fn reports_end(read: Result<&ReadAnswer, &ReadError>, request: ReadRequest) -> bool {
+    match read {
+        Ok(answer) if request.wait_ms > 0 => answer.batches.is_empty(),
+        Ok(answer) => answer.next_offset >= answer.watermarks.committed,
+        Err(error) => matches!(error, ReadError::BeyondEnd { .. }),
     }
 }
 

@@ -1,0 +1,101 @@
+//! [`PartitionReader`], which reads one partition in order and never skips a record in silence.
+
+use std::time::Duration;
+
+use palisade_engine::Offset;
+
+use super::data_client::{DataClient, Fetched, ReadOutcome};
+use super::error::ClientError;
+use crate::wire::data::Watermarks;
+use crate::wire::reads::{Bounds, Guarantee};
+
+/// Reads one partition in order.
+///
+/// A log that has lost records, as in an unclean election, reuses their offsets. A caller of
+/// [`DataClient::read`] would pass over the new records. This reader compares the log's epochs after
+/// every change of owner, and reports the loss.
+#[derive(Clone, Debug)]
+pub struct PartitionReader {
+    client: DataClient,
+    stream: String,
+    stream_id: u128,
+    partition: u32,
+    next: u64,
+    /// The log in which the records below `next` were read.
+    log: Bounds,
+}
+
+impl PartitionReader {
+    /// Creates a reader at the start of the log.
+    ///
+    /// # Errors
+    ///
+    /// As for [`DataClient::watermarks`].
+    pub async fn open(
+        client: DataClient,
+        stream: &str,
+        partition: u32,
+    ) -> Result<PartitionReader, ClientError> {
+        let log = client.bounds(stream, partition).await?;
+        let (stream_id, next) = (client.known_stream_id(stream).await?, log.watermarks.log_start);
+        Ok(PartitionReader { client, stream: stream.to_owned(), stream_id, partition, next, log })
+    }
+
+    /// Returns the offset at which the next read starts.
+    #[must_use]
+    pub fn position(&self) -> u64 {
+        self.next
+    }
+
+    /// Makes the next read start at `offset`.
+    pub fn seek(&mut self, offset: u64) {
+        self.next = offset;
+    }
+
+    /// Returns the watermarks as of the last read, or else of [`open`](Self::open).
+    #[must_use]
+    pub fn watermarks(&self) -> Watermarks {
+        self.log.watermarks
+    }
+
+    /// Reads like [`DataClient::read`] from the position, and moves it past the result.
+    ///
+    /// # Errors
+    ///
+    /// [`ClientError::Truncated`] moves the position back to the point of the loss. The errors of
+    /// [`DataClient::read`] leave it unchanged.
+    pub async fn read(
+        &mut self,
+        bytes_max: usize,
+        wait: Duration,
+    ) -> Result<ReadOutcome, ClientError> {
+        let (client, stream, partition) = (&self.client, &self.stream, self.partition);
+        loop {
+            let (from, epoch) = (self.next, self.log.epoch());
+            let guarantee = Guarantee::InEpoch(epoch.unwrap_or(0));
+            let fetched =
+                client.fetch((stream, partition), from, guarantee, bytes_max, wait).await?;
+            // The client notices this too, unless it has evicted the stream from its cache.
+            if client.stream_id(stream).is_some_and(|id| id != self.stream_id) {
+                return Err(ClientError::StreamReplaced { stream: stream.clone() });
+            }
+            let newest = |read: &ReadOutcome| read.batches.last().map(|batch| batch.head().epoch);
+            let log = match fetched {
+                Fetched::OtherEpoch(log) => log,
+                // The epoch has changed while the read was waiting.
+                Fetched::Batches(read) if epoch.is_some() && newest(&read) > epoch => {
+                    client.bounds(stream, partition).await?
+                }
+                Fetched::Batches(read) => {
+                    (self.next, self.log.watermarks) = (read.next_offset, read.watermarks);
+                    return Ok(read);
+                }
+            };
+            let to = log.to_log().resume_offset(Offset(from), &self.log.to_log()).0;
+            (self.next, self.log) = (to, log);
+            if to < from {
+                return Err(ClientError::Truncated { stream: stream.clone(), partition, from, to });
+            }
+        }
+    }
+}
