@@ -12,6 +12,7 @@ use tokio::sync::{Semaphore, watch};
 
 use crate::admin::{configs, topics};
 use crate::cluster::{Cluster, metadata, topic};
+use crate::consumer_session::ConsumerSession;
 use crate::groups::Groups;
 use crate::offsets;
 use crate::protocol::{
@@ -57,11 +58,13 @@ impl Control {
         header: RequestHeader,
         body: Decoder,
         (peer, permissions): (IpAddr, Permissions),
+        consumer: Arc<ConsumerSession>,
     ) -> Option<Result<Vec<Bytes>, DecodeError>> {
         let (runtime, mut stopping) = (self.runtime.clone(), self.stopping.clone());
         let answering = async move {
+            let dispatching = self.dispatch(api, &header, body, (peer, permissions), &consumer);
             tokio::select! {
-                response = self.dispatch(api, &header, body, (peer, permissions)) => Some(response),
+                response = dispatching => Some(response),
                 _ = stopping.changed() => None,
             }
         };
@@ -84,6 +87,7 @@ impl Control {
         header: &RequestHeader,
         mut body: Decoder,
         (peer, permissions): (IpAddr, Permissions),
+        consumer: &ConsumerSession,
     ) -> Result<Vec<Bytes>, DecodeError> {
         let (cluster, groups, version) = (&*self.cluster, &*self.groups, header.api_version);
         if cluster.access.security().tls().is_some()
@@ -100,9 +104,7 @@ impl Control {
             Api::Metadata => respond!(self.metadata(body.read()?, version, (peer, &permissions))),
             Api::InitProducerId => header.respond(&init_producer_id(&body.read()?)),
             Api::ListOffsets => respond!(offsets::list(cluster, self, body.read()?)),
-            Api::OffsetForLeaderEpoch => {
-                header.respond(&offsets::epoch_ends(cluster, body.read()?))
-            }
+            Api::OffsetForLeaderEpoch => respond!(offsets::epoch_ends(cluster, body.read()?)),
             Api::DeleteRecords => respond!(offsets::delete_records(cluster, body.read()?)),
             Api::CreateTopics => respond!(topics::create_all(cluster, groups, body.read()?)),
             Api::DeleteTopics => respond!(topics::delete_all(cluster, body.read()?)),
@@ -118,9 +120,9 @@ impl Control {
             Api::DescribeGroups => respond!(groups.describe(body.read()?)),
             Api::ListGroups => respond!(groups.list(body.read()?)),
             Api::DeleteGroups => respond!(groups.delete(body.read()?)),
-            Api::OffsetCommit => respond!(groups.commits().commit(body.read()?)),
+            Api::OffsetCommit => respond!(groups.commits().commit(body.read()?, consumer)),
             Api::OffsetFetch => {
-                let mut response = groups.commits().fetch(body.read()?).await;
+                let mut response = groups.commits().fetch(body.read()?, consumer).await;
                 response.topics.retain(|it| permissions.check(Action::Describe(&it.name)).is_ok());
                 header.respond(&response)
             }

@@ -15,6 +15,7 @@
 mod admin;
 mod broker;
 mod cluster;
+mod consumer_session;
 mod control;
 #[doc(hidden)]
 pub mod fuzzing;

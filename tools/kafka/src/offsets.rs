@@ -1,37 +1,67 @@
 //! The requests about a partition's offsets: ListOffsets, OffsetForLeaderEpoch and DeleteRecords.
 
+use futures_util::stream::{self, StreamExt};
 use palisade_engine::error::ChangeError;
-use palisade_engine::{Offset, Partition, StoredBatch, WallTime};
+use palisade_engine::{Epoch, Freshness, Offset, Partition, StoredBatch, WallTime};
 use palisade_kafka_records::Batch;
 
 use crate::cluster::{Cluster, topic};
 use crate::control::Control;
 use crate::protocol::{
-    DeleteRecordsRequest, DeleteRecordsResponse, EpochEndOffset, EpochPartition, EpochTopic,
-    EpochTopicResult, ErrorCode, ListOffsetsRequest, ListOffsetsResponse, ListedOffset,
-    ListedTopic, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, TrimmedPartition,
-    TrimmedTopic,
+    DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsResponse, EpochEndOffset,
+    EpochPartition, EpochTopic, EpochTopicResult, ErrorCode, ListOffsetsRequest,
+    ListOffsetsResponse, ListedOffset, ListedTopic, OffsetForLeaderEpochRequest,
+    OffsetForLeaderEpochResponse, TrimmedPartition, TrimmedTopic,
 };
 use crate::stored::{as_kafka, read_failed, served_at};
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 
+/// The most partitions whose leadership one request confirms at a time.
+pub(crate) const CONFIRMATIONS_MAX: usize = 1_024;
+
+/// The most partitions that one request trims at a time.
+const TRIMS_MAX: usize = 64;
+
 /// An offset, and the timestamp of its record or -1.
 type Found = (i64, i64);
+
+/// Confirms that this broker still leads the partitions, so that their logs have every acknowledged
+/// record. The results keep their order.
+async fn confirm(
+    served: Vec<Result<(Partition, Epoch), ErrorCode>>,
+) -> impl Iterator<Item = Result<Partition, ErrorCode>> {
+    let round = |served: Result<(Partition, Epoch), ErrorCode>| async move {
+        let (partition, _) = served?;
+        partition.bounds(Freshness::Latest).await.map_err(read_failed)?;
+        Ok(partition)
+    };
+    stream::iter(served)
+        .map(round)
+        .buffered(CONFIRMATIONS_MAX)
+        .collect::<Vec<_>>()
+        .await
+        .into_iter()
+}
 
 pub(crate) async fn list(
     cluster: &Cluster,
     control: &Control,
     request: ListOffsetsRequest,
 ) -> ListOffsetsResponse {
-    let (table, mut topics) = (cluster.table(), Vec::new());
+    let (table, mut served, mut topics) = (cluster.table(), Vec::new(), Vec::new());
+    for asked in &request.topics {
+        let stream = topic(&table, &asked.name);
+        served.extend(asked.partitions.iter().map(|it| cluster.served(stream, it.partition_index)));
+    }
+    let mut confirmed = confirm(served).await;
     for asked in request.topics {
         let mut partitions = Vec::new();
-        for wanted in asked.partitions {
+        for (wanted, partition) in asked.partitions.into_iter().zip(&mut confirmed) {
             let partition_index = wanted.partition_index;
-            let found = match cluster.served(topic(&table, &asked.name), partition_index) {
-                Ok((partition, _)) => find(control, &partition, wanted.timestamp).await,
+            let found = match partition {
+                Ok(partition) => find(control, &partition, wanted.timestamp).await,
                 Err(code) => Err(code),
             };
             let (error_code, (offset, timestamp)) =
@@ -98,22 +128,27 @@ async fn first_in(
     control.decompress(search).await.unwrap_or(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER))
 }
 
-/// Clients never learn a leader epoch from this broker, and never see a record that could be
-/// truncated. Whichever epoch they name therefore reaches to the end of the log.
-pub(crate) fn epoch_ends(
+/// Clients never learn a leader epoch from this broker, so whichever epoch they name reaches to the
+/// end of the log.
+pub(crate) async fn epoch_ends(
     cluster: &Cluster,
     request: OffsetForLeaderEpochRequest,
 ) -> OffsetForLeaderEpochResponse {
-    let table = cluster.table();
+    let (table, mut served) = (cluster.table(), Vec::new());
+    for asked in &request.topics {
+        let stream = topic(&table, &asked.topic);
+        served.extend(asked.partitions.iter().map(|it| cluster.served(stream, it.partition)));
+    }
+    let mut confirmed = confirm(served).await;
     let answer = |asked: EpochTopic| {
-        let end = |&EpochPartition { partition, leader_epoch, .. }: &EpochPartition| {
-            let served = cluster.served(topic(&table, &asked.topic), partition);
-            let end = served.map(|(it, _)| it.watermarks().log_end.0.cast_signed());
+        let end = |(wanted, led): (&EpochPartition, Result<Partition, ErrorCode>)| {
+            let EpochPartition { partition, leader_epoch, .. } = *wanted;
+            let end = led.map(|it| it.watermarks().log_end.0.cast_signed());
             let (error_code, end_offset) = (ErrorCode::of(&end), end.unwrap_or(-1));
             EpochEndOffset { error_code, partition, leader_epoch, end_offset }
         };
         EpochTopicResult {
-            partitions: asked.partitions.iter().map(end).collect(),
+            partitions: asked.partitions.iter().zip(&mut confirmed).map(end).collect(),
             topic: asked.topic,
         }
     };
@@ -127,16 +162,17 @@ pub(crate) async fn delete_records(
 ) -> DeleteRecordsResponse {
     let (table, mut topics) = (cluster.table(), Vec::new());
     for asked in request.topics {
-        let mut partitions = Vec::new();
-        for wanted in asked.partitions {
-            let partition_index = wanted.partition_index;
-            let start = match cluster.served(topic(&table, &asked.name), partition_index) {
-                Ok((partition, _)) => trim(&partition, wanted.offset).await,
+        let stream = topic(&table, &asked.name);
+        let trim = |DeleteRecordsPartition { partition_index, offset }| async move {
+            let start = match cluster.served(stream, partition_index) {
+                Ok((partition, _)) => trim(&partition, offset).await,
                 Err(code) => Err(code),
             };
             let (error_code, low_watermark) = (ErrorCode::of(&start), start.unwrap_or(-1));
-            partitions.push(TrimmedPartition { partition_index, low_watermark, error_code });
-        }
+            TrimmedPartition { partition_index, low_watermark, error_code }
+        };
+        let partitions =
+            stream::iter(asked.partitions).map(trim).buffered(TRIMS_MAX).collect().await;
         topics.push(TrimmedTopic { name: asked.name, partitions });
     }
     DeleteRecordsResponse { topics, ..Default::default() }
@@ -149,6 +185,7 @@ async fn trim(partition: &Partition, offset: i64) -> Result<i64, ErrorCode> {
     };
     match partition.trim(to).await {
         Ok(start) => Ok(start.0.cast_signed()),
+        Err(ChangeError::Busy { .. }) => Err(ErrorCode::REQUEST_TIMED_OUT),
         Err(ChangeError::OutOfRange { .. }) => Err(ErrorCode::OFFSET_OUT_OF_RANGE),
         Err(
             error @ (ChangeError::DiskFull { .. }

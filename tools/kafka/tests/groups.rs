@@ -1,11 +1,14 @@
 //! Committed offsets, and groups across a restart of their coordinator.
 
+use std::io::{Read, Write};
+use std::net::TcpStream;
+
 use palisade_kafka::protocol::{
-    CommitPartition, CommitTopic, DeleteGroupsRequest, DeleteTopicsRequest, ErrorCode,
-    FindCoordinatorRequest, GroupProtocol, HeartbeatRequest, InitProducerIdRequest,
-    JoinGroupRequest, ListGroupsRequest, MemberAssignment, OffsetCommitRequest,
-    OffsetDeletePartition, OffsetDeleteRequest, OffsetDeleteTopic, OffsetFetchRequest,
-    SyncGroupRequest,
+    CommitPartition, CommitTopic, CreatePartitionsRequest, DeleteGroupsRequest,
+    DeleteTopicsRequest, ErrorCode, FindCoordinatorRequest, GroupProtocol, GrowableTopic,
+    HeartbeatRequest, InitProducerIdRequest, JoinGroupRequest, ListGroupsRequest, MemberAssignment,
+    OffsetCommitRequest, OffsetDeletePartition, OffsetDeleteRequest, OffsetDeleteTopic,
+    OffsetFetchRequest, SyncGroupRequest,
 };
 
 use crate::broker::Broker;
@@ -93,6 +96,78 @@ fn topic_that_is_created_again_starts_without_offsets() {
 
     assert_eq!(committed(&mut client), []);
     assert_eq!(commit(&mut client, &[(0, 1, "")]), [0]);
+}
+
+#[test]
+fn member_cannot_carry_its_offsets_into_a_topic_that_is_created_again() {
+    let broker = Broker::start(&[]);
+    let mut client = broker.connect();
+    client.create("t", 1, &[]);
+    committed(&mut client);
+    let joined = client.call(&JoinGroupRequest {
+        group_id: GROUP.into(),
+        session_timeout_ms: 600_000,
+        group_instance_id: Some("only".into()),
+        protocol_type: "consumer".into(),
+        protocols: vec![GroupProtocol::default()],
+        ..Default::default()
+    });
+    let (generation_id, member_id) = (joined.generation_id, joined.member_id);
+    let sync =
+        SyncGroupRequest { group_id: GROUP.into(), generation_id, member_id, ..Default::default() };
+    client.call(&sync);
+    let request = OffsetCommitRequest {
+        group_id: GROUP.into(),
+        generation_id_or_member_epoch: generation_id,
+        member_id: sync.member_id,
+        topics: vec![CommitTopic {
+            name: "t".into(),
+            partitions: vec![CommitPartition::default()],
+        }],
+        ..Default::default()
+    };
+    let commit =
+        |client: &mut Client| (client.call(&request).topics[0].partitions[0].error_code, ());
+    assert_eq!(client.until(commit).0, ErrorCode::NONE);
+
+    client.call(&DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 0 });
+    client.create("t", 1, &[]);
+
+    assert_eq!(client.until(commit).0, ErrorCode::ILLEGAL_GENERATION);
+    assert_eq!(committed(&mut client), []);
+    assert_eq!(client.until(commit).0, ErrorCode::NONE);
+}
+
+#[test]
+fn group_starts_at_zero_in_partitions_that_are_newer_than_it() {
+    let broker = Broker::start(&[]);
+    let mut client = broker.connect();
+    client.create("t", 2, &[]);
+    commit(&mut client, &[(0, 5, "")]);
+
+    let topics = vec![GrowableTopic { name: "t".into(), count: 3, assignments: None }];
+    client.call(&CreatePartitionsRequest { topics, ..Default::default() });
+
+    assert_eq!(committed(&mut client), [(0, 5, String::new()), (2, 0, String::new())]);
+}
+
+#[test]
+fn offsets_can_be_committed_after_their_storage_was_deleted() {
+    let broker = Broker::start(&[]);
+    let mut client = broker.connect();
+    client.create("t", 1, &[]);
+    commit(&mut client, &[(0, 5, "")]);
+
+    let (mut admin, mut response) = (TcpStream::connect(&broker.admin).unwrap(), String::new());
+    let (path, host) = ("/v1/streams/t.__groups?deadline_ms=30000", &broker.admin);
+    write!(admin, "DELETE {path} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n\r\n").unwrap();
+    admin.read_to_string(&mut response).unwrap();
+    assert!(response.contains("admitted"), "{response}");
+    // The broker's table shows the deletion before it shows a later creation.
+    client.create("later", 1, &[]);
+
+    assert_eq!(commit(&mut client, &[(0, 1, "")]), [0]);
+    assert_eq!(committed(&mut client), [(0, 1, String::new())]);
 }
 
 /// The assignment is larger than one stored value may be.

@@ -11,6 +11,7 @@ use super::group::{Caller, Group};
 use super::name::GroupName;
 use super::positions::{Offsets, Positions, TOPICS_AT_ONCE};
 use crate::cluster::{Cluster, partition_of, topic};
+use crate::consumer_session::ConsumerSession;
 use crate::protocol::{
     CommitPartition, CommittedOffset, CommittedTopic, Decoder, ErrorCode, OffsetCommitRequest,
     OffsetCommitResponse, OffsetDeleteRequest, OffsetDeleteResponse, OffsetFetchRequest,
@@ -28,7 +29,13 @@ pub(crate) struct Commits<'a> {
 }
 
 impl Commits<'_> {
-    pub(crate) async fn commit(self, mut request: OffsetCommitRequest) -> OffsetCommitResponse {
+    pub(crate) async fn commit(
+        self,
+        mut request: OffsetCommitRequest,
+        session: &ConsumerSession,
+    ) -> OffsetCommitResponse {
+        // A commit without a generation may be an operator's reset, which always applies.
+        let member = (request.generation_id_or_member_epoch >= 0).then_some(session);
         let asked = std::mem::take(&mut request.topics);
         let checking = async {
             let name = GroupName::of(&request.group_id)?;
@@ -59,6 +66,7 @@ impl Commits<'_> {
                 &group,
                 topic.name,
                 topic.partitions.into_iter().map(change).collect(),
+                member,
             ));
         }
         let topics = stream::iter(changes).buffered(TOPICS_AT_ONCE).collect().await;
@@ -70,6 +78,7 @@ impl Commits<'_> {
         group: &Result<GroupName, ErrorCode>,
         name: String,
         changes: Vec<Change>,
+        member: Option<&ConsumerSession>,
     ) -> TopicResult {
         let (table, mut valid, mut results) = (self.cluster.table(), Vec::new(), Vec::new());
         let stream = topic(&table, &name);
@@ -80,7 +89,7 @@ impl Commits<'_> {
         }
         let stored = match (group, stream) {
             (Ok(group), Some(stream)) if !valid.is_empty() => {
-                self.positions.store(group, stream, valid).await
+                self.positions.store(group, stream, valid, member).await
             }
             _ => Ok(()),
         };
@@ -91,7 +100,11 @@ impl Commits<'_> {
         TopicResult { name, partitions: results.into_iter().map(result).collect() }
     }
 
-    pub(crate) async fn fetch(self, request: OffsetFetchRequest) -> OffsetFetchResponse {
+    pub(crate) async fn fetch(
+        self,
+        request: OffsetFetchRequest,
+        session: &ConsumerSession,
+    ) -> OffsetFetchResponse {
         let names = |topics: &Vec<OffsetFetchTopic>| {
             topics.iter().map(|it| it.name.clone()).collect::<BTreeSet<_>>().into_iter().collect()
         };
@@ -99,7 +112,7 @@ impl Commits<'_> {
             let name = GroupName::of(&request.group_id)?;
             self.coordinators.call(&name, |_, _| Ok(())).await?;
             let topics = request.topics.as_ref().map_or_else(|| self.positions.all_topics(), names);
-            self.positions.load(&name, topics).await
+            self.positions.load_for(Some(session), &name, topics).await
         };
         let loaded = loading.await;
         let (error_code, mut loaded) = (ErrorCode::of(&loaded), loaded.unwrap_or_default());
@@ -157,7 +170,7 @@ impl Commits<'_> {
                 if is_in_use { Err(ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC) } else { Ok(None) };
             let changes =
                 asked.partitions.iter().map(|it| (it.partition_index, change.clone())).collect();
-            topics.push(self.change(&group, asked.name, changes).await);
+            topics.push(self.change(&group, asked.name, changes, None).await);
         }
         OffsetDeleteResponse { topics, ..Default::default() }
     }

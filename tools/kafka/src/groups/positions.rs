@@ -12,6 +12,7 @@ use palisade_sidecar::{RoutingTable, StreamRoute};
 use super::name::GroupName;
 use crate::admin::VISIBLE_WAIT;
 use crate::cluster::{Cluster, is_topic, topic};
+use crate::consumer_session::ConsumerSession;
 use crate::protocol::ErrorCode;
 
 /// The most topics that one request works on at a time.
@@ -23,7 +24,7 @@ pub(super) type Offsets = BTreeMap<u32, StoredOffset>;
 #[derive(Debug)]
 pub(super) struct Positions {
     cluster: Arc<Cluster>,
-    /// A client, and the id of each topic that it was used for.
+    /// A client, and the id of each stream that it was used for.
     client: Mutex<(DataClient, HashMap<String, u128>)>,
 }
 
@@ -38,37 +39,57 @@ impl Positions {
 
     fn client(&self, topic: &StreamRoute) -> GroupClient {
         let (client, ids) = &mut *self.client.lock().unwrap_or_else(PoisonError::into_inner);
-        // A client refuses a stream that was deleted and created again.
-        if ids.get(&topic.name).is_some_and(|id| *id != topic.id) {
+        let storage = format!("{}{GROUPS_SUFFIX}", topic.name);
+        let storage_id = self.cluster.table().stream(&storage).map(|it| it.id);
+        let current = [(topic.name.clone(), Some(topic.id)), (storage, storage_id)];
+        // A client keeps the id of a deleted stream, and refuses another one of that name.
+        if current.iter().any(|(name, id)| ids.get(name).is_some_and(|used| Some(*used) != *id)) {
             (*client, *ids) = (self.cluster.new_data_client(), HashMap::new());
         }
-        ids.insert(topic.name.clone(), topic.id);
+        ids.extend(current.into_iter().filter_map(|(name, id)| Some((name, id?))));
         GroupClient::new(client.clone(), &topic.name)
     }
 
     /// Creates the storage of a topic's offsets, unless it exists. This needs the majority.
     pub(super) async fn prepare(&self, topic: &StreamRoute) -> Result<(), ClientError> {
         if !has_storage(&self.cluster.table(), &topic.name) {
-            self.client(topic).create_storage().await?;
+            // The shared client must not learn an id that the table has never shown.
+            GroupClient::new(self.cluster.new_data_client(), &topic.name).create_storage().await?;
             self.cluster.table_where(VISIBLE_WAIT, |table| has_storage(table, &topic.name)).await;
         }
         Ok(())
     }
 
     /// Sets offsets in one topic atomically. `None` deletes one.
+    ///
+    /// A `member` that may still count lost or deleted records is told that its generation has
+    /// ended. It then joins again, and fetches the committed offsets.
     pub(super) async fn store(
         &self,
         group: &GroupName,
         topic: &StreamRoute,
         offsets: Vec<(u32, Option<StoredOffset>)>,
+        member: Option<&ConsumerSession>,
     ) -> Result<(), ErrorCode> {
+        if member.is_some_and(|session| session.has_offsets_of_predecessor(topic)) {
+            return Err(ErrorCode::ILLEGAL_GENERATION);
+        }
         let storing = async {
             self.prepare(topic).await?;
-            self.client(topic).store(group.as_str(), offsets).await
+            in_session(self.client(topic), member).store(group.as_str(), offsets).await
         };
         storing.await.map_err(|error| match error {
             ClientError::Data(DataError::Invalid { .. }) => {
                 failed(&error, ErrorCode::INVALID_COMMIT_OFFSET_SIZE)
+            }
+            ClientError::Data(DataError::GroupFenced { partition }) => {
+                tracing::warn!(
+                    group = group.as_str(),
+                    topic.name,
+                    partition,
+                    "the partition has lost records; its consumer must fetch its offset again"
+                );
+                ErrorCode::ILLEGAL_GENERATION
             }
             // Clients retry a commit reliably only after this code.
             error => failed(&error, ErrorCode::NOT_COORDINATOR),
@@ -81,7 +102,24 @@ impl Positions {
         group: &GroupName,
         topics: Vec<String>,
     ) -> Result<BTreeMap<String, Offsets>, ErrorCode> {
-        let load = |client: GroupClient| async move { client.load(group.as_str()).await };
+        self.load_for(None, group, topics).await
+    }
+
+    /// Like [`load`](Self::load), for a consumer that may resume at these offsets.
+    pub(super) async fn load_for(
+        &self,
+        consumer: Option<&ConsumerSession>,
+        group: &GroupName,
+        topics: Vec<String>,
+    ) -> Result<BTreeMap<String, Offsets>, ErrorCode> {
+        if let Some(session) = consumer {
+            let table = self.cluster.table();
+            let found = topics.iter().filter_map(|name| topic(&table, name));
+            found.for_each(|topic| session.note_offsets_fetched(topic));
+        }
+        let load = |client: GroupClient| async move {
+            in_session(client, consumer).load(group.as_str()).await
+        };
         let mut all = self.for_each(topics, load).await?;
         all.retain(|_, offsets| !offsets.is_empty());
         Ok(all)
@@ -125,6 +163,13 @@ impl Positions {
         }
         let results = stream::iter(calls).buffer_unordered(TOPICS_AT_ONCE).try_collect().await;
         results.map_err(|error| failed(&error, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS))
+    }
+}
+
+fn in_session(client: GroupClient, session: Option<&ConsumerSession>) -> GroupClient {
+    match session {
+        Some(session) => client.in_session(session.id()),
+        None => client,
     }
 }
 

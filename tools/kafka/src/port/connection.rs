@@ -4,6 +4,7 @@
 //! cannot be decoded closes the connection, because its response has no known format.
 
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -18,6 +19,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit, mpsc};
 use super::produce::Writers;
 use super::shard::{FetchedBytes, Shard};
 use super::{Arrival, fetch, handshake};
+use crate::consumer_session::ConsumerSession;
 use crate::protocol::{Api, DecodeError, Decoder, RequestHeader};
 use crate::security::login::LoginError;
 
@@ -77,6 +79,7 @@ type Pending<'a> = LocalBoxFuture<'a, Result<Response<'a>, Closed>>;
 pub(super) struct Session {
     caller: Caller,
     writers: Writers,
+    consumer: Arc<ConsumerSession>,
     unread: Bytes,
     /// The shard that the last requests were for, and their number.
     streak: (ShardIndex, u32),
@@ -94,7 +97,9 @@ impl Session {
         match login.unwrap_or(Err(Closed::Ended)) {
             Ok((connection, caller, unread)) => {
                 let (writers, streak) = (Writers::default(), (ShardIndex(0), 0));
-                let session = Box::new(Session { caller, writers, unread, streak, _slot: slot });
+                let consumer = Arc::new(ConsumerSession::new());
+                let session =
+                    Box::new(Session { caller, writers, consumer, unread, streak, _slot: slot });
                 session.serve(shard, connection).await;
             }
             Err(closed) => close(&connection, closed),
@@ -188,8 +193,9 @@ impl Session {
             Some(Api::Fetch) => {
                 let fetch = fetch::Fetch::new(shard, &self.caller, body.read()?, version);
                 self.note_shard(fetch.only_shard());
+                let consumer = self.consumer.clone();
                 Box::pin(async move {
-                    let (response, fetched) = fetch.run().await;
+                    let (response, fetched) = fetch.run(&consumer).await;
                     respond(header.respond(&response), Some(fetched))
                 })
             }
@@ -200,11 +206,14 @@ impl Session {
                 return Err(LoginError::OutOfOrder.into());
             }
             Some(api) => {
-                let control = shard.port.control.clone();
+                let (control, consumer) = (shard.port.control.clone(), self.consumer.clone());
                 let peer = (connection.peer().ip(), self.caller.permissions());
                 Box::pin(async move {
                     respond(
-                        control.answer(api, header, body, peer).await.ok_or(Closed::Ended)??,
+                        control
+                            .answer(api, header, body, peer, consumer)
+                            .await
+                            .ok_or(Closed::Ended)??,
                         None,
                     )
                 })

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use futures_util::stream::{FuturesUnordered, StreamExt};
+use futures_util::stream::{self, FuturesUnordered, StreamExt};
 use palisade_engine::error::ReadError;
 use palisade_engine::{Epoch, Freshness, Offset, Partition, Read, ShardIndex, StoredBatch};
 use palisade_kafka_records::{Batch, Compression, REWRITTEN_BYTES};
@@ -14,6 +14,8 @@ use palisade_sidecar::security::{Action, Caller};
 use super::connection::only_shard;
 use super::shard::{FetchedBytes, Shard};
 use crate::cluster::{millis, topic};
+use crate::consumer_session::ConsumerSession;
+use crate::offsets::CONFIRMATIONS_MAX;
 use crate::protocol::{
     ErrorCode, FetchPartition, FetchRequest, FetchResponse, FetchedPartition, FetchedTopic, Records,
 };
@@ -30,6 +32,13 @@ const ERROR_DELAY: Duration = Duration::from_millis(50);
 
 /// The most partitions that one request reads at a time.
 const READS_MAX: usize = 8;
+
+/// How long one confirmation of leadership serves a connection's empty responses. It is shorter than
+/// the silence after which a leader is replaced.
+const IDLE_CONFIRMATION_AGE_MAX: Duration = Duration::from_secs(1);
+
+/// The same for responses with records, which a partition without its followers would delay.
+const BUSY_CONFIRMATION_AGE_MAX: Duration = Duration::from_secs(5);
 
 const ZSTD_SINCE: i16 = 10;
 
@@ -95,7 +104,10 @@ impl<'a> Fetch<'a> {
         only_shard(self.cursors.iter().filter_map(|it| Some(it.served.as_ref().ok()?.0.shard())))
     }
 
-    pub(super) async fn run(mut self) -> (FetchResponse, FetchedBytes<'a>) {
+    pub(super) async fn run(
+        mut self,
+        session: &ConsumerSession,
+    ) -> (FetchResponse, FetchedBytes<'a>) {
         let (shard, cluster) = (self.shard, &self.shard.port.cluster);
         let deadline = cluster.now() + self.wait;
         self.read().await;
@@ -111,6 +123,7 @@ impl<'a> Fetch<'a> {
             drop(waits);
             self.read().await;
         }
+        self.confirm(session).await;
         if self.bytes.get() == 0 && self.cursors.iter().any(|it| it.served.is_err()) {
             shard.runtime.sleep(ERROR_DELAY.min(self.wait)).await;
         }
@@ -121,6 +134,21 @@ impl<'a> Fetch<'a> {
         };
         let responses = self.topics.into_iter().map(topic).collect();
         (FetchResponse { responses, ..Default::default() }, self.bytes)
+    }
+
+    /// A leader that was replaced without knowing it must not pass off its high watermark as the end
+    /// of the log. A round for each response would slow a consumer of many idle partitions.
+    async fn confirm(&mut self, session: &ConsumerSession) {
+        let now = self.shard.port.cluster.now();
+        let since = now.saturating_sub(match self.bytes.get() {
+            0 => IDLE_CONFIRMATION_AGE_MAX,
+            _ => BUSY_CONFIRMATION_AGE_MAX,
+        });
+        let is_due =
+            |(it, epoch): &(Partition, Epoch)| !session.is_confirmed(it.id(), *epoch, since);
+        let due = self.cursors.iter_mut().filter(|it| it.served.as_ref().is_ok_and(is_due));
+        let rounds = stream::iter(due);
+        rounds.for_each_concurrent(CONFIRMATIONS_MAX, |it| it.confirm(session, now)).await;
     }
 
     /// Reads the partitions that have news, in the client's order, until the response is full.
@@ -165,6 +193,14 @@ impl Cursor {
 
     fn has_news(&self) -> bool {
         self.served.as_ref().is_ok_and(|(it, _)| it.watermarks().committed != self.next)
+    }
+
+    async fn confirm(&mut self, session: &ConsumerSession, now: Duration) {
+        let Ok((partition, epoch)) = &self.served else { return };
+        match partition.bounds(Freshness::Latest).await {
+            Ok(_) => session.note_confirmed(partition.id(), *epoch, now),
+            Err(error) => self.served = Err(read_failed(error)),
+        }
     }
 
     async fn wait(&mut self) {
