@@ -325,7 +325,8 @@ fn repair_does_what_recovery_does_and_says_what_is_lost() {
 }
 
 /// After a failed write, the user has to read the log to learn what it holds. The failure is
-/// injected with a file size limit that is large enough for the table, but not for the records.
+/// injected with a file size limit that is large enough for the table, but not for the record.
+/// With several batches, a background write could fail first, and leave no outcome unknown.
 #[test]
 fn append_with_an_unknown_outcome_exits_with_four() {
     let scratch = scratch();
@@ -337,7 +338,7 @@ fn append_with_an_unknown_outcome_exits_with_four() {
         directory.display()
     );
     let input = scratch.path().join("input");
-    std::fs::write(&input, "a line of some length, again and again\n".repeat(20_000)).unwrap();
+    std::fs::write(&input, "x".repeat(700_000)).unwrap();
 
     let unknown = Command::new("sh")
         .args(["-c", &script])
@@ -347,16 +348,8 @@ fn append_with_an_unknown_outcome_exits_with_four() {
 
     assert_eq!(unknown.status.code(), Some(4), "{unknown:?}");
     let text = String::from_utf8_lossy(&unknown.stderr).into_owned();
-    // The number of lines in the first group depends on the device's timing.
-    let offset = text
-        .rsplit_once("read the log from offset ")
-        .and_then(|(_, rest)| rest.split(' ').next())
-        .unwrap();
-    let before: usize = offset.parse().unwrap();
-    let held = read(&directory, &["--limit", offset]).stdout;
-    let lines: Vec<&[u8]> = held.split_inclusive(|byte| *byte == b'\n').collect();
-    assert_eq!(lines.len(), before, "{text}");
-    assert_eq!(lines[0], b"one\n");
+    assert!(text.contains("read the log from offset 1 "), "{text}");
+    assert_eq!(read(&directory, &[]).stdout, b"one\n");
 }
 
 /// A short log produces no output until the final flush.

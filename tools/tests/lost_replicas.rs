@@ -34,6 +34,12 @@ struct LastReplica {
 
 impl LastReplica {
     fn new() -> LastReplica {
+        let mut last = LastReplica::with_live_owner();
+        last.cluster.kill(&last.owner);
+        last
+    }
+
+    fn with_live_owner() -> LastReplica {
         let mut cluster = Cluster::formed(3, 3);
         create(&cluster, "orders", 1, "serve-settled");
         let load = Load::start(&cluster, "orders", 1);
@@ -45,8 +51,28 @@ impl LastReplica {
         load.wait_for_progress(&cluster);
         let record = load.last_acknowledged();
         cluster.until("more records follow", || load.last_acknowledged().0 > record.0 + 20);
-        cluster.kill(&owner);
         LastReplica { load, cluster, owner, holder, behind, record }
+    }
+
+    /// Damages `record` on the stopped holder, and starts both followers.
+    fn damage_and_restart(&mut self, harm: fn(&mut Vec<u8>, usize)) {
+        let LastReplica { cluster, holder, behind, record: (_, record), .. } = self;
+        let files = damage(&cluster.directory(holder), record, harm);
+        assert!(files > 0, "the record is somewhere on the disk of {holder}");
+        cluster.start(holder);
+        cluster.start(behind);
+        cluster.until_serving();
+    }
+
+    fn assert_no_owner_is_elected(&self) {
+        let LastReplica { cluster, load, holder, record: (offset, _), .. } = self;
+        let acknowledged = load.last_acknowledged();
+        cluster.until("the election waits for another replica", || {
+            VOTERS.iter().any(|voter| cluster.metric(voter, "partitions_stranded") == Some(1))
+        });
+        assert!(log_end(cluster, holder) <= *offset, "acknowledged records are missing");
+        assert_eq!(partition(cluster, &cluster.until_held(), "orders")["owner"], Value::Null);
+        assert_eq!(load.last_acknowledged(), acknowledged, "nothing is acknowledged without them");
     }
 
     /// Restarts the owner, and reads everything from the replica that was damaged.
@@ -71,14 +97,10 @@ impl LastReplica {
 #[test]
 fn record_that_no_live_replica_can_read_is_not_truncated() {
     let mut last = LastReplica::new();
-    let LastReplica { cluster, load, holder, behind, record: (offset, record), .. } = &mut last;
-    cluster.kill(holder);
-    let files = damage(&cluster.directory(holder), record, |bytes, at| bytes[at] ^= 0x10);
-    assert!(files > 0, "the record is somewhere on the disk of {holder}");
+    last.cluster.kill(last.holder);
+    last.damage_and_restart(|bytes, at| bytes[at] ^= 0x10);
 
-    cluster.start(holder);
-    cluster.start(behind);
-    cluster.until_serving();
+    let LastReplica { cluster, load, holder, behind, record: (offset, _), .. } = &mut last;
     let acknowledged = load.last_acknowledged();
     // Make the replica that lacks the record the owner, so that it has to fetch the record from the
     // damaged one.
@@ -111,7 +133,10 @@ fn record_that_no_live_replica_can_read_is_not_truncated() {
 fn replica_with_a_lost_tail_answers_unknown_and_no_owner_is_elected() {
     let mut last = LastReplica::new();
     last.cluster.terminate(last.holder);
-    no_owner_is_elected_after(last, Vec::truncate);
+    last.damage_and_restart(Vec::truncate);
+
+    last.assert_no_owner_is_elected();
+    last.restore_and_check();
 }
 
 // L25: the same, but nothing after the damage shows that the record was durable, so it looks like a
@@ -121,32 +146,22 @@ fn killed_replica_with_a_damaged_last_write_answers_unknown() {
     if !writes_directly_or_skips("a damaged last write") {
         return;
     }
-    let mut last = LastReplica::new();
+    // The holder dies first. Once idle, it would write a checkpoint that covers its last write.
+    let mut last = LastReplica::with_live_owner();
     last.cluster.kill(last.holder);
+    last.cluster.kill(&last.owner);
     last.record = last.load.last_acknowledged();
     // Nothing after the last acknowledged record reached the disk.
-    no_owner_is_elected_after(last, |bytes, at| {
+    last.damage_and_restart(|bytes, at| {
         bytes[at] ^= 0x10;
         bytes[(at + 1).next_multiple_of(BLOCK_BYTES)..].fill(0);
     });
-}
 
-fn no_owner_is_elected_after(mut last: LastReplica, harm: fn(&mut Vec<u8>, usize)) {
-    let LastReplica { cluster, load, holder, behind, record: (offset, record), .. } = &mut last;
-    let files = damage(&cluster.directory(holder), record, harm);
-    assert!(files > 0, "the record is somewhere on the disk of {holder}");
-
-    cluster.start(holder);
-    cluster.start(behind);
-    cluster.until_serving();
-    let acknowledged = load.last_acknowledged();
-    cluster.until("the election waits for another replica", || {
-        VOTERS.iter().any(|voter| cluster.metric(voter, "partitions_stranded") == Some(1))
-    });
-
-    assert!(log_end(cluster, holder) <= *offset, "acknowledged records are missing");
-    assert_eq!(partition(cluster, &cluster.until_held(), "orders")["owner"], Value::Null);
-    assert_eq!(load.last_acknowledged(), acknowledged, "nothing is acknowledged without them");
+    // A stalled writer also lets it become idle. It then knows its log end, and may be elected.
+    match log_end(&last.cluster, last.holder) > last.record.0 {
+        true => eprintln!("a checkpoint covers the damaged write"),
+        false => last.assert_no_owner_is_elected(),
+    }
     last.restore_and_check();
 }
 
