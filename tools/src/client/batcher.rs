@@ -27,6 +27,9 @@ const OPEN_BYTES_MAX: usize = 16 << 20;
 
 const INPUT_BYTES: usize = 256 << 10;
 
+/// Spreadsheets start a UTF-8 file with this mark. Concatenated files have it on later lines too.
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+
 /// The queue that feeds one writer.
 pub(super) type BatchQueue = Sender<RecordBatch>;
 
@@ -65,6 +68,12 @@ impl Batcher {
                 if !self.framing.read(&mut input, &mut line).context("reading standard input")? {
                     break;
                 }
+                if number == 1 && self.has_utf16_key(&line) {
+                    eprintln!(
+                        "palisade: the input starts with a UTF-16 byte order mark, so equal keys \
+                         may not match; convert it with `iconv -f UTF-16 -t UTF-8`"
+                    );
+                }
                 let batches = &mut input.get_mut().0;
                 let pushed = batches.push(&self.record_of(&line, &headers));
                 pushed.with_context(|| format!("record {number} of standard input"))?;
@@ -80,8 +89,16 @@ impl Batcher {
         outcome
     }
 
+    fn has_utf16_key(&self, line: &[u8]) -> bool {
+        let has_text_keys = self.key_separator.is_some() && self.framing == Framing::Lines;
+        has_text_keys && matches!(line, [0xff, 0xfe, ..] | [0xfe, 0xff, ..])
+    }
+
     fn record_of<'a>(&self, line: &'a [u8], headers: &'a [(&'a str, &'a [u8])]) -> Record<'a> {
         let separated = self.key_separator.as_ref().and_then(|separator| {
+            let text =
+                line.strip_prefix(BYTE_ORDER_MARK).filter(|_| self.framing == Framing::Lines);
+            let line = text.unwrap_or(line);
             let at = line.windows(separator.len()).position(|window| window == separator)?;
             Some(Record::new(&line[at + separator.len()..]).with_key(&line[..at]))
         });

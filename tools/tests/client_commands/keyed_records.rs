@@ -118,3 +118,18 @@ fn network_benchmark_deletes_its_stream_from_a_running_cluster() {
     let streams = String::from_utf8(cluster.run(&["stream", "list"], b"").stdout).unwrap();
     assert!(streams.contains("orders") && !streams.contains("bench-"), "{streams}");
 }
+
+#[test]
+fn byte_order_mark_is_no_part_of_a_key() {
+    let cluster = Cluster::start();
+    cluster.run_until_done(&["stream", "create", "s", "--partitions", "16"]);
+    let produce = ["produce", "s", "--key-separator", ","];
+
+    cluster.run(&produce, "\u{feff}ada,1\nada,2\n\u{feff}ada,3\n".as_bytes());
+
+    let records = consumed(&cluster, "s");
+    let places: Vec<_> = records.iter().map(|it| (&it["key"], &it["partition"])).collect();
+    assert_eq!(places, [(&json!("ada"), places[1].1); 3]);
+    let utf16 = cluster.run(&produce, b"\xff\xfea\0,\0b\0");
+    assert!(String::from_utf8_lossy(&utf16.stderr).contains("byte order mark"), "{utf16:?}");
+}
