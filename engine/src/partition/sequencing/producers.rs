@@ -1,8 +1,8 @@
 //! The producer table: detects duplicate and out-of-order batches, across restarts and changes of
 //! owner.
 //!
-//! The table is a deterministic function of the log, so every replica and every recovery computes
-//! the same one. No I/O and no clock.
+//! The table's entries are a deterministic function of the log, so every replica and every recovery
+//! computes the same ones. No I/O and no clock.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -50,9 +50,24 @@ pub enum Verdict {
 struct Batches {
     committed: VecDeque<ProducerEntry>,
     uncommitted: VecDeque<ProducerEntry>,
+    /// The first sequence number that this table has seen committed in the producer epoch of
+    /// `committed`. A checkpoint lacks it, so it moves up to the oldest batch kept at a restart.
+    first_seen: Producer,
 }
 
 impl Batches {
+    /// Returns whether a sequence number that counts records is known to be committed. Such a
+    /// producer may start anywhere, so a low number alone proves nothing.
+    fn has_committed(&self, producer: Producer) -> bool {
+        let first = self.first_seen;
+        let distance = |from: u64, to: u64| to.wrapping_sub(from) % RECORD_SEQUENCE_END;
+        self.committed.back().is_some_and(|ProducerEntry { producer: last, .. }| {
+            let seen = distance(first.sequence, last.sequence).min(RECORD_SEQUENCE_END / 2);
+            [first.epoch, last.epoch] == [producer.epoch; 2]
+                && distance(producer.sequence, last.sequence) <= seen
+        })
+    }
+
     /// The last [`BATCHES_KEPT`], newest first.
     fn newest_first(&self) -> impl Iterator<Item = &ProducerEntry> {
         self.uncommitted.iter().rev().chain(self.committed.iter().rev()).take(BATCHES_KEPT)
@@ -151,16 +166,15 @@ impl Producers {
         if producer.sequence == expected {
             return Verdict::New;
         }
-        let (mut kept, mut oldest) = (0, expected);
+        let mut oldest = expected;
         for entry in batches.filter(|entry| entry.producer.epoch == producer.epoch) {
             if entry.producer.sequence == producer.sequence {
                 return Verdict::Repeated(*entry);
             }
-            (kept, oldest) = (kept + 1, entry.producer.sequence);
+            oldest = entry.producer.sequence;
         }
-        // While the producer's first batch is kept, nothing before it was appended.
         let behind = oldest.wrapping_sub(producer.sequence) % RECORD_SEQUENCE_END;
-        match kept == BATCHES_KEPT && behind < RECORD_SEQUENCE_END / 2 {
+        match behind < RECORD_SEQUENCE_END / 2 && self.by_id[&producer.id].has_committed(producer) {
             true => Verdict::Forgotten { oldest },
             false => Verdict::Gap { expected },
         }
@@ -195,6 +209,9 @@ impl Producers {
             let batches = self.by_id.entry(entry.producer.id).or_default();
             batches.uncommitted.pop_front_if(|first| first.base_offset == entry.base_offset);
             self.committed_count += usize::from(batches.committed.is_empty());
+            if batches.committed.back().is_none_or(|it| it.producer.epoch != entry.producer.epoch) {
+                batches.first_seen = entry.producer;
+            }
             push_bounded(&mut batches.committed, entry);
             if self.committed_count > self.producers_max {
                 self.evict_longest_idle();
@@ -329,6 +346,20 @@ mod tests {
     #[test]
     fn batch_from_too_long_ago_is_forgotten() {
         assert_eq!(after(0..9).judge(sent(7, 1, 3)), Verdict::Forgotten { oldest: 4 });
+    }
+
+    #[test]
+    fn old_record_sequence_is_a_duplicate_only_if_it_was_committed() {
+        let mut producers = after(1..9);
+        let gap = Verdict::Gap { expected: 9 };
+        assert_eq!(producers.judge_by_records(sent(7, 1, 1)), gap, "it can still be lost");
+
+        producers.settle(Offset(9));
+
+        assert_eq!(producers.judge_by_records(sent(7, 1, 1)), Verdict::Forgotten { oldest: 4 });
+        for table in [table_of(&producers.entries_below(Offset(9)), 10), producers] {
+            assert_eq!(table.judge_by_records(sent(7, 1, 0)), gap, "it was never appended");
+        }
     }
 
     #[test]
