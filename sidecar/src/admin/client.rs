@@ -10,6 +10,7 @@ use hyper::{Method, StatusCode};
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
+use super::changes::configure_request::{CONFIGURE_PATH, ConfigureRequest};
 use super::changes::queue_request::CreateQueueRequest;
 use super::changes::request::{AdminChange, ChangeRequest};
 use super::error::AdminError;
@@ -414,6 +415,22 @@ impl AdminClient {
         let mut request = request.clone();
         let operation_id = *request.stream.operation_id.get_or_insert_with(OperationId::random);
         self.post("/v1/queues", &request, operation_id, deadline).await
+    }
+
+    /// Creates or alters a stream together with its labels. While a voter runs release 0.2.0 or
+    /// older, this is refused as `voters_too_old` or `not_found`.
+    ///
+    /// # Errors
+    ///
+    /// As for [`change`](Self::change).
+    pub async fn configure(
+        &self,
+        request: &ConfigureRequest,
+        deadline: Duration,
+    ) -> Result<AdminAnswer, AdminError> {
+        let mut request = request.clone();
+        let operation_id = *request.operation_id.get_or_insert_with(OperationId::random);
+        self.post(CONFIGURE_PATH, &request, operation_id, deadline).await
     }
 
     /// Lists all users.

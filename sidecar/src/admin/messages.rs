@@ -353,8 +353,8 @@ impl From<&Stream> for StreamEntry {
             ack_quorum: stream.ack_quorum,
             policy: stream.policy,
             segment_bytes: stream.settings.segment_bytes,
-            retention_bytes: stream.settings.retention_bytes,
-            retention_ms: stream.settings.retention_ms,
+            retention_bytes: stream.settings_in_force().retention_bytes,
+            retention_ms: stream.settings_in_force().retention_ms,
             version: stream.version,
         }
     }

@@ -21,6 +21,7 @@ mod voter_routes;
 mod voter_source;
 mod what_if;
 
+pub use changes::configure_request::ConfigureRequest;
 pub use changes::queue_request::CreateQueueRequest;
 pub use changes::request::{AdminChange, ChangeRequest};
 pub use client::AdminClient;

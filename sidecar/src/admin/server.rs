@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+use super::changes::configure_request::CONFIGURE_PATH;
 use super::changes::routes;
 use super::connection::{
     CONNECTIONS_MAX, ConnectionState, LimitedListener, REQUEST_WITHIN, buffer_request,
@@ -120,6 +121,7 @@ fn router(source: Source, bound: SocketAddr) -> Router {
         .route("/v1/status", get(queries::status))
         .route("/v1/changes", post(routes::change))
         .route("/v1/queues", post(routes::create_queue))
+        .route(CONFIGURE_PATH, post(routes::configure))
         .route("/v1/node", get(queries::node))
         .route("/metrics", get(queries::metrics))
         .route("/ready/data", get(ready_data))

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::HeaderValue;
 
+use super::changes::configure_request::ConfigureRequest;
 use super::changes::queue_request::CreateQueueRequest;
 use super::changes::request::ChangeRequest;
 use super::messages::{AdminAnswer, StatusReport};
@@ -47,6 +48,17 @@ pub trait AdminSource: Send + Sync + std::fmt::Debug + 'static {
         let _ = (request, deadline);
         let refused = AdminAnswer::refused(&Refusal::QueueNotServed, &self.status().majority, 0);
         Box::pin(std::future::ready(refused))
+    }
+
+    /// Configures a stream within `deadline`. The request has an operation id.
+    fn configure(
+        &self,
+        request: ConfigureRequest,
+        deadline: Duration,
+    ) -> BoxFuture<'_, AdminAnswer> {
+        let _ = (request, deadline);
+        let refusal = Refusal::BadChange { rule: "this process stores no labels".to_owned() };
+        Box::pin(std::future::ready(AdminAnswer::refused(&refusal, &self.status().majority, 0)))
     }
 
     /// Changes a user within `deadline`. The request has an operation id.

@@ -1,10 +1,12 @@
 //! The voter's [`AdminSource`].
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
 
+use super::changes::configure_request::ConfigureRequest;
 use super::changes::queue_request::CreateQueueRequest;
 use super::changes::request::{AdminChange, ChangeRequest};
 use super::messages::{AdminAnswer, NodeEntry, StatusReport, stream_of};
@@ -77,6 +79,14 @@ impl AdminSource for VoterAdmin {
         deadline: Duration,
     ) -> BoxFuture<'_, AdminAnswer> {
         Box::pin(submit_queue(&self.role, request, deadline))
+    }
+
+    fn configure(
+        &self,
+        request: ConfigureRequest,
+        deadline: Duration,
+    ) -> BoxFuture<'_, AdminAnswer> {
+        Box::pin(submit_configuration(&self.role, request, deadline))
     }
 
     fn change_user(&self, request: UserRequest, deadline: Duration) -> BoxFuture<'_, AdminAnswer> {
@@ -154,8 +164,6 @@ impl AdminSource for VoterAdmin {
     }
 }
 
-/// Makes a change. This voter may not have applied the creation of a named object yet. Before it
-/// answers "not found", it therefore commits a barrier and applies everything before that barrier.
 async fn submit_change(
     role: &MetadataRole,
     request: ChangeRequest,
@@ -164,11 +172,8 @@ async fn submit_change(
     let until = Instant::now() + deadline;
     let left = || until.saturating_duration_since(Instant::now());
     let operation = request.operation_id.unwrap_or_else(OperationId::random);
-    let refuse = |reason: &Refusal, retry_after_ms| {
-        AdminAnswer::refused(reason, &role.quorum_status().majority, retry_after_ms)
-    };
     if let Some(reason) = role.halted() {
-        return refuse(&Refusal::KeptOut { why: reason.to_owned() }, RETRY_AFTER_MS);
+        return refuse(role, &Refusal::KeptOut { why: reason.to_owned() }, RETRY_AFTER_MS);
     }
     let is_dry_run = request.dry_run;
     if let AdminChange::Voters(change) = request.change {
@@ -179,32 +184,12 @@ async fn submit_change(
         }
         return answer;
     }
-    let mut command = request.change.command(&role.view());
-    if command.is_err() {
-        match role.propose(Command::Noop, left()).await {
-            Answer::Admitted { index, .. } => {
-                if !is_applied(role, index, left()).await {
-                    return AdminAnswer::Unknown { operation_id: operation };
-                }
-            }
-            // Nothing has been proposed under this operation id, so a barrier with an unknown
-            // outcome is a plain refusal.
-            Answer::Unknown { .. } => return refuse(&Refusal::NoLeader, RETRY_AFTER_MS),
-            refused => return refused.into(),
+    match translate(role, &request.change, operation, until).await {
+        ControlFlow::Break(answer) => answer,
+        ControlFlow::Continue(command) if is_dry_run => {
+            dry_run(role, operation, |view| view.dry_run(&command))
         }
-        let view = role.view();
-        if let Some(first) = view.operation(operation) {
-            return match &first.outcome {
-                Outcome::Done(done) => admitted(first.index, operation, done, false),
-                Outcome::Refused(reason) => refuse(reason, 0),
-            };
-        }
-        command = request.change.command(&view);
-    }
-    match command {
-        Err(reason) => refuse(&reason, 0),
-        Ok(command) if is_dry_run => dry_run(role, operation, |view| view.dry_run(&command)),
-        Ok(command) => {
+        ControlFlow::Continue(command) => {
             let drained = match &command {
                 Command::SetDuty { node, .. } => Some(*node),
                 _ => None,
@@ -217,6 +202,77 @@ async fn submit_change(
                 *keeps = view.node(node).map_or_else(Vec::new, |node| view.kept_by(node));
             }
             answer
+        }
+    }
+}
+
+/// Returns the command for a change, or else the answer. This voter may not have applied the
+/// creation of a named object yet. Before it answers "not found", it therefore commits a barrier
+/// and applies everything before that barrier.
+async fn translate(
+    role: &MetadataRole,
+    change: &AdminChange,
+    operation: OperationId,
+    until: Instant,
+) -> ControlFlow<AdminAnswer, Command> {
+    let left = || until.saturating_duration_since(Instant::now());
+    if let Ok(command) = change.command(&role.view()) {
+        return ControlFlow::Continue(command);
+    }
+    match role.propose(Command::Noop, left()).await {
+        Answer::Admitted { index, .. } => {
+            if !is_applied(role, index, left()).await {
+                return ControlFlow::Break(AdminAnswer::Unknown { operation_id: operation });
+            }
+        }
+        // Nothing has been proposed under this operation id, so a barrier with an unknown outcome
+        // is a plain refusal.
+        Answer::Unknown { .. } => {
+            return ControlFlow::Break(refuse(role, &Refusal::NoLeader, RETRY_AFTER_MS));
+        }
+        refused => return ControlFlow::Break(refused.into()),
+    }
+    let view = role.view();
+    if let Some(first) = view.operation(operation) {
+        return ControlFlow::Break(match &first.outcome {
+            Outcome::Done(done) => admitted(first.index, operation, done, false),
+            Outcome::Refused(reason) => refuse(role, reason, 0),
+        });
+    }
+    match change.command(&view) {
+        Ok(command) => ControlFlow::Continue(command),
+        Err(reason) => ControlFlow::Break(refuse(role, &reason, 0)),
+    }
+}
+
+async fn submit_configuration(
+    role: &MetadataRole,
+    request: ConfigureRequest,
+    deadline: Duration,
+) -> AdminAnswer {
+    let until = Instant::now() + deadline;
+    let left = || until.saturating_duration_since(Instant::now());
+    let operation = request.operation_id.unwrap_or_else(OperationId::random);
+    if let Some(reason) = role.halted() {
+        return refuse(role, &Refusal::KeptOut { why: reason.to_owned() }, RETRY_AFTER_MS);
+    }
+    let command = match translate(role, &request.change, operation, until).await {
+        ControlFlow::Continue(command) => command,
+        ControlFlow::Break(answer) => return answer,
+    };
+    let is_dry_run = request.dry_run;
+    match request.configuration(operation, command) {
+        Err(reason) => refuse(role, &reason, 0),
+        Ok(change) if is_dry_run => {
+            dry_run(role, operation, |view| view.dry_run_configuration(&change))
+        }
+        Ok(change) => {
+            let answer = role.propose_configuration(change, left()).await;
+            if let Answer::Admitted { index, .. } = answer {
+                // The caller may read the settings back from this voter at once.
+                is_applied(role, index, left()).await;
+            }
+            answer.into()
         }
     }
 }
@@ -235,14 +291,11 @@ async fn submit_queue(
 ) -> AdminAnswer {
     let operation = request.stream.operation_id.unwrap_or_else(OperationId::random);
     let is_dry_run = request.stream.dry_run;
-    let refuse = |reason: &Refusal, retry_after_ms| {
-        AdminAnswer::refused(reason, &role.quorum_status().majority, retry_after_ms)
-    };
     if let Some(reason) = role.halted() {
-        return refuse(&Refusal::KeptOut { why: reason.to_owned() }, RETRY_AFTER_MS);
+        return refuse(role, &Refusal::KeptOut { why: reason.to_owned() }, RETRY_AFTER_MS);
     }
     match request.new_stream(&role.view()) {
-        Err(reason) => refuse(&reason, 0),
+        Err(reason) => refuse(role, &reason, 0),
         Ok(stream) if is_dry_run => dry_run(role, operation, |view| view.dry_run_creation(&stream)),
         Ok(stream) => role.propose_creation(Creation { operation, stream }, deadline).await.into(),
     }
@@ -281,4 +334,8 @@ fn dry_run(
 fn admitted(index: u64, operation_id: OperationId, done: &Done, dry_run: bool) -> AdminAnswer {
     let (stream, keeps) = (stream_of(done), Vec::new());
     AdminAnswer::Admitted { index, operation_id, stream, dry_run, keeps }
+}
+
+fn refuse(role: &MetadataRole, reason: &Refusal, retry_after_ms: u64) -> AdminAnswer {
+    AdminAnswer::refused(reason, &role.quorum_status().majority, retry_after_ms)
 }

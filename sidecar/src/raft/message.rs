@@ -13,7 +13,7 @@ use uuid::Uuid;
 use super::addresses::Reached;
 use super::history::History;
 use super::types::{RaftId, TypeConfig};
-use crate::state::UserCommand;
+use crate::state::{Configuration, UserCommand};
 use crate::state::{Creation, Proposal, StorageId};
 use crate::status::{Answer, LeaderLoad, VoterRequest};
 
@@ -126,6 +126,11 @@ pub(crate) enum Request {
     /// Like [`Request::Propose`]. It is sent only if every voter reads metadata layout 6.
     ChangeUser {
         command: UserCommand,
+        deadline_ms: u64,
+    },
+    /// Like [`Request::Propose`]. It is sent only if every voter reads metadata layout 7.
+    Configure {
+        configuration: Configuration,
         deadline_ms: u64,
     },
 }

@@ -15,8 +15,8 @@ use super::start;
 use crate::security::Security;
 use crate::state::UserCommand;
 use crate::state::{
-    AnyProposal, Command, Creation, DIRECTORIES_LAYOUT, DirectoryCommand, LABELS_LAYOUT, NodeId,
-    OperationId, Outcome, Proposal, View,
+    AnyProposal, Command, Configuration, Creation, DIRECTORIES_LAYOUT, DirectoryCommand,
+    LABELS_LAYOUT, NodeId, OperationId, Outcome, Proposal, View,
 };
 use crate::status::{
     Answer, Confirmed, DataLoad, NotLeading, QuorumStatus, VoterHint, VoterRequest,
@@ -301,6 +301,14 @@ impl MetadataRole {
 
     pub(crate) fn security(&self) -> &Security {
         &self.voter.security
+    }
+
+    pub(crate) async fn propose_configuration(
+        &self,
+        configuration: Configuration,
+        deadline: Duration,
+    ) -> Answer {
+        self.voter.propose_configuration(configuration, deadline).await
     }
 
     pub(crate) async fn propose_user(&self, command: UserCommand, deadline: Duration) -> Answer {

@@ -13,8 +13,8 @@ use super::proposal_queue::{ProposalBatches, PushError, Reply};
 use crate::millis::millis;
 use crate::raft::{Change, ProposeAnswer, RaftId, Request, Response, VoterNode};
 use crate::state::{
-    AnyProposal, Command, Creation, DirectoryCommand, OperationId, Outcome, Proposal,
-    QUEUES_LAYOUT, Refusal, USERS_LAYOUT, UserCommand, encode,
+    AnyProposal, CONFIGURATION_LAYOUT, Command, Configuration, Creation, DirectoryCommand,
+    OperationId, Outcome, Proposal, QUEUES_LAYOUT, Refusal, USERS_LAYOUT, UserCommand, encode,
 };
 use crate::status::{Answer, VoterRequest};
 
@@ -40,6 +40,7 @@ pub(crate) enum Attempt {
 pub(crate) enum LeaderRequest {
     Proposal { proposal: Proposal, bytes: usize },
     Creation { creation: Creation, bytes: usize },
+    Configuration { configuration: Configuration, bytes: usize },
     User { command: Box<UserCommand>, bytes: usize },
     Voters(VoterRequest),
 }
@@ -49,6 +50,7 @@ impl LeaderRequest {
         match self {
             LeaderRequest::Proposal { proposal, .. } => proposal.operation,
             LeaderRequest::Creation { creation, .. } => creation.operation,
+            LeaderRequest::Configuration { configuration, .. } => configuration.operation,
             LeaderRequest::User { command, .. } => command.operation,
             LeaderRequest::Voters(request) => request.operation,
         }
@@ -58,7 +60,9 @@ impl LeaderRequest {
     fn repeats_safely(&self) -> bool {
         match self {
             LeaderRequest::Proposal { proposal, .. } => proposal.repeats_safely(),
-            LeaderRequest::Creation { .. } | LeaderRequest::User { .. } => true,
+            LeaderRequest::Creation { .. }
+            | LeaderRequest::Configuration { .. }
+            | LeaderRequest::User { .. } => true,
             // A membership change that is already in effect is not applied again.
             LeaderRequest::Voters(_) => true,
         }
@@ -81,6 +85,9 @@ impl LeaderRequest {
             }
             LeaderRequest::Creation { creation, .. } => {
                 Request::Create { creation: creation.clone(), deadline_ms }
+            }
+            LeaderRequest::Configuration { configuration, .. } => {
+                Request::Configure { configuration: configuration.clone(), deadline_ms }
             }
             LeaderRequest::User { command, .. } => {
                 Request::ChangeUser { command: UserCommand::clone(command), deadline_ms }
@@ -105,6 +112,23 @@ impl VoterContext {
     pub(crate) async fn propose_creation(&self, creation: Creation, deadline: Duration) -> Answer {
         match self.check_layout(QUEUES_LAYOUT).and_then(|()| self.checked_size(&creation)) {
             Ok(bytes) => self.submit(LeaderRequest::Creation { creation, bytes }, deadline).await,
+            Err(refused) => refused,
+        }
+    }
+
+    /// Proposes a stream's configuration from any voter, if every voter can read it.
+    pub(crate) async fn propose_configuration(
+        &self,
+        configuration: Configuration,
+        deadline: Duration,
+    ) -> Answer {
+        match self
+            .check_layout(CONFIGURATION_LAYOUT)
+            .and_then(|()| self.checked_size(&configuration))
+        {
+            Ok(bytes) => {
+                self.submit(LeaderRequest::Configuration { configuration, bytes }, deadline).await
+            }
             Err(refused) => refused,
         }
     }
@@ -182,6 +206,9 @@ impl VoterContext {
             }
             (_, LeaderRequest::Creation { creation, bytes }) => {
                 self.propose_here(creation.clone(), *bytes, until).await
+            }
+            (_, LeaderRequest::Configuration { configuration, bytes }) => {
+                self.propose_here(configuration.clone(), *bytes, until).await
             }
             (_, LeaderRequest::User { command, bytes }) => {
                 self.propose_here(UserCommand::clone(command), *bytes, until).await
@@ -310,6 +337,7 @@ fn operation_of(proposal: &AnyProposal) -> OperationId {
         AnyProposal::Public(proposal) => proposal.operation,
         AnyProposal::Directory(DirectoryCommand::Create(creation)) => creation.operation,
         AnyProposal::Directory(DirectoryCommand::ChangeUser(command)) => command.operation,
+        AnyProposal::Directory(DirectoryCommand::Configure(change)) => change.operation,
         AnyProposal::Directory(_) => OperationId(uuid::Uuid::nil()),
     }
 }

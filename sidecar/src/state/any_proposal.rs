@@ -6,7 +6,7 @@
 //! | first | second | layout |
 //! |---|---|---|
 //! | operation id: a length, then 16 bytes | [`Command`] | 2 |
-//! | no id: a length of 0 | [`DirectoryCommand`] | 3 to 6 |
+//! | no id: a length of 0 | [`DirectoryCommand`] | 3 to 7 |
 
 use std::fmt;
 
@@ -16,6 +16,7 @@ use uuid::Uuid;
 
 use super::apply::UserCommand;
 use super::command::{Command, Proposal};
+use super::configuration::Configuration;
 use super::directories::DirectoryCommand;
 use super::id::OperationId;
 use super::queues::Creation;
@@ -47,6 +48,12 @@ impl From<Proposal> for AnyProposal {
 impl From<Creation> for AnyProposal {
     fn from(creation: Creation) -> AnyProposal {
         AnyProposal::Directory(DirectoryCommand::Create(creation))
+    }
+}
+
+impl From<Configuration> for AnyProposal {
+    fn from(configuration: Configuration) -> AnyProposal {
+        AnyProposal::Directory(DirectoryCommand::Configure(configuration))
     }
 }
 

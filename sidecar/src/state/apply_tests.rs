@@ -56,7 +56,7 @@ impl Log {
         log
     }
 
-    fn apply(&mut self, command: Command) -> Outcome {
+    pub(super) fn apply(&mut self, command: Command) -> Outcome {
         self.operation += 1;
         let proposal = proposal(self.operation, command);
         self.view.apply(self.view.index + 1, &[proposal]).remove(0)
@@ -249,7 +249,7 @@ fn unknown_version_or_truncated_bytes_are_rejected() {
 }
 
 /// Generates any command. The arguments come from small ranges so that commands interact.
-fn command() -> impl Strategy<Value = Command> {
+pub(super) fn command() -> impl Strategy<Value = Command> {
     let partition = || {
         (0u64..6, 0u32..4).prop_map(|(counter, index)| PartitionId {
             stream: super::apply::derive_uuid(Uuid::from_u128(99), counter),
@@ -351,7 +351,7 @@ proptest! {
     }
 }
 
-fn alter(stream: Uuid) -> AlterStream {
+pub(super) fn alter(stream: Uuid) -> AlterStream {
     AlterStream {
         stream,
         expected_version: None,

@@ -4,7 +4,7 @@
 //! Layout 2 is released, and golden files pin its bytes. Layout 3 only extends it, with a new kind
 //! of log item (`any_proposal.rs`) and a table after the view (`View::encode`). Layout 4 adds one
 //! more command and table, for labels, layout 5 does so for queues and consumer groups, and layout
-//! 6 for users. `version1.rs` reads layout 1.
+//! 6 for users. Layout 7 adds only a command (`configuration.rs`). `version1.rs` reads layout 1.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -21,8 +21,10 @@ pub(crate) const LABELS_LAYOUT: u8 = 4;
 pub(crate) const QUEUES_LAYOUT: u8 = 5;
 /// The layout that stores users.
 pub(crate) const USERS_LAYOUT: u8 = 6;
+/// The layout that changes a stream together with its labels.
+pub(crate) const CONFIGURATION_LAYOUT: u8 = 7;
 /// The newest layout that this program reads.
-pub(crate) const NEWEST_LAYOUT: u8 = USERS_LAYOUT;
+pub(crate) const NEWEST_LAYOUT: u8 = CONFIGURATION_LAYOUT;
 
 /// A value that is stored on disk, and must therefore be readable in older layouts.
 pub(crate) trait Stored: Serialize + DeserializeOwned {

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::apply::UserCommand;
 use super::command::RegisterNode;
+use super::configuration::Configuration;
 use super::directory_history::{DirectoryHistory, Stamp};
 use super::id::{NodeId, PartitionId, StorageId};
 use super::labels::LabelChange;
@@ -18,7 +19,7 @@ use super::view::View;
 const STORAGES_MAX: usize = 16;
 
 /// A command that layout 2 lacks: a change to the record of data directories, to labels or to
-/// users, or the creation of a queue or of consumer groups.
+/// users, the creation of a queue or of consumer groups, or a stream's configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum DirectoryCommand {
@@ -33,6 +34,8 @@ pub enum DirectoryCommand {
     Create(Creation),
     /// Every voter must read layout 6.
     ChangeUser(UserCommand),
+    /// Every voter must read layout 7.
+    Configure(Configuration),
 }
 
 /// The last stamp of each storage id of each node. The most recently used id comes last.

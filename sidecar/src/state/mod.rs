@@ -10,6 +10,9 @@ mod apply;
 mod apply_tests;
 mod codec;
 mod command;
+mod configuration;
+#[cfg(test)]
+mod configuration_tests;
 mod copies;
 mod directories;
 mod directory_history;
@@ -42,14 +45,17 @@ pub use apply::{
     VOTERS_MAX,
 };
 pub(crate) use codec::{
-    DIRECTORIES_LAYOUT, LABELS_LAYOUT, NEWEST_LAYOUT, QUEUES_LAYOUT, Stored, USERS_LAYOUT, decode,
-    encode,
+    CONFIGURATION_LAYOUT, DIRECTORIES_LAYOUT, LABELS_LAYOUT, NEWEST_LAYOUT, QUEUES_LAYOUT, Stored,
+    USERS_LAYOUT, decode, encode,
 };
 pub use codec::{DecodeError, STATE_VERSION};
 pub use command::{
     Adopted, AlterStream, Command, CreateStream, ElectOwner, GrowStream, Moved, Proposal,
     RecordOwner, RegisterNode, STREAM_PARTITIONS_MAX, Won,
 };
+#[doc(hidden)]
+pub use configuration::Configuration;
+pub(crate) use configuration::StreamChange;
 pub use copies::{CopiesTold, CopyFault, FailedCopies, FailedCopy, Kept, KeptBecause};
 // Exported for the simulator, which runs the real state machine.
 #[doc(hidden)]

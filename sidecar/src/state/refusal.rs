@@ -348,8 +348,8 @@ pub enum Refusal {
     },
     /// Not every voter is known to read the metadata layout that the change needs.
     #[error(
-        "queues, consumer groups and users need every voter to run this release; upgrade the \
-         voters, and start or remove those that are down"
+        "changes of this kind need every voter to run this release; upgrade the voters, and start \
+         or remove those that are down"
     )]
     VotersTooOld,
     /// A user with that name exists.
@@ -367,6 +367,12 @@ pub enum Refusal {
     /// A user's name, rights or token are invalid.
     #[error("{rule}")]
     BadUser {
+        /// The rule that was broken.
+        rule: String,
+    },
+    /// The parts of a request do not fit together.
+    #[error("{rule}")]
+    BadChange {
         /// The rule that was broken.
         rule: String,
     },
@@ -442,6 +448,7 @@ impl Refusal {
             Refusal::UserExists { .. } => "user_exists",
             Refusal::UserNotFound { .. } => "user_not_found",
             Refusal::BadUser { .. } => "bad_user",
+            Refusal::BadChange { .. } => "bad_change",
         }
     }
 }

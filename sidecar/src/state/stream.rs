@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::id::{Epoch, NodeId, StorageId};
-use super::queues::StreamRole;
+use super::queues::{KAFKA_GROUPS_STREAM, StreamRole};
 
 /// The number of elections kept in a partition's history.
 pub const HISTORY_MAX: usize = 16;
@@ -76,6 +76,15 @@ pub struct Stream {
 impl Stream {
     pub(crate) fn role(&self) -> StreamRole {
         StreamRole::of(self.uuid.as_u128())
+    }
+
+    /// Returns the settings that replicas apply. Release 0.2.0 has accepted retention limits for
+    /// the Kafka groups, which would delete live state.
+    pub(crate) fn settings_in_force(&self) -> StreamSettings {
+        match self.name == KAFKA_GROUPS_STREAM {
+            true => StreamSettings { retention_bytes: 0, retention_ms: 0, ..self.settings },
+            false => self.settings,
+        }
     }
 }
 

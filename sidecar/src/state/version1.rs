@@ -303,6 +303,7 @@ impl From<View> for view::View {
             labels: None,
             queues: None,
             users: None,
+            log_layout: None,
             derived: view::Derived::default(),
         }
     }

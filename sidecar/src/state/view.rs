@@ -10,8 +10,8 @@ use uuid::Uuid;
 
 use super::apply::Recovery;
 use super::codec::{
-    self, DIRECTORIES_LAYOUT, DecodeError, LABELS_LAYOUT, QUEUES_LAYOUT, STATE_VERSION,
-    USERS_LAYOUT,
+    self, CONFIGURATION_LAYOUT, DIRECTORIES_LAYOUT, DecodeError, LABELS_LAYOUT, QUEUES_LAYOUT,
+    STATE_VERSION, USERS_LAYOUT,
 };
 use super::copies::CopyFault;
 use super::directories::Directories;
@@ -69,6 +69,9 @@ pub struct View {
     /// Stored after the queues. `None` until the first change of a user.
     #[serde(skip)]
     pub(super) users: Option<Arc<Users>>,
+    /// The layout that the log needs, if no table shows it. Stored as the version byte.
+    #[serde(skip)]
+    pub(super) log_layout: Option<u8>,
     #[serde(skip)]
     pub(super) derived: Derived,
 }
@@ -145,6 +148,7 @@ impl View {
     /// too old for a later one.
     pub(crate) fn layout(&self) -> u8 {
         match (self.labels.is_some(), self.directories.is_empty()) {
+            _ if let Some(layout) = self.log_layout => layout,
             _ if self.users.is_some() => USERS_LAYOUT,
             _ if self.queues.is_some() => QUEUES_LAYOUT,
             (true, _) => LABELS_LAYOUT,
@@ -173,9 +177,10 @@ impl View {
     /// [`DecodeError`] if the bytes are not a view in a supported version.
     pub fn decode(bytes: &[u8]) -> Result<View, DecodeError> {
         let mut view: View = match bytes.split_first() {
-            Some((&USERS_LAYOUT, rest)) => {
+            Some((&layout @ (USERS_LAYOUT | CONFIGURATION_LAYOUT), rest)) => {
                 let (view, directories, labels, queues, users) = codec::take(rest)?;
-                View { directories, labels, queues, users, ..view }
+                let log_layout = (layout > USERS_LAYOUT).then_some(layout);
+                View { directories, labels, queues, users, log_layout, ..view }
             }
             Some((&QUEUES_LAYOUT, rest)) => {
                 let (view, directories, labels, queues) = codec::take(rest)?;
@@ -352,7 +357,7 @@ impl View {
             start: partition.start,
             joining: partition.joining.clone(),
             policy: partition.descriptor.policy,
-            settings: stream.settings,
+            settings: stream.settings_in_force(),
             index: partition.version,
         })
     }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::request::AdminChange;
 use crate::admin::messages::CreateStreamRequest;
-use crate::state::{Command, NewStream, QueueConfig, Refusal, View};
+use crate::state::{Command, KAFKA_GROUPS_STREAM, NewStream, QueueConfig, Refusal, View};
 
 /// The body of `POST /v1/queues`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +26,11 @@ impl CreateQueueRequest {
     }
 
     pub(crate) fn new_stream(self, view: &View) -> Result<NewStream, Refusal> {
+        let names = [Some(self.stream.name.as_str()), self.config.dead_letter.as_deref()];
+        if names.contains(&Some(KAFKA_GROUPS_STREAM)) {
+            let rule = format!("{KAFKA_GROUPS_STREAM} is reserved for the groups of Kafka clients");
+            return Err(Refusal::BadQueue { rule });
+        }
         match AdminChange::CreateStream(self.stream).command(view)? {
             Command::CreateStream(create) => Ok(NewStream::Queue(create, self.config)),
             other => unreachable!("a creation was translated to {other:?}"),

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::admin::messages::CreateStreamRequest;
 use crate::state::{
-    AlterStream, Command, Duty, Epoch, GrowStream, NodeId, OperationId, PartitionId, Policy,
-    Refusal, Stream, View, name,
+    AlterStream, Command, Duty, Epoch, GrowStream, KAFKA_GROUPS_STREAM, NodeId, OperationId,
+    PartitionId, Policy, Refusal, Stream, View, name,
 };
 use crate::status::VoterChange;
 
@@ -149,6 +149,7 @@ impl AdminChange {
             }
             AdminChange::CreateStream(request) => {
                 check_segment_bytes(request.segment_bytes)?;
+                check_retention(&request.name, [request.retention_bytes, request.retention_ms])?;
                 request.command()
             }
             AdminChange::AlterStream {
@@ -160,6 +161,7 @@ impl AdminChange {
                 retention_ms,
             } => {
                 check_segment_bytes(segment_bytes.unwrap_or(0))?;
+                check_retention(name, [retention_bytes.unwrap_or(0), retention_ms.unwrap_or(0)])?;
                 Command::AlterStream(AlterStream {
                     stream: stream(view, name)?.uuid,
                     expected_version: *expected_version,
@@ -242,6 +244,15 @@ fn check_segment_bytes(value: u64) -> Result<(), Refusal> {
     }
     let (min, max) = (SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX);
     Err(Refusal::OutOfBounds { setting: "segment_bytes".into(), value, min, max })
+}
+
+/// Existing Raft logs may violate this rule too; see [`Stream::settings_in_force`].
+fn check_retention(name: &str, limits: [u64; 2]) -> Result<(), Refusal> {
+    if name != KAFKA_GROUPS_STREAM || limits == [0, 0] {
+        return Ok(());
+    }
+    let rule = format!("{name} stores consumer groups, and takes no retention limit");
+    Err(Refusal::BadQueue { rule })
 }
 
 fn stream<'v>(view: &'v View, name: &str) -> Result<&'v Stream, Refusal> {

@@ -11,6 +11,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
+use super::configure_request::ConfigureRequest;
 use super::queue_request::CreateQueueRequest;
 use super::request::{AdminChange, ChangeRequest};
 use crate::admin::messages::{AdminAnswer, CreateStreamRequest};
@@ -103,6 +104,25 @@ pub(crate) async fn create_queue(
     let change =
         AdminChange::CreateStream(CreateStreamRequest { kind: StreamKind::Queue, ..stream });
     submit_with(&source, query, ChangeRequest { change, dry_run, operation_id }, config).await
+}
+
+/// `POST /v1/configure`.
+pub(crate) async fn configure(
+    State(source): State<Source>,
+    query: ChangeParameters,
+    body: Bytes,
+) -> Response {
+    let request: ConfigureRequest = match read(&body) {
+        Ok(request) => request,
+        Err(message) => return bad_request(&message),
+    };
+    match Terms::of(query, request.operation_id, request.dry_run) {
+        Ok(Terms { operation_id, dry_run, deadline }) => {
+            let request = ConfigureRequest { dry_run, operation_id, ..request };
+            to_response(source.configure(request, deadline).await)
+        }
+        Err(message) => bad_request(&message),
+    }
 }
 
 pub(crate) async fn delete_stream(

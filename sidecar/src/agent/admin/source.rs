@@ -13,7 +13,7 @@ use super::metrics;
 use super::refusal_cache::RefusalCache;
 use super::status::node_status;
 use crate::admin::{
-    AdminAnswer, AdminClient, AdminError, AdminSource, BoxFuture, ChangeRequest,
+    AdminAnswer, AdminClient, AdminError, AdminSource, BoxFuture, ChangeRequest, ConfigureRequest,
     CreateQueueRequest, MetricsText, NodeEntry, Page, Readiness, Ready, StatusReport, UserRequest,
 };
 use crate::agent::assignments::apply::partition_id;
@@ -68,6 +68,16 @@ impl AdminSource for NodeAdmin {
             self.forward(
                 move |voters| async move { voters.create_queue(&request, deadline).await },
             ),
+        )
+    }
+
+    fn configure(
+        &self,
+        request: ConfigureRequest,
+        deadline: Duration,
+    ) -> BoxFuture<'_, AdminAnswer> {
+        Box::pin(
+            self.forward(move |voters| async move { voters.configure(&request, deadline).await }),
         )
     }
 

@@ -19,6 +19,7 @@ impl View {
             DirectoryCommand::SetLabels(change) => self.set_labels(change),
             DirectoryCommand::Create(creation) => result_of(self.apply_creation(creation)),
             DirectoryCommand::ChangeUser(command) => result_of(self.apply_user_command(command)),
+            DirectoryCommand::Configure(change) => result_of(self.apply_configuration(change)),
             DirectoryCommand::NoteStamps(stamps) => {
                 for &(node, incarnation, stamp) in stamps {
                     let run = self.node(node).filter(|node| node.incarnation == incarnation);

@@ -3,6 +3,7 @@
 
 mod alterations;
 mod cluster;
+mod configuration;
 mod directories;
 mod elections;
 mod labels;

@@ -1,0 +1,124 @@
+//! Tests the changes of a stream together with its labels and its ack quorum.
+
+use proptest::prelude::*;
+use uuid::Uuid;
+
+use super::apply_tests::{Log, alter, command, create, register};
+use super::{
+    AlterStream, Command, Configuration, CreateStream, Creation, DirectoryCommand,
+    KAFKA_GROUPS_STREAM, LABEL_BYTES_MAX, Labelled, NewStream, NodeId, OperationId, Outcome,
+    Policy, Refusal, StreamChange, StreamSettings, View,
+};
+
+/// Returns a cluster with the stream `s`, which has the label `k=first` and an ack quorum of 3.
+fn with_stream() -> (Log, Uuid) {
+    let mut log = Log::formed();
+    for (storage, name) in (0..).zip(["a", "b", "c"]) {
+        log.done(register(name, 1, storage));
+    }
+    let create = CreateStream { replicas: 3, ack_quorum: 3, ..create("s", 2) };
+    configure(&mut log, StreamChange::Create(create), "first").unwrap();
+    let uuid = log.view.stream_by_name("s").unwrap().uuid;
+    (log, uuid)
+}
+
+fn configuration(operation: u64, stream: StreamChange, label: &str) -> DirectoryCommand {
+    let operation = OperationId(Uuid::from_u64_pair(operation, 0));
+    let labels = vec![("k".to_owned(), Some(label.to_owned()))];
+    DirectoryCommand::Configure(Configuration { operation, stream, labels })
+}
+
+fn configure(log: &mut Log, stream: StreamChange, label: &str) -> Result<(), Refusal> {
+    let index = log.view.index + 1;
+    match log.view.apply_directory(index, &configuration(index, stream, label)) {
+        Outcome::Done(_) => Ok(()),
+        Outcome::Refused(refusal) => Err(refusal),
+    }
+}
+
+fn quorum(stream: Uuid, ack_quorum: u8, policy: Option<Policy>) -> StreamChange {
+    let alter = AlterStream { policy, ..alter(stream) };
+    StreamChange::Alter { alter, ack_quorum: Some(ack_quorum) }
+}
+
+#[test]
+fn view_takes_layout_7_with_its_first_configuration() {
+    let (log, _) = with_stream();
+
+    let encoded = log.view.encode();
+
+    assert_eq!((encoded[0], View::decode(&encoded).unwrap()), (7, log.view));
+    let bytes = postcard::to_allocvec(&configuration(0, quorum(Uuid::nil(), 2, None), "v"));
+    let rest = [0, 0, 0, 0, 0, 1, 2, 1, 1, b'k', 1, 1, b'v'];
+    assert_eq!(bytes.unwrap(), [&[5, 16][..], &[0; 16], &[1, 16], &[0; 16], &rest].concat());
+}
+
+#[test]
+fn stream_is_created_with_its_labels_or_not_at_all() {
+    let (mut log, uuid) = with_stream();
+
+    for (name, label) in [("s", "second"), ("t", &"x".repeat(LABEL_BYTES_MAX))] {
+        configure(&mut log, StreamChange::Create(create(name, 1)), label).unwrap_err();
+    }
+
+    assert_eq!(log.view.streams().count(), 1);
+    assert_eq!(log.view.labels(Labelled::Stream(uuid)).unwrap()["k"], "first");
+}
+
+#[test]
+fn new_ack_quorum_seals_the_old_one_in_the_stream_and_its_groups() {
+    let (mut log, uuid) = with_stream();
+    let stream = NewStream::Groups { of: "s".to_owned() };
+    let groups = DirectoryCommand::Create(Creation { operation: OperationId(Uuid::nil()), stream });
+    log.view.apply_directory(log.view.index + 1, &groups);
+
+    configure(&mut log, quorum(uuid, 2, None), "").unwrap();
+
+    assert_eq!(log.view.partition_count(), 3);
+    for (_, stream, partition) in log.view.partitions() {
+        let term = &partition.descriptor;
+        assert_eq!((stream.ack_quorum, term.ack_quorum, term.term), (2, 2, 2));
+        assert_eq!(term.seal_sets, [(term.replica_set.clone(), 3)]);
+    }
+    assert_eq!(configure(&mut log, quorum(uuid, 1, None), ""), Err(Refusal::ChangeUnderWay));
+    assert_eq!(configure(&mut log, quorum(uuid, 3, None), ""), Ok(()), "it can be reverted");
+}
+
+#[test]
+fn stored_retention_of_the_kafka_groups_is_not_granted() {
+    let (mut log, _) = with_stream();
+    let settings = StreamSettings { segment_bytes: 0, retention_bytes: 1, retention_ms: 1 };
+
+    log.done(Command::CreateStream(CreateStream { settings, ..create(KAFKA_GROUPS_STREAM, 3) }));
+
+    assert_eq!(log.view.grants_for(NodeId(1))[0].settings, StreamSettings::default());
+}
+
+proptest! {
+    #[test]
+    fn configuration_among_other_commands_takes_effect_or_changes_nothing(
+        steps in prop::collection::vec((command(), 0u8..5, 0usize..3), 1..40),
+    ) {
+        let (mut log, uuid) = with_stream();
+        for (command, ack_quorum, policy) in steps {
+            log.apply(command);
+            let before = log.view.clone();
+            let policy = [None, Some(Policy::FailClosed), Some(Policy::SelfElect)][policy];
+            let label = before.index.to_string();
+
+            let result = configure(&mut log, quorum(uuid, ack_quorum, policy), &label);
+
+            let view = &log.view;
+            if result.is_err() {
+                prop_assert_eq!((&view.streams, &view.labels), (&before.streams, &before.labels));
+                continue;
+            }
+            let stream = view.stream(uuid).unwrap();
+            prop_assert_eq!(&view.labels(Labelled::Stream(uuid)).unwrap()["k"], &label);
+            prop_assert_eq!(stream.ack_quorum, ack_quorum);
+            prop_assert!(stream.policy != Policy::SelfElect || ack_quorum == 2);
+            prop_assert!(stream.partitions.iter().all(|it| it.open_sets().len() <= 2));
+        }
+        prop_assert_eq!(View::decode(&log.view.encode()).unwrap(), log.view);
+    }
+}
