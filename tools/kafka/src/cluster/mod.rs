@@ -13,6 +13,7 @@ use palisade_engine::{Engine, Epoch, Partition, PartitionId};
 use palisade_sidecar::admin::AdminClient;
 use palisade_sidecar::client::{DataClient, DataClientConfig};
 use palisade_sidecar::security::{Access, Credentials};
+use palisade_sidecar::types::KAFKA_GROUPS_STREAM;
 use palisade_sidecar::{NodeAgent, NodeRoute, Routes, RoutingTable, StreamRoute};
 use tokio::time::{sleep, timeout};
 
@@ -24,7 +25,7 @@ use crate::protocol::{ErrorCode, MetadataBroker};
 pub(crate) const ADDRESS_LABEL: &str = "kafka.address";
 
 /// The stream whose owners coordinate the consumer groups, and which stores their members.
-pub(crate) const COORDINATOR_STREAM: &str = "__kafka_groups";
+pub(crate) const COORDINATOR_STREAM: &str = KAFKA_GROUPS_STREAM;
 
 /// How long the broker's own client retries a call to another node.
 const CLIENT_DEADLINE: Duration = Duration::from_secs(4);

@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use palisade_engine::keyed::StateError;
 use palisade_engine::{OwnershipEvent, Partition};
+use palisade_sidecar::NodeAgent;
+use palisade_sidecar::types::Finding;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
@@ -112,22 +114,64 @@ impl Coordinators {
 }
 
 async fn coordinate(cluster: Arc<Cluster>, partition: Partition, mut calls: mpsc::Receiver<Call>) {
-    let mut pause = TICK;
-    while let Err(error) = serve(&cluster, &partition, &mut calls).await {
-        if !matches!(error, StateError::InUse | StateError::NotOwner | StateError::Closed) {
-            tracing::warn!(partition = %partition.name(), %error, "cannot coordinate groups");
+    let (mut pause, report) = (TICK, FailureReport(&cluster.node, partition.name().to_string()));
+    while let Err(error) = serve(&cluster, &partition, &report, &mut calls).await {
+        match error {
+            StateError::InUse | StateError::NotOwner | StateError::Closed => {}
+            // Release 0.2.0 has let clients append to the stream, and retention trim it.
+            StateError::Foreign { .. } | StateError::SnapshotMissing { .. } => {
+                tracing::warn!(
+                    partition = %partition.name(), %error,
+                    "discarding the stored groups; their members will join again"
+                );
+                if let Err(error) = partition.trim(partition.watermarks().committed).await {
+                    report.raise(&error);
+                }
+            }
+            error => report.raise(&error),
         }
         sleep(pause).await;
         pause = CALL_TIMEOUT.min(2 * pause);
     }
 }
 
+/// Tells `palisade doctor` why the coordinator of the named partition does not work.
+struct FailureReport<'a>(&'a NodeAgent, String);
+
+impl FailureReport<'_> {
+    fn raise(&self, error: &dyn std::error::Error) {
+        let FailureReport(node, partition) = self;
+        tracing::warn!(%partition, %error, "cannot coordinate groups");
+        let finding = Finding {
+            code: "kafka_coordinator_failed".to_owned(),
+            what: format!("the Kafka groups of {partition} have no coordinator: {error}"),
+            advice: format!(
+                "remove the cause, or run `palisade stream delete {COORDINATOR_STREAM}`; groups \
+                 then rebalance, and keep their offsets"
+            ),
+        };
+        node.set_finding(partition, Some(finding));
+    }
+
+    fn withdraw(&self) {
+        self.0.set_finding(&self.1, None);
+    }
+}
+
+impl Drop for FailureReport<'_> {
+    fn drop(&mut self) {
+        self.withdraw();
+    }
+}
+
 async fn serve(
     cluster: &Cluster,
     partition: &Partition,
+    report: &FailureReport<'_>,
     calls: &mut mpsc::Receiver<Call>,
 ) -> Result<(), StateError> {
     let (mut store, stored) = Store::open(partition.clone()).await?;
+    report.withdraw();
     let group = |stored| Group::new(stored, cluster.config.initial_rebalance_delay, cluster.now());
     let mut groups: HashMap<_, _> =
         stored.into_iter().map(|(name, it)| (name, group(Some(it)))).collect();
