@@ -1,5 +1,7 @@
 //! Topics, their configs and the binary's flags.
 
+mod groups_stream;
+
 use std::collections::BTreeMap;
 use std::process::Command;
 
@@ -11,7 +13,7 @@ use palisade_kafka::protocol::{
 };
 
 use crate::broker::Broker;
-use crate::client::{Client, creatable};
+use crate::client::{Client, batch, creatable};
 
 const TOPIC: i8 = 2;
 
@@ -25,6 +27,19 @@ fn overrides(client: &mut Client) -> BTreeMap<String, String> {
     let mut response = client.call(&DescribeConfigsRequest { resources, ..Default::default() });
     let configs = response.results.remove(0).configs.into_iter();
     configs.filter(|it| it.config_source == 1).map(|it| (it.name, it.value.unwrap())).collect()
+}
+
+/// Returns the request that sets these configs of the topic `t`.
+fn setting(configs: &[(&str, &str)]) -> IncrementalAlterConfigsRequest {
+    let set = |&(name, value): &(&str, &str)| ConfigChange {
+        name: name.into(),
+        config_operation: 0,
+        value: Some(value.into()),
+    };
+    let configs = configs.iter().map(set).collect();
+    let resources =
+        vec![ChangedConfigs { resource_type: TOPIC, resource_name: "t".into(), configs }];
+    IncrementalAlterConfigsRequest { resources, validate_only: false }
 }
 
 /// Returns the error code and the number of partitions of each topic.
@@ -104,6 +119,64 @@ fn configs_are_stored_changed_and_replaced() {
     assert_eq!(overrides(&mut client), map(&expected));
     client.call(&AlterConfigsRequest { resources, validate_only: false });
     assert_eq!(overrides(&mut client), map(&[("segment.ms", "9")]));
+}
+
+#[test]
+fn concurrent_changes_of_different_configs_all_take_effect() {
+    let broker = Broker::start(&[]);
+    broker.connect().create("t", 1, &[]);
+
+    std::thread::scope(|scope| {
+        for name in ["max.message.bytes", "retention.ms", "retention.bytes", "segment.ms"] {
+            let mut client = broker.connect();
+            scope.spawn(move || {
+                for value in (1000..1010).map(|value| value.to_string()) {
+                    let response = client.call(&setting(&[(name, &value)]));
+
+                    assert_eq!(response.responses[0].error_message, None);
+                    assert_eq!(overrides(&mut client).get(name), Some(&value), "{name}");
+                }
+            });
+        }
+    });
+}
+
+#[test]
+fn value_out_of_range_is_adjusted_at_creation_and_refused_as_a_change() {
+    let broker = Broker::start(&[]);
+    let mut client = broker.connect();
+    let created = [("segment.bytes", "100"), ("max.message.bytes", "99000000")];
+    client.create("t", 1, &created);
+    let in_force = overrides(&mut client);
+    assert_eq!(Vec::from_iter(in_force.values()), ["4193280", "65536"]);
+
+    for config in created.into_iter().chain([("min.insync.replicas", "2")]) {
+        let response = client.call(&setting(&[("retention.ms", "5"), config]));
+
+        assert_eq!(response.responses[0].error_code, ErrorCode::INVALID_CONFIG, "{config:?}");
+        assert_eq!(overrides(&mut client), in_force);
+    }
+    let configs = creatable("t", 1, &created).configs;
+    let resources =
+        vec![ReplacedConfigs { resource_type: TOPIC, resource_name: "t".into(), configs }];
+    let repeated = client.call(&AlterConfigsRequest { resources, validate_only: false });
+    assert_eq!(repeated.responses[0].error_message, None);
+}
+
+#[test]
+fn topic_has_its_configs_if_the_broker_dies_as_soon_as_it_exists() {
+    let mut broker = Broker::start(&[]);
+    let (mut creator, mut watcher) = (broker.connect(), broker.connect());
+    let topic = creatable("t", 1, &[("message.timestamp.type", "LogAppendTime")]);
+
+    creator.send(&CreateTopicsRequest { topics: vec![topic], ..Default::default() });
+    assert!((0..1_000_000).any(|_| !topics(&mut watcher, None).is_empty()));
+    broker.kill_and_restart();
+
+    let mut client = broker.connect();
+    assert!((0..1_000_000).any(|_| !topics(&mut client, None).is_empty()));
+    client.offset("t", 0, -1);
+    assert!(client.produce("t", 0, batch(None, &[1], 1)).log_append_time_ms > 0);
 }
 
 #[test]

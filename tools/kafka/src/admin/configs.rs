@@ -1,17 +1,17 @@
 //! DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. A broker's configs are read-only.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::HashSet;
 
 use palisade_sidecar::RoutingTable;
-use palisade_sidecar::admin::AdminChange;
+use palisade_sidecar::admin::ConfigureRequest;
 
-use super::topic_config::{MESSAGE_BYTES_MAX, TopicConfig, own_labels};
-use super::{DEADLINE, VISIBLE_WAIT, propose, unavailable, unknown_topic};
-use crate::cluster::{Cluster, topic};
+use super::topic_config::{MESSAGE_BYTES_MAX, TopicConfig};
+use super::{VISIBLE_WAIT, configure, stream_entry, unknown_topic};
+use crate::cluster::{Cluster, has_leaders, topic};
 use crate::protocol::{
     AlterConfigsRequest, AlterConfigsResponse, AlteredResource, ConfigChange, ConfigResource,
-    DescribeConfigsRequest, DescribeConfigsResponse, DescribedConfig, DescribedResource, ErrorCode,
-    Failure, IncrementalAlterConfigsRequest,
+    ConfigValue, DescribeConfigsRequest, DescribeConfigsResponse, DescribedConfig,
+    DescribedResource, ErrorCode, Failure, IncrementalAlterConfigsRequest,
 };
 
 /// The types of resources.
@@ -55,10 +55,10 @@ pub(crate) async fn describe_all(
 }
 
 fn describe_topic(config: &TopicConfig) -> Vec<DescribedConfig> {
-    let defaults = TopicConfig::default();
+    let defaults = config.defaults();
     let defaults = defaults.values();
     let describe = |(name, value): (&str, String)| {
-        let is_default = defaults.get(name) == Some(&value) && !config.was_set(name);
+        let is_default = defaults.get(name) == Some(&value) && config.asked(name).is_none();
         let config_source = if is_default { FROM_DEFAULT } else { FROM_TOPIC };
         let (name, value) = (name.to_owned(), Some(value));
         DescribedConfig { name, value, is_default, config_source, ..Default::default() }
@@ -101,8 +101,7 @@ fn describe_broker(cluster: &Cluster, id: &str) -> Result<Vec<DescribedConfig>, 
 async fn load(cluster: &Cluster, name: &str) -> Result<TopicConfig, Failure> {
     let table = cluster.table();
     let route = topic(&table, name).ok_or_else(|| unknown_topic(name))?;
-    let entry = cluster.admin.stream(name, DEADLINE).await.map_err(unavailable)?;
-    Ok(TopicConfig::of(&entry.ok_or_else(|| unknown_topic(name))?, route))
+    Ok(TopicConfig::of(&stream_entry(cluster, name).await?, route))
 }
 
 /// Replaces all configs: those that the request omits return to their defaults.
@@ -112,9 +111,21 @@ pub(crate) async fn replace_all(
 ) -> AlterConfigsResponse {
     let mut responses = Vec::new();
     for asked in request.resources {
-        let edit = |config: &mut TopicConfig| {
-            *config = TopicConfig::default();
-            asked.configs.iter().try_for_each(|it| config.set(&it.name, it.value.as_deref()))
+        let edit = |topic: &str, config: &mut TopicConfig| {
+            let before = std::mem::replace(config, config.defaults());
+            for ConfigValue { name, value } in &asked.configs {
+                config.set(name, value.as_deref())?;
+                // Clients must repeat the configs that they keep, as they gave them at creation.
+                if config.asked(name) != before.asked(name) {
+                    config.check_in_force(name)?;
+                }
+            }
+            let (mut names, quorum) = (config.names(), "min.insync.replicas");
+            // An omission must not weaken the ack quorum that `palisade stream create` has chosen.
+            if before.asked(quorum).is_none() && config.asked(quorum).is_none() {
+                names.remove(&quorum);
+            }
+            Ok(config.alteration(topic, &names))
         };
         let resource = (asked.resource_type, asked.resource_name);
         responses.push(alter(cluster, resource, edit, request.validate_only).await);
@@ -128,14 +139,16 @@ pub(crate) async fn change_all(
 ) -> AlterConfigsResponse {
     let mut responses = Vec::new();
     for asked in request.resources {
-        let edit = |config: &mut TopicConfig| {
-            asked.configs.iter().try_for_each(|ConfigChange { name, config_operation, value }| {
+        let edit = |topic: &str, config: &mut TopicConfig| {
+            for ConfigChange { name, config_operation, value } in &asked.configs {
                 match *config_operation {
                     SET => config.set(name, value.as_deref()),
                     DELETE => config.set(name, None),
                     _ => Err(ErrorCode::INVALID_CONFIG.because(format!("{name} is not a list"))),
-                }
-            })
+                }?;
+                config.check_in_force(name)?;
+            }
+            Ok(config.alteration(topic, &asked.configs.iter().map(|it| &*it.name).collect()))
         };
         let resource = (asked.resource_type, asked.resource_name);
         responses.push(alter(cluster, resource, edit, request.validate_only).await);
@@ -146,7 +159,7 @@ pub(crate) async fn change_all(
 async fn alter(
     cluster: &Cluster,
     (resource_type, resource_name): (i8, String),
-    edit: impl FnOnce(&mut TopicConfig) -> Result<(), Failure>,
+    edit: impl FnOnce(&str, &mut TopicConfig) -> Result<ConfigureRequest, Failure>,
     dry_run: bool,
 ) -> AlteredResource {
     let altered = match resource_type {
@@ -160,43 +173,24 @@ async fn alter(
 async fn alter_topic(
     cluster: &Cluster,
     name: &str,
-    edit: impl FnOnce(&mut TopicConfig) -> Result<(), Failure>,
+    edit: impl FnOnce(&str, &mut TopicConfig) -> Result<ConfigureRequest, Failure>,
     dry_run: bool,
 ) -> Result<(), Failure> {
     let before = load(cluster, name).await?;
     let mut config = before.clone();
-    edit(&mut config)?;
-    if config.ack_quorum_min > before.ack_quorum_min {
-        let rule = "min.insync.replicas can be raised only when the topic is created";
-        return Err(ErrorCode::INVALID_CONFIG.because(rule));
-    }
-    let changed =
-        |value: fn(&TopicConfig) -> u64| Some(value(&config)).filter(|it| *it != value(&before));
-    let change = AdminChange::AlterStream {
-        name: name.to_owned(),
-        expected_version: None,
-        policy: Some(config.policy).filter(|policy| *policy != before.policy),
-        segment_bytes: changed(|it| it.segment_bytes),
-        retention_bytes: changed(|it| it.retention_bytes),
-        retention_ms: changed(|it| it.retention_ms),
-    };
-    propose(cluster, change, dry_run).await?;
-    if dry_run { Ok(()) } else { store_labels(cluster, name, &config).await }
-}
-
-pub(super) async fn store_labels(
-    cluster: &Cluster,
-    name: &str,
-    config: &TopicConfig,
-) -> Result<(), Failure> {
-    let labels_in = |table: &RoutingTable| table.stream(name).map(own_labels).unwrap_or_default();
-    let before: BTreeMap<_, _> = labels_in(&cluster.table());
-    if before == config.labels {
+    let mut request = edit(name, &mut config)?;
+    request.dry_run = dry_run;
+    configure(cluster, name, &request).await?;
+    if dry_run {
         return Ok(());
     }
-    let change = |key| (String::as_str(key), config.labels.get(key).map(String::as_str));
-    let changes: Vec<_> = before.keys().chain(config.labels.keys()).map(change).collect();
-    cluster.node.set_stream_labels(name, &changes, DEADLINE).await.map_err(unavailable)?;
-    cluster.table_where(VISIBLE_WAIT, |table| labels_in(table) == config.labels).await;
+    let starts_term = (config.policy, config.ack_quorum) != (before.policy, before.ack_quorum);
+    let is_visible = |table: &RoutingTable| {
+        table.stream(name).is_none_or(|stream| {
+            request.labels.iter().all(|(key, value)| stream.labels.get(key) == value.as_ref())
+                && (!starts_term || has_leaders(table, stream))
+        })
+    };
+    cluster.table_where(VISIBLE_WAIT, is_visible).await;
     Ok(())
 }

@@ -6,7 +6,9 @@ pub(crate) mod topics;
 
 use std::time::Duration;
 
-use palisade_sidecar::admin::{AdminAnswer, AdminChange, ChangeRequest};
+use palisade_sidecar::admin::{
+    AdminAnswer, AdminChange, AdminError, ChangeRequest, ConfigureRequest, StreamEntry,
+};
 use tokio::time::sleep;
 
 use crate::cluster::Cluster;
@@ -20,16 +22,64 @@ pub(crate) const VISIBLE_WAIT: Duration = Duration::from_secs(3);
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// Proposes a change, and retries while the voters elect a leader.
+/// Proposes a change.
 pub(crate) async fn propose(
     cluster: &Cluster,
     change: AdminChange,
     dry_run: bool,
 ) -> Result<(), Failure> {
     let request = ChangeRequest { dry_run, ..ChangeRequest::new(change) };
+    submit(cluster, || cluster.admin.change(&request, DEADLINE)).await
+}
+
+/// Creates or alters the topic `name` together with its labels.
+async fn configure(
+    cluster: &Cluster,
+    name: &str,
+    request: &ConfigureRequest,
+) -> Result<(), Failure> {
+    match submit(cluster, || cluster.admin.configure(request, DEADLINE)).await {
+        Err(failure) if failure.code == ErrorCode::UNSUPPORTED_VERSION => {
+            configure_in_two_steps(cluster, name, request).await
+        }
+        done => done,
+    }
+}
+
+/// Keeps topics manageable during a rolling upgrade, while a voter lacks the atomic change.
+async fn configure_in_two_steps(
+    cluster: &Cluster,
+    name: &str,
+    request: &ConfigureRequest,
+) -> Result<(), Failure> {
+    if let Some(ack_quorum) = request.ack_quorum
+        && ack_quorum != stream_entry(cluster, name).await?.ack_quorum
+    {
+        let rule = "min.insync.replicas can be changed once every voter is upgraded and running";
+        return Err(ErrorCode::INVALID_CONFIG.because(rule));
+    }
+    propose(cluster, request.change.clone(), request.dry_run).await?;
+    if request.dry_run || request.labels.is_empty() {
+        return Ok(());
+    }
+    let labels: Vec<_> =
+        request.labels.iter().map(|(key, it)| (key.as_str(), it.as_deref())).collect();
+    cluster.node.set_stream_labels(name, &labels, DEADLINE).await.map_err(unavailable)
+}
+
+async fn stream_entry(cluster: &Cluster, name: &str) -> Result<StreamEntry, Failure> {
+    let entry = cluster.admin.stream(name, DEADLINE).await.map_err(unavailable)?;
+    entry.ok_or_else(|| unknown_topic(name))
+}
+
+/// Sends a change, and retries while the voters elect a leader.
+async fn submit<F>(cluster: &Cluster, send: impl Fn() -> F) -> Result<(), Failure>
+where
+    F: Future<Output = Result<AdminAnswer, AdminError>>,
+{
     let deadline = cluster.now() + DEADLINE;
     loop {
-        match cluster.admin.change(&request, DEADLINE).await.map_err(unavailable)? {
+        match send().await.map_err(unavailable)? {
             AdminAnswer::Admitted { .. } => return Ok(()),
             AdminAnswer::Unknown { operation_id } => {
                 return Err(unavailable(format!(
@@ -60,6 +110,8 @@ fn code_of(reason: &str) -> ErrorCode {
         "no_majority" | "no_leader" | "busy" | "stopping" | "change_under_way" => {
             ErrorCode::REQUEST_TIMED_OUT
         }
+        // An old voter does not know the route.
+        "voters_too_old" | "not_found" => ErrorCode::UNSUPPORTED_VERSION,
         "stream_exists" => ErrorCode::TOPIC_ALREADY_EXISTS,
         "stream_not_found" => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
         "bad_name" => ErrorCode::INVALID_TOPIC_EXCEPTION,

@@ -1,10 +1,10 @@
 //! Translates between Kafka's topic configs and a stream's settings and labels. No I/O.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use palisade_engine::{BATCH_BYTES_MAX, PartitionSettings, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 use palisade_sidecar::StreamRoute;
-use palisade_sidecar::admin::StreamEntry;
+use palisade_sidecar::admin::{AdminChange, ConfigureRequest, StreamEntry};
 use palisade_sidecar::types::Policy;
 
 use crate::protocol::{ErrorCode, Failure};
@@ -44,6 +44,9 @@ const WITHOUT_EFFECT: [&str; 13] = [
     "segment.ms",
 ];
 
+/// The configs whose range is narrower than in Kafka.
+const BOUNDED: [&str; 3] = ["max.message.bytes", "min.insync.replicas", "segment.bytes"];
+
 /// The configs of one topic. As in a stream, 0 means no limit or the default.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct TopicConfig {
@@ -51,36 +54,43 @@ pub(super) struct TopicConfig {
     pub(super) segment_bytes: u64,
     pub(super) retention_bytes: u64,
     pub(super) retention_ms: u64,
-    pub(super) ack_quorum_min: u8,
-    pub(super) labels: BTreeMap<String, String>,
+    pub(super) ack_quorum: u8,
+    replicas: u8,
+    labels: BTreeMap<String, String>,
 }
 
-impl Default for TopicConfig {
-    fn default() -> TopicConfig {
+impl TopicConfig {
+    /// Returns the defaults of a topic with this many replicas.
+    pub(super) fn new(replicas: u8) -> TopicConfig {
         TopicConfig {
             policy: Policy::ServeSettled,
             segment_bytes: 0,
             retention_bytes: 0,
             retention_ms: 0,
-            ack_quorum_min: 1,
+            ack_quorum: majority_of(replicas),
+            replicas,
             labels: BTreeMap::new(),
         }
     }
-}
 
-impl TopicConfig {
+    pub(super) fn defaults(&self) -> TopicConfig {
+        TopicConfig::new(self.replicas)
+    }
+
     pub(super) fn of(entry: &StreamEntry, route: &StreamRoute) -> TopicConfig {
         TopicConfig {
             policy: entry.policy,
             segment_bytes: entry.segment_bytes,
             retention_bytes: entry.retention_bytes,
             retention_ms: entry.retention_ms,
-            ack_quorum_min: entry.ack_quorum,
+            ack_quorum: entry.ack_quorum,
+            replicas: entry.replicas,
             labels: own_labels(route),
         }
     }
 
-    /// Sets a config, or restores its default for `None`.
+    /// Sets a config, or restores its default for `None`. A number that is out of range becomes the
+    /// nearest one in range.
     pub(super) fn set(&mut self, name: &str, value: Option<&str>) -> Result<(), Failure> {
         let invalid = |rule: &str| ErrorCode::INVALID_CONFIG.because(format!("{name}: {rule}"));
         let value = value.map(str::trim);
@@ -104,7 +114,14 @@ impl TopicConfig {
                 self.segment_bytes = number(1)?.map_or(0, clamp);
             }
             "min.insync.replicas" => {
-                self.ack_quorum_min = number(1)?.map_or(1, |it| it.try_into().unwrap_or(u8::MAX));
+                let (replicas, majority) = (self.replicas, majority_of(self.replicas));
+                let asked = number(1)?.map_or(majority, |it| it.try_into().unwrap_or(u8::MAX));
+                if asked > replicas {
+                    return Err(invalid(&format!("it exceeds the replication factor, {replicas}")));
+                }
+                // A smaller quorum needs more replicas for an election, so it tolerates no more
+                // failures. Only a pair gains: its owner can go on alone.
+                self.ack_quorum = if replicas == 2 { asked } else { asked.max(majority) };
             }
             "palisade.majority.policy" => {
                 let policy = POLICIES.iter().find(|it| it.0 == value.unwrap_or("serve-settled"));
@@ -135,8 +152,49 @@ impl TopicConfig {
         Ok(())
     }
 
-    pub(super) fn was_set(&self, name: &str) -> bool {
-        self.labels.contains_key(&format!("{LABEL_PREFIX}{name}"))
+    /// Returns the value that a client has asked for, if the config was set.
+    pub(super) fn asked(&self, name: &str) -> Option<&String> {
+        self.labels.get(&format!("{LABEL_PREFIX}{name}"))
+    }
+
+    /// Fails if a config has another value than the client has asked for.
+    pub(super) fn check_in_force(&self, name: &str) -> Result<(), Failure> {
+        let Some(asked) = self.asked(name).filter(|_| BOUNDED.contains(&name)) else {
+            return Ok(());
+        };
+        let nearest = &self.values()[name];
+        if asked.parse::<i64>() == nearest.parse() {
+            return Ok(());
+        }
+        let rule = format!("{name}: {asked} is out of range; the nearest value is {nearest}");
+        Err(ErrorCode::INVALID_CONFIG.because(rule))
+    }
+
+    /// Returns the names of all supported configs.
+    pub(super) fn names(&self) -> BTreeSet<&str> {
+        self.values().into_keys().chain(WITHOUT_EFFECT).collect()
+    }
+
+    /// Returns the labels of a new topic.
+    pub(super) fn into_labels(self) -> BTreeMap<String, Option<String>> {
+        self.labels.into_iter().map(|(key, value)| (key, Some(value))).collect()
+    }
+
+    /// Returns the request that stores exactly the configs in `names`. It does not depend on their
+    /// previous values, which another client may be changing.
+    pub(super) fn alteration(&self, topic: &str, names: &BTreeSet<&str>) -> ConfigureRequest {
+        let mut request = ConfigureRequest::new(AdminChange::AlterStream {
+            name: topic.to_owned(),
+            expected_version: None,
+            policy: names.contains("palisade.majority.policy").then_some(self.policy),
+            segment_bytes: names.contains("segment.bytes").then_some(self.segment_bytes),
+            retention_bytes: names.contains("retention.bytes").then_some(self.retention_bytes),
+            retention_ms: names.contains("retention.ms").then_some(self.retention_ms),
+        });
+        request.ack_quorum = names.contains("min.insync.replicas").then_some(self.ack_quorum);
+        let label = |name: &&str| (format!("{LABEL_PREFIX}{name}"), self.asked(name).cloned());
+        request.labels = names.iter().map(label).collect();
+        request
     }
 
     /// Returns the value of each config that has an effect or was set.
@@ -156,7 +214,7 @@ impl TopicConfig {
         values.extend(self.labels.iter().map(|(key, it)| (&key[LABEL_PREFIX.len()..], it.clone())));
         values.extend([
             ("max.message.bytes", batch_bytes_max(self.labels.get(BATCH_BYTES_LABEL)).to_string()),
-            ("min.insync.replicas", self.ack_quorum_min.to_string()),
+            ("min.insync.replicas", self.ack_quorum.to_string()),
             ("palisade.majority.policy", policy),
             ("retention.bytes", limit(self.retention_bytes)),
             ("retention.ms", limit(self.retention_ms)),
@@ -167,8 +225,12 @@ impl TopicConfig {
 }
 
 /// Returns the labels of a stream that hold its Kafka configs.
-pub(super) fn own_labels(stream: &StreamRoute) -> BTreeMap<String, String> {
+fn own_labels(stream: &StreamRoute) -> BTreeMap<String, String> {
     stream.labels.clone().into_iter().filter(|(key, _)| key.starts_with(LABEL_PREFIX)).collect()
+}
+
+fn majority_of(replicas: u8) -> u8 {
+    replicas / 2 + 1
 }
 
 fn batch_bytes_max(label: Option<&String>) -> usize {

@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 
 use palisade_engine::id::StreamName;
 use palisade_sidecar::RoutingTable;
-use palisade_sidecar::admin::{AdminChange, CreateStreamRequest};
+use palisade_sidecar::admin::{AdminChange, ConfigureRequest, CreateStreamRequest};
 use palisade_sidecar::types::GROUPS_SUFFIX;
 
-use super::configs::store_labels;
 use super::topic_config::TopicConfig;
-use super::{VISIBLE_WAIT, propose, unknown_topic};
+use super::{VISIBLE_WAIT, configure, propose, unknown_topic};
 use crate::cluster::{COORDINATOR_STREAM, Cluster, has_leaders, topic};
 use crate::groups::Groups;
 use crate::protocol::{
@@ -93,8 +92,6 @@ async fn create(
     dry_run: bool,
 ) -> Result<(), Failure> {
     check_name(&asked.name)?;
-    let mut config = TopicConfig::default();
-    asked.configs.iter().try_for_each(|it| config.set(&it.name, it.value.as_deref()))?;
     let mut assignments: Vec<_> = asked.assignments.iter().collect();
     assignments.sort_by_key(|it| it.partition_index);
     if !assignments.iter().zip(0..).all(|(it, index)| it.partition_index == index) {
@@ -102,27 +99,26 @@ async fn create(
     }
     let placement = placement(&cluster.table(), assignments.iter().map(|it| &it.broker_ids))?;
     let (partitions, replicas) = size_of_topic(cluster, asked, &placement)?;
-    if config.ack_quorum_min > replicas {
-        let rule = format!("min.insync.replicas exceeds the replication factor, {replicas}");
-        return Err(ErrorCode::INVALID_CONFIG.because(rule));
-    }
+    let mut config = TopicConfig::new(replicas);
+    asked.configs.iter().try_for_each(|it| config.set(&it.name, it.value.as_deref()))?;
     let request = CreateStreamRequest {
         name: asked.name.clone(),
         partitions,
         replicas,
-        ack_quorum: Some(config.ack_quorum_min.max(replicas / 2 + 1)),
+        ack_quorum: Some(config.ack_quorum),
         policy: config.policy,
         segment_bytes: config.segment_bytes,
         retention_bytes: config.retention_bytes,
         retention_ms: config.retention_ms,
         ..Default::default()
     };
-    propose(cluster, AdminChange::CreateStream(request), dry_run).await?;
+    let mut request = ConfigureRequest::new(AdminChange::CreateStream(request));
+    (request.labels, request.dry_run) = (config.into_labels(), dry_run);
+    configure(cluster, &asked.name, &request).await?;
     if dry_run {
         return Ok(());
     }
     wait_for_leaders(cluster, &asked.name, partitions).await;
-    store_labels(cluster, &asked.name, &config).await?;
     groups.prepare_for(&asked.name).await;
     place(cluster, &asked.name, 0, placement).await
 }
