@@ -1,12 +1,13 @@
 //! A stream of single records from an exact offset.
 
+use std::iter::Skip;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use futures_util::stream::{self, BoxStream, Stream, StreamExt};
 
 use super::reader::Reader;
-use crate::format::{RecordLayout, StoredBatch, StoredRecord};
+use crate::format::{OwnedRecords, RecordLayout, StoredBatch, StoredRecord};
 use crate::id::Offset;
 use crate::partition::ReadError;
 
@@ -24,13 +25,13 @@ impl RecordStream {
     pub(super) fn new(reader: Reader, from: Offset) -> RecordStream {
         let batches = stream::unfold(Some(reader), move |reader| async move {
             let mut reader = reader?;
-            match reader.next().await?.and_then(|batch| records_from(&batch, from)) {
-                Ok(records) => Some((records, Some(reader))),
+            match reader.next().await?.and_then(|batch| records_from(batch, from)) {
+                Ok(records) => Some((stream::iter(records.map(Ok)).left_stream(), Some(reader))),
                 Err(ReadError::Closed) => None,
-                Err(error) => Some((vec![Err(error)], None)),
+                Err(error) => Some((stream::iter([Err(error)]).right_stream(), None)),
             }
         });
-        RecordStream(batches.flat_map(stream::iter).fuse().boxed())
+        RecordStream(batches.flatten().fuse().boxed())
     }
 
     /// Waits for the next record, without the need for a `StreamExt` trait. This is cancel safe.
@@ -39,15 +40,17 @@ impl RecordStream {
     }
 }
 
-fn records_from(
-    batch: &StoredBatch,
-    from: Offset,
-) -> Result<Vec<Result<StoredRecord, ReadError>>, ReadError> {
+/// Decodes each record only when it is returned, because a decoded record can take many times the
+/// memory of a stored one.
+fn records_from(batch: StoredBatch, from: Offset) -> Result<Skip<OwnedRecords>, ReadError> {
     let offsets = batch.base_offset()..batch.next_offset();
+    let skipped = match batch.encoding().layout {
+        RecordLayout::Opaque => 0,
+        _ => usize::try_from(from.0.saturating_sub(offsets.start.0)).unwrap_or(usize::MAX),
+    };
     let records =
-        batch.stored_records().map_err(|source| ReadError::Undecodable { offsets, source });
-    let is_opaque = batch.encoding().layout == RecordLayout::Opaque;
-    Ok(records?.filter(|record| is_opaque || record.offset() >= from).map(Ok).collect())
+        OwnedRecords::new(batch).map_err(|source| ReadError::Undecodable { offsets, source })?;
+    Ok(records.skip(skipped))
 }
 
 impl Stream for RecordStream {

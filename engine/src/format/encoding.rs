@@ -101,6 +101,11 @@ impl<'a> PayloadRecords<'a> {
         let left = if layout == RecordLayout::Opaque { records.min(1) } else { records };
         PayloadRecords { rest: payload, layout, left }
     }
+
+    /// Returns the size of the records that have not been returned.
+    pub(super) fn rest_bytes(&self) -> usize {
+        self.rest.len()
+    }
 }
 
 impl<'a> Iterator for PayloadRecords<'a> {

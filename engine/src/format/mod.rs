@@ -65,6 +65,7 @@ pub(crate) use record_batch::PayloadSummary;
 pub use record_batch::{BatchError, RECORDS_PER_BATCH_MAX, RecordBatch, RecordBatchBuilder};
 pub use segment_header::{FIRST_GROUP_POSITION, SegmentHeader};
 pub use stored_batch::{FullRecords, Records, StoredBatch};
+pub(crate) use stored_batch::{OwnedRecords, RecordPlace};
 
 /// Compares the encoding of a private structure with its file in `engine/tests/golden`.
 #[cfg(test)]

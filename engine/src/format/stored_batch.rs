@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::batch::{BATCH_HEADER_BYTES, BatchHeader, BatchKind, Producer, encoding_of};
 use super::compression::Compression;
 use super::descriptor::Descriptor;
-use super::encoding::{Encoding, PayloadRecords};
+use super::encoding::{Encoding, PayloadRecords, RecordLayout};
 use super::error::FormatError;
 use super::record::{Record, StoredRecord};
 use super::record_batch::BatchError;
@@ -219,6 +219,74 @@ impl StoredBatch {
             next_offset: self.base_offset(),
             client_time: self.client_time(),
         }
+    }
+}
+
+/// Like [`StoredBatch::stored_records`], but the iterator owns its batch.
+#[derive(Clone, Debug)]
+pub(crate) struct OwnedRecords {
+    batch: StoredBatch,
+    next: RecordPlace,
+}
+
+/// Where a record is in the uncompressed payload of its batch.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct RecordPlace {
+    index: u32,
+    position: usize,
+}
+
+impl OwnedRecords {
+    pub(crate) fn new(batch: StoredBatch) -> Result<OwnedRecords, BatchError> {
+        batch.owner()?;
+        Ok(OwnedRecords { batch, next: RecordPlace::default() })
+    }
+
+    /// Returns an iterator over the same batch that starts at one of its [`places`](Self::places).
+    pub(crate) fn at(&self, next: RecordPlace) -> OwnedRecords {
+        OwnedRecords { batch: self.batch.clone(), next }
+    }
+
+    /// Iterates over the places of the remaining records.
+    pub(crate) fn places(&self) -> impl Iterator<Item = RecordPlace> {
+        let mut place = self.next;
+        std::iter::from_fn(move || {
+            let (_, next) = self.decode(place)?;
+            Some(std::mem::replace(&mut place, next))
+        })
+    }
+
+    /// Returns a record, and the place after it.
+    fn decode(&self, place: RecordPlace) -> Option<(Record<'_>, RecordPlace)> {
+        let payload = self.batch.uncompressed().expect("`new` has decompressed the batch");
+        let (layout, count) = (self.batch.encoding().layout, self.batch.records());
+        let count = if layout == RecordLayout::Opaque { count.min(1) } else { count };
+        let mut records =
+            PayloadRecords::new(&payload[place.position..], layout, count - place.index);
+        let record = records.next()?;
+        let position = payload.len() - records.rest_bytes();
+        Some((record, RecordPlace { index: place.index + 1, position }))
+    }
+}
+
+impl Iterator for OwnedRecords {
+    type Item = StoredRecord;
+
+    fn next(&mut self) -> Option<StoredRecord> {
+        let (batch, (record, next)) = (&self.batch, self.decode(self.next)?);
+        let offset = Offset(batch.base_offset().0 + u64::from(self.next.index));
+        let owner = batch.owner().expect("`new` has decompressed the batch");
+        let record = (offset, record.or_timestamp(batch.client_time()));
+        let record = StoredRecord::share(owner, record, batch.append_time());
+        self.next = next;
+        Some(record)
+    }
+
+    fn nth(&mut self, skipped: usize) -> Option<StoredRecord> {
+        for _ in 0..skipped {
+            self.next = self.decode(self.next)?.1;
+        }
+        self.next()
     }
 }
 
