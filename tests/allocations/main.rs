@@ -1,4 +1,5 @@
-//! Checks that steady-state appends allocate nothing on a real ring, from any thread.
+//! Checks that steady-state appends allocate nothing on a real ring, from any thread, and that
+//! readers do not multiply the size of a batch.
 //!
 //! The count covers the whole process, so these tests run one at a time in their own binary. With
 //! `PALISADE_ALLOCATIONS=path`, the first case writes its allocation sites there for DHAT's viewer.
@@ -6,15 +7,17 @@
 use std::collections::VecDeque;
 use std::sync::mpsc::sync_channel;
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use bytes::Bytes;
 use dhat::{HeapStats, Profiler};
+use palisade_engine::queue::{Queue, QueueSettings};
 use palisade_engine::{
-    Append, AppendOptions, Durability, Engine, IoChoice, Partition, PartitionName,
+    Append, AppendOptions, Durability, Engine, IoChoice, Offset, Partition, PartitionName,
     PartitionSettings, RecordBatch, ShardIndex,
 };
 use palisade_tests::real::{RealWorld, run_real};
-use palisade_tests::{skipped, workload::batch};
+use palisade_tests::{World, skipped, workload::batch};
 
 #[global_allocator]
 static ALLOCATOR: dhat::Alloc = dhat::Alloc;
@@ -259,4 +262,26 @@ fn l31_hundreds_of_rolls_on_real_files_leak_no_memory_or_descriptors() {
     assert!(files <= files_before + 2, "{files} files are open, up from {files_before}");
     drop((profiler, partition));
     run_real(engine.close()).expect("it closes");
+}
+
+#[test]
+fn record_stream_and_queue_decode_only_the_records_that_they_return() {
+    let _counting = COUNTING.lock().unwrap_or_else(PoisonError::into_inner);
+    let world = RealWorld::new(env!("CARGO_TARGET_TMPDIR"));
+    let engine = world.open();
+    let (partition, mut ticks) = (world.partition(&engine), RecordBatch::builder());
+    (0..100_000_u32).for_each(|tick| ticks.push(&tick.to_le_bytes()).unwrap());
+    let batch_bytes = ticks.bytes();
+    run_real(partition.append(ticks.finish(), AppendOptions::default())).unwrap();
+    let queue = run_real(Queue::open(partition.clone(), QueueSettings::default())).unwrap();
+    let profiler = Profiler::builder().testing().build();
+
+    let record = run_real(partition.records(Offset(7)).next()).unwrap().unwrap();
+    let jobs = run_real(queue.receive(1, Duration::ZERO)).unwrap();
+
+    let peak_bytes = HeapStats::get().max_bytes;
+    drop(profiler);
+    assert_eq!((record.value()[0], jobs.len()), (7, 1));
+    assert!(peak_bytes < 8 * batch_bytes, "{peak_bytes} bytes for a batch of {batch_bytes}");
+    world.close(engine);
 }

@@ -1,7 +1,10 @@
 //! Keyed state and consumer groups in a standalone engine.
 
+use std::time::Duration;
+
 use bytes::Bytes;
-use futures_util::future::try_join_all;
+use futures_util::future::{join, join_all, try_join_all};
+use palisade_engine::error::AppendError;
 use palisade_engine::groups::{GroupError, Groups};
 use palisade_engine::keyed::{
     KEY_BYTES_MAX, KeyedState, STATE_BYTES_MAX, StateBatch, StateError, VALUE_BYTES_MAX,
@@ -189,4 +192,42 @@ fn full_state_refuses_a_new_key_until_one_is_deleted() -> Outcome {
     world.run(state.put("1", &value))?;
     world.run(state.delete("1"))?;
     Ok(world.run(state.put("new", &value))?)
+}
+
+/// Each read follows several writes in flight, of which the disk may refuse the later ones.
+#[test]
+fn full_disk_refuses_writes_and_leaves_the_state_open() -> Outcome {
+    let world = SimulatedWorld::new(6);
+    let engine = world.open();
+    let state = world.run(KeyedState::open(world.partition(&engine)))?;
+    let space = world.storage().space();
+    world.storage().set_capacity_bytes(space.total_bytes - space.available_bytes + (1 << 20));
+    let write =
+        |key: u8| state.write(StateBatch::new().put([0], [key]).put([key], vec![0; 40_000]));
+    let keys = |pairs: &[(Bytes, Bytes)]| Vec::from_iter(pairs.iter().map(|(key, _)| key[0]));
+    let (mut stored, mut refusals) = (vec![0], 0);
+
+    for first in (1..250).step_by(5) {
+        let (written, read) =
+            world.run(join(join_all((first..first + 5).map(write)), state.scan("")));
+
+        for (key, written) in (first..=u8::MAX).zip(written) {
+            match written {
+                Err(StateError::Append(AppendError::DiskFull { .. })) => refusals += 1,
+                written => stored.push(written.map(|()| key)?),
+            }
+        }
+        let read = read?;
+        assert_eq!((&keys(&read), read[0].1.first()), (&stored, stored.last()));
+    }
+
+    assert!(refusals > 0);
+    world.storage().set_capacity_bytes(space.total_bytes);
+    world.runtime().run_for(Duration::from_secs(5));
+    world.run(write(255))?;
+    stored.push(255);
+    world.kill(engine);
+    let state = world.run(KeyedState::open(world.partition(&world.open())))?;
+    assert_eq!(keys(&world.run(state.scan(""))?), stored);
+    Ok(())
 }

@@ -1,5 +1,8 @@
 //! A queue in a standalone engine. The tests that wait for timers run in virtual time.
 
+mod owners;
+mod space;
+
 use std::time::Duration;
 
 use futures_util::future::{join, try_join_all};

@@ -279,6 +279,9 @@ impl Gate {
     /// Releases an epoch: rejects new appends and drains those in flight. Resolves with the log end
     /// once nothing more will be acknowledged in the epoch.
     ///
+    /// Open [keyed state](crate::keyed) first gets up to half a second to close. In that time, a
+    /// [`Queue`](crate::queue::Queue) stores its locks for the next owner.
+    ///
     /// # Errors
     ///
     /// [`GrantError::NotOwner`] means that this node does not own the epoch, so it acknowledges
@@ -286,6 +289,17 @@ impl Gate {
     pub async fn revoke(&self, partition: PartitionId, epoch: Epoch) -> Result<Offset, GrantError> {
         let id = partition;
         let (record, shard) = self.engine.locate(&id).ok_or(GrantError::UnknownPartition { id })?;
+        let is_served = record.status.served() == Some(epoch);
+        let _state_stays_closed = match self.engine.state_claims.handover(&id) {
+            Some(handover) if is_served => {
+                let (reply, ended) = oneshot::channel();
+                let main = |runtime| async { drop(reply.send(handover.run(runtime).await)) };
+                let task = self.engine.environment.runtime_task(main);
+                shard.send_when_room(Request::Spawn(task)).await;
+                ended.await.or(Err(GrantError::Closed))?
+            }
+            _ => None,
+        };
         let (reply, answer) = oneshot::channel();
         match shard.send(Request::Revoke { slot: record.slot, epoch, reply }) {
             Sent::Taken => answer.await.unwrap_or(Err(GrantError::Closed)),

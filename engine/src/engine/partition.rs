@@ -1,10 +1,11 @@
 //! The handle through which callers on any thread use a partition.
 
+use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{OwnedMutexGuard, oneshot};
+use tokio::sync::oneshot;
 
 use super::OpenEngine;
 use super::append_future::Append;
@@ -14,11 +15,11 @@ use super::reader::Reader;
 use super::record_stream::RecordStream;
 use super::reservation::Reservation;
 use super::shards::{ShardHandle, ShardIndex};
-use super::state_claims::IsOpen;
+use super::state_claims::{IsOpen, StateClaim};
 use crate::format::{DirectoryMode, RecordBatch};
 use crate::id::{Epoch, Offset, PartitionId, PartitionName};
 use crate::io::clock::{Clock, WallTime};
-use crate::io::disk::DiskError;
+use crate::io::disk::{DiskError, DiskSpace};
 use crate::io::runtime::Runtime;
 use crate::partition::{
     AppendBatch, AppendError, AppendOptions, AppendReply, AppendTerms, ChangeError, EpochEnd,
@@ -423,7 +424,8 @@ impl Partition {
     /// # Errors
     ///
     /// [`ReadError::Closed`] or [`ReadError::LeaseExpired`]. With [`Freshness::Latest`], also
-    /// [`ReadError::NotOwner`], or [`ReadError::NotConfirmed`], after which the call may be retried.
+    /// [`ReadError::NotOwner`], or [`ReadError::NotConfirmed`], after which the call may be
+    /// retried.
     pub async fn bounds(&self, freshness: Freshness) -> Result<LogBounds, ReadError> {
         self.query(|reply| Query::Bounds(freshness, reply)).await
     }
@@ -695,6 +697,11 @@ impl Partition {
         self.engine.config.arena_bytes
     }
 
+    /// Returns a directory on the partition's disk, and the space that its next records can use.
+    pub(crate) async fn usable_space(&self) -> Result<(Arc<Path>, DiskSpace), ReadError> {
+        self.query(Query::UsableSpace).await
+    }
+
     /// Returns the epoch that fences keyed state, or `None` unless this node serves the partition.
     /// A standalone engine has no other owner to fence, and returns `Epoch::NONE`.
     pub(crate) fn state_epoch(&self) -> Option<Epoch> {
@@ -705,7 +712,7 @@ impl Partition {
     }
 
     /// Returns the right to write the partition's keyed state, unless another task has it.
-    pub(crate) async fn claim_state(&self, is_open: IsOpen) -> Option<OwnedMutexGuard<()>> {
+    pub(crate) async fn claim_state(&self, is_open: IsOpen) -> Option<StateClaim> {
         self.engine.state_claims.claim(self.id(), is_open).await
     }
 

@@ -10,6 +10,9 @@
 //!
 //! Changes and snapshot parts are lists of pairs: a `u16` key length, a `u32` value length, the key
 //! and the value. A value length of `u32::MAX` deletes the key. Integers are little-endian.
+//!
+//! An attachment whose body starts with `PNOTE` is a note to the next owner. A note counts only
+//! until the next change or snapshot, so a release that skips notes also cancels them.
 
 use bytes::{Buf, BufMut, Bytes};
 
@@ -17,6 +20,7 @@ use crate::format::{BatchError, RecordBatch, RecordLayout, StoredBatch};
 use crate::id::Epoch;
 
 const MAGIC: &[u8; 6] = b"PSTATE";
+pub(super) const NOTE_MAGIC: &[u8] = b"PNOTE";
 pub(crate) const HEADER_BYTES: usize = 16;
 /// The size of a pair without its key and value.
 pub(super) const PAIR_PREFIX_BYTES: usize = 6;
@@ -33,7 +37,7 @@ pub(crate) enum Purpose {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Changes,
-    /// Bytes that a value refers to by their offset. Replay skips them.
+    /// Bytes that a value refers to by their offset, or a note.
     Attachment,
     SnapshotPart {
         is_first: bool,

@@ -7,9 +7,14 @@ use crate::partition::{AppendError, ReadError};
 
 /// Why a call on keyed state failed.
 ///
-/// [`Mismatch`](Self::Mismatch), [`TooLarge`](Self::TooLarge) and [`Full`](Self::Full) change
-/// nothing, and leave the state open. Any other error closes it, and a write that failed with one
-/// may still have been stored. Open the state again to find out.
+/// These errors leave the state open, and a write that failed with one has changed nothing:
+///
+/// - [`Mismatch`](Self::Mismatch), [`TooLarge`](Self::TooLarge) and [`Full`](Self::Full).
+/// - [`AppendError::DiskFull`]. Reads continue, and writes resume when the disk has space.
+/// - [`ReadError::NotConfirmed`]. This node may no longer be the owner; try again.
+///
+/// Any other error closes the state, and a write that failed with one may still have been stored.
+/// Open the state again to find out.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StateError {
@@ -74,4 +79,14 @@ pub enum StateError {
     /// The state, its partition or the engine was closed.
     #[error("the state is closed")]
     Closed,
+}
+
+impl StateError {
+    pub(crate) fn is_disk_full(&self) -> bool {
+        matches!(self, StateError::Append(AppendError::DiskFull { .. }))
+    }
+
+    pub(crate) fn is_unconfirmed(&self) -> bool {
+        matches!(self, StateError::Read(ReadError::NotConfirmed { .. }))
+    }
 }

@@ -1,21 +1,26 @@
 //! Writes keyed state to a partition, and holds each reply until what it reports is committed.
 //!
-//! After any error the caller's state in memory may be ahead of the log, and must be discarded.
+//! A full disk is no error of a write. The log keeps the refused changes and fails every reply,
+//! until the caller has retried or discarded those changes. After any other failure, the caller's
+//! state in memory may be ahead of the log, and must be discarded.
 
 use std::collections::VecDeque;
+use std::mem::take;
 use std::rc::Rc;
 
 use futures_util::FutureExt;
-use tokio::sync::oneshot;
+use futures_util::future::LocalBoxFuture;
 
-use super::entry::{self, HEADER_BYTES, Kind, Purpose};
+use super::entry::{self, Kind, NOTE_MAGIC, Purpose};
 use super::error::StateError;
+use super::ownership::Ownership;
 use super::replay::{Replayed, replay};
-use crate::engine::{Append, Appender, Partition};
+use super::task::Reply;
+use crate::engine::{Appender, Partition};
 use crate::format::BATCH_BYTES_MAX;
-use crate::id::{Epoch, Offset};
+use crate::id::Offset;
 use crate::io::runtime::Runtime;
-use crate::partition::{AppendOptions, Appended, ChangeError, Read, ReadError};
+use crate::partition::{AppendOptions, ChangeError, Freshness};
 
 /// An entry is written once its body has this size.
 pub(crate) const BODY_BYTES_FULL: usize = 64 << 10;
@@ -24,20 +29,41 @@ const IN_FLIGHT_MAX: usize = 8;
 /// More than the headers that the engine puts around an entry.
 const OVERHEAD_BYTES: usize = 1 << 10;
 
-type Reply = Box<dyn FnOnce()>;
+type Callback = Box<dyn FnOnce(Result<(), StateError>)>;
+/// Resolves to the offset and the size of an entry.
+type Commit = LocalBoxFuture<'static, Result<(Offset, usize), StateError>>;
 
 pub(crate) struct StateLog {
     partition: Partition,
     runtime: Rc<dyn Runtime>,
     purpose: Purpose,
-    /// The epoch in which the state was loaded, or `Epoch::NONE` in a standalone engine.
-    epoch: Epoch,
+    ownership: Rc<Ownership>,
     appender: Appender,
-    /// The changes and the replies since the last write.
+    /// The changes and the replies since the last write, and the freshness that those replies need.
+    unwritten: Changes,
+    replies: Vec<Callback>,
+    freshness: Freshness,
+    in_flight: VecDeque<(Step, Vec<Callback>)>,
+    /// The disk's refusal, and all uncommitted changes in their order.
+    refused: Option<(StateError, Vec<Changes>)>,
+    uncommitted_changes: usize,
+    /// The offset of the last snapshot, and the size of the log after it.
+    snapshot_start: Offset,
+    replay_bytes: usize,
+}
+
+/// The body of an entry.
+#[derive(Default)]
+struct Changes {
     body: Vec<u8>,
-    replies: Vec<Reply>,
-    in_flight: VecDeque<(Append, Vec<Reply>)>,
-    changed_bytes: usize,
+    count: usize,
+}
+
+/// What some replies wait for.
+enum Step {
+    Write(Changes, Commit),
+    /// A check of the ownership, which starts when it is the oldest step.
+    Check(Freshness, LocalBoxFuture<'static, Result<(), StateError>>),
 }
 
 impl StateLog {
@@ -47,7 +73,7 @@ impl StateLog {
         runtime: Rc<dyn Runtime>,
         purpose: Purpose,
     ) -> Result<(StateLog, Option<Replayed>), StateError> {
-        let epoch = partition.state_epoch().ok_or(StateError::NotOwner)?;
+        let ownership = Rc::new(Ownership::of(partition.clone(), runtime.clone())?);
         if partition.settings().await?.retention.is_limited() {
             return Err(StateError::HasRetention);
         }
@@ -59,34 +85,69 @@ impl StateLog {
             partition,
             runtime,
             purpose,
-            epoch,
-            body: Vec::new(),
+            ownership,
+            unwritten: Changes::default(),
             replies: Vec::new(),
+            freshness: Freshness::Known,
             in_flight: VecDeque::new(),
-            changed_bytes: replayed.as_ref().map_or(0, |replayed| replayed.changed_bytes),
+            refused: None,
+            uncommitted_changes: 0,
+            snapshot_start: replayed.as_ref().map_or(Offset::ZERO, |it| it.snapshot_start),
+            replay_bytes: replayed.as_ref().map_or(0, |it| it.replay_bytes),
         };
         Ok((log, replayed))
     }
 
-    /// Adds a change to the next entry. A value of `None` deletes the key.
-    pub(crate) fn change(&mut self, key: &[u8], value: Option<&[u8]>) {
-        entry::push_pair(&mut self.body, key, value);
+    pub(crate) fn ownership(&self) -> &Rc<Ownership> {
+        &self.ownership
     }
 
-    /// Sends `answer` once every change so far is committed.
-    pub(crate) fn reply<T: 'static>(&mut self, to: oneshot::Sender<T>, answer: T) {
+    /// Adds a change to the next entry. A value of `None` deletes the key.
+    pub(crate) fn change(&mut self, key: &[u8], value: Option<&[u8]>) {
+        entry::push_pair(&mut self.unwritten.body, key, value);
+        self.unwritten.count += 1;
+        self.uncommitted_changes += 1;
+    }
+
+    /// Calls `then` once every change so far is committed and this node is confirmed as the owner,
+    /// or once either has failed without closing the state.
+    pub(crate) fn on_commit(&mut self, then: impl FnOnce(Result<(), StateError>) + 'static) {
+        self.freshness = Freshness::Latest;
+        self.replies.push(Box::new(then));
+    }
+
+    /// Sends `answer` [on the commit](Self::on_commit).
+    pub(crate) fn reply<T: 'static>(&mut self, to: Reply<T>, answer: T) {
         // The caller may have stopped waiting.
-        self.replies.push(Box::new(move || drop(to.send(answer))));
+        self.on_commit(move |outcome| drop(to.send(outcome.map(|()| answer))));
+    }
+
+    /// Like [`reply`](Self::reply), but it is enough that this node knows of no other owner.
+    pub(super) fn reply_unconfirmed<T: 'static>(&mut self, to: Reply<T>, answer: T) {
+        self.replies.push(Box::new(move |outcome| match outcome {
+            Err(error) if !error.is_unconfirmed() => drop(to.send(Err(error))),
+            _ => drop(to.send(Ok(answer))),
+        }));
     }
 
     /// The size of the changes that have not been written.
     pub(super) fn unwritten_bytes(&self) -> usize {
-        self.body.len()
+        self.unwritten.body.len()
     }
 
-    /// The size of the changes that were written after the last snapshot.
-    pub(super) fn changed_bytes(&self) -> usize {
-        self.changed_bytes
+    /// The number of the latest changes that are not committed.
+    pub(super) fn uncommitted_changes(&self) -> usize {
+        self.uncommitted_changes
+    }
+
+    /// The size of the log after the last snapshot, which pays for the next one.
+    pub(crate) fn replay_bytes(&self) -> usize {
+        self.replay_bytes
+    }
+
+    /// Counts records that others have appended to the partition.
+    pub(crate) fn count_records(&mut self, bytes: usize) {
+        self.replay_bytes += bytes;
     }
 
     /// The size of the largest body that the partition accepts.
@@ -99,38 +160,104 @@ impl StateLog {
         while let Some(committed) = self.committed().now_or_never() {
             committed?;
         }
-        if !self.body.is_empty() {
-            if self.in_flight.len() == IN_FLIGHT_MAX {
-                self.committed().await?;
-            }
-            let body = std::mem::take(&mut self.body);
-            self.changed_bytes += HEADER_BYTES + body.len();
-            let append = self.append(Kind::Changes, &body).await?;
-            self.in_flight.push_back((append, Vec::new()));
+        let (changes, mut replies) = (take(&mut self.unwritten), take(&mut self.replies));
+        let freshness = take(&mut self.freshness);
+        if changes.count == 0 && replies.is_empty() {
+            return Ok(());
         }
-        if let Some((_, replies)) = self.in_flight.back_mut() {
-            replies.append(&mut self.replies);
-        } else if !self.replies.is_empty() {
-            self.check_owner().await?;
-            self.replies.drain(..).for_each(|reply| reply());
+        if changes.count == 0
+            && let Some(shared) = self.step_to_share(freshness)
+        {
+            shared.append(&mut replies);
+            return Ok(());
         }
-        Ok(())
-    }
-
-    /// Waits for the oldest entry in flight, and sends its replies. Never resolves if there is
-    /// none. This is cancel safe.
-    pub(crate) async fn committed(&mut self) -> Result<(), StateError> {
-        let Some((append, _)) = self.in_flight.front_mut() else {
-            return std::future::pending().await;
+        if self.in_flight.len() == IN_FLIGHT_MAX {
+            self.committed().await?;
+        }
+        if let Some((refusal, refused)) = &mut self.refused {
+            refused.push(changes);
+            replies.into_iter().for_each(|reply| reply(Err(refusal.clone())));
+            return Ok(());
+        }
+        let step = if changes.count > 0 {
+            let appended = self.append(Kind::Changes, &changes.body).await;
+            Step::Write(changes, appended.unwrap_or_else(|error| Box::pin(async { Err(error) })))
+        } else {
+            let ownership = self.ownership.clone();
+            Step::Check(freshness, Box::pin(async move { ownership.check_read(freshness).await }))
         };
-        let appended = append.await?;
-        self.check_epoch(appended)?;
-        let (_, replies) = self.in_flight.pop_front().expect("it was just awaited");
-        replies.into_iter().for_each(|reply| reply());
+        self.in_flight.push_back((step, replies));
         Ok(())
     }
 
-    /// Writes the changes, and waits until all are committed.
+    /// Returns the replies of the last step, if that step also covers a read that was made just
+    /// now. A step that has already started proves nothing about the owner at this time.
+    fn step_to_share(&mut self, freshness: Freshness) -> Option<&mut Vec<Callback>> {
+        let is_started = self.in_flight.len() == 1;
+        let (step, replies) = self.in_flight.back_mut()?;
+        let is_covered = self.ownership.is_standalone()
+            || freshness == Freshness::Known
+            || (matches!(step, Step::Check(Freshness::Latest, _)) && !is_started);
+        is_covered.then_some(replies)
+    }
+
+    /// Waits for the oldest step in flight, and sends its replies. Never resolves if there is none.
+    /// This is cancel safe.
+    pub(crate) async fn committed(&mut self) -> Result<(), StateError> {
+        let outcome = match self.in_flight.front_mut() {
+            None => std::future::pending().await,
+            Some((Step::Check(_, check), _)) => check.await,
+            Some((Step::Write(changes, commit), _)) => commit.await.map(|(_, bytes)| {
+                self.uncommitted_changes -= changes.count;
+                self.replay_bytes += bytes;
+            }),
+        };
+        match outcome {
+            Err(refusal) if refusal.is_disk_full() => self.refuse_in_flight(refusal),
+            Err(error) if !error.is_unconfirmed() => return Err(error),
+            outcome => {
+                let (_, replies) = self.in_flight.pop_front().expect("it was just awaited");
+                replies.into_iter().for_each(|reply| reply(outcome.clone()));
+            }
+        }
+        Ok(())
+    }
+
+    /// The oldest entry was refused, so its appender appends no later one.
+    fn refuse_in_flight(&mut self, refusal: StateError) {
+        let mut refused = Vec::new();
+        for (step, replies) in self.in_flight.drain(..) {
+            if let Step::Write(changes, _) = step {
+                refused.push(changes);
+            }
+            replies.into_iter().for_each(|reply| reply(Err(refusal.clone())));
+        }
+        self.refused = Some((refusal, refused));
+        self.appender = self.partition.appender();
+    }
+
+    /// Returns why the disk has refused the uncommitted changes, if it has.
+    pub(crate) fn refusal(&self) -> Option<&StateError> {
+        self.refused.as_ref().map(|(refusal, _)| refusal)
+    }
+
+    /// Forgets the refused changes, which the caller has undone.
+    pub(super) fn discard_refused(&mut self) {
+        assert_eq!(self.unwritten.count, 0);
+        (self.refused, self.uncommitted_changes) = (None, 0);
+    }
+
+    /// Writes any refused changes again, and waits until they are committed or refused.
+    pub(crate) async fn retry_refused(&mut self) -> Result<(), StateError> {
+        let Some((_, refused)) = self.refused.take() else { return Ok(()) };
+        for changes in refused.into_iter().chain([take(&mut self.unwritten)]) {
+            self.unwritten = changes;
+            self.write().await?;
+        }
+        self.flush().await
+    }
+
+    /// Writes the changes, and waits until all are committed or refused.
     pub(crate) async fn flush(&mut self) -> Result<(), StateError> {
         self.write().await?;
         while !self.in_flight.is_empty() {
@@ -139,40 +266,44 @@ impl StateLog {
         Ok(())
     }
 
-    /// Commits a snapshot of the whole state, and returns the offsets that it takes.
+    /// Commits a snapshot of the whole state. If the disk refuses it, the log remains usable.
     pub(crate) async fn snapshot<K: AsRef<[u8]>, V: AsRef<[u8]>>(
         &mut self,
         pairs: impl Iterator<Item = (K, V)>,
-    ) -> Result<std::ops::Range<Offset>, StateError> {
-        self.write().await?;
-        let (mut pairs, mut parts) = (pairs.peekable(), Vec::new());
-        while parts.is_empty() || pairs.peek().is_some() {
-            let mut body = Vec::new();
+    ) -> Result<(), StateError> {
+        let (mut pairs, mut is_first) = (pairs.peekable(), true);
+        let parts = std::iter::from_fn(|| {
+            let (mut body, is_first) = (Vec::new(), take(&mut is_first));
             while body.len() < BODY_BYTES_FULL
                 && let Some((key, value)) = pairs.next()
             {
                 entry::push_pair(&mut body, key.as_ref(), Some(value.as_ref()));
             }
-            let kind =
-                Kind::SnapshotPart { is_first: parts.is_empty(), is_last: pairs.peek().is_none() };
-            parts.push(self.append(kind, &body).await?);
-        }
-        let offsets = self.offsets_of(parts).await?;
-        self.changed_bytes = 0;
-        Ok(offsets[0]..Offset(offsets[offsets.len() - 1].0 + 1))
+            let kind = Kind::SnapshotPart { is_first, is_last: pairs.peek().is_none() };
+            (is_first || !body.is_empty()).then_some((kind, body))
+        });
+        self.snapshot_start = self.commit_all(parts).await?[0];
+        self.replay_bytes = 0;
+        Ok(())
     }
 
-    /// Commits each body as an attachment, and returns their offsets.
-    pub(crate) async fn attach(&mut self, bodies: &[Vec<u8>]) -> Result<Vec<Offset>, StateError> {
-        let mut appends = Vec::new();
-        for body in bodies {
-            appends.push(self.append(Kind::Attachment, body).await?);
-        }
-        self.offsets_of(appends).await
+    /// Commits each body as an attachment, and returns their offsets. If the disk refuses one, the
+    /// log remains usable.
+    pub(crate) async fn attach(&mut self, bodies: Vec<Vec<u8>>) -> Result<Vec<Offset>, StateError> {
+        self.commit_all(bodies.into_iter().map(|body| (Kind::Attachment, body))).await
     }
 
-    /// Deletes the log below `to` in the background. `to` must not lie after the last snapshot.
-    pub(crate) fn trim(&self, to: Offset) {
+    /// Commits the changes, followed by notes that the next [`open`](Self::open) returns.
+    pub(crate) async fn close_with_notes(
+        mut self,
+        notes: impl Iterator<Item = Vec<u8>>,
+    ) -> Result<(), StateError> {
+        self.attach(notes.map(|note| [NOTE_MAGIC, &note].concat()).collect()).await.map(drop)
+    }
+
+    /// Deletes the log below the last snapshot and below `needed_start`, in the background.
+    pub(crate) fn trim(&self, needed_start: Option<Offset>) {
+        let to = needed_start.map_or(self.snapshot_start, |start| start.min(self.snapshot_start));
         if to <= self.partition.watermarks().log_start {
             return;
         }
@@ -180,42 +311,46 @@ impl StateLog {
         self.runtime.spawn(Box::pin(trim(partition, runtime, to)));
     }
 
-    async fn append(&mut self, kind: Kind, body: &[u8]) -> Result<Append, StateError> {
-        let batch = entry::encode((self.purpose, self.epoch), kind, body);
+    async fn append(&mut self, kind: Kind, body: &[u8]) -> Result<Commit, StateError> {
+        let ownership = self.ownership.clone();
+        let batch = entry::encode((self.purpose, ownership.epoch()), kind, body);
         let batch = batch.expect("the callers keep a body below the size of a batch");
-        Ok(self.appender.append(batch, AppendOptions::default()).await?)
-    }
-
-    async fn offsets_of(&mut self, appends: Vec<Append>) -> Result<Vec<Offset>, StateError> {
-        self.flush().await?;
-        let mut offsets = Vec::with_capacity(appends.len());
-        for append in appends {
+        let (bytes, asked) = (batch.bytes(), ownership.now());
+        let append = self.appender.append(batch, AppendOptions::default()).await?;
+        Ok(Box::pin(async move {
             let appended = append.await?;
-            self.check_epoch(appended)?;
-            offsets.push(appended.base_offset);
-        }
-        Ok(offsets)
+            ownership.check_commit(appended, asked).map(|()| (appended.base_offset, bytes))
+        }))
     }
 
-    /// This node may have lost the partition and regained it. Replay then skips the entry.
-    fn check_epoch(&self, appended: Appended) -> Result<(), StateError> {
-        let is_current = self.epoch == Epoch::NONE || self.epoch == appended.epoch;
-        if is_current { Ok(()) } else { Err(StateError::NotOwner) }
-    }
-
-    /// Fences the replies that follow no write.
-    async fn check_owner(&self) -> Result<(), StateError> {
-        if self.epoch == Epoch::NONE {
-            return if self.partition.is_closed() { Err(StateError::Closed) } else { Ok(()) };
-        }
-        loop {
-            let read = Read { bytes_max: 1, ..Read::from(self.partition.watermarks().committed) };
-            match self.partition.read_fenced(self.epoch, read).await {
-                Err(ReadError::Busy { retry_after }) => self.runtime.sleep(retry_after).await,
-                Err(ReadError::NotOwner) => return Err(StateError::NotOwner),
-                read => return Ok(read.map(drop)?),
+    /// Commits the changes so far and then `entries`, and returns the offsets of the entries.
+    async fn commit_all(
+        &mut self,
+        entries: impl Iterator<Item = (Kind, Vec<u8>)>,
+    ) -> Result<Vec<Offset>, StateError> {
+        self.write().await?;
+        self.refusal().cloned().map_or(Ok(()), Err)?;
+        let mut commits = Vec::new();
+        for (kind, body) in entries {
+            commits.push(self.append(kind, &body).await);
+            if matches!(commits.last(), Some(Err(_))) {
+                break;
             }
         }
+        self.flush().await?;
+        self.refusal().cloned().map_or(Ok(()), Err)?;
+        let (mut offsets, mut written_bytes) = (Vec::with_capacity(commits.len()), 0);
+        for commit in commits {
+            let (offset, bytes) = async { commit?.await }.await.inspect_err(|_| {
+                // Repeated attempts must not fill the space that becomes free with useless entries.
+                self.replay_bytes = self.replay_bytes.saturating_sub(2 * written_bytes);
+                self.appender = self.partition.appender();
+            })?;
+            offsets.push(offset);
+            written_bytes += bytes;
+        }
+        self.replay_bytes += written_bytes;
+        Ok(offsets)
     }
 }
 

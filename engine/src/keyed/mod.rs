@@ -26,6 +26,7 @@
 pub(crate) mod entry;
 mod error;
 pub(crate) mod log;
+pub(crate) mod ownership;
 mod replay;
 mod state;
 mod state_batch;

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::entry::{Entry, Kind, Purpose};
+use super::entry::{Entry, Kind, NOTE_MAGIC, Purpose};
 use super::error::StateError;
 use super::table::Table;
 use crate::engine::Partition;
@@ -16,8 +16,10 @@ pub(crate) struct Replayed {
     pub(crate) table: Table,
     /// The offset of the snapshot's first part.
     pub(crate) snapshot_start: Offset,
-    /// The size of the changes after the snapshot.
-    pub(super) changed_bytes: usize,
+    /// The size of the log after the snapshot.
+    pub(super) replay_bytes: usize,
+    /// The notes that follow the last change.
+    pub(crate) notes: Vec<Vec<u8>>,
 }
 
 /// Returns the state as of `end`, or `None` if the log has never had any.
@@ -84,6 +86,9 @@ impl Replay {
 
     fn apply(&mut self, batch: &StoredBatch, log_start: Offset) -> Result<(), StateError> {
         let offset = batch.base_offset();
+        if let Some(state) = &mut self.state {
+            state.replay_bytes += batch.bytes().len();
+        }
         let entry = match Entry::of(batch) {
             Some(entry) if entry.purpose == self.purpose as u8 => entry,
             None if self.purpose == Purpose::Queue => return Ok(()),
@@ -93,19 +98,23 @@ impl Replay {
         match entry.kind {
             _ if !entry.is_current => {}
             None => return Err(undecodable),
-            Some(Kind::Attachment) => {}
+            Some(Kind::Attachment) => {
+                if let Some(state) = &mut self.state {
+                    state.notes.extend(entry.body.strip_prefix(NOTE_MAGIC).map(<[u8]>::to_vec));
+                }
+            }
             Some(Kind::Changes) => match &mut self.state {
                 Some(state) => {
                     state.table.apply(&entry.body).ok_or(undecodable)?;
-                    state.changed_bytes += batch.bytes().len();
+                    state.notes.clear();
                 }
                 None => drop(self.gap.get_or_insert(StateError::SnapshotMissing { log_start })),
             },
             Some(Kind::SnapshotPart { is_first, is_last }) => {
                 if is_first {
-                    let table = Table::default();
+                    let (table, notes) = Default::default();
                     self.unfinished =
-                        Some(Replayed { table, snapshot_start: offset, changed_bytes: 0 });
+                        Some(Replayed { table, snapshot_start: offset, replay_bytes: 0, notes });
                 }
                 match &mut self.unfinished {
                     Some(snapshot) => snapshot.table.apply(&entry.body).ok_or(undecodable)?,

@@ -7,6 +7,7 @@ use super::error::StateError;
 use super::state_batch::StateBatch;
 use super::transaction::Transactions;
 use crate::engine::Partition;
+use crate::partition::Freshness;
 
 /// An ordered map of bytes that lives in one partition.
 ///
@@ -15,9 +16,12 @@ use crate::engine::Partition;
 /// thread and any executor.
 ///
 /// In a cluster, only the partition's owner can open the state, and the state closes when that
-/// epoch ends. Reads are fenced like [`Partition::read_fenced`].
+/// epoch ends. A read sees every write that was confirmed before it began, on any node, or fails.
 #[derive(Clone, Debug)]
-pub struct KeyedState(Transactions);
+pub struct KeyedState {
+    transactions: Transactions,
+    freshness: Freshness,
+}
 
 impl KeyedState {
     /// Loads the state, which is empty in a new partition. The state trims the log, so nothing else
@@ -28,17 +32,28 @@ impl KeyedState {
     /// Returns a [`StateError`] if the partition is in use, is not owned, has retention limits,
     /// holds other data, or cannot be read from its last snapshot on.
     pub async fn open(partition: Partition) -> Result<KeyedState, StateError> {
-        Transactions::open(&partition, Purpose::Keyed).await.map(KeyedState)
+        let transactions = Transactions::open(&partition, Purpose::Keyed).await?;
+        Ok(KeyedState { transactions, freshness: Freshness::Latest })
+    }
+
+    /// Returns a handle whose reads have this freshness. The default is [`Freshness::Latest`].
+    ///
+    /// With [`Freshness::Known`], a read asks no other node. An owner that is cut off then still
+    /// answers, and misses the writes of its successor.
+    #[must_use]
+    pub fn with_freshness(self, freshness: Freshness) -> KeyedState {
+        KeyedState { freshness, ..self }
     }
 
     /// Returns the value of `key`.
     ///
     /// # Errors
     ///
-    /// Returns the [`StateError`] that has closed the state.
+    /// Returns [`NotConfirmed`](crate::error::ReadError::NotConfirmed) if this node cannot prove
+    /// that it is still the owner, or the [`StateError`] that has closed the state.
     pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Bytes>, StateError> {
         let key = key.as_ref().to_vec();
-        self.0.run(move |transaction| transaction.table().get(&key).cloned()).await
+        self.transactions.read(self.freshness, move |table| table.get(&key).cloned()).await
     }
 
     /// Returns all pairs whose key starts with `prefix`, in order and as of one instant.
@@ -49,7 +64,9 @@ impl KeyedState {
     pub async fn scan(&self, prefix: impl AsRef<[u8]>) -> Result<Vec<(Bytes, Bytes)>, StateError> {
         let prefix = prefix.as_ref().to_vec();
         let share = |(key, value): (&Bytes, &Bytes)| (key.clone(), value.clone());
-        self.0.run(move |it| it.table().scan(&prefix, None).map(share).collect()).await
+        self.transactions
+            .read(self.freshness, move |it| it.scan(&prefix, None).map(share).collect())
+            .await
     }
 
     /// Sets the value of `key`.
@@ -97,22 +114,21 @@ impl KeyedState {
     ///
     /// # Errors
     ///
-    /// - [`StateError::Mismatch`], [`StateError::TooLarge`], [`StateError::Full`]: nothing was
-    ///   changed.
-    /// - Any other variant: the state is closed, and the batch may or may not have been stored.
+    /// [`StateError`] lists the errors that change nothing, such as a mismatch or a full disk.
+    /// After any other, the state is closed, and the batch may or may not have been stored.
     pub async fn write(&self, batch: StateBatch) -> Result<(), StateError> {
-        self.0.run(|transaction| batch.apply(transaction)).await?
+        self.transactions.run(|transaction| batch.apply(transaction)).await?
     }
 
     /// Returns whether the state has closed, after which every call fails.
     #[must_use]
     pub fn is_closed(&self) -> bool {
-        self.0.task().is_closed()
+        self.transactions.task().is_closed()
     }
 
     /// Finishes the calls so far, and closes the state for all clones of this handle. Dropping the
     /// last clone does the same in the background.
     pub async fn close(&self) {
-        self.0.task().close().await;
+        self.transactions.task().close().await;
     }
 }

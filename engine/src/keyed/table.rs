@@ -35,15 +35,17 @@ impl Table {
         self.bytes
     }
 
-    /// Stores a copy of the pair, so that the table never pins a larger buffer.
-    pub(super) fn set(&mut self, key: &[u8], value: Option<&[u8]>) {
+    /// Stores a copy of the pair, so that the table never pins a larger buffer. Returns the
+    /// previous value.
+    pub(super) fn set(&mut self, key: &[u8], value: Option<&[u8]>) -> Option<Bytes> {
         self.bytes += value.map_or(0, |value| pair_bytes(key, value));
         let old = match (value.map(Bytes::copy_from_slice), self.pairs.get_mut(key)) {
             (Some(value), Some(old)) => Some(std::mem::replace(old, value)),
             (Some(value), None) => self.pairs.insert(Bytes::copy_from_slice(key), value),
             (None, _) => self.pairs.remove(key),
         };
-        self.bytes -= old.map_or(0, |old| pair_bytes(key, &old));
+        self.bytes -= old.as_ref().map_or(0, |old| pair_bytes(key, old));
+        old
     }
 
     /// Applies the pairs of an entry. Returns `None` if the body is malformed.

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::error::StateError;
 use crate::engine::Partition;
@@ -11,6 +11,9 @@ use crate::io::runtime::Runtime;
 
 /// The most queued requests. Further callers wait.
 const REQUESTS_QUEUED_MAX: usize = 1024;
+
+/// Where a task sends its answer. An error that is sent here has not closed the state.
+pub(crate) type Reply<T> = oneshot::Sender<Result<T, StateError>>;
 
 /// A task that owns the state of one partition.
 pub(crate) trait StateTask: Sized + 'static {
@@ -31,21 +34,45 @@ pub(crate) trait StateTask: Sized + 'static {
 /// The requests for a task. `None` in the channel asks the task to end.
 pub(crate) struct Inbox<R> {
     requests: mpsc::Receiver<Option<R>>,
-    is_closing: bool,
+    handover: Arc<Notify>,
+    ending: Option<Ending>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Ending {
+    Close,
+    Handover,
 }
 
 impl<R> Inbox<R> {
-    /// Returns `None` once the state was closed or all its handles were dropped. This is cancel
-    /// safe.
+    /// Returns `None` once the state was closed, all its handles were dropped, or its epoch is
+    /// about to be revoked. This is cancel safe.
     pub(crate) async fn next(&mut self) -> Option<R> {
-        if self.is_closing { None } else { self.requests.recv().await? }
+        if self.ending.is_some() {
+            return None;
+        }
+        tokio::select! {
+            biased;
+            () = self.handover.notified() => {
+                self.ending = Some(Ending::Handover);
+                None
+            }
+            request = self.requests.recv() => request?,
+        }
     }
 
     /// Returns a request that is already queued.
     pub(crate) fn try_next(&mut self) -> Option<R> {
         let request = self.requests.try_recv().ok()?;
-        self.is_closing |= request.is_none();
+        if request.is_none() {
+            self.ending = Some(Ending::Close);
+        }
         request
+    }
+
+    /// Returns whether the requests have ended because of a planned handover.
+    pub(crate) fn is_handing_over(&self) -> bool {
+        self.ending == Some(Ending::Handover)
     }
 }
 
@@ -75,13 +102,16 @@ impl<R: Send + 'static> TaskHandle<R> {
         let handle = TaskHandle { requests, failure: Arc::default() };
         let (owned, failure) = (partition.clone(), handle.failure.clone());
         let main = move |runtime| async move {
-            let (_claim, mut inbox) = (claim, Inbox { requests: receiver, is_closing: false });
+            let handover = claim.handover.clone();
+            let (_claim, mut inbox) = (claim, Inbox { requests: receiver, handover, ending: None });
             // A failed send means that the caller has gone, which also closes the inbox.
             match T::open(owned, runtime, options).await {
                 Ok(task) => {
                     drop(opened.send(Ok(())));
                     if let Err(error) = task.run(&mut inbox).await {
                         failure.get_or_init(|| error);
+                    } else if inbox.is_handing_over() {
+                        failure.get_or_init(|| StateError::NotOwner);
                     }
                 }
                 Err(error) => drop(opened.send(Err(error))),
@@ -95,13 +125,13 @@ impl<R: Send + 'static> TaskHandle<R> {
     /// Sends a request, and waits for its reply.
     pub(crate) async fn call<T>(
         &self,
-        request: impl FnOnce(oneshot::Sender<T>) -> R,
+        request: impl FnOnce(Reply<T>) -> R,
     ) -> Result<T, StateError> {
         let (reply, answer) = oneshot::channel();
         if self.requests.send(Some(request(reply))).await.is_ok()
             && let Ok(answer) = answer.await
         {
-            return Ok(answer);
+            return answer;
         }
         Err(self.closed().await)
     }

@@ -1,16 +1,18 @@
 //! The task that serves a table: it runs transactions in order, and commits them in groups.
 
+use std::collections::VecDeque;
 use std::rc::Rc;
 
-use tokio::sync::oneshot;
+use bytes::Bytes;
 
 use super::entry::Purpose;
 use super::error::StateError;
 use super::log::{BODY_BYTES_FULL, StateLog};
 use super::table::{Table, pair_bytes};
-use super::task::{Inbox, StateTask, TaskHandle};
+use super::task::{Inbox, Reply, StateTask, TaskHandle};
 use crate::engine::Partition;
 use crate::io::runtime::Runtime;
+use crate::partition::Freshness;
 
 /// The maximum size of a key.
 pub const KEY_BYTES_MAX: usize = 1 << 10;
@@ -44,13 +46,35 @@ impl Transactions {
         &self,
         work: impl FnOnce(&mut Transaction) -> T + Send + 'static,
     ) -> Result<T, StateError> {
-        let job = |reply: oneshot::Sender<T>| -> Job {
+        let job = |reply: Reply<T>| -> Job {
             Box::new(|transaction| {
                 let answer = work(transaction);
                 transaction.log.reply(reply, answer);
             })
         };
         self.0.call(job).await
+    }
+
+    /// Like [`run`](Self::run), for `work` that writes nothing. It succeeds on a full disk too.
+    pub(crate) async fn read<T: Send + 'static>(
+        &self,
+        freshness: Freshness,
+        work: impl FnOnce(&Table) -> T + Clone + Send + 'static,
+    ) -> Result<T, StateError> {
+        loop {
+            let work = work.clone();
+            let job = move |reply: Reply<T>| -> Job {
+                Box::new(move |it| match freshness {
+                    Freshness::Latest => it.log.reply(reply, work(&it.table)),
+                    Freshness::Known => it.log.reply_unconfirmed(reply, work(&it.table)),
+                })
+            };
+            match self.0.call(job).await {
+                // The read has seen changes that were then refused.
+                Err(error) if error.is_disk_full() && !self.0.is_closed() => {}
+                answer => return answer,
+            }
+        }
     }
 
     pub(crate) fn task(&self) -> &TaskHandle<Job> {
@@ -68,6 +92,11 @@ impl std::fmt::Debug for Transactions {
 pub(crate) struct Transaction {
     table: Table,
     log: StateLog,
+    /// The keys of the uncommitted changes and their previous values, the oldest first.
+    undo: VecDeque<(Box<[u8]>, Option<Bytes>)>,
+    /// Whether the disk has refused the last write. Each transaction then runs alone, so that a
+    /// refusal fails no read.
+    is_disk_full: bool,
 }
 
 impl Transaction {
@@ -93,22 +122,47 @@ impl Transaction {
         check_size("batch", batch_bytes, BATCH_BYTES_MAX.min(room_bytes))?;
         if self.table.bytes() + added_bytes > STATE_BYTES_MAX {
             let grows = |(key, value): (&[u8], Option<&[u8]>)| {
-                value.map(<[u8]>::len) > self.table.get(key).map(bytes::Bytes::len)
+                value.map(<[u8]>::len) > self.table.get(key).map(Bytes::len)
             };
             if changes.clone().any(grows) {
                 return Err(StateError::Full { bytes_max: STATE_BYTES_MAX });
             }
         }
         for (key, value) in changes {
-            self.table.set(key, value);
+            self.undo.push_back((key.into(), self.table.set(key, value)));
             self.log.change(key, value);
         }
         Ok(())
     }
 
     async fn snapshot(&mut self) -> Result<(), StateError> {
-        let snapshot = self.log.snapshot(self.table.scan(&[], None)).await?;
-        self.log.trim(snapshot.start);
+        self.log.snapshot(self.table.scan(&[], None)).await?;
+        self.log.trim(None);
+        Ok(())
+    }
+
+    /// Undoes the changes that the disk has refused, and writes a snapshot if one is due.
+    async fn follow_log(&mut self) -> Result<(), StateError> {
+        let has_committed = self.undo.len() > self.log.uncommitted_changes();
+        let is_due = self.log.replay_bytes() > SNAPSHOT_AFTER_BYTES_MIN.max(self.table.bytes());
+        if has_committed {
+            self.is_disk_full = false;
+            // A snapshot that is refused stays due.
+            if is_due
+                && let Err(error) = self.snapshot().await
+                && !error.is_disk_full()
+            {
+                return Err(error);
+            }
+            self.undo.drain(..self.undo.len() - self.log.uncommitted_changes());
+        }
+        if self.log.refusal().is_some() {
+            for (key, value) in self.undo.drain(..).rev() {
+                self.table.set(&key, value.as_deref());
+            }
+            self.log.discard_refused();
+            self.is_disk_full = true;
+        }
         Ok(())
     }
 }
@@ -128,16 +182,19 @@ impl StateTask for Transaction {
         purpose: Purpose,
     ) -> Result<Transaction, StateError> {
         let (log, replayed) = StateLog::open(partition, runtime, purpose).await?;
-        let Some(replayed) = replayed else {
-            let mut empty = Transaction { table: Table::default(), log };
-            return empty.snapshot().await.map(|()| empty);
-        };
-        log.trim(replayed.snapshot_start);
-        Ok(Transaction { table: replayed.table, log })
+        let is_new = replayed.is_none();
+        let table = replayed.map(|replayed| replayed.table).unwrap_or_default();
+        let mut opened = Transaction { table, log, undo: VecDeque::new(), is_disk_full: false };
+        match is_new {
+            true => opened.snapshot().await?,
+            false => opened.log.trim(None),
+        }
+        Ok(opened)
     }
 
     async fn run(mut self, inbox: &mut Inbox<Job>) -> Result<(), StateError> {
         loop {
+            self.follow_log().await?;
             let first = tokio::select! {
                 biased;
                 committed = self.log.committed() => { committed?; continue }
@@ -147,13 +204,13 @@ impl StateTask for Transaction {
             let queued = std::iter::from_fn(|| inbox.try_next());
             for job in std::iter::once(first).chain(queued).take(GROUP_TRANSACTIONS_MAX) {
                 job(&mut self);
-                if self.log.unwritten_bytes() >= BODY_BYTES_FULL {
+                if self.is_disk_full || self.log.unwritten_bytes() >= BODY_BYTES_FULL {
                     break;
                 }
             }
-            self.log.write().await?;
-            if self.log.changed_bytes() > SNAPSHOT_AFTER_BYTES_MIN.max(self.table.bytes()) {
-                self.snapshot().await?;
+            match self.is_disk_full && self.log.unwritten_bytes() > 0 {
+                true => self.log.flush().await?,
+                false => self.log.write().await?,
             }
         }
     }

@@ -12,7 +12,7 @@ pub enum QueueError {
     /// These receipts no longer hold a lock. The call took effect for all other receipts.
     #[error(
         "a receipt is stale: its lock has expired, its record was already settled, or the owner \
-         has changed; receive the record again unless it was acknowledged"
+         has failed; receive the record again unless it was acknowledged"
     )]
     Stale {
         /// The stale receipts.
@@ -42,13 +42,23 @@ pub enum QueueError {
     /// A queue keeps its own state in opaque batches, and accepts none.
     #[error("a queue does not accept opaque batches")]
     OpaqueBatch,
+    /// The partition holds as many delayed batches as it can. Nothing was sent.
+    #[error(
+        "the queue's partition already holds {batches_max} delayed batches; wait until some are \
+         due, put more records into each batch, or use more partitions"
+    )]
+    TooManyDelayed {
+        /// The limit.
+        batches_max: usize,
+    },
     /// A batch could not be built.
     #[error(transparent)]
     Batch(#[from] BatchError),
     /// A batch could not be sent. The queue stays open.
     #[error(transparent)]
     Send(#[from] AppendError),
-    /// The queue's state could not be opened, or has closed. The call may still have taken effect.
+    /// The queue's state could not be opened, read or written. The call may still take effect.
+    /// After a full disk or an unconfirmed ownership, the queue stays open and keeps its locks.
     #[error(transparent)]
     State(#[from] StateError),
 }

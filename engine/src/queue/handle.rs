@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use super::error::QueueError;
+use super::intake::Intake;
 use super::machine::{QueueStats, Settlement};
 use super::receipt::Receipt;
 use super::request::{DeadLetters, Delivery, RECEIVE_RECORDS_MAX, Request};
@@ -11,7 +12,7 @@ use super::settings::{QueueSettings, check_lock};
 use super::task::{OpenOptions, QueueTask};
 use crate::engine::Partition;
 use crate::format::{RecordBatch, RecordLayout};
-use crate::id::Offset;
+use crate::id::{Offset, StreamId};
 use crate::keyed::StateError;
 use crate::keyed::task::TaskHandle;
 use crate::partition::{AppendOptions, Appended};
@@ -22,7 +23,9 @@ const WAIT_MAX: Duration = Duration::from_secs(30);
 /// A queue on one partition. A handle is cheap to clone, and works on any thread and any executor.
 ///
 /// In a cluster, only the partition's owner can open the queue, and the queue closes when that
-/// epoch ends. When it is opened again, the records that were in flight are ready at once.
+/// epoch ends. If the epoch was [revoked](crate::engine::Gate::revoke), the next owner keeps the
+/// locks and accepts their receipts. After any other end, the records that were in flight are ready
+/// as soon as the queue is opened again.
 ///
 /// Once the queue has closed, every call fails with [`QueueError::State`].
 #[derive(Clone, Debug)]
@@ -30,6 +33,7 @@ pub struct Queue {
     task: TaskHandle<Request>,
     partition: Partition,
     settings: Arc<OnceLock<QueueSettings>>,
+    intake: Arc<Intake>,
 }
 
 impl Queue {
@@ -61,9 +65,11 @@ impl Queue {
         settings: Option<QueueSettings>,
     ) -> Result<Queue, QueueError> {
         let effective = Arc::<OnceLock<_>>::default();
-        let options = OpenOptions { settings, effective: effective.clone() };
+        let intake = Arc::<Intake>::default();
+        let options =
+            OpenOptions { settings, effective: effective.clone(), intake: intake.clone() };
         let task = TaskHandle::start::<QueueTask>(&partition, options).await?;
-        Ok(Queue { task, partition, settings: effective })
+        Ok(Queue { task, partition, settings: effective, intake })
     }
 
     /// Returns the queue's settings.
@@ -74,7 +80,8 @@ impl Queue {
     }
 
     /// Returns the queue's partition. Append to it directly to pipeline batches or to use a
-    /// [`Producer`](crate::Producer). Its offsets have gaps, where the queue stores its state.
+    /// [`Producer`](crate::Producer), and pass each batch to [`admit`](Self::admit) first. Its
+    /// offsets have gaps, where the queue stores its state.
     #[must_use]
     pub fn partition(&self) -> &Partition {
         &self.partition
@@ -84,12 +91,31 @@ impl Queue {
     ///
     /// # Errors
     ///
-    /// [`QueueError::OpaqueBatch`], or [`QueueError::Send`] if the append fails.
+    /// Those of [`admit`](Self::admit), or [`QueueError::Send`] if the append fails.
     pub async fn send(&self, batch: RecordBatch) -> Result<Appended, QueueError> {
-        if batch.encoding().layout == RecordLayout::Opaque {
-            return Err(QueueError::OpaqueBatch);
-        }
+        let _in_flight = self.intake.admit(&self.partition, &batch).await?;
         Ok(self.partition.appender().append(batch, AppendOptions::default()).await?.await?)
+    }
+
+    /// Checks that the queue has room for a batch that the caller is about to append itself.
+    ///
+    /// # Errors
+    ///
+    /// - [`QueueError::OpaqueBatch`], [`QueueError::TooManyDelayed`].
+    /// - [`QueueError::Send`] with `DiskFull`: consumers need the rest of the disk to empty the
+    ///   queue. That reserve grows with the queue, up to 512 MiB or half of a small disk.
+    pub async fn admit(&self, batch: &RecordBatch) -> Result<(), QueueError> {
+        self.intake.admit(&self.partition, batch).await.map(drop)
+    }
+
+    /// Like [`admit`](Self::admit), for a server that watches the disk itself and does not decode
+    /// batches. It assumes that a batch has delays if its layout allows headers.
+    ///
+    /// # Errors
+    ///
+    /// [`QueueError::OpaqueBatch`] or [`QueueError::TooManyDelayed`].
+    pub fn admit_layout(&self, layout: RecordLayout) -> Result<(), QueueError> {
+        self.intake.check_layout(layout)
     }
 
     /// Locks and returns up to `records_max` records. If none is ready, it waits up to `wait`.
@@ -99,7 +125,9 @@ impl Queue {
     ///
     /// # Errors
     ///
-    /// [`QueueError::OutOfRange`] if `records_max` is 0.
+    /// - [`QueueError::OutOfRange`] if `records_max` is 0.
+    /// - [`QueueError::State`] with `NotConfirmed` or `DiskFull`: the ack quorum was unreachable,
+    ///   or the disk is full. No delivery was used up; try again.
     pub async fn receive(
         &self,
         records_max: usize,
@@ -110,8 +138,9 @@ impl Queue {
         }
         let (records_max, left) = (records_max.min(RECEIVE_RECORDS_MAX), self.countdown(wait));
         loop {
+            let asked = self.partition.clock().now().monotonic_raw;
             let deliveries =
-                self.task.call(|reply| Request::Receive { records_max, reply }).await?;
+                self.task.call(|reply| Request::Receive { records_max, asked, reply }).await?;
             if !deliveries.is_empty() || left().is_zero() || !self.wait_ready(left()).await? {
                 return Ok(deliveries);
             }
@@ -123,7 +152,7 @@ impl Queue {
     ///
     /// # Errors
     ///
-    /// Fails only if the queue has closed.
+    /// Fails only with [`QueueError::State`].
     pub async fn wait_ready(&self, wait: Duration) -> Result<bool, QueueError> {
         let left = self.countdown(wait);
         loop {
@@ -164,7 +193,7 @@ impl Queue {
     ///
     /// # Errors
     ///
-    /// Fails only if the queue has closed.
+    /// Fails only with [`QueueError::State`].
     pub async fn stats(&self) -> Result<QueueStats, QueueError> {
         Ok(self.task.call(Request::Stats).await?)
     }
@@ -175,16 +204,31 @@ impl Queue {
     ///
     /// # Errors
     ///
-    /// Fails only if the queue has closed.
+    /// Fails only with [`QueueError::State`].
     pub async fn dead_letters(&self) -> Result<DeadLetters, QueueError> {
         Ok(self.task.call(Request::DeadLetters).await?)
+    }
+
+    /// Notes that the next dead letters go to the log with this id, which now ends at `end`. If the
+    /// earlier ones went to another stream, they no longer count, and the position of the
+    /// [redrive](Self::note_redriven) starts again. That position never stays beyond `end`.
+    ///
+    /// # Errors
+    ///
+    /// Fails only with [`QueueError::State`].
+    pub async fn note_letter_stream(
+        &self,
+        stream: StreamId,
+        end: Offset,
+    ) -> Result<(), QueueError> {
+        Ok(self.task.call(|reply| Request::NoteLetterStream { stream, end, reply }).await?)
     }
 
     /// Removes dead records that are now durable elsewhere.
     ///
     /// # Errors
     ///
-    /// Fails only if the queue has closed.
+    /// Fails only with [`QueueError::State`].
     pub async fn forwarded(&self, letters: DeadLetters) -> Result<(), QueueError> {
         Ok(self.task.call(|reply| Request::Forwarded { offsets: letters.offsets, reply }).await?)
     }
@@ -194,7 +238,7 @@ impl Queue {
     ///
     /// # Errors
     ///
-    /// Fails only if the queue has closed.
+    /// Fails only with [`QueueError::State`].
     pub async fn redrive(&self) -> Result<u64, QueueError> {
         Ok(self.task.call(Request::Redrive).await?)
     }
@@ -204,7 +248,7 @@ impl Queue {
     ///
     /// # Errors
     ///
-    /// Fails only if the queue has closed.
+    /// Fails only with [`QueueError::State`].
     pub async fn note_redriven(&self, records: u64, end: Offset) -> Result<(), QueueError> {
         Ok(self.task.call(|reply| Request::NoteRedriven { records, end, reply }).await?)
     }

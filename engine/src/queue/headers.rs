@@ -13,8 +13,11 @@ pub const REASON_HEADER: &str = "palisade-reason";
 pub const DELIVERIES_HEADER: &str = "palisade-deliveries";
 /// On a dead letter: where it was, as `QUEUE/PARTITION@OFFSET`.
 pub const ORIGIN_HEADER: &str = "palisade-origin";
+/// On a dead letter in a cluster: the id of its queue, as 32 hexadecimal digits.
+pub const ORIGIN_ID_HEADER: &str = "palisade-origin-id";
 
-const OWN_HEADERS: [&str; 4] = [DELAY_HEADER, REASON_HEADER, DELIVERIES_HEADER, ORIGIN_HEADER];
+const OWN_HEADERS: [&str; 5] =
+    [DELAY_HEADER, REASON_HEADER, DELIVERIES_HEADER, ORIGIN_HEADER, ORIGIN_ID_HEADER];
 
 /// Returns a copy of the batch whose records a queue holds back for `delay`.
 ///
@@ -50,7 +53,9 @@ pub(super) fn push_with(
     batch.push_record(&record.with_headers(&headers))
 }
 
+/// Returns the record's delay, unless it is zero.
 pub(super) fn delay_of(record: &Record<'_>) -> Option<Duration> {
     let (_, value) = record.headers().find(|(name, _)| *name == DELAY_HEADER)?;
     Some(Duration::from_millis(str::from_utf8(value).ok()?.parse().ok()?))
+        .filter(|it| !it.is_zero())
 }

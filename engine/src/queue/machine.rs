@@ -4,29 +4,37 @@
 //! `cursor` to `scanned` lies the backlog, which is only counted; its delayed records already have
 //! runs. Nothing is known about the log after `scanned`.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
+use super::lock_note::HeldLock;
 use super::progress::Progress;
 use super::receipt::GENERATION_SHIFT;
 use super::run::{DeadReason, Phase, Run};
 use super::run_table::RunTable;
 use super::settings::{QueueSettings, microseconds};
-use crate::id::Offset;
+use crate::id::{Offset, StreamId};
 use crate::io::clock::WallTime;
 
 /// The most runs of one partition. A run is a batch, or a part of one, that is in flight, delayed
 /// or dead. At this limit the partition delivers no new records. Delays may use half of it.
 pub const RUNS_MAX: usize = 1 << 18;
+/// With this many delayed runs, a partition refuses further delays.
+pub(super) const DELAYED_RUNS_FULL: usize = RUNS_MAX / 2;
+/// With this many delayed and ready runs, the scan pauses. The margin is for the records that were
+/// accepted before the scan had seen the earlier ones.
+const SCANNED_RUNS_MAX: usize = RUNS_MAX / 8 * 7;
+/// The size of a snapshot without runs, and of each run in it.
+const SNAPSHOT_BYTES_MIN: usize = 82;
+const SNAPSHOT_BYTES_PER_RUN: usize = 52;
 
 /// How long records that could not be read wait for a repair.
 const UNREADABLE_PAUSE: Duration = Duration::from_secs(5);
 /// A wall clock that goes back by less than this only lengthens the waits by as much.
 const CLOCK_STEP_MIN: Duration = Duration::from_secs(1);
-/// Records are copied only if that frees twice their number of offsets, and this many more.
-const COPY_GAIN_OFFSETS_MIN: u64 = 16;
 
-const SETTINGS_KEY: &[u8] = b"s";
+pub(super) const SETTINGS_KEY: &[u8] = b"s";
 const PROGRESS_KEY: &[u8] = b"p";
 /// Followed by the run's first offset, big-endian.
 const RUN_PREFIX: &[u8] = b"r";
@@ -64,6 +72,17 @@ pub struct QueueStats {
     pub oldest_age: Option<Duration>,
     /// The offset that was last passed to [`Queue::note_redriven`](super::Queue::note_redriven).
     pub redriven_end: Offset,
+    /// Whether new records are not delivered, because too many are delayed, in flight or dead.
+    pub is_stalled: bool,
+}
+
+/// The new records that a queue has room for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Room {
+    #[default]
+    Any,
+    Undelayed,
+    None,
 }
 
 /// Delays follow the wall clock, because they outlive the process. Locks must not.
@@ -77,6 +96,8 @@ pub(super) struct Now {
 pub(super) struct Machine {
     settings: QueueSettings,
     progress: Progress,
+    /// The cursor in the last changes, which is where a restart may continue.
+    stored_cursor: u64,
     runs: RunTable,
     /// The latest wall time since the clock last went back.
     wall_last: WallTime,
@@ -90,17 +111,21 @@ impl Machine {
         Machine {
             settings,
             progress,
+            stored_cursor: start,
             runs: RunTable::default(),
             wall_last: WallTime(0),
             unchecked_start: None,
         }
     }
 
-    /// Rebuilds the machine from its stored pairs, without any locks. `settings` replace the stored
-    /// ones. Returns `None` if the pairs are malformed or contradict each other.
+    /// Rebuilds the machine from its stored pairs, with only the locks that were handed over.
+    /// `settings` replace the stored ones. Returns `None` if the pairs are malformed or contradict
+    /// each other.
     pub(super) fn load<'a>(
         pairs: impl Iterator<Item = (&'a [u8], &'a [u8])>,
         mut settings: Option<QueueSettings>,
+        locks: impl Iterator<Item = HeldLock>,
+        now: Now,
     ) -> Option<Machine> {
         let (mut progress, mut runs) = (None, Vec::new());
         for (key, value) in pairs {
@@ -117,18 +142,24 @@ impl Machine {
         let mut machine =
             Machine { progress: progress?, unchecked_start: Some(0), ..Machine::new(settings?, 0) };
         let (mut last_end, Progress { cursor, scanned, .. }) = (0, machine.progress);
+        let locks: BTreeMap<_, _> = locks.map(|held| (held.start, held)).collect();
         for (start, mut run) in runs {
             let is_ordered = last_end <= start && start < run.end && run.end <= scanned;
             if !is_ordered || (start..run.end).contains(&cursor) {
                 return None;
             }
             last_end = run.end;
-            if run.phase == Phase::Ready && run.deliveries >= machine.settings.deliveries_max {
-                run.phase = Phase::dead(DeadReason::TimedOut);
+            if run.phase == Phase::Ready && run.deliveries > 0 {
+                if let Some(held) = locks.get(&start) {
+                    run.phase = Phase::Locked { lock: held.lock, until: now.monotonic + held.left };
+                } else if run.deliveries >= machine.settings.deliveries_max {
+                    run.phase = Phase::dead(DeadReason::TimedOut);
+                }
             }
             machine.runs.insert(start, run);
         }
         machine.runs.take_changed();
+        machine.stored_cursor = cursor;
         let generation = (machine.progress.lock_last >> GENERATION_SHIFT) + 1;
         machine.progress.lock_last = generation << GENERATION_SHIFT;
         Some(machine)
@@ -146,6 +177,21 @@ impl Machine {
         fixed.into_iter().map(|(key, value)| (key.to_vec(), value)).chain(runs)
     }
 
+    pub(super) fn snapshot_bytes(&self) -> usize {
+        SNAPSHOT_BYTES_MIN + SNAPSHOT_BYTES_PER_RUN * self.runs.len()
+    }
+
+    /// Returns the locks, for a handover.
+    pub(super) fn locks(&self, now: Now) -> Vec<HeldLock> {
+        let held = |(start, run): (u64, Run)| match run.phase {
+            Phase::Locked { lock, until } => {
+                HeldLock { start, lock, left: until.saturating_sub(now.monotonic) }
+            }
+            _ => unreachable!("{run:?} is not locked"),
+        };
+        self.runs.locked().map(held).collect()
+    }
+
     pub(super) fn run_count(&self) -> usize {
         self.runs.len()
     }
@@ -160,6 +206,12 @@ impl Machine {
             change(&run_key(start), self.runs.get(start).map(|run| run.encode()).as_deref());
         }
         change(PROGRESS_KEY, Some(&self.progress.encode()));
+        self.note_stored();
+    }
+
+    /// Notes that the log has the current state.
+    pub(super) fn note_stored(&mut self) {
+        self.stored_cursor = self.progress.cursor;
     }
 
     pub(super) fn scanned(&self) -> u64 {
@@ -167,7 +219,15 @@ impl Machine {
     }
 
     pub(super) fn may_scan(&self) -> bool {
-        self.runs.delayed_len() < RUNS_MAX / 2
+        self.runs.delayed_len() + self.runs.ready_len() < SCANNED_RUNS_MAX
+    }
+
+    pub(super) fn room(&self) -> Room {
+        match self.runs.delayed_len() {
+            ..DELAYED_RUNS_FULL => Room::Any,
+            DELAYED_RUNS_FULL..SCANNED_RUNS_MAX => Room::Undelayed,
+            _ => Room::None,
+        }
     }
 
     /// Counts the log up to `end`, which has `records` records without a delay.
@@ -395,32 +455,43 @@ impl Machine {
         self.progress.redriven_end = end.0;
     }
 
-    /// Returns the lowest offset that the queue may still read.
+    /// Notes that the next dead letters go to `stream`, at or after `end`. Returns whether that has
+    /// changed anything.
+    pub(super) fn note_letter_stream(&mut self, stream: StreamId, end: Offset) -> bool {
+        let (before, progress) = (self.progress, &mut self.progress);
+        if progress.letter_stream.replace(stream).is_some_and(|known| known != stream) {
+            (progress.forwarded, progress.redriven_end) = (0, 0);
+        }
+        // A log that was recovered after a loss uses some offsets again.
+        progress.redriven_end = progress.redriven_end.min(end.0);
+        *progress != before
+    }
+
+    /// Returns the lowest offset that the queue may still read, also after a restart.
     pub(super) fn needed_start(&self) -> u64 {
         let runs = self.runs.from(0).map(|(start, run)| run.copy.unwrap_or(start));
-        runs.fold(self.progress.cursor, u64::min)
+        runs.fold(self.stored_cursor, u64::min)
     }
 
     pub(super) fn cursor(&self) -> u64 {
         self.progress.cursor
     }
 
-    /// Returns at most `count_max` runs below `end` that keep many finished records in the log, the
-    /// oldest first. They are worth copying to the end of the log.
-    pub(super) fn pinning(&self, end: u64, count_max: usize) -> Vec<(u64, Run)> {
-        let location = |(start, run): &(u64, Run)| run.copy.unwrap_or(*start);
-        let mut old: Vec<_> = self.runs.from(0).filter(|run| location(run) < end).collect();
-        old.sort_by_key(location);
-        let (mut records, mut count) = (0, 0);
-        for (index, (start, run)) in old.iter().enumerate().take(count_max) {
-            records += run.end - start;
-            let freed = old.get(index + 1).map_or(end, location) - location(&old[0]);
-            if freed >= 2 * records + COPY_GAIN_OFFSETS_MIN {
-                count = index + 1;
-            }
-        }
-        old.truncate(count);
+    /// Returns the offsets of the runs whose records lie below `end`, each after the offset at
+    /// which its records lie, in the order of the log.
+    pub(super) fn located_below(&self, end: u64) -> Vec<(u64, Range<u64>)> {
+        let runs =
+            self.runs.from(0).map(|(start, run)| (run.copy.unwrap_or(start), start..run.end));
+        let mut old: Vec<_> = runs.filter(|(location, _)| *location < end).collect();
+        old.sort_by_key(|(location, _)| *location);
         old
+    }
+
+    /// Returns the first part of a run that lies within `offsets`. Runs are split and never joined,
+    /// so this finds what is left of an earlier run.
+    pub(super) fn first_within(&self, offsets: &Range<u64>) -> Option<(u64, Run)> {
+        let containing = self.runs.containing(offsets.start).map(|(_, run)| (offsets.start, run));
+        containing.or_else(|| self.runs.from(offsets.start).next()).filter(|it| it.0 < offsets.end)
     }
 
     /// Notes that the attachment at `copy` holds these records of one run.
@@ -441,6 +512,8 @@ impl Machine {
             dead: counts.dead + self.progress.forwarded,
             oldest_age: oldest.map(age),
             redriven_end: Offset(self.progress.redriven_end),
+            is_stalled: self.room() == Room::None
+                || (self.runs.len() >= RUNS_MAX && self.next_ready().is_none()),
         }
     }
 }

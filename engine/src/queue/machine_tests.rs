@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::machine::{Machine, Now, RUNS_MAX, Settlement};
+use super::machine::{Machine, Now, RUNS_MAX, Room, Settlement};
 use super::settings::QueueSettings;
 use crate::io::clock::WallTime;
 
@@ -76,17 +76,21 @@ fn full_table_admits_nothing_until_a_run_is_finished() {
 }
 
 #[test]
-fn only_runs_that_pin_much_of_the_log_are_copied() {
+fn delays_are_refused_before_the_scan_pauses_and_due_runs_stay_bounded() {
     let mut machine = Machine::new(QueueSettings::default(), 0);
-    machine.scan_delayed(1, WallTime(0), SECOND);
-    machine.scan(0, 100);
-    machine.scan_delayed(200, WallTime(0), SECOND);
-    machine.scan(0, 210);
+    let mut rooms = Vec::new();
+    while machine.may_scan() {
+        machine.scan_delayed(machine.scanned() + 1, WallTime(0), SECOND);
+        rooms.push(machine.room());
+    }
+    rooms.dedup();
+    assert_eq!(rooms, [Room::Any, Room::Undelayed, Room::None]);
+    assert!(machine.stats(at(0)).is_stalled);
 
-    let starts: Vec<_> = machine.pinning(210, 10).iter().map(|(start, _)| *start).collect();
-    machine.copied(0..1, 210);
+    while machine.expire(at(1)) {}
 
-    assert_eq!((starts, machine.needed_start()), (vec![0], 100));
+    assert_eq!((machine.room(), machine.may_scan()), (Room::Any, false));
+    assert!(!machine.stats(at(1)).is_stalled);
 }
 
 #[test]
@@ -141,7 +145,9 @@ fn changes_and_snapshots_agree_and_no_record_is_lost() {
                 7 => seconds += random.u64(..20),
                 8 if random.u8(..10) == 0 => {
                     let pairs = stored.iter().map(|(key, value)| (&key[..], &value[..]));
-                    machine = Machine::load(pairs, None).unwrap();
+                    let locks = if random.bool() { machine.locks(now) } else { Vec::new() };
+                    machine = Machine::load(pairs, None, locks.iter().copied(), now).unwrap();
+                    assert_eq!(machine.locks(now).len(), locks.len(), "seed {seed}");
                     stored = machine.pairs().collect();
                 }
                 _ => _ = machine.expire(now),

@@ -2,8 +2,8 @@
 //! acknowledged.
 //!
 //! The records and the queue's [keyed state](crate::keyed) share the partition's log, so
-//! acknowledgements are as durable, replicated and fenced as the records. Locks live only in
-//! memory. Delivery is at least once, and roughly in order.
+//! acknowledgements are as durable, replicated and fenced as the records. Locks are stored only
+//! for a planned handover. Delivery is at least once, and roughly in order.
 //!
 //! ```
 //! use std::time::Duration;
@@ -30,7 +30,10 @@
 mod compaction;
 mod error;
 mod handle;
+mod handouts;
 mod headers;
+mod intake;
+mod lock_note;
 mod machine;
 #[cfg(test)]
 mod machine_tests;
@@ -42,13 +45,15 @@ mod run;
 mod run_table;
 mod scanner;
 mod settings;
+mod survey;
 mod task;
 mod waiters;
 
 pub use error::QueueError;
 pub use handle::Queue;
 pub use headers::{
-    DELAY_HEADER, DELIVERIES_HEADER, ORIGIN_HEADER, REASON_HEADER, delayed, revived,
+    DELAY_HEADER, DELIVERIES_HEADER, ORIGIN_HEADER, ORIGIN_ID_HEADER, REASON_HEADER, delayed,
+    revived,
 };
 pub use machine::{QueueStats, RUNS_MAX, Settlement};
 pub use receipt::Receipt;

@@ -2,7 +2,9 @@
 
 use bytes::Buf;
 
-/// Stored as six little-endian integers, in this order.
+use crate::id::StreamId;
+
+/// Stored as little-endian integers, in this order. Release 0.2 ignores and drops the last one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Progress {
     pub(super) cursor: u64,
@@ -13,14 +15,18 @@ pub(super) struct Progress {
     /// The dead letters that were forwarded and not redriven.
     pub(super) forwarded: u64,
     pub(super) redriven_end: u64,
+    /// The dead-letter stream that `forwarded` and `redriven_end` refer to, if it is known.
+    pub(super) letter_stream: Option<StreamId>,
 }
 
 impl Progress {
     pub(super) fn encode(self) -> Vec<u8> {
-        let Progress { cursor, scanned, waiting, lock_last, forwarded, redriven_end } = self;
-        [cursor, scanned, waiting, lock_last, forwarded, redriven_end]
+        let Progress { cursor, scanned, waiting, lock_last, forwarded, redriven_end, .. } = self;
+        let mut value = [cursor, scanned, waiting, lock_last, forwarded, redriven_end]
             .map(u64::to_le_bytes)
-            .concat()
+            .concat();
+        value.extend(self.letter_stream.iter().flat_map(|id| id.0.to_le_bytes()));
+        value
     }
 
     pub(super) fn decode(mut value: &[u8]) -> Option<Progress> {
@@ -36,6 +42,7 @@ impl Progress {
             lock_last,
             forwarded,
             redriven_end,
+            letter_stream: value.try_get_u128_le().ok().map(StreamId),
         })
     }
 }

@@ -46,8 +46,8 @@ impl Receipt {
         Offset(self.offset)
     }
 
-    /// Returns a number that rises when the queue is opened again, for example by a new owner. Only
-    /// receipts of the current generation can hold a lock.
+    /// Returns a number that rises when the queue is opened again, for example by a new owner. A
+    /// receipt of an earlier generation can hold a lock only after a planned handover.
     #[must_use]
     pub fn generation(self) -> u64 {
         self.lock >> GENERATION_SHIFT

@@ -5,7 +5,9 @@ use std::rc::Rc;
 
 use super::run::Run;
 use crate::engine::{Partition, Reader};
-use crate::format::{BatchStamp, Producer, RecordBatch, StoredBatch, StoredRecord};
+use crate::format::{
+    BatchStamp, OwnedRecords, Producer, RecordBatch, RecordPlace, StoredBatch, StoredRecord,
+};
 use crate::id::{Epoch, Offset};
 use crate::io::clock::WallTime;
 use crate::io::runtime::Runtime;
@@ -15,23 +17,55 @@ use crate::partition::{Read, ReadError};
 
 /// A copy takes no further record once it has this size.
 const COPY_BYTES_FULL: usize = 128 << 10;
+/// A chunk remembers the place of one in this many records.
+const RECORDS_PER_PLACE: usize = 32;
+/// The size of a read for a run. Runs that follow each other in the log share it.
+const READ_BYTES: usize = 32 << 10;
 
 /// A range of offsets, and the records at its start. A state entry and a trimmed range have none.
 #[derive(Debug, Default)]
 pub(super) struct Chunk {
     pub(super) offsets: Range<u64>,
-    records: Vec<StoredRecord>,
+    /// Records are decoded when they are asked for, because that multiplies their size.
+    records: Option<OwnedRecords>,
+    places: Vec<RecordPlace>,
+    count: u64,
     /// Whether the range may have records that cannot be read now.
     pub(super) is_damaged: bool,
 }
 
 impl Chunk {
     /// Returns the records from `offsets.start` on that this chunk has within `offsets`.
-    pub(super) fn records(&self, offsets: Range<u64>) -> &[StoredRecord] {
-        let index =
-            |offset: u64| usize::try_from(offset - self.offsets.start).unwrap_or(usize::MAX);
-        let end = index(offsets.end).min(self.records.len());
-        self.records.get(index(offsets.start)..end).unwrap_or_default()
+    pub(super) fn records(
+        &self,
+        offsets: Range<u64>,
+    ) -> impl Iterator<Item = StoredRecord> + use<> {
+        let size = |offsets: u64| usize::try_from(offsets).unwrap_or(usize::MAX);
+        let index = size(offsets.start - self.offsets.start);
+        let found = self.records.as_ref().zip(self.places.get(index / RECORDS_PER_PLACE));
+        let records =
+            found.map(|(records, place)| records.at(*place).skip(index % RECORDS_PER_PLACE));
+        records.into_iter().flatten().take(size(offsets.end.saturating_sub(offsets.start)))
+    }
+
+    /// Returns the offset after the last record.
+    pub(super) fn records_end(&self) -> u64 {
+        self.offsets.start + self.count
+    }
+
+    fn of_batch(batch: StoredBatch) -> Result<Chunk, ReadError> {
+        let offsets = batch.base_offset()..batch.next_offset();
+        let mut chunk = Chunk { offsets: offsets.start.0..offsets.end.0, ..Chunk::default() };
+        if Entry::of(&batch).is_none() {
+            let records = OwnedRecords::new(batch)
+                .map_err(|source| ReadError::Undecodable { offsets, source })?;
+            for (index, place) in records.places().enumerate() {
+                chunk.places.extend(index.is_multiple_of(RECORDS_PER_PLACE).then_some(place));
+                chunk.count += 1;
+            }
+            chunk.records = Some(records);
+        }
+        Ok(chunk)
     }
 
     /// Interprets the result of a read at `from`. Only a lost partition is an error.
@@ -40,29 +74,14 @@ impl Chunk {
         from: u64,
         read: Result<StoredBatch, ReadError>,
     ) -> Result<Chunk, StateError> {
-        let records_of = |batch: StoredBatch| {
-            let offsets = batch.base_offset()..batch.next_offset();
-            let records = match Entry::of(&batch) {
-                Some(_) => Ok(Vec::new()),
-                None => batch.stored_records().map(Iterator::collect),
-            };
-            match records {
-                Ok(records) => Ok(Chunk {
-                    offsets: offsets.start.0..offsets.end.0,
-                    records,
-                    is_damaged: false,
-                }),
-                Err(source) => Err(ReadError::Undecodable { offsets, source }),
-            }
-        };
-        let error = match read.and_then(records_of) {
+        let error = match read.and_then(Chunk::of_batch) {
             Ok(chunk) => return Ok(chunk),
             Err(error) => error,
         };
         let end = end_of_gap(&error).ok_or_else(|| error.clone())?;
         tracing::warn!(partition = %partition.name(), %error, "a queue cannot read some records");
         let is_damaged = !matches!(error, ReadError::BelowLogStart { .. });
-        Ok(Chunk { offsets: from..end.0.max(from + 1), records: Vec::new(), is_damaged })
+        Ok(Chunk { offsets: from..end.0.max(from + 1), is_damaged, ..Chunk::default() })
     }
 }
 
@@ -83,18 +102,21 @@ pub(super) struct Records {
     runtime: Rc<dyn Runtime>,
     /// Prefetches the backlog.
     backlog: Reader,
+    /// The batches of the last read outside the backlog.
+    window: Vec<StoredBatch>,
     last: Chunk,
 }
 
 impl Records {
     pub(super) fn new(partition: Partition, runtime: Rc<dyn Runtime>) -> Records {
         let backlog = partition.reader(Offset::ZERO);
-        Records { partition, runtime, backlog, last: Chunk::default() }
+        Records { partition, runtime, backlog, window: Vec::new(), last: Chunk::default() }
     }
 
     /// Gives the shard's memory back.
     pub(super) fn clear(&mut self) {
         self.backlog.seek(Offset::ZERO);
+        self.window = Vec::new();
         self.last = Chunk::default();
     }
 
@@ -133,16 +155,30 @@ impl Records {
 
     /// A chunk without records is never reused: a repair or a copy may have them.
     fn has(&self, offset: u64) -> bool {
-        self.last.offsets.contains(&offset) && !self.last.records.is_empty()
+        self.last.offsets.contains(&offset) && self.last.count > 0
     }
 
-    async fn read_batch(&self, offset: Offset) -> Result<StoredBatch, ReadError> {
+    /// Returns the end and the size of the batch at `offset`. A gap has no size.
+    pub(super) async fn extent(&mut self, offset: u64) -> Result<(u64, usize), StateError> {
+        match self.read_batch(Offset(offset)).await {
+            Ok(batch) => Ok((batch.next_offset().0, batch.bytes().len())),
+            Err(error) => Ok((end_of_gap(&error).ok_or(error)?.0.max(offset + 1), 0)),
+        }
+    }
+
+    async fn read_batch(&mut self, offset: Offset) -> Result<StoredBatch, ReadError> {
+        let index = self.window.partition_point(|batch| batch.next_offset() <= offset);
+        if let Some(batch) = self.window.get(index).filter(|batch| batch.base_offset() <= offset) {
+            return Ok(batch.clone());
+        }
+        self.window.clear();
         loop {
-            match self.partition.read(Read { bytes_max: 1, ..Read::from(offset) }).await {
+            match self.partition.read(Read { bytes_max: READ_BYTES, ..Read::from(offset) }).await {
                 Err(ReadError::Busy { retry_after }) => self.runtime.sleep(retry_after).await,
                 read => {
+                    self.window = read?.batches;
                     let beyond = ReadError::BeyondEnd { from: offset, committed: offset };
-                    return read?.batches.into_iter().next().ok_or(beyond);
+                    return self.window.first().cloned().ok_or(beyond);
                 }
             }
         }
@@ -151,10 +187,14 @@ impl Records {
 
 /// Encodes the first of `records` as the body of an attachment: a stored batch with their original
 /// offsets. Also returns how many it holds. Returns `None` if it would exceed `bytes_max`.
-pub(super) fn encode_copy(records: &[StoredRecord], bytes_max: usize) -> Option<(Vec<u8>, u64)> {
-    let (first, mut batch) = (records.first()?, RecordBatch::builder());
+pub(super) fn encode_copy(
+    records: impl Iterator<Item = StoredRecord>,
+    bytes_max: usize,
+) -> Option<(Vec<u8>, u64)> {
+    let mut records = records.peekable();
+    let (first, mut batch) = (records.peek()?.clone(), RecordBatch::builder());
     for record in records {
-        let is_full = batch.bytes() + size_of_record(record) > COPY_BYTES_FULL;
+        let is_full = batch.bytes() + size_of_record(&record) > COPY_BYTES_FULL;
         if (is_full && batch.records() > 0) || batch.push_record(&record.as_record()).is_err() {
             break;
         }

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use tokio::sync::oneshot::Sender;
-
 use super::machine::{QueueStats, Settlement};
 use super::receipt::Receipt;
 use crate::format::{RecordBatch, StoredRecord};
-use crate::id::Offset;
+use crate::id::{Offset, StreamId};
+use crate::keyed::StateError;
+use crate::keyed::task::Reply;
 
 /// The most records that one call receives. It also stops at about 1 MiB.
 pub const RECEIVE_RECORDS_MAX: usize = 1024;
@@ -37,30 +37,54 @@ pub struct DeadLetters {
 pub(super) enum Request {
     Receive {
         records_max: usize,
-        reply: Sender<Vec<Delivery>>,
+        /// The monotonic time of the call.
+        asked: Duration,
+        reply: Reply<Vec<Delivery>>,
     },
     /// The reply says whether a record is ready.
     WaitReady {
         wait: Duration,
-        reply: Sender<bool>,
+        reply: Reply<bool>,
     },
     /// The reply lists the stale receipts.
     Settle {
         receipts: Vec<Receipt>,
         how: Settlement,
-        reply: Sender<Vec<Receipt>>,
+        reply: Reply<Vec<Receipt>>,
     },
-    Stats(Sender<QueueStats>),
-    DeadLetters(Sender<DeadLetters>),
+    Stats(Reply<QueueStats>),
+    DeadLetters(Reply<DeadLetters>),
     Forwarded {
         offsets: Vec<u64>,
-        reply: Sender<()>,
+        reply: Reply<()>,
     },
     /// The reply counts the revived records.
-    Redrive(Sender<u64>),
+    Redrive(Reply<u64>),
+    NoteLetterStream {
+        stream: StreamId,
+        end: Offset,
+        reply: Reply<()>,
+    },
     NoteRedriven {
         records: u64,
         end: Offset,
-        reply: Sender<()>,
+        reply: Reply<()>,
     },
+}
+
+impl Request {
+    pub(super) fn refuse(self, error: StateError) {
+        // The caller may have stopped waiting.
+        match self {
+            Request::Receive { reply, .. } => drop(reply.send(Err(error))),
+            Request::WaitReady { reply, .. } => drop(reply.send(Err(error))),
+            Request::Settle { reply, .. } => drop(reply.send(Err(error))),
+            Request::Stats(reply) => drop(reply.send(Err(error))),
+            Request::DeadLetters(reply) => drop(reply.send(Err(error))),
+            Request::Redrive(reply) => drop(reply.send(Err(error))),
+            Request::Forwarded { reply, .. }
+            | Request::NoteLetterStream { reply, .. }
+            | Request::NoteRedriven { reply, .. } => drop(reply.send(Err(error))),
+        }
+    }
 }

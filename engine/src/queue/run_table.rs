@@ -39,6 +39,15 @@ impl RunTable {
         self.delayed.len()
     }
 
+    pub(super) fn ready_len(&self) -> usize {
+        self.ready.len()
+    }
+
+    /// Iterates over the locked runs.
+    pub(super) fn locked(&self) -> impl Iterator<Item = (u64, Run)> {
+        self.locked.iter().map(|(_, start)| (*start, self.runs[start]))
+    }
+
     pub(super) fn counts(&self) -> Counts {
         self.counts
     }

@@ -8,9 +8,10 @@ use super::headers::delay_of;
 use super::machine::{Machine, Now};
 use super::records::{Chunk, end_of_gap};
 use crate::engine::{Partition, Reader};
-use crate::format::{RecordLayout, StoredBatch, StoredRecord};
+use crate::format::{RecordLayout, StoredBatch};
 use crate::id::Offset;
 use crate::keyed::StateError;
+use crate::keyed::entry::Entry;
 use crate::partition::{ReadError, Verification};
 
 /// The most runs that one step adds.
@@ -23,8 +24,11 @@ pub(super) struct Scanner {
     /// A stream keeps its read in flight when the task stops waiting for it.
     reads: LocalBoxStream<'static, Read>,
     next: Option<Next>,
-    /// The size of the batches that were scanned.
-    bytes: usize,
+    /// The size of the batches of records that were read since `take_record_bytes`.
+    record_bytes: usize,
+    /// While the scan is paused, the records from there to `counted_end` are only counted.
+    unscanned_records: u64,
+    counted_end: u64,
 }
 
 enum Next {
@@ -45,18 +49,45 @@ impl Scanner {
                 Some((read, (reader, partition)))
             },
         );
-        Scanner { partition, reads: reads.fuse().boxed_local(), next: None, bytes: 0 }
+        Scanner {
+            partition,
+            reads: reads.fuse().boxed_local(),
+            next: None,
+            record_bytes: 0,
+            unscanned_records: 0,
+            counted_end: 0,
+        }
     }
 
-    pub(super) fn scanned_bytes(&self) -> usize {
-        self.bytes
+    pub(super) fn take_record_bytes(&mut self) -> usize {
+        std::mem::take(&mut self.record_bytes)
+    }
+
+    /// Counts the records from `scanned` to `end`, and reads each of them only once for that.
+    pub(super) async fn count_unscanned(
+        &mut self,
+        scanned: u64,
+        end: u64,
+    ) -> Result<u64, StateError> {
+        if self.counted_end <= scanned {
+            (self.counted_end, self.unscanned_records) = (scanned, 0);
+        }
+        let mut reader = self.partition.reader(Offset(self.counted_end));
+        while self.counted_end < end {
+            let read = read_next(&mut reader, &self.partition).await.ok_or(StateError::Closed)?;
+            let chunk = Chunk::of(&self.partition, self.counted_end, read)?;
+            self.unscanned_records += chunk.records_end().saturating_sub(self.counted_end);
+            self.counted_end = chunk.offsets.end;
+        }
+        Ok(self.unscanned_records)
     }
 
     /// Waits until [`step`](Self::step) has work. This is cancel safe.
     pub(super) async fn ready(&mut self, scanned: u64) -> Result<(), StateError> {
         if self.next.is_none() {
             let read = self.reads.next().await.ok_or(StateError::Closed)?;
-            self.bytes += read.as_ref().map_or(0, |batch| batch.bytes().len());
+            let records = read.as_ref().ok().filter(|batch| Entry::of(batch).is_none());
+            self.record_bytes += records.map_or(0, |batch| batch.bytes().len());
             self.next = Some(match read {
                 Ok(batch) if is_plain(&batch) => Next::Plain { end: batch.next_offset().0 },
                 read => Next::Other(Chunk::of(&self.partition, scanned, read)?),
@@ -67,34 +98,45 @@ impl Scanner {
 
     /// Passes the next batch to the machine, or a part of it.
     pub(super) fn step(&mut self, machine: &mut Machine, now: Now) {
-        match self.next.take() {
-            None => {}
-            Some(Next::Plain { end }) => machine.scan(end - machine.scanned(), end),
+        let start = machine.scanned();
+        let records_end = match self.next.take() {
+            None => start,
+            Some(Next::Plain { end }) => {
+                machine.scan(end - start, end);
+                end
+            }
             Some(Next::Other(chunk)) if chunk.is_damaged => {
                 machine.scan_delayed(chunk.offsets.end, now.wall, Duration::ZERO);
+                start
             }
             Some(Next::Other(chunk)) => {
-                let delay = |record: &StoredRecord| {
-                    delay_of(&record.as_record()).filter(|it| !it.is_zero())
-                };
-                let records = chunk.records(machine.scanned()..chunk.offsets.end);
-                let mut groups = records.chunk_by(|one, next| delay(one) == delay(next));
-                for group in groups.by_ref().take(STEP_RUNS_MAX) {
-                    let (count, first) = (group.len() as u64, &group[0]);
-                    let end = machine.scanned() + count;
-                    match delay(first) {
-                        // Append times never decrease, so one wrong clock can leave them ahead.
-                        Some(delay) => {
-                            machine.scan_delayed(end, first.append_time().min(now.wall), delay)
-                        }
-                        None => machine.scan(count, end),
-                    }
+                scan_records(&chunk, machine, now);
+                let end = machine.scanned();
+                match end < chunk.records_end() {
+                    true => self.next = Some(Next::Other(chunk)),
+                    false => machine.scan(0, chunk.offsets.end),
                 }
-                match groups.next() {
-                    None => machine.scan(0, chunk.offsets.end),
-                    Some(_) => self.next = Some(Next::Other(chunk)),
-                }
+                end
             }
+        };
+        self.unscanned_records = self.unscanned_records.saturating_sub(records_end - start);
+    }
+}
+
+/// Passes the next records of a chunk to the machine, in groups that have the same delay.
+fn scan_records(chunk: &Chunk, machine: &mut Machine, now: Now) {
+    let mut records = chunk.records(machine.scanned()..chunk.offsets.end).peekable();
+    for _ in 0..STEP_RUNS_MAX {
+        let Some(first) = records.next() else { return };
+        let (delay, mut count) = (delay_of(&first.as_record()), 1);
+        while records.next_if(|next| delay_of(&next.as_record()) == delay).is_some() {
+            count += 1;
+        }
+        let end = machine.scanned() + count;
+        match delay {
+            // Append times never decrease, so one wrong clock can leave them ahead.
+            Some(delay) => machine.scan_delayed(end, first.append_time().min(now.wall), delay),
+            None => machine.scan(count, end),
         }
     }
 }

@@ -7,12 +7,16 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use tokio::sync::oneshot::Sender;
 
 use super::compaction::Compaction;
 use super::error::QueueError;
-use super::headers::{DELIVERIES_HEADER, ORIGIN_HEADER, REASON_HEADER, push_with};
-use super::machine::{Machine, Now, Settlement};
+use super::handouts::Handouts;
+use super::headers::{
+    DELIVERIES_HEADER, ORIGIN_HEADER, ORIGIN_ID_HEADER, REASON_HEADER, push_with,
+};
+use super::intake::Intake;
+use super::lock_note;
+use super::machine::{Machine, Now, QueueStats, Room, SETTINGS_KEY, Settlement};
 use super::receipt::Receipt;
 use super::records::{Records, size_of_record};
 use super::request::{DeadLetters, Delivery, RECEIVE_RECORDS_MAX, Request};
@@ -27,7 +31,7 @@ use crate::io::runtime::Runtime;
 use crate::keyed::StateError;
 use crate::keyed::entry::Purpose;
 use crate::keyed::log::StateLog;
-use crate::keyed::task::{Inbox, StateTask};
+use crate::keyed::task::{Inbox, Reply, StateTask};
 
 /// A receive or a batch of dead letters takes no further record once it has this size.
 const REPLY_BYTES_FULL: usize = 1 << 20;
@@ -37,12 +41,15 @@ const CHANGED_RUNS_FULL: usize = 1024;
 const ROUND_STEPS_MAX: usize = 256;
 /// The longest sleep before a timer. The wall clock can jump meanwhile.
 const SLEEP_MAX: Duration = Duration::from_secs(5);
+/// How often the changes that a full disk has refused are written again.
+const RETRY_EVERY: Duration = Duration::from_millis(250);
 
 pub(super) struct OpenOptions {
     /// `None` uses the stored settings.
     pub(super) settings: Option<QueueSettings>,
     /// Receives the settings that are in effect.
     pub(super) effective: Arc<OnceLock<QueueSettings>>,
+    pub(super) intake: Arc<Intake>,
 }
 
 pub(super) struct QueueTask {
@@ -53,8 +60,10 @@ pub(super) struct QueueTask {
     scanner: Scanner,
     records: Records,
     compaction: Compaction,
+    intake: Arc<Intake>,
+    handouts: Handouts,
     waiters: Waiters,
-    forwarders: Vec<Sender<DeadLetters>>,
+    forwarders: Vec<Reply<DeadLetters>>,
 }
 
 impl StateTask for QueueTask {
@@ -65,11 +74,13 @@ impl StateTask for QueueTask {
     async fn open(
         partition: Partition,
         runtime: Rc<dyn Runtime>,
-        OpenOptions { settings, effective }: OpenOptions,
+        OpenOptions { settings, effective, intake }: OpenOptions,
     ) -> Result<QueueTask, QueueError> {
         let (mut log, replayed) =
             StateLog::open(partition.clone(), runtime.clone(), Purpose::Queue).await?;
-        let has_new_settings = settings.is_some();
+        let stored = replayed.as_ref().and_then(|state| state.table.get(SETTINGS_KEY));
+        let has_new_settings =
+            settings.is_some() && settings != stored.and_then(|it| QueueSettings::decode(it));
         let machine = match replayed {
             None => Machine::new(
                 settings.ok_or(QueueError::NoSettings)?,
@@ -77,7 +88,7 @@ impl StateTask for QueueTask {
             ),
             Some(state) => {
                 let pairs = state.table.scan(&[], None).map(|(key, value)| (&key[..], &value[..]));
-                Machine::load(pairs, settings)
+                Machine::load(pairs, settings, lock_note::decode(&state.notes), now_of(&partition))
                     .filter(|machine| machine.scanned() <= partition.watermarks().log_end.0)
                     .ok_or(StateError::Undecodable { offset: state.snapshot_start })?
             }
@@ -86,6 +97,7 @@ impl StateTask for QueueTask {
             log.snapshot(machine.pairs()).await?;
         }
         effective.get_or_init(|| machine.settings().clone());
+        intake.set_room(machine.room());
         Ok(QueueTask {
             scanner: Scanner::new(partition.clone(), machine.scanned()),
             records: Records::new(partition.clone(), runtime.clone()),
@@ -94,6 +106,8 @@ impl StateTask for QueueTask {
             machine,
             log,
             compaction: Compaction::default(),
+            intake,
+            handouts: Handouts::default(),
             waiters: Waiters::default(),
             forwarders: Vec::new(),
         })
@@ -102,6 +116,7 @@ impl StateTask for QueueTask {
     async fn run(mut self, inbox: &mut Inbox<Request>) -> Result<(), StateError> {
         loop {
             let (timeout, scanned) = (self.next_timeout(), self.machine.scanned());
+            let may_scan = self.machine.may_scan() && self.log.refusal().is_none();
             let timer = async {
                 match timeout {
                     Some(timeout) => self.runtime.sleep(timeout).await,
@@ -112,16 +127,24 @@ impl StateTask for QueueTask {
                 biased;
                 request = inbox.next() => match request {
                     Some(request) => Some(request),
-                    None => return self.log.flush().await,
+                    None => break,
                 },
                 committed = self.log.committed() => committed.map(|()| None)?,
-                ready = self.scanner.ready(scanned), if self.machine.may_scan() => {
+                ready = self.scanner.ready(scanned), if may_scan => {
                     ready.map(|()| None)?
                 }
                 () = timer => None,
             };
+            // The machine stands still while the disk refuses its changes, which bounds them.
+            self.log.retry_refused().await?;
+            if let Some(refusal) = self.log.refusal() {
+                first.into_iter().for_each(|request| request.refuse(refusal.clone()));
+                self.waiters.wake(false, self.now().monotonic);
+                continue;
+            }
+            self.return_withdrawn().await?;
             self.scan_what_is_read().await?;
-            while self.machine.expire(self.now()) {
+            while self.expire() {
                 self.write_if_full().await?;
             }
             let queued = std::iter::from_fn(|| inbox.try_next());
@@ -131,26 +154,71 @@ impl StateTask for QueueTask {
             self.offer_dead_letters().await?;
             self.waiters.wake(self.is_ready(), self.now().monotonic);
             self.write().await?;
-            let (now, parts) =
-                (self.now().monotonic, (&mut self.machine, &mut self.log, &mut self.records));
-            let progress = (self.partition.watermarks().log_end, self.scanner.scanned_bytes());
-            self.compaction.run(parts, progress, now).await?;
+            self.log.count_records(self.scanner.take_record_bytes());
+            let (now, log_end) = (self.now().monotonic, self.partition.watermarks().log_end);
+            let parts = (&mut self.machine, &mut self.log, &mut self.records);
+            self.compaction.run(parts, log_end, now).await?;
         }
+        self.close(inbox.is_handing_over()).await
     }
+}
+
+fn now_of(partition: &Partition) -> Now {
+    let clock = partition.clock();
+    Now { wall: clock.wall(), monotonic: clock.now().monotonic_raw }
 }
 
 impl QueueTask {
     fn now(&self) -> Now {
-        let clock = self.partition.clock();
-        Now { wall: clock.wall(), monotonic: clock.now().monotonic_raw }
+        now_of(&self.partition)
+    }
+
+    async fn close(mut self, is_handing_over: bool) -> Result<(), StateError> {
+        self.log.retry_refused().await?;
+        // Any other reply can share its commit with the locks, and a handover has little time.
+        while self.handouts.oldest().is_some() {
+            if !self.handouts.has_withdrawn() {
+                self.log.committed().await?;
+            }
+            self.return_withdrawn().await?;
+        }
+        let locks = if is_handing_over { self.machine.locks(self.now()) } else { Vec::new() };
+        if locks.is_empty() {
+            self.write().await?;
+            return self.log.flush().await;
+        }
+        // This change cancels the notes of an earlier handover.
+        self.stage();
+        self.log.close_with_notes(lock_note::encode(&locks)).await
     }
 
     fn next_timeout(&mut self) -> Option<Duration> {
+        if self.log.refusal().is_some() {
+            return Some(RETRY_EVERY);
+        }
+        if self.handouts.has_withdrawn() {
+            return Some(Duration::ZERO);
+        }
         let (now, log_end) = (self.now(), self.partition.watermarks().log_end);
         let pass = self.compaction.schedule(&self.machine, log_end, now.monotonic);
         let deadlines = pass.into_iter().chain(self.waiters.first_deadline());
         let timeouts = deadlines.map(|deadline| deadline.saturating_sub(now.monotonic));
-        timeouts.chain(self.machine.next_expiry(now)).min().map(|timeout| timeout.min(SLEEP_MAX))
+        // The commit of an unanswered receive wakes the task.
+        let expiry = self.machine.next_expiry(now).filter(|_| self.handouts.oldest().is_none());
+        timeouts.chain(expiry).min().map(|timeout| timeout.min(SLEEP_MAX))
+    }
+
+    fn expire(&mut self) -> bool {
+        let now = self.now();
+        self.machine
+            .expire(Now { monotonic: self.handouts.oldest().unwrap_or(now.monotonic), ..now })
+    }
+
+    async fn return_withdrawn(&mut self) -> Result<(), StateError> {
+        while let Some((monotonic, receipts)) = self.handouts.take_withdrawn() {
+            self.settle(receipts, Settlement::Return, Now { monotonic, ..self.now() }).await?;
+        }
+        Ok(())
     }
 
     fn is_ready(&self) -> bool {
@@ -159,6 +227,7 @@ impl QueueTask {
 
     /// Passes the machine's changes to the log. A reply that follows is sent after their commit.
     fn stage(&mut self) {
+        self.intake.set_room(self.machine.room());
         self.machine.take_changes(|key, value| self.log.change(key, value));
     }
 
@@ -200,17 +269,13 @@ impl QueueTask {
             let now = self.now();
             if let Some(offset) = self.machine.next_waiting() {
                 let chunk = self.records.in_backlog(offset).await?;
-                let records = chunk.records(offset..chunk.offsets.end);
-                let appended = records.first().map_or(now.wall, |record| record.append_time());
+                let first = chunk.records(offset..chunk.offsets.end).next();
+                let appended = first.map_or(now.wall, |record| record.append_time());
                 match chunk.is_damaged {
                     true => self.machine.admit_unreadable(chunk.offsets.end, now),
-                    false => self.machine.admit(
-                        offset + records.len() as u64,
-                        chunk.offsets.end,
-                        appended,
-                    ),
+                    false => self.machine.admit(chunk.records_end(), chunk.offsets.end, appended),
                 }
-            } else if !self.machine.expire(now) && !self.scan_step(end).await? {
+            } else if !self.expire() && !self.scan_step(end).await? {
                 return Ok(false);
             }
             self.write_if_full().await?;
@@ -223,22 +288,20 @@ impl QueueTask {
         let committed = self.partition.watermarks().committed.0;
         match request {
             Request::Receive { reply, .. } if reply.is_closed() => {}
-            Request::Receive { records_max, reply } => {
-                let deliveries = self.receive(records_max, committed).await?;
-                self.log.reply(reply, deliveries);
+            Request::Receive { records_max, asked, reply } => {
+                self.serve_receive(records_max, asked, reply, committed).await?;
             }
             Request::WaitReady { wait, reply } => {
                 while !self.is_ready() && self.scan_step(committed).await? {}
                 self.waiters.add(self.now().monotonic + wait, reply);
             }
             Request::Settle { receipts, how, reply } => {
-                let stale = self.settle(receipts, how).await?;
+                let stale = self.settle(receipts, how, self.now()).await?;
                 self.log.reply(reply, stale);
             }
             Request::Stats(reply) => {
-                while self.scan_step(committed).await? {}
-                self.make_ready(committed).await?;
-                self.log.reply(reply, self.machine.stats(self.now()));
+                let stats = self.stats(committed).await?;
+                self.log.reply(reply, stats);
             }
             Request::DeadLetters(reply) => {
                 self.forwarders.retain(|forwarder| !forwarder.is_closed());
@@ -256,6 +319,12 @@ impl QueueTask {
                 }
                 self.log.reply(reply, count);
             }
+            Request::NoteLetterStream { stream, end, reply } => {
+                if self.machine.note_letter_stream(stream, end) {
+                    self.stage();
+                }
+                self.log.reply(reply, ());
+            }
             Request::NoteRedriven { records, end, reply } => {
                 self.machine.note_redriven(records, end);
                 self.stage();
@@ -263,6 +332,42 @@ impl QueueTask {
             }
         }
         self.write_if_full().await
+    }
+
+    async fn stats(&mut self, end: u64) -> Result<QueueStats, StateError> {
+        while self.scan_step(end).await? {}
+        self.make_ready(end).await?;
+        let unscanned = self.scanner.count_unscanned(self.machine.scanned(), end).await?;
+        let mut stats = self.machine.stats(self.now());
+        // These records wait behind the runs that have paused the scan.
+        match self.machine.room() {
+            Room::Any => stats.ready += unscanned,
+            Room::Undelayed | Room::None => stats.delayed += unscanned,
+        }
+        Ok(stats)
+    }
+
+    async fn serve_receive(
+        &mut self,
+        records_max: usize,
+        asked: Duration,
+        reply: Reply<Vec<Delivery>>,
+        end: u64,
+    ) -> Result<(), StateError> {
+        if !self.make_ready(end).await? {
+            self.log.reply(reply, Vec::new());
+            return Ok(());
+        }
+        // A count that is written without a quorum may commit later, with nobody waiting for it.
+        match self.log.ownership().check_quorum(asked).await {
+            Ok(()) => {
+                let deliveries = self.receive(records_max, end).await?;
+                self.handouts.answer(&mut self.log, asked, reply, deliveries);
+            }
+            Err(error) if error.is_unconfirmed() => drop(reply.send(Err(error))),
+            Err(error) => return Err(error),
+        }
+        Ok(())
     }
 
     async fn receive(&mut self, records_max: usize, end: u64) -> Result<Vec<Delivery>, StateError> {
@@ -276,23 +381,22 @@ impl QueueTask {
             let now = self.now();
             let chunk = self.records.of_run(start, run).await?;
             let offsets = start..run.end.min(chunk.offsets.end);
-            let fits = |record: &&_| {
+            let fits = |record: &_| {
                 let fits = bytes < REPLY_BYTES_FULL;
                 bytes += size_of_record(record);
                 fits
             };
-            let records = chunk.records(offsets.clone());
-            let count =
-                records.iter().take(records_max - deliveries.len()).take_while(fits).count();
-            match count {
+            let records = chunk.records(offsets.clone()).take(records_max - deliveries.len());
+            let records: Vec<_> = records.take_while(fits).collect();
+            match records.len() {
                 0 if chunk.is_damaged => self.machine.postpone(offsets, now),
                 0 => self.machine.discard(offsets),
-                _ => {
+                count => {
                     let number = self.machine.deliver(start..start + count as u64, lock, now);
-                    deliveries.extend(records[..count].iter().map(|record| Delivery {
+                    deliveries.extend(records.into_iter().map(|record| Delivery {
                         receipt: Receipt::new(id, record.offset(), lock),
                         deliveries: number,
-                        record: record.clone(),
+                        record,
                     }));
                 }
             }
@@ -306,10 +410,11 @@ impl QueueTask {
         &mut self,
         mut receipts: Vec<Receipt>,
         how: Settlement,
+        now: Now,
     ) -> Result<Vec<Receipt>, StateError> {
         receipts.sort_unstable();
         receipts.dedup();
-        let (now, mut stale) = (self.now(), Vec::new());
+        let mut stale = Vec::new();
         let follows = |one: &Receipt, next: &Receipt| {
             one.lock == next.lock && one.offset().checked_add(1) == Some(next.offset())
         };
@@ -333,11 +438,14 @@ impl QueueTask {
             return Ok(());
         }
         let (mut batch, mut offsets, mut from) = (RecordBatch::builder(), Vec::new(), 0);
+        // In a standalone engine, the program that forwards the letters knows their queue.
+        let id =
+            (!self.log.ownership().is_standalone()).then(|| self.partition.id().stream.to_string());
         while let Some((start, run)) = self.machine.next_dead(from) {
             let Phase::Dead { reason, .. } = run.phase else { unreachable!("{run:?} is not dead") };
             let offset = start.max(from);
-            let record = self.records.of_run(offset, run).await?.records(offset..run.end).first();
-            let bytes = batch.bytes() + record.map_or(0, size_of_record);
+            let record = self.records.of_run(offset, run).await?.records(offset..run.end).next();
+            let bytes = batch.bytes() + record.as_ref().map_or(0, size_of_record);
             if offsets.len() == RECEIVE_RECORDS_MAX
                 || (!offsets.is_empty() && bytes > REPLY_BYTES_FULL)
             {
@@ -350,7 +458,8 @@ impl QueueTask {
                 (DELIVERIES_HEADER, &count),
                 (ORIGIN_HEADER, &origin),
             ];
-            let headers = headers.map(|(name, value)| (name, value.as_bytes()));
+            let headers = headers.into_iter().chain(id.as_deref().map(|id| (ORIGIN_ID_HEADER, id)));
+            let headers: Vec<_> = headers.map(|(name, value)| (name, value.as_bytes())).collect();
             match record.map(|record| push_with(&mut batch, &record.as_record(), &headers)) {
                 Some(Ok(())) => offsets.push(offset),
                 failed => {

@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tokio::sync::oneshot::Sender;
+use crate::keyed::task::Reply;
 
 /// The waiters by their monotonic deadline, and then by their arrival.
 #[derive(Debug, Default)]
 pub(super) struct Waiters {
-    waiting: BTreeMap<(Duration, u64), Sender<bool>>,
+    waiting: BTreeMap<(Duration, u64), Reply<bool>>,
     added: u64,
 }
 
 impl Waiters {
-    pub(super) fn add(&mut self, deadline: Duration, reply: Sender<bool>) {
+    pub(super) fn add(&mut self, deadline: Duration, reply: Reply<bool>) {
         self.added += 1;
         self.waiting.insert((deadline, self.added), reply);
     }
@@ -28,7 +28,7 @@ impl Waiters {
             && (is_ready || first.key().0 <= now)
         {
             // The caller may have stopped waiting.
-            _ = first.remove().send(is_ready);
+            _ = first.remove().send(Ok(is_ready));
         }
     }
 }

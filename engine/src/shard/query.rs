@@ -1,7 +1,9 @@
 //! The requests that ask about a partition and change nothing.
 
+use std::path::Path;
 use std::pin::pin;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use futures_util::future::{Either, select};
 
@@ -10,7 +12,7 @@ use super::request::Reply;
 use super::shard::Shard;
 use crate::id::{Epoch, Offset};
 use crate::io::clock::WallTime;
-use crate::io::disk::Disk;
+use crate::io::disk::{Disk, DiskSpace};
 use crate::partition::{
     EpochEnd, Freshness, LogBounds, MapSource, PartitionSettings, ReadError, Watermarks,
 };
@@ -23,6 +25,7 @@ pub(crate) enum Query {
     EpochEnd(Epoch, Reply<Option<EpochEnd>, ReadError>),
     Bounds(Freshness, Reply<LogBounds, ReadError>),
     Settings(Reply<PartitionSettings, ReadError>),
+    UsableSpace(Reply<(Arc<Path>, DiskSpace), ReadError>),
 }
 
 impl<D: Disk> Shard<D> {
@@ -49,6 +52,9 @@ impl<D: Disk> Shard<D> {
                 self.answer(reply, async move { log.bounds(freshness).await });
             }
             Query::Settings(reply) => drop(reply.send(log.settings())),
+            Query::UsableSpace(reply) => {
+                self.answer(reply, async move { log.usable_space().await })
+            }
         }
     }
 }

@@ -1,5 +1,5 @@
 //! Clients that raise a counter in keyed state by compare-and-set. No value may be confirmed twice,
-//! which would show a lost write or two owners.
+//! which would show a lost write or two owners, and no read may miss a confirmed value.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -22,17 +22,19 @@ pub(super) struct Counter {
     log: Log,
     open: RefCell<BTreeMap<u32, (NodeRun, KeyedState)>>,
     confirmed: RefCell<Vec<u64>>,
+    stale_reads: RefCell<Vec<String>>,
     running: Cell<u32>,
 }
 
 impl Counter {
     pub(super) fn start(cluster: &Rc<Cluster>, log: Log) -> Rc<Counter> {
-        let (open, confirmed) = Default::default();
+        let (open, confirmed, stale_reads) = Default::default();
         let counter = Rc::new(Counter {
             cluster: cluster.clone(),
             log,
             open,
             confirmed,
+            stale_reads,
             running: Cell::new(CLIENTS),
         });
         (0..CLIENTS).for_each(|_| cluster.outside.spawn(Box::pin(counter.clone().run())));
@@ -54,6 +56,7 @@ impl Counter {
         };
         twice
             .map(|pair| format!("Counter: {} was confirmed twice", pair[0]))
+            .chain(self.stale_reads.take())
             .chain((!self.is_done()).then(unserved))
             .collect()
     }
@@ -83,8 +86,12 @@ impl Counter {
             None => KeyedState::open(replica.partition).await?,
         };
         self.open.borrow_mut().insert(replica.run.node, (replica.run, state.clone()));
+        let known = self.confirmed.borrow().iter().copied().max().unwrap_or(0);
         let old = state.get("count").await?;
         let value = old.as_deref().map_or(0, number_of) + 1;
+        if value <= known {
+            self.stale_reads.borrow_mut().push(format!("Counter: a read has missed {known}"));
+        }
         let padding = [self.cluster.random().u8(..PADDING_KEYS)];
         let batch =
             StateBatch::new().expect("count", old.as_deref()).put("count", value.to_le_bytes());

@@ -193,7 +193,7 @@ impl Clients {
         }
         while !self.is_drained.get() {
             let queue = self.find().await;
-            // The write proves that this owner is the current one.
+            // The forwarded records must not count as dead.
             let stats = call(cluster, async {
                 queue.note_redriven(u64::MAX, Default::default()).await.and(queue.stats().await)
             })
@@ -236,6 +236,8 @@ impl Clients {
                 );
             }
             while !deliveries.is_empty() {
+                // After a planned handover, the next owner accepts the receipts.
+                let queue = if queue.is_closed() { self.find().await } else { queue.clone() };
                 let (from, choice) = {
                     let mut random = self.cluster.random();
                     (random.usize(..deliveries.len()), random.u8(..20))

@@ -1,20 +1,35 @@
 //! Accounts for preallocated disk space that holds no records yet: the rest of active segments, and
 //! next segments. The watchdog updates the share of each partition that has changed.
 
+use std::path::Path;
+use std::sync::Arc;
+
 use super::allocator::Preallocated;
-use crate::io::disk::Disk;
+use crate::io::disk::{Disk, DiskSpace};
+use crate::partition::api::read::ReadError;
 use crate::partition::log::{LogContext, LogState, PartitionLog};
 
 impl<D: Disk> PartitionLog<D> {
     /// Publishes the partition's preallocated bytes, and updates its share of the shard's total.
     pub(crate) fn publish_preallocated(&self, state: &LogState<D>) {
-        let segments = &state.store.segments;
-        let active_bytes = segments.active().map_or(0, |active| {
-            active.writer.file_bytes().saturating_sub(active.writer.point().position.0)
-        });
-        let next_bytes = segments.next().map_or(0, |next| next.checkpoint_entry.file_bytes);
-        self.status.set_preallocated(active_bytes + next_bytes);
-        self.count_preallocated(Preallocated { active_bytes, next_bytes });
+        let share = preallocated_of(state);
+        self.status.set_preallocated(share.active_bytes + share.next_bytes);
+        self.count_preallocated(share);
+    }
+
+    /// Measures the disk that the next records go to. The partition's preallocated bytes and the
+    /// shard's recycled files count as available.
+    pub(crate) async fn usable_space(&self) -> Result<(Arc<Path>, DiskSpace), ReadError> {
+        let measured = self.context.disk.space(self.space_path()).await;
+        if self.state.borrow().lifecycle.is_closed() {
+            return Err(ReadError::Closed);
+        }
+        let mut space = measured.map_err(|error| ReadError::Disk(Arc::new(error)))?;
+        let own = preallocated_of(&self.state.borrow());
+        let held_bytes =
+            own.active_bytes + own.next_bytes + self.context.counters.recycled_bytes.get();
+        space.available_bytes = space.available_bytes.saturating_add(held_bytes);
+        Ok((self.space_path().into(), space))
     }
 
     /// Removes the partition's share from the shard's total.
@@ -25,6 +40,15 @@ impl<D: Disk> PartitionLog<D> {
     fn count_preallocated(&self, share: Preallocated) {
         self.context.store.allocator.replace_share(self.files.preallocated.replace(share), share);
     }
+}
+
+fn preallocated_of<D: Disk>(state: &LogState<D>) -> Preallocated {
+    let segments = &state.store.segments;
+    let active_bytes = segments.active().map_or(0, |active| {
+        active.writer.file_bytes().saturating_sub(active.writer.point().position.0)
+    });
+    let next_bytes = segments.next().map_or(0, |next| next.checkpoint_entry.file_bytes);
+    Preallocated { active_bytes, next_bytes }
 }
 
 impl<D: Disk> LogContext<D> {
