@@ -474,6 +474,7 @@ async fn close(node: &Components) -> StopReport {
     // An open session has already released everything and notified the leader. This call covers a
     // node that stops without a session.
     apply_loop::release_all(&node.context, &node.assignments).await;
+    node.consumers.close();
     let released = node.assignments.released();
     let Some(engine) = node.context.engine() else { return StopReport::default() };
     let answered = tokio::time::timeout(RESPONSE_DRAIN_TIMEOUT, node.connections.clients_closed());

@@ -257,6 +257,27 @@ impl QueueClient {
         if receipts.is_empty() { Ok(()) } else { Err(ClientError::StaleReceipts { receipts }) }
     }
 
+    /// Returns the queue's settings. Unlike [`status`](Self::status), this needs only one
+    /// partition.
+    ///
+    /// # Errors
+    ///
+    /// [`DataError::NotAQueue`], or another [`ClientError`] if no owner answered in time.
+    pub async fn config(&self) -> Result<QueueConfig, ClientError> {
+        let indexes = self.client.partition_indexes(&self.queue).await?;
+        let mut answers: FuturesUnordered<_> =
+            indexes.into_iter().map(|index| self.call(index, QueueCall::Status)).collect();
+        let mut failure = unexpected("a status");
+        while let Some(answer) = answers.next().await {
+            match answer {
+                Ok(ConsumerResponse::Status { config, .. }) => return Ok(config),
+                Ok(_) => return Err(unexpected("a status")),
+                Err(error) => failure = error,
+            }
+        }
+        Err(failure)
+    }
+
     /// Returns the queue's settings, and asks every owner for its counts.
     ///
     /// # Errors

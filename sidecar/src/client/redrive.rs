@@ -1,10 +1,11 @@
 //! Returns dead records to their queue. A record leaves its dead-letter stream only after the queue
 //! has it again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use palisade_engine::queue::{ORIGIN_HEADER, Receipt, Settlement, revived};
+use palisade_engine::id::StreamId;
+use palisade_engine::queue::{ORIGIN_HEADER, ORIGIN_ID_HEADER, Receipt, Settlement, revived};
 use palisade_engine::{PartitionName, Record, RecordBatchBuilder};
 
 use super::data_client::{AppendOptions, unexpected};
@@ -19,19 +20,10 @@ const READ_BYTES: usize = 1 << 20;
 const RECEIVE_RECORDS: u32 = 256;
 
 pub(super) async fn run(queue: &QueueClient) -> Result<u64, ClientError> {
-    let mut redrive =
-        Redrive { queue, read_ends: BTreeMap::new(), batches: BTreeMap::new(), count: 0 };
-    let mut dead_letter = None;
-    for partition in queue.client.partition_indexes(&queue.queue).await? {
-        let ConsumerResponse::Status { config, redriven_end, .. } =
-            queue.call(partition, QueueCall::Status).await?
-        else {
-            return Err(unexpected("a status"));
-        };
-        redrive.read_ends.insert(partition, redriven_end);
-        dead_letter = config.dead_letter;
-    }
-    let from_stream = match dead_letter {
+    let id = StreamId(queue.client.known_stream_id(&queue.queue).await?).to_string();
+    let (read_ends, with_dead, batches) = Default::default();
+    let mut redrive = Redrive { queue, id, read_ends, with_dead, batches, count: 0 };
+    let from_stream = match redrive.ask_partitions().await? {
         None => Ok(()),
         Some(name) => match queue.client.is_queue(&name).await {
             Ok(true) => redrive.drain_queue(&name).await,
@@ -54,6 +46,10 @@ pub(super) async fn run(queue: &QueueClient) -> Result<u64, ClientError> {
 
 struct Redrive<'a> {
     queue: &'a QueueClient,
+    /// The queue's id, as its letters have it.
+    id: String,
+    /// The partitions that have dead records.
+    with_dead: BTreeSet<u32>,
     /// For each partition of the queue, how far earlier calls have read a dead-letter log.
     read_ends: BTreeMap<u32, u64>,
     /// The letters to send, by their partition.
@@ -62,10 +58,44 @@ struct Redrive<'a> {
 }
 
 impl Redrive<'_> {
+    /// Loads the position of each partition, and returns the name of the dead-letter stream.
+    async fn ask_partitions(&mut self) -> Result<Option<String>, ClientError> {
+        let (queue, mut dead_letter) = (self.queue, None);
+        for partition in queue.client.partition_indexes(&queue.queue).await? {
+            let ConsumerResponse::Status { config, redriven_end, counts } =
+                queue.call(partition, QueueCall::Status).await?
+            else {
+                return Err(unexpected("a status"));
+            };
+            self.read_ends.insert(partition, redriven_end);
+            self.with_dead.extend((counts.dead > 0).then_some(partition));
+            dead_letter = config.dead_letter;
+        }
+        Ok(dead_letter)
+    }
+
     async fn read_log(&mut self, name: &str) -> Result<(), ClientError> {
+        let read = self.read_letters(name).await;
+        // A position in the previous log may have overwritten one in the new log.
+        if self.count > 0
+            && let Err(error @ ClientError::StreamReplaced { .. }) =
+                self.queue.client.owners(name).await
+        {
+            for partition in self.read_ends.keys() {
+                self.queue.call(*partition, QueueCall::NoteRedriven { records: 0, end: 0 }).await?;
+            }
+            return Err(error);
+        }
+        read
+    }
+
+    async fn read_letters(&mut self, name: &str) -> Result<(), ClientError> {
         let client = &self.queue.client;
         let marks = client.watermarks(name, LETTERS_PARTITION).await?;
-        // A position beyond the end belongs to an earlier stream of this name.
+        // An owner resets its position before its first letter to a new log. So positions that are
+        // loaded now are right for the letters below this end.
+        self.ask_partitions().await?;
+        // An owner of release 0.2 keeps its position, which then may lie beyond the end.
         self.read_ends.values_mut().filter(|end| **end > marks.committed).for_each(|end| *end = 0);
         let mut next = self.read_ends.values().copied().min().unwrap_or(0).max(marks.log_start);
         while next < marks.committed {
@@ -81,12 +111,12 @@ impl Redrive<'_> {
             };
             for (offset, letter) in read.batches.iter().flat_map(|batch| batch.full_records()) {
                 if let Some(partition) = self.origin_of(&letter)
-                    && offset >= self.read_ends[&partition].max(next)
+                    && (self.read_ends[&partition].max(next)..marks.committed).contains(&offset)
                 {
                     self.push(partition, &letter)?;
                 }
             }
-            next = read.next_offset;
+            next = read.next_offset.min(marks.committed);
             self.send(next).await?;
         }
         Ok(())
@@ -109,7 +139,7 @@ impl Redrive<'_> {
         let client = &source.client;
         // A record that dies again during this call is left for the next one.
         let end = client.watermarks(&source.queue, LETTERS_PARTITION).await?.committed;
-        let mut seen = std::collections::BTreeSet::new();
+        let mut seen = BTreeSet::new();
         loop {
             let call = ConsumerCall::Queue(QueueCall::Receive { records_max: RECEIVE_RECORDS });
             let (response, values) =
@@ -138,7 +168,12 @@ impl Redrive<'_> {
     fn origin_of(&self, letter: &Record<'_>) -> Option<u32> {
         let (_, origin) = letter.headers().find(|(name, _)| *name == ORIGIN_HEADER)?;
         let origin: PartitionName = str::from_utf8(origin).ok()?.split_once('@')?.0.parse().ok()?;
-        let is_own = origin.stream.as_str() == self.queue.queue;
+        let is_own = match letter.headers().find(|(name, _)| *name == ORIGIN_ID_HEADER) {
+            Some((_, id)) => id == self.id.as_bytes(),
+            // A letter of release 0.2 has only the name.
+            None => self.with_dead.contains(&origin.index.0),
+        };
+        let is_own = is_own && origin.stream.as_str() == self.queue.queue;
         Some(origin.index.0).filter(|partition| is_own && self.read_ends.contains_key(partition))
     }
 

@@ -6,12 +6,12 @@ pub(crate) mod groups;
 mod queue;
 pub(crate) mod voters;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 
 use palisade_engine::queue::Queue;
-use palisade_engine::{OwnershipEvent, Partition, PartitionId};
+use palisade_engine::{OwnershipEvent, Partition, PartitionId, PartitionName, RecordLayout};
 use tokio::runtime::Handle;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
@@ -22,7 +22,7 @@ use super::sync::lock;
 use crate::client::{DataClient, DataClientConfig};
 use crate::rare_warning::RareWarning;
 use crate::state::StreamRole;
-use crate::status::Consumers;
+use crate::status::{Consumers, Finding};
 use crate::stop_flag::raised;
 use crate::wire::data::DataError;
 
@@ -46,6 +46,8 @@ pub(crate) struct ConsumerHost {
     /// The state of each partition, or why it is not open.
     hosted: RwLock<HashMap<PartitionId, Result<Hosted, DataError>>>,
     measured: Mutex<HashMap<PartitionId, Consumers>>,
+    /// The queue partitions that deliver no new records.
+    stalled: Mutex<BTreeMap<PartitionId, PartitionName>>,
     /// The runtime of the session thread, because a shard must never wait for another process.
     runtime: OnceLock<Handle>,
     pub(super) routes: Arc<super::routing::feed::RouteFeed>,
@@ -70,6 +72,35 @@ impl ConsumerHost {
         Consumers::merge(lock(&self.measured).values())
     }
 
+    fn forget_measured(&self, id: &PartitionId) {
+        lock(&self.measured).remove(id);
+        lock(&self.stalled).remove(id);
+    }
+
+    /// Reports the queues that deliver no new records.
+    pub(crate) fn finding(&self) -> Option<Finding> {
+        let stalled = lock(&self.stalled);
+        let (first, count) = (stalled.values().next()?, stalled.len());
+        let what = format!(
+            "queue {first} delivers no new records, because too many of its batches are delayed, \
+             in flight or dead; such partitions on its node: {count}"
+        );
+        let advice = "`palisade queue show` has the counts; redrive dead records, or wait until \
+                      delayed ones are due";
+        Some(Finding::new("queue_stalled", what, advice))
+    }
+
+    /// Refuses a batch that its queue may be unable to deliver. A queue that is still being opened
+    /// has a margin for the batches of that time.
+    pub(crate) fn admit(&self, id: &PartitionId, layout: RecordLayout) -> Result<(), DataError> {
+        match self.hosted.read().unwrap_or_else(PoisonError::into_inner).get(id) {
+            Some(Ok(Hosted::Queue(queue))) => {
+                queue.admit_layout(layout).map_err(errors::queue_failed)
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Runs `work` on the session thread.
     pub(crate) async fn off_shard<T: Send + 'static>(
         &self,
@@ -79,7 +110,8 @@ impl ConsumerHost {
         runtime.spawn(work).await.unwrap_or(Err(DataError::Stopping))
     }
 
-    /// Follows the node's ownerships until it stops.
+    /// Follows the node's ownerships until it stops. The queues stay open after that, so that they
+    /// hand their locks over when the node releases its epochs.
     pub(crate) async fn run(self: &Arc<Self>, context: &Arc<NodeContext>) {
         self.runtime.get_or_init(Handle::current);
         let mut stopping = context.lifecycle().watch_stop();
@@ -87,6 +119,9 @@ impl ConsumerHost {
             () = self.follow_ownership(context) => {}
             () = raised(&mut stopping) => {}
         }
+    }
+
+    pub(crate) fn close(&self) {
         self.hosted.write().unwrap_or_else(PoisonError::into_inner).clear();
     }
 
@@ -113,7 +148,7 @@ impl ConsumerHost {
                     task.abort();
                     let hosted =
                         self.hosted.write().unwrap_or_else(PoisonError::into_inner).remove(&id);
-                    lock(&self.measured).remove(&id);
+                    self.forget_measured(&id);
                     tasks.spawn(close(hosted));
                 }
                 _ => {}
@@ -150,7 +185,7 @@ impl Hosting {
                 tracing::warn!(%partition, %failure, "cannot serve a queue or consumer groups");
             }
             self.publish(Err(failure));
-            lock(&self.host.measured).remove(&id);
+            self.host.forget_measured(&id);
             sleep(REOPEN_PAUSE).await;
         }
     }

@@ -3,34 +3,37 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use palisade_engine::Offset;
+use palisade_engine::id::StreamId;
 use palisade_engine::queue::{Queue, QueueError};
 use tokio::time::sleep;
 
 use super::errors::{queue_failed, state_failed};
 use super::{Hosted, Hosting, MEASURE_EVERY, voters};
-use crate::client::{AppendOptions, ClientError};
+use crate::agent::sync::lock;
+use crate::client::{AppendOptions, ClientError, DataClient};
 use crate::rare_warning::RareWarning;
 use crate::state::LETTERS_PARTITION;
 use crate::status::{Consumers, QueueSummary};
 use crate::wire::consumers::QueueCounts;
 use crate::wire::data::DataError;
 
-/// The pause after the dead-letter stream has not accepted a batch.
+/// The pause after dead letters could not be forwarded.
 const FORWARD_PAUSE: Duration = Duration::from_secs(1);
 
-/// Serves the queue until it fails, and returns the reason.
+/// Serves the queue until it closes, and returns the reason. An open queue is never given up,
+/// because that would end its locks.
 pub(super) async fn host(hosting: &Hosting) -> DataError {
     let queue = match open(hosting).await {
         Ok(queue) => queue,
         Err(error) => return error,
     };
     hosting.publish(Ok(Hosted::Queue(queue.clone())));
-    let Err(error) = tokio::select! {
-        closed = queue.closed() => return state_failed(closed),
-        failed = forward_dead_letters(hosting, &queue) => failed,
-        failed = measure(hosting, &queue) => failed,
-    };
-    queue_failed(error)
+    tokio::select! {
+        closed = queue.closed() => state_failed(closed),
+        never = forward_dead_letters(hosting, &queue) => match never {},
+        never = measure(hosting, &queue) => match never {},
+    }
 }
 
 /// Only a partition's first owner needs a voter, because it stores the settings in the log.
@@ -46,21 +49,16 @@ async fn open(hosting: &Hosting) -> Result<Queue, DataError> {
     Queue::open(partition.clone(), settings).await.map_err(queue_failed)
 }
 
-async fn forward_dead_letters(hosting: &Hosting, queue: &Queue) -> Result<Infallible, QueueError> {
+async fn forward_dead_letters(hosting: &Hosting, queue: &Queue) -> Infallible {
     let Some(target) = &queue.settings().dead_letter else { return std::future::pending().await };
     let (mut client, warning) = (hosting.new_client(), RareWarning::default());
     loop {
-        let letters = queue.dead_letters().await?;
-        let batch = letters.batch.clone().into();
-        match client
-            .append(target.as_str(), LETTERS_PARTITION, batch, AppendOptions::default())
-            .await
-        {
-            Ok(_) => queue.forwarded(letters).await?,
+        match forward(queue, &client, target.as_str()).await {
+            Ok(()) => {}
             // A client never switches to a new stream of the same name.
             Err(ClientError::StreamReplaced { .. }) => client = hosting.new_client(),
             Err(error) => {
-                if warning.is_due() {
+                if !queue.is_closed() && warning.is_due() {
                     let partition = hosting.partition.name();
                     tracing::warn!(%partition, %target, %error, "cannot forward dead records yet");
                 }
@@ -70,12 +68,40 @@ async fn forward_dead_letters(hosting: &Hosting, queue: &Queue) -> Result<Infall
     }
 }
 
-async fn measure(hosting: &Hosting, queue: &Queue) -> Result<Infallible, QueueError> {
-    let name = hosting.partition.name().stream.to_string();
+/// Waits for dead records, and moves one batch of them to the stream `target`.
+async fn forward(queue: &Queue, client: &DataClient, target: &str) -> Result<(), ClientError> {
+    let letters = queue.dead_letters().await.map_err(queue_failed)?;
+    // A redrive must never find the letters together with its position in an earlier log.
+    let end = Offset(client.watermarks(target, LETTERS_PARTITION).await?.log_end);
+    let unknown = || ClientError::UnknownStream { stream: target.to_owned() };
+    let stream = StreamId(client.stream_id(target).ok_or_else(unknown)?);
+    queue.note_letter_stream(stream, end).await.map_err(queue_failed)?;
+    let batch = letters.batch.clone().into();
+    client.append(target, LETTERS_PARTITION, batch, AppendOptions::default()).await?;
+    Ok(queue.forwarded(letters).await.map_err(queue_failed)?)
+}
+
+async fn measure(hosting: &Hosting, queue: &Queue) -> Infallible {
+    let (id, partition) = (hosting.partition.id(), hosting.partition.name());
+    let warning = RareWarning::default();
     loop {
-        let counts = QueueCounts::of(queue.stats().await?);
-        let queues = vec![QueueSummary { name: name.clone(), partitions_counted: 1, counts }];
-        hosting.publish_measured(Consumers { queues, groups: Vec::new() });
+        match queue.stats().await {
+            Ok(stats) => {
+                let (name, counts) = (partition.stream.to_string(), QueueCounts::of(stats));
+                let queues = vec![QueueSummary { name, partitions_counted: 1, counts }];
+                hosting.publish_measured(Consumers { queues, groups: Vec::new() });
+                match stats.is_stalled {
+                    true => lock(&hosting.host.stalled).insert(id, partition.clone()),
+                    false => lock(&hosting.host.stalled).remove(&id),
+                };
+            }
+            Err(error) => {
+                hosting.host.forget_measured(&id);
+                if !queue.is_closed() && warning.is_due() {
+                    tracing::warn!(%partition, %error, "cannot serve a queue for now");
+                }
+            }
+        }
         sleep(MEASURE_EVERY).await;
     }
 }
