@@ -1,6 +1,7 @@
 //! `palisade queue`, `palisade group` and `consume --group` against real processes.
 
 mod faults;
+mod workers;
 
 use std::io::Write;
 use std::process::{Command, Stdio};
@@ -8,7 +9,7 @@ use std::process::{Command, Stdio};
 use serde_json::{Value, json};
 
 use crate::harness::Cluster;
-use crate::harness::partitions::{VOTERS, change};
+use crate::harness::partitions::{NODES, VOTERS, change, owner, partition};
 
 /// Runs a command with `--json`, and returns its exit code and its lines of output.
 fn run(cluster: &Cluster, arguments: &str, input: &str) -> (i32, Vec<Value>) {
@@ -102,6 +103,68 @@ fn dead_letters_are_forwarded_and_redriven_once() {
 }
 
 #[test]
+fn redrive_tells_streams_of_the_same_name_apart() {
+    let cluster = Cluster::formed(1, 1);
+    let settle_all = |how: &str| {
+        let receipts = texts(&ok(&cluster, "queue receive jobs --max 10", ""), "receipt");
+        ok(&cluster, &format!("queue {how} jobs {}", receipts.join(" ")), "");
+    };
+    let reject_and_redrive = |jobs: usize, letters: usize| {
+        ok(&cluster, "produce jobs", &"job\n".repeat(jobs));
+        settle_all("reject");
+        cluster.until("the letters arrive", || ok(&cluster, "consume dead", "").len() == letters);
+        assert_eq!(ok(&cluster, "queue redrive jobs", "")[0]["redriven"], jobs);
+        assert_eq!(counts(&cluster, "jobs"), json!([jobs, 0, 0, 0]));
+        settle_all("ack");
+    };
+    create(&cluster, "dead");
+    create(&cluster, "jobs --kind queue --dead-letter dead");
+    reject_and_redrive(3, 3);
+
+    ok(&cluster, "stream delete dead", "");
+    create(&cluster, "dead");
+    reject_and_redrive(5, 5);
+
+    ok(&cluster, "stream delete jobs", "");
+    create(&cluster, "jobs --kind queue --dead-letter dead");
+    reject_and_redrive(1, 6);
+}
+
+#[test]
+fn receipts_outlast_every_planned_change_of_the_epoch() {
+    let mut cluster = Cluster::formed(1, 3);
+    create(&cluster, "jobs --kind queue --replicas 3 --visibility 1h --max-deliveries 1");
+    ok(&cluster, "produce jobs", "job\n");
+    let receipt = texts(&ok(&cluster, "queue receive jobs", ""), "receipt").remove(0);
+    for step in ["move", "policy", "stop", "replicas", "drain"] {
+        let old = owner(&cluster, "v1", "jobs");
+        let other = NODES.into_iter().find(|node| *node != old).unwrap();
+        let epoch = partition(&cluster, "v1", "jobs")["epoch"].clone();
+
+        let command = match step {
+            "move" => format!("partition move jobs/0 --to {other}"),
+            "policy" => "stream set jobs --policy fail-closed".to_owned(),
+            "replicas" => format!("partition replicas jobs/0 --nodes {old},{other}"),
+            "drain" => format!("node drain {old}"),
+            _ => {
+                cluster.terminate(&old);
+                cluster.start(&old);
+                cluster.until_serving();
+                "queue show jobs".to_owned()
+            }
+        };
+        ok(&cluster, &format!("{command} --deadline 60s"), "");
+
+        cluster.until(step, || partition(&cluster, "v1", "jobs")["epoch"] != epoch);
+        let (code, lines) =
+            run(&cluster, &format!("queue extend jobs {receipt} --deadline 60s"), "");
+        assert_eq!(code, 0, "{step}: {lines:?}");
+    }
+    ok(&cluster, &format!("queue ack jobs {receipt}"), "");
+    assert_eq!(counts(&cluster, "jobs"), json!([0, 0, 0, 0]));
+}
+
+#[test]
 fn work_extends_the_lock_and_settles_by_exit_code() {
     let cluster = Cluster::formed(1, 1);
     create(&cluster, "jobs --kind queue --visibility 3s --max-deliveries 2 --retry-backoff 0s");
@@ -174,7 +237,7 @@ fn group_resumes_across_a_lost_majority_and_a_lost_owner() {
     let mut all = ok(&cluster, "consume s --group g --max 2", "");
     assert_eq!(ok(&cluster, "group list", "")[0][0]["lag"], 4);
     cluster.until("the status has the lag", || cluster.status("v1")["groups"][0]["lag"] == 4);
-    let owner = crate::harness::partitions::owner(&cluster, "v1", "s.__groups");
+    let owner = owner(&cluster, "v1", "s.__groups");
     assert_eq!(cluster.metric(&owner, r#"group_lag{stream="s",group="g"}"#), Some(4));
 
     VOTERS[1..].iter().for_each(|voter| cluster.kill(voter));

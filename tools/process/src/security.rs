@@ -85,6 +85,13 @@ pub struct CredentialArgs {
 }
 
 impl CredentialArgs {
+    /// Returns whether another [`load`](Self::load) can find a new token.
+    #[must_use]
+    pub fn has_token_file(&self) -> bool {
+        // A pipe can be read only once.
+        self.token_file.as_deref().is_some_and(Path::is_file)
+    }
+
     pub fn load(&self) -> anyhow::Result<Credentials> {
         let variable = std::env::var(TOKEN_VARIABLE).ok().filter(|text| !text.is_empty());
         // With a precedence, a forgotten variable would make a command act as someone else.

@@ -32,7 +32,7 @@ pub(crate) async fn run(command: &QueueCommand, json: bool) -> anyhow::Result<Ou
     }
 }
 
-async fn connect(args: &QueueArgs) -> anyhow::Result<QueueClient> {
+pub(super) async fn connect(args: &QueueArgs) -> anyhow::Result<QueueClient> {
     Ok(QueueClient::new(super::connect(&args.client, &args.name).await?, &args.name))
 }
 

@@ -1,19 +1,21 @@
 //! `palisade queue work`: runs a command for each record, and settles the record by its exit code.
 
-use std::ffi::OsStr;
-use std::io::{ErrorKind, Write};
-use std::os::unix::ffi::OsStrExt;
+mod command;
+mod consumer;
+
 use std::pin::pin;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use anyhow::Context;
-use palisade_sidecar::client::{ClientError, QueueClient, QueueRecord, Settlement};
+use anyhow::{Context, bail};
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use palisade_sidecar::client::{ClientError, DataError, QueueClient, QueueRecord, Settlement};
 use palisade_sidecar::types::QueueConfig;
 use serde::Serialize;
-use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep};
 
+use self::command::RunningCommand;
+use self::consumer::Consumer;
 use super::{UNREACHABLE_PAUSE, classify, is_transient};
 use crate::cli::QueueWorkArgs;
 use crate::outcome::Outcome;
@@ -23,6 +25,8 @@ use crate::signals::StopSignals;
 const RECEIVE_WAIT: Duration = Duration::from_millis(500);
 /// A lock is extended this many times within the visibility.
 const EXTENSIONS_PER_LOCK: u32 = 3;
+/// How long the result of a command is sent again, unless the visibility is shorter.
+const SETTLE_WITHIN: Duration = Duration::from_secs(60);
 
 /// How the deliveries have ended.
 #[derive(Debug, Default, Serialize)]
@@ -34,56 +38,72 @@ struct Totals {
 }
 
 pub(super) async fn run(
-    mut queue: QueueClient,
+    queue: QueueClient,
     args: &QueueWorkArgs,
     json: bool,
 ) -> anyhow::Result<Outcome> {
-    let mut stop = StopSignals::listen()?.first();
-    let config = queue.status().await.map_err(classify)?.config;
-    let (mut jobs, mut totals) = (JoinSet::new(), Totals::default());
+    let (mut signals, is_stopping) = (StopSignals::listen()?, AtomicBool::new(false));
+    let second_signal = async {
+        signals.next().await;
+        is_stopping.store(true, Ordering::Relaxed);
+        signals.next().await;
+    };
+    tokio::select! {
+        outcome = work(queue, args, json, &is_stopping) => outcome,
+        () = second_signal => bail!("received a second signal: exiting immediately"),
+    }
+}
+
+async fn work(
+    queue: QueueClient,
+    args: &QueueWorkArgs,
+    json: bool,
+    is_stopping: &AtomicBool,
+) -> anyhow::Result<Outcome> {
+    let config = queue.config().await.map_err(classify)?;
+    let mut consumer = Consumer::new(&args.queue, queue);
+    let (mut jobs, mut totals) = (FuturesUnordered::new(), Totals::default());
     let mut left = args.max.unwrap_or(u64::MAX);
     let (mut busy_at, mut has_warned, mut failure) = (Instant::now(), false, None);
-    while left > 0 && failure.is_none() && stop.try_recv().is_err() {
-        let is_full = jobs.len() == args.concurrency as usize;
-        if let Some(ended) = if is_full { jobs.join_next().await } else { jobs.try_join_next() } {
-            failure = totals.add(ended).err();
-            busy_at = Instant::now();
-            continue;
-        }
+    while left > 0 && failure.is_none() && !is_stopping.load(Ordering::Relaxed) {
+        let was_idle = jobs.is_empty();
         let wanted = (args.concurrency as usize - jobs.len())
             .min(usize::try_from(left).unwrap_or(usize::MAX));
-        match queue
-            .receive(
-                wanted,
-                args.wait
-                    .map_or(RECEIVE_WAIT, |wait| wait.min(RECEIVE_WAIT).max(UNREACHABLE_PAUSE)),
-            )
-            .await
-        {
+        let received = {
+            // A receive is never dropped, because that would leave its records locked.
+            let mut receiving = pin!(receive(&mut consumer, args, wanted));
+            loop {
+                tokio::select! {
+                    received = &mut receiving, if wanted > 0 => break received,
+                    Some(ended) = jobs.next() => {
+                        (failure, busy_at) = (failure.or(totals.add(ended).err()), Instant::now());
+                        if wanted == 0 {
+                            break Ok(Vec::new());
+                        }
+                    }
+                }
+            }
+        };
+        match received {
             Ok(records) => {
                 (left, has_warned) = (left - records.len() as u64, false);
                 for record in records {
-                    jobs.spawn(work_on(
-                        queue.clone(),
-                        command_for(args, &record),
-                        record,
-                        config.clone(),
-                    ));
+                    jobs.push(work_on(consumer.clone(), args, record, &config));
                 }
-                if jobs.is_empty() && args.wait.is_some_and(|wait| busy_at.elapsed() >= wait) {
+                let is_idle = was_idle && jobs.is_empty();
+                if is_idle && args.wait.is_some_and(|wait| busy_at.elapsed() >= wait) {
                     break;
                 }
             }
-            Err(error) if is_transient(&error) => {
+            Err(error) if may_pass(&error) => {
                 if !std::mem::replace(&mut has_warned, true) {
                     eprintln!("{} is unavailable; retrying: {error}", args.queue.name);
                 }
-                sleep(UNREACHABLE_PAUSE).await;
             }
             Err(error) => failure = Some(classify(error)),
         }
     }
-    while let Some(ended) = jobs.join_next().await {
+    while let Some(ended) = jobs.next().await {
         failure = failure.or(totals.add(ended).err());
     }
     // The commands own standard output.
@@ -98,11 +118,8 @@ pub(super) async fn run(
 }
 
 impl Totals {
-    fn add(
-        &mut self,
-        ended: Result<anyhow::Result<Option<Settlement>>, tokio::task::JoinError>,
-    ) -> anyhow::Result<()> {
-        match ended?? {
+    fn add(&mut self, ended: anyhow::Result<Option<Settlement>>) -> anyhow::Result<()> {
+        match ended? {
             Some(Settlement::Acknowledge) => self.acknowledged += 1,
             Some(_) => self.released += 1,
             None => self.unsettled += 1,
@@ -111,69 +128,75 @@ impl Totals {
     }
 }
 
-fn command_for(args: &QueueWorkArgs, record: &QueueRecord) -> Command {
-    let mut command = Command::new(&args.command[0]);
-    command.args(&args.command[1..]).stdin(Stdio::piped()).env_remove("PALISADE_KEY");
-    command.env("PALISADE_QUEUE", &args.queue.name);
-    command.env("PALISADE_RECEIPT", record.receipt.to_string());
-    command.env("PALISADE_DELIVERIES", record.deliveries.to_string());
-    // A variable cannot hold a zero byte.
-    if let Some(key) = record.key.as_ref().filter(|key| !key.contains(&0)) {
-        command.env("PALISADE_KEY", OsStr::from_bytes(key));
+/// Receives once, and pauses after a failure.
+async fn receive(
+    consumer: &mut Consumer<'_>,
+    args: &QueueWorkArgs,
+    wanted: usize,
+) -> Result<Vec<QueueRecord>, ClientError> {
+    let wait = args.wait.unwrap_or(RECEIVE_WAIT).clamp(UNREACHABLE_PAUSE, RECEIVE_WAIT);
+    let received = consumer.receive(wanted, wait).await;
+    if received.is_err() {
+        sleep(UNREACHABLE_PAUSE).await;
     }
-    command
+    received
+}
+
+/// Returns whether a worker outlasts the error. The other partitions may have space meanwhile.
+fn may_pass(error: &ClientError) -> bool {
+    is_transient(error) || matches!(error, ClientError::Data(DataError::DiskFull { .. }))
 }
 
 /// Returns how the record was settled, or `None` if it could not be.
 async fn work_on(
-    queue: QueueClient,
-    mut command: Command,
+    mut consumer: Consumer<'_>,
+    args: &QueueWorkArgs,
     record: QueueRecord,
-    config: QueueConfig,
+    config: &QueueConfig,
 ) -> anyhow::Result<Option<Settlement>> {
-    let (receipts, visibility) = ([record.receipt], Duration::from_millis(config.visibility_ms));
-    let child = match command.spawn() {
-        Ok(child) => child,
+    let (receipt, visibility) = (record.receipt, Duration::from_millis(config.visibility_ms));
+    let mut command = match RunningCommand::start(args, &record) {
+        Ok(command) => command,
         Err(error) => {
-            if let Err(error) = queue.settle(&receipts, Settlement::Return).await {
-                eprintln!("{}: {error}", record.receipt);
+            if let Err(error) = consumer.settle(receipt, Settlement::Return).await {
+                eprintln!("{receipt}: {error}");
             }
-            return Err(error)
-                .with_context(|| format!("starting {}", command.get_program().display()));
+            return Err(error).with_context(|| format!("starting {}", args.command[0].display()));
         }
     };
-    let mut running = pin!(spawn_blocking(move || feed_and_wait(child, &record.value)));
     let extending = async {
         loop {
             sleep(visibility / EXTENSIONS_PER_LOCK).await;
-            match queue.settle(&receipts, Settlement::Extend(None)).await {
+            match consumer.settle(receipt, Settlement::Extend(None)).await {
                 Ok(()) => {}
                 Err(ClientError::StaleReceipts { .. }) => return,
-                Err(error) => eprintln!("{}: the lock was not extended: {error}", receipts[0]),
+                Err(error) => eprintln!("{receipt}: the lock was not extended: {error}"),
             }
         }
     };
     let status = tokio::select! {
-        status = &mut running => status,
-        () = extending => running.await,
+        status = command.wait() => status,
+        () = extending => command.wait().await,
     };
-    let status = status?.context("running the command")?;
+    let status = status.context("running the command")?;
     let how = if status.success() { Settlement::Acknowledge } else { Settlement::Release };
     if !status.success() {
-        let (receipt, number, last) = (receipts[0], record.deliveries, config.max_deliveries);
+        let (number, last) = (record.deliveries, config.max_deliveries);
         let fate = if number >= last { "; the record is dead" } else { "" };
         eprintln!("{receipt}: delivery {number} of {last} has failed with {status}{fate}");
     }
-    let settled = queue.settle(&receipts, how).await;
-    Ok(settled.inspect_err(|error| eprintln!("{}: {error}", receipts[0])).ok().map(|()| how))
-}
-
-fn feed_and_wait(mut child: Child, value: &[u8]) -> std::io::Result<ExitStatus> {
-    let fed = child.stdin.take().map_or(Ok(()), |mut input| input.write_all(value));
-    let status = child.wait()?;
-    match fed {
-        // A command need not read its input.
-        Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(error),
-        _ => Ok(status),
+    // The lock outlasts an orderly restart of its owner.
+    let give_up_at = Instant::now() + visibility.min(SETTLE_WITHIN);
+    loop {
+        match consumer.settle(receipt, how).await {
+            Ok(()) => return Ok(Some(how)),
+            Err(error) if may_pass(&error) && Instant::now() < give_up_at => {
+                sleep(UNREACHABLE_PAUSE).await
+            }
+            Err(error) => {
+                eprintln!("{receipt}: {error}");
+                return Ok(None);
+            }
+        }
     }
 }

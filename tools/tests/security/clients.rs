@@ -195,3 +195,25 @@ fn users_are_checked_without_any_voter_and_no_secret_is_printed_or_stored() {
     grep.args(["-rqF", secret]).args(["v1", "n1"].map(|name| secured.cluster.directory(name)));
     assert_eq!(grep.status().unwrap().code(), Some(1));
 }
+
+/// Each job replaces the token of the worker that runs it.
+#[test]
+fn worker_reads_its_token_file_again() {
+    let secured = Secured::formed(1, 1);
+    secured.add_user("root", "--administer");
+    secured.add_user("app", "--consume jobs");
+    secured.done(MEMBER, "stream create jobs --kind queue --visibility 1h", "");
+    secured.done(MEMBER, "produce jobs", "a\nb\n");
+    let script = r#""$0" user new-token app --save-token next --token-file root.token &&
+        while "$0" queue show jobs --token-file app.token; do :; done && mv next app.token"#;
+    let palisade = env!("CARGO_BIN_EXE_palisade");
+    let mut worker = std::process::Command::new(palisade);
+    worker.args("queue work jobs --max 2 --token-file app.token -- sh -c".split(' '));
+    worker.args([script, palisade]).current_dir(secured.pki.path(""));
+    worker.env("PALISADE_ADMIN", secured.admin("v1")).env("PALISADE_TLS_CA", "ca.pem");
+    worker.env("PALISADE_NODES", secured.cluster.address("n1"));
+
+    let (code, output) = output_of(&mut worker, "");
+
+    assert!(code == 0 && output.contains("2 acknowledged"), "{code}: {output}");
+}
