@@ -11,7 +11,8 @@ def exports($crate; $prefix):
   $crate.index[.inner.module.items[] | tostring] // empty
   | (if kind == "use" then .inner.use else . end) as {$name, $id, $is_glob}
   | if $is_glob then error("a glob export in \($prefix)") else . end
-  | select(kind != "impl")
+  # The fuzzer's entry points are not part of the API.
+  | select(kind != "impl" and $name != "fuzzing")
   | {path: "\($prefix)::\($name)", id: ($id | tostring)},
     ($crate.index[$id | tostring] // empty | select(kind == "module") | exports($crate; "\($prefix)::\($name)"));
 def crate_name: .index[.root | tostring].name;
@@ -20,8 +21,9 @@ def all_exports: . as $crate | crate_name as $root | .index[.root | tostring] | 
 ($libraries[] | select(crate_name == $name)) as $crate
 | def item: $crate.index[tostring];
 
-  # From where an item is defined, which may be a private module, to a public path of it.
-  ([$libraries[] | . as $library | all_exports | {key: ($library.paths[.id].path // empty | join("::")), value: .path}]
+  # From where an item is defined, which may be a private module, to a public path of it. The
+  # engine's own paths win over the sidecar's re-exports.
+  ([$libraries | reverse[] | . as $library | all_exports | {key: ($library.paths[.id].path // empty | join("::")), value: .path}]
    | from_entries) as $public
 
 | def short: sub("^palisade_engine::"; "e::") | sub("^palisade_sidecar::"; "s::");
@@ -33,7 +35,7 @@ def all_exports: . as $crate | crate_name as $root | .index[.root | tostring] | 
           ["std", $path[1], ($path[2] | select(test("^(atomic|mpsc|fd)$"))), $path[-1]] | join("::")
         elif $path[0] | test("^serde(_core)?$") then "serde::\($path[-1] | sub("DeserializeOwned"; "de::DeserializeOwned"))"
         elif $path[0] == "tokio" then [$path[0, 1], ($path[2] | select(test("^(watch|mpsc|oneshot)$"))), $path[-1]] | join("::")
-        else "\($path[0] | sub("^http$"; "axum::http"))::\($path[-1])" end)
+        else "\($path[0] | sub("^http$"; "axum::http") | sub("^futures_core$"; "futures_util"))::\($path[-1])" end)
     | short | sub("^std::\\w+::(?<name>Option|Result|String|Vec|Box|Send|Sync|Unpin|Clone|Copy|Default|From|Eq|Ord|PartialEq|PartialOrd|Future|Iterator)$";
         if $path[1] | test("^(io|fmt|thread)$") then "std::\($path[1])::\(.name)" else .name end);
 
@@ -110,6 +112,8 @@ def all_exports: . as $crate | crate_name as $root | .index[.root | tostring] | 
   def implementations:
     [.inner[kind].impls[] | item | .inner.impl | select(.blanket_impl == null and (.is_negative | not))]
     | (.[] | select(.trait == null) | . as $impl | (.for | source("Self")) as $self | .items[] | item // empty
+       # These exist only with the feature `tls`, and their signatures follow rustls.
+       | select(.name | startswith("rustls_") | not)
        | "<\($self)>::\(.name)" as $callee
        | if kind == "function" then try call($callee; $self; [$impl.generics]; []) catch "fn @() { let _ = \($callee); }"
          else "fn @\([$impl.generics] | parameters($self) | angled)() { let _: \(.inner.assoc_const.type | source($self)) = \($callee); }" end),

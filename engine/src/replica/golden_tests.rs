@@ -1,4 +1,4 @@
-//! Golden bytes of the replica protocol, version 1: the hello, and a frame with every message.
+//! Golden bytes of the replica protocol: each version of the hello, and a frame with every message.
 //!
 //! Replicas of different builds talk to each other during an upgrade, so these bytes never change.
 
@@ -115,6 +115,15 @@ fn hello_keeps_the_bytes_of_version_1() {
 
     assert_eq!(Hello::decode(&bytes), Ok(hello));
     assert_eq!(hello.encode(), bytes);
+}
+
+#[test]
+fn hello_of_a_shard_keeps_the_bytes_of_version_2() {
+    let hello = Hello { cluster: 0xc1 << 64 | 3, node: node(2), storage: StorageId(0xfeed) };
+    let bytes = golden("replica_hello.v2.bin");
+
+    assert_eq!((Hello::decode(&bytes), Hello::shard_of(&bytes)), (Ok(hello), Some((1, 3))));
+    assert_eq!(hello.encode_from((1, 3)), bytes);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //! its meaning.
 //!
 //! A line of a `.txt` file holds a type, its bytes in hexadecimal and its value as JSON. Together
-//! the lines reach every enum variant of the release. Add lines for new messages; never change the
+//! the lines reach every enum variant of each release. Add lines for new messages; never change the
 //! bytes of a line.
 
 use std::path::Path;
@@ -14,7 +14,10 @@ use serde::de::DeserializeOwned;
 
 use crate::raft::{self, RaftId, TypeConfig};
 use crate::state::{self, CopyFault, Stored, View};
-use crate::wire::{self, data, hello, session};
+use crate::wire::session::health;
+use crate::wire::{
+    self, consumers, data, directory, discovery, encoded, hello, routes, session, users,
+};
 
 fn golden(name: &str) -> Vec<u8> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/golden").join(name);
@@ -52,15 +55,15 @@ impl Sample {
         value
     }
 
-    fn check_session<T: Serialize + DeserializeOwned>(&self) {
-        let value: T = self.expect(wire::decode(&self.bytes));
-        assert_eq!(wire::encode(&value), self.bytes, "{}", self.json);
+    fn check_session<T: Serialize + DeserializeOwned>(&self, version: u8) {
+        let value: T = self.expect(wire::decode_as(version, &self.bytes));
+        assert_eq!(wire::encode_as(version, &value), self.bytes, "{}", self.json);
     }
 
-    fn check_data<T: Serialize + DeserializeOwned>(&self) {
-        let split = data::split::<T>(self.bytes.clone().into());
+    fn check_data<T: Serialize + DeserializeOwned>(&self, version: u8) {
+        let split = data::split_as::<T>(version, self.bytes.clone().into());
         let (number, value) = self.expect(split.map(|(number, value, _payload)| (number, value)));
-        assert_eq!(data::head(number, &value), self.bytes, "{}", self.json);
+        assert_eq!(data::head_as(version, number, &value), self.bytes, "{}", self.json);
     }
 
     fn check_voter<T: Serialize + DeserializeOwned + Sync>(&self) {
@@ -78,34 +81,62 @@ impl Sample {
 }
 
 #[test]
-fn messages_of_nodes_and_clients_keep_the_bytes_of_wire_version_9() {
-    for sample in Sample::all_of("wire9.txt") {
+fn messages_of_nodes_and_clients_keep_the_bytes_of_wire_versions_9_to_13() {
+    for sample in ["wire9.txt", "wire13.txt"].into_iter().flat_map(Sample::all_of) {
         match sample.kind.as_str() {
-            "Hello" => sample.check_session::<hello::Hello>(),
-            "HelloAnswer" => sample.check_session::<hello::HelloAnswer>(),
-            "FromNode" => sample.check_session::<session::FromNode>(),
-            "FromVoter" => sample.check_session::<session::FromVoter>(),
-            "Renewal" => sample.check_session::<session::Renewal>(),
-            "RenewalAnswer" => sample.check_session::<session::RenewalAnswer>(),
-            "Lookup" => sample.check_session::<session::Lookup>(),
-            "LookupAnswer" => sample.check_session::<session::LookupAnswer>(),
-            "Request" => sample.check_data::<data::Request>(),
-            "Response" => sample.check_data::<data::Response>(),
+            "Hello" => sample.check_session::<hello::Hello>(wire::WIRE_VERSION),
+            "HelloAnswer" => sample.check_session::<hello::HelloAnswer>(wire::WIRE_VERSION),
+            "FromNode" => sample.check_session::<session::FromNode>(wire::WIRE_VERSION),
+            "FromVoter" => sample.check_session::<session::FromVoter>(wire::WIRE_VERSION),
+            "Renewal" => sample.check_session::<session::Renewal>(wire::WIRE_VERSION),
+            "RenewalAnswer" => sample.check_session::<session::RenewalAnswer>(wire::WIRE_VERSION),
+            "Lookup" => sample.check_session::<session::Lookup>(wire::WIRE_VERSION),
+            "LookupAnswer" => sample.check_session::<session::LookupAnswer>(wire::WIRE_VERSION),
+            "Request" => sample.check_data::<data::Request>(wire::WIRE_VERSION),
+            "Response" => sample.check_data::<data::Response>(wire::WIRE_VERSION),
+            "DirectoryRequest" => sample.check_session::<directory::DirectoryRequest>(10),
+            "DirectoryAnswer" => sample.check_session::<directory::DirectoryAnswer>(10),
+            "PeerRequest" => sample.check_session::<directory::PeerRequest>(10),
+            "PeerAnswer" => sample.check_session::<directory::PeerAnswer>(10),
+            "FromClient" => sample.check_session::<discovery::FromClient>(10),
+            "ToClient" => sample.check_session::<discovery::ToClient>(10),
+            "LookupV10" => sample.check_session::<health::LookupV10>(10),
+            "LookupAnswerV10" => sample.check_session::<health::LookupAnswerV10>(10),
+            "RequestV11" => sample.check_data::<encoded::RequestV11>(11),
+            "ResponseV11" => sample.check_data::<encoded::ResponseV11>(11),
+            "LookupV11" => sample.check_session::<routes::LookupV11>(11),
+            "LabelAnswer" => sample.check_session::<routes::LabelAnswer>(11),
+            "RouteUpdate" => sample.check_session::<Vec<routes::RouteUpdate>>(11),
+            "ConsumerRequest" => sample.check_data::<consumers::ConsumerRequest>(12),
+            "ConsumerResponse" => sample.check_data::<consumers::ConsumerResponse>(12),
+            "LookupV12" => sample.check_session::<consumers::LookupV12>(12),
+            "LookupAnswerV12" => sample.check_session::<consumers::LookupAnswerV12>(12),
+            "Login" => sample.check_session::<users::Login>(13),
+            "LookupV13" => sample.check_session::<users::LookupV13>(13),
+            "UserTable" => sample.check_session::<Option<users::UserTable>>(13),
             other => panic!("no message is called {other}"),
         }
     }
 }
 
 #[test]
-fn messages_between_voters_keep_the_bytes_of_protocol_6() {
-    for sample in Sample::all_of("voters6.txt") {
+fn messages_between_voters_keep_the_bytes_of_protocols_6_and_7() {
+    for sample in ["voters6.txt", "voters7.txt"].into_iter().flat_map(Sample::all_of) {
         match sample.kind.as_str() {
             "Hello" => sample.check_voter::<raft::Hello>(),
+            "Introduction" => sample.check_voter::<raft::Introduction>(),
             "HelloAnswer" => sample.check_voter::<raft::HelloAnswer>(),
             "Request" => sample.check_voter::<raft::Request>(),
             "Response" => sample.check_voter::<raft::Response>(),
             other => panic!("no message is called {other}"),
         }
+    }
+}
+
+#[test]
+fn log_entries_of_layouts_3_to_6_keep_their_meaning() {
+    for sample in Sample::all_of("state6.txt") {
+        sample.check_stored::<Entry<TypeConfig>>();
     }
 }
 

@@ -21,7 +21,11 @@ pub(crate) struct Broker {
 
 impl Broker {
     pub(crate) fn start(flags: &[&str]) -> Broker {
-        let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+        Broker::start_in(tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap(), flags)
+    }
+
+    /// Starts on the data directory `data` in `directory`.
+    pub(crate) fn start_in(directory: TempDir, flags: &[&str]) -> Broker {
         // These ports must be free again after a restart, so they get an address of their own.
         let host = format!("127.{}.{}.1", fastrand::u8(1..), fastrand::u8(..));
         let listeners = [(); 3].map(|()| TcpListener::bind((host.as_str(), 0)).unwrap());

@@ -11,4 +11,5 @@ mod groups;
 #[path = "../../tests/security/pki.rs"]
 mod pki;
 mod records;
+mod released;
 mod security;

@@ -1,8 +1,8 @@
 //! Replays the bytes that the released `produce` and `consume` sent against the current processes.
 //!
-//! The responses must use wire version 9, whose layout is pinned by the sidecar's golden files, and
-//! must contain what the released client needs. Each line of `client.txt` holds all bytes sent on
-//! one connection.
+//! The responses must use the wire versions of the requests, whose layouts are pinned by the
+//! sidecar's golden files, and must contain what the released client needs. Each line of
+//! `client.txt` holds all bytes sent on one connection.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -17,8 +17,10 @@ use super::{fixture, lines, until_read, upgraded_cluster};
 use crate::harness::partitions::{NODES, owned};
 use crate::harness::{Cluster, TIMEOUT};
 
-/// The only version that the released client reads.
-const RELEASED_VERSION: u8 = 9;
+/// The only version that the client of 0.1.0 reads.
+const VERSION_9: u8 = 9;
+/// The version of the feed of node addresses, whose frames are neither requests nor responses.
+const FEED_VERSION: u8 = 10;
 /// The admin address that the recorded requests name as their host.
 const RECORDED_HOST: &str = "10.9.0.1:7002";
 
@@ -38,7 +40,7 @@ fn read_frame(from: &mut impl Read) -> Bytes {
 
 /// The client asks a voter for the nodes. The response must have every key that the release
 /// returned.
-fn replay_admin(cluster: &Cluster, sent: &[u8]) {
+fn replay_admin(cluster: &Cluster, release: &str, sent: &[u8]) {
     let address = cluster.admin("v1").replace("http://", "");
     let request = str::from_utf8(sent).unwrap().replace(RECORDED_HOST, &address);
     let (mut socket, mut answer) = (connect(&address), String::new());
@@ -47,7 +49,7 @@ fn replay_admin(cluster: &Cluster, sent: &[u8]) {
 
     assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
     let nodes: Vec<Value> = serde_json::from_str(answer.split_once("\r\n\r\n").unwrap().1).unwrap();
-    let released = std::fs::read(fixture("nodes.json")).unwrap();
+    let released = std::fs::read(fixture(release).join("nodes.json")).unwrap();
     for released in serde_json::from_slice::<Vec<Value>>(&released).unwrap() {
         let name = released["name"].as_str().unwrap();
         let node = nodes.iter().find(|node| node["name"] == name).unwrap();
@@ -62,7 +64,7 @@ fn replay_admin(cluster: &Cluster, sent: &[u8]) {
 
 /// Sends the frames of one connection to the owner, one at a time, and returns the records that it
 /// read.
-fn replay_data(owner: &str, mut sent: &[u8]) -> String {
+fn replay_version_9(owner: &str, mut sent: &[u8]) -> String {
     let (mut socket, mut read) = (connect(owner), String::new());
     while !sent.is_empty() {
         let before = sent;
@@ -70,7 +72,7 @@ fn replay_data(owner: &str, mut sent: &[u8]) -> String {
         socket.write_all(&before[..before.len() - sent.len()]).unwrap();
 
         let frame = read_frame(&mut socket);
-        assert_eq!(frame[0], RELEASED_VERSION, "the answer to {request:?}");
+        assert_eq!(frame[0], VERSION_9, "the answer to {request:?}");
         let (answered, response, payload) = split::<Response>(frame).unwrap();
         assert_eq!(answered, asked);
         match (request, response) {
@@ -96,9 +98,42 @@ fn replay_data(owner: &str, mut sent: &[u8]) -> String {
     read
 }
 
+/// Like [`replay_version_9`]. The later messages are private, so this decodes only the payloads.
+fn replay_later_versions(owner: &str, mut sent: &[u8]) -> String {
+    let (mut socket, mut read) = (connect(owner), String::new());
+    while !sent.is_empty() {
+        let before = sent;
+        let version = read_frame(&mut sent)[0];
+        socket.write_all(&before[..before.len() - sent.len()]).unwrap();
+        if version == FEED_VERSION {
+            continue;
+        }
+
+        let mut frames = std::iter::repeat_with(|| read_frame(&mut socket));
+        let frame = frames.find(|frame| frame[0] != FEED_VERSION).unwrap();
+        assert_eq!(frame[0], version);
+        // The message and each record after it start with their length, like a frame.
+        let mut payload = &frame[1..];
+        read_frame(&mut payload);
+        while !payload.is_empty() {
+            read.extend([str::from_utf8(&read_frame(&mut payload)).unwrap(), "\n"]);
+        }
+    }
+    read
+}
+
 #[test]
-fn produce_and_consume_of_the_release_are_served() {
-    let cluster = upgraded_cluster();
+fn produce_and_consume_of_0_1_0_are_served() {
+    assert_served("0.1.0", replay_version_9);
+}
+
+#[test]
+fn produce_and_consume_of_0_2_0_are_served() {
+    assert_served("0.2.0", replay_later_versions);
+}
+
+fn assert_served(release: &str, replay_data: fn(&str, &[u8]) -> String) {
+    let cluster = upgraded_cluster(release);
     for node in NODES {
         cluster
             .until(&format!("{node} is ready"), || cluster.get(node, "/ready/data").status == 200);
@@ -108,12 +143,12 @@ fn produce_and_consume_of_the_release_are_served() {
     let owner = cluster.address(owner.unwrap());
 
     let mut read = String::new();
-    for line in std::fs::read_to_string(fixture("client.txt")).unwrap().lines() {
+    for line in std::fs::read_to_string(fixture(release).join("client.txt")).unwrap().lines() {
         let (connection, hex) = line.rsplit_once(' ').unwrap();
         let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
         let sent: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect();
         match connection.ends_with("admin") {
-            true => replay_admin(&cluster, &sent),
+            true => replay_admin(&cluster, release, &sent),
             false => read += &replay_data(&owner, &sent),
         }
     }

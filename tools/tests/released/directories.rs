@@ -1,4 +1,4 @@
-//! Checks that directories written by the release open with all their records and accept new ones.
+//! Checks that directories written by a release open with all their records and accept new ones.
 
 use serde_json::Value;
 
@@ -38,20 +38,40 @@ fn assert_opens_with_all_records(archive: &str, partitions: &[&str]) {
 
 #[test]
 fn cleanly_closed_standalone_directory_opens_with_all_records() {
-    assert_opens_with_all_records("clean.tar.gz", &["orders/0", "orders/1", "wide/0"]);
+    for archive in ["0.1.0/clean.tar.gz", "0.2.0/clean.tar.gz"] {
+        assert_opens_with_all_records(archive, &["orders/0", "orders/1", "wide/0"]);
+    }
 }
 
 #[test]
 fn standalone_directory_opens_with_its_journal_only_records() {
-    assert_opens_with_all_records(
-        "journaled.tar.gz",
-        &["bench/0", "bench/1", "bench/2", "bench/3"],
-    );
+    for archive in ["0.1.0/journaled.tar.gz", "0.2.0/journaled.tar.gz"] {
+        assert_opens_with_all_records(archive, &["bench/0", "bench/1", "bench/2", "bench/3"]);
+    }
 }
 
 #[test]
-fn killed_voters_and_nodes_open_with_all_records() {
-    let cluster = upgraded_cluster();
+fn standalone_directory_opens_with_the_records_in_its_packs() {
+    assert_opens_with_all_records("0.2.0/packed.tar.gz", &["slow/0", "slow/4", "slow/7"]);
+}
+
+#[test]
+fn killed_standalone_directory_opens_with_the_records_in_its_bulk_files() {
+    assert_opens_with_all_records("0.2.0/bulk.tar.gz", &["bench/8", "bench/15"]);
+}
+
+#[test]
+fn killed_voters_and_nodes_of_0_1_0_open_with_all_records() {
+    assert_cluster_opens_with_all_records("0.1.0");
+}
+
+#[test]
+fn killed_voters_and_nodes_of_0_2_0_open_with_all_records() {
+    assert_cluster_opens_with_all_records("0.2.0");
+}
+
+fn assert_cluster_opens_with_all_records(release: &str) {
+    let cluster = upgraded_cluster(release);
 
     let partitions =
         [("orders", "0", 200), ("elects", "0", 50), ("lone", "0", 10), ("lone", "1", 20)];

@@ -1,8 +1,8 @@
-//! Checks that this build opens the directories that the release wrote, and serves the released
+//! Checks that this build opens the directories that each release wrote, and serves its
 //! `produce` and `consume`.
 //!
-//! `.ci/freeze/directories` created the fixtures in this folder with the released binary. They
-//! never change.
+//! `.ci/freeze/directories` created the fixtures in the folder of each release with that release's
+//! binary. They never change.
 
 mod client;
 mod directories;
@@ -31,9 +31,9 @@ fn lines(numbers: RangeInclusive<u32>) -> String {
 }
 
 /// Starts today's binary on the directories of three voters and three nodes that were killed.
-fn upgraded_cluster() -> Cluster {
+fn upgraded_cluster(release: &str) -> Cluster {
     let mut cluster = Cluster::new(3, 3);
-    unpack("cluster.tar.gz", cluster.directory("v1").parent().unwrap());
+    unpack(&format!("{release}/cluster.tar.gz"), cluster.directory("v1").parent().unwrap());
     cluster.start_all();
     cluster.until_held();
     cluster
