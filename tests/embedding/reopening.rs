@@ -17,8 +17,8 @@ use palisade_engine::{
 };
 use palisade_tests::world::{name, small_segments};
 use palisade_tests::{
-    Crash, FailureContext, RealWorld, SimulatedWorld, Workload, World, batch, crash_everywhere,
-    crash_in, read_log,
+    Crash, FailureContext, RealWorld, SimulatedWorld, SlowPartitions, Workload, World, batch,
+    crash_everywhere, crash_in, read_log,
 };
 
 use crate::TARGET;
@@ -296,4 +296,22 @@ fn reopened_replica_keeps_its_promise_and_needs_a_new_grant() {
     assert!(matches!(grant(1), Err(GrantError::Fenced { .. })));
     grant(2).expect("it is a new term");
     assert!(append(&log).expect("it is granted").base_offset.0 >= 1);
+}
+
+#[test]
+fn engine_closes_after_a_full_disk_has_refused_to_close_and_reopen_a_partition() {
+    let (world, slow) = (SimulatedWorld::new(1), SlowPartitions::new(2, 100));
+    let engine = world.open();
+    let logs = world.run(slow.open(&engine));
+    world.run(slow.append_rounds(&logs, 3));
+    world.storage().set_capacity_bytes(0);
+    world.run(logs[0].close_partition()).expect_err("no pack can be written");
+    world.run(engine.reopen_partition(logs[0].id())).expect_err("no pack can be written");
+
+    world.storage().set_capacity_bytes(1 << 40);
+    world.runtime().run_for(Duration::from_secs(5));
+    world.close(engine);
+
+    let engine = world.open();
+    world.run(slow.check(&engine));
 }

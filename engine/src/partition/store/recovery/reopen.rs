@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::open::find_partition;
 use crate::format::Checkpoint;
-use crate::io::disk::Disk;
+use crate::io::disk::{Disk, DiskError};
 use crate::partition::fencing::role::StepDown;
 use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::store::checkpoint::row_writer::RowWriter;
@@ -28,6 +28,7 @@ impl<D: Disk> PartitionLog<D> {
         let _files = self.files.repairs.lock_files().await;
         let _changing = self.changing.lock().await;
         self.wait_for_rolls().await;
+        self.finish_draining().await?;
         let _flush = self.context.store.shared.lock_flush().await;
         let mut checkpoints = self.files.checkpoints.lock().await;
         self.release_recycled().await;
@@ -42,11 +43,22 @@ impl<D: Disk> PartitionLog<D> {
         Ok(log)
     }
 
+    /// Waits until a closed log's entries are packed, which a full disk may have prevented at its
+    /// close. Recovering them from the journal instead would freeze it for the whole shard.
+    async fn finish_draining(&self) -> Result<(), DiskError> {
+        let failures = self.flush_failures();
+        let is_draining =
+            |state: &LogState<D>| state.store.needs_journal() && !state.lifecycle.is_stopped();
+        while is_draining(&self.state.borrow()) {
+            self.request_flush(failures).map_err(|error| error.duplicate())?;
+            self.progress.notified().await;
+        }
+        Ok(())
+    }
+
     /// Waits for the journal's frames in flight, if recovery has to read the journal. In that case
     /// this log's stop has frozen it, so no new frames follow.
     async fn wait_for_frames(&self) {
-        // A log that a full disk kept from draining at its close has not done that yet.
-        self.stop_store(&mut self.state.borrow_mut());
         self.context.submit_open_frame();
         while !self.state.borrow().store.journaled.is_empty()
             && self.context.store.journal.borrow().oldest_submitted().is_some()
