@@ -12,5 +12,6 @@ mod model;
 mod model_tests;
 mod queues;
 mod segment_crashes;
+mod whole_engine;
 mod workload;
 mod world;

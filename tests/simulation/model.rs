@@ -87,6 +87,15 @@ pub(crate) struct Model {
 }
 
 impl Model {
+    /// Starts from a log that has been checked.
+    pub(crate) fn of(found: &Found) -> Model {
+        let mut model = Model::default();
+        model.submit_trim(found.log_start);
+        model.acknowledge_trim(found.log_start);
+        model.settle(found);
+        model
+    }
+
     /// Records an append at the time of the call. Returns its number in this run.
     pub(crate) fn submit(&mut self, records: Vec<Bytes>) -> usize {
         self.submitted.push(Submitted { records, outcome: Outcome::Open });

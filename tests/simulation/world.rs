@@ -44,14 +44,18 @@ const SEED_VARIABLE: &str = "PALISADE_SIMULATION_SEED";
 /// In a world whose seed has this bit, the partitions have rows and start packed.
 pub(crate) const PACKED: u64 = 1 << 40;
 
-/// The seeds to run: those given, unless the environment names others. Each also runs packed.
-pub(crate) fn seeds(ordinary: Range<u64>) -> impl Iterator<Item = u64> {
+/// The seeds to run: those given, unless the environment names others.
+pub(crate) fn seed_range(ordinary: Range<u64>) -> Range<u64> {
     let number = |text: &str| text.trim().parse::<u64>().expect("a seed is a number");
-    let seeds = std::env::var(SEED_VARIABLE).map_or(ordinary, |text| match text.split_once("..") {
+    std::env::var(SEED_VARIABLE).map_or(ordinary, |text| match text.split_once("..") {
         Some((start, end)) => number(start)..number(end),
         None => number(&text)..number(&text) + 1,
-    });
-    seeds.flat_map(|seed| [seed, seed ^ PACKED])
+    })
+}
+
+/// The seeds of [`seed_range`], each of which also runs packed.
+pub(crate) fn seeds(ordinary: Range<u64>) -> impl Iterator<Item = u64> {
+    seed_range(ordinary).flat_map(|seed| [seed, seed ^ PACKED])
 }
 
 /// How a run crashes.

@@ -70,6 +70,7 @@ pub(super) struct DiskState {
     operations: u64,
     /// How many of the operations were syncs.
     syncs: u64,
+    pub(super) written_bytes: u64,
     crash_at: Option<u64>,
     /// Whether the crash point was reached. No request completes after that.
     is_frozen: bool,
@@ -95,6 +96,7 @@ impl DiskState {
             failed_syncs: Arc::default(),
             operations: 0,
             syncs: 0,
+            written_bytes: 0,
             crash_at: None,
             is_frozen: false,
             crash_watchers: Vec::new(),
@@ -185,6 +187,7 @@ impl DiskState {
         self.check_overlap(&request);
         self.operations += 1;
         self.syncs += u64::from(request.is_sync());
+        self.written_bytes += request.written_range().map_or(0, |(_, it)| it.end - it.start);
         self.trace(|number| {
             let (operation, path) = (request.operation(), request.path().display());
             format!("{number} process {process}: {operation:?} {path} {:?}", request.position())

@@ -105,6 +105,12 @@ impl SimulatedStorage {
         self.shared.state.borrow().syncs()
     }
 
+    /// Returns the total size of the writes among those operations.
+    #[must_use]
+    pub fn written_bytes(&self) -> u64 {
+        self.shared.state.borrow().written_bytes
+    }
+
     /// Freezes the device at the operation with this number, as counted by
     /// [`operations`](Self::operations).
     ///

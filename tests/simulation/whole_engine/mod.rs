@@ -1,0 +1,75 @@
+//! Drives a standalone engine through its public API, and compares every answer with a model.
+//!
+//! Each seed enables a random subset of the actions (`plan.rs`), so that some seeds repeat a rare
+//! combination many times. `run.rs` takes the steps, and `costs.rs` bounds disk space and writes.
+//! If `PALISADE_SIMULATION_SEED` names a single seed, the run prints its actions.
+
+mod batches;
+mod context;
+mod costs;
+mod full_disk;
+mod groups;
+mod jobs;
+mod keyed;
+mod log;
+mod machine;
+mod plan;
+mod possible;
+mod queue;
+mod reads;
+mod retention;
+mod run;
+mod users;
+
+use std::num::NonZero;
+use std::ops::Range;
+use std::sync::Mutex;
+use std::thread;
+
+use palisade_tests::FailureContext;
+
+use self::machine::Machine;
+use self::run::{Coverage, Run};
+use crate::world::seed_range;
+
+/// These include seeds that lose records and waste space in release 0.2.0.
+const SEEDS: Range<u64> = 30..85;
+
+#[test]
+fn engine_matches_its_model_on_a_simulated_disk() {
+    let seeds = seed_range(SEEDS);
+    let count = seeds.end - seeds.start;
+    let (seeds, failed) = (Mutex::new(seeds), Mutex::new(Vec::new()));
+    let reached = Mutex::new(Coverage::new());
+    let next_seed = || seeds.lock().unwrap().next();
+    let work = || {
+        while let Some(seed) = next_seed() {
+            // A panic prints the name of its thread, and ends only this seed.
+            let run = move || Run::new(seed, Machine::simulated(seed), count == 1).complete();
+            match thread::Builder::new().name(format!("seed {seed}")).spawn(run).unwrap().join() {
+                Ok(coverage) => reached.lock().unwrap().extend(coverage),
+                Err(_) => failed.lock().unwrap().push(seed),
+            }
+        }
+    };
+
+    thread::scope(|scope| {
+        for _ in 0..thread::available_parallelism().map_or(1, NonZero::get) {
+            scope.spawn(work);
+        }
+    });
+
+    assert_eq!(failed.into_inner().unwrap(), [0_u64; 0], "these seeds failed");
+    if seed_range(SEEDS) == SEEDS {
+        let all = ["crash", "flush", "full disk", "promotion", "recycling", "rewrite"];
+        assert_eq!(reached.into_inner().unwrap(), all.into());
+    }
+}
+
+#[test]
+fn engine_matches_its_model_on_a_real_disk() {
+    for seed in seed_range(SEEDS).take(3) {
+        let _context = FailureContext::new(format!("seed {seed}"));
+        Run::new(seed, Machine::real(), false).complete();
+    }
+}
