@@ -12,6 +12,7 @@ use super::addresses::Addresses;
 use super::config::NodeConfig;
 use super::directory::DataDirectory;
 use super::lifecycle::Lifecycle;
+use super::stalls::Stalls;
 use super::sync::lock;
 use crate::role::Timings;
 use crate::security::Security;
@@ -26,6 +27,7 @@ pub(crate) struct NodeContext {
     addresses: Addresses,
     lifecycle: Lifecycle,
     engine: OnceLock<Engine>,
+    stalls: Stalls,
     /// The lease duration and renewal interval that the voters last announced.
     lease_timings: Mutex<Option<(Duration, Duration)>>,
 }
@@ -39,6 +41,7 @@ impl NodeContext {
             addresses,
             lifecycle: Lifecycle::default(),
             engine: OnceLock::new(),
+            stalls: Stalls::default(),
             lease_timings: Mutex::default(),
         }
     }
@@ -75,6 +78,11 @@ impl NodeContext {
     /// Returns the engine once it is open.
     pub(crate) fn engine(&self) -> Option<&Engine> {
         self.engine.get()
+    }
+
+    /// Returns which parts of the engine are stalled.
+    pub(crate) fn stalls(&self) -> &Stalls {
+        &self.stalls
     }
 
     pub(crate) fn set_engine(&self, engine: Engine) {

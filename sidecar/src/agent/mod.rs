@@ -22,6 +22,7 @@ mod routing;
 mod self_election;
 pub(crate) mod session;
 mod simulated_node;
+mod stalls;
 mod start;
 mod sync;
 mod users;

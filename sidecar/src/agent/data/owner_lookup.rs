@@ -126,15 +126,23 @@ impl Voters {
     }
 }
 
-/// Returns the partitions of a stream that this node owns itself, if there are any.
+/// Returns the partitions of a stream that this node owns itself, if there are any. Stalled ones
+/// are left out, so that their successors take over.
 fn own_partitions(context: &NodeContext, stream: &str) -> Option<StreamOwners> {
     let engine = context.engine()?;
     let node = context.directory().identity().membership?.node;
     let address = context.addresses().advertised_data_if_open()?;
     let mut owners =
         StreamOwners { stream: 0, at: MetadataPoint::default(), partitions: 0, owners: Vec::new() };
-    for (id, epoch) in engine.owned(stream) {
+    let (owned, stalled) = (engine.owned(stream), context.stalls().latest());
+    if owned.is_empty() {
+        return None;
+    }
+    for (id, epoch) in owned {
         owners.stream = id.stream.0;
+        if stalled.yielded.contains(&id) {
+            continue;
+        }
         owners.owners.push(PartitionOwner {
             index: id.index.0,
             epoch: epoch.packed(),
@@ -142,7 +150,7 @@ fn own_partitions(context: &NodeContext, stream: &str) -> Option<StreamOwners> {
             address: address.clone(),
         });
     }
-    (!owners.owners.is_empty()).then_some(owners)
+    Some(owners)
 }
 
 /// Marks a voter's answer as not authoritative, because the majority is lost. Successors may have

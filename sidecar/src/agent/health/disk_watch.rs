@@ -43,6 +43,11 @@ impl DiskWatch {
         *lock(&self.error) = probed.err().filter(is_device_error).map(|error| error.to_string());
     }
 
+    /// Returns how long the current probe has been in flight, or zero between probes.
+    pub(super) fn probe_age(&self, now: Duration) -> Duration {
+        lock(&self.probing_since).map_or(Duration::ZERO, |since| now.saturating_sub(since))
+    }
+
     /// Returns the last probe's error, if it failed.
     pub(super) fn error(&self) -> Option<String> {
         lock(&self.error).clone()

@@ -62,6 +62,7 @@ pub(crate) async fn run(monitor: HealthMonitor) {
     let mut stopping = monitor.context.lifecycle().watch_stop();
     tokio::select! {
         () = keep_reporting(&monitor) => {}
+        () = keep_checking_stalls(&monitor) => {}
         () = keep_probing(&monitor) => {}
         () = keep_examining_files(&monitor) => {}
         () = keep_time_stored(&monitor, stored) => {}
@@ -98,6 +99,17 @@ fn measure(monitor: &HealthMonitor, findings: &mut Findings) -> HealthReport {
         lagging: lags::by_peer(lags.unwrap_or_default()),
         findings: findings.examine(&monitor.context, &monitor.health, stalled, now),
         consumers: monitor.consumers.measured().worst(),
+    }
+}
+
+async fn keep_checking_stalls(monitor: &HealthMonitor) {
+    let context = &monitor.context;
+    loop {
+        sleep(context.timings().renew).await;
+        let Some(engine) = context.engine() else { continue };
+        let now = context.now();
+        let probe_age = monitor.health.disk().probe_age(now.boottime);
+        context.stalls().check(engine, probe_age, now, context.timings().lease);
     }
 }
 

@@ -90,7 +90,9 @@ async fn watch(election: &SelfElection) {
             (probes, vacancies) = Default::default();
             continue;
         };
-        let followed = find_followed(engine, me);
+        let (mut followed, stalled) =
+            (find_followed(engine, me), election.context.stalls().latest());
+        followed.retain(|replica| !stalled.yielded.contains(&replica.id));
         probes.advance(&election.context, &election.peers, &followed, me);
         let vacant = followed.iter().filter_map(|replica| {
             let Followed { id, promised, rank, .. } = *replica;
@@ -169,7 +171,7 @@ fn election_delay(rank: u32, promised: Epoch, absence: Absence, lease: Duration)
     match absence {
         // The node is a candidate and may still be fetching records.
         Absence::NotServing if ballot > 0 => lease / 2 * (ballot + 1) + lease / 4 * rank,
-        Absence::NotServing | Absence::Unreachable => {
+        Absence::NotServing | Absence::Yielded | Absence::Unreachable => {
             (lease / 20 + lease / 4 * rank) * ballot.saturating_sub(2).max(1)
         }
     }
@@ -271,6 +273,7 @@ mod tests {
 
         assert_eq!([0, 1].map(|rank| pause(rank, 1, Absence::Unreachable)), [200, 1200]);
         assert_eq!([0, 1].map(|rank| pause(rank, 1, Absence::NotServing)), [4000, 5000]);
+        assert_eq!(pause(0, 3, Absence::Yielded), 200);
         assert_eq!(pause(0, 102, Absence::Unreachable), 20_000, "ballots are not used up");
     }
 

@@ -34,19 +34,23 @@ pub(super) enum Absence {
     Unreachable,
     /// The node is running, and says that it does not own the partition.
     NotServing,
+    /// The node has owned the partition in this epoch, and says that it no longer serves it.
+    Yielded,
 }
 
-/// The partitions that one owner does not serve, each with the promise that stood when the owner
-/// was asked.
-type Unserved = BTreeMap<(PartitionId, Epoch), Absence>;
+/// One owner's conclusive answers, each with the promise that stood when the owner was asked.
+/// `None` means that the owner serves the partition.
+type Answers = BTreeMap<(PartitionId, Epoch), Option<Absence>>;
 
 /// The last result from each owner, and the probes in flight.
 #[derive(Debug, Default)]
 pub(super) struct Probes {
-    results: BTreeMap<NodeId, Unserved>,
+    results: BTreeMap<NodeId, Answers>,
+    /// The last epoch in which each partition was seen to be served.
+    served: BTreeMap<PartitionId, Epoch>,
     /// The owners that `tasks` are asking.
     asked: BTreeSet<NodeId>,
-    tasks: JoinSet<(NodeId, Unserved)>,
+    tasks: JoinSet<(NodeId, Answers)>,
 }
 
 impl Probes {
@@ -60,9 +64,11 @@ impl Probes {
     ) {
         while let Some(ended) = self.tasks.try_join_next() {
             match ended {
-                Ok((owner, unserved)) => {
+                Ok((owner, answers)) => {
                     self.asked.remove(&owner);
-                    self.results.insert(owner, unserved);
+                    let served = answers.iter().filter(|(_, absence)| absence.is_none());
+                    self.served.extend(served.map(|(key, _)| *key));
+                    self.results.insert(owner, answers);
                 }
                 Err(error) => {
                     tracing::error!(%error, "a probe of an owner failed; all are asked again");
@@ -93,9 +99,13 @@ impl Probes {
 
     /// Returns why a replica has no serving owner, or `None` if its owner serves it or might.
     pub(super) fn absence(&self, replica: &Followed, me: NodeId) -> Option<Absence> {
-        match replica.promised.node().filter(|owner| *owner != me) {
-            Some(owner) => self.results.get(&owner)?.get(&(replica.id, replica.promised)).copied(),
-            None => Some(Absence::NotServing),
+        let Some(owner) = replica.promised.node().filter(|owner| *owner != me) else {
+            return Some(Absence::NotServing);
+        };
+        let has_served = self.served.get(&replica.id) == Some(&replica.promised);
+        match *self.results.get(&owner)?.get(&(replica.id, replica.promised))? {
+            Some(Absence::NotServing) if has_served => Some(Absence::Yielded),
+            absence => absence,
         }
     }
 }
@@ -106,10 +116,10 @@ async fn probe(
     owner: NodeId,
     address: Option<String>,
     replicas: Vec<Followed>,
-) -> Unserved {
+) -> Answers {
     let key = |replica: &Followed| (replica.id, replica.promised);
     let unreachable =
-        || replicas.iter().map(|replica| (key(replica), Absence::Unreachable)).collect();
+        || replicas.iter().map(|replica| (key(replica), Some(Absence::Unreachable))).collect();
     let Some(address) = address else { return unreachable() };
     let streams: BTreeSet<String> =
         replicas.iter().map(|replica| replica.stream.to_string()).collect();
@@ -131,10 +141,11 @@ async fn probe(
             answer => served.extend(served_by(owner.get(), answer).map(|it| (stream, it))),
         }
     }
-    let unserved = replicas.iter().filter(|replica| {
-        served.get(replica.stream.as_str()).is_some_and(|it| !it.contains(&replica.id.index.0))
+    let answered = replicas.iter().filter_map(|replica| {
+        let is_served = served.get(replica.stream.as_str())?.contains(&replica.id.index.0);
+        Some((key(replica), (!is_served).then_some(Absence::NotServing)))
     });
-    unserved.map(|replica| (key(replica), Absence::NotServing)).collect()
+    answered.collect()
 }
 
 /// Returns the partitions of a stream that a node says it serves, or `None` if its answer is
