@@ -19,7 +19,7 @@
 
 #[doc(inline)]
 pub use crate::engine::{
-    Coordinator, Gate, GateEvents, GateStatus, Lease, ListenError, ReplicaPort,
+    Coordinator, Gate, GateEvents, GateStatus, Lease, ListenError, ReplicaPort, RetentionGate,
 };
 #[doc(inline)]
 pub use crate::format::descriptor::SEAL_SETS_MAX;

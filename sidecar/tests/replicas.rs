@@ -12,8 +12,8 @@ use palisade_sidecar::admin::can_stop;
 use palisade_sidecar::client::DataClient;
 use palisade_sidecar::role::{MetadataRole, Timings};
 use palisade_sidecar::state::{
-    Command, CopyFault, Duty, Kept, KeptBecause, NodeId, Partition, PartitionId, Policy, Reason,
-    Refusal, View,
+    AlterStream, Command, CopyFault, Duty, Kept, KeptBecause, NodeId, Partition, PartitionId,
+    Policy, Reason, Refusal, View,
 };
 use tokio::time::Instant;
 
@@ -47,6 +47,7 @@ fn only(view: &View, stream: &str) -> (PartitionId, Partition) {
 }
 
 async fn owned(voter: &MetadataRole, stream: &str) -> (PartitionId, Partition) {
+    until("this voter knows the stream", || voter.view().stream_by_name(stream).is_some()).await;
     until("the partition has an owner", || only(&voter.view(), stream).1.owner().is_some()).await;
     only(&voter.view(), stream)
 }
@@ -331,4 +332,87 @@ async fn without_a_majority_a_successor_takes_over_and_is_recorded_when_it_is_ba
     assert!(election.evidence.contains("elected itself"), "{}", election.evidence);
     acknowledged.append(&client, "elects", 20).await;
     acknowledged.check(&client, "elects").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_a_majority_a_stalled_owner_is_replaced() {
+    let mut cluster = Cluster::formed(3).await;
+    cluster.create_replicated("elects", 2, Policy::SelfElect, (3, 2)).await;
+    let (client, last) = (cluster.client(), cluster.voters.voter(2).clone());
+    // This node has two shards, and answers its successors' probes on the first.
+    let engine = cluster.nodes[1].engine().unwrap().clone();
+    until("the node has both replicas", || engine.partitions().len() == 2).await;
+    let id = engine.partitions().iter().find(|it| it.shard == ShardIndex(1)).unwrap().id;
+    let (first, _) = owned(&last, "elects").await;
+    let (index, to) = (id.index.0, last.view().node_by_name("n1").unwrap().id);
+    append_retrying(&client, "elects", index, "before").await;
+    let partition = PartitionId { index, ..first };
+    admit(&last, Command::HandOver { partition, expected_epoch: None, to }).await;
+    until("it is handed over", || engine.partition(&id).unwrap().epoch().is_some()).await;
+    let before = append_retrying(&client, "elects", index, "before").await;
+    cluster.stop_voter(0).await;
+    cluster.stop_voter(1).await;
+    until("the majority is lost", || !last.quorum_status().majority.held).await;
+
+    let (release, blocked) = std::sync::mpsc::channel::<()>();
+    engine.spawn_on(ShardIndex(1), move || async move { _ = blocked.recv() }).unwrap();
+
+    let owns = |node: usize| {
+        cluster.nodes[node].engine().unwrap().partition(&id).unwrap().epoch().is_some()
+    };
+    until("a successor has taken over", || owns(0) || owns(2)).await;
+    assert!(append_retrying(&client, "elects", index, "after").await > before);
+    drop(release);
+    cluster.stop().await;
+}
+
+async fn retain_bytes(voter: &MetadataRole, stream: &str, bytes: u64) {
+    let alter = AlterStream {
+        stream: only(&voter.view(), stream).0.stream,
+        expected_version: None,
+        policy: None,
+        segment_bytes: None,
+        retention_bytes: Some(bytes),
+        retention_ms: None,
+    };
+    admit(voter, Command::AlterStream(alter)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn successor_deletes_only_by_the_current_retention_limit() {
+    let mut cluster = Cluster::formed(3).await;
+    cluster.create_replicated("elects", 1, Policy::SelfElect, (3, 2)).await;
+    let (client, last) = (cluster.client(), cluster.voters.voter(2).clone());
+    let (partition, first) = owned(&last, "elects").await;
+    // The followers store the limit with their next promise, and are not told that it is lifted.
+    retain_bytes(&last, "elects", 1).await;
+    let to = last.view().nodes().map(|it| it.id).find(|it| Some(*it) != first.owner()).unwrap();
+    admit(&last, Command::HandOver { partition, expected_epoch: None, to }).await;
+    until("it is handed over", || only(&last.view(), "elects").1.owner() == Some(to)).await;
+    let mut acknowledged = Acknowledged::default();
+    acknowledged.append(&client, "elects", 5).await;
+    retain_bytes(&last, "elects", 0).await;
+    cluster.stop_voter(0).await;
+    cluster.stop_voter(1).await;
+    until("the majority is lost", || !last.quorum_status().majority.held).await;
+    let old = node_index(&last.view(), to);
+    cluster.nodes[old].stop().await.unwrap();
+    acknowledged.append(&client, "elects", 5).await;
+    let mut engines = (0..3).filter(|it| *it != old).map(|it| cluster.nodes[it].engine().unwrap());
+    let successor = engines.find_map(|it| it.partition(&it.owned("elects").first()?.0)).unwrap();
+    for _ in 0..2 {
+        successor.roll().await.unwrap();
+        acknowledged.append(&client, "elects", 5).await;
+    }
+
+    let applied = successor.apply_retention().await;
+
+    assert_eq!(successor.watermarks().log_start.0, 0, "{applied:?}");
+    acknowledged.check(&client, "elects").await;
+
+    cluster.start_voter(0).await;
+    cluster.start_voter(1).await;
+    until("the majority is back", || last.quorum_status().majority.held).await;
+    retain_bytes(&last, "elects", 1).await;
+    until("retention has resumed", || successor.watermarks().log_start.0 > 0).await;
 }

@@ -2,6 +2,7 @@
 //! owner.
 
 mod data_loss;
+mod deletions;
 mod epoch_start;
 mod failover;
 mod followers;

@@ -26,6 +26,7 @@ mod record_stream;
 mod replica_lag;
 mod replica_port;
 mod reservation;
+mod retention_gate;
 mod shard_task;
 mod shards;
 mod shutdown;
@@ -58,6 +59,7 @@ pub use reader::Reader;
 pub use record_stream::RecordStream;
 pub use replica_port::{ListenError, ReplicaPort};
 pub use reservation::Reservation;
+pub use retention_gate::RetentionGate;
 pub use shards::ShardIndex;
 pub use shutdown::CloseReport;
 

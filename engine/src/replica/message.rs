@@ -160,6 +160,7 @@ pub(crate) struct Message {
 pub(crate) enum Body {
     Begin(Box<Begin>),
     /// The reply to `Begin`: the promise is durable, and this is the state of the replica's log.
+    /// An owner repeats `Begin` to learn how far the replica has trimmed.
     Begun {
         last: LogPoint,
         committed: LogPoint,

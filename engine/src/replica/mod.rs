@@ -7,6 +7,7 @@
 pub(crate) mod connection;
 #[cfg(test)]
 mod golden_tests;
+pub(crate) mod log_start;
 pub(crate) mod message;
 pub(crate) mod outbox;
 mod point;

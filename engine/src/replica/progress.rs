@@ -65,6 +65,8 @@ pub(crate) struct ReplicaProgress {
     pub(crate) sent: LogPoint,
     /// The point up to which the replica has matched and synced the log in this epoch.
     pub(crate) matched: LogPoint,
+    /// The durable log start that the replica last reported.
+    pub(crate) log_start: Offset,
     /// The committed point and log start that were last sent to the replica.
     pub(crate) announced: (LogPoint, Offset),
     /// Whether to request a report even if there is nothing to send, because the last reports may
@@ -89,6 +91,7 @@ impl ReplicaProgress {
             stage: Stage::Unreachable,
             sent: LogPoint::START,
             matched: LogPoint::START,
+            log_start: Offset::ZERO,
             announced: (LogPoint::START, Offset::ZERO),
             needs_report: false,
             number,
@@ -116,6 +119,11 @@ impl ReplicaProgress {
             matched: self.matched,
             is_following: self.stage == Stage::Following && self.has_window(),
         }
+    }
+
+    /// Returns whether the replica has begun the epoch and is being sent entries.
+    pub(crate) fn is_receiving(&self) -> bool {
+        matches!(self.stage, Stage::Following | Stage::CatchingUp)
     }
 
     /// Returns whether a reply to message `number` belongs to the current attempt.
@@ -240,6 +248,15 @@ impl Progress {
         let point = matched.get(self.ack_quorum.checked_sub(1)?).copied()?;
         let is_of_epoch = point.epoch == self.epoch || !self.rules.keeps(Rule::MarkerFirst);
         is_of_epoch.then_some(point)
+    }
+
+    /// Returns the highest log start, up to `own`, that `w` members have once the owner has trimmed
+    /// to `own`.
+    pub(crate) fn trimmed(&self, own: Offset) -> Offset {
+        let others = self.replicas.iter().filter(|it| it.is_voter).map(|it| it.log_start.min(own));
+        let mut starts: Vec<Offset> = others.chain(self.is_member.then_some(own)).collect();
+        starts.sort_unstable_by(|one, other| other.cmp(one));
+        starts.get(self.ack_quorum.saturating_sub(1)).copied().unwrap_or(Offset::ZERO)
     }
 
     /// Returns whether enough members are reachable to commit.

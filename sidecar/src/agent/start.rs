@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use palisade_engine::cluster::RetentionGate;
 use palisade_engine::engine::{Coordinator, Engine};
 use palisade_engine::id::{NodeId, StorageId};
 use palisade_engine::io::blocking::{BlockingDisk, TokioTransport};
@@ -72,6 +73,7 @@ impl EngineStarter {
         if let Some(tls) = context.security().tls() {
             engine.gate().secure_peers(tls.clone());
         }
+        RetentionGate::enable(&engine.gate());
         context.set_engine(engine.clone());
         self.listen(&engine).await
     }

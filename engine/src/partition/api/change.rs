@@ -39,7 +39,8 @@ pub enum ChangeError {
     /// The change is not replicated, so an engine under a coordinator rejects it.
     #[error("only a standalone engine can make this change")]
     StandaloneOnly,
-    /// This node does not own the partition. Send the request to the owner.
+    /// This node does not own the partition. Send the request to the owner. A trim that was in
+    /// progress may still take effect.
     #[error("this node is not the partition's owner")]
     NotOwner,
     /// The request's epoch is stale: the replica has promised a higher one.
@@ -48,12 +49,12 @@ pub enum ChangeError {
         /// The highest epoch that has been promised.
         promised: Epoch,
     },
-    /// The node's lease has expired, and the partition's policy is `fail-closed`. Retry once the
-    /// lease is renewed, or find the new owner.
+    /// The node's lease has expired, and the partition's policy is `fail-closed` or the coordinator
+    /// must confirm its retention limits. Retry once the lease is renewed, or find the new owner.
     #[error("this node's lease has expired")]
     LeaseExpired,
-    /// The shard is at a limit, another change is in progress, or too few replicas confirmed that
-    /// this node is still the owner. Retry after `retry_after`.
+    /// The shard is at a limit, another change is in progress, or too few replicas confirmed a
+    /// trim, which may still take effect. Retry after `retry_after`.
     #[error("the partition or its shard is at a limit; try again in {retry_after:?}")]
     Busy {
         /// How long to wait before the next attempt.

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 
+use super::committed_retention::CommittedRetention;
 use super::events::EventQueue;
 use super::lease::{LeaseTerm, SharedLease};
 use super::ownership_feed::OwnershipFeed;
@@ -34,6 +35,7 @@ pub enum Renewal {
 #[derive(Debug, Default)]
 pub(crate) struct GateState {
     pub(crate) lease: SharedLease,
+    pub(crate) retention: CommittedRetention,
     pub(crate) events: EventQueue,
     pub(crate) ownership: OwnershipFeed,
     /// The safety rules in force. Only tests turn any off.
@@ -90,7 +92,7 @@ impl GateState {
         }
         leases.waiting.clear();
         leases.newest = Some((term, needs));
-        self.lease.set(term);
+        self.use_lease(term);
         Renewal::InUse
     }
 
@@ -104,8 +106,13 @@ impl GateState {
         let newest = leases.waiting.drain(..usable).next_back();
         if let Some((term, needs)) = newest {
             leases.newest = Some((term, needs));
-            self.lease.set(term);
+            self.use_lease(term);
         }
+    }
+
+    fn use_lease(&self, term: LeaseTerm) {
+        self.lease.set(term);
+        self.retention.confirm(term.sent.boottime);
     }
 
     /// Drops the current and all pending leases. Only a renewal that was sent later is accepted.

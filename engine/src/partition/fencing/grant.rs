@@ -12,6 +12,7 @@ use tokio::sync::oneshot;
 use super::authority::LeaseRule;
 use super::promise_rule::{PromiseVerdict, judge_take_up};
 use super::role::StepDown;
+use crate::format::Descriptor;
 use crate::id::{Epoch, Offset};
 use crate::io::disk::{Disk, DiskError};
 use crate::partition::api::append::{AppendError, UnknownReason};
@@ -24,6 +25,7 @@ use crate::partition::replication::reconciliation::Reconciliation;
 use crate::partition::write::pipeline::AckAt;
 use crate::replica::LogPoint;
 use crate::replica::rules::Rule;
+use crate::replica::seal::seal_quorum;
 use crate::resources::DESCRIPTOR_RETRY_AFTER;
 
 /// How long a revocation waits for the disk and the followers to confirm the appends in flight.
@@ -66,7 +68,14 @@ impl<D: Disk> PartitionLog<D> {
         };
         let last = self.state.borrow().sequencer.points().last();
         let is_sole = activation.descriptor.set.members.len() == 1;
-        if !is_sole || grant.start.is_some_and(|start| start != last) {
+        // A former member may know of a trim that this replica has missed (`PROTOCOL.md` 36).
+        let Descriptor { set, seal_sets, .. } = &activation.descriptor;
+        let must_ask = grant.start.is_some()
+            && seal_sets.iter().any(|sealed| {
+                sealed.members.iter().filter(|it| set.members.contains(it)).count()
+                    < seal_quorum(sealed)
+            });
+        if !is_sole || must_ask || grant.start.is_some_and(|start| start != last) {
             let start = match grant.start {
                 Some(start) if self.context.gate.rules.keeps(Rule::StartsFromWinner) => start,
                 None if last != LogPoint::START => return Err(GrantError::StartMissing { last }),

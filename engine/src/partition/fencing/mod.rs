@@ -2,6 +2,7 @@
 
 pub mod admission_clock;
 pub mod authority;
+pub(crate) mod committed_retention;
 pub(crate) mod events;
 pub(crate) mod fence;
 pub(crate) mod gate;

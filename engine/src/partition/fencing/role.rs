@@ -220,6 +220,7 @@ mod tests {
     use crate::io::disk::DiskOperation;
     use crate::partition::authority::LeaseRule;
     use crate::replica::LogPoint;
+    use crate::replica::log_start::LogStart;
     use crate::replica::progress::Progress;
     use crate::replica::rules::Rules;
 
@@ -236,7 +237,13 @@ mod tests {
     fn leader_of(term: u32) -> Leader {
         let set = ReplicaSet { members: Vec::new(), ack_quorum: 1 };
         let progress = Progress::new(epoch(term), &set, StorageId(1), Rules::default());
-        Leader::new(LogPoint::new(epoch(term), Offset::ZERO), false, progress, Duration::ZERO)
+        Leader::new(
+            LogPoint::new(epoch(term), Offset::ZERO),
+            false,
+            progress,
+            LogStart::new(Offset::ZERO, Vec::new()),
+            Duration::ZERO,
+        )
     }
 
     fn leader(term: u32) -> Role {

@@ -3,55 +3,44 @@
 //! The new log start is durable before the store frees anything.
 
 use std::rc::Rc;
+use std::time::Duration;
 
-use super::retention::{must_roll_for_age, retained_start};
+use tokio::sync::MutexGuard;
+
+use super::retention::{RetentionLimits, must_roll_for_age, retained_start};
 use super::task_flags::Task;
 use crate::id::Offset;
 use crate::io::clock::WallTime;
 use crate::io::disk::Disk;
 use crate::partition::api::change::ChangeError;
-use crate::partition::api::read::ReadError;
+use crate::partition::fencing::lease::LeaseState;
 use crate::partition::log::{LogContext, LogState, PartitionLog};
-use crate::partition::read::read_index::ROUND_RETRY_AFTER;
+use crate::partition::replication::leader::Leader;
 use crate::resources::Duty;
+
+/// How often retention checks whether the coordinator has confirmed its limits.
+const CONFIRMATION_PAUSE: Duration = Duration::from_millis(100);
 
 impl<D: Disk> PartitionLog<D> {
     /// Drops the records below `to` and returns the new log start. Segments entirely below it are
     /// deleted once the checkpoint is durable.
     pub(crate) async fn trim(self: &Rc<Self>, to: Offset) -> Result<Offset, ChangeError> {
-        let _changing = self.changing.lock().await;
-        self.trim_locked(to).await
+        let changing = self.changing.lock().await;
+        self.trim_locked(to, changing).await
     }
 
-    async fn trim_locked(self: &Rc<Self>, to: Offset) -> Result<Offset, ChangeError> {
+    async fn trim_locked(
+        self: &Rc<Self>,
+        to: Offset,
+        changing: MutexGuard<'_, ()>,
+    ) -> Result<Offset, ChangeError> {
         self.check_change(&self.state.borrow())?;
-        self.confirm_trim().await?;
-        self.trim_to(to).await
-    }
-
-    /// Confirms with an ack quorum that this node is still the owner. If the round times out, it is
-    /// enough that a quorum is connected.
-    ///
-    /// Followers repeat the owner's trims. Without this check, an owner that does not know it was
-    /// replaced could delete records on other replicas, for example by outdated retention limits.
-    async fn confirm_trim(self: &Rc<Self>) -> Result<(), ChangeError> {
-        if self.state.borrow().role.leader().is_none() {
-            return Ok(());
-        }
-        let reaches_enough = || match self.state.borrow().role.leader() {
-            Some(leader) if !leader.progress().reaches_quorum() => {
-                Err(ChangeError::Busy { retry_after: ROUND_RETRY_AFTER })
-            }
-            _ => Ok(()),
-        };
-        reaches_enough()?;
-        match self.confirm_ownership().await {
-            Ok(()) => Ok(()),
-            Err(ReadError::NotOwner) => Err(ChangeError::NotOwner),
-            // A connected replica with a full disk does not respond until a trim frees space, so
-            // being connected is enough.
-            Err(_) => reaches_enough(),
-        }
+        let led = self.state.borrow().role.leader().map(Leader::epoch);
+        let Some(epoch) = led else { return self.trim_to(to).await };
+        self.state.borrow().check_trim(to)?;
+        // Slow followers must not hold up a promise or a handover.
+        drop(changing);
+        self.trim_quorum(epoch, to).await
     }
 
     /// Drops the records below `to`, without checking ownership: writes the checkpoint, advances
@@ -60,25 +49,15 @@ impl<D: Disk> PartitionLog<D> {
     /// Trims, retention and followers all delete data through this function. The caller holds
     /// `changing`.
     pub(crate) async fn trim_to(self: &Rc<Self>, to: Offset) -> Result<Offset, ChangeError> {
-        {
-            let state = self.state.borrow();
-            let (start, committed) =
-                (state.sequencer.watermarks().log_start, state.sequencer.watermarks().committed);
-            if to > committed {
-                return Err(ChangeError::OutOfRange { offset: to, start, end: committed });
-            }
-            if to <= start {
-                return Ok(start);
-            }
+        let start = self.state.borrow().check_trim(to)?;
+        if to <= start {
+            return Ok(start);
         }
         let dropped = self.persist_trim(to).await?;
         self.state.borrow_mut().sequencer.trim(to);
         self.publish(&self.state.borrow());
-        if self.state.borrow().role.is_leader() {
-            // Followers trim to the owner's log start, and an idle partition sends no append that
-            // would carry it.
-            self.context.schedule_watermarks(self);
-        }
+        // A follower may have become the owner since it began this trim.
+        self.raise_log_start(to);
         self.free(dropped).await;
         Ok(self.state.borrow().sequencer.watermarks().log_start)
     }
@@ -86,14 +65,55 @@ impl<D: Disk> PartitionLog<D> {
     /// Applies retention: rolls the active segment if its first record has expired, then trims the
     /// expired closed segments. Returns the new log start.
     pub(crate) async fn apply_retention(self: &Rc<Self>) -> Result<Offset, ChangeError> {
-        let _changing = self.changing.lock().await;
-        self.check_change(&self.state.borrow())?;
-        self.roll_expired().await?;
+        let (limits, start) = {
+            let _permit = self.context.retention.acquire().await;
+            let _changing = self.changing.lock().await;
+            self.check_change(&self.state.borrow())?;
+            self.roll_expired().await?;
+            let now = self.context.retention_time();
+            let state = self.state.borrow();
+            match state.retained_start(now) {
+                Some(start) => (state.settings.retention, start),
+                None => return Ok(state.sequencer.watermarks().log_start),
+            }
+        };
+        self.confirm_limits(limits).await?;
+        let _permit = self.context.retention.acquire().await;
+        let changing = self.changing.lock().await;
+        // The log or its settings may have changed meanwhile.
         let now = self.context.retention_time();
-        let start = self.state.borrow().retained_start(now);
-        match start {
-            Some(start) => self.trim_locked(start).await,
+        let expired = self.state.borrow().retained_start(now);
+        match expired {
+            Some(expired) => self.trim_locked(expired.min(start), changing).await,
             None => Ok(self.state.borrow().sequencer.watermarks().log_start),
+        }
+    }
+
+    /// Waits until the coordinator has confirmed that `limits` were still in force at the time of
+    /// the call (`PROTOCOL.md` 37). A valid lease is not enough, because it may be older than a
+    /// change of the limits.
+    async fn confirm_limits(&self, limits: RetentionLimits) -> Result<(), ChangeError> {
+        let since = self.context.clock.now().boottime;
+        loop {
+            // In this order, the limits are at least as new as the renewal.
+            let is_confirmed = self.context.gate.retention.is_confirmed_after(since);
+            self.check_limits(limits)?;
+            if is_confirmed {
+                return Ok(());
+            }
+            self.context.runtime.sleep(CONFIRMATION_PAUSE).await;
+            self.check_change(&self.state.borrow())?;
+        }
+    }
+
+    /// Fails if the coordinator must confirm `limits`, and is not about to do so.
+    fn check_limits(&self, limits: RetentionLimits) -> Result<(), ChangeError> {
+        let gate = &self.context.gate;
+        let Some(committed) = gate.retention.limits_of(&self.id) else { return Ok(()) };
+        match gate.lease.state_at(self.context.clock.now()) {
+            LeaseState::Usable { .. } if committed == limits => Ok(()),
+            LeaseState::Usable { .. } => Err(ChangeError::Busy { retry_after: CONFIRMATION_PAUSE }),
+            LeaseState::Expired | LeaseState::ClocksParted => Err(ChangeError::LeaseExpired),
         }
     }
 
@@ -119,10 +139,12 @@ impl<D: Disk> PartitionLog<D> {
         self.context.retention.cancel(self.expiry.take());
         let state = self.state.borrow();
         let limits = state.settings.retention;
-        match self.check_change(&state) {
+        match self.check_change(&state).and_then(|()| self.check_limits(limits)) {
             Ok(()) if limits.is_limited() => {}
-            // A lease is renewed without a change to the partition.
-            Err(ChangeError::LeaseExpired) => return self.watch(Duty::Retention),
+            // The lease and the committed limits change without a change to the partition.
+            Err(ChangeError::LeaseExpired | ChangeError::Busy { .. }) => {
+                return self.watch(Duty::Retention);
+            }
             _ => return,
         }
         let now = self.context.retention_time();
@@ -147,11 +169,9 @@ impl<D: Disk> PartitionLog<D> {
         }
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
-            let _permit = log.context.retention.acquire().await;
             match log.apply_retention().await {
-                // `Busy` means that too few replicas confirmed ownership, which a gate event
-                // already reports.
-                Ok(_) | Err(ChangeError::Busy { .. }) => {}
+                // The replicas or the coordinator did not confirm. The next pass tries again.
+                Ok(_) | Err(ChangeError::Busy { .. } | ChangeError::LeaseExpired) => {}
                 Err(error) => {
                     tracing::warn!(partition = %log.id, %error, "retention was not applied");
                 }
@@ -162,6 +182,13 @@ impl<D: Disk> PartitionLog<D> {
 }
 
 impl<D: Disk> LogState<D> {
+    /// Rejects a trim of uncommitted records. Returns the log start.
+    fn check_trim(&self, to: Offset) -> Result<Offset, ChangeError> {
+        let watermarks = self.sequencer.watermarks();
+        let (start, end) = (watermarks.log_start, watermarks.committed);
+        if to > end { Err(ChangeError::OutOfRange { offset: to, start, end }) } else { Ok(start) }
+    }
+
     /// The end of the last closed segment that has expired, if any has.
     fn retained_start(&self, now: WallTime) -> Option<Offset> {
         let (spans, active_bytes) = self.store.retention_spans();

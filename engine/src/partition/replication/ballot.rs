@@ -41,13 +41,24 @@ pub(crate) fn next_ballot(
     }
     assert!(promised.term() == descriptor.term, "a promise is stored with its descriptor");
     let epoch = Epoch::self_elected(descriptor.term, promised.ballot() + 1, own.node);
+    Ok((epoch, sets_to_seal(descriptor, epoch, committed)))
+}
+
+/// Returns the replica sets that the election of `epoch` seals.
+pub(crate) fn sets_to_seal(
+    descriptor: &Descriptor,
+    epoch: Epoch,
+    committed: LogPoint,
+) -> Vec<ReplicaSet> {
     // A commit in this term proves that the earlier sets have already been sealed.
     let mut sets = match committed.epoch.term() == descriptor.term {
         true => Vec::new(),
         false => descriptor.seal_sets.clone(),
     };
-    sets.push(descriptor.set.clone());
-    Ok((epoch, sets))
+    if epoch.ballot() > 0 {
+        sets.push(descriptor.set.clone());
+    }
+    sets
 }
 
 /// Returns the winning point once the promises seal every set.

@@ -153,10 +153,9 @@ impl<D: Disk> PartitionLog<D> {
     /// position changed during the read.
     fn queue_chunk(&self, sent: SendPosition, chunk: EntryChunk) -> Option<usize> {
         let mut state = self.state.borrow_mut();
-        let (committed, log_start) =
-            (state.sequencer.committed_point(), state.sequencer.watermarks().log_start);
+        let committed = state.sequencer.committed_point();
         let leader = state.role.leader_mut()?;
-        let epoch = leader.epoch();
+        let (epoch, log_start) = (leader.epoch(), leader.log_start().target());
         let replica = leader.replica(sent.member)?;
         if !sent.is_current(replica) {
             return None;

@@ -262,17 +262,18 @@ impl<D: Disk> PartitionLog<D> {
         };
         let (epoch, lost_tail_target, log_start) =
             (follower.epoch(), follower.lost_tail_target(), follower.log_start());
-        if matched.epoch == epoch {
-            state.fence.confirm_committed();
-            if matched >= lost_tail_target {
-                self.clear_lost_tail(state);
-            }
-        }
         state.sequencer.commit(committed);
         self.note_changed();
         let start = log_start.min(state.sequencer.watermarks().committed);
         if start > state.sequencer.watermarks().log_start && self.tasks.claim(Task::Trim) {
             self.trim_in_background(start);
+        }
+        // This comes after the trim, which the replica may have lost together with its tail.
+        if matched.epoch == epoch {
+            state.fence.confirm_committed();
+            if matched >= lost_tail_target {
+                self.clear_lost_tail(state);
+            }
         }
     }
 
@@ -388,7 +389,9 @@ impl<D: Disk> PartitionLog<D> {
             let trimmed = log.trim_to_owner_start(to).await;
             log.tasks.finish(Task::Trim);
             match trimmed {
-                Ok(_) | Err(ChangeError::Closed | ChangeError::Stopped { .. }) => {}
+                // The owner's log start may have moved on meanwhile.
+                Ok(_) => log.process_backlog(),
+                Err(ChangeError::Closed | ChangeError::Stopped { .. }) => {}
                 Err(error) => {
                     tracing::warn!(partition = %log.id, %error,
                         "cannot trim to the owner's log start yet");

@@ -2,9 +2,11 @@
 //! advances the high watermark from the followers' reports (`PROTOCOL.md` 10 and 13). Sending runs
 //! in parallel with the local write.
 
+use std::collections::BTreeSet;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
+use super::ballot::sets_to_seal;
 use super::leader::{Leader, Received};
 use crate::format::Member;
 use crate::id::{Epoch, NodeId, Offset, StorageId};
@@ -15,7 +17,8 @@ use crate::partition::fencing::events::GateEvent;
 use crate::partition::fencing::role::StepDown;
 use crate::partition::log::{LogContext, LogState, PartitionLog};
 use crate::replica::LogPoint;
-use crate::replica::message::{Begin, Body, Entries, Message};
+use crate::replica::log_start::LogStart;
+use crate::replica::message::{Begin, Body, Message};
 use crate::replica::progress::{CopyStatus, Progress, ReplicaProgress};
 use crate::resources::Duty;
 
@@ -41,24 +44,33 @@ impl<D: Disk> PartitionLog<D> {
     /// Starts replicating the epoch whose marker was just buffered. Does nothing if the log has
     /// stopped meanwhile.
     pub(crate) fn lead(self: &Rc<Self>, start: Offset, elected_itself: bool) {
-        let nodes: Vec<NodeId> = {
+        let nodes: BTreeSet<NodeId> = {
             let mut state = self.state.borrow_mut();
             if state.lifecycle.is_stopped() {
                 return;
             }
             let epoch = state.role.owned().expect("the epoch has been activated").epoch;
-            let set = &state.fence.descriptor().expect("a promise has a descriptor").set;
-            let own = self.context.identity.storage;
-            let progress = Progress::new(epoch, set, own, self.context.gate.rules);
+            let descriptor = state.fence.descriptor().expect("a promise has a descriptor");
+            let identity = self.context.identity;
+            let own = Member { node: identity.node, storage: identity.storage };
+            let progress =
+                Progress::new(epoch, &descriptor.set, own.storage, self.context.gate.rules);
+            let sealed = sets_to_seal(descriptor, epoch, state.sequencer.committed_point());
+            let own_start = state.sequencer.watermarks().log_start;
+            let mut log_start = LogStart::new(own_start, sealed);
+            if state.fence.suspect_flags().lost_end.is_none() {
+                log_start.record_answer(own, own_start);
+            }
             let now = self.context.clock.now().boottime;
             let mut leader =
-                Leader::new(LogPoint::new(epoch, start), elected_itself, progress, now);
+                Leader::new(LogPoint::new(epoch, start), elected_itself, progress, log_start, now);
             self.status.set_lagging(leader.sample_lag(state.sequencer.durable_point(), now, now));
             self.note_changed();
             // Show the epoch as lacking a quorum until its marker is committed, which may never
             // happen.
             self.status.set_lost_quorum(epoch);
-            let nodes = leader.unreached().iter().map(|member| member.node).collect();
+            let members = leader.unreached().into_iter().chain(leader.log_start().unheard());
+            let nodes = members.map(|it| it.node).filter(|node| *node != own.node).collect();
             state.role.lead(leader);
             nodes
         };
@@ -121,13 +133,17 @@ impl<D: Disk> PartitionLog<D> {
         let begin = {
             let mut state = self.state.borrow_mut();
             let Some(leader) = state.role.leader_mut() else { return };
-            if !leader.connect(node, storage) {
+            let epoch = if leader.connect(node, storage) {
+                leader.epoch()
+            } else if leader.awaits_former(Member { node, storage }) {
+                leader.sealing_epoch()
+            } else {
                 let node = self.context.gate.name_of(node);
                 tracing::warn!(partition = %self.id, node, %storage,
                     "the node's storage is not the one in the replica set");
                 return;
-            }
-            self.begin_message(&state)
+            };
+            Message { epoch, ..self.begin_message(&state) }
         };
         self.context.connection(node).send(begin);
     }
@@ -171,14 +187,16 @@ impl<D: Disk> PartitionLog<D> {
         let (Some(body), Some(storage)) = (body, self.context.connection(node).storage()) else {
             return;
         };
+        let from = Member { node, storage };
+        let has_start = self.handle_start_reply(from, epoch, &body);
         let received = {
             let state = &mut *self.state.borrow_mut();
-            let Some(leader) = state.role.leader_in(epoch) else { return };
-            leader.receive(Member { node, storage }, &body, state.sequencer.points())
+            let leader = state.role.leader_in(epoch);
+            leader.map_or(Received::Ignored, |it| it.receive(from, &body, state.sequencer.points()))
         };
         match received {
-            Received::Ignored => return,
-            Received::Progress => {}
+            Received::Ignored if !has_start => return,
+            Received::Ignored | Received::Progress => {}
             Received::Refused(promised) => {
                 let partition = self.id;
                 self.context.gate.events.post(GateEvent::Refused { partition, epoch, promised });
@@ -204,7 +222,7 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Commits, acknowledges and schedules sends after a follower's reply. Steps down if too many
     /// replicas have promised a higher epoch.
-    fn process_reports(self: &Rc<Self>) {
+    pub(crate) fn process_reports(self: &Rc<Self>) {
         let state = self.state.borrow_mut();
         let ended_by = state.role.leader().and_then(|leader| leader.progress().ended_by());
         let committed_before = state.sequencer.watermarks().committed;
@@ -217,7 +235,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Advances the high watermark to the point that is durable on an ack quorum. The first advance
-    /// makes the epoch ready.
+    /// makes the epoch ready, and waits until that quorum has every earlier trim.
     pub(crate) fn commit_by_quorum(self: &Rc<Self>, state: &mut LogState<D>) {
         self.note_changed();
         let durable = state.sequencer.durable_point();
@@ -225,6 +243,13 @@ impl<D: Disk> PartitionLog<D> {
         let Some(point) = leader.progress().committed(durable) else { return };
         let (epoch, point) = (leader.epoch(), point.min(durable));
         if point <= state.sequencer.committed_point() && leader.is_ready() {
+            return;
+        }
+        let has_trims = || {
+            leader.log_start().is_known()
+                && leader.is_trimmed(state.sequencer.watermarks().log_start)
+        };
+        if !leader.is_ready() && !has_trims() {
             return;
         }
         state.sequencer.commit(point);
@@ -280,10 +305,9 @@ impl<D: Disk> PartitionLog<D> {
         {
             let mut state = self.state.borrow_mut();
             let state = &mut *state;
-            let (committed, log_start) =
-                (state.sequencer.committed_point(), state.sequencer.watermarks().log_start);
+            let committed = state.sequencer.committed_point();
             let Some(leader) = state.role.leader_mut() else { return };
-            let epoch = leader.epoch();
+            let (epoch, log_start) = (leader.epoch(), leader.log_start().target());
             let cache = state.store.cache(&self.context, state.sequencer.watermarks().log_end);
             for replica in leader.streaming() {
                 self.context.memory.want_tail();
@@ -315,14 +339,12 @@ impl<D: Disk> PartitionLog<D> {
     /// values.
     pub(crate) fn send_watermarks(self: &Rc<Self>) {
         let mut state = self.state.borrow_mut();
-        let (committed, log_start) =
-            (state.sequencer.committed_point(), state.sequencer.watermarks().log_start);
+        let committed = state.sequencer.committed_point();
         let Some(leader) = state.role.leader_mut() else { return };
-        let epoch = leader.epoch();
+        let (epoch, log_start) = (leader.epoch(), leader.log_start().target());
         for replica in leader.streaming() {
             if replica.needs_update(committed, log_start) {
-                let entries = Entries { before: replica.sent, parts: Vec::new() };
-                let append = replica.append(entries, replica.sent, committed, log_start);
+                let append = replica.watermarks(committed, log_start);
                 let message = self.message(epoch, Body::Append(append));
                 self.context.connection(replica.member.node).send(message);
             }

@@ -8,6 +8,7 @@ use crate::format::Member;
 use crate::id::{Epoch, NodeId, Offset, StorageId};
 use crate::partition::sequencing::log_match::Points;
 use crate::replica::LogPoint;
+use crate::replica::log_start::LogStart;
 use crate::replica::message::{Append, Body, Entries, Unable};
 use crate::replica::progress::{ConfirmationRound, Progress, ReplicaProgress, Stage};
 
@@ -21,6 +22,9 @@ pub(crate) struct Leader {
     is_ready: bool,
     /// A task is watching whether the ack quorum becomes reachable again.
     is_watched: bool,
+    /// A task is bringing an ack quorum to the log start.
+    is_trimming: bool,
+    log_start: LogStart,
     progress: Progress,
     lag: LagMeter,
 }
@@ -45,10 +49,78 @@ impl Leader {
         start: LogPoint,
         elected_itself: bool,
         progress: Progress,
+        log_start: LogStart,
         now: Duration,
     ) -> Leader {
         let lag = LagMeter::new(&progress, start, now);
-        Leader { start, elected_itself, is_ready: false, is_watched: false, progress, lag }
+        Leader {
+            start,
+            elected_itself,
+            is_ready: false,
+            is_watched: false,
+            is_trimming: false,
+            log_start,
+            progress,
+            lag,
+        }
+    }
+
+    pub(crate) fn log_start(&self) -> &LogStart {
+        &self.log_start
+    }
+
+    pub(crate) fn log_start_mut(&mut self) -> &mut LogStart {
+        &mut self.log_start
+    }
+
+    /// The offset to which the owner may trim, because the rest of an ack quorum has done so.
+    pub(crate) fn agreed_start(&self) -> Offset {
+        self.progress.trimmed(self.log_start.target())
+    }
+
+    /// Returns whether an ack quorum has the epoch's log start, given that the owner has `own`.
+    pub(crate) fn is_trimmed(&self, own: Offset) -> bool {
+        self.progress.trimmed(own) >= self.log_start.target()
+    }
+
+    /// Records whether a task is trimming the replicas, and returns the previous value.
+    pub(crate) fn set_trimming(&mut self, is_trimming: bool) -> bool {
+        std::mem::replace(&mut self.is_trimming, is_trimming)
+    }
+
+    /// The followers that are not known to have the epoch's log start, and can be sent it.
+    pub(crate) fn untrimmed(&mut self) -> impl Iterator<Item = &mut ReplicaProgress> {
+        let target = self.log_start.target();
+        self.progress
+            .replicas
+            .iter_mut()
+            .filter(move |it| it.is_receiving() && it.log_start < target)
+    }
+
+    /// Records a replica's durable log start. A replica that has lost data may have lost a trim
+    /// too, so its answer says nothing about earlier epochs.
+    pub(crate) fn record_start(&mut self, mut from: Member, start: Offset, is_intact: bool) {
+        match self.progress.replica_on(from.node, from.storage) {
+            Some(replica) => (replica.log_start, from) = (start, replica.member),
+            None if self.log_start.unheard().any(|member| member == from) => {}
+            None => return,
+        }
+        if is_intact {
+            self.log_start.record_answer(from, start);
+        }
+    }
+
+    /// The promise with which this epoch's election sealed the earlier sets. Their former members
+    /// are asked for no higher one, which would make them reject their removal.
+    pub(crate) fn sealing_epoch(&self) -> Epoch {
+        let epoch = self.epoch();
+        if epoch.ballot() == 0 { Epoch::promise_of(epoch.term()) } else { epoch }
+    }
+
+    /// Returns whether `member` has left the replica set, and its log start is still needed.
+    pub(crate) fn awaits_former(&self, member: Member) -> bool {
+        self.log_start.unheard().any(|it| it == member)
+            && self.progress.replicas.iter().all(|it| it.member != member)
     }
 
     pub(crate) fn epoch(&self) -> Epoch {
@@ -167,6 +239,8 @@ impl Leader {
                 replica.stage = Stage::Refused(promised);
                 return Received::Refused(promised);
             }
+            // This answers a repeated `Begin`, which is sent again if it is still needed.
+            Body::Unable(Unable::Busy) if replica.is_receiving() => return Received::Ignored,
             Body::Unable(Unable::NotBegun | Unable::Busy) => {
                 replica.stage = Stage::Unreachable;
                 return Received::Retry;
@@ -196,6 +270,12 @@ impl ReplicaProgress {
         let wants_report = std::mem::take(&mut self.needs_report);
         let number = self.note_sent(after, entries.bytes());
         Append { number, entries, committed, log_start, wants_report }
+    }
+
+    /// Builds an append message without entries.
+    pub(crate) fn watermarks(&mut self, committed: LogPoint, log_start: Offset) -> Append {
+        let entries = Entries { before: self.sent, parts: Vec::new() };
+        self.append(entries, self.sent, committed, log_start)
     }
 
     /// Switches to catch-up: the next entries are no longer in memory.
@@ -233,7 +313,13 @@ mod tests {
         let epoch = Epoch::named(1, member(1).node);
         let set = ReplicaSet { members: vec![member(1), member(2)], ack_quorum: 2 };
         let progress = Progress::new(epoch, &set, member(1).storage, Rules::default());
-        Leader::new(LogPoint::new(epoch, Offset::ZERO), false, progress, Duration::ZERO)
+        Leader::new(
+            LogPoint::new(epoch, Offset::ZERO),
+            false,
+            progress,
+            LogStart::new(Offset::ZERO, Vec::new()),
+            Duration::ZERO,
+        )
     }
 
     #[test]

@@ -10,6 +10,7 @@ pub(crate) mod follower_backlog;
 pub(crate) mod lag_meter;
 pub(crate) mod lead;
 pub(crate) mod leader;
+pub(crate) mod quorum_trim;
 pub(crate) mod reconcile;
 pub(crate) mod reconciliation;
 pub(crate) mod self_election;

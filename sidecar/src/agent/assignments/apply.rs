@@ -8,7 +8,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
-use palisade_engine::engine::{Engine, Gate, Partition};
+use palisade_engine::engine::{Engine, Gate, Partition, RetentionGate};
 use palisade_engine::format::{Descriptor, Member, Policy, ReplicaSet};
 use palisade_engine::id::{
     Epoch, NodeId, Offset, PartitionId, PartitionIndex, PartitionName, StorageId, StreamId,
@@ -23,6 +23,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::promises::request_of;
+use super::state::Assignments;
 use crate::wire::session::{
     self, GrantFrame, GrantReport, GrantReportOutcome, MetadataPoint, PartitionKey, Revocation,
 };
@@ -85,12 +86,18 @@ async fn is_stalled(gate: &Gate, partition: &PartitionId) -> bool {
 /// its turn or if its shard is stalled. Call this only after every revocation up to `at` is
 /// complete.
 pub(crate) async fn apply_grants(
+    assignments: &Assignments,
     engine: &Engine,
     granted: Vec<GrantFrame>,
     at: MetadataPoint,
     is_over: &watch::Receiver<bool>,
 ) -> Vec<Result<GrantReport, Deferred>> {
     let gate = engine.gate();
+    let retention = RetentionGate::enable(&gate);
+    for grant in &granted {
+        let limits = settings_of(engine.config().settings, grant).retention;
+        retention.set(partition_id(grant.partition), limits);
+    }
     // A lease waits for revocations but not for grants, of which there may be thousands
     // (`docs/design/raft-and-leases.md`).
     gate.applied(at.lineage, at.index);
@@ -102,7 +109,8 @@ pub(crate) async fn apply_grants(
             if is_over || is_stalled(gate, &id).await {
                 return Err(Deferred::Untried(partition));
             }
-            let taken = unless_stalled(gate, &id, apply_grant(engine, gate, grant, at)).await;
+            let taken =
+                unless_stalled(gate, &id, apply_grant(assignments, engine, gate, grant, at)).await;
             taken.ok_or(Deferred::Unknown(partition))
         }
     });
@@ -113,6 +121,7 @@ pub(crate) async fn apply_grants(
 async fn revoke(gate: &Gate, revocation: Revocation) -> GrantReport {
     let partition = partition_id(revocation.partition);
     let epoch = Epoch::from_packed(revocation.epoch);
+    RetentionGate::enable(gate).clear(partition);
     let releasing = async {
         let mut outcome = gate.revoke(partition, epoch).await;
         for _ in 0..BUSY_ATTEMPTS_MAX {
@@ -137,6 +146,7 @@ async fn revoke(gate: &Gate, revocation: Revocation) -> GrantReport {
 }
 
 async fn apply_grant(
+    assignments: &Assignments,
     engine: &Engine,
     gate: &Gate,
     frame: GrantFrame,
@@ -145,7 +155,7 @@ async fn apply_grant(
     let (partition, epoch) = (frame.partition, frame.epoch);
     let mut attempt = 0;
     let outcome = loop {
-        match try_apply_grant(engine, gate, &frame, at).await {
+        match try_apply_grant(assignments, engine, gate, &frame, at).await {
             Err(ApplyError::Busy(retry_after)) if attempt < BUSY_ATTEMPTS_MAX => {
                 attempt += 1;
                 tokio::time::sleep(retry_after).await;
@@ -180,6 +190,7 @@ pub(crate) enum ApplyError {
 }
 
 async fn try_apply_grant(
+    assignments: &Assignments,
     engine: &Engine,
     gate: &Gate,
     frame: &GrantFrame,
@@ -187,7 +198,9 @@ async fn try_apply_grant(
 ) -> Result<GrantReportOutcome, ApplyError> {
     let id = partition_id(frame.partition);
     if let Some(partition) = engine.partition(&id) {
-        update_settings(&partition, settings_of(engine.config().settings, frame)).await?;
+        if !update_settings(&partition, settings_of(engine.config().settings, frame)).await? {
+            assignments.mark_unknown(frame.partition);
+        }
     } else {
         let name = name_of(frame)?;
         let settings = settings_of(engine.config().settings, frame);
@@ -237,18 +250,18 @@ pub(crate) fn name_of(frame: &GrantFrame) -> Result<PartitionName, ApplyError> {
     Ok(PartitionName { stream, index: PartitionIndex(frame.partition.index) })
 }
 
-/// Applies a grant's settings to a partition. If that fails, the partition is served with its old
-/// settings.
+/// Applies a grant's settings to a partition, and returns whether they were stored. If not, the
+/// partition is served with its old settings, and the next push must offer the grant again.
 async fn update_settings(
     partition: &Partition,
     settings: PartitionSettings,
-) -> Result<(), ApplyError> {
+) -> Result<bool, ApplyError> {
     match partition.alter(settings).await {
-        Ok(()) => Ok(()),
+        Ok(()) => Ok(true),
         Err(ChangeError::Busy { retry_after }) => Err(ApplyError::Busy(retry_after)),
         Err(error) => {
             tracing::error!(partition = %partition.name(), %error, "cannot store the new settings");
-            Ok(())
+            Ok(false)
         }
     }
 }

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use palisade_engine::engine::Engine;
+use palisade_engine::engine::{Engine, RetentionGate};
 use tokio::sync::{mpsc, watch};
 
 use super::apply::{self, Deferred};
@@ -84,15 +84,17 @@ async fn apply_push(
     let to_settle: BTreeSet<_> =
         effect.granted.iter().filter(is_to_settle).map(|grant| grant.partition).collect();
     let mut reports = Vec::new();
-    for outcome in apply::apply_grants(engine, effect.granted, effect.at, is_over).await {
+    for outcome in
+        apply::apply_grants(assignments, engine, effect.granted, effect.at, is_over).await
+    {
         match outcome {
             Ok(report) => reports.push(report),
-            Err(Deferred::Untried(partition)) => assignments.mark_unapplied(partition),
+            Err(Deferred::Untried(partition)) => mark_unapplied(assignments, engine, partition),
             Err(Deferred::Unknown(partition)) => assignments.mark_unknown(partition),
         }
     }
     for report in &reports {
-        record_result(assignments, report, to_settle.contains(&report.partition));
+        record_result(assignments, engine, report, to_settle.contains(&report.partition));
     }
     if !reports.is_empty() {
         tracing::debug!(granted = reports.len(), "applied grants");
@@ -111,7 +113,12 @@ async fn apply_push(
 
 /// Records the result of one grant. A grant that failed is offered again with the next push.
 /// `must_settle` says whether the leader still has to settle the grant's term.
-fn record_result(assignments: &Assignments, report: &GrantReport, must_settle: bool) {
+fn record_result(
+    assignments: &Assignments,
+    engine: &Engine,
+    report: &GrantReport,
+    must_settle: bool,
+) {
     match &report.outcome {
         // A sole replica reports readiness only in response to its grant, and the leader may
         // fail before it has settled the term.
@@ -137,7 +144,14 @@ fn record_result(assignments: &Assignments, report: &GrantReport, must_settle: b
             return;
         }
     }
-    assignments.mark_unapplied(report.partition);
+    mark_unapplied(assignments, engine, report.partition);
+}
+
+/// Has the next push offer a grant again. An unapplied grant is never revoked, so its retention
+/// limits must not stay behind.
+fn mark_unapplied(assignments: &Assignments, engine: &Engine, partition: PartitionKey) {
+    assignments.mark_unapplied(partition);
+    RetentionGate::enable(&engine.gate()).clear(apply::partition_id(partition));
 }
 
 /// Returns whether a seal set equals the grant's own replica set.
