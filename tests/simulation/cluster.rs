@@ -26,7 +26,10 @@ fn successors_elect_themselves_and_wiped_replicas_are_replaced() {
         let outcome = simulate(seed, REPLICATED);
         assert!(outcome.failures.is_empty(), "seed {seed}: {:#?}", outcome.failures);
         reached.add(outcome.reached);
-        reached.self_elections > 0 && reached.fresh_reads > 0 && reached.replaced_copies > 0
+        reached.self_elections > 0
+            && reached.fresh_reads > 0
+            && reached.replaced_copies > 0
+            && reached.expirations > 0
     });
 
     assert!(is_reached, "{reached:?}");
@@ -35,7 +38,7 @@ fn successors_elect_themselves_and_wiped_replicas_are_replaced() {
 /// Runs seeds until every fault has occurred.
 #[test]
 fn restored_and_cloned_directories_lose_no_record() {
-    let mut missing = vec!["restores", "clones_refused", "originals_back"];
+    let mut missing = vec!["restores", "clones_refused", "originals_back", "reshardings"];
 
     let is_reached = (45..145).any(|seed| {
         let outcome = simulate(seed, REPLICATED);

@@ -121,6 +121,7 @@ impl Total {
             "replaced_copies": self.reached.replaced_copies,
             "in_place_bytes": self.reached.in_place_bytes,
             "redelivered_by_successors": self.reached.redelivered_by_successors,
+            "expirations": self.reached.expirations,
             "dead_letters": self.reached.dead_letters,
             "violations": self.failures.len(),
             "failures": failures,

@@ -36,6 +36,10 @@ pub enum Invariant {
     I9,
     /// No replica truncates below its committed offset.
     I10,
+    /// Deleted records are in the log of no later owner.
+    I11,
+    /// A record is deleted only by a trim, or by a retention limit that applied after its append.
+    I12,
     /// After all faults end, every partition is served and all its replicas catch up.
     Served,
 }
@@ -62,7 +66,7 @@ impl fmt::Display for Violation {
 /// Runs every checker.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
-    let checkers: [fn(&mut Findings<'_>); 11] = [
+    let checkers: [fn(&mut Findings<'_>); 13] = [
         one_owner_in_each_epoch,
         acknowledged_stays,
         acknowledged_was_sealed,
@@ -74,6 +78,8 @@ pub fn check(history: &History) -> Vec<Violation> {
         pushes_take_effect_in_order,
         no_acknowledgement_after_stop,
         committed_is_never_truncated,
+        deleted_records_never_return,
+        deletions_are_deliberate,
     ];
     let mut findings = Findings { entries: history.entries(), violations: Vec::new() };
     checkers.iter().for_each(|checker| checker(&mut findings));
@@ -161,7 +167,6 @@ fn broken_claim(
 fn acknowledged_stays(findings: &mut Findings<'_>) {
     let mut acknowledged = Claims::new();
     let mut newest: BTreeMap<Log, Epoch> = BTreeMap::new();
-    let mut trims: BTreeMap<Log, u64> = BTreeMap::new();
     for (index, at, event) in findings.events() {
         match event {
             Event::Owns { log, epoch, .. } => raise(&mut newest, *log, *epoch),
@@ -176,16 +181,7 @@ fn acknowledged_stays(findings: &mut Findings<'_>) {
                 let newest = newest[log];
                 acknowledged.entry(*log).or_default().push((at, newest, *placed));
             }
-            Event::TrimRequested { log, to } => {
-                let highest = trims.entry(*log).or_default();
-                *highest = (*highest).max(*to);
-            }
             Event::WholeLog { epoch, log_start, found } => {
-                let trimmed = trims.get(&found.log).copied().unwrap_or(0);
-                if *log_start > trimmed {
-                    let what = format!("{}: trimmed to {log_start}, not {trimmed}", found.log);
-                    findings.report(Invariant::I2, index, found.log, what);
-                }
                 if let Some(lost) = broken_claim(&acknowledged, *epoch, *log_start, found) {
                     let what = format!(
                         "{}: {lost} was acknowledged and is not in the log of {} in {epoch}",
@@ -491,6 +487,73 @@ fn committed_is_never_truncated(findings: &mut Findings<'_>) {
             }
             Event::Unserved { log, .. } => {
                 findings.report(Invariant::Served, index, *log, event.to_string());
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Checks I11. A deposed owner may still have the records.
+fn deleted_records_never_return(findings: &mut Findings<'_>) {
+    let mut deleted: BTreeMap<Log, Vec<(Duration, Epoch, u64)>> = BTreeMap::new();
+    for (index, at, event) in findings.events() {
+        match event {
+            Event::Deleted { log, epoch, to } => {
+                deleted.entry(*log).or_default().push((at, *epoch, *to))
+            }
+            Event::WholeLog { epoch, log_start, found } => {
+                let ReadResult { log, by, began, .. } = found;
+                let deleted = deleted.entry(*log).or_default();
+                let earlier = deleted.iter().filter(|(at, since, _)| at < began && since <= epoch);
+                if let Some(to) = earlier.map(|(_, _, to)| to).max().filter(|to| *to > log_start) {
+                    let what = format!("{log}: {by} starts at {log_start} in {epoch}, not at {to}");
+                    findings.report(Invariant::I11, index, *log, what);
+                }
+                // A start that an owner has shown is final too, whatever has moved it.
+                deleted.push((at, *epoch, *log_start));
+            }
+            _ => {}
+        }
+    }
+}
+
+/// How far the records of one partition may be deleted.
+#[derive(Default)]
+struct Deletable {
+    trimmed_end: u64,
+    expired_end: u64,
+    /// The history entry since which there has been no retention limit, if there ever was one.
+    lifted_at: Option<usize>,
+}
+
+/// Checks I12. A batch that is first sent after a limit was lifted cannot have expired by it.
+fn deletions_are_deliberate(findings: &mut Findings<'_>) {
+    let mut logs: BTreeMap<Log, Deletable> = BTreeMap::new();
+    let mut first_sent: BTreeMap<(Log, BatchName), usize> = BTreeMap::new();
+    for (index, _, event) in findings.events() {
+        let Some(log) = event.log() else { continue };
+        let deletable = logs.entry(log).or_default();
+        let end = deletable.trimmed_end.max(deletable.expired_end);
+        match event {
+            Event::TrimRequested { to, .. } => {
+                deletable.trimmed_end = deletable.trimmed_end.max(*to)
+            }
+            Event::RetentionSet { is_limited: true, .. } => {
+                (deletable.expired_end, deletable.lifted_at) = (u64::MAX, None);
+            }
+            Event::RetentionSet { .. } => deletable.lifted_at = deletable.lifted_at.or(Some(index)),
+            Event::AppendRequested { batch, .. } => {
+                first_sent.entry((log, *batch)).or_insert(index);
+            }
+            Event::Acknowledged { placed, .. } => {
+                let sent = placed.batch.and_then(|batch| first_sent.get(&(log, batch)));
+                if sent.zip(deletable.lifted_at).is_some_and(|(sent, lifted)| *sent > lifted) {
+                    deletable.expired_end = deletable.expired_end.min(placed.start);
+                }
+            }
+            Event::Deleted { to, .. } | Event::WholeLog { log_start: to, .. } if *to > end => {
+                let what = format!("{log} is deleted up to {to}, but only {end} is justified");
+                findings.report(Invariant::I12, index, log, what);
             }
             _ => {}
         }

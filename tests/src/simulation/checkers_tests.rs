@@ -59,6 +59,36 @@ fn lost_and_duplicated_batches_are_detected() {
 }
 
 #[test]
+fn deleted_records_that_return_are_detected() {
+    let after_trim_in = |term| {
+        let deleted = Event::Deleted { log: LOG, epoch: epoch(term), to: 1 };
+        found_in([Event::TrimRequested { log: LOG, to: 1 }, deleted, whole(vec![batch(0)])])
+    };
+
+    assert_eq!(after_trim_in(1), [Invariant::I11]);
+    assert_eq!(after_trim_in(2), [], "the log of a deposed owner");
+}
+
+#[test]
+fn deletion_without_a_limit_or_by_a_lifted_one_is_detected() {
+    let set = |is_limited| Event::RetentionSet { log: LOG, is_limited };
+    let deleted = |to| Event::Deleted { log: LOG, epoch: epoch(1), to };
+    let sent = || Event::AppendRequested {
+        log: LOG,
+        of: OWNER,
+        batch: BatchName { client: 1, number: 1 },
+    };
+
+    assert_eq!(found_in([deleted(1)]), [Invariant::I12]);
+    assert_eq!(
+        found_in([set(true), set(false), sent(), acknowledged(1), deleted(2)]),
+        [Invariant::I12]
+    );
+    assert_eq!(found_in([set(true), set(false), sent(), acknowledged(1), deleted(1)]), []);
+    assert_eq!(found_in([set(true), sent(), set(false), acknowledged(1), deleted(2)]), []);
+}
+
+#[test]
 fn uncommitted_and_forgotten_partitions_are_detected() {
     assert_eq!(found_in([owns(1, 2)]), [Invariant::I7]);
     assert_eq!(found_in([Event::Listed { logs: vec![] }]), [Invariant::I7]);

@@ -1,5 +1,5 @@
 //! The simulated clients: producers that retry by sequence number or append at an expected offset,
-//! three kinds of reads, and trims.
+//! and three kinds of reads.
 
 use std::pin::pin;
 use std::rc::Rc;
@@ -16,7 +16,7 @@ use super::history::{BatchName, Event, Log, PlacedBatch, ReadKind, ReadResult};
 use super::world::{Cluster, KnownLog, OpenReplica};
 
 /// How long a client waits for a response before it tries another replica.
-const TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The pause before a retry.
 const RETRY_MS: std::ops::Range<u64> = 1..120;
@@ -210,19 +210,5 @@ async fn read_once(
         }
         Err(ReadError::BelowLogStart { log_start, .. }) => Some(log_start),
         Err(_) => None,
-    }
-}
-
-/// Trims one partition at random intervals.
-pub(super) async fn trim(cluster: Rc<Cluster>, log: Log, mut random: Rng) {
-    while !cluster.is_healed.get() {
-        cluster.outside.sleep(Duration::from_millis(random.u64(500..4_000))).await;
-        let Some(replica) = cluster.choose_replica(log) else { continue };
-        let watermarks = replica.partition.watermarks();
-        let to = random.u64(watermarks.log_start.0..=watermarks.committed.0);
-        cluster.note(Event::TrimRequested { log, to });
-        // The result is irrelevant. The checkers only verify that nothing beyond `to` is dropped.
-        let _ =
-            select(pin!(replica.partition.trim(Offset(to))), cluster.outside.sleep(TIMEOUT)).await;
     }
 }

@@ -38,6 +38,9 @@ const OPERATOR_PAUSE: Duration = Duration::from_millis(300);
 /// The longest delay of a write on a slow disk.
 const SLOW_WRITE_MS_MAX: u64 = 900;
 
+/// The most shards with which a node restarts.
+const SHARDS_MAX: usize = 3;
+
 /// How often each fault was injected, by name.
 pub type FaultCounts = BTreeMap<&'static str, u64>;
 
@@ -122,6 +125,10 @@ impl Faults<'_> {
 
     fn start(&mut self, node: &Rc<Node>) {
         self.count("restarts", format!("{} starts", node.name));
+        let shards = self.random.usize(1..=SHARDS_MAX);
+        if self.random.bool() && node.shards.replace(shards) != shards {
+            self.count("reshardings", format!("{} now has {shards} shards", node.name));
+        }
         node.start(&self.cluster);
     }
 

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use palisade_engine::cluster::{
     Descriptor, Grant, LogPoint, Member, Policy, PromiseRequest, Promised, ReplicaSet,
 };
 use palisade_engine::id::{NodeId, PartitionIndex, StorageId, StreamId, StreamName};
 use palisade_engine::{
-    Epoch, Offset, PartitionId, PartitionName, PartitionSettings, PartitionSpec,
+    Epoch, Offset, PartitionId, PartitionName, PartitionSettings, PartitionSpec, RetentionLimits,
 };
 use palisade_sidecar::session::Promise;
 use palisade_sidecar::state::{self, GrantView};
@@ -45,14 +46,27 @@ fn descriptor_of(view: &GrantView) -> Descriptor {
 }
 
 /// Builds the promise request for a partition's term.
-pub(super) fn request_of(view: &GrantView, settings: PartitionSettings) -> PromiseRequest {
+pub(super) fn request_of(view: &GrantView, defaults: PartitionSettings) -> PromiseRequest {
     let partition = id_of(view.partition);
     PromiseRequest {
         partition,
         name: name_of(view),
         epoch: Epoch::promise_of(view.descriptor.term),
         descriptor: descriptor_of(view),
-        settings,
+        settings: settings_of(view, defaults),
+    }
+}
+
+/// The stream's settings, with a node's defaults for those that it does not set.
+pub(super) fn settings_of(view: &GrantView, defaults: PartitionSettings) -> PartitionSettings {
+    let set = |value: u64| (value > 0).then_some(value);
+    PartitionSettings {
+        segment_bytes: set(view.settings.segment_bytes).unwrap_or(defaults.segment_bytes),
+        retention: RetentionLimits {
+            bytes_max: set(view.settings.retention_bytes),
+            age_max: set(view.settings.retention_ms).map(Duration::from_millis),
+        },
+        ..defaults
     }
 }
 

@@ -180,6 +180,22 @@ pub enum Event {
         /// The requested log start.
         to: u64,
     },
+    /// An owner confirmed a trim, or answered a retention pass with a new log start.
+    Deleted {
+        /// The partition.
+        log: Log,
+        /// The owner's epoch.
+        epoch: Epoch,
+        /// The records below this offset are deleted.
+        to: u64,
+    },
+    /// The metadata majority committed a partition's retention limits.
+    RetentionSet {
+        /// The partition.
+        log: Log,
+        /// Whether records may expire from now on.
+        is_limited: bool,
+    },
     /// An owner released its epoch.
     Released {
         /// The partition.
@@ -284,6 +300,8 @@ impl Event {
             | Event::AppendRequested { log, .. }
             | Event::Acknowledged { log, .. }
             | Event::TrimRequested { log, .. }
+            | Event::Deleted { log, .. }
+            | Event::RetentionSet { log, .. }
             | Event::Released { log, .. }
             | Event::Stopped { log, .. }
             | Event::ConcurrentOwners { log, .. }
@@ -364,6 +382,13 @@ impl fmt::Display for Event {
                 write!(f, "the log of {} in {epoch}, from {log_start}: {found}", found.by)
             }
             Event::TrimRequested { log, to } => write!(f, "a client asks to trim {log} to {to}"),
+            Event::Deleted { log, epoch, to } => {
+                write!(f, "{log} is deleted up to {to} in {epoch}")
+            }
+            Event::RetentionSet { log, is_limited: true } => {
+                write!(f, "{log} has a retention limit")
+            }
+            Event::RetentionSet { log, is_limited: false } => write!(f, "{log} retains everything"),
             Event::Released { log, by, epoch } => write!(f, "{by} releases {log} in {epoch}"),
             Event::Stopped { log, by } => write!(f, "{log} has stopped on {by}"),
             Event::ConcurrentOwners { log, owners } => {

@@ -9,6 +9,7 @@ pub mod checkers;
 mod clients;
 mod content;
 mod counter;
+mod deletions;
 mod directory;
 mod elector;
 mod faults;

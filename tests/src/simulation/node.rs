@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use palisade_engine::cluster::{Coordinator, GrantError, Lease};
+use palisade_engine::cluster::{Coordinator, GrantError, Lease, RetentionGate};
 use palisade_engine::id::{NodeId, StorageId};
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::{SimulatedMachine, SimulatedNetwork, SimulatedRuntime};
@@ -58,6 +58,8 @@ pub(super) struct Node {
     /// A restore does not roll this back, because a real node gets a higher incarnation when it
     /// registers.
     incarnation: Cell<u32>,
+    /// The number of shards at the next start.
+    pub(super) shards: Cell<usize>,
     running: RefCell<Option<Running>>,
     /// This incarnation's latest report on each partition.
     pub(super) reports: RefCell<Reports>,
@@ -92,6 +94,7 @@ impl Node {
             name_last: Cell::new(0),
             id: Cell::new(None),
             incarnation: Cell::new(0),
+            shards: Cell::new(1),
             running: RefCell::new(None),
             reports: RefCell::default(),
             is_partitioned: Cell::new(false),
@@ -141,7 +144,8 @@ impl Node {
         self.is_up.set(true);
         let machine = self.machine();
         // This also boots a machine that lost power. Each shard gets its own environment.
-        let environments = vec![machine.environment(ARENA_BYTES)];
+        let environments =
+            (0..self.shards.get()).map(|_| machine.environment(ARENA_BYTES)).collect();
         let group = machine.group();
         let (node, cluster) = (self.clone(), cluster.clone());
         group.clone().spawn(Box::pin(async move {
@@ -321,6 +325,7 @@ impl Agent {
     async fn run(&self, id: state::NodeId, engine: Engine) {
         let (storage, incarnation) = (self.node.directory().storage, self.node.incarnation.get());
         let run = NodeRun { node: id.0, storage, incarnation };
+        let retention = RetentionGate::enable(&engine.gate());
         let (inbox, pushes) = unbounded_channel();
         self.cluster.note_text(format!("{} is up as {run}", self.node.name));
         for set_aside in &engine.report().set_aside {
@@ -342,7 +347,7 @@ impl Agent {
         self.register().await;
         let (node, cluster) = (self.node.clone(), self.cluster.clone());
         let (runtime, granted) = (self.runtime.clone(), self.granted.clone());
-        Applier { node, cluster, runtime, granted, run, engine }.follow(pushes).await;
+        Applier { node, cluster, runtime, granted, run, engine, retention }.follow(pushes).await;
     }
 
     /// Listens for replica connections, sets the peers' addresses, and forwards gate events.
@@ -402,6 +407,7 @@ struct Applier {
     granted: Rc<RefCell<Vec<GrantView>>>,
     run: NodeRun,
     engine: Engine,
+    retention: RetentionGate,
 }
 
 impl Applier {
@@ -444,9 +450,33 @@ impl Applier {
                 // The next push offers it again.
                 held.remove(&grant.partition);
             }
+            self.commit_limits(&push);
             self.engine.gate().applied(applied.0, applied.1);
             self.cluster.note(Event::Applied { by: self.run, point: applied });
-            self.granted.replace(push.grants);
+            self.granted.replace(push.grants.clone());
+            // As on a real node, the lease does not wait until the settings are stored.
+            join_all(push.grants.iter().map(|grant| self.store_settings(grant))).await;
+        }
+    }
+
+    fn commit_limits(&self, push: &Push) {
+        for before in &*self.granted.borrow() {
+            self.retention.clear(grants::id_of(before.partition));
+        }
+        for grant in &push.grants {
+            let settings = grants::settings_of(grant, self.engine.config().settings);
+            self.retention.set(grants::id_of(grant.partition), settings.retention);
+        }
+    }
+
+    /// After a failure, the next push tries again.
+    async fn store_settings(&self, grant: &GrantView) {
+        let settings = grants::settings_of(grant, self.engine.config().settings);
+        if let Some(partition) = self.engine.partition(&grants::id_of(grant.partition))
+            && partition.settings().await.is_ok_and(|stored| stored != settings)
+            && let Err(error) = partition.alter(settings).await
+        {
+            self.cluster.note_text(format!("{} cannot store new settings: {error}", self.run));
         }
     }
 

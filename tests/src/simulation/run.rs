@@ -15,6 +15,7 @@ use super::backups::Backups;
 use super::checkers::{self, Violation};
 use super::clients::{self, Deduplication, ProducerTask};
 use super::content::BULK_CLIENT_FIRST;
+use super::deletions;
 use super::faults::{FaultCounts, Faults};
 use super::grants;
 use super::history::{Event, History, Log, ReadKind};
@@ -84,6 +85,8 @@ pub struct Coverage {
     pub redelivered_by_successors: usize,
     /// Records of a queue that were forwarded as dead letters.
     pub dead_letters: usize,
+    /// Retention passes that moved a log start.
+    pub expirations: usize,
 }
 
 impl Coverage {
@@ -95,6 +98,7 @@ impl Coverage {
         self.in_place_bytes += other.in_place_bytes;
         self.redelivered_by_successors += other.redelivered_by_successors;
         self.dead_letters += other.dead_letters;
+        self.expirations += other.expirations;
     }
 
     fn of(cluster: &Cluster, history: &History) -> Coverage {
@@ -119,12 +123,14 @@ impl Coverage {
         };
         let replaced_copies = members.filter(|(_, storage)| is_replaced(storage)).count();
         let engines = cluster.nodes.iter().filter_map(|node| node.running());
-        let in_place_bytes = engines.map(|it| it.engine.pack_metrics()[0].in_place_bytes).sum();
+        let in_place_bytes =
+            engines.flat_map(|it| it.engine.pack_metrics()).map(|it| it.in_place_bytes).sum();
         Coverage {
             self_elections: elected.len(),
             fresh_reads,
             replaced_copies,
             in_place_bytes,
+            expirations: cluster.expirations.get(),
             ..Coverage::default()
         }
     }
@@ -212,6 +218,14 @@ fn start(runtime: &SimulatedRuntime, cluster: &Rc<Cluster>, copied: u32) {
         }
         spawn_readers(cluster, known);
     }
+    // Retention leaves fewer records to check, so half of the runs have none.
+    if cluster.random().bool() {
+        let fork = || cluster.random().fork();
+        cluster.outside.spawn(Box::pin(deletions::change_settings(cluster.clone(), fork())));
+        for (_, known) in cluster.logs() {
+            cluster.outside.spawn(Box::pin(deletions::expire(cluster.clone(), known.log, fork())));
+        }
+    }
 }
 
 /// Starts the metadata and the nodes, in sequence so that each node's id equals its number.
@@ -266,7 +280,7 @@ fn spawn_readers(cluster: &Rc<Cluster>, known: KnownLog) {
     let random = cluster.random().fork();
     cluster.outside.spawn(Box::pin(clients::read(cluster.clone(), known, random)));
     let random = cluster.random().fork();
-    cluster.outside.spawn(Box::pin(clients::trim(cluster.clone(), known.log, random)));
+    cluster.outside.spawn(Box::pin(deletions::trim(cluster.clone(), known.log, random)));
 }
 
 /// Waits until every client has its last response and every member has caught up, then reads every

@@ -66,6 +66,8 @@ pub(super) struct Cluster {
     random: RefCell<Rng>,
     stopped: RefCell<BTreeSet<(Log, NodeRun)>>,
     pub(super) operations: Cell<u64>,
+    /// The number of retention passes that moved a log start.
+    pub(super) expirations: Cell<usize>,
     /// The number of running producers, by partition.
     producers: RefCell<BTreeMap<Log, u32>>,
     /// The last error response, by partition.
@@ -89,6 +91,7 @@ impl Cluster {
             random: RefCell::new(runtime.fork_random()),
             stopped: RefCell::default(),
             operations: Cell::new(0),
+            expirations: Cell::new(0),
             producers: RefCell::default(),
             refusals: RefCell::default(),
             is_healed: Cell::new(false),
