@@ -97,7 +97,11 @@ fn measure(monitor: &HealthMonitor, findings: &mut Findings) -> HealthReport {
         admin_address: monitor.context.addresses().advertised_admin(),
         disk_stalled_ms: stalled.map(millis),
         lagging: lags::by_peer(lags.unwrap_or_default()),
-        findings: findings.examine(&monitor.context, &monitor.health, stalled, now),
+        findings: findings
+            .examine(&monitor.context, &monitor.health, stalled, now)
+            .into_iter()
+            .chain(monitor.consumers.finding())
+            .collect(),
         consumers: monitor.consumers.measured().worst(),
     }
 }
