@@ -209,8 +209,13 @@ impl<'a, C: Connection> Requests<'a, C> {
         self.check_access(ticket, request.partition, |stream| Action::Produce(stream))?;
         let partition = self.port.find_to_append(request.partition)?;
         let encoding = Encoding::from_byte(encoding).map_err(batch_refused)?;
-        self.port.check_role(&partition, encoding, payload_bytes)?;
-        Ok((partition, encoding))
+        match self.port.check_role(&partition, encoding, payload_bytes) {
+            // A client of the first release cannot decode this refusal.
+            Err(DataError::Invalid { reason }) if !ticket.is_v11 => {
+                Err(DataError::Malformed { reason })
+            }
+            checked => checked.map(|()| (partition, encoding)),
+        }
     }
 
     /// Checks that the client may do `action` with the stream of a partition.

@@ -131,7 +131,10 @@ impl ShardPort {
             StreamRole::Queue if encoding.layout == RecordLayout::Opaque => {
                 refuse("a queue does not accept opaque batches")
             }
-            StreamRole::Queue => self.service.load.queue_reserve.admit(bytes as u64),
+            StreamRole::Queue => {
+                self.service.consumers.admit(&partition.id(), encoding.layout)?;
+                self.service.load.queue_reserve.admit(bytes as u64)
+            }
         }
     }
 
