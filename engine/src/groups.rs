@@ -36,7 +36,9 @@ use crate::engine::Partition;
 use crate::id::Offset;
 use crate::keyed::StateError;
 use crate::keyed::entry::Purpose;
+use crate::keyed::table::Table;
 use crate::keyed::transaction::{Transaction, Transactions};
+use crate::partition::Freshness;
 
 /// The most bytes of metadata in one position. Source: Kafka's `offset.metadata.max.bytes`.
 pub const METADATA_BYTES_MAX: usize = 4096;
@@ -281,14 +283,13 @@ impl Groups {
         let prefix = group.map_or_else(|| vec![POSITION], |name| prefix(POSITION, &name));
         let after = after.map(|(group, at)| checked_name(group).map(|it| position_key(&it, at)));
         let (after, view) = (after.transpose()?, self.view.clone());
-        let list = move |transaction: &mut Transaction| {
-            let table = transaction.table();
+        let list = move |table: &Table| {
             let pairs = table.scan(&prefix, after.as_deref()).take(count_max);
             let keys = pairs.filter_map(|(key, _)| split_key(key));
             keys.filter_map(|(name, at)| StoredGroup::new(name, table, &view).position(at))
                 .collect()
         };
-        Ok(self.state.run(list).await?)
+        Ok(self.state.read(Freshness::Latest, list).await?)
     }
 
     /// Returns whether the state has closed, after which every call fails.

@@ -1,7 +1,7 @@
 //! The keys and values of one group, and the rules that keep its positions valid. No I/O.
 //!
-//! Values are little-endian `u64`s. A key is a letter, the group's name and a zero. `p` and `b` keys
-//! end with a big-endian `u32` partition. Release 0.2.0 neither reads nor writes `b` and `c`.
+//! Values are little-endian `u64`s. A key is a letter, the group's name and a zero. `p` and `b`
+//! keys end with a big-endian `u32` partition. Release 0.2.0 neither reads nor writes `b` and `c`.
 //!
 //! | key | value |
 //! |---|---|

@@ -12,8 +12,8 @@ use crate::wire::reads::{Bounds, Guarantee};
 /// Reads one partition in order.
 ///
 /// A log that has lost records, as in an unclean election, reuses their offsets. A caller of
-/// [`DataClient::read`] would pass over the new records. This reader compares the log's epochs after
-/// every change of owner, and reports the loss.
+/// [`DataClient::read`] would pass over the new records. This reader compares the log's epochs
+/// after every change of owner, and reports the loss.
 #[derive(Clone, Debug)]
 pub struct PartitionReader {
     client: DataClient,

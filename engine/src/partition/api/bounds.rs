@@ -7,7 +7,8 @@ use crate::format::EpochStart;
 use crate::id::{Epoch, Offset};
 use crate::partition::sequencing::watermarks::Watermarks;
 
-/// A log's watermarks and epochs at one instant; see [`Partition::bounds`](crate::Partition::bounds).
+/// A log's watermarks and epochs at one instant; see
+/// [`Partition::bounds`](crate::Partition::bounds).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LogBounds {

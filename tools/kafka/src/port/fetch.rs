@@ -33,8 +33,8 @@ const ERROR_DELAY: Duration = Duration::from_millis(50);
 /// The most partitions that one request reads at a time.
 const READS_MAX: usize = 8;
 
-/// How long one confirmation of leadership serves a connection's empty responses. It is shorter than
-/// the silence after which a leader is replaced.
+/// How long one confirmation of leadership serves a connection's empty responses. It is shorter
+/// than the silence after which a leader is replaced.
 const IDLE_CONFIRMATION_AGE_MAX: Duration = Duration::from_secs(1);
 
 /// The same for responses with records, which a partition without its followers would delay.
@@ -136,8 +136,8 @@ impl<'a> Fetch<'a> {
         (FetchResponse { responses, ..Default::default() }, self.bytes)
     }
 
-    /// A leader that was replaced without knowing it must not pass off its high watermark as the end
-    /// of the log. A round for each response would slow a consumer of many idle partitions.
+    /// A leader that was replaced without knowing it must not pass off its high watermark as the
+    /// end of the log. A round for each response would slow a consumer of many idle partitions.
     async fn confirm(&mut self, session: &ConsumerSession) {
         let now = self.shard.port.cluster.now();
         let since = now.saturating_sub(match self.bytes.get() {
