@@ -478,7 +478,7 @@ impl DataClient {
                 .is_ok_and(|_| self.nodes.knows(stream))
     }
 
-    /// Looks up a stream's partitions. Without a voter, only those that a node serves are known.
+    /// Looks up a stream's partitions. Without a voter, they end at the last one that is served.
     pub(super) async fn partition_indexes(&self, stream: &str) -> Result<Vec<u32>, ClientError> {
         let known = match self.owners(stream).await {
             Err(
@@ -488,7 +488,7 @@ impl DataClient {
             found => found.or_else(|error| self.nodes.stream(stream).ok_or(error))?,
         };
         Ok(match known.partitions {
-            0 => known.owners.iter().map(|owner| owner.index).collect(),
+            0 => known.owners.last().map_or_else(Vec::new, |last| (0..=last.index).collect()),
             count => (0..count).collect(),
         })
     }
