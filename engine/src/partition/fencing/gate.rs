@@ -92,7 +92,7 @@ impl GateState {
         }
         leases.waiting.clear();
         leases.newest = Some((term, needs));
-        self.use_lease(term);
+        self.lease.set(term);
         Renewal::InUse
     }
 
@@ -106,13 +106,8 @@ impl GateState {
         let newest = leases.waiting.drain(..usable).next_back();
         if let Some((term, needs)) = newest {
             leases.newest = Some((term, needs));
-            self.use_lease(term);
+            self.lease.set(term);
         }
-    }
-
-    fn use_lease(&self, term: LeaseTerm) {
-        self.lease.set(term);
-        self.retention.confirm(term.sent.boottime);
     }
 
     /// Drops the current and all pending leases. Only a renewal that was sent later is accepted.

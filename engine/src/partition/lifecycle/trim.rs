@@ -93,10 +93,11 @@ impl<D: Disk> PartitionLog<D> {
     /// the call (`PROTOCOL.md` 37). A valid lease is not enough, because it may be older than a
     /// change of the limits.
     async fn confirm_limits(&self, limits: RetentionLimits) -> Result<(), ChangeError> {
-        let since = self.context.clock.now().boottime;
+        let (gate, since) = (&self.context.gate, self.context.clock.now());
         loop {
             // In this order, the limits are at least as new as the renewal.
-            let is_confirmed = self.context.gate.retention.is_confirmed_after(since);
+            let is_confirmed =
+                !gate.retention.is_required() || gate.lease.was_requested_after(since);
             self.check_limits(limits)?;
             if is_confirmed {
                 return Ok(());
