@@ -39,7 +39,7 @@ pub enum StateError {
     /// The state would outgrow its limit. Delete some keys.
     #[error("the state would exceed {bytes_max} bytes; delete some of it")]
     Full {
-        /// [`STATE_BYTES_MAX`](super::STATE_BYTES_MAX).
+        /// [`STATE_BYTES_MAX`](super::STATE_BYTES_MAX), or four times that for consumer groups.
         bytes_max: usize,
     },
     /// The partition's state is already open. Clone that handle, or close it first.

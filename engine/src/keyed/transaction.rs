@@ -24,6 +24,8 @@ pub const BATCH_BYTES_MAX: usize = 2 << 20;
 /// The maximum size of all keys and values, counted as for a batch.
 pub const STATE_BYTES_MAX: usize = 64 << 20;
 
+/// The limit for consumer groups: [`STATE_BYTES_MAX`] of positions, and room for their bookmarks.
+const GROUPS_BYTES_MAX: usize = 4 * STATE_BYTES_MAX;
 /// A snapshot is due once the changes exceed both this size and that of the table.
 const SNAPSHOT_AFTER_BYTES_MIN: usize = 512 << 10;
 /// The most transactions between two writes.
@@ -91,6 +93,7 @@ impl std::fmt::Debug for Transactions {
 /// Exclusive access to a table and its log.
 pub(crate) struct Transaction {
     table: Table,
+    bytes_max: usize,
     log: StateLog,
     /// The keys of the uncommitted changes and their previous values, the oldest first.
     undo: VecDeque<(Box<[u8]>, Option<Bytes>)>,
@@ -120,12 +123,12 @@ impl Transaction {
         }
         let room_bytes = self.log.body_bytes_max() - BODY_BYTES_FULL;
         check_size("batch", batch_bytes, BATCH_BYTES_MAX.min(room_bytes))?;
-        if self.table.bytes() + added_bytes > STATE_BYTES_MAX {
+        if self.table.bytes() + added_bytes > self.bytes_max {
             let grows = |(key, value): (&[u8], Option<&[u8]>)| {
                 value.map(<[u8]>::len) > self.table.get(key).map(Bytes::len)
             };
             if changes.clone().any(grows) {
-                return Err(StateError::Full { bytes_max: STATE_BYTES_MAX });
+                return Err(StateError::Full { bytes_max: self.bytes_max });
             }
         }
         for (key, value) in changes {
@@ -184,7 +187,9 @@ impl StateTask for Transaction {
         let (log, replayed) = StateLog::open(partition, runtime, purpose).await?;
         let is_new = replayed.is_none();
         let table = replayed.map(|replayed| replayed.table).unwrap_or_default();
-        let mut opened = Transaction { table, log, undo: VecDeque::new(), is_disk_full: false };
+        let bytes_max = if purpose == Purpose::Groups { GROUPS_BYTES_MAX } else { STATE_BYTES_MAX };
+        let mut opened =
+            Transaction { table, bytes_max, log, undo: VecDeque::new(), is_disk_full: false };
         match is_new {
             true => opened.snapshot().await?,
             false => opened.log.trim(None),
