@@ -254,3 +254,31 @@ fn node_that_keeps_its_records_in_memory_is_a_finding() {
 
     until_found(&cluster, "directory_in_memory", "node n1");
 }
+
+#[test]
+fn replica_without_its_packs_is_reported_until_the_others_have_repaired_it() {
+    let mut cluster = Cluster::formed(1, 3);
+    // With these, the shards have enough partitions to pack those that follow.
+    create(&cluster, "others", 16, "serve-settled");
+    cluster.until("n3 has them", || {
+        cluster.get("n3", "/v1/node").json["partitions"].as_array().is_some_and(|it| it.len() == 16)
+    });
+    create(&cluster, "s", 1, "serve-settled");
+    until_in_sync(&cluster);
+    move_to(&cluster, "n3");
+    append(&cluster);
+    NODES.iter().for_each(|node| cluster.kill(node));
+    cluster.start("n3");
+    cluster.until("n3 has packed its journal", || cluster.metric("n3", "packs") > Some(0));
+
+    let mut delete = Command::new("find");
+    delete.arg(cluster.directory("n3")).args(["-name", "*.pack", "-delete"]);
+    assert!(delete.status().unwrap().success());
+
+    until_found(&cluster, "records_damaged", "n3 has missing or damaged records in s/0");
+    until_found(&cluster, "copy_failed", "s/0: the replica on n3 is missing");
+    ["n1", "n2"].iter().for_each(|node| cluster.start(node));
+    until_in_sync(&cluster);
+    assert_eq!(cluster.metric("n3", "records_repaired_total"), Some(1));
+    cluster.until("the finding ends", || found(&cluster, "records_damaged").is_empty());
+}
