@@ -142,11 +142,14 @@ pub fn files_below(directory: &Path) -> Vec<PathBuf> {
 
 fn copy_directory(from: &Path, to: &Path) {
     fs::create_dir(to).expect("the scratch directory is writable");
-    for entry in fs::read_dir(from).expect("the directory exists") {
+    for entry in Vec::from_iter(fs::read_dir(from).expect("the directory exists")) {
         let entry = entry.expect("the directory can be listed");
         let (from, to) = (entry.path(), to.join(entry.file_name()));
         if from.is_dir() {
             copy_directory(&from, &to);
+        } else if from.extension().is_some_and(|it| it == "end") {
+            // A commit in the background may have renamed the table's end mark since the listing.
+            fs::write(&to, []).expect("the scratch directory is writable");
         } else {
             fs::copy(&from, &to).expect("the file can be copied");
         }

@@ -119,12 +119,12 @@ impl<D: Disk> Table<D> {
             }
             let result = self.append(&mut files, &changes).await;
             if result.is_ok() {
+                self.mark_end(files.as_ref()).await;
                 let mut state = self.state.borrow_mut();
                 changes.into_iter().for_each(|change| state.apply(change));
             }
             outcome.result.get_or_init(|| result);
             outcome.done.notify_waiters();
-            self.mark_end(files.as_ref()).await;
         }
     }
 
