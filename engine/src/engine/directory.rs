@@ -12,6 +12,7 @@ use super::config::EngineConfig;
 use super::open_error::OpenError;
 use crate::format::{DirectoryMode, FormatError, IDENTITY, Identity};
 use crate::id::{BLOCK_BYTES, NodeId, Position, StorageId};
+use crate::io::AnyDisk;
 use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode, WriteMode};
 use crate::partition::STREAMS;
 use crate::shared::{Layout, SHARED, SHARED_IS_GONE};
@@ -129,8 +130,8 @@ fn disk_error(operation: DiskOperation, path: &Path, source: io::Error) -> DiskE
 
 /// Reads the directory's identity and checks it against `config`, or writes the identity of a new
 /// directory.
-pub(super) async fn claim<D: Disk>(
-    disk: &D,
+pub(super) async fn claim(
+    disk: &AnyDisk,
     config: &EngineConfig,
     new_storage: StorageId,
 ) -> Result<Identity, OpenError> {
@@ -179,7 +180,7 @@ fn decode(path: &Path, bytes: &[u8]) -> Result<Identity, OpenError> {
 }
 
 /// Fails if the tables are gone, because all partitions and their promises would be gone unnoticed.
-async fn require_shared<D: Disk>(disk: &D, directory: &Path) -> Result<(), DiskError> {
+async fn require_shared(disk: &AnyDisk, directory: &Path) -> Result<(), DiskError> {
     let path = directory.join(SHARED);
     let entries = match disk.list(&path).await {
         Err(error) if error.is_missing() => Vec::new(),
@@ -194,7 +195,7 @@ async fn require_shared<D: Disk>(disk: &D, directory: &Path) -> Result<(), DiskE
 
 /// Syncs the ancestors of `directory`. The directory and some of its ancestors may have just been
 /// created.
-async fn sync_names_above<D: Disk>(disk: &D, directory: &Path) -> Result<(), DiskError> {
+async fn sync_names_above(disk: &AnyDisk, directory: &Path) -> Result<(), DiskError> {
     for above in directory.ancestors().skip(1) {
         // The last ancestor of a relative path is the working directory.
         let above = if above.as_os_str().is_empty() { Path::new(".") } else { above };
@@ -212,13 +213,13 @@ async fn sync_names_above<D: Disk>(disk: &D, directory: &Path) -> Result<(), Dis
     Ok(())
 }
 
-fn allocate_block<D: Disk>(disk: &D, path: &Path) -> Result<crate::io::arena::Extent, OpenError> {
+fn allocate_block(disk: &AnyDisk, path: &Path) -> Result<crate::io::arena::Extent, OpenError> {
     disk.arena().allocate(BLOCK_BYTES).ok_or_else(|| {
         disk_error(DiskOperation::Open, path, io::ErrorKind::OutOfMemory.into()).into()
     })
 }
 
-async fn has_streams<D: Disk>(disk: &D, directory: &Path) -> Result<bool, DiskError> {
+async fn has_streams(disk: &AnyDisk, directory: &Path) -> Result<bool, DiskError> {
     let entries = disk.list(directory).await?;
     Ok(entries.iter().any(|entry| entry.name == STREAMS || entry.name == SHARED))
 }
@@ -292,7 +293,7 @@ mod tests {
     fn ancestors_that_do_not_support_fsync_are_skipped() {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let arena = crate::io::arena::Arena::map(BLOCK_BYTES).unwrap();
-        let disk = crate::io::blocking::BlockingDisk::new(arena);
+        let disk = AnyDisk::new(crate::io::blocking::BlockingDisk::new(arena));
 
         let synced = runtime.block_on(sync_names_above(&disk, Path::new("/proc/self/cwd/data")));
 

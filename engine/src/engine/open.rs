@@ -23,11 +23,13 @@ use crate::io::cores::pin_to_core;
 use crate::io::disk::{Disk, DiskError, DiskOperation};
 use crate::io::probe::{Finding, probe, probe_storage, raise_open_files};
 use crate::io::ring::RingRuntime;
+use crate::io::runtime::LocalFuture;
 use crate::io::transport::Transport;
 use crate::io::{Environment, FailedSyncs, ShardMain, SystemClock, ThreadOptions};
 use crate::journal::JournalFault;
 use crate::partition::{FileBudget, GateState, OpenLogError, ReplyPool, SetAside};
 use crate::replica::rules::{Rule, StorageRule};
+use crate::resources::ShardEnvironment;
 use crate::shard::{
     EndOnDrop, Mailbox, PartitionOpened, Request, Shard, ShardCounters, ShardKey, ShardOpened,
     ShardSetup, shard_of,
@@ -162,41 +164,53 @@ impl Engine {
     /// Panics if `environments` is empty.
     pub async fn open_on<D: Disk, T: Transport>(
         environments: Vec<Environment<D, T>>,
-        mut config: EngineConfig,
+        config: EngineConfig,
     ) -> Result<Engine, OpenError> {
-        let first = environments.first().expect("an engine has at least one shard");
-        config.shards = environments.len();
-        let clock = first.clock.clone();
-        report_rules(&config);
-        let plan =
-            Plan::new(bounded(config), clock, SIMULATED_AT_ONCE, EnvironmentType::of::<D, T>());
-        let storage = plan.new_storage();
-        let identity = prepare_directory(first, &plan.config, storage).await?;
-        let mut opened = Vec::new();
-        for (index, environment) in environments.into_iter().enumerate() {
-            let (started, answer) = oneshot::channel();
-            let main = ShardThread {
-                setup: plan.setup(index),
-                identity: Identification::Known(identity),
-                started: Arc::new(Mutex::new(Some(started))),
-            };
-            let runtime = environment.runtime.clone();
-            runtime.spawn(Box::pin(main.run(environment)));
-            match answer.await.unwrap_or(Err(OpenError::ShardEnded { shard: index })) {
-                Ok(shard) => opened.push(shard),
-                Err(error) => {
-                    plan.abandon(Vec::new());
-                    return Err(error);
+        let environments = environments.into_iter().map(ShardEnvironment::new).collect();
+        Engine::open_erased(environments, config, EnvironmentType::of::<D, T>()).await
+    }
+
+    /// The future is boxed here, so that the caller's crate does not compile the engine again.
+    #[inline(never)]
+    fn open_erased(
+        environments: Vec<ShardEnvironment>,
+        mut config: EngineConfig,
+        environment_type: EnvironmentType,
+    ) -> LocalFuture<Result<Engine, OpenError>> {
+        Box::pin(async move {
+            let first = environments.first().expect("an engine has at least one shard");
+            config.shards = environments.len();
+            let clock = first.clock.clone();
+            report_rules(&config);
+            let plan = Plan::new(bounded(config), clock, SIMULATED_AT_ONCE, environment_type);
+            let storage = plan.new_storage();
+            let identity = prepare_directory(first, &plan.config, storage).await?;
+            let mut opened = Vec::new();
+            for (index, environment) in environments.into_iter().enumerate() {
+                let (started, answer) = oneshot::channel();
+                let main = ShardThread {
+                    setup: plan.setup(index),
+                    identity: Identification::Known(identity),
+                    started: Arc::new(Mutex::new(Some(started))),
+                };
+                let runtime = environment.runtime.clone();
+                runtime.spawn(main.into_future(environment));
+                match answer.await.unwrap_or(Err(OpenError::ShardEnded { shard: index })) {
+                    Ok(shard) => opened.push(shard),
+                    Err(error) => {
+                        plan.abandon(Vec::new());
+                        return Err(error);
+                    }
                 }
             }
-        }
-        Ok(plan.finish(identity, opened, false, Running::default()))
+            Ok(plan.finish(identity, opened, false, Running::default()))
+        })
     }
 }
 
 /// Checks or writes the directory's identity, and divides its tables among this engine's shards.
-async fn prepare_directory<D: Disk, T: Transport>(
-    environment: &Environment<D, T>,
+async fn prepare_directory(
+    environment: &ShardEnvironment,
     config: &EngineConfig,
     storage: StorageId,
 ) -> Result<Identity, OpenError> {
@@ -593,6 +607,18 @@ struct ShardThread {
 
 impl ShardMain for ShardThread {
     async fn run<D: Disk, T: Transport>(self, environment: Environment<D, T>) {
+        self.into_future(ShardEnvironment::new(environment)).await;
+    }
+}
+
+impl ShardThread {
+    /// If this were inlined, the shard would be compiled once for each caller.
+    #[inline(never)]
+    fn into_future(self, environment: ShardEnvironment) -> LocalFuture<()> {
+        Box::pin(self.serve(environment))
+    }
+
+    async fn serve(self, environment: ShardEnvironment) {
         let started = take(&self.started).expect("a shard runs once");
         self.setup.mailbox.note_runtime();
         let identity = match self.identity {

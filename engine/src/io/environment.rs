@@ -1,6 +1,4 @@
 //! The environment of an engine thread: its disk, transport, runtime and clock.
-//!
-//! Code above `io` is generic over these four and never names an implementation.
 
 use std::future::Future;
 use std::rc::Rc;

@@ -17,6 +17,8 @@
 //!
 //! This is the only module with `unsafe` code. No tokio-uring type appears in a public signature.
 
+mod any_disk;
+mod any_file;
 pub mod arena;
 #[doc(hidden)]
 pub mod blocking;
@@ -59,6 +61,8 @@ pub mod tls;
 pub mod transport;
 pub(crate) mod zeros;
 
+pub(crate) use any_disk::AnyDisk;
+pub(crate) use any_file::AnyFile;
 pub use byte_stream::ByteStream;
 #[doc(inline)]
 pub use environment::{Environment, ShardMain, StartError, ThreadOptions};

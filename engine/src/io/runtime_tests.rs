@@ -15,11 +15,11 @@ use super::probe::{Finding, probe};
 use super::ring::{Caching, RingDisk, RingRuntime};
 use crate::id::{BLOCK_BYTES, Position};
 use crate::io::arena::{Region, SharedExtent};
-use crate::io::conformance;
 use crate::io::disk::{Disk, DiskFile, OpenMode, WriteMode};
 use crate::io::environment::{Environment, ShardMain, StartError, ThreadOptions};
 use crate::io::runtime::LocalFuture;
 use crate::io::transport::{Connection, Listener, Transport, TransportError};
+use crate::io::{AnyDisk, conformance};
 
 fn options(arena_bytes: usize) -> ThreadOptions {
     ThreadOptions::new(arena_bytes)
@@ -32,6 +32,8 @@ struct CheckDisk<'a> {
 impl ShardMain for CheckDisk<'_> {
     async fn run<D: Disk, T: Transport>(self, environment: Environment<D, T>) {
         conformance::check_disk(&environment.disk, self.directory).await;
+        let directory = conformance::scratch_directory();
+        conformance::check_disk(&AnyDisk::new(environment.disk), directory.path()).await;
     }
 }
 

@@ -11,6 +11,7 @@ use crate::format::JournalHeader;
 use crate::id::JournalId;
 use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode};
 use crate::io::runtime::Runtime;
+use crate::io::{AnyDisk, AnyFile};
 
 const EXTENSION: &str = "bulk";
 
@@ -31,8 +32,8 @@ pub(super) fn split_name(name: &str) -> Option<(&str, u64)> {
 }
 
 /// Lists the numbers of a journal's bulk files that exist or have a marker.
-pub(super) async fn list_bulk_files<D: Disk>(
-    disk: &D,
+pub(super) async fn list_bulk_files(
+    disk: &AnyDisk,
     directory: &Path,
     journal: JournalId,
 ) -> Result<BTreeSet<u64>, DiskError> {
@@ -42,8 +43,8 @@ pub(super) async fn list_bulk_files<D: Disk>(
 }
 
 /// Returns whether a bulk file was completely created, and its removal has not begun.
-pub(super) async fn is_marked<D: Disk>(
-    disk: &D,
+pub(super) async fn is_marked(
+    disk: &AnyDisk,
     journal: &Path,
     number: u64,
 ) -> Result<bool, DiskError> {
@@ -52,13 +53,13 @@ pub(super) async fn is_marked<D: Disk>(
 
 /// Creates a bulk file, and returns it once it is durable. Returns `None` if the file system does
 /// not allocate blocks without writing them. Unless a file is returned, the caller removes it.
-pub(crate) async fn create_bulk_file<D: Disk>(
-    disk: &D,
+pub(crate) async fn create_bulk_file(
+    disk: &AnyDisk,
     runtime: &dyn Runtime,
     directory: &Path,
     header: &JournalHeader,
     number: u64,
-) -> Result<Option<D::File>, DiskError> {
+) -> Result<Option<AnyFile>, DiskError> {
     let journal = journal_path(directory, header.journal);
     let file = disk.open(&bulk_path(&journal, number), OpenMode::CreateNew).await?;
     if !file.allocate(header.file_bytes).await? {
@@ -73,8 +74,8 @@ pub(crate) async fn create_bulk_file<D: Disk>(
 }
 
 /// Removes a bulk file from its journal. A pack that it has become keeps its own name.
-pub(crate) async fn remove_bulk_file<D: Disk>(
-    disk: &D,
+pub(crate) async fn remove_bulk_file(
+    disk: &AnyDisk,
     directory: &Path,
     journal: JournalId,
     number: u64,

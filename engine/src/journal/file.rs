@@ -13,6 +13,7 @@ use crate::id::{BLOCK_BYTES, JournalId, Position};
 use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode, WriteMode};
 use crate::io::runtime::Runtime;
 use crate::io::zeros::{write_zeros, zeros};
+use crate::io::{AnyDisk, AnyFile};
 
 /// The subdirectory of the data directory that holds the journals of all shards.
 pub(super) const JOURNALS: &str = "journals";
@@ -43,8 +44,8 @@ fn marker_path(directory: &Path, journal: JournalId) -> PathBuf {
 
 /// Returns whether the journal's creation marker exists. This is checked when the journal itself is
 /// missing.
-pub(super) async fn has_marker<D: Disk>(
-    disk: &D,
+pub(super) async fn has_marker(
+    disk: &AnyDisk,
     directory: &Path,
     journal: JournalId,
 ) -> Result<bool, DiskError> {
@@ -58,8 +59,8 @@ fn failure_path(directory: &Path, journal: JournalId) -> PathBuf {
 /// Records for the next open that the journal's shard saw a device error. The journal need not
 /// exist. The marker is not synced, because it matters only until the next reboot; see
 /// `docs/design/crash-recovery.md`.
-pub(crate) async fn note_failure<D: Disk>(
-    disk: &D,
+pub(crate) async fn note_failure(
+    disk: &AnyDisk,
     directory: &Path,
     journal: JournalId,
 ) -> Result<(), DiskError> {
@@ -68,22 +69,22 @@ pub(crate) async fn note_failure<D: Disk>(
 }
 
 /// Returns whether [`note_failure`] was called for the journal.
-pub(crate) async fn has_failed<D: Disk>(
-    disk: &D,
+pub(crate) async fn has_failed(
+    disk: &AnyDisk,
     directory: &Path,
     journal: JournalId,
 ) -> Result<bool, DiskError> {
     exists(disk, &failure_path(directory, journal)).await
 }
 
-pub(super) async fn touch<D: Disk>(disk: &D, path: &Path) -> Result<(), DiskError> {
+pub(super) async fn touch(disk: &AnyDisk, path: &Path) -> Result<(), DiskError> {
     match disk.open(path, OpenMode::CreateNew).await {
         Err(error) if error.source.kind() != std::io::ErrorKind::AlreadyExists => Err(error),
         _ => Ok(()),
     }
 }
 
-pub(super) async fn exists<D: Disk>(disk: &D, path: &Path) -> Result<bool, DiskError> {
+pub(super) async fn exists(disk: &AnyDisk, path: &Path) -> Result<bool, DiskError> {
     match disk.open(path, OpenMode::Read).await {
         Ok(_) => Ok(true),
         Err(error) if error.is_missing() => Ok(false),
@@ -100,8 +101,8 @@ fn journal_id_of_name(name: &str) -> Option<JournalId> {
 }
 
 /// Lists the journals that have a file or a marker in a data directory.
-pub(crate) async fn list_journals<D: Disk>(
-    disk: &D,
+pub(crate) async fn list_journals(
+    disk: &AnyDisk,
     directory: &Path,
 ) -> Result<Vec<JournalId>, DiskError> {
     let names = names(disk, directory).await?;
@@ -116,8 +117,8 @@ pub(crate) async fn list_journals<D: Disk>(
 
 /// Removes journal files whose creation was interrupted by a crash. No shard may be creating a
 /// journal during the call.
-pub(crate) async fn remove_unfinished_journals<D: Disk>(
-    disk: &D,
+pub(crate) async fn remove_unfinished_journals(
+    disk: &AnyDisk,
     directory: &Path,
 ) -> Result<(), DiskError> {
     for name in names(disk, directory).await? {
@@ -128,7 +129,7 @@ pub(crate) async fn remove_unfinished_journals<D: Disk>(
     Ok(())
 }
 
-pub(super) async fn names<D: Disk>(disk: &D, directory: &Path) -> Result<Vec<String>, DiskError> {
+pub(super) async fn names(disk: &AnyDisk, directory: &Path) -> Result<Vec<String>, DiskError> {
     match disk.list(&directory.join(JOURNALS)).await {
         Err(error) if error.is_missing() => Ok(Vec::new()),
         entries => Ok(entries?.into_iter().map(|entry| entry.name).collect()),
@@ -137,12 +138,12 @@ pub(super) async fn names<D: Disk>(disk: &D, directory: &Path) -> Result<Vec<Str
 
 /// Creates the file, and returns it once its content and name are durable. After an error the file
 /// is either gone or unreferenced, and the next open removes it.
-pub(crate) async fn create_journal<D: Disk>(
-    disk: &D,
+pub(crate) async fn create_journal(
+    disk: &AnyDisk,
     runtime: &dyn Runtime,
     directory: &Path,
     header: &JournalHeader,
-) -> Result<D::File, DiskError> {
+) -> Result<AnyFile, DiskError> {
     let journals = directory.join(JOURNALS);
     let path = journal_path(directory, header.journal);
     disk.create_directory(&journals).await?;
@@ -168,8 +169,8 @@ pub(crate) async fn create_journal<D: Disk>(
 }
 
 /// Removes a journal's files and markers. Missing files are ignored.
-pub(crate) async fn remove_journal<D: Disk>(
-    disk: &D,
+pub(crate) async fn remove_journal(
+    disk: &AnyDisk,
     directory: &Path,
     journal: JournalId,
 ) -> Result<(), DiskError> {
@@ -180,8 +181,8 @@ pub(crate) async fn remove_journal<D: Disk>(
     remove_markers(disk, directory, journal).await
 }
 
-async fn remove_markers<D: Disk>(
-    disk: &D,
+async fn remove_markers(
+    disk: &AnyDisk,
     directory: &Path,
     journal: JournalId,
 ) -> Result<(), DiskError> {
@@ -189,7 +190,7 @@ async fn remove_markers<D: Disk>(
     remove(disk, &marker_path(directory, journal)).await
 }
 
-pub(super) async fn remove<D: Disk>(disk: &D, path: &Path) -> Result<(), DiskError> {
+pub(super) async fn remove(disk: &AnyDisk, path: &Path) -> Result<(), DiskError> {
     match disk.remove(path).await {
         Err(error) if error.is_missing() => Ok(()),
         removed => removed,
@@ -198,8 +199,8 @@ pub(super) async fn remove<D: Disk>(disk: &D, path: &Path) -> Result<(), DiskErr
 
 /// Moves a journal's files into `aside`, a subdirectory of the data directory, and returns its new
 /// path.
-pub(crate) async fn set_journal_aside<D: Disk>(
-    disk: &D,
+pub(crate) async fn set_journal_aside(
+    disk: &AnyDisk,
     directory: &Path,
     journal: JournalId,
     aside: &str,
@@ -221,10 +222,10 @@ pub(crate) async fn set_journal_aside<D: Disk>(
     Ok(kept)
 }
 
-async fn fill<D: Disk>(
-    disk: &D,
+async fn fill(
+    disk: &AnyDisk,
     runtime: &dyn Runtime,
-    file: &D::File,
+    file: &AnyFile,
     header: &JournalHeader,
 ) -> Result<(), DiskError> {
     let zeros = loop {
@@ -239,10 +240,10 @@ async fn fill<D: Disk>(
     write_header(disk, runtime, file, header).await
 }
 
-pub(super) async fn write_header<D: Disk>(
-    disk: &D,
+pub(super) async fn write_header(
+    disk: &AnyDisk,
     runtime: &dyn Runtime,
-    file: &D::File,
+    file: &AnyFile,
     header: &JournalHeader,
 ) -> Result<(), DiskError> {
     let mut block = loop {

@@ -11,6 +11,7 @@ use super::file::{has_marker, journal_path};
 use super::scan::{PartContent, ReplayError, ScannedJournal, bulk_number, bulk_start, scan};
 use crate::format::{BatchHeader, Checkpoint, FrameSequence};
 use crate::id::{JournalId, Offset, PartitionId, Position};
+use crate::io::AnyDisk;
 use crate::io::disk::{Disk, OpenMode};
 use crate::io::runtime::Runtime;
 
@@ -197,8 +198,8 @@ fn take_batches<'a>(tail: &mut ReplayedTail<'a>, mut batches: &'a [u8]) {
 /// # Errors
 ///
 /// [`ReplayError`]: the journal's content is unknown, so no partition that needs it may be opened.
-pub(crate) async fn replay<D: Disk>(
-    disk: &D,
+pub(crate) async fn replay(
+    disk: &AnyDisk,
     runtime: &dyn Runtime,
     directory: &Path,
     journal: JournalId,

@@ -16,6 +16,7 @@ use crate::id::{BLOCK_BYTES, JournalId, Offset, PartitionId, Position};
 use crate::io::arena::Extent;
 use crate::io::disk::{Disk, DiskError, DiskFile};
 use crate::io::runtime::Runtime;
+use crate::io::{AnyDisk, AnyFile};
 
 /// The size of one read.
 const WINDOW_BYTES: usize = 1 << 20;
@@ -108,10 +109,10 @@ impl ScannedJournal {
 }
 
 /// Scans one file of `journal`, whose positions are reported from `base` on.
-pub(super) async fn scan<D: Disk>(
-    disk: &D,
+pub(super) async fn scan(
+    disk: &AnyDisk,
     runtime: &dyn Runtime,
-    file: D::File,
+    file: AnyFile,
     journal: JournalId,
     base: Position,
 ) -> Result<ScannedJournal, ReplayError> {
@@ -227,16 +228,16 @@ fn parts_of(
 }
 
 /// A forward-moving read buffer over the file.
-struct Reader<'a, D: Disk> {
+struct Reader<'a> {
     runtime: &'a dyn Runtime,
-    disk: &'a D,
-    file: D::File,
+    disk: &'a AnyDisk,
+    file: AnyFile,
     file_end: Position,
     window: Option<Extent>,
     start: Position,
 }
 
-impl<D: Disk> Reader<'_, D> {
+impl Reader<'_> {
     /// Returns the bytes from `position` on: at least `bytes` of them, unless the file ends first.
     async fn at(&mut self, position: Position, bytes: usize) -> Result<&[u8], DiskError> {
         let held_end = self.start.0 + self.window.as_ref().map_or(0, Extent::len) as u64;

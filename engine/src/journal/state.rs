@@ -16,8 +16,8 @@ use crate::format::{FRAME_BYTES_MAX, FRAME_ENTRY_BYTES, FrameHeader, FrameSequen
 use crate::id::{
     BLOCK_BYTES, Epoch, JournalId, Offset, PartitionId, PartitionIndex, Position, StreamId,
 };
+use crate::io::AnyFile;
 use crate::io::arena::{Extent, SharedExtent};
-use crate::io::disk::Disk;
 
 /// The largest group in a small journal, and in one that has this much space and memory. The second
 /// holds a batch with 64 KiB of records.
@@ -69,15 +69,15 @@ pub(crate) struct FrameWrite<F> {
 
 /// The journal of one shard. `O` is the owner of an entry.
 #[derive(Debug)]
-pub(crate) struct Journal<D: Disk, O> {
+pub(crate) struct Journal<O> {
     id: JournalId,
     file_bytes: u64,
     memory_bytes_max: usize,
     group_bytes_max: usize,
-    file: JournalFile<D::File>,
+    file: JournalFile<AnyFile>,
     /// Whether the file has ever been durable.
     was_created: bool,
-    pub(crate) bulk: BulkFiles<D::File>,
+    pub(crate) bulk: BulkFiles<AnyFile>,
     pub(crate) frames: LiveFrames<O>,
     /// The owners whose write buffers go into the next frame.
     waiting: VecDeque<O>,
@@ -89,10 +89,10 @@ pub(crate) struct Journal<D: Disk, O> {
     unwanted_end: FrameSequence,
 }
 
-impl<D: Disk, O> Journal<D, O> {
+impl<O> Journal<O> {
     /// Returns a journal whose file is created on first use. A size below 128 KiB disables the
     /// journal.
-    pub(crate) fn new(id: JournalId, file_bytes: u64, memory_bytes_max: usize) -> Journal<D, O> {
+    pub(crate) fn new(id: JournalId, file_bytes: u64, memory_bytes_max: usize) -> Journal<O> {
         let is_large = file_bytes.min(memory_bytes_max as u64) >= LARGE_JOURNAL_BYTES_MIN;
         // A flush is due at two thirds of a bulk file, and so at half of the memory.
         let bulk_bytes = (memory_bytes_max as u64 / 4 * 3).min(file_bytes).min(BULK_BYTES_MAX);
@@ -151,7 +151,7 @@ impl<D: Disk, O> Journal<D, O> {
     }
 
     /// Records the result of creating the file. A failure is `None`.
-    pub(crate) fn finish_create(&mut self, file: Option<D::File>) {
+    pub(crate) fn finish_create(&mut self, file: Option<AnyFile>) {
         let space = Space::new(self.file_bytes);
         self.file = match file {
             Some(file) => JournalFile::Ready { file, space, is_freezing: false },
@@ -346,7 +346,7 @@ impl<D: Disk, O> Journal<D, O> {
     }
 
     /// Assigns the open frame its position, unless it is empty.
-    pub(crate) fn seal(&mut self, now: Duration) -> Option<FrameWrite<D::File>> {
+    pub(crate) fn seal(&mut self, now: Duration) -> Option<FrameWrite<AnyFile>> {
         self.free_unused_frame();
         if self.frames.open_entries() == 0 {
             return None;

@@ -8,6 +8,7 @@ use super::task::{OfflineError, Task};
 use crate::format::IDENTITY;
 use crate::format::{BelievedCheckpoint, DirectoryMode, Identity, SlotsError, believe_slots};
 use crate::id::{BLOCK_BYTES, PartitionId, PartitionName, Position};
+use crate::io::AnyDisk;
 use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode};
 use crate::io::runtime::Runtime;
 use crate::partition::{CHECKPOINT, list_streams};
@@ -103,9 +104,9 @@ pub(super) struct Inspect;
 impl Task for Inspect {
     type Output = DirectoryContents;
 
-    async fn run<D: Disk>(
+    async fn run(
         self,
-        disk: D,
+        disk: AnyDisk,
         runtime: Rc<dyn Runtime>,
         directory: &Path,
     ) -> Result<DirectoryContents, OfflineError> {
@@ -113,11 +114,11 @@ impl Task for Inspect {
     }
 }
 
-pub(super) async fn contents_of<D: Disk>(
-    disk: &D,
+pub(super) async fn contents_of(
+    disk: &AnyDisk,
     runtime: &Rc<dyn Runtime>,
     directory: &Path,
-) -> Result<(DirectoryContents, Tables<D>), OfflineError> {
+) -> Result<(DirectoryContents, Tables), OfflineError> {
     let path = directory.join(IDENTITY);
     let identity = read_file(disk, &path).await?;
     let has_tables = Identity::announces_shared(&identity);
@@ -189,7 +190,7 @@ pub(super) fn duplicates_of(contents: &DirectoryContents, name: &PartitionName) 
 }
 
 /// Reads a whole small file, in chunks that fit the arena.
-async fn read_file<D: Disk>(disk: &D, path: &Path) -> Result<Vec<u8>, DiskError> {
+async fn read_file(disk: &AnyDisk, path: &Path) -> Result<Vec<u8>, DiskError> {
     const CHUNK_BYTES: usize = 1 << 20;
     let file = disk.open(path, OpenMode::Read).await?;
     let mut bytes = Vec::new();

@@ -13,6 +13,7 @@ use super::task::{self, OfflineError, Task};
 use super::verify::journal_of;
 use crate::format::{Checkpoint, ClosedSegment, JournalMark, StoredBatch};
 use crate::id::{Offset, PartitionName};
+use crate::io::AnyDisk;
 use crate::io::disk::{Disk, DiskFile, OpenMode};
 use crate::io::runtime::Runtime;
 use crate::journal::{DamagedRange, Replay, ReplayItem, replay};
@@ -74,9 +75,9 @@ pub(super) struct ReadTask<F> {
 impl<F: FnMut(&StoredBatch) -> ControlFlow<()> + 'static> Task for ReadTask<F> {
     type Output = ReadOutcome;
 
-    async fn run<D: Disk>(
+    async fn run(
         mut self,
-        disk: D,
+        disk: AnyDisk,
         runtime: Rc<dyn Runtime>,
         directory: &Path,
     ) -> Result<ReadOutcome, OfflineError> {
@@ -151,8 +152,8 @@ impl<F: FnMut(&StoredBatch) -> ControlFlow<()> + 'static> Task for ReadTask<F> {
     }
 }
 
-async fn read_packed<D: Disk>(
-    tables: &Tables<D>,
+async fn read_packed(
+    tables: &Tables,
     checkpoint: &Checkpoint,
     segment: &ClosedSegment,
     mut from: Offset,
@@ -170,8 +171,8 @@ async fn read_packed<D: Disk>(
 }
 
 /// Reads a journal and syncs it, so that the records that were read are durable.
-async fn replay_durably<D: Disk>(
-    disk: &D,
+async fn replay_durably(
+    disk: &AnyDisk,
     runtime: &dyn Runtime,
     directory: &Path,
     mark: JournalMark,
@@ -183,8 +184,8 @@ async fn replay_durably<D: Disk>(
     Ok(replayed)
 }
 
-async fn read_segment<D: Disk>(
-    disk: &D,
+async fn read_segment(
+    disk: &AnyDisk,
     directory: &Path,
     checkpoint: &Checkpoint,
     segment: &LogSegment,

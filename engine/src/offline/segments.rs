@@ -10,6 +10,7 @@ use crate::format::{
     PackedSegment, SegmentPoint,
 };
 use crate::id::{Offset, SegmentId};
+use crate::io::AnyDisk;
 use crate::io::disk::{Disk, OpenMode};
 use crate::journal::DamagedRange;
 use crate::segment::{
@@ -64,8 +65,8 @@ impl TailScan {
 
 /// Scans the data that was written after the checkpoint: the active segment from its durable point,
 /// and the next segment if its first group continues the log. Scans nothing after a clean shutdown.
-pub(super) async fn scan_tail<D: Disk>(
-    disk: &D,
+pub(super) async fn scan_tail(
+    disk: &AnyDisk,
     directory: &Path,
     checkpoint: &Checkpoint,
 ) -> Result<Vec<TailScan>, OfflineError> {
@@ -119,11 +120,11 @@ pub(super) async fn scan_tail<D: Disk>(
 }
 
 /// Returns the segments of the log in order, with their ends.
-pub(super) async fn segments_of<D: Disk>(
-    disk: &D,
+pub(super) async fn segments_of(
+    disk: &AnyDisk,
     directory: &Path,
     checkpoint: &Checkpoint,
-    tables: &Tables<D>,
+    tables: &Tables,
 ) -> Result<Vec<LogSegment>, OfflineError> {
     let mut segments: Vec<_> = checkpoint.closed.iter().map(LogSegment::of_closed).collect();
     if let Some(packed) = checkpoint.active.as_ref().and_then(PackedSegment::of_active) {

@@ -13,7 +13,8 @@ use crate::format::{
     BelievedCheckpoint, Checkpoint, ClosedSegment, FormatError, PackedSegment, StoredBatch,
 };
 use crate::id::{Offset, PartitionId, Position};
-use crate::io::disk::{Disk, DiskError};
+use crate::io::AnyDisk;
+use crate::io::disk::DiskError;
 use crate::io::runtime::Runtime;
 use crate::journal::DamagedRange;
 use crate::partition::partition_directory;
@@ -32,8 +33,8 @@ struct ShardPacks {
     packs: Vec<Rc<Pack>>,
 }
 
-pub(super) struct Tables<D: Disk> {
-    reader: PackReader<D>,
+pub(super) struct Tables {
+    reader: PackReader,
     shards: Vec<ShardPacks>,
     /// For each partition with a row, its index in `shards`.
     shard_of: BTreeMap<PartitionId, usize>,
@@ -46,14 +47,14 @@ pub(super) struct Tables<D: Disk> {
     pub(super) damaged_copies: Vec<PathBuf>,
 }
 
-impl<D: Disk> Tables<D> {
+impl Tables {
     /// Reads the tables. Also returns their partitions, and one entry for each unreadable table.
     /// `are_expected` means that the identity announces tables.
     pub(super) async fn load(
-        io: FileIo<D>,
+        io: FileIo,
         data_directory: &Path,
         are_expected: bool,
-    ) -> Result<(Tables<D>, Vec<PartitionContents>), OfflineError> {
+    ) -> Result<(Tables, Vec<PartitionContents>), OfflineError> {
         let layout = Layout::find(&io, data_directory).await?;
         let (shards, shard_of, doubts, deleted, lost, damaged_copies) = Default::default();
         let reader = PackReader::new(io);
@@ -170,9 +171,9 @@ pub(super) struct CountShards;
 impl Task for CountShards {
     type Output = Option<usize>;
 
-    async fn run<D: Disk>(
+    async fn run(
         self,
-        disk: D,
+        disk: AnyDisk,
         runtime: Rc<dyn Runtime>,
         directory: &Path,
     ) -> Result<Option<usize>, OfflineError> {

@@ -16,7 +16,7 @@ use crate::io::blocking::BlockingRuntime;
 use crate::io::disk::{Disk, DiskError};
 use crate::io::runtime::Runtime;
 use crate::io::transport::Transport;
-use crate::io::{Environment, ShardMain, StartError, ThreadOptions, open_regular};
+use crate::io::{AnyDisk, Environment, ShardMain, StartError, ThreadOptions, open_regular};
 use crate::journal::ReplayError;
 use crate::segment::{OpenSegmentError, ScanError, SegmentReadError};
 
@@ -177,9 +177,9 @@ impl From<ReplayError> for OfflineError {
 pub(super) trait Task {
     type Output;
 
-    fn run<D: Disk>(
+    fn run(
         self,
-        disk: D,
+        disk: AnyDisk,
         runtime: Rc<dyn Runtime>,
         directory: &Path,
     ) -> impl Future<Output = Result<Self::Output, OfflineError>>;
@@ -216,7 +216,10 @@ struct TaskMain<T: Task> {
 
 impl<T: Task> ShardMain for TaskMain<T> {
     async fn run<D: Disk, S: Transport>(self, environment: Environment<D, S>) {
-        let outcome = self.task.run(environment.disk, environment.runtime, &self.directory).await;
+        let outcome = self
+            .task
+            .run(AnyDisk::new(environment.disk), environment.runtime, &self.directory)
+            .await;
         self.outcome.replace(Some(outcome));
     }
 }

@@ -17,6 +17,7 @@ use crate::format::{
 use crate::id::{JournalId, Offset, PartitionName, Position, SegmentId};
 use crate::io::disk::{Disk, DiskError, OpenMode};
 use crate::io::runtime::Runtime;
+use crate::io::{AnyDisk, AnyFile};
 use crate::journal::{DamagedRange, Replay, ReplayError, ReplayItem, replay};
 use crate::partition::{ReplicaListError, listed_replicas, partition_directory};
 use crate::segment::{
@@ -93,9 +94,9 @@ pub(super) struct Verify {
 impl Task for Verify {
     type Output = VerifyReport;
 
-    async fn run<D: Disk>(
+    async fn run(
         self,
-        disk: D,
+        disk: AnyDisk,
         runtime: Rc<dyn Runtime>,
         directory: &Path,
     ) -> Result<VerifyReport, OfflineError> {
@@ -157,10 +158,10 @@ pub(super) fn journal_of(checkpoint: &Checkpoint) -> Option<JournalMark> {
 }
 
 /// Returns a report for each replica that a table or a replica list names, and `found` lacks.
-async fn missing_copies<D: Disk>(
-    disk: &D,
+async fn missing_copies(
+    disk: &AnyDisk,
     directory: &Path,
-    tables: &Tables<D>,
+    tables: &Tables,
     found: &[PartitionReport],
 ) -> Result<Vec<PartitionReport>, OfflineError> {
     let gone = |path: PathBuf, kind| PartitionReport {
@@ -183,13 +184,13 @@ async fn missing_copies<D: Disk>(
 }
 
 /// Returns whether a partition's directory is missing or empty.
-async fn is_gone<D: Disk>(disk: &D, directory: &Path) -> bool {
+async fn is_gone(disk: &AnyDisk, directory: &Path) -> bool {
     disk.list(directory).await.map_or_else(|error| error.is_missing(), |found| found.is_empty())
 }
 
-async fn verify_partition<D: Disk>(
-    disk: &D,
-    tables: &Tables<D>,
+async fn verify_partition(
+    disk: &AnyDisk,
+    tables: &Tables,
     partition: &PartitionContents,
     journals: &BTreeMap<JournalId, Replay>,
 ) -> Result<PartitionReport, OfflineError> {
@@ -241,14 +242,14 @@ async fn verify_partition<D: Disk>(
     Ok(walk.report)
 }
 
-struct PartitionVerifier<'a, D: Disk> {
-    disk: &'a D,
-    tables: &'a Tables<D>,
+struct PartitionVerifier<'a> {
+    disk: &'a AnyDisk,
+    tables: &'a Tables,
     directory: &'a Path,
     report: PartitionReport,
 }
 
-impl<D: Disk> PartitionVerifier<'_, D> {
+impl PartitionVerifier<'_> {
     /// Verifies a packed segment from the log start on. Garbage collection removes the rest.
     async fn packed(
         &mut self,
@@ -426,7 +427,7 @@ impl<D: Disk> PartitionVerifier<'_, D> {
         Ok(())
     }
 
-    async fn scan(&self, file: &D::File, range: ScanRange) -> Result<ScanReport, OfflineError> {
+    async fn scan(&self, file: &AnyFile, range: ScanRange) -> Result<ScanReport, OfflineError> {
         Ok(scan_segment(self.disk, file, range, |_| {}).await?)
     }
 
@@ -436,7 +437,7 @@ impl<D: Disk> PartitionVerifier<'_, D> {
         &self,
         checkpoint: &Checkpoint,
         segment: SegmentId,
-        file: &D::File,
+        file: &AnyFile,
         corrupt: Vec<CorruptRange>,
     ) -> Vec<CorruptRange> {
         let reader = SegmentReader::new(self.disk.clone(), file.clone(), segment);
@@ -509,8 +510,8 @@ impl<D: Disk> PartitionVerifier<'_, D> {
 
 /// Returns the unreadable batches in a damaged range. `None` means that no single batch is at
 /// fault: the groups do not chain together.
-async fn unreadable_in<D: Disk>(
-    reader: &SegmentReader<D>,
+async fn unreadable_in(
+    reader: &SegmentReader<AnyDisk>,
     range: &CorruptRange,
 ) -> Option<Vec<CorruptRange>> {
     let mut read = SegmentRead {

@@ -13,11 +13,10 @@ use tokio::sync::Semaphore;
 
 use crate::format::{DirectoryMode, Identity};
 use crate::id::{JournalId, SegmentId};
-use crate::io::Environment;
+use crate::io::AnyDisk;
 use crate::io::clock::Clock;
 use crate::io::disk::{Disk, DiskError};
 use crate::io::runtime::Runtime;
-use crate::io::transport::Transport;
 use crate::partition::fencing::admission_clock::AdmissionClock;
 use crate::partition::fencing::gate::GateState;
 use crate::partition::lifecycle::retention_scheduler::RetentionScheduler;
@@ -26,15 +25,15 @@ use crate::partition::store::shard_store::ShardStore;
 use crate::partition::write::pipeline::SpareQueues;
 use crate::resources::{
     Connections, DESCRIPTOR_RETRY_AFTER, DescriptorWait, FileBudget, Gauge, LogCounters, Members,
-    MemoryBudget, ReadQueue, ReadQueueLimits, ResourceWaits, RunQueue, ShardLimits, ShardMember,
-    WatchLists,
+    MemoryBudget, ReadQueue, ReadQueueLimits, ResourceWaits, RunQueue, ShardEnvironment,
+    ShardLimits, ShardMember, WatchLists,
 };
 use crate::shared::{FileIo, Reclaim, ShardDirectory};
 
 /// The environment and the resources that the partitions of one shard share. `L` is the type of a
 /// partition's log.
-pub(crate) struct ShardContext<D: Disk, L> {
-    pub(crate) disk: D,
+pub(crate) struct ShardContext<L> {
+    pub(crate) disk: AnyDisk,
     pub(crate) runtime: Rc<dyn Runtime>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) directory: PathBuf,
@@ -48,7 +47,7 @@ pub(crate) struct ShardContext<D: Disk, L> {
     pub(crate) memory: MemoryBudget<L>,
     pub(crate) connections: Connections<L>,
     pub(crate) run_queue: RunQueue<L>,
-    pub(crate) store: ShardStore<D, L>,
+    pub(crate) store: ShardStore<L>,
     pub(crate) retention: RetentionScheduler<L>,
     pub(crate) waits: ResourceWaits,
     pub(crate) members: Members<L>,
@@ -66,10 +65,10 @@ pub(crate) struct ShardLoad {
     pub(crate) waiting_readers: Gauge,
 }
 
-impl<D: Disk, L: ShardMember> ShardContext<D, L> {
+impl<L: ShardMember> ShardContext<L> {
     #[expect(clippy::too_many_arguments, reason = "each argument is a separate part of the shard")]
-    pub(crate) fn new<T: Transport>(
-        environment: &Environment<D, T>,
+    pub(crate) fn new(
+        environment: &ShardEnvironment,
         (directory, place): (PathBuf, ShardDirectory),
         identity: Identity,
         gate: Arc<GateState>,
@@ -77,8 +76,8 @@ impl<D: Disk, L: ShardMember> ShardContext<D, L> {
         counters: Arc<LogCounters>,
         waker: Arc<AtomicWaker>,
         seed: u64,
-    ) -> Rc<ShardContext<D, L>> {
-        let Environment { disk, runtime, clock, .. } = environment;
+    ) -> Rc<ShardContext<L>> {
+        let ShardEnvironment { disk, runtime, clock, .. } = environment;
         let arena = disk.arena().clone();
         // Mix in the time, so that an incarnation with a fixed seed does not generate its
         // predecessor's file names.
@@ -216,7 +215,7 @@ impl<D: Disk, L: ShardMember> ShardContext<D, L> {
     }
 }
 
-impl<D: Disk, L: ShardMember> Reclaim for ShardContext<D, L> {
+impl<L: ShardMember> Reclaim for ShardContext<L> {
     fn evict_cached(&self) -> bool {
         self.memory.evict_one()
     }
@@ -226,7 +225,7 @@ impl<D: Disk, L: ShardMember> Reclaim for ShardContext<D, L> {
     }
 }
 
-impl<D: Disk, L> std::fmt::Debug for ShardContext<D, L> {
+impl<L> std::fmt::Debug for ShardContext<L> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("ShardContext")
             .field("directory", &self.directory)

@@ -15,7 +15,6 @@ use tokio::sync::Mutex;
 use super::context::ShardContext;
 use crate::format::{Descriptor, Policy};
 use crate::id::{PartitionId, PartitionName};
-use crate::io::disk::Disk;
 use crate::io::prefetch::prefetch;
 use crate::partition::api::settings::PartitionSettings;
 use crate::partition::api::status::SharedStatus;
@@ -35,53 +34,53 @@ use crate::replica::LogPoint;
 use crate::resources::{Listing, ShardMember, Signal};
 
 /// The resources of the shard that a partition lives on.
-pub(crate) type LogContext<D> = ShardContext<D, PartitionLog<D>>;
+pub(crate) type LogContext = ShardContext<PartitionLog>;
 
 /// The components of one partition, with those that an append uses first.
 #[repr(C)]
-pub(crate) struct LogState<D: Disk> {
+pub(crate) struct LogState {
     pub(super) lifecycle: Lifecycle,
     pub(super) sequencer: Sequencer,
     pub(super) fence: Fence,
     pub(super) role: Role,
     pub(super) pipeline: WritePipeline,
-    pub(super) store: LogStore<D>,
+    pub(super) store: LogStore,
     pub(super) settings: PartitionSettings,
 }
 
 /// The log of one partition. Everything that a journaled append touches is at its start, so that
 /// the shard can load it into the CPU cache in one go.
 #[repr(C)]
-pub(crate) struct PartitionLog<D: Disk> {
-    pub(super) context: Rc<LogContext<D>>,
+pub(crate) struct PartitionLog {
+    pub(super) context: Rc<LogContext>,
     pub(super) status: Arc<SharedStatus>,
     pub(super) id: PartitionId,
     pub(super) tasks: TaskFlags,
-    listing: Listing<PartitionLog<D>>,
+    listing: Listing<PartitionLog>,
     /// Notified when a write completes, a peer replies, the store has space again, or the log
     /// stops.
     pub(super) progress: Signal,
     /// Notified when the committed offset moves, and when the log or an epoch of this node ends.
     pub(super) tail_moved: Signal,
-    pub(super) state: RefCell<LogState<D>>,
+    pub(super) state: RefCell<LogState>,
     pub(super) name: PartitionName,
     pub(super) directory: PathBuf,
-    pub(super) files: StoreFiles<D>,
+    pub(super) files: StoreFiles,
     /// Fires when the oldest record exceeds the retention age.
     pub(super) expiry: Cell<Option<ExpiryTimer>>,
     /// Held by a workflow that changes the log across awaits: a grant, truncation, trim or close.
     pub(super) changing: Mutex<()>,
 }
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     pub(super) fn new(
-        context: Rc<LogContext<D>>,
+        context: Rc<LogContext>,
         id: PartitionId,
         name: PartitionName,
         directory: PathBuf,
-        state: LogState<D>,
-        files: StoreFiles<D>,
-    ) -> Rc<PartitionLog<D>> {
+        state: LogState,
+        files: StoreFiles,
+    ) -> Rc<PartitionLog> {
         let log = Rc::new_cyclic(|log| PartitionLog {
             context,
             id,
@@ -115,8 +114,8 @@ impl<D: Disk> PartitionLog<D> {
     #[inline]
     pub(crate) fn prefetch_start(log: *const Self) {
         // One word more for the flag of the `RefCell`.
-        let store = offset_of!(Self, state) + size_of::<usize>() + offset_of!(LogState<D>, store);
-        prefetch(log, store + LogStore::<D>::APPEND_BYTES);
+        let store = offset_of!(Self, state) + size_of::<usize>() + offset_of!(LogState, store);
+        prefetch(log, store + LogStore::APPEND_BYTES);
     }
 
     /// The partition's id.
@@ -140,13 +139,13 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// The inputs of the gate. An epoch that another thread has revoked counts as not owned.
-    pub(crate) fn standing(&self, state: &LogState<D>) -> Standing {
+    pub(crate) fn standing(&self, state: &LogState) -> Standing {
         let is_owned = |owned: &Ownership| !self.status.is_revoked(owned.epoch);
         Standing { promised: state.fence.promised(), owned: state.role.owned().filter(is_owned) }
     }
 
     /// Publishes the watermarks and epochs to other threads.
-    pub(crate) fn publish(&self, state: &LogState<D>) {
+    pub(crate) fn publish(&self, state: &LogState) {
         self.note_changed();
         self.status.watermarks.publish(state.sequencer.watermarks());
         if self.status.promised() != state.fence.promised() {
@@ -172,7 +171,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// The latest entries, which are still in memory.
-    pub(super) fn cache<'a>(&self, state: &'a LogState<D>) -> Ref<'a, TailCache> {
+    pub(super) fn cache<'a>(&self, state: &'a LogState) -> Ref<'a, TailCache> {
         state.store.cache(&self.context, state.sequencer.watermarks().log_end)
     }
 
@@ -184,20 +183,20 @@ impl<D: Disk> PartitionLog<D> {
     }
 }
 
-impl<D: Disk> AsRef<Listing<PartitionLog<D>>> for PartitionLog<D> {
-    fn as_ref(&self) -> &Listing<PartitionLog<D>> {
+impl AsRef<Listing<PartitionLog>> for PartitionLog {
+    fn as_ref(&self) -> &Listing<PartitionLog> {
         &self.listing
     }
 }
 
-impl<D: Disk> Drop for PartitionLog<D> {
+impl Drop for PartitionLog {
     fn drop(&mut self) {
         self.context.retention.cancel(self.expiry.take());
         self.forget_preallocated();
     }
 }
 
-impl<D: Disk> ShardMember for PartitionLog<D> {
+impl ShardMember for PartitionLog {
     fn evict_tail(&self, point: LogPoint) -> bool {
         let Ok(mut state) = self.state.try_borrow_mut() else { return false };
         state.store.evict_cache(point);
@@ -210,7 +209,7 @@ impl<D: Disk> ShardMember for PartitionLog<D> {
     }
 }
 
-impl<D: Disk> LogState<D> {
+impl LogState {
     /// Returns whether entries wait to be appended, from callers or from the owner that this
     /// replica follows.
     pub(super) fn has_waiting(&self) -> bool {
@@ -219,7 +218,7 @@ impl<D: Disk> LogState<D> {
 }
 
 /// Returns whether this storage is the only replica, so that durable means committed.
-pub(crate) fn is_sole<D: Disk>(context: &LogContext<D>, descriptor: Option<&Descriptor>) -> bool {
+pub(crate) fn is_sole(context: &LogContext, descriptor: Option<&Descriptor>) -> bool {
     let Some(descriptor) = descriptor else { return context.is_standalone() };
     match descriptor.set.members.as_slice() {
         [member] => member.storage == context.identity.storage,
@@ -227,7 +226,7 @@ pub(crate) fn is_sole<D: Disk>(context: &LogContext<D>, descriptor: Option<&Desc
     }
 }
 
-impl<D: Disk> std::fmt::Debug for PartitionLog<D> {
+impl std::fmt::Debug for PartitionLog {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("PartitionLog")
             .field("id", &self.id)

@@ -4,12 +4,11 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 
+use super::environment::{Connector, Introduction, ShardEnvironment};
 use crate::format::{DirectoryMode, Identity};
 use crate::id::{NodeId, PartitionId};
-use crate::io::Environment;
 use crate::io::disk::Disk;
-use crate::io::transport::Transport;
-use crate::replica::connection::{ConnectionOwner, PeerConnection, maintain_connection};
+use crate::replica::connection::{ConnectionOwner, PeerConnection};
 use crate::replica::message::Hello;
 
 /// The most entry bytes queued on one connection. The next constant caps that at a fraction (1/n)
@@ -18,12 +17,10 @@ const QUEUED_BYTES_MAX: usize = 8 << 20;
 
 const QUEUED_ARENA_SHARE: usize = 16;
 
-/// Spawns the task that keeps a connection open.
-type Opener = Box<dyn Fn(Rc<PeerConnection>, Weak<dyn ConnectionOwner>)>;
-
 /// One shard's replication connections.
 pub(crate) struct Connections<L> {
-    opener: Opener,
+    connector: Connector,
+    introduction: Introduction,
     /// The most bytes that may be queued on one connection.
     queued_bytes_max: usize,
     by_node: RefCell<BTreeMap<NodeId, Rc<PeerConnection>>>,
@@ -39,31 +36,21 @@ pub(crate) struct Connections<L> {
 }
 
 impl<L> Connections<L> {
-    pub(crate) fn new<D: Disk, T: Transport>(
-        environment: &Environment<D, T>,
+    pub(crate) fn new(
+        environment: &ShardEnvironment,
         identity: &Identity,
         shard: (u32, u32),
     ) -> Connections<L> {
-        let (transport, runtime) = (environment.transport.clone(), environment.runtime.clone());
         let cluster = match identity.mode {
             DirectoryMode::Standalone => 0,
             DirectoryMode::Cluster { cluster } => cluster,
         };
         let hello = Hello { cluster, node: identity.node, storage: identity.storage };
-        let opener = move |connection, owner| {
-            let task = maintain_connection(
-                transport.clone(),
-                runtime.clone(),
-                (hello, shard),
-                connection,
-                owner,
-            );
-            runtime.spawn(Box::pin(task));
-        };
         let arena_bytes = environment.disk.arena().capacity_bytes();
         Connections {
             queued_bytes_max: QUEUED_BYTES_MAX.min(arena_bytes / QUEUED_ARENA_SHARE),
-            opener: Box::new(opener),
+            connector: environment.connector.clone(),
+            introduction: (hello, shard),
             by_node: RefCell::default(),
             subscribers: RefCell::default(),
             senders: RefCell::default(),
@@ -84,7 +71,7 @@ impl<L> Connections<L> {
         }
         let connection = Rc::new(PeerConnection::new(node));
         self.by_node.borrow_mut().insert(node, connection.clone());
-        (self.opener)(connection.clone(), owner());
+        (self.connector)(self.introduction, connection.clone(), owner());
         connection
     }
 

@@ -9,6 +9,7 @@ use std::rc::Rc;
 
 use tokio::sync::Notify;
 
+use crate::io::AnyDisk;
 use crate::io::disk::{Disk, DiskError};
 use crate::io::runtime::Runtime;
 
@@ -17,8 +18,8 @@ const FREE_BYTES_MIN: u64 = 1 << 30;
 
 /// A shard's queue of files to delete.
 #[derive(Debug)]
-pub(crate) struct FileCleaner<D> {
-    disk: D,
+pub(crate) struct FileCleaner {
+    disk: AnyDisk,
     runtime: Rc<dyn Runtime>,
     is_started: Cell<bool>,
     waiting: RefCell<VecDeque<PathBuf>>,
@@ -26,8 +27,8 @@ pub(crate) struct FileCleaner<D> {
     done: Notify,
 }
 
-impl<D: Disk> FileCleaner<D> {
-    pub(crate) fn new(disk: D, runtime: Rc<dyn Runtime>) -> Rc<FileCleaner<D>> {
+impl FileCleaner {
+    pub(crate) fn new(disk: AnyDisk, runtime: Rc<dyn Runtime>) -> Rc<FileCleaner> {
         Rc::new(FileCleaner {
             disk,
             runtime,

@@ -7,21 +7,20 @@ use std::time::Duration;
 
 use super::linger::Linger;
 use crate::format::FrameSequence;
-use crate::io::disk::Disk;
 use crate::journal::{EntrySpan, Journal};
 
 /// The journal of one shard. Its lists are reused, so that a frame allocates nothing in steady
 /// state.
-pub(crate) struct JournalWriter<D: Disk, L> {
-    journal: RefCell<Journal<D, Weak<L>>>,
+pub(crate) struct JournalWriter<L> {
+    journal: RefCell<Journal<Weak<L>>>,
     linger: Cell<Linger>,
     /// The leaders with an entry in the open frame. They can send it once the frame is sealed.
     leaders: RefCell<Vec<Weak<L>>>,
     visited: Cell<Vec<Rc<L>>>,
 }
 
-impl<D: Disk, L> JournalWriter<D, L> {
-    pub(crate) fn new(journal: Journal<D, Weak<L>>) -> JournalWriter<D, L> {
+impl<L> JournalWriter<L> {
+    pub(crate) fn new(journal: Journal<Weak<L>>) -> JournalWriter<L> {
         JournalWriter {
             journal: RefCell::new(journal),
             linger: Cell::default(),
@@ -30,11 +29,11 @@ impl<D: Disk, L> JournalWriter<D, L> {
         }
     }
 
-    pub(crate) fn borrow(&self) -> Ref<'_, Journal<D, Weak<L>>> {
+    pub(crate) fn borrow(&self) -> Ref<'_, Journal<Weak<L>>> {
         self.journal.borrow()
     }
 
-    pub(crate) fn borrow_mut(&self) -> RefMut<'_, Journal<D, Weak<L>>> {
+    pub(crate) fn borrow_mut(&self) -> RefMut<'_, Journal<Weak<L>>> {
         self.journal.borrow_mut()
     }
 

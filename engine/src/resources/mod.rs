@@ -6,6 +6,7 @@
 
 mod connections;
 mod counters;
+mod environment;
 mod file_budget;
 mod file_cleaner;
 mod gauge;
@@ -27,6 +28,7 @@ mod watch_lists;
 
 pub(crate) use connections::Connections;
 pub(crate) use counters::{Counter, LogCounters};
+pub(crate) use environment::ShardEnvironment;
 pub(crate) use file_budget::{FileBudget, FilePermit};
 pub(crate) use file_cleaner::FileCleaner;
 pub(crate) use gauge::Gauge;

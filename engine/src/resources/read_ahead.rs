@@ -13,9 +13,10 @@ use tokio::sync::Notify;
 use super::read_queue::{ReadPriority, ReadQueue};
 use super::segment_pin::SegmentPin;
 use crate::id::{Position, SegmentId};
+use crate::io::AnyFile;
 use crate::io::arena::{Arena, SharedExtent};
 use crate::io::clock::Clock;
-use crate::io::disk::{Disk, DiskFile};
+use crate::io::disk::DiskFile;
 use crate::io::runtime::Runtime;
 
 /// The age at which an unconsumed chunk may be evicted for another one.
@@ -170,9 +171,9 @@ impl ReadAhead {
     }
 
     /// Waits for a permit and reads a chunk, unless its scan has been dropped by then.
-    pub(crate) async fn load<D: Disk>(
+    pub(crate) async fn load(
         self: Rc<Self>,
-        source: ChunkSource<D>,
+        source: ChunkSource,
         positions: Range<Position>,
         slot: Weak<ChunkSlot>,
     ) {
@@ -222,8 +223,8 @@ impl ReadAhead {
 }
 
 /// The file and the resources for reading a chunk.
-pub(crate) struct ChunkSource<D: Disk> {
-    pub(crate) file: D::File,
+pub(crate) struct ChunkSource {
+    pub(crate) file: AnyFile,
     pub(crate) arena: Arena,
     pub(crate) runtime: Rc<dyn Runtime>,
     pub(crate) read_queue: Rc<ReadQueue>,

@@ -12,6 +12,7 @@ use tokio::sync::Mutex;
 
 use super::gauge::Gauge;
 use crate::io::disk::{Disk, DiskError, DiskFile};
+use crate::io::{AnyDisk, AnyFile};
 
 /// The most files that are fsynced individually at once. Further files wait for a shared sync. That
 /// one also waits for other programs' dirty data, so it is avoided for a few files.
@@ -19,8 +20,8 @@ const INDIVIDUAL_SYNCS_MAX: usize = 8;
 
 /// A shard's syncs of new files.
 #[derive(Debug)]
-pub(crate) struct SharedSyncs<D> {
-    disk: D,
+pub(crate) struct SharedSyncs {
+    disk: AnyDisk,
     alone: Gauge,
     /// The files waiting for a shared sync, including the sync in flight.
     waiting: RefCell<Vec<PathBuf>>,
@@ -36,8 +37,8 @@ pub(crate) struct SharedSyncs<D> {
     has_failed: Cell<bool>,
 }
 
-impl<D: Disk> SharedSyncs<D> {
-    pub(crate) fn new(disk: D) -> SharedSyncs<D> {
+impl SharedSyncs {
+    pub(crate) fn new(disk: AnyDisk) -> SharedSyncs {
         SharedSyncs {
             disk,
             alone: Gauge::default(),
@@ -69,7 +70,7 @@ impl<D: Disk> SharedSyncs<D> {
     }
 
     /// Fsyncs a file through [`sync_new`](Self::sync_new).
-    pub(crate) async fn sync_file(&self, file: &D::File) -> Result<(), DiskError> {
+    pub(crate) async fn sync_file(&self, file: &AnyFile) -> Result<(), DiskError> {
         self.sync_new(file.path(), async || file.sync().await).await
     }
 

@@ -10,7 +10,7 @@ use super::report::CreateError;
 use super::request::{OnDeleted, OnOpened};
 use super::shard::Shard;
 use crate::id::{BLOCK_BYTES, PartitionId, StreamId};
-use crate::io::disk::{Disk, DiskError};
+use crate::io::disk::DiskError;
 use crate::partition::{
     ChangeError, FirstPromise, PartitionLog, PartitionSpec, partition_directory, remove_stream,
 };
@@ -48,7 +48,7 @@ impl InitialState {
     }
 }
 
-impl<D: Disk> Shard<D> {
+impl Shard {
     /// Logs an alarm for each missing partition, and returns their ids.
     pub(super) fn report_missing(&self) -> Vec<PartitionId> {
         let missing: Vec<_> = self.missing.borrow().keys().copied().collect();
@@ -173,7 +173,7 @@ impl<D: Disk> Shard<D> {
         }
     }
 
-    pub(super) fn log_of(&self, id: &PartitionId) -> Option<Rc<PartitionLog<D>>> {
+    pub(super) fn log_of(&self, id: &PartitionId) -> Option<Rc<PartitionLog>> {
         let slot = self.slots.borrow().get(id).copied()?;
         self.log(slot)
     }

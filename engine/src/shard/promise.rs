@@ -13,7 +13,6 @@ use super::report::CreateError;
 use super::request::PromiseAnswer;
 use super::shard::{CREATED_AT_ONCE, Shard};
 use crate::id::{Epoch, PartitionId};
-use crate::io::disk::Disk;
 use crate::partition::{
     DESCRIPTOR_RETRY_AFTER, FirstPromise, HeldTerm, PartitionLog, PromiseError, PromiseRequest,
     UnknownLog,
@@ -23,7 +22,7 @@ use crate::partition::{
 /// commit.
 const PROMISED_AT_ONCE: usize = 4096;
 
-impl<D: Disk> Shard<D> {
+impl Shard {
     /// Makes the promises, which share commits of the table. Returns the results in request order.
     pub(super) async fn promise_all(
         self: &Rc<Self>,
@@ -79,7 +78,7 @@ impl<D: Disk> Shard<D> {
     async fn find_or_create(
         &self,
         request: &PromiseRequest,
-    ) -> Result<(Rc<PartitionLog<D>>, Arc<PartitionRecord>), CreateError> {
+    ) -> Result<(Rc<PartitionLog>, Arc<PartitionRecord>), CreateError> {
         let promise = Box::new(FirstPromise::of(request));
         let record = self.create(request.spec(), InitialState::Promise(promise)).await?;
         Ok((self.log(record.slot).ok_or(CreateError::Closed)?, record))

@@ -12,7 +12,7 @@ use super::request::Reply;
 use super::shard::Shard;
 use crate::id::{Epoch, Offset};
 use crate::io::clock::WallTime;
-use crate::io::disk::{Disk, DiskSpace};
+use crate::io::disk::DiskSpace;
 use crate::partition::{
     EpochEnd, Freshness, LogBounds, MapSource, PartitionSettings, ReadError, Watermarks,
 };
@@ -28,7 +28,7 @@ pub(crate) enum Query {
     UsableSpace(Reply<(Arc<Path>, DiskSpace), ReadError>),
 }
 
-impl<D: Disk> Shard<D> {
+impl Shard {
     /// Answers a query. Without a reply, the caller sees the partition as closed.
     pub(super) fn query(self: &Rc<Self>, slot: Slot, query: Query) {
         let Some(log) = self.log(slot) else { return };

@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use super::shard::Shard;
-use crate::io::disk::Disk;
 use crate::replica::message::{Body, Message, Unable};
 use crate::replica::outbox::Outbox;
 
-impl<D: Disk> Shard<D> {
+impl Shard {
     /// Handles the messages of one connection in order. Replies go to `outbox`.
     pub(super) fn replicate(&self, messages: Vec<Message>, outbox: &Arc<Outbox>) {
         for Message { partition, epoch, body } in messages {

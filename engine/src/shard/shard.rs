@@ -29,15 +29,13 @@ use super::request::{Change, Reply, Request};
 use super::watchdog::Watchdog;
 use crate::format::Identity;
 use crate::id::{JournalId, Offset, PartitionId, StreamId};
-use crate::io::Environment;
-use crate::io::disk::Disk;
-use crate::io::transport::Transport;
 use crate::journal::{JournalFault, list_journals, remove_unfinished_journals};
 use crate::partition::{
     AppendError, ChangeError, FileBudget, FoundPartition, GateState, GrantError, LogContext,
     OpenLogError, PartitionLog, ReadError, SelfElectError, SetAside, ShardLimits, SharedStatus,
     find_partitions, replica_lists,
 };
+use crate::resources::ShardEnvironment;
 use crate::shared::{FileIo, Layout, ParentSyncs};
 
 /// The number of partitions that close concurrently, so that they share fsyncs.
@@ -108,20 +106,20 @@ pub(crate) struct ShardOpened {
 }
 
 /// A partition's log, and the record that other threads see.
-struct OpenPartition<D: Disk> {
-    log: Rc<PartitionLog<D>>,
+struct OpenPartition {
+    log: Rc<PartitionLog>,
     record: Arc<PartitionRecord>,
     status: Arc<SharedStatus>,
 }
 
 /// One shard: its partitions and their shared resources.
-pub(crate) struct Shard<D: Disk> {
+pub(crate) struct Shard {
     setup: ShardSetup,
-    pub(super) context: Rc<LogContext<D>>,
+    pub(super) context: Rc<LogContext>,
     environment: Box<dyn Any>,
     intake: Intake,
     /// Indexed by slot. An entry is `None` after its partition was deleted or reopened.
-    partitions: RefCell<Vec<Option<OpenPartition<D>>>>,
+    partitions: RefCell<Vec<Option<OpenPartition>>>,
     pub(super) slots: RefCell<BTreeMap<PartitionId, Slot>>,
     /// The offline partitions, which failed to open. No new partition may replace them.
     pub(super) offline: RefCell<Vec<PartitionId>>,
@@ -134,13 +132,13 @@ pub(crate) struct Shard<D: Disk> {
     pub(super) is_closing: Cell<bool>,
 }
 
-impl<D: Disk> Shard<D> {
+impl Shard {
     /// Opens the shard's partitions, recovering the unclean ones.
-    pub(crate) async fn open<T: Transport>(
-        environment: Environment<D, T>,
+    pub(crate) async fn open(
+        environment: ShardEnvironment,
         setup: ShardSetup,
         identity: Identity,
-    ) -> Result<(Rc<Shard<D>>, ShardOpened), OpenLogError> {
+    ) -> Result<(Rc<Shard>, ShardOpened), OpenLogError> {
         let io = FileIo::new(&environment.disk, &environment.runtime, None);
         let layout = Layout::find(&io, &setup.directory).await?;
         let index = u32::try_from(setup.index).expect("there are few shards");
@@ -165,7 +163,7 @@ impl<D: Disk> Shard<D> {
         let shard = Rc::new(Shard {
             setup,
             context,
-            environment: Box::new(environment),
+            environment: environment.original,
             intake: Intake::default(),
             partitions: RefCell::default(),
             slots: RefCell::default(),
@@ -388,7 +386,7 @@ impl<D: Disk> Shard<D> {
         }
     }
 
-    pub(super) fn add(&self, log: Rc<PartitionLog<D>>) -> Arc<PartitionRecord> {
+    pub(super) fn add(&self, log: Rc<PartitionLog>) -> Arc<PartitionRecord> {
         let mut partitions = self.partitions.borrow_mut();
         let slot = Slot(partitions.len());
         let record = Arc::new(PartitionRecord {
@@ -404,12 +402,12 @@ impl<D: Disk> Shard<D> {
         record
     }
 
-    pub(super) fn log(&self, slot: Slot) -> Option<Rc<PartitionLog<D>>> {
+    pub(super) fn log(&self, slot: Slot) -> Option<Rc<PartitionLog>> {
         let partitions = self.partitions.borrow();
         partitions.get(slot.0)?.as_ref().map(|open| open.log.clone())
     }
 
-    pub(super) fn logs(&self) -> Vec<Rc<PartitionLog<D>>> {
+    pub(super) fn logs(&self) -> Vec<Rc<PartitionLog>> {
         self.partitions.borrow().iter().flatten().map(|open| open.log.clone()).collect()
     }
 
@@ -428,14 +426,14 @@ impl<D: Disk> Shard<D> {
     }
 }
 
-impl<D: Disk> LocalShard for Shard<D> {
+impl LocalShard for Shard {
     fn dispatch(self: Rc<Self>, request: Request) {
         self.prefetch(&request);
         self.pass(request);
     }
 }
 
-impl<D: Disk> Shard<D> {
+impl Shard {
     fn handle(self: Rc<Self>, request: Request) {
         if self.is_closing.get() {
             request.refuse_closed();
@@ -560,7 +558,7 @@ impl<D: Disk> Shard<D> {
     where
         A: 'static,
         E: 'static,
-        F: FnOnce(Rc<PartitionLog<D>>) -> T,
+        F: FnOnce(Rc<PartitionLog>) -> T,
         T: Future<Output = Result<A, E>> + 'static,
     {
         let Some(log) = self.log(slot) else {
@@ -571,10 +569,7 @@ impl<D: Disk> Shard<D> {
     }
 }
 
-async fn apply_change<D: Disk>(
-    log: Rc<PartitionLog<D>>,
-    change: Change,
-) -> Result<Offset, ChangeError> {
+async fn apply_change(log: Rc<PartitionLog>, change: Change) -> Result<Offset, ChangeError> {
     match change {
         Change::Trim(to) => log.trim(to).await,
         Change::Truncate(to) => log.truncate(to).await,
@@ -587,7 +582,7 @@ async fn apply_change<D: Disk>(
     }
 }
 
-impl<D: Disk> std::fmt::Debug for Shard<D> {
+impl std::fmt::Debug for Shard {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Shard").field("setup", &self.setup).finish_non_exhaustive()
     }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::counters::ShardCounters;
-use crate::io::disk::Disk;
 use crate::partition::LogContext;
 
 /// The pause between two rounds.
@@ -22,16 +21,16 @@ const REPAIR_EVERY: u64 = 10;
 const RETENTION_EVERY: u64 = 100;
 
 /// The watchdog of one shard. It does not keep the shard alive.
-pub(super) struct Watchdog<D: Disk> {
-    context: Weak<LogContext<D>>,
+pub(super) struct Watchdog {
+    context: Weak<LogContext>,
     counters: Arc<ShardCounters>,
     round: u64,
     /// When replica lag was last sampled, on CLOCK_BOOTTIME.
     lag_sampled_at: Duration,
 }
 
-impl<D: Disk> Watchdog<D> {
-    pub(super) fn new(context: &Rc<LogContext<D>>, counters: Arc<ShardCounters>) -> Watchdog<D> {
+impl Watchdog {
+    pub(super) fn new(context: &Rc<LogContext>, counters: Arc<ShardCounters>) -> Watchdog {
         let context = Rc::downgrade(context);
         Watchdog { context, counters, round: 0, lag_sampled_at: Duration::ZERO }
     }
@@ -49,14 +48,14 @@ impl<D: Disk> Watchdog<D> {
 
     /// Sends a no-op through the ring. It counts as a loop iteration, or a parked shard would look
     /// like a stalled one.
-    async fn time_no_op(&self, context: &LogContext<D>) {
+    async fn time_no_op(&self, context: &LogContext) {
         let before = context.clock.now();
         context.runtime.turn().await;
         self.counters.turns.add(1);
         self.counters.note_turn(before, context.clock.now());
     }
 
-    fn do_duties(&mut self, context: &LogContext<D>) {
+    fn do_duties(&mut self, context: &LogContext) {
         context.memory.age_tail();
         context.defragment_arena();
         // The inspection comes first, because it lists partitions for the other duties.

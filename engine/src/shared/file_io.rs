@@ -9,6 +9,7 @@ use crate::id::{BLOCK_BYTES, Position};
 use crate::io::arena::Extent;
 use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode, WriteMode};
 use crate::io::runtime::Runtime;
+use crate::io::{AnyDisk, AnyFile};
 
 /// The size of one read or write. A journal frame that is submitted meanwhile waits for it.
 const CHUNK_BYTES_MAX: usize = 256 << 10;
@@ -29,19 +30,19 @@ pub(crate) trait Reclaim {
 
 /// A disk, and the means to wait for its memory.
 #[derive(Clone)]
-pub(crate) struct FileIo<D> {
-    pub(crate) disk: D,
+pub(crate) struct FileIo {
+    pub(crate) disk: AnyDisk,
     pub(crate) runtime: Rc<dyn Runtime>,
     shard: Option<Weak<dyn Reclaim>>,
 }
 
-impl<D: Disk> FileIo<D> {
+impl FileIo {
     /// `shard` is the other user of the disk's arena, if there is one.
     pub(crate) fn new(
-        disk: &D,
+        disk: &AnyDisk,
         runtime: &Rc<dyn Runtime>,
         shard: Option<Weak<dyn Reclaim>>,
-    ) -> FileIo<D> {
+    ) -> FileIo {
         FileIo { disk: disk.clone(), runtime: runtime.clone(), shard }
     }
 
@@ -86,7 +87,7 @@ impl<D: Disk> FileIo<D> {
         }
     }
 
-    pub(super) async fn open(&self, path: &Path, mode: OpenMode) -> Result<D::File, DiskError> {
+    pub(super) async fn open(&self, path: &Path, mode: OpenMode) -> Result<AnyFile, DiskError> {
         self.with_descriptor(async || self.disk.open(path, mode).await).await
     }
 
@@ -97,7 +98,7 @@ impl<D: Disk> FileIo<D> {
     /// Writes `bytes` at the block-aligned `position`, padded with zeros. Does not sync.
     pub(super) async fn write(
         &self,
-        file: &D::File,
+        file: &AnyFile,
         mut position: Position,
         mut bytes: &[u8],
     ) -> Result<(), DiskError> {
@@ -116,7 +117,7 @@ impl<D: Disk> FileIo<D> {
     /// Appends the bytes in `positions` to `target`. Appends fewer only if the file ends first.
     pub(super) async fn read(
         &self,
-        file: &D::File,
+        file: &AnyFile,
         positions: Range<u64>,
         target: &mut Vec<u8>,
     ) -> Result<(), DiskError> {

@@ -52,8 +52,8 @@ impl Layout {
     }
 
     /// Finds the current layout, if there is one.
-    pub(crate) async fn find<D: Disk>(
-        io: &FileIo<D>,
+    pub(crate) async fn find(
+        io: &FileIo,
         data_directory: &Path,
     ) -> Result<Option<Layout>, DiskError> {
         let names = io.list(&data_directory.join(SHARED)).await?.unwrap_or_default();
@@ -101,10 +101,7 @@ impl ShardDirectory {
     }
 
     /// Lists the pack files, whether the table names them or not.
-    pub(crate) async fn list_packs<D: Disk>(
-        &self,
-        io: &FileIo<D>,
-    ) -> Result<Vec<PackId>, DiskError> {
+    pub(crate) async fn list_packs(&self, io: &FileIo) -> Result<Vec<PackId>, DiskError> {
         let parse = |name: &String| {
             let digits = name.strip_suffix(PACK_EXTENSION).filter(|digits| digits.len() == 16)?;
             u64::from_str_radix(digits, 16).ok().map(PackId)
@@ -117,13 +114,13 @@ impl ShardDirectory {
     }
 
     /// Returns whether the shard has never committed anything.
-    pub(super) async fn is_unused<D: Disk>(&self, io: &FileIo<D>) -> Result<bool, DiskError> {
+    pub(super) async fn is_unused(&self, io: &FileIo) -> Result<bool, DiskError> {
         let names = io.list(self.layout_path()).await?;
         Ok(names.is_none_or(|names| names.contains(&unused_name(self.shard))))
     }
 
     /// Durably records that the shard has a table.
-    pub(super) async fn mark_used<D: Disk>(&self, io: &FileIo<D>) -> Result<(), DiskError> {
+    pub(super) async fn mark_used(&self, io: &FileIo) -> Result<(), DiskError> {
         match io.disk.remove(&self.layout_path().join(unused_name(self.shard))).await {
             Ok(()) => io.sync_directory(self.layout_path()).await,
             Err(error) if error.is_missing() => Ok(()),
@@ -132,13 +129,13 @@ impl ShardDirectory {
     }
 
     /// Durably creates the directory, and locks out the releases that would ignore it.
-    pub(super) async fn create<D: Disk>(&self, io: &FileIo<D>) -> Result<(), DiskError> {
+    pub(super) async fn create(&self, io: &FileIo) -> Result<(), DiskError> {
         let syncs = self.creation.lock().await;
         syncs.check()?;
         syncs.note(self.create_with_parents(io).await)
     }
 
-    async fn create_with_parents<D: Disk>(&self, io: &FileIo<D>) -> Result<(), DiskError> {
+    async fn create_with_parents(&self, io: &FileIo) -> Result<(), DiskError> {
         let parents: Vec<_> = self.path.ancestors().skip(1).take(3).collect();
         let (layout, shared, data_directory) = (parents[0], parents[1], parents[2]);
         if io.list(layout).await?.is_none() {
@@ -167,7 +164,7 @@ fn unused_name(shard: u32) -> String {
 
 /// Rewrites the identity in the version that announces `shared/`. Only bytes in its first sector
 /// change, so a power cut leaves either version.
-async fn raise_identity<D: Disk>(io: &FileIo<D>, path: &Path) -> Result<(), DiskError> {
+async fn raise_identity(io: &FileIo, path: &Path) -> Result<(), DiskError> {
     let (file, mut block) = (io.open(path, OpenMode::Write).await?, Vec::new());
     io.read(&file, 0..BLOCK_BYTES as u64, &mut block).await?;
     let identity = Identity::decode(&block).map_err(|source| {

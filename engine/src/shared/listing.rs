@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use crate::io::AnyDisk;
 use crate::io::disk::{DirectoryEntry, Disk, DiskError};
 
 /// The names and lengths of a directory's files.
@@ -15,7 +16,7 @@ impl Listing {
     }
 
     /// Lists a directory. One that does not exist has no files.
-    pub(crate) async fn read<D: Disk>(disk: &D, directory: &Path) -> Result<Listing, DiskError> {
+    pub(crate) async fn read(disk: &AnyDisk, directory: &Path) -> Result<Listing, DiskError> {
         match disk.list(directory).await {
             Err(error) if error.is_missing() => Ok(Listing::of(Vec::new())),
             entries => entries.map(Listing::of),

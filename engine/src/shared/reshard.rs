@@ -24,8 +24,8 @@ use crate::io::disk::{Disk, DiskError, DiskOperation};
 const TABLE_BYTES_MIN: u64 = 32 << 10;
 
 /// Makes the layout of `shared/`, if there is one, match `shards`. No shard may be running.
-pub(crate) async fn reshard<D: Disk>(
-    io: &FileIo<D>,
+pub(crate) async fn reshard(
+    io: &FileIo,
     data_directory: &Path,
     shards: usize,
     shard_of: fn(&PartitionId, usize) -> usize,
@@ -80,8 +80,8 @@ pub(crate) async fn reshard<D: Disk>(
 }
 
 /// Estimates the size of the new layout: its tables, and the live runs.
-async fn needed_bytes<D: Disk>(
-    io: &FileIo<D>,
+async fn needed_bytes(
+    io: &FileIo,
     tables: &[(ShardDirectory, StoredTable)],
     shards: usize,
 ) -> Result<u64, SharedError> {
@@ -118,8 +118,8 @@ fn renumber_packs(tables: &mut [(ShardDirectory, StoredTable)]) {
     }
 }
 
-async fn build_shard<D: Disk>(
-    io: &FileIo<D>,
+async fn build_shard(
+    io: &FileIo,
     old: &[(ShardDirectory, StoredTable)],
     directory: ShardDirectory,
     is_ours: &dyn Fn(&PartitionId) -> bool,
@@ -171,8 +171,8 @@ async fn build_shard<D: Disk>(
 }
 
 /// Makes the name of `current` durable, and removes older and unfinished layouts.
-async fn remove_others<D: Disk>(
-    io: &FileIo<D>,
+async fn remove_others(
+    io: &FileIo,
     data_directory: &Path,
     current: Layout,
 ) -> Result<(), DiskError> {

@@ -193,6 +193,8 @@ mod tests {
         runtime.block_on(async {
             let disk = BlockingDisk::new(Arena::new(2 << 20));
             conformance::check_disk(&disk, directory.path()).await;
+            let directory = conformance::scratch_directory();
+            conformance::check_disk(&crate::io::AnyDisk::new(disk), directory.path()).await;
         });
     }
 }

@@ -205,10 +205,7 @@ impl Disk for RingDisk {
     }
 
     async fn sync_in_place(&self, files: &[RingFile]) -> Result<(), DiskError> {
-        for file in disk_calls::one_per_cache(files, |file| &file.file) {
-            file.sync().await?;
-        }
-        Ok(())
+        RingFile::sync_in_place(files, |file| file).await
     }
 
     async fn space(&self, path: &Path) -> Result<DiskSpace, DiskError> {
@@ -224,6 +221,17 @@ pub struct RingFile {
 }
 
 impl RingFile {
+    /// [`Disk::sync_in_place`] for values that each hold a file.
+    pub(in crate::io) async fn sync_in_place<F>(
+        holders: &[F],
+        file_of: fn(&F) -> &RingFile,
+    ) -> Result<(), DiskError> {
+        for holder in disk_calls::one_per_cache(holders, |holder| &file_of(holder).file) {
+            file_of(holder).sync().await?;
+        }
+        Ok(())
+    }
+
     fn failed(
         &self,
         operation: DiskOperation,

@@ -14,7 +14,7 @@ use super::promise_rule::{PromiseVerdict, judge_take_up};
 use super::role::StepDown;
 use crate::format::Descriptor;
 use crate::id::{Epoch, Offset};
-use crate::io::disk::{Disk, DiskError};
+use crate::io::disk::DiskError;
 use crate::partition::api::append::{AppendError, UnknownReason};
 use crate::partition::api::change::ChangeError;
 use crate::partition::api::grant::{Grant, GrantError, GrantOutcome};
@@ -31,7 +31,7 @@ use crate::resources::DESCRIPTOR_RETRY_AFTER;
 /// How long a revocation waits for the disk and the followers to confirm the appends in flight.
 const HANDOVER_WAIT: Duration = Duration::from_secs(1);
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Activates a granted epoch, unless it is stale.
     ///
     /// Resolves once the promise is durable. A sole replica also waits for its marker; otherwise a
@@ -214,7 +214,7 @@ impl<D: Disk> PartitionLog<D> {
     async fn drain_for_revocation(
         self: &Rc<Self>,
         epoch: Epoch,
-        paused: &mut Option<Paused<D>>,
+        paused: &mut Option<Paused>,
     ) -> Result<(), ChangeError> {
         let _changing = self.changing.lock().await;
         if !self.state.borrow().role.owns(epoch) {

@@ -12,7 +12,6 @@ use super::promise_rule::{PromiseVerdict, judge_promise};
 use super::role::StepDown;
 use crate::format::Descriptor;
 use crate::id::Epoch;
-use crate::io::disk::Disk;
 use crate::partition::api::change::ChangeError;
 use crate::partition::api::promise::{
     HeldTerm, PromiseError, PromiseRequest, Promised, UnknownLog,
@@ -24,7 +23,7 @@ use crate::resources::LIMIT_RETRY_AFTER;
 /// How long a promise waits for another change to the log.
 const CHANGE_WAIT: Duration = Duration::from_millis(100);
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Promises an epoch, and returns the state of the durable log at that moment.
     ///
     /// Writes from lower epochs may still complete later, but do not count: this replica neither
@@ -84,7 +83,7 @@ impl<D: Disk> PartitionLog<D> {
 
     pub(crate) fn check_promise(
         &self,
-        state: &LogState<D>,
+        state: &LogState,
         loss_generation: u64,
     ) -> Result<(), PromiseError> {
         state.lifecycle.check_open()?;
@@ -94,7 +93,7 @@ impl<D: Disk> PartitionLog<D> {
         Ok(())
     }
 
-    fn promised(&self, state: &LogState<D>) -> Promised {
+    fn promised(&self, state: &LogState) -> Promised {
         // Such a replica still knows where its log ends, so it votes if no election works without it.
         let has_lost_files = self.files.has_loss() && state.fence.can_abstain();
         Promised {

@@ -1,13 +1,12 @@
 //! Ends the roles of a partition, and notifies its callers and peers. No other code does this.
 
 use super::role::{StepDown, SteppedDown};
-use crate::io::disk::Disk;
 use crate::partition::api::append::UnknownReason;
 use crate::partition::log::PartitionLog;
 use crate::partition::write::pipeline::AckAt;
 use crate::replica::message::{Body, Unable};
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Ends the roles that `cause` makes impossible. The appends that waited for the ack quorum get
     /// an unknown outcome, because the next owner may still commit them.
     pub(crate) fn step_down(&self, cause: &StepDown) {

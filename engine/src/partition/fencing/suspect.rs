@@ -7,7 +7,6 @@ use std::rc::Rc;
 
 use crate::format::LostEnd;
 use crate::id::Offset;
-use crate::io::disk::Disk;
 use crate::partition::lifecycle::task_flags::Task;
 use crate::partition::log::{LogState, PartitionLog};
 use crate::replica::LogPoint;
@@ -22,7 +21,7 @@ pub(crate) fn merge_lost_tail(known: Option<LostEnd>, end: Option<Offset>, term:
     }
 }
 
-impl<D: Disk> LogState<D> {
+impl LogState {
     /// The point below which no owner may truncate (I10): the committed point, unless an unclean
     /// election has happened since it was learned.
     pub(crate) fn truncation_floor(&self) -> LogPoint {
@@ -39,13 +38,13 @@ impl<D: Disk> LogState<D> {
     }
 }
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Clears the lost-tail flag, first in a checkpoint and then in memory.
     ///
     /// Call this once the replica has fsynced the current epoch's marker and everything that the
     /// owner had committed when it learned of the loss. No other record was ever acknowledged on
     /// the strength of this replica's reports.
-    pub(crate) fn clear_lost_tail(self: &Rc<Self>, state: &LogState<D>) {
+    pub(crate) fn clear_lost_tail(self: &Rc<Self>, state: &LogState) {
         if state.fence.suspect_flags().lost_end.is_none() || !self.tasks.claim(Task::ClearLostTail)
         {
             return;

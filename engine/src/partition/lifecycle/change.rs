@@ -6,16 +6,15 @@
 use std::rc::Rc;
 
 use crate::id::Offset;
-use crate::io::disk::Disk;
 use crate::partition::api::change::ChangeError;
 use crate::partition::api::read::ReadError;
 use crate::partition::api::settings::PartitionSettings;
 use crate::partition::fencing::authority::Shut;
 use crate::partition::log::{LogState, PartitionLog};
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Fails if the log is closed or has stopped, or if this node is not its current owner.
-    pub(crate) fn check_change(&self, state: &LogState<D>) -> Result<(), ChangeError> {
+    pub(crate) fn check_change(&self, state: &LogState) -> Result<(), ChangeError> {
         state.lifecycle.check_open()?;
         if self.context.is_standalone() {
             return Ok(());

@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use crate::id::Offset;
-use crate::io::disk::{Disk, DiskError};
+use crate::io::disk::DiskError;
 use crate::partition::api::append::{AppendError, UnknownReason};
 use crate::partition::api::change::ChangeError;
 use crate::partition::fencing::events::GateEvent;
@@ -12,7 +12,7 @@ use crate::partition::fencing::role::StepDown;
 use crate::partition::log::PartitionLog;
 use crate::partition::write::pipeline::AckAt;
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Drains and closes the log, and marks its checkpoint clean. If the checkpoint write fails,
     /// the call can be repeated.
     pub(crate) async fn close(self: &Rc<Self>) -> Result<Offset, ChangeError> {

@@ -3,14 +3,13 @@
 
 use std::rc::Rc;
 
-use crate::io::disk::Disk;
 use crate::partition::api::change::ChangeError;
 use crate::partition::api::promise::{PromiseError, PromiseRequest};
 use crate::partition::fencing::promise::promise_error;
 use crate::partition::log::PartitionLog;
 use crate::replica::message::Reset;
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Promises the term whose replica set excludes this replica, then drops all its records.
     ///
     /// The promise comes first, so that any later request to this storage learns of the current

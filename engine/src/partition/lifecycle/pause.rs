@@ -3,18 +3,17 @@
 use std::rc::Rc;
 
 use super::task_flags::Task;
-use crate::io::disk::Disk;
 use crate::partition::api::change::ChangeError;
 use crate::partition::log::PartitionLog;
 use crate::resources::LIMIT_RETRY_AFTER;
 
 /// A guard that queues new appends. Dropping the outermost guard admits them.
-pub(crate) struct Paused<D: Disk> {
-    log: Rc<PartitionLog<D>>,
+pub(crate) struct Paused {
+    log: Rc<PartitionLog>,
     was_paused: bool,
 }
 
-impl<D: Disk> Drop for Paused<D> {
+impl Drop for Paused {
     fn drop(&mut self) {
         if !self.was_paused {
             self.log.state.borrow_mut().lifecycle.unpause();
@@ -23,9 +22,9 @@ impl<D: Disk> Drop for Paused<D> {
     }
 }
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Queues new appends until the returned guard is dropped.
-    pub(crate) fn pause(self: &Rc<Self>) -> Paused<D> {
+    pub(crate) fn pause(self: &Rc<Self>) -> Paused {
         let was_paused = self.state.borrow_mut().lifecycle.pause();
         Paused { log: self.clone(), was_paused }
     }

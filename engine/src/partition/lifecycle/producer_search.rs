@@ -9,7 +9,6 @@ use std::rc::Rc;
 use crate::format::{Producer, ProducerEntry, StoredBatch};
 use crate::id::{Epoch, Offset};
 use crate::io::clock::WallTime;
-use crate::io::disk::Disk;
 use crate::partition::api::change::ChangeError;
 use crate::partition::api::read::{Read, ReadAnswer, ReadError};
 use crate::partition::log::PartitionLog;
@@ -111,7 +110,7 @@ impl ProducerSearch {
     }
 }
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Returns the producer table of this log as truncated to `to`. The log is drained, and all its
     /// records are in closed segments.
     pub(crate) async fn producers_below(

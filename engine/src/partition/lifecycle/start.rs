@@ -8,7 +8,7 @@ use super::state::NoSpace;
 use super::task_flags::Task;
 use crate::format::{Descriptor, GROUP_HEADER_BYTES, Member, Policy, ReplicaSet};
 use crate::id::{BLOCK_BYTES, Epoch, NodeId};
-use crate::io::disk::{Disk, DiskError, DiskOperation};
+use crate::io::disk::{DiskError, DiskOperation};
 use crate::partition::api::append::AppendError;
 use crate::partition::fencing::authority::{LeaseRule, Ownership};
 use crate::partition::log::{LogState, PartitionLog, is_sole};
@@ -26,7 +26,7 @@ pub(crate) struct Activation {
     pub(crate) rule: LeaseRule,
 }
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Starts the log in the background if it is idle.
     pub(crate) fn start_if_idle(self: &Rc<Self>) {
         if self.state.borrow_mut().lifecycle.claim_start() {
@@ -118,7 +118,7 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Returns the grant that a standalone engine gives itself. It always uses a new term, so no
     /// epoch is ever resumed.
-    fn own_grant(&self, state: &LogState<D>) -> Result<Activation, DiskError> {
+    fn own_grant(&self, state: &LogState) -> Result<Activation, DiskError> {
         let term = state.fence.promised().term().checked_add(1).ok_or_else(|| {
             let source = std::io::Error::other("the log has the highest term; it can only be read");
             DiskError::new(DiskOperation::Write, &self.directory, None, source)

@@ -11,7 +11,6 @@ use super::retention::{RetentionLimits, must_roll_for_age, retained_start};
 use super::task_flags::Task;
 use crate::id::Offset;
 use crate::io::clock::WallTime;
-use crate::io::disk::Disk;
 use crate::partition::api::change::ChangeError;
 use crate::partition::fencing::lease::LeaseState;
 use crate::partition::log::{LogContext, LogState, PartitionLog};
@@ -21,7 +20,7 @@ use crate::resources::Duty;
 /// How often retention checks whether the coordinator has confirmed its limits.
 const CONFIRMATION_PAUSE: Duration = Duration::from_millis(100);
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Drops the records below `to` and returns the new log start. Segments entirely below it are
     /// deleted once the checkpoint is durable.
     pub(crate) async fn trim(self: &Rc<Self>, to: Offset) -> Result<Offset, ChangeError> {
@@ -129,7 +128,7 @@ impl<D: Disk> PartitionLog<D> {
         Ok(())
     }
 
-    fn must_roll_for_age(&self, state: &LogState<D>, now: WallTime) -> bool {
+    fn must_roll_for_age(&self, state: &LogState, now: WallTime) -> bool {
         let limits = state.settings.retention;
         state.store.unrolled_times(&self.context).any(|time| must_roll_for_age(limits, time, now))
     }
@@ -182,7 +181,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 }
 
-impl<D: Disk> LogState<D> {
+impl LogState {
     /// Rejects a trim of uncommitted records. Returns the log start.
     fn check_trim(&self, to: Offset) -> Result<Offset, ChangeError> {
         let watermarks = self.sequencer.watermarks();
@@ -198,7 +197,7 @@ impl<D: Disk> LogState<D> {
     }
 }
 
-impl<D: Disk> LogContext<D> {
+impl LogContext {
     /// Initializes the retention clock before the first append. A wrong wall clock is detected by
     /// comparing it with the newest record, which stops working once it has stamped a record.
     pub(crate) fn check_clock(&self) {

@@ -7,7 +7,6 @@ use std::rc::Rc;
 
 use crate::format::ProducerEntry;
 use crate::id::{Epoch, Offset};
-use crate::io::disk::Disk;
 use crate::partition::api::change::ChangeError;
 use crate::partition::api::read::{Read, ReadError, ReadMode};
 use crate::partition::log::PartitionLog;
@@ -28,7 +27,7 @@ pub(crate) struct TruncationRequest {
     pub(crate) at: LogPoint,
 }
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Durably drops the records from `to` on. Returns the new log end.
     pub(crate) async fn truncate(self: &Rc<Self>, to: Offset) -> Result<Offset, ChangeError> {
         let _changing = self.changing.lock().await;

@@ -5,11 +5,10 @@
 
 use std::time::Duration;
 
-use crate::io::disk::Disk;
 use crate::partition::log::{LogContext, PartitionLog};
 use crate::resources::Duty;
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Lists the partition for the next inspection.
     #[inline]
     pub(crate) fn note_changed(&self) {
@@ -45,7 +44,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 }
 
-impl<D: Disk> LogContext<D> {
+impl LogContext {
     /// Inspects the partitions that have changed, and publishes the shard's gauges. Lease renewals
     /// report a stalled disk by the age of the oldest write.
     pub(crate) fn inspect_changed(&self) {

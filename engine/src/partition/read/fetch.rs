@@ -13,7 +13,6 @@ use tokio::sync::oneshot;
 use super::read_index::ROUND_RETRY_AFTER;
 use crate::format::StoredBatch;
 use crate::id::{Epoch, Offset};
-use crate::io::disk::Disk;
 use crate::partition::api::read::{
     EpochEnd, Freshness, Read, ReadAnswer, ReadError, ReadMode, UncheckedAnswer, Wait,
 };
@@ -24,7 +23,7 @@ use crate::resources::LIMIT_RETRY_AFTER;
 /// The reply channel of a read.
 pub(crate) type ReadReply = oneshot::Sender<Result<UncheckedAnswer, ReadError>>;
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Handles a read. A tail cache hit is answered at once; any other read runs on its own task.
     pub(crate) fn read(self: &Rc<Self>, read: Read, mode: ReadMode, reply: ReadReply) {
         // A standalone log has no other owner, so its reads are always linearizable, even before it
@@ -228,7 +227,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Like [`check_read`](Self::check_read), but a read that waits may start up to the log end.
-    fn check_waiting_read(&self, state: &LogState<D>, read: &Read) -> Result<(), ReadError> {
+    fn check_waiting_read(&self, state: &LogState, read: &Read) -> Result<(), ReadError> {
         let is_coming = read.wait != Wait::No && read.from <= state.sequencer.watermarks().log_end;
         match self.check_read(state, read.from) {
             Err(ReadError::BeyondEnd { .. }) if is_coming => Ok(()),
@@ -236,7 +235,7 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    pub(crate) fn check_read(&self, state: &LogState<D>, from: Offset) -> Result<(), ReadError> {
+    pub(crate) fn check_read(&self, state: &LogState, from: Offset) -> Result<(), ReadError> {
         if state.lifecycle.is_closed() {
             return Err(ReadError::Closed);
         }
@@ -265,8 +264,8 @@ impl<D: Disk> PartitionLog<D> {
 }
 
 /// Builds a reply from the tail cache, whose payloads need no verification.
-fn checked_answer<D: Disk>(
-    state: &LogState<D>,
+fn checked_answer(
+    state: &LogState,
     batches: Vec<StoredBatch>,
     next_offset: Offset,
 ) -> UncheckedAnswer {

@@ -9,7 +9,6 @@ use futures_util::future::{Either, select};
 
 use crate::format::{Doubt, Policy};
 use crate::id::Epoch;
-use crate::io::disk::Disk;
 use crate::partition::api::bounds::LogBounds;
 use crate::partition::api::read::{Freshness, ReadError};
 use crate::partition::log::{LogState, PartitionLog};
@@ -22,14 +21,14 @@ const ROUND_WAIT: Duration = Duration::from_secs(1);
 /// The retry delay after a round that did not reach a quorum.
 pub(crate) const ROUND_RETRY_AFTER: Duration = Duration::from_millis(50);
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Serves [`Partition::bounds`](crate::Partition::bounds).
     pub(crate) async fn bounds(
         self: &Rc<Self>,
         freshness: Freshness,
     ) -> Result<LogBounds, ReadError> {
         let check =
-            |state: &LogState<D>| self.check_read(state, state.sequencer.watermarks().log_start);
+            |state: &LogState| self.check_read(state, state.sequencer.watermarks().log_start);
         if freshness == Freshness::Latest {
             check(&self.state.borrow())?;
             self.confirm_complete().await?;
@@ -123,7 +122,7 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    pub(crate) fn owned_epoch(&self, state: &LogState<D>) -> Result<Epoch, ReadError> {
+    pub(crate) fn owned_epoch(&self, state: &LogState) -> Result<Epoch, ReadError> {
         let lease = || self.context.gate.lease.state_at(self.context.clock.now());
         self.standing(state).admit(lease).map_err(|_shut| ReadError::NotOwner)
     }

@@ -12,7 +12,6 @@ use super::entries::EntryChunk;
 use super::entry_source::NoEntries;
 use crate::format::Member;
 use crate::id::Offset;
-use crate::io::disk::Disk;
 use crate::partition::log::PartitionLog;
 use crate::replica::LogPoint;
 use crate::replica::message::{Body, Reset};
@@ -63,7 +62,7 @@ enum Next {
     Over,
 }
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     pub(crate) fn catch_up_in_background(self: &Rc<Self>, member: Member) {
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move { log.catch_up(member).await }));

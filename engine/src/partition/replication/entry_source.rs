@@ -8,7 +8,6 @@ use bytes::{Bytes, BytesMut};
 use super::entries::EntryChunk;
 use crate::format::{BATCH_HEADER_BYTES, BatchHeader, BatchStamp, StoredBatch};
 use crate::id::Offset;
-use crate::io::disk::Disk;
 use crate::partition::api::read::ReadError;
 use crate::partition::log::PartitionLog;
 use crate::replica::LogPoint;
@@ -25,7 +24,7 @@ pub(crate) enum NoEntries {
     Read(#[from] ReadError),
 }
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Returns a chunk of the entries after `point` and up to `until`. The chunk is empty if there
     /// are none.
     ///

@@ -54,7 +54,7 @@ enum Step {
     },
 }
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     pub(crate) fn message(&self, epoch: Epoch, body: Body) -> Message {
         Message { partition: self.id, epoch, body }
     }
@@ -143,7 +143,7 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    fn next_step(self: &Rc<Self>, state: &mut LogState<D>) -> Step {
+    fn next_step(self: &Rc<Self>, state: &mut LogState) -> Step {
         let Some(follower) = state.role.follower_mut() else { return Step::Blocked };
         let epoch = follower.epoch();
         let Some(mut message) = follower.next_message() else { return Step::Blocked };
@@ -164,7 +164,7 @@ impl<D: Disk> PartitionLog<D> {
     /// Matches a message against the log and appends its new entries.
     fn apply_message(
         self: &Rc<Self>,
-        state: &mut LogState<D>,
+        state: &mut LogState,
         epoch: Epoch,
         message: &mut PendingMessage,
     ) -> Step {
@@ -202,7 +202,7 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Appends a message's entries in order while there is space. The remainder is matched again
     /// later.
-    fn append_new(self: &Rc<Self>, state: &mut LogState<D>, message: &mut PendingMessage) -> Step {
+    fn append_new(self: &Rc<Self>, state: &mut LogState, message: &mut PendingMessage) -> Step {
         if !state.lifecycle.is_running() {
             return Step::Start;
         }
@@ -242,7 +242,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Copies a replicated batch into the open journal frame.
-    fn journal_entry(self: &Rc<Self>, state: &mut LogState<D>, entry: &Entry) {
+    fn journal_entry(self: &Rc<Self>, state: &mut LogState, entry: &Entry) {
         let Entry { header, bytes, .. } = entry;
         state.sequencer.accept(header);
         let BatchStamp { base_offset, epoch, .. } = header.stamp;
@@ -252,7 +252,7 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Reports new durable progress to the owner, advances the high watermark to the lower of the
     /// owner's and the durable matched point, and trims to the owner's log start.
-    pub(crate) fn commit_and_report(self: &Rc<Self>, state: &mut LogState<D>) {
+    pub(crate) fn commit_and_report(self: &Rc<Self>, state: &mut LogState) {
         let durable = state.sequencer.durable_point();
         let Some(follower) = state.role.follower_mut() else { return };
         let matched = follower.report(self.id, durable);
@@ -402,7 +402,7 @@ impl<D: Disk> PartitionLog<D> {
 }
 
 /// Copies a replicated entry into the write buffer, keeping the offset that the owner assigned.
-fn append_entry<D: Disk>(state: &mut LogState<D>, entry: &Entry) {
+fn append_entry(state: &mut LogState, entry: &Entry) {
     let header = &entry.header;
     state.sequencer.accept(header);
     if header.kind == BatchKind::Marker && header.stamp.append_time == WallTime::UNKNOWN {

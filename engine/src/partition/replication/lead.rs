@@ -10,7 +10,6 @@ use super::ballot::sets_to_seal;
 use super::leader::{Leader, Received};
 use crate::format::Member;
 use crate::id::{Epoch, NodeId, Offset, StorageId};
-use crate::io::disk::Disk;
 use crate::partition::api::append::AppendError;
 use crate::partition::api::grant::GrantError;
 use crate::partition::fencing::events::GateEvent;
@@ -40,7 +39,7 @@ const RECHECK_AFTER: Duration = Duration::from_millis(100);
 /// more.
 const REPORTED_EPOCHS_MAX: usize = 16;
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Starts replicating the epoch whose marker was just buffered. Does nothing if the log has
     /// stopped meanwhile.
     pub(crate) fn lead(self: &Rc<Self>, start: Offset, elected_itself: bool) {
@@ -165,7 +164,7 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Builds the request that a replica promise this replica's promised epoch, with the
     /// partition's name, descriptor and settings.
-    pub(crate) fn begin_message(&self, state: &LogState<D>) -> Message {
+    pub(crate) fn begin_message(&self, state: &LogState) -> Message {
         let begin = Begin {
             name: self.name.clone(),
             descriptor: state.fence.descriptor().cloned().expect("a promise has a descriptor"),
@@ -236,7 +235,7 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Advances the high watermark to the point that is durable on an ack quorum. The first advance
     /// makes the epoch ready, and waits until that quorum has every earlier trim.
-    pub(crate) fn commit_by_quorum(self: &Rc<Self>, state: &mut LogState<D>) {
+    pub(crate) fn commit_by_quorum(self: &Rc<Self>, state: &mut LogState) {
         self.note_changed();
         let durable = state.sequencer.durable_point();
         let Some(leader) = state.role.leader() else { return };
@@ -283,7 +282,7 @@ impl<D: Disk> PartitionLog<D> {
         }));
     }
 
-    fn post_ready(&self, state: &LogState<D>) {
+    fn post_ready(&self, state: &LogState) {
         self.publish(state);
         let leader = state.role.leader().expect("a ready epoch has an owner");
         let descriptor = state.fence.descriptor().cloned().expect("a promise has a descriptor");
@@ -366,11 +365,7 @@ impl<D: Disk> PartitionLog<D> {
 }
 
 /// Reports that the owner cannot reach an ack quorum, and later that it can again.
-async fn watch_lost_quorum<D: Disk>(
-    log: Weak<PartitionLog<D>>,
-    context: Rc<LogContext<D>>,
-    epoch: Epoch,
-) {
+async fn watch_lost_quorum(log: Weak<PartitionLog>, context: Rc<LogContext>, epoch: Epoch) {
     let mut is_reported = false;
     loop {
         context.runtime.sleep(if is_reported { RECHECK_AFTER } else { QUORUM_LOST_AFTER }).await;

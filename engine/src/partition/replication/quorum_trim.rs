@@ -12,7 +12,6 @@ use futures_util::future::select;
 use super::leader::Leader;
 use crate::format::Member;
 use crate::id::{Epoch, Offset};
-use crate::io::disk::Disk;
 use crate::partition::api::change::ChangeError;
 use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::read::read_index::ROUND_RETRY_AFTER;
@@ -27,7 +26,7 @@ const TRIM_WAIT: Duration = Duration::from_secs(5);
 const POLL_PAUSE_MIN: Duration = Duration::from_millis(10);
 const POLL_PAUSE_MAX: Duration = Duration::from_millis(500);
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Trims an ack quorum of `epoch` to `to`, which is committed, and returns the log start. If
     /// the followers are too slow, this fails and the trim continues in the background.
     pub(crate) async fn trim_quorum(
@@ -184,7 +183,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 }
 
-impl<D: Disk> LogState<D> {
+impl LogState {
     /// Returns whether this log has the records that another replica has committed. After an
     /// unclean election, that replica may have trimmed other records at the same offsets.
     fn shares(&self, committed: LogPoint, last: LogPoint) -> bool {

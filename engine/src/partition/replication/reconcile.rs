@@ -10,7 +10,6 @@ use futures_util::future::select;
 
 use super::entry_source::NoEntries;
 use crate::id::{Epoch, NodeId, Offset};
-use crate::io::disk::Disk;
 use crate::partition::api::change::ChangeError;
 use crate::partition::api::grant::GrantError;
 use crate::partition::fencing::events::GateEvent;
@@ -65,7 +64,7 @@ enum Gap {
     },
 }
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Reconciles the log to `start` in the background, then writes the marker and starts
     /// replicating.
     pub(crate) fn reconcile_in_background(

@@ -10,7 +10,6 @@ use futures_util::future::{Either, select};
 use super::ballot::{SelfElection, next_ballot};
 use crate::format::{Descriptor, Doubt, Member, Policy};
 use crate::id::{Epoch, NodeId, StorageId};
-use crate::io::disk::Disk;
 use crate::partition::api::grant::{GrantOutcome, SelfElectError};
 use crate::partition::fencing::authority::LeaseRule;
 use crate::partition::fencing::grant::grant_error;
@@ -25,7 +24,7 @@ use crate::replica::seal::Answer;
 /// The timeout for the other members' promises.
 const SEAL_WAIT: Duration = Duration::from_secs(2);
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Promises the next ballot, seals the replica sets, and starts to become the owner. Resolves
     /// once the election is decided; a gate event reports when the epoch is ready.
     pub(crate) async fn self_elect(self: &Rc<Self>) -> Result<GrantOutcome, SelfElectError> {
@@ -157,7 +156,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 }
 
-impl<D: Disk> LogState<D> {
+impl LogState {
     fn check_electable(&self) -> Result<(), SelfElectError> {
         self.lifecycle.check_open()?;
         if self.fence.suspect_flags() != Doubt::default() {

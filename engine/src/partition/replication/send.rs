@@ -8,7 +8,6 @@ use std::time::Duration;
 use tokio::sync::futures::OwnedNotified;
 
 use crate::id::{NodeId, StorageId};
-use crate::io::disk::Disk;
 use crate::io::tls::{MemberError, PeerIdentity, Tls};
 use crate::partition::lifecycle::task_flags::Task;
 use crate::partition::log::{LogContext, PartitionLog};
@@ -19,14 +18,14 @@ use crate::replica::message::Message;
 /// and carries it.
 const SEND_WATERMARKS_AFTER: Duration = Duration::from_millis(5);
 
-impl<D: Disk> LogContext<D> {
+impl LogContext {
     /// Returns the connection to a node, opening it on first use.
     pub(crate) fn connection(self: &Rc<Self>, node: NodeId) -> Rc<PeerConnection> {
         self.connections.connection(node, || Rc::downgrade(self) as Weak<dyn ConnectionOwner>)
     }
 
     /// Schedules the partition to send to its followers at the end of this loop iteration.
-    pub(crate) fn schedule_send(&self, log: &Rc<PartitionLog<D>>) {
+    pub(crate) fn schedule_send(&self, log: &Rc<PartitionLog>) {
         if log.tasks.claim(Task::Send) {
             self.connections.push_sender(log);
             self.run_queue.wake();
@@ -47,7 +46,7 @@ impl<D: Disk> LogContext<D> {
 
     /// Schedules a watermark update for the partition's followers, unless an append carries it
     /// first.
-    pub(crate) fn schedule_watermarks(self: &Rc<Self>, log: &Rc<PartitionLog<D>>) {
+    pub(crate) fn schedule_watermarks(self: &Rc<Self>, log: &Rc<PartitionLog>) {
         if !log.tasks.claim(Task::AnnounceCommit) || !self.connections.push_announcer(log) {
             return;
         }
@@ -62,7 +61,7 @@ impl<D: Disk> LogContext<D> {
     }
 }
 
-impl<D: Disk> ConnectionOwner for LogContext<D> {
+impl ConnectionOwner for LogContext {
     fn address_of(&self, node: NodeId) -> Option<SocketAddr> {
         self.gate.peer(node)
     }

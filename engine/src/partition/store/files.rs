@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tokio::sync::Mutex;
 
 use crate::format::Checkpoint;
-use crate::io::disk::{Disk, DiskError};
+use crate::io::disk::DiskError;
 use crate::partition::store::checkpoint::row_writer::RowWriter;
 use crate::partition::store::read::open_segments::ReadSegments;
 use crate::partition::store::repair::state::Repairs;
@@ -16,10 +16,10 @@ use crate::resources::{FileBudget, FilePermit};
 
 /// The per-partition state of the store that lives across awaits. Only the store uses its fields.
 #[derive(Debug)]
-pub(crate) struct StoreFiles<D: Disk> {
+pub(crate) struct StoreFiles {
     pub(super) checkpoints: Mutex<RowWriter>,
     /// These three are allocated on first use, because a packed partition never needs them.
-    pub(super) read_segments: LazyCell<Box<ReadSegments<D>>>,
+    pub(super) read_segments: LazyCell<Box<ReadSegments>>,
     pub(super) recycled: LazyCell<Box<RecycledFiles>>,
     pub(super) repairs: LazyCell<Box<Repairs>>,
     /// The partition's share of the shard's preallocated space.
@@ -38,12 +38,8 @@ pub(crate) struct StoreFiles<D: Disk> {
     shortage: RefCell<Option<Arc<DiskError>>>,
 }
 
-impl<D: Disk> StoreFiles<D> {
-    pub(super) fn new(
-        checkpoints: RowWriter,
-        is_clean: bool,
-        has_directory: bool,
-    ) -> StoreFiles<D> {
+impl StoreFiles {
+    pub(super) fn new(checkpoints: RowWriter, is_clean: bool, has_directory: bool) -> StoreFiles {
         StoreFiles {
             checkpoints: Mutex::new(checkpoints),
             read_segments: LazyCell::new(|| Box::new(ReadSegments::new())),

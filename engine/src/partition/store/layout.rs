@@ -7,6 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::id::{PartitionId, PartitionIndex, StreamId};
+use crate::io::AnyDisk;
 use crate::io::disk::{Disk, DiskError, DiskOperation};
 
 /// The subdirectory of the data directory that holds all streams.
@@ -49,8 +50,8 @@ pub(crate) struct PartitionDirectory {
 
 /// Lists the streams of a data directory, ignoring unrelated names. Returns `None` if it has never
 /// had a stream.
-pub(crate) async fn list_streams<D: Disk>(
-    disk: &D,
+pub(crate) async fn list_streams(
+    disk: &AnyDisk,
     data_directory: &Path,
 ) -> Result<Option<Layout>, DiskError> {
     let root = data_directory.join(STREAMS);
@@ -84,8 +85,8 @@ pub(crate) async fn list_streams<D: Disk>(
     Ok(Some(layout))
 }
 
-async fn list_stream<D: Disk>(
-    disk: &D,
+async fn list_stream(
+    disk: &AnyDisk,
     stream: StreamId,
     path: &Path,
 ) -> Result<StreamDirectory, DiskError> {
@@ -135,8 +136,8 @@ pub(crate) fn partition_directory(data_directory: &Path, id: &PartitionId) -> Pa
 }
 
 /// Creates a partition's directory and its parents, without fsyncing them.
-pub(crate) async fn create_partition_directory<D: Disk>(
-    disk: &D,
+pub(crate) async fn create_partition_directory(
+    disk: &AnyDisk,
     data_directory: &Path,
     id: &PartitionId,
 ) -> Result<(), DiskError> {
@@ -154,8 +155,8 @@ pub(crate) async fn create_partition_directory<D: Disk>(
 
 /// Renames a partition's directory to its tombstone and empties it. The partition is deleted once
 /// the rename is durable. Needs no free disk space, and can be retried after an error.
-pub(crate) async fn delete_partition_directory<D: Disk>(
-    disk: &D,
+pub(crate) async fn delete_partition_directory(
+    disk: &AnyDisk,
     directory: &Path,
 ) -> Result<(), DiskError> {
     let mut tombstone = directory.as_os_str().to_owned();
@@ -176,7 +177,7 @@ pub(crate) async fn delete_partition_directory<D: Disk>(
 
 /// Deletes the files in a tombstone. A tombstone that is a symbolic link is replaced by a
 /// directory, because its target may be reused.
-pub(crate) async fn empty_tombstone<D: Disk>(disk: &D, path: &Path) -> Result<(), DiskError> {
+pub(crate) async fn empty_tombstone(disk: &AnyDisk, path: &Path) -> Result<(), DiskError> {
     let entries = match disk.list(path).await {
         Err(error) if error.is_missing() => Vec::new(),
         entries => entries?,
@@ -200,8 +201,8 @@ pub(crate) async fn empty_tombstone<D: Disk>(disk: &D, path: &Path) -> Result<()
 
 /// Removes a stream's directory and its tombstones, unless it has a partition's directory. The
 /// caller ensures that the engine has no partition of the stream, not even a missing one.
-pub(crate) async fn remove_stream<D: Disk>(
-    disk: &D,
+pub(crate) async fn remove_stream(
+    disk: &AnyDisk,
     data_directory: &Path,
     stream: StreamId,
 ) -> Result<(), DiskError> {

@@ -12,7 +12,6 @@ use crate::format::{BatchHeader, BatchStamp, ClosedSegment, FIRST_GROUP_POSITION
 use crate::id::{Offset, Position, SegmentId};
 use crate::io::arena::Extent;
 use crate::io::clock::WallTime;
-use crate::io::disk::Disk;
 use crate::partition::lifecycle::retention::SegmentSpan;
 use crate::partition::log::LogContext;
 use crate::partition::store::journal::backlog::JournalBacklog;
@@ -47,11 +46,11 @@ pub(crate) struct ShortSegment {
 /// Where the entries of one partition are: buffered, in flight, in the journal or in segments.
 #[derive(Debug)]
 #[repr(C)]
-pub(crate) struct LogStore<D: Disk> {
+pub(crate) struct LogStore {
     pub(super) buffer: WriteBuffer,
     pub(super) in_flight: InFlight<GroupEnd>,
     pub(super) journaled: JournalBacklog,
-    pub(super) segments: SegmentSet<D>,
+    pub(super) segments: SegmentSet,
     /// Read it through [`cache`](Self::cache), which adds the journal entries.
     pub(super) tail: RefCell<TailCache>,
     /// Everything below this offset is durable in segments.
@@ -68,13 +67,12 @@ pub(crate) fn batch_bytes_fitting(buffer_bytes: usize) -> usize {
     WriteBuffer::largest_batch_in(buffer_bytes)
 }
 
-impl<D: Disk> LogStore<D> {
+impl LogStore {
     /// How much of the start of the store a journaled append touches.
-    pub(crate) const APPEND_BYTES: usize =
-        offset_of!(Self, segments) + SegmentSet::<D>::APPEND_BYTES;
+    pub(crate) const APPEND_BYTES: usize = offset_of!(Self, segments) + SegmentSet::APPEND_BYTES;
 
     /// The store of a log that ends at `end`, all of it in `segments`.
-    pub(super) fn new(segments: SegmentSet<D>, end: LogPoint) -> LogStore<D> {
+    pub(super) fn new(segments: SegmentSet, end: LogPoint) -> LogStore {
         LogStore {
             buffer: WriteBuffer::default(),
             in_flight: InFlight::default(),
@@ -127,7 +125,7 @@ impl<D: Disk> LogStore<D> {
     /// Returns whether disk space is allocated for everything buffered and one more batch. An
     /// append therefore fails on a full disk before it gets an offset, never after.
     #[inline]
-    pub(crate) fn has_space(&self, context: &LogContext<D>, batch_bytes: usize) -> bool {
+    pub(crate) fn has_space(&self, context: &LogContext, batch_bytes: usize) -> bool {
         match self.segments.is_packed() {
             true => {
                 self.segments.promotion() != Promotion::Switching && context.can_pack(batch_bytes)
@@ -175,7 +173,7 @@ impl<D: Disk> LogStore<D> {
 
     /// Returns whether every entry is durable and no segment is being preallocated or closed. Only
     /// a packed log may still need the journal then.
-    pub(crate) fn is_drained(&self, context: &LogContext<D>) -> bool {
+    pub(crate) fn is_drained(&self, context: &LogContext) -> bool {
         let is_durable = || self.journaled.is_durable(&context.store.journal.borrow().frames);
         self.buffer.is_empty()
             && self.in_flight.is_empty()
@@ -190,7 +188,7 @@ impl<D: Disk> LogStore<D> {
     }
 
     /// The latest entries, which are still in memory. The log ends at `log_end`.
-    pub(crate) fn cache(&self, context: &LogContext<D>, log_end: Offset) -> Ref<'_, TailCache> {
+    pub(crate) fn cache(&self, context: &LogContext, log_end: Offset) -> Ref<'_, TailCache> {
         let frames = &context.store.journal.borrow().frames;
         self.journaled.fill_cache(frames, &mut self.tail.borrow_mut(), log_end);
         self.tail.borrow()
@@ -233,7 +231,7 @@ impl<D: Disk> LogStore<D> {
     }
 
     /// The first append times of the records that retention can free only after a roll.
-    pub(crate) fn unrolled_times(&self, context: &LogContext<D>) -> impl Iterator<Item = WallTime> {
+    pub(crate) fn unrolled_times(&self, context: &LogContext) -> impl Iterator<Item = WallTime> {
         let journaled = self.journaled.first_time(&context.store.journal.borrow().frames);
         let writer = self.segments.active().map(|active| &active.writer);
         let active = writer.filter(|writer| writer.point().offset > writer.base_offset());
@@ -283,7 +281,7 @@ impl<D: Disk> LogStore<D> {
     }
 
     /// The bytes that the active segment holds or is about to hold.
-    pub(super) fn filled_bytes(&self, active: &WritableSegment<D>) -> u64 {
+    pub(super) fn filled_bytes(&self, active: &WritableSegment) -> u64 {
         let coming = self.buffer.bytes() + self.journaled.journal_only_bytes();
         active.writer.point().position.0 + coming as u64
     }

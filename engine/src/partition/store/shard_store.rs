@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 
 use crate::id::JournalId;
+use crate::io::AnyDisk;
 use crate::io::disk::Disk;
 use crate::io::runtime::Runtime;
 use crate::journal::{Journal, Replay};
@@ -23,20 +24,20 @@ use crate::shared::ParentSyncs;
 const JOURNAL_MEMORY_SHARE: usize = 4;
 
 /// The shard-wide state of the store. `L` is the type of a partition's log.
-pub(crate) struct ShardStore<D: Disk, L> {
-    pub(super) journal: JournalWriter<D, L>,
-    pub(super) write_back: WriteBack<D, L>,
-    pub(super) tasks: TaskPool<WriteWork<D, L>>,
+pub(crate) struct ShardStore<L> {
+    pub(super) journal: JournalWriter<L>,
+    pub(super) write_back: WriteBack<L>,
+    pub(super) tasks: TaskPool<WriteWork<L>>,
     /// Notified when the creation of the journal ends.
     pub(super) journal_created: Signal,
     /// Notified when the write of a frame ends.
     pub(super) frame_completed: Signal,
-    pub(crate) shared: SharedStore<D, L>,
+    pub(crate) shared: SharedStore<L>,
     pub(super) found_promises: FoundPromises,
-    pub(super) syncs: SharedSyncs<D>,
+    pub(super) syncs: SharedSyncs,
     /// The fsyncs of the directories above those of the partitions.
     pub(super) parent_syncs: ParentSyncs,
-    pub(super) cleaner: Rc<FileCleaner<D>>,
+    pub(super) cleaner: Rc<FileCleaner>,
     pub(super) allocator: SegmentAllocator,
     /// Small groups that are being written to segments.
     pub(super) small_writes: Gauge,
@@ -54,14 +55,14 @@ pub(crate) struct ShardStore<D: Disk, L> {
     has_unsaved_recovery: Cell<bool>,
 }
 
-impl<D: Disk, L> ShardStore<D, L> {
+impl<L> ShardStore<L> {
     pub(crate) fn new(
-        disk: &D,
+        disk: &AnyDisk,
         runtime: Rc<dyn Runtime>,
         journal: JournalId,
         journal_bytes: u64,
-        shared: SharedStore<D, L>,
-    ) -> ShardStore<D, L> {
+        shared: SharedStore<L>,
+    ) -> ShardStore<L> {
         let memory_bytes = disk.arena().capacity_bytes() / JOURNAL_MEMORY_SHARE;
         ShardStore {
             journal: JournalWriter::new(Journal::new(journal, journal_bytes, memory_bytes)),
@@ -90,7 +91,7 @@ impl<D: Disk, L> ShardStore<D, L> {
     }
 
     /// Removes files that are no longer part of any log.
-    pub(crate) fn cleaner(&self) -> &Rc<FileCleaner<D>> {
+    pub(crate) fn cleaner(&self) -> &Rc<FileCleaner> {
         &self.cleaner
     }
 

@@ -9,7 +9,6 @@ use std::rc::Rc;
 
 use super::pipeline::{AckAt, PendingAck};
 use crate::id::{Epoch, Offset};
-use crate::io::disk::Disk;
 use crate::partition::api::append::{AppendError, UnknownReason};
 use crate::partition::fencing::authority::Shut;
 use crate::partition::log::{LogState, PartitionLog};
@@ -17,12 +16,12 @@ use crate::partition::sequencing::watermarks::Watermarks;
 use crate::replica::LogPoint;
 use crate::replica::rules::Rule;
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Advances the durable end over durable journal frames, advances the high watermark according
     /// to the replica's role, acknowledges appends and wakes tail readers.
     pub(crate) fn commit_and_acknowledge(
         self: &Rc<Self>,
-        mut state: RefMut<'_, LogState<D>>,
+        mut state: RefMut<'_, LogState>,
         committed_before: Offset,
     ) {
         if let Some(point) = state.store.durable_beyond(state.sequencer.durable_point()) {
@@ -47,7 +46,7 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Records that the store has made the log durable up to `point`. A sole replica commits it at
     /// once.
-    pub(crate) fn note_durable(&self, state: &mut LogState<D>, point: LogPoint) {
+    pub(crate) fn note_durable(&self, state: &mut LogState, point: LogPoint) {
         state.sequencer.mark_durable(point);
         // A sole replica commits what is durable, but only in its current epoch. A group from an
         // ended epoch is committed by the next epoch's marker.
@@ -62,7 +61,7 @@ impl<D: Disk> PartitionLog<D> {
     ///
     /// The gate is checked again with a fresh clock reading. If this node has been fenced or its
     /// lease has expired, the append fails with [`AppendError::Unknown`] instead.
-    fn acknowledge(&self, state: &mut LogState<D>) {
+    fn acknowledge(&self, state: &mut LogState) {
         let Watermarks { durable, committed, .. } = state.sequencer.watermarks();
         let promised = state.fence.promised();
         let mut check_gate = self.cached_gate_check(state);
@@ -92,8 +91,8 @@ impl<D: Disk> PartitionLog<D> {
     /// Returns a gate check for acknowledgements that caches its result per epoch.
     fn cached_gate_check<'a>(
         &'a self,
-        state: &LogState<D>,
-    ) -> impl FnMut(Epoch) -> Result<(), Shut> + use<'a, D> {
+        state: &LogState,
+    ) -> impl FnMut(Epoch) -> Result<(), Shut> + use<'a> {
         let standing = self.standing(state);
         let context = &self.context;
         let mut cached: Option<(Epoch, Result<(), Shut>)> = None;

@@ -40,7 +40,7 @@ pub(crate) enum Admission {
     Queued,
 }
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Checks the log's state, the batch size, the gate and the backpressure limits. An ordered
     /// append is queued at a limit.
     pub(crate) fn check_admission(
@@ -102,7 +102,7 @@ impl<D: Disk> PartitionLog<D> {
     /// This is where a stale owner's appends are rejected: when a higher epoch has been promised,
     /// or the lease has expired under `fail-closed`. The gate is checked again before the
     /// acknowledgement.
-    pub(crate) fn check_gate(&self, state: &LogState<D>) -> Result<Epoch, AppendError> {
+    pub(crate) fn check_gate(&self, state: &LogState) -> Result<Epoch, AppendError> {
         let lease = || self.context.gate.lease.state_at(self.context.admission_clock.now());
         let admitted = self.standing(state).admit(lease).map_err(|shut| match shut {
             Shut::NotOwner => AppendError::NotOwner,
@@ -119,7 +119,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Returns whether the write buffer is so full that `Accepted` acknowledgements are delayed.
-    pub(crate) fn is_backpressured(&self, state: &LogState<D>) -> bool {
+    pub(crate) fn is_backpressured(&self, state: &LogState) -> bool {
         let arena = self.context.disk.arena().capacity_bytes();
         let limit = self.context.limits.gathered_bytes_max / 4;
         state.store.buffered_bytes()
@@ -130,7 +130,7 @@ impl<D: Disk> PartitionLog<D> {
     /// requested durability.
     pub(crate) fn acknowledge_duplicate(
         &self,
-        state: &mut LogState<D>,
+        state: &mut LogState,
         first: &ProducerEntry,
         durability: Durability,
         reply: AppendReply,

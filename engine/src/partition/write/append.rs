@@ -12,7 +12,6 @@ use super::batch::AppendBatch;
 use super::pipeline::{AckAt, PendingAck, QueuedAppend};
 use crate::format::BatchStamp;
 use crate::io::arena::Extent;
-use crate::io::disk::Disk;
 use crate::journal::EntrySpan;
 use crate::partition::api::append::{AppendError, AppendTerms, Appended, Durability};
 use crate::partition::log::{LogState, PartitionLog};
@@ -31,7 +30,7 @@ enum BatchBuffer {
     InPlace,
 }
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Handles an append. A rejection is sent at once; the acknowledgement is sent when the batch
     /// has the requested durability.
     pub(crate) fn append(
@@ -163,7 +162,7 @@ impl<D: Disk> PartitionLog<D> {
     #[inline]
     fn push_batch(
         self: &Rc<Self>,
-        state: &mut LogState<D>,
+        state: &mut LogState,
         target: BatchBuffer,
         batch: AppendBatch,
         stamp: &BatchStamp,

@@ -8,7 +8,6 @@ use std::rc::Rc;
 
 use super::batch::Reserved;
 use crate::format::BATCH_HEADER_BYTES;
-use crate::io::disk::Disk;
 use crate::partition::api::append::AppendError;
 use crate::partition::api::reply::Reply;
 use crate::partition::log::PartitionLog;
@@ -18,7 +17,7 @@ use crate::resources::LIMIT_RETRY_AFTER;
 /// The reply channel of a reservation request.
 pub(crate) type ReserveReply = Reply<Result<Reserved, AppendError>>;
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Reserves memory for a batch with `payload_bytes`.
     pub(crate) fn reserve(self: &Rc<Self>, payload_bytes: usize, reply: ReserveReply) {
         let reserved = self.try_reserve(payload_bytes);

@@ -5,11 +5,10 @@ use std::rc::Rc;
 use super::append_reply::AppendReply;
 use super::pipeline::{AckAt, PendingAck};
 use crate::id::Epoch;
-use crate::io::disk::Disk;
 use crate::partition::api::append::{AppendError, Appended, Durability};
 use crate::partition::log::{LogState, PartitionLog};
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Acknowledges an append of no records at the log end, once that end is committed.
     pub(crate) fn sync(self: &Rc<Self>, reply: AppendReply) {
         let mut state = self.state.borrow_mut();
@@ -33,7 +32,7 @@ impl<D: Disk> PartitionLog<D> {
         self.schedule_submit();
     }
 
-    fn epoch_to_sync(&self, state: &LogState<D>) -> Result<Epoch, AppendError> {
+    fn epoch_to_sync(&self, state: &LogState) -> Result<Epoch, AppendError> {
         state.lifecycle.check_open()?;
         let watermarks = state.sequencer.watermarks();
         // A standalone log has no epoch before its first append.

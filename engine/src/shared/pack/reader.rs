@@ -11,7 +11,8 @@ use super::{Pacer, Pack};
 use crate::format::FormatError;
 use crate::format::pack::{PackId, PackSummary, Run, decode_index_block};
 use crate::id::BLOCK_BYTES;
-use crate::io::disk::{Disk, DiskError, OpenMode};
+use crate::io::AnyFile;
+use crate::io::disk::{DiskError, OpenMode};
 use crate::journal::LONG_ENTRY_BYTES_MIN;
 use crate::shared::{FileIo, SharedError};
 
@@ -21,15 +22,15 @@ const OPEN_FILES_MAX: usize = 64;
 /// The index blocks in one read of a whole index.
 const BLOCKS_PER_READ: u64 = 64;
 
-pub(crate) struct PackReader<D: Disk> {
-    pub(crate) io: FileIo<D>,
+pub(crate) struct PackReader {
+    pub(crate) io: FileIo,
     /// The most recently used file is last.
-    open: RefCell<VecDeque<(PackId, D::File)>>,
+    open: RefCell<VecDeque<(PackId, AnyFile)>>,
     cache: RefCell<IndexCache>,
 }
 
-impl<D: Disk> PackReader<D> {
-    pub(crate) fn new(io: FileIo<D>) -> PackReader<D> {
+impl PackReader {
+    pub(crate) fn new(io: FileIo) -> PackReader {
         PackReader { io, open: RefCell::default(), cache: RefCell::default() }
     }
 
@@ -41,7 +42,7 @@ impl<D: Disk> PackReader<D> {
         self.open.take();
     }
 
-    async fn file(&self, pack: &Pack) -> Result<D::File, DiskError> {
+    async fn file(&self, pack: &Pack) -> Result<AnyFile, DiskError> {
         let id = pack.entry.id;
         let cached = self.open.borrow().iter().rfind(|(open, _)| *open == id).cloned();
         let file = match cached {
@@ -192,9 +193,9 @@ pub(super) struct RunCursor {
 
 impl RunCursor {
     /// Returns the bytes of `run`, or fewer if the file was truncated.
-    pub(super) async fn read<D: Disk>(
+    pub(super) async fn read(
         &mut self,
-        reader: &PackReader<D>,
+        reader: &PackReader,
         pack: &Pack,
         run: &Run,
     ) -> Result<&[u8], DiskError> {

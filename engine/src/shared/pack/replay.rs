@@ -13,7 +13,6 @@ use super::run_parts::run_parts;
 use crate::format::pack::Run;
 use crate::format::{BatchHeader, PackedSegment};
 use crate::id::{Offset, Position};
-use crate::io::disk::Disk;
 use crate::journal::DamagedRange;
 use crate::shared::SharedError;
 
@@ -58,8 +57,8 @@ impl PackedTail {
 /// header that was read.
 ///
 /// An I/O error fails the replay. The error may be transient, but a recorded loss is permanent.
-pub(crate) async fn replay_packs<D: Disk>(
-    reader: &PackReader<D>,
+pub(crate) async fn replay_packs(
+    reader: &PackReader,
     packs: &[Rc<Pack>],
     tails: &mut [PackedTail],
     note: &mut dyn FnMut(usize, &BatchHeader),

@@ -13,7 +13,6 @@ use super::writer::{NewPack, PackWriter};
 use super::{Pacer, Pack};
 use crate::format::pack::{PackEntry, Run};
 use crate::format::{FormatError, Structure};
-use crate::io::disk::Disk;
 use crate::shared::{LiveSegments, SharedError};
 
 /// A merge of several packs, or the removal of one pack's garbage.
@@ -45,10 +44,7 @@ struct Plan {
 
 impl Rewrite<'_> {
     /// Leaves no file unless it returns a pack.
-    pub(crate) async fn run<D: Disk>(
-        self,
-        reader: &PackReader<D>,
-    ) -> Result<Rewritten, SharedError> {
+    pub(crate) async fn run(self, reader: &PackReader) -> Result<Rewritten, SharedError> {
         let plan = self.plan(reader).await?;
         if plan.order.is_empty() {
             return Ok(Rewritten::Nothing);
@@ -64,7 +60,7 @@ impl Rewrite<'_> {
         copied
     }
 
-    async fn plan<D: Disk>(&self, reader: &PackReader<D>) -> Result<Plan, SharedError> {
+    async fn plan(&self, reader: &PackReader) -> Result<Plan, SharedError> {
         let mut plan = Plan::default();
         for pack in self.inputs {
             let mut runs = Vec::new();
@@ -100,11 +96,11 @@ impl Rewrite<'_> {
         Ok(plan)
     }
 
-    async fn copy<D: Disk>(
+    async fn copy(
         &self,
-        reader: &PackReader<D>,
+        reader: &PackReader,
         plan: &Plan,
-        mut writer: PackWriter<'_, D>,
+        mut writer: PackWriter<'_>,
     ) -> Result<Rewritten, SharedError> {
         let cursors = plan.runs.iter().map(|runs| (runs.iter(), RunCursor::default()));
         let mut cursors: Vec<_> = cursors.collect();

@@ -20,7 +20,6 @@ use crate::format::pack::{Run, RunKey};
 use crate::format::{FormatError, StoredBatch};
 use crate::id::{Offset, Position, SegmentId};
 use crate::io::clock::WallTime;
-use crate::io::disk::Disk;
 use crate::journal::DamagedRange;
 use crate::segment::SegmentReadError;
 use crate::shared::SharedError;
@@ -77,9 +76,9 @@ impl PackedRead {
 
     /// Reads record batches and verifies their checksums. An error about records that no pack has
     /// names `directory`.
-    pub(crate) async fn read<D: Disk>(
+    pub(crate) async fn read(
         &self,
-        reader: &PackReader<D>,
+        reader: &PackReader,
         packs: &[Rc<Pack>],
         directory: &Path,
     ) -> Result<Vec<StoredBatch>, SegmentReadError> {
@@ -132,11 +131,7 @@ impl PackedRead {
 
     /// Returns the size of the batches, from the indexes and the last run. Unreadable batches do not
     /// count.
-    pub(crate) async fn stored_bytes<D: Disk>(
-        mut self,
-        reader: &PackReader<D>,
-        packs: &[Rc<Pack>],
-    ) -> u64 {
+    pub(crate) async fn stored_bytes(mut self, reader: &PackReader, packs: &[Rc<Pack>]) -> u64 {
         let (end, mut total) = (self.offsets.end, 0);
         while !self.offsets.is_empty() {
             let Found { runs, .. } = self.find(reader, packs, WallTime::UNKNOWN).await;
@@ -158,9 +153,9 @@ impl PackedRead {
 
     /// Skips the runs that were appended before `time`. Returns the offset at which to continue the
     /// search, or `None` if the segment has no later record.
-    pub(crate) async fn skip_before<D: Disk>(
+    pub(crate) async fn skip_before(
         &self,
-        reader: &PackReader<D>,
+        reader: &PackReader,
         packs: &[Rc<Pack>],
         time: WallTime,
     ) -> Result<Option<Offset>, SegmentReadError> {
@@ -177,9 +172,9 @@ impl PackedRead {
     }
 
     /// Finds gapless runs, from the first that ends after the start offset and at or after `time`.
-    async fn find<'p, D: Disk>(
+    async fn find<'p>(
         &self,
-        reader: &PackReader<D>,
+        reader: &PackReader,
         packs: &'p [Rc<Pack>],
         time: WallTime,
     ) -> Found<'p> {
@@ -207,9 +202,9 @@ impl PackedRead {
     }
 
     /// Like [`find`](Self::find), but may miss the runs of a pack that is out of order.
-    async fn find_in_order<'p, D: Disk>(
+    async fn find_in_order<'p>(
         &self,
-        reader: &PackReader<D>,
+        reader: &PackReader,
         packs: &'p [Rc<Pack>],
         time: WallTime,
     ) -> Found<'p> {
@@ -259,9 +254,9 @@ impl PackedRead {
         found
     }
 
-    async fn probe<D: Disk>(
+    async fn probe(
         &self,
-        reader: &PackReader<D>,
+        reader: &PackReader,
         pack: &Pack,
         time: WallTime,
     ) -> Result<Probe, SharedError> {

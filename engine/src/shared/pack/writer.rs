@@ -9,6 +9,7 @@ use crate::format::pack::{
 };
 use crate::format::{BatchHeader, BatchKind};
 use crate::id::{Position, SegmentId};
+use crate::io::AnyFile;
 use crate::io::clock::WallTime;
 use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode};
 use crate::shared::{FileIo, ShardDirectory};
@@ -52,10 +53,10 @@ pub(crate) fn describe_batches(segment: SegmentId, mut batches: &[u8]) -> (WallT
 }
 
 /// A pack that is being written. If that fails, the caller removes its file.
-pub(crate) struct PackWriter<'a, D: Disk> {
-    io: &'a FileIo<D>,
+pub(crate) struct PackWriter<'a> {
+    io: &'a FileIo,
     pack: &'a NewPack,
-    file: D::File,
+    file: AnyFile,
     runs: Vec<Run>,
     data_start: Position,
     /// The bytes that belong at `written_end`.
@@ -74,14 +75,14 @@ fn index_space(stretches: usize, bytes: u64) -> (Position, usize) {
     (Position(index_bytes_max(runs_max)), runs_max)
 }
 
-impl<'a, D: Disk> PackWriter<'a, D> {
+impl<'a> PackWriter<'a> {
     /// Creates the file for `bytes` of batches, in at most `stretches` gapless ranges of offsets.
     pub(crate) async fn create(
-        io: &'a FileIo<D>,
+        io: &'a FileIo,
         pack: &'a NewPack,
         stretches: usize,
         bytes: u64,
-    ) -> Result<PackWriter<'a, D>, DiskError> {
+    ) -> Result<PackWriter<'a>, DiskError> {
         let (data_start, runs_max) = index_space(stretches, bytes);
         let file = io.open(&pack.path, OpenMode::CreateNew).await?;
         Ok(PackWriter::new(io, pack, file, data_start..data_start, runs_max))
@@ -90,12 +91,12 @@ impl<'a, D: Disk> PackWriter<'a, D> {
     /// Makes a bulk file the pack, by giving it a second name. The file's `frames` are durable and
     /// stay as they are. Returns `None` if the index would not fit before them.
     pub(crate) async fn adopt(
-        io: &'a FileIo<D>,
+        io: &'a FileIo,
         pack: &'a NewPack,
-        (file, frames): (&D::File, Range<Position>),
+        (file, frames): (&AnyFile, Range<Position>),
         stretches: usize,
         bytes: u64,
-    ) -> Result<Option<PackWriter<'a, D>>, DiskError> {
+    ) -> Result<Option<PackWriter<'a>>, DiskError> {
         let (index_end, runs_max) = index_space(stretches, bytes);
         if index_end > frames.start {
             return Ok(None);
@@ -105,12 +106,12 @@ impl<'a, D: Disk> PackWriter<'a, D> {
     }
 
     fn new(
-        io: &'a FileIo<D>,
+        io: &'a FileIo,
         pack: &'a NewPack,
-        file: D::File,
+        file: AnyFile,
         frames: Range<Position>,
         runs_max: usize,
-    ) -> PackWriter<'a, D> {
+    ) -> PackWriter<'a> {
         PackWriter {
             file,
             runs: Vec::with_capacity(runs_max),

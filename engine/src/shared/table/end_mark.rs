@@ -32,8 +32,8 @@ impl EndMark {
     }
 
     /// Lists a directory's marks. Release 0.2.0 wrote none, and a crash can leave two.
-    pub(super) async fn list<D: Disk>(
-        io: &FileIo<D>,
+    pub(super) async fn list(
+        io: &FileIo,
         directory: &ShardDirectory,
     ) -> Result<Vec<EndMark>, DiskError> {
         let names = io.list(&directory.path).await?.unwrap_or_default();
@@ -41,9 +41,9 @@ impl EndMark {
     }
 
     /// Makes this the directory's only mark. `last` is the current one, if it is known.
-    pub(super) async fn write<D: Disk>(
+    pub(super) async fn write(
         self,
-        io: &FileIo<D>,
+        io: &FileIo,
         directory: &ShardDirectory,
         mut last: Option<EndMark>,
     ) -> Result<(), DiskError> {

@@ -8,6 +8,7 @@ use super::end_mark::EndMark;
 use super::state::TableState;
 use crate::format::table::{Commit, TableEntry, TableVersion};
 use crate::id::{BLOCK_BYTES, Position};
+use crate::io::AnyFile;
 use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode};
 use crate::shared::{FileIo, ShardDirectory};
 
@@ -24,8 +25,8 @@ const SNAPSHOT_ROWS_MAX: usize = 1024;
 /// A new snapshot is due when the later commits are twice the size of the last one, plus this.
 const GROWTH_BYTES_MIN: u64 = 1 << 20;
 
-pub(super) struct TableFiles<D: Disk> {
-    files: [D::File; 2],
+pub(super) struct TableFiles {
+    files: [AnyFile; 2],
     version: TableVersion,
     end: Position,
     /// The end of the blocks that both files have.
@@ -33,14 +34,14 @@ pub(super) struct TableFiles<D: Disk> {
     snapshot_due_at: Position,
 }
 
-impl<D: Disk> TableFiles<D> {
+impl TableFiles {
     /// Writes and syncs a snapshot under temporary names. `state` must not change meanwhile.
     pub(super) async fn prepare(
-        io: &FileIo<D>,
+        io: &FileIo,
         directory: &ShardDirectory,
         version: TableVersion,
         state: &RefCell<TableState>,
-    ) -> Result<TableFiles<D>, DiskError> {
+    ) -> Result<TableFiles, DiskError> {
         let paths = directory.table_paths().map(|path| path.with_extension("new"));
         let write = async || {
             let create = async |path| {
@@ -66,7 +67,7 @@ impl<D: Disk> TableFiles<D> {
 
     async fn write_snapshot(
         &mut self,
-        io: &FileIo<D>,
+        io: &FileIo,
         state: &RefCell<TableState>,
     ) -> Result<(), DiskError> {
         let mut after = None;
@@ -88,9 +89,9 @@ impl<D: Disk> TableFiles<D> {
     /// Makes the prepared files the table. After an error, either generation may be current.
     pub(super) async fn install(
         mut self,
-        io: &FileIo<D>,
+        io: &FileIo,
         directory: &ShardDirectory,
-    ) -> Result<TableFiles<D>, DiskError> {
+    ) -> Result<TableFiles, DiskError> {
         for (file, path) in self.files.iter_mut().zip(directory.table_paths()) {
             io.disk.rename(file.path(), &path).await?;
             // Errors report the path that a file was opened with.
@@ -126,7 +127,7 @@ impl<D: Disk> TableFiles<D> {
 
     /// Ensures that the files have the blocks for a commit of `bytes`. An error leaves the table
     /// unchanged.
-    pub(super) async fn reserve(&mut self, io: &FileIo<D>, bytes: usize) -> Result<(), DiskError> {
+    pub(super) async fn reserve(&mut self, io: &FileIo, bytes: usize) -> Result<(), DiskError> {
         let needed_end = self.end.plus(bytes as u64);
         let mut step_bytes = SLACK_BYTES;
         while needed_end.plus(SLACK_BYTES / 2) > self.allocated_end {
@@ -149,7 +150,7 @@ impl<D: Disk> TableFiles<D> {
 
     /// Durably appends an encoded commit. After an error the files must not be used again. The
     /// commit may then count or not, except that it never counts after a lack of space.
-    pub(super) async fn append(&mut self, io: &FileIo<D>, commit: &[u8]) -> Result<(), DiskError> {
+    pub(super) async fn append(&mut self, io: &FileIo, commit: &[u8]) -> Result<(), DiskError> {
         let write = async || {
             self.write(io, self.end, commit).await?;
             self.sync().await
@@ -176,7 +177,7 @@ impl<D: Disk> TableFiles<D> {
         self.files[1].set_length(end.0).await
     }
 
-    async fn write(&self, io: &FileIo<D>, at: Position, bytes: &[u8]) -> Result<(), DiskError> {
+    async fn write(&self, io: &FileIo, at: Position, bytes: &[u8]) -> Result<(), DiskError> {
         let [one, other] = &self.files;
         let (one, other) = join(io.write(one, at, bytes), io.write(other, at, bytes)).await;
         one.and(other)

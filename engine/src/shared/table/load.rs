@@ -50,8 +50,8 @@ impl StoredTable {
 }
 
 /// Reads the table in `directory`. Returns `None` if the shard has never had one.
-pub(crate) async fn load_table<D: Disk>(
-    io: &FileIo<D>,
+pub(crate) async fn load_table(
+    io: &FileIo,
     directory: &ShardDirectory,
 ) -> Result<Option<StoredTable>, SharedError> {
     let paths = directory.table_paths();

@@ -13,7 +13,7 @@ use super::end_mark::EndMark;
 use super::files::TableFiles;
 use super::state::{TableChange, TableState};
 use crate::format::table::TableVersion;
-use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode};
+use crate::io::disk::{DiskError, DiskFile, OpenMode};
 use crate::shared::{FileIo, Listing, ShardDirectory};
 
 /// The result of one commit, for all who wait for it.
@@ -24,15 +24,15 @@ struct Outcome {
 }
 
 /// The table of one shard. Its files are created with the first commit.
-pub(crate) struct Table<D: Disk> {
-    io: FileIo<D>,
+pub(crate) struct Table {
+    io: FileIo,
     directory: ShardDirectory,
     /// What is durable. A change is applied after its commit.
     state: RefCell<TableState>,
     /// The newest generation that may be on disk.
     version: Cell<TableVersion>,
     /// `None` if the next commit must begin with a snapshot.
-    files: Mutex<Option<TableFiles<D>>>,
+    files: Mutex<Option<TableFiles>>,
     /// The index of a copy on disk that has nothing which the other lacks.
     spare_copy: Cell<Option<usize>>,
     /// The end mark on disk, if it is known.
@@ -41,9 +41,9 @@ pub(crate) struct Table<D: Disk> {
     is_committing: Cell<bool>,
 }
 
-impl<D: Disk> Table<D> {
+impl Table {
     /// Returns an empty table with the random id `table`.
-    pub(crate) fn new(io: FileIo<D>, directory: ShardDirectory, table: u64) -> Rc<Table<D>> {
+    pub(crate) fn new(io: FileIo, directory: ShardDirectory, table: u64) -> Rc<Table> {
         let ShardDirectory { shard, shards, .. } = directory;
         Rc::new(Table {
             io,
@@ -128,7 +128,7 @@ impl<D: Disk> Table<D> {
         }
     }
 
-    async fn mark_end(&self, files: Option<&TableFiles<D>>) {
+    async fn mark_end(&self, files: Option<&TableFiles>) {
         let Some(end) = files.map(TableFiles::end) else { return };
         match end.write(&self.io, &self.directory, self.end_mark.take()).await {
             Ok(()) => self.end_mark.set(Some(end)),
@@ -140,7 +140,7 @@ impl<D: Disk> Table<D> {
 
     async fn append(
         &self,
-        files: &mut Option<TableFiles<D>>,
+        files: &mut Option<TableFiles>,
         changes: &[TableChange],
     ) -> Result<(), DiskError> {
         if files.as_ref().is_some_and(TableFiles::is_snapshot_due)
@@ -200,10 +200,7 @@ impl<D: Disk> Table<D> {
 
     /// Writes a snapshot. On a full disk it takes the space of one old copy, or no trim could ever
     /// be committed.
-    async fn replace_making_room(
-        &self,
-        files: &mut Option<TableFiles<D>>,
-    ) -> Result<(), DiskError> {
+    async fn replace_making_room(&self, files: &mut Option<TableFiles>) -> Result<(), DiskError> {
         let error = match self.replace(files).await {
             Err(error) if error.is_full() => error,
             replaced => return replaced,
@@ -225,10 +222,10 @@ impl<D: Disk> Table<D> {
             Err(error) if error.is_missing() => 0,
             file => file?.length().await?,
         };
-        Ok((length_bytes >= TableFiles::<D>::needed_bytes(&self.state())).then_some(path))
+        Ok((length_bytes >= TableFiles::needed_bytes(&self.state())).then_some(path))
     }
 
-    async fn replace(&self, files: &mut Option<TableFiles<D>>) -> Result<(), DiskError> {
+    async fn replace(&self, files: &mut Option<TableFiles>) -> Result<(), DiskError> {
         if !self.exists() {
             self.directory.create(&self.io).await?;
         }

@@ -195,10 +195,7 @@ impl AdminChange {
             AdminChange::ChangeReplicas { partition, replicas, expected_epoch } => {
                 Command::ChangeReplicas {
                     partition: partition_id(view, partition)?,
-                    replicas: replicas
-                        .iter()
-                        .map(|name| node(view, name))
-                        .collect::<Result<_, _>>()?,
+                    replicas: nodes(view, replicas)?,
                     expected_epoch: expected_epoch.as_deref().map(epoch).transpose()?,
                 }
             }
@@ -214,6 +211,10 @@ impl AdminChange {
             },
         })
     }
+}
+
+fn nodes(view: &View, names: &[String]) -> Result<Vec<NodeId>, Refusal> {
+    names.iter().map(|name| node(view, name)).collect()
 }
 
 fn node(view: &View, name: &str) -> Result<NodeId, Refusal> {

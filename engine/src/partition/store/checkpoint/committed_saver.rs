@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use super::snapshot::CheckpointIntent;
 use crate::id::{Offset, PartitionId};
-use crate::io::disk::Disk;
 use crate::partition::log::{LogContext, PartitionLog};
 use crate::resources::Duty;
 
@@ -52,7 +51,7 @@ impl Schedule {
     }
 }
 
-impl<D: Disk> LogContext<D> {
+impl LogContext {
     /// Saves committed offsets for as long as the shard runs, if it belongs to a cluster.
     pub(crate) fn save_committed_in_background(self: &Rc<Self>) {
         if self.is_standalone() {
@@ -71,7 +70,7 @@ impl<D: Disk> LogContext<D> {
         }));
     }
 
-    fn due_logs(&self, schedule: &mut Schedule) -> Vec<Weak<PartitionLog<D>>> {
+    fn due_logs(&self, schedule: &mut Schedule) -> Vec<Weak<PartitionLog>> {
         let logs: Vec<_> = self.watched.take(Duty::SaveCommitted).collect();
         let unsaved = logs.iter().filter_map(|log| Some((log.id, log.unsaved_committed()?)));
         let due = schedule.round(unsaved);
@@ -84,7 +83,7 @@ impl<D: Disk> LogContext<D> {
     }
 }
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// The committed offset, if the checkpoint has a lower one. A sole replica never needs saving,
     /// because it treats its whole log as committed.
     fn unsaved_committed(&self) -> Option<Offset> {

@@ -11,7 +11,7 @@ use crate::partition::log::{LogContext, PartitionLog};
 use crate::partition::store::layout::{delete_partition_directory, unless_missing};
 use crate::shared::TableChange;
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Makes the current state durable. An error other than a lack of space or descriptors stops
     /// the log.
     pub(crate) async fn persist_state(&self) -> Result<(), ChangeError> {
@@ -142,7 +142,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 }
 
-impl<D: Disk> LogContext<D> {
+impl LogContext {
     /// Durably deletes a partition from the table.
     pub(crate) async fn delete_row(&self, partition: PartitionId) -> Result<(), DiskError> {
         self.store.note_drop();

@@ -2,7 +2,7 @@
 
 use crate::format::Checkpoint;
 use crate::id::Offset;
-use crate::io::disk::{Disk, DiskError};
+use crate::io::disk::DiskError;
 use crate::partition::context::ShardContext;
 use crate::partition::store::import::checkpoint_file::import_late;
 use crate::resources::ShardMember;
@@ -60,9 +60,9 @@ impl RowWriter {
     }
 
     /// Makes a checkpoint durable. After an error, either the old or the new one may be on disk.
-    pub(crate) async fn write<D: Disk, L: ShardMember>(
+    pub(crate) async fn write<L: ShardMember>(
         &mut self,
-        context: &ShardContext<D, L>,
+        context: &ShardContext<L>,
         checkpoint: &Checkpoint,
     ) -> Result<(), DiskError> {
         assert!(checkpoint.sequence == self.next_sequence());

@@ -24,7 +24,7 @@ pub(crate) struct CheckpointIntent {
     pub(crate) replacement: Option<Replacement>,
 }
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Writes a durable checkpoint. Checkpoints are written one at a time, and each takes its
     /// snapshot after it gets the lock, so it includes every change made before the call.
     pub(in crate::partition::store) async fn write_checkpoint(
@@ -124,14 +124,14 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Publishes the state of the segments after it has changed.
-    pub(in crate::partition::store) fn publish_segments(&self, state: &LogState<D>) {
+    pub(in crate::partition::store) fn publish_segments(&self, state: &LogState) {
         self.publish_size(state);
         self.publish_damage(state);
         self.note_changed();
     }
 
     /// Publishes the number and total size of the segments.
-    pub(in crate::partition::store) fn publish_size(&self, state: &LogState<D>) {
+    pub(in crate::partition::store) fn publish_size(&self, state: &LogState) {
         let closed: u64 =
             state.store.segments.closed().iter().map(|closed| closed.end_position.0).sum();
         let segments = &state.store.segments;
@@ -140,7 +140,7 @@ impl<D: Disk> PartitionLog<D> {
         self.status.set_segments(count, closed + segments.written_bytes());
     }
 
-    fn snapshot(&self, state: &LogState<D>, sequence: u64, intent: CheckpointIntent) -> Checkpoint {
+    fn snapshot(&self, state: &LogState, sequence: u64, intent: CheckpointIntent) -> Checkpoint {
         let next_offset = state.sequencer.watermarks().durable;
         let (promise, descriptor) = match intent.promise {
             Some((promise, descriptor)) => {

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use crate::io::disk::Disk;
 use crate::journal::Lap;
 use crate::partition::log::LogContext;
 
@@ -11,11 +10,7 @@ const PAUSE: Duration = Duration::from_millis(1);
 
 /// Writes empty frames until no frame from before `since` is left. Returns `false` if that is not
 /// done by `deadline`, on CLOCK_BOOTTIME.
-pub(super) async fn overwrite<D: Disk>(
-    context: &LogContext<D>,
-    since: Lap,
-    deadline: Duration,
-) -> bool {
+pub(super) async fn overwrite(context: &LogContext, since: Lap, deadline: Duration) -> bool {
     let journal = &context.store.journal;
     while journal.borrow().lap().is_some_and(|lap| lap < since.next()) && !context.is_closing() {
         if context.clock.now().boottime > deadline {

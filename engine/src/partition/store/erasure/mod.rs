@@ -10,7 +10,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use self::segments::{Remains, shrink_first_segment};
-use crate::io::disk::Disk;
 use crate::journal::Lap;
 use crate::partition::log::LogContext;
 
@@ -21,14 +20,14 @@ const ROUND: Duration = Duration::from_secs(30 * 60);
 const TICK: Duration = Duration::from_secs(1);
 
 /// The work that one round has left for the next.
-struct Pending<D: Disk> {
+struct Pending {
     lap: Option<Lap>,
-    logs: Vec<Remains<D>>,
+    logs: Vec<Remains>,
 }
 
 /// The erasure of one shard.
-pub(super) struct Eraser<D: Disk> {
-    pending: Option<Pending<D>>,
+pub(super) struct Eraser {
+    pending: Option<Pending>,
     /// On CLOCK_BOOTTIME.
     next_round: Duration,
     /// The shard's count of drops at the last round, and at the last shortage of space.
@@ -36,9 +35,9 @@ pub(super) struct Eraser<D: Disk> {
     shrunk_drops: Option<u64>,
 }
 
-impl<D: Disk> Eraser<D> {
+impl Eraser {
     /// Runs rounds until the shard closes.
-    pub(super) fn start(context: &Rc<LogContext<D>>) {
+    pub(super) fn start(context: &Rc<LogContext>) {
         let (shard, runtime) = (Rc::downgrade(context), context.runtime.clone());
         let next_round = context.clock.now().boottime + ROUND;
         let mut eraser =
@@ -55,7 +54,7 @@ impl<D: Disk> Eraser<D> {
         }));
     }
 
-    async fn shrink_if_short(&mut self, context: &LogContext<D>) {
+    async fn shrink_if_short(&mut self, context: &LogContext) {
         let drops = Some(context.store.drops.get());
         if self.shrunk_drops == drops {
             return;
@@ -74,7 +73,7 @@ impl<D: Disk> Eraser<D> {
         }
     }
 
-    async fn run_round(&mut self, context: &Rc<LogContext<D>>) {
+    async fn run_round(&mut self, context: &Rc<LogContext>) {
         let now = context.clock.now().boottime;
         self.next_round = now + ROUND;
         let (due, drops) = (self.pending.take(), context.store.drops.get());

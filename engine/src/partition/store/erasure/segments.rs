@@ -15,16 +15,16 @@ use crate::segment::{load_footer, segment_path};
 const FREED_BYTES_MIN: u64 = 1 << 20;
 
 /// The places where one partition's files may have held dropped records at one moment.
-pub(super) struct Remains<D: Disk> {
-    log: Weak<PartitionLog<D>>,
+pub(super) struct Remains {
+    log: Weak<PartitionLog>,
     log_start: Offset,
     /// The files that were not closed. Each may be a recycled one.
     open: Vec<SegmentId>,
 }
 
-impl<D: Disk> Remains<D> {
+impl Remains {
     /// Returns `None` if the log has dropped nothing since the last call, unless this `is_first`.
-    pub(super) async fn find(log: &Rc<PartitionLog<D>>, is_first: bool) -> Option<Remains<D>> {
+    pub(super) async fn find(log: &Rc<PartitionLog>, is_first: bool) -> Option<Remains> {
         let has_dropped = log.files.take_dropped();
         if !(has_dropped || is_first) {
             return None;
@@ -48,7 +48,7 @@ impl<D: Disk> Remains<D> {
         }
     }
 
-    async fn replace_files(&self, log: &Rc<PartitionLog<D>>) -> Result<(), RepairError> {
+    async fn replace_files(&self, log: &Rc<PartitionLog>) -> Result<(), RepairError> {
         if open_files(log).iter().any(|segment| self.open.contains(segment)) {
             let _changing = log.changing.lock().await;
             log.demote_locked().await?;
@@ -67,9 +67,7 @@ impl<D: Disk> Remains<D> {
 }
 
 /// Frees the trimmed part of a log's first segment file, if that is most of it.
-pub(super) async fn shrink_first_segment<D: Disk>(
-    log: &Rc<PartitionLog<D>>,
-) -> Result<(), RepairError> {
+pub(super) async fn shrink_first_segment(log: &Rc<PartitionLog>) -> Result<(), RepairError> {
     let first = log.state.borrow().store.segments.durable_parts().next();
     let Some(first) = first.filter(|it| !it.is_packed() && !log.has_ended()) else { return Ok(()) };
     let live_bytes = live_bytes(log, &first);
@@ -88,28 +86,28 @@ pub(super) async fn shrink_first_segment<D: Disk>(
     Ok(())
 }
 
-fn log_start<D: Disk>(log: &PartitionLog<D>) -> Offset {
+fn log_start(log: &PartitionLog) -> Offset {
     log.state.borrow().sequencer.watermarks().log_start
 }
 
-fn open_files<D: Disk>(log: &PartitionLog<D>) -> Vec<SegmentId> {
+fn open_files(log: &PartitionLog) -> Vec<SegmentId> {
     let segments = &log.state.borrow().store.segments;
     let next = segments.next().map(|next| next.checkpoint_entry.segment);
     segments.written().map(|written| written.writer.segment()).chain(next).collect()
 }
 
-fn live_records<D: Disk>(log: &PartitionLog<D>, segment: &ClosedSegment) -> u64 {
+fn live_records(log: &PartitionLog, segment: &ClosedSegment) -> u64 {
     segment.end_offset.0.saturating_sub(segment.base_offset.max(log_start(log)).0)
 }
 
 /// Estimates the size of the records that have not been trimmed.
-fn live_bytes<D: Disk>(log: &PartitionLog<D>, segment: &ClosedSegment) -> u64 {
+fn live_bytes(log: &PartitionLog, segment: &ClosedSegment) -> u64 {
     let records = (segment.end_offset.0 - segment.base_offset.0).max(1);
     segment.end_position.0 / records * live_records(log, segment)
 }
 
 /// A damaged segment is left as it is, or to its repair.
-fn can_copy<D: Disk>(log: &PartitionLog<D>, segment: &ClosedSegment) -> bool {
+fn can_copy(log: &PartitionLog, segment: &ClosedSegment) -> bool {
     !segment.is_packed()
         && segment.state == SegmentState::Healthy
         && live_records(log, segment) > 0
@@ -117,7 +115,7 @@ fn can_copy<D: Disk>(log: &PartitionLog<D>, segment: &ClosedSegment) -> bool {
 }
 
 /// Drops the segments that were still open when all their records were trimmed.
-async fn drop_trimmed_segments<D: Disk>(log: &PartitionLog<D>) -> Result<(), ChangeError> {
+async fn drop_trimmed_segments(log: &PartitionLog) -> Result<(), ChangeError> {
     let _changing = log.changing.lock().await;
     log.state.borrow().lifecycle.check_open()?;
     let (first, start) =
@@ -129,18 +127,15 @@ async fn drop_trimmed_segments<D: Disk>(log: &PartitionLog<D>) -> Result<(), Cha
 }
 
 /// A truncated segment has no footer, and its file goes on with the dropped records.
-async fn ends_in_footer<D: Disk>(
-    log: &PartitionLog<D>,
-    segment: &ClosedSegment,
-) -> Result<bool, RepairError> {
+async fn ends_in_footer(log: &PartitionLog, segment: &ClosedSegment) -> Result<bool, RepairError> {
     let disk = &log.context.disk;
     let file = disk.open(&segment_path(&log.directory, segment.segment), OpenMode::Read).await?;
     // If the footer cannot be read, the copy either replaces it or reports why.
     Ok(load_footer(disk, &file, segment).await.is_ok_and(|footer| footer.is_some()))
 }
 
-async fn copy_live_records<D: Disk>(
-    log: &Rc<PartitionLog<D>>,
+async fn copy_live_records(
+    log: &Rc<PartitionLog>,
     segment: &ClosedSegment,
 ) -> Result<(), RepairError> {
     // The copy must leave space for the commit that frees the original.

@@ -36,8 +36,8 @@ pub(crate) fn decode_checkpoint_file(
 }
 
 /// Imports the file of one partition, for which the disk had no space at the open.
-pub(crate) async fn import_late<D: Disk, L: ShardMember>(
-    context: &ShardContext<D, L>,
+pub(crate) async fn import_late<L: ShardMember>(
+    context: &ShardContext<L>,
     checkpoint: &Checkpoint,
 ) -> Result<(), DiskError> {
     let row = TableChange::Row(checkpoint.partition, Row::of(checkpoint));

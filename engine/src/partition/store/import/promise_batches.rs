@@ -43,7 +43,7 @@ impl FoundPromises {
     }
 }
 
-impl<D: Disk> LogContext<D> {
+impl LogContext {
     /// Deletes promise batches or replica lists whose content is in the tables. A file that stays
     /// behind is harmless.
     pub(crate) async fn remove_imported_files(&self, paths: &[PathBuf]) {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use crate::format::{CopyList, FormatError, decode_copy_list};
+use crate::io::AnyDisk;
 use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode};
 use crate::partition::store::open_error::OpenLogError;
 
@@ -34,8 +35,8 @@ impl From<ReplicaListError> for OpenLogError {
 }
 
 /// Returns every replica in a data directory's replica lists.
-pub(crate) async fn listed_replicas<D: Disk>(
-    disk: &D,
+pub(crate) async fn listed_replicas(
+    disk: &AnyDisk,
     data_directory: &Path,
 ) -> Result<CopyList, ReplicaListError> {
     let mut replicas = BTreeMap::new();
@@ -46,8 +47,8 @@ pub(crate) async fn listed_replicas<D: Disk>(
 }
 
 /// Returns the paths of a data directory's replica lists.
-pub(crate) async fn replica_lists<D: Disk>(
-    disk: &D,
+pub(crate) async fn replica_lists(
+    disk: &AnyDisk,
     data_directory: &Path,
 ) -> Result<Vec<PathBuf>, DiskError> {
     let directory = &data_directory.join(REPLICA_LISTS_DIRECTORY);
@@ -60,7 +61,7 @@ pub(crate) async fn replica_lists<D: Disk>(
 }
 
 /// Makes one replica list durable and decodes it.
-async fn read_list<D: Disk>(disk: &D, path: &Path) -> Result<CopyList, ReplicaListError> {
+async fn read_list(disk: &AnyDisk, path: &Path) -> Result<CopyList, ReplicaListError> {
     // A killed process may not have fsynced the file, and an entry that has been acted on must
     // never be lost.
     disk.open(path, OpenMode::Read).await?.sync().await?;

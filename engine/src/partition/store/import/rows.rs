@@ -10,7 +10,6 @@ use futures_util::stream::{self, StreamExt, TryStreamExt};
 use super::replica_lists::listed_replicas;
 use crate::format::{CopyList, GENERATION_UNKNOWN};
 use crate::id::PartitionId;
-use crate::io::disk::Disk;
 use crate::partition::log::LogContext;
 use crate::partition::store::open_error::OpenLogError;
 use crate::partition::store::recovery::found::FoundPartition;
@@ -20,7 +19,7 @@ use crate::shared::{Row, TableChange};
 /// The checkpoint files that are removed concurrently.
 const REMOVED_AT_ONCE: usize = 16;
 
-impl<D: Disk> LogContext<D> {
+impl LogContext {
     /// Gives a row to each partition with a checkpoint file, and adds the replicas without any
     /// state to `found.missing`. On a full disk the files stay in use.
     pub(in crate::partition::store) async fn import(

@@ -7,7 +7,6 @@ use std::rc::Rc;
 
 use crate::format::{GROUP_HEADER_BYTES, JournalMark};
 use crate::id::BLOCK_BYTES;
-use crate::io::disk::Disk;
 use crate::journal::{EntrySpan, LONG_ENTRY_BYTES_MIN};
 use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::store::segments::open_segment::WritableSegment;
@@ -26,11 +25,11 @@ pub(super) enum FillOutcome {
     Done,
 }
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// The inputs of the write route for a group of `bytes`.
     pub(in crate::partition::store) fn route_inputs(
         &self,
-        state: &LogState<D>,
+        state: &LogState,
         bytes: usize,
     ) -> Situation {
         let context = &self.context;
@@ -61,7 +60,7 @@ impl<D: Disk> PartitionLog<D> {
     /// this frame, in a partition whose last group was journaled, or any batch of a packed
     /// partition. Returns whether it may.
     #[inline]
-    pub(crate) fn reserve_in_frame(&self, state: &LogState<D>, batch_bytes: usize) -> bool {
+    pub(crate) fn reserve_in_frame(&self, state: &LogState, batch_bytes: usize) -> bool {
         let (context, store) = (&self.context, &state.store);
         if store.segments.is_packed() {
             return store.buffer.is_empty() && context.make_room_in_frame(batch_bytes);
@@ -80,7 +79,7 @@ impl<D: Disk> PartitionLog<D> {
     #[inline]
     pub(crate) fn push_to_frame(
         self: &Rc<Self>,
-        state: &mut LogState<D>,
+        state: &mut LogState,
         span: EntrySpan,
         bytes: usize,
         write: impl FnOnce(&mut [u8]),
@@ -99,7 +98,7 @@ impl<D: Disk> PartitionLog<D> {
 
     fn push_entry(
         self: &Rc<Self>,
-        state: &mut LogState<D>,
+        state: &mut LogState,
         span: EntrySpan,
         bytes: usize,
         write: impl FnOnce(&mut [u8]),
@@ -116,7 +115,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Asks the store for space for a batch that has to wait.
-    pub(crate) fn want_space(self: &Rc<Self>, state: &mut LogState<D>, batch_bytes: usize) {
+    pub(crate) fn want_space(self: &Rc<Self>, state: &mut LogState, batch_bytes: usize) {
         state.store.segments.want_space(batch_bytes);
         let context = &self.context;
         let is_journal_full = || {
@@ -131,14 +130,14 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Counts the write buffer of a packed partition against the journal's space, before the next
     /// batch of any partition is admitted.
-    pub(crate) fn claim_journal_space(self: &Rc<Self>, state: &mut LogState<D>) {
+    pub(crate) fn claim_journal_space(self: &Rc<Self>, state: &mut LogState) {
         if state.store.is_packed() && !state.store.buffer.is_empty() {
             self.wait_for_frame(state);
         }
     }
 
     /// Queues the partition's write buffer for the journal's next frame.
-    pub(in crate::partition::store) fn wait_for_frame(self: &Rc<Self>, state: &mut LogState<D>) {
+    pub(in crate::partition::store) fn wait_for_frame(self: &Rc<Self>, state: &mut LogState) {
         let bytes = state.store.buffer.bytes();
         let mut journal = self.context.store.journal.borrow_mut();
         match state.store.journaled.set_queued(bytes) {
@@ -158,7 +157,7 @@ impl<D: Disk> PartitionLog<D> {
         let journal = &self.context.store.journal;
         // Only the frame's room counts here. The journal's space was checked when the partition was
         // queued, and the partitions queued since then must not take it away.
-        let is_routed_here = |state: &LogState<D>| {
+        let is_routed_here = |state: &LogState| {
             let inputs = self.route_inputs(state, state.store.buffer.bytes());
             choose(Situation { has_journal: true, ..inputs }) == Way::Journal
         };
@@ -182,12 +181,12 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// The first journal frame that may hold batches missing from the segments.
-    pub(in crate::partition::store) fn journal_mark(&self, state: &LogState<D>) -> JournalMark {
+    pub(in crate::partition::store) fn journal_mark(&self, state: &LogState) -> JournalMark {
         self.context.store.journal.borrow().mark(state.store.journaled.first())
     }
 }
 
-impl<D: Disk> LogState<D> {
+impl LogState {
     /// Returns whether the log has nothing to submit: all its pending batches are in the journal,
     /// and no write-back is due.
     pub(in crate::partition::store) fn has_nothing_to_submit(&self) -> bool {

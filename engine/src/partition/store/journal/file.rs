@@ -7,6 +7,7 @@ use futures_util::future::join_all;
 
 use crate::format::JournalHeader;
 use crate::id::JournalId;
+use crate::io::AnyFile;
 use crate::io::disk::{Disk, DiskError};
 use crate::journal::{create_journal, note_failure, remove_journal, set_journal_aside};
 use crate::partition::log::LogContext;
@@ -19,7 +20,7 @@ const DISK_SPACE_RETRY_AFTER: Duration = Duration::from_secs(10);
 /// The journal is created only if the disk has this many times its size free.
 const FREE_JOURNALS_MIN: u64 = 4;
 
-impl<D: Disk> LogContext<D> {
+impl LogContext {
     /// Records that one more partition has started, and creates the journal when the second one
     /// does. Creating it on first use would compete with the partitions' own file creation and
     /// fsyncs, and take seconds.
@@ -73,7 +74,7 @@ impl<D: Disk> LogContext<D> {
 
     /// Creates the file, and records that in the rows of the partitions that have already started.
     /// Their recovery then knows that a missing journal is a loss.
-    async fn create_journal(&self, header: &JournalHeader) -> Result<D::File, DiskError> {
+    async fn create_journal(&self, header: &JournalHeader) -> Result<AnyFile, DiskError> {
         let file =
             create_journal(&self.disk, self.runtime.as_ref(), &self.directory, header).await?;
         self.store.journal.borrow_mut().note_created();

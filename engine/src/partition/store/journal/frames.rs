@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::entries::FillOutcome;
 use crate::format::FrameSequence;
-use crate::io::disk::{Disk, DiskError};
+use crate::io::disk::DiskError;
 use crate::partition::log::{LogContext, PartitionLog};
 use crate::partition::store::write::group_commit::GROUP_BYTES_TARGET;
 use crate::partition::store::write::route::DIRECT_BYTES_MIN;
@@ -16,7 +16,7 @@ use crate::partition::store::write::work::WriteWork;
 /// How long a frame waits for memory before it tries again.
 const MEMORY_RETRY_AFTER: Duration = Duration::from_millis(1);
 
-impl<D: Disk> LogContext<D> {
+impl LogContext {
     /// Starts any write-back that is due and submits the frames that are ready. Called at the end
     /// of a loop iteration.
     pub(crate) fn pump_journal(self: &Rc<Self>) {
@@ -124,7 +124,7 @@ impl<D: Disk> LogContext<D> {
         false
     }
 
-    fn fill_frame(&self, visited: &mut Vec<Rc<PartitionLog<D>>>) {
+    fn fill_frame(&self, visited: &mut Vec<Rc<PartitionLog>>) {
         while let Some(log) = self.take_queued() {
             match log.fill_frame() {
                 // The partition may have buffered more since it was queued. The next frame is sized
@@ -136,12 +136,12 @@ impl<D: Disk> LogContext<D> {
     }
 
     /// Dequeues the partition that has waited longest for a frame.
-    fn take_queued(&self) -> Option<Rc<PartitionLog<D>>> {
+    fn take_queued(&self) -> Option<Rc<PartitionLog>> {
         loop {
             let mut journal = self.store.journal.borrow_mut();
             let log = journal.take_waiting(|log| {
                 let queued =
-                    |log: Rc<PartitionLog<D>>| log.state.borrow_mut().store.journaled.take_queued();
+                    |log: Rc<PartitionLog>| log.state.borrow_mut().store.journaled.take_queued();
                 log.upgrade().and_then(queued).unwrap_or(0)
             })?;
             if let Some(log) = log.upgrade() {

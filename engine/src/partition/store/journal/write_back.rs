@@ -12,6 +12,7 @@ use super::backlog::{WRITE_BACK_BYTES, WriteBackPlan};
 use super::write_back_queue::SyncBatch;
 use crate::format::GROUP_HEADER_BYTES;
 use crate::id::BLOCK_BYTES;
+use crate::io::AnyFile;
 use crate::io::arena::Extent;
 use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, WriteMode};
 use crate::journal::EntryId;
@@ -20,16 +21,16 @@ use crate::partition::store::write::group::{GroupKind, GroupWrite};
 use crate::partition::store::write::in_flight::GroupNumber;
 use crate::partition::store::write::work::WriteWork;
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Merges the oldest journal-only entries into one group, and frames it for the active segment.
     ///
     /// If `is_awaited`, something is blocked on it, so it is written synchronously. Otherwise it
     /// takes only durable entries, because the others would then wait for a shared fsync.
     pub(in crate::partition::store) fn frame_write_back(
         self: &Rc<Self>,
-        state: &mut LogState<D>,
+        state: &mut LogState,
         is_awaited: bool,
-    ) -> Option<GroupWrite<D>> {
+    ) -> Option<GroupWrite> {
         let journal = &self.context.store.journal;
         if is_awaited && state.store.journaled.is_in_open_frame(&journal.borrow().frames) {
             // A truncation may follow. Its checkpoint excludes only sealed frames from replay.
@@ -55,7 +56,7 @@ impl<D: Disk> PartitionLog<D> {
     /// is full.
     fn plan_write_back(
         self: &Rc<Self>,
-        state: &mut LogState<D>,
+        state: &mut LogState,
         is_awaited: bool,
     ) -> Option<(WriteBackPlan, Extent)> {
         let frames = &self.context.store.journal.borrow().frames;
@@ -88,7 +89,7 @@ impl<D: Disk> PartitionLog<D> {
     /// fsync before it completes.
     pub(in crate::partition::store) fn complete_write_back(
         self: &Rc<Self>,
-        file: D::File,
+        file: AnyFile,
         number: GroupNumber,
         kind: GroupKind,
         written: Result<(), DiskError>,
@@ -105,7 +106,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 }
 
-impl<D: Disk> LogContext<D> {
+impl LogContext {
     /// Starts write-back of the oldest journaled groups while the journal needs space.
     pub(super) fn write_back_if_due(self: &Rc<Self>) {
         while self.store.write_back.may_begin() {
@@ -122,7 +123,7 @@ impl<D: Disk> LogContext<D> {
         }
     }
 
-    fn next_write_back(&self) -> Option<(EntryId, Rc<PartitionLog<D>>)> {
+    fn next_write_back(&self) -> Option<(EntryId, Rc<PartitionLog>)> {
         let mut journal = self.store.journal.borrow_mut();
         let id = journal.needs_write_back().then(|| journal.frames.next_write_back())??;
         Some((id, journal.frames.owner(id)?.upgrade()?))
@@ -149,7 +150,7 @@ impl<D: Disk> LogContext<D> {
 
     pub(in crate::partition::store) async fn sync_write_back(
         self: &Rc<Self>,
-        batch: SyncBatch<D, PartitionLog<D>>,
+        batch: SyncBatch<PartitionLog>,
     ) {
         let failed = self.sync_failure(self.disk.sync_in_place(batch.files()).await);
         self.store.write_back.finish_sync(batch, |file, log, number, kind| match (log, &failed) {

@@ -4,7 +4,7 @@
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
 
-use crate::io::disk::Disk;
+use crate::io::AnyFile;
 use crate::partition::store::write::group::GroupKind;
 use crate::partition::store::write::in_flight::GroupNumber;
 
@@ -22,19 +22,19 @@ const WRITES_PER_SYNC: usize = 64;
 const UNSYNCED_MAX: usize = 192;
 
 /// A shard's write-back queue.
-pub(crate) struct WriteBack<D: Disk, L> {
+pub(crate) struct WriteBack<L> {
     writing: Cell<usize>,
     /// The number of writes that have completed since the last fsync began.
     ended: Cell<usize>,
-    written: RefCell<SyncBatch<D, L>>,
+    written: RefCell<SyncBatch<L>>,
     is_syncing: Cell<bool>,
     /// The vectors of the last fsync, reused so that steady state allocates nothing.
-    spare: Cell<Option<SyncBatch<D, L>>>,
+    spare: Cell<Option<SyncBatch<L>>>,
 }
 
 /// Written groups that share one fsync, each with its file.
-pub(crate) struct SyncBatch<D: Disk, L> {
-    files: Vec<D::File>,
+pub(crate) struct SyncBatch<L> {
+    files: Vec<AnyFile>,
     groups: Vec<Written<L>>,
 }
 
@@ -44,13 +44,13 @@ struct Written<L> {
     kind: GroupKind,
 }
 
-impl<D: Disk, L> Default for SyncBatch<D, L> {
+impl<L> Default for SyncBatch<L> {
     fn default() -> Self {
         SyncBatch { files: Vec::new(), groups: Vec::new() }
     }
 }
 
-impl<D: Disk, L> Default for WriteBack<D, L> {
+impl<L> Default for WriteBack<L> {
     fn default() -> Self {
         WriteBack {
             writing: Cell::new(0),
@@ -62,7 +62,7 @@ impl<D: Disk, L> Default for WriteBack<D, L> {
     }
 }
 
-impl<D: Disk, L> WriteBack<D, L> {
+impl<L> WriteBack<L> {
     /// Counts a write that is about to be submitted.
     pub(crate) fn begin(&self) {
         self.writing.set(self.writing.get() + 1);
@@ -77,7 +77,7 @@ impl<D: Disk, L> WriteBack<D, L> {
     /// Adds a written group to the next sync.
     pub(crate) fn push_written(
         &self,
-        file: D::File,
+        file: AnyFile,
         log: Weak<L>,
         number: GroupNumber,
         kind: GroupKind,
@@ -90,8 +90,8 @@ impl<D: Disk, L> WriteBack<D, L> {
     /// Ends the sync of `batch`, and passes each of its groups to `complete`.
     pub(crate) fn finish_sync(
         &self,
-        mut batch: SyncBatch<D, L>,
-        complete: impl Fn(&D::File, Option<Rc<L>>, GroupNumber, GroupKind),
+        mut batch: SyncBatch<L>,
+        complete: impl Fn(&AnyFile, Option<Rc<L>>, GroupNumber, GroupKind),
     ) {
         assert!(self.is_syncing.get(), "no sync is in flight");
         for (file, group) in batch.files.drain(..).zip(batch.groups.drain(..)) {
@@ -107,7 +107,7 @@ impl<D: Disk, L> WriteBack<D, L> {
 
     /// Takes the written groups if an fsync is due: no more writes are in flight, or enough have
     /// completed.
-    pub(crate) fn take_due(&self) -> Option<SyncBatch<D, L>> {
+    pub(crate) fn take_due(&self) -> Option<SyncBatch<L>> {
         let mut written = self.written.borrow_mut();
         let is_worth_it = self.writing.get() == 0 || self.ended.get() >= WRITES_PER_SYNC;
         if written.files.is_empty() || !is_worth_it || self.is_syncing.replace(true) {
@@ -118,8 +118,8 @@ impl<D: Disk, L> WriteBack<D, L> {
     }
 }
 
-impl<D: Disk, L> SyncBatch<D, L> {
-    pub(crate) fn files(&self) -> &[D::File] {
+impl<L> SyncBatch<L> {
+    pub(crate) fn files(&self) -> &[AnyFile] {
         &self.files
     }
 }

@@ -13,7 +13,7 @@ use crate::replica::rules::StorageRule;
 /// The pause after a file could not be created.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-impl<D: Disk> LogContext<D> {
+impl LogContext {
     /// Starts the work on bulk files that the last frames have made due.
     pub(in crate::partition::store) fn maintain_bulk_files(self: &Rc<Self>) {
         let (is_flush_due, has_work) = {

@@ -37,7 +37,7 @@ const TINY_BYTES_MAX: u64 = 1 << 20;
 /// The polling interval while a read still uses a pack that has left the table.
 const READERS_RETRY_AFTER: Duration = Duration::from_millis(2);
 
-impl<D: Disk> LogContext<D> {
+impl LogContext {
     /// Starts the periodic checks, once the shard has partitions.
     pub(in crate::partition::store) fn maintain_shared_store(self: &Rc<Self>) {
         if self.store.shared.is_maintained.replace(true) {
@@ -214,13 +214,13 @@ impl<D: Disk> LogContext<D> {
     /// Writes the rows of the partitions in `list`. Those that fail stay in it.
     pub(super) async fn save_rows(
         &self,
-        list: &RefCell<Vec<Weak<PartitionLog<D>>>>,
+        list: &RefCell<Vec<Weak<PartitionLog>>>,
     ) -> Result<(), DiskError> {
         let mut pacer = Pacer::new(self.runtime.as_ref());
         let (mut logs, mut result) = (list.take(), Ok(()));
         while result.is_ok() && !logs.is_empty() {
             let some = logs.split_off(logs.len().saturating_sub(SAVED_AT_ONCE));
-            let save = async |log: Rc<PartitionLog<D>>| log.save_row().await;
+            let save = async |log: Rc<PartitionLog>| log.save_row().await;
             let saves = stream::iter(some.iter().filter_map(Weak::upgrade)).map(save);
             let saved: Vec<_> = saves.buffer_unordered(SAVED_AT_ONCE).collect().await;
             result = saved.into_iter().collect();

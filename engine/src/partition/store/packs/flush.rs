@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use super::flush_plan::{AHEAD, FlushPlan, Member};
 use crate::format::pack::PackId;
+use crate::io::AnyFile;
 use crate::io::disk::{Disk, DiskError};
 use crate::journal::{BulkFile, EntryId, FrameHold};
 use crate::partition::api::change::ChangeError;
@@ -21,9 +22,9 @@ use crate::shared::{NewPack, Pacer, TableChange};
 /// How often a pack is written before the failed syncs of other files count as its own failure.
 const ATTEMPTS_MAX: usize = 3;
 
-type Flush<D> = FlushPlan<D, PartitionLog<D>>;
+type Flush = FlushPlan<PartitionLog>;
 
-impl<D: Disk> LogContext<D> {
+impl LogContext {
     /// Starts a flush because the journal needs space, unless one is running.
     pub(in crate::partition::store) fn flush_if_idle(self: &Rc<Self>) {
         if !self.store.shared.flush.is_running() {
@@ -81,7 +82,7 @@ impl<D: Disk> LogContext<D> {
 
     /// Closes the current bulk file. Returns the end of the entries to flush, which are durable,
     /// and the file if it can become their pack.
-    async fn end_of_flush(&self) -> (EntryId, Option<BulkFile<D::File>>) {
+    async fn end_of_flush(&self) -> (EntryId, Option<BulkFile<AnyFile>>) {
         let journal = &self.store.journal;
         let bulk = journal.borrow_mut().bulk.close();
         let end = journal.borrow().frames.sealed_end();
@@ -95,7 +96,7 @@ impl<D: Disk> LogContext<D> {
     }
 
     /// The hold keeps the entries of a partition that is deleted during the flush.
-    async fn plan_flush(&self) -> (Flush<D>, Option<FrameHold>) {
+    async fn plan_flush(&self) -> (Flush, Option<FrameHold>) {
         let (journal, (end, bulk)) = (&self.store.journal, self.end_of_flush().await);
         let (mut id, hold) = {
             let frames = &mut journal.borrow_mut().frames;
@@ -122,7 +123,7 @@ impl<D: Disk> LogContext<D> {
         (flush, hold)
     }
 
-    async fn flush(&self, flush: &mut Flush<D>) -> Result<(), DiskError> {
+    async fn flush(&self, flush: &mut Flush) -> Result<(), DiskError> {
         if flush.members.is_empty() {
             return Ok(());
         }
@@ -142,7 +143,7 @@ impl<D: Disk> LogContext<D> {
     }
 
     /// Writes the pack and adds it to the table. Returns its sequence.
-    async fn add_pack(&self, flush: &mut Flush<D>) -> Result<u64, DiskError> {
+    async fn add_pack(&self, flush: &mut Flush) -> Result<u64, DiskError> {
         let shared = &self.store.shared;
         // Recovery and garbage collection know a run only by a segment id in a durable row.
         if self.keeps(StorageRule::SegmentNamedFirst) {
@@ -189,10 +190,10 @@ impl<D: Disk> LogContext<D> {
     }
 }
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Adds the entries from `oldest` on to a flush. A partition with a segment file writes them
     /// back instead, or it would keep the frames that the flush frees.
-    fn join_flush(self: &Rc<Self>, oldest: EntryId, flush: &mut Flush<D>) {
+    fn join_flush(self: &Rc<Self>, oldest: EntryId, flush: &mut Flush) {
         let store = &mut self.state.borrow_mut().store;
         let Some(packed) = store.segments.packed() else {
             store.journaled.want_write_back();

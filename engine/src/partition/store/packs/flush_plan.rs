@@ -5,8 +5,9 @@ use std::rc::Weak;
 
 use crate::format::pack::{PackEntry, Run};
 use crate::id::SegmentId;
+use crate::io::AnyFile;
 use crate::io::clock::WallTime;
-use crate::io::disk::{Disk, DiskError};
+use crate::io::disk::DiskError;
 use crate::io::prefetch::prefetch;
 use crate::journal::{BulkFile, EntryId, LONG_ENTRY_BYTES_MIN, LiveFrames};
 use crate::shared::{FileIo, NewPack, Pacer, PackWriter, describe_batches};
@@ -67,20 +68,20 @@ impl<L> Member<L> {
 }
 
 /// The entries of one flush.
-pub(super) struct FlushPlan<D: Disk, L> {
+pub(super) struct FlushPlan<L> {
     pub(super) members: Vec<Member<L>>,
     pub(super) bytes: u64,
     /// The flush takes no entry from this one on.
     pub(super) end: EntryId,
     /// The file that can become the pack. All its frames are durable.
-    bulk: Option<BulkFile<D::File>>,
+    bulk: Option<BulkFile<AnyFile>>,
     /// An upper bound on the runs that the long entries in that file add to the members' own.
     extra_runs: usize,
     in_place_bytes: u64,
 }
 
-impl<D: Disk, L> FlushPlan<D, L> {
-    pub(super) fn new(end: EntryId, bulk: Option<BulkFile<D::File>>) -> FlushPlan<D, L> {
+impl<L> FlushPlan<L> {
+    pub(super) fn new(end: EntryId, bulk: Option<BulkFile<AnyFile>>) -> FlushPlan<L> {
         FlushPlan { members: Vec::new(), bytes: 0, end, bulk, extra_runs: 0, in_place_bytes: 0 }
     }
 
@@ -121,7 +122,7 @@ impl<D: Disk, L> FlushPlan<D, L> {
     /// the first attempt uses the bulk file.
     pub(super) async fn write<'f, O: 'f>(
         &mut self,
-        io: &FileIo<D>,
+        io: &FileIo,
         pack: &NewPack,
         frames: impl Fn() -> Ref<'f, LiveFrames<O>>,
     ) -> Result<(PackEntry, u64), DiskError> {
@@ -152,10 +153,10 @@ impl<D: Disk, L> FlushPlan<D, L> {
 
     async fn open_writer<'a>(
         &mut self,
-        io: &'a FileIo<D>,
+        io: &'a FileIo,
         pack: &'a NewPack,
-    ) -> Result<(PackWriter<'a, D>, Option<BulkFile<D::File>>), DiskError> {
-        let is_half_live = |bulk: &BulkFile<D::File>| {
+    ) -> Result<(PackWriter<'a>, Option<BulkFile<AnyFile>>), DiskError> {
+        let is_half_live = |bulk: &BulkFile<AnyFile>| {
             2 * self.in_place_bytes >= bulk.used().end.0 - bulk.used().start.0
         };
         if let Some(bulk) = self.bulk.take().filter(is_half_live) {

@@ -21,7 +21,7 @@ const HOT_PARTITIONS_MAX: usize = 256;
 /// packs would only write their records twice.
 const FEW_PARTITIONS_MAX: usize = 4;
 
-impl<D: Disk> LogContext<D> {
+impl LogContext {
     fn has_few_partitions(&self) -> bool {
         self.store.shared.table.state().row_count() <= FEW_PARTITIONS_MAX
             && !self.gate.rules.packs_few_partitions()
@@ -73,7 +73,7 @@ impl<D: Disk> LogContext<D> {
     }
 }
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Prepares a starting log to append to a packed segment. Returns `false` if it needs a segment
     /// file instead.
     pub(in crate::partition::store) async fn open_packed(
@@ -106,7 +106,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Asks for the promotion of a hot partition, unless too many have files.
-    pub(super) fn want_promotion(self: &Rc<Self>, state: &mut LogState<D>) {
+    pub(super) fn want_promotion(self: &Rc<Self>, state: &mut LogState) {
         let has_slot = self.context.store.shared.hot.borrow().len() < HOT_PARTITIONS_MAX;
         let is_new = state.store.segments.promotion() == Promotion::None;
         if has_slot && is_new {
@@ -117,7 +117,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Returns whether a packed log has entries that only a segment file can take.
-    fn must_promote(&self, state: &LogState<D>) -> bool {
+    fn must_promote(&self, state: &LogState) -> bool {
         let is_large = !self.context.fits_in_journal(state.store.segments.wanted_bytes());
         let has_journal = self.context.store.journal.borrow().is_ready();
         (state.has_waiting() && (is_large || !has_journal))
@@ -126,10 +126,7 @@ impl<D: Disk> PartitionLog<D> {
 
     /// Returns whether a packed log should get a segment file now. Rejects its queued appends if
     /// they wait for disk space instead.
-    pub(in crate::partition::store) fn is_promotion_due(
-        self: &Rc<Self>,
-        state: &LogState<D>,
-    ) -> bool {
+    pub(in crate::partition::store) fn is_promotion_due(self: &Rc<Self>, state: &LogState) -> bool {
         if self.must_promote(state) || state.store.segments.promotion() == Promotion::Wanted {
             return true;
         }
@@ -240,7 +237,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 }
 
-impl<D: Disk> LogState<D> {
+impl LogState {
     /// The size at which the packed segment is closed. It grows as that of segment files does.
     pub(super) fn packed_bytes_max(&self) -> u64 {
         let last_bytes = self.store.segments.closed().last().map_or(0, |it| it.end_position.0);

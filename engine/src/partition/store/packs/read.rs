@@ -7,7 +7,6 @@ use std::rc::Rc;
 use crate::format::{ClosedSegment, StoredBatch};
 use crate::id::{BLOCK_BYTES, Offset, Position};
 use crate::io::clock::WallTime;
-use crate::io::disk::Disk;
 use crate::partition::api::read::ReadError;
 use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::store::read::disk_read::{
@@ -23,7 +22,7 @@ const READ_BYTES_MAX: usize = 1 << 20;
 /// The size of one step of a search by time.
 const SEARCH_BYTES: usize = 64 << 10;
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Reads `offsets` of a packed segment, at least one batch.
     pub(in crate::partition::store) async fn read_packed(
         &self,
@@ -148,7 +147,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 }
 
-impl<D: Disk> LogState<D> {
+impl LogState {
     /// Returns whether `offset` is still part of the log, in `segment`. If not, garbage collection
     /// may have removed it, and a failed read is no damage.
     pub(in crate::partition::store) fn has_packed(

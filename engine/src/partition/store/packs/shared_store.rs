@@ -41,9 +41,9 @@ impl Job {
 }
 
 /// The storage that the partitions of one shard share. `L` is the type of a partition's log.
-pub(crate) struct SharedStore<D: Disk, L> {
-    pub(in crate::partition::store) table: Rc<Table<D>>,
-    pub(in crate::partition::store) reader: PackReader<D>,
+pub(crate) struct SharedStore<L> {
+    pub(in crate::partition::store) table: Rc<Table>,
+    pub(in crate::partition::store) reader: PackReader,
     pub(super) space: WriteSpace,
     pub(super) flush: Job,
     pub(super) compaction: Job,
@@ -67,8 +67,8 @@ pub(crate) struct SharedStore<D: Disk, L> {
     orphans: RefCell<Vec<PathBuf>>,
 }
 
-impl<D: Disk, L> SharedStore<D, L> {
-    pub(crate) fn new(io: FileIo<D>, directory: ShardDirectory, table: u64) -> SharedStore<D, L> {
+impl<L> SharedStore<L> {
+    pub(crate) fn new(io: FileIo, directory: ShardDirectory, table: u64) -> SharedStore<L> {
         SharedStore {
             table: Table::new(io.clone(), directory, table),
             reader: PackReader::new(io),

@@ -11,6 +11,7 @@ use super::scan_table::Scan;
 use crate::format::{ClosedSegment, IndexEntry, StoredBatch};
 use crate::id::{Offset, SegmentId};
 use crate::io::disk::{Disk, DiskError, OpenMode};
+use crate::io::{AnyDisk, AnyFile};
 use crate::partition::api::read::{Read, ReadAnswer, ReadError, UncheckedAnswer};
 use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::sequencing::sequencer::Sequencer;
@@ -31,8 +32,8 @@ pub(crate) const INDEX_READ_BYTES: usize = 1 << 20;
 const EVICTION_ATTEMPTS_MAX: usize = 3;
 
 /// An open segment to read from, and the end of its readable part.
-pub(crate) struct SegmentSource<D: Disk> {
-    pub(crate) reader: SegmentReader<D>,
+pub(crate) struct SegmentSource {
+    pub(crate) reader: SegmentReader<AnyDisk>,
     pub(crate) cursor: SegmentCursor,
     pub(crate) end: SegmentEnd,
     /// `None` for a segment that is still being written, whose writer holds the index.
@@ -42,9 +43,9 @@ pub(crate) struct SegmentSource<D: Disk> {
 }
 
 /// The segment that contains an offset.
-pub(crate) enum SegmentLocation<D: Disk> {
+pub(crate) enum SegmentLocation {
     Closed { closed: ClosedSegment, pin: SegmentPin },
-    Written { source: Option<SegmentSource<D>>, segment: SegmentId, pin: SegmentPin },
+    Written { source: Option<SegmentSource>, segment: SegmentId, pin: SegmentPin },
 }
 
 /// Whether one step of a read may wait for the disk. Steps wait until the read has a batch; later
@@ -102,7 +103,7 @@ impl ReadStep {
     }
 }
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Reads batches from the segments, and continues in the tail cache if the read reaches it.
     pub(crate) async fn read_from_disk(
         self: &Rc<Self>,
@@ -184,7 +185,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Reads from the tail cache, if it contains the start offset.
-    fn read_memory(&self, state: &LogState<D>, step: &ReadStep) -> Option<Vec<StoredBatch>> {
+    fn read_memory(&self, state: &LogState, step: &ReadStep) -> Option<Vec<StoredBatch>> {
         let cache = self.cache(state);
         let is_cached = cache.start().is_some_and(|start| start <= step.from);
         is_cached.then(|| {
@@ -295,7 +296,7 @@ impl<D: Disk> PartitionLog<D> {
     /// Runs a lookup on a segment's index. Also returns `None` if the index is not in memory.
     pub(super) fn look_up<T>(
         &self,
-        source: &SegmentSource<D>,
+        source: &SegmentSource,
         ask: impl FnOnce(&SparseIndex) -> Option<T>,
     ) -> Option<T> {
         if let Some(index) = &source.index {
@@ -309,7 +310,7 @@ impl<D: Disk> PartitionLog<D> {
 
     async fn read_direct(
         &self,
-        source: &SegmentSource<D>,
+        source: &SegmentSource,
         mut read: SegmentRead,
     ) -> Result<SegmentReadAnswer, ReadError> {
         let read_queue = &self.context.read_queue;
@@ -338,7 +339,7 @@ impl<D: Disk> PartitionLog<D> {
 
     /// The bytes from `cursor` to the next index entry, which bound the size of the group there.
     /// Returns 0 if the index has no such entry.
-    fn group_bytes_at(&self, source: &SegmentSource<D>, cursor: SegmentCursor) -> usize {
+    fn group_bytes_at(&self, source: &SegmentSource, cursor: SegmentCursor) -> usize {
         let next = self.look_up(source, |index| {
             let is_before = |entry: &IndexEntry| entry.position <= cursor.position;
             let found_index = index.entries().partition_point(is_before);
@@ -352,7 +353,7 @@ impl<D: Disk> PartitionLog<D> {
     pub(super) async fn source_of(
         self: &Rc<Self>,
         offset: Offset,
-    ) -> Result<SegmentSource<D>, ReadError> {
+    ) -> Result<SegmentSource, ReadError> {
         self.source_within(offset, ReadBound::Committed).await
     }
 
@@ -360,7 +361,7 @@ impl<D: Disk> PartitionLog<D> {
         self: &Rc<Self>,
         offset: Offset,
         reach: ReadBound,
-    ) -> Result<SegmentSource<D>, ReadError> {
+    ) -> Result<SegmentSource, ReadError> {
         let holder = {
             let state = self.state.borrow();
             self.check_quarantine(&state, offset)?;
@@ -393,7 +394,7 @@ impl<D: Disk> PartitionLog<D> {
     /// Fails if recovery has found `offset` to be lost.
     pub(in crate::partition::store) fn check_quarantine(
         &self,
-        state: &LogState<D>,
+        state: &LogState,
         offset: Offset,
     ) -> Result<(), ReadError> {
         let segments = &state.store.segments;
@@ -411,10 +412,10 @@ impl<D: Disk> PartitionLog<D> {
     /// a trim or truncation has dropped it, which can happen at any await after the caller chose it.
     pub(super) fn locate_segment(
         &self,
-        state: &LogState<D>,
+        state: &LogState,
         offset: Offset,
         reach: ReadBound,
-    ) -> Option<SegmentLocation<D>> {
+    ) -> Option<SegmentLocation> {
         // The log start may fall inside a batch, and replicas receive that whole batch, so compare
         // with the segment's base offset too.
         let is_dropped =
@@ -428,7 +429,7 @@ impl<D: Disk> PartitionLog<D> {
             let pin = self.files.read_segments.pin(closed.segment);
             return Some(SegmentLocation::Closed { closed: *closed, pin });
         }
-        let holds = |written: &&WritableSegment<D>| written.writer.point().offset > offset;
+        let holds = |written: &&WritableSegment| written.writer.point().offset > offset;
         let written =
             state.store.segments.full_segment().filter(holds).or(state.store.segments.active());
         let written = written.filter(|written| !is_dropped(written.writer.base_offset()))?;
@@ -448,7 +449,7 @@ impl<D: Disk> PartitionLog<D> {
         closed: ClosedSegment,
         offset: Offset,
         pin: SegmentPin,
-    ) -> Result<Rc<OpenSegment<D>>, ReadError> {
+    ) -> Result<Rc<OpenSegment>, ReadError> {
         if let Some(open) = self.files.read_segments.find(&closed, offset) {
             return Ok(open);
         }
@@ -492,7 +493,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Opens the active segment of an idle log for reading, and caches the file.
-    async fn open_idle(&self, segment: SegmentId) -> Result<D::File, ReadError> {
+    async fn open_idle(&self, segment: SegmentId) -> Result<AnyFile, ReadError> {
         if let Some(file) = self.files.read_segments.find_idle(segment) {
             return Ok(file);
         }
@@ -501,7 +502,7 @@ impl<D: Disk> PartitionLog<D> {
         Ok(file)
     }
 
-    async fn open_for_reading(&self, path: &std::path::Path) -> Result<D::File, ReadError> {
+    async fn open_for_reading(&self, path: &std::path::Path) -> Result<AnyFile, ReadError> {
         let opened = match self.context.disk.open(path, OpenMode::Read).await {
             Err(error) if error.is_out_of_files() => {
                 self.context.close_idle_files();
@@ -523,11 +524,11 @@ pub(crate) fn bytes_of(batches: &[StoredBatch]) -> usize {
 }
 
 /// The part of a closed segment below `readable_end`.
-pub(crate) fn closed_source<D: Disk>(
-    open: &OpenSegment<D>,
+pub(crate) fn closed_source(
+    open: &OpenSegment,
     offset: Offset,
     readable_end: Offset,
-) -> SegmentSource<D> {
+) -> SegmentSource {
     let closed = &open.closed;
     let cursor = match open.index.locate(offset) {
         Some(entry) => SegmentCursor::from(entry),
@@ -540,13 +541,13 @@ pub(crate) fn closed_source<D: Disk>(
 }
 
 /// The durable part of an open segment, below `readable_end`.
-fn written_source<D: Disk>(
-    written: &WritableSegment<D>,
-    reader: SegmentReader<D>,
+fn written_source(
+    written: &WritableSegment,
+    reader: SegmentReader<AnyDisk>,
     offset: Offset,
     readable_end: Offset,
     pin: SegmentPin,
-) -> SegmentSource<D> {
+) -> SegmentSource {
     let cursor = match written.writer.index().locate(offset) {
         Some(entry) => SegmentCursor::from(entry),
         None => SegmentCursor::first(written.writer.base_offset()),
@@ -559,14 +560,11 @@ fn written_source<D: Disk>(
 }
 
 /// The error for a read that raced with a trim or truncation. A retry sees the new state.
-fn raced<D: Disk>(state: &LogState<D>, read: &Read) -> Result<UncheckedAnswer, ReadError> {
+fn raced(state: &LogState, read: &Read) -> Result<UncheckedAnswer, ReadError> {
     Err(race_error(state, read.from))
 }
 
-pub(in crate::partition::store) fn race_error<D: Disk>(
-    state: &LogState<D>,
-    from: Offset,
-) -> ReadError {
+pub(in crate::partition::store) fn race_error(state: &LogState, from: Offset) -> ReadError {
     let log_start = state.sequencer.watermarks().log_start;
     if from < log_start {
         return ReadError::BelowLogStart { from, log_start };

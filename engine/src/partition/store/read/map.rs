@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::id::{Offset, SegmentId};
-use crate::io::disk::Disk;
 use crate::partition::api::read::ReadError;
 use crate::partition::log::PartitionLog;
 use crate::resources::SegmentPin;
@@ -25,7 +24,7 @@ pub(crate) struct MapSource {
     pub(crate) pin: SegmentPin,
 }
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Finds the closed segment that contains `offset`, for a caller to map. Returns `None` if
     /// there is none or if part of it is quarantined. A packed one is copied to a file first.
     pub(crate) async fn map_source(

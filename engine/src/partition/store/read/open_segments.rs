@@ -7,23 +7,23 @@ use std::sync::{Arc, Weak};
 use super::scan_table::Scans;
 use crate::format::ClosedSegment;
 use crate::id::{Offset, SegmentId};
-use crate::io::disk::Disk;
+use crate::io::{AnyDisk, AnyFile};
 use crate::resources::SegmentPin;
 use crate::segment::{SegmentReader, SparseIndex};
 
 /// A closed segment with its index.
 #[derive(Debug)]
-pub(crate) struct OpenSegment<D: Disk> {
+pub(crate) struct OpenSegment {
     pub(crate) pin: SegmentPin,
     pub(crate) closed: ClosedSegment,
-    pub(crate) reader: SegmentReader<D>,
+    pub(crate) reader: SegmentReader<AnyDisk>,
     pub(crate) index: Arc<SparseIndex>,
 }
 
 /// One partition's open segments, most recently used last.
 #[derive(Debug)]
-pub(crate) struct ReadSegments<D: Disk> {
-    open: RefCell<Vec<std::rc::Rc<OpenSegment<D>>>>,
+pub(crate) struct ReadSegments {
+    open: RefCell<Vec<std::rc::Rc<OpenSegment>>>,
     /// The sequential readers.
     pub(crate) scans: Scans,
     /// The segment that is being opened ahead of a scan.
@@ -31,13 +31,13 @@ pub(crate) struct ReadSegments<D: Disk> {
     /// Whether an index rebuild is running or has failed.
     is_indexing: Cell<bool>,
     /// A read-only handle to the active segment of an idle log.
-    idle: RefCell<Option<(SegmentId, D::File)>>,
+    idle: RefCell<Option<(SegmentId, AnyFile)>>,
     /// The pins handed out. Released ones are pruned when the next pin is taken.
     held: RefCell<Vec<(SegmentId, Weak<SegmentId>)>>,
 }
 
-impl<D: Disk> ReadSegments<D> {
-    pub(crate) fn new() -> ReadSegments<D> {
+impl ReadSegments {
+    pub(crate) fn new() -> ReadSegments {
         ReadSegments {
             open: RefCell::default(),
             scans: Scans::default(),
@@ -73,10 +73,10 @@ impl<D: Disk> ReadSegments<D> {
         &self,
         closed: &ClosedSegment,
         offset: Offset,
-    ) -> Option<std::rc::Rc<OpenSegment<D>>> {
+    ) -> Option<std::rc::Rc<OpenSegment>> {
         let mut open = self.open.borrow_mut();
         let leads =
-            |segment: &OpenSegment<D>| segment.closed == *closed && segment.index.covers(offset);
+            |segment: &OpenSegment| segment.closed == *closed && segment.index.covers(offset);
         let found_index = open.iter().position(|segment| leads(segment))?;
         let found = open.remove(found_index);
         open.push(found.clone());
@@ -84,7 +84,7 @@ impl<D: Disk> ReadSegments<D> {
     }
 
     /// Caches an open segment, evicting the least recently used one if the cache is full.
-    pub(crate) fn keep(&self, segment: std::rc::Rc<OpenSegment<D>>, open_max: usize) {
+    pub(crate) fn keep(&self, segment: std::rc::Rc<OpenSegment>, open_max: usize) {
         let mut open = self.open.borrow_mut();
         open.retain(|other| other.closed.segment != segment.closed.segment);
         if open.len() >= open_max.max(1) {
@@ -94,13 +94,13 @@ impl<D: Disk> ReadSegments<D> {
     }
 
     /// Returns the cached file of an idle log's active segment.
-    pub(crate) fn find_idle(&self, segment: SegmentId) -> Option<D::File> {
+    pub(crate) fn find_idle(&self, segment: SegmentId) -> Option<AnyFile> {
         let idle = self.idle.borrow();
         idle.as_ref().filter(|(of, _)| *of == segment).map(|(_, file)| file.clone())
     }
 
     /// Caches the file of an idle log's active segment.
-    pub(crate) fn keep_idle(&self, segment: SegmentId, file: D::File) {
+    pub(crate) fn keep_idle(&self, segment: SegmentId, file: AnyFile) {
         *self.idle.borrow_mut() = Some((segment, file));
     }
 
@@ -146,11 +146,10 @@ impl<D: Disk> ReadSegments<D> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::simulated::SimulatedDisk;
 
     #[test]
     fn segment_is_in_use_until_its_last_pin_drops() {
-        let segments = ReadSegments::<SimulatedDisk>::new();
+        let segments = ReadSegments::new();
         let (one, other) = (SegmentId(1), SegmentId(2));
         assert!(!segments.is_in_use(one));
 

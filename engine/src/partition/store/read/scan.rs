@@ -17,12 +17,12 @@ use crate::partition::log::PartitionLog;
 use crate::resources::{ChunkSource, SegmentPin};
 use crate::segment::SegmentRead;
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Serves a read from the scan's read-ahead, and refills the window.
     pub(super) async fn continue_scan(
         self: &Rc<Self>,
         mut scan: Scan,
-        source: &SegmentSource<D>,
+        source: &SegmentSource,
         read: SegmentRead,
         step: &ReadStep,
     ) -> ScanStep {
@@ -59,12 +59,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Starts read-ahead until the window or the budget is full, continuing into the next segment.
-    fn refill_window(
-        self: &Rc<Self>,
-        scan: &mut Scan,
-        source: &SegmentSource<D>,
-        reach: ReadBound,
-    ) {
+    fn refill_window(self: &Rc<Self>, scan: &mut Scan, source: &SegmentSource, reach: ReadBound) {
         self.read_ahead_in(scan, source);
         let has_all = scan.ahead_end(source.reader.segment()) == Some(source.end.position);
         if has_all
@@ -76,7 +71,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Starts read-ahead within one segment.
-    fn read_ahead_in(self: &Rc<Self>, scan: &mut Scan, source: &SegmentSource<D>) {
+    fn read_ahead_in(self: &Rc<Self>, scan: &mut Scan, source: &SegmentSource) {
         let context = &self.context;
         let segment = source.reader.segment();
         while scan.window.wants_more(scan.ahead_bytes()) {
@@ -85,7 +80,7 @@ impl<D: Disk> PartitionLog<D> {
             let begun =
                 context.memory.read_ahead().begin(segment, positions.clone(), scan.ahead_bytes());
             let Some(chunk) = begun else { return };
-            let chunk_source: ChunkSource<D> = ChunkSource {
+            let chunk_source: ChunkSource = ChunkSource {
                 file: source.reader.file().clone(),
                 arena: context.disk.arena().clone(),
                 read_queue: context.read_queue.clone(),
@@ -99,7 +94,7 @@ impl<D: Disk> PartitionLog<D> {
         }
     }
 
-    fn chunk_after(&self, source: &SegmentSource<D>, start: Position) -> Option<Range<Position>> {
+    fn chunk_after(&self, source: &SegmentSource, start: Position) -> Option<Range<Position>> {
         let end = source.end.position;
         let chunk_bytes = match self.context.read_queue.has_recent_appends() {
             true => PIECE_BYTES_BESIDE_APPENDS,
@@ -112,9 +107,9 @@ impl<D: Disk> PartitionLog<D> {
     /// is not open yet is opened in the background for a later call.
     fn next_source(
         self: &Rc<Self>,
-        source: &SegmentSource<D>,
+        source: &SegmentSource,
         reach: ReadBound,
-    ) -> Option<SegmentSource<D>> {
+    ) -> Option<SegmentSource> {
         let next = source.end.offset;
         let (holder, readable_end) = {
             let state = self.state.borrow();

@@ -6,13 +6,12 @@ use super::disk_read::{INDEX_READ_BYTES, SegmentSource};
 use crate::format::ClosedSegment;
 use crate::id::Offset;
 use crate::io::clock::WallTime;
-use crate::io::disk::Disk;
 use crate::partition::api::read::ReadError;
 use crate::partition::log::PartitionLog;
 use crate::resources::ReadPriority;
 use crate::segment::SegmentCursor;
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Returns the offset of the first record appended at or after `time`.
     pub(crate) async fn offset_at(self: &Rc<Self>, time: WallTime) -> Result<Offset, ReadError> {
         let mut offset = {
@@ -75,7 +74,7 @@ impl<D: Disk> PartitionLog<D> {
     /// Finds the first record of a segment that was appended at or after `time`.
     async fn find_time(
         &self,
-        source: &SegmentSource<D>,
+        source: &SegmentSource,
         time: WallTime,
     ) -> Result<Option<Offset>, ReadError> {
         let read_queue = &self.context.read_queue;

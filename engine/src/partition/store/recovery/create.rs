@@ -11,13 +11,13 @@ use crate::partition::log::{LogContext, PartitionLog};
 use crate::partition::store::checkpoint::row_writer::RowWriter;
 use crate::partition::store::layout::{create_partition_directory, partition_directory};
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Durably creates a partition, optionally with its first promise.
     pub(crate) async fn create(
-        context: Rc<LogContext<D>>,
+        context: Rc<LogContext>,
         spec: PartitionSpec,
         promise: Option<FirstPromise>,
-    ) -> Result<Rc<PartitionLog<D>>, DiskError> {
+    ) -> Result<Rc<PartitionLog>, DiskError> {
         let mut store = RowWriter::default();
         let mut checkpoint = first_checkpoint(&spec, store.next_sequence());
         if let Some(FirstPromise { epoch, descriptor }) = promise {

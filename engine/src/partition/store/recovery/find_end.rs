@@ -12,6 +12,7 @@ use crate::format::{
     FIRST_GROUP_POSITION, GROUP_HEADER_BYTES, NextSegment, SegmentPoint, SegmentState,
 };
 use crate::id::{BLOCK_BYTES, Offset, Position, SegmentId};
+use crate::io::AnyFile;
 use crate::io::clock::WallTime;
 use crate::io::disk::{Disk, DiskFile, OpenMode};
 use crate::partition::api::open_report::SetAsideReason;
@@ -32,8 +33,8 @@ const GROUP_PADDED_BYTES_MAX: u64 =
     (GROUP_HEADER_BYTES + BATCH_BYTES_MAX).next_multiple_of(BLOCK_BYTES) as u64;
 
 /// A segment of the crashed incarnation, scanned to its last valid group.
-pub(crate) struct ScannedSegment<D: Disk> {
-    pub(crate) file: D::File,
+pub(crate) struct ScannedSegment {
+    pub(crate) file: AnyFile,
     pub(crate) closed: ClosedSegment,
     /// Where the scan started. Everything before it was known to be durable.
     pub(crate) start: Position,
@@ -43,12 +44,12 @@ pub(crate) struct ScannedSegment<D: Disk> {
 }
 
 /// Scans the segments, and reads the journal concurrently, because all its partitions will need it.
-pub(crate) async fn scan_and_read_journal<D: Disk>(
-    context: &LogContext<D>,
+pub(crate) async fn scan_and_read_journal(
+    context: &LogContext,
     directory: &Path,
     checkpoint: &Checkpoint,
     producers: &RefCell<Producers>,
-) -> Result<Vec<ScannedSegment<D>>, OpenLogError> {
+) -> Result<Vec<ScannedSegment>, OpenLogError> {
     let journals = async {
         if let Some(mark) = checkpoint.journal {
             // Ignore errors: replay gets them again.
@@ -60,18 +61,18 @@ pub(crate) async fn scan_and_read_journal<D: Disk>(
 
 /// Returns whether the machine has not rebooted since the checkpoint, so that no power cut can have
 /// torn a later write.
-pub(crate) fn is_same_boot<D: Disk>(context: &LogContext<D>, checkpoint: &Checkpoint) -> bool {
+pub(crate) fn is_same_boot(context: &LogContext, checkpoint: &Checkpoint) -> bool {
     checkpoint.boot.is_some() && checkpoint.boot == context.disk.boot()
 }
 
 /// Scans the segments. If the last group is torn without a reboot, waits for any write still in
 /// flight and scans again.
-async fn scan_after_late_writes<D: Disk>(
-    context: &LogContext<D>,
+async fn scan_after_late_writes(
+    context: &LogContext,
     directory: &Path,
     checkpoint: &Checkpoint,
     producers: &RefCell<Producers>,
-) -> Result<Vec<ScannedSegment<D>>, OpenLogError> {
+) -> Result<Vec<ScannedSegment>, OpenLogError> {
     let known = producers.borrow().clone();
     let scanned = scan_segments(context, directory, checkpoint, producers).await?;
     let is_broken = scanned.last().is_some_and(|last| last.report.has_broken_end);
@@ -93,12 +94,12 @@ async fn scan_after_late_writes<D: Disk>(
 }
 
 /// Scans the active segment and, if the crashed incarnation had rolled, the next one.
-async fn scan_segments<D: Disk>(
-    context: &LogContext<D>,
+async fn scan_segments(
+    context: &LogContext,
     directory: &Path,
     checkpoint: &Checkpoint,
     producers: &RefCell<Producers>,
-) -> Result<Vec<ScannedSegment<D>>, OpenLogError> {
+) -> Result<Vec<ScannedSegment>, OpenLogError> {
     let Some(active) = &checkpoint.active else { return Ok(Vec::new()) };
     let before = checkpoint.closed.last().map_or(Chain::default(), |closed| closed.chain_after());
     let open = async |segment: SegmentId| {
@@ -201,11 +202,11 @@ fn closed_of(active: &ActiveSegment, report: &ScanReport, is_from_start: bool) -
 }
 
 /// The scan of the checkpoint's active segment.
-struct ActiveScan<'a, D: Disk> {
-    context: &'a LogContext<D>,
+struct ActiveScan<'a> {
+    context: &'a LogContext,
     directory: &'a Path,
     active: &'a ActiveSegment,
-    file: &'a D::File,
+    file: &'a AnyFile,
     start: SegmentPoint,
     /// Whether the checkpoint has the chain value that the scan starts from.
     is_chain_known: bool,
@@ -213,11 +214,11 @@ struct ActiveScan<'a, D: Disk> {
     full_bytes: u64,
 }
 
-impl<D: Disk> ActiveScan<'_, D> {
+impl ActiveScan<'_> {
     /// Scans the active segment, and reads as much of the next one as is needed to find its end.
     async fn scan(
         &self,
-        next: Option<&(NextSegment, D::File)>,
+        next: Option<&(NextSegment, AnyFile)>,
         producers: &RefCell<Producers>,
     ) -> Result<(ScanReport, DurableClaim), OpenLogError> {
         let Some((next, next_file)) = next else {
@@ -280,10 +281,10 @@ impl<D: Disk> ActiveScan<'_, D> {
     }
 }
 
-async fn scan<D: Disk>(
-    context: &LogContext<D>,
+async fn scan(
+    context: &LogContext,
     directory: &Path,
-    file: &D::File,
+    file: &AnyFile,
     range: ScanRange,
     producers: &RefCell<Producers>,
 ) -> Result<ScanReport, OpenLogError> {
@@ -296,8 +297,8 @@ async fn scan<D: Disk>(
 
 /// Retries `attempt` while memory is short. Scans that ran out of memory then run one at a time,
 /// because each may need the whole arena.
-async fn with_memory<D: Disk, A, F: Future<Output = Result<A, ScanError>>>(
-    context: &LogContext<D>,
+async fn with_memory<A, F: Future<Output = Result<A, ScanError>>>(
+    context: &LogContext,
     directory: &Path,
     attempt: impl Fn() -> F,
 ) -> Result<A, OpenLogError> {

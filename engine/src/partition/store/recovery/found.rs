@@ -40,8 +40,8 @@ impl FoundPartition {
 
     /// The partition of a row, with what was found in its directory. It is offline if the two
     /// [conflict](Self::conflicts_with).
-    pub(super) fn of_row<D: Disk>(
-        context: &LogContext<D>,
+    pub(super) fn of_row(
+        context: &LogContext,
         row: Checkpoint,
         found: Option<FoundPartition>,
     ) -> FoundPartition {
@@ -108,9 +108,9 @@ impl FoundPartition {
     }
 
     /// Removes that file. Opening the partition fsyncs its directory before the row can change.
-    pub(in crate::partition::store) async fn remove_imported_file<D: Disk>(
+    pub(in crate::partition::store) async fn remove_imported_file(
         &self,
-        context: &LogContext<D>,
+        context: &LogContext,
     ) -> Result<(), DiskError> {
         unless_missing(context.disk.remove(&self.path().join(CHECKPOINT)).await)
     }
@@ -167,11 +167,7 @@ impl FoundDirectory {
 
     /// Fsyncs the checkpoint and the directory, so that a promise or truncation that is acted on
     /// cannot be lost.
-    pub(super) async fn sync<D: Disk>(
-        &self,
-        context: &LogContext<D>,
-        has_file: bool,
-    ) -> Result<(), DiskError> {
+    pub(super) async fn sync(&self, context: &LogContext, has_file: bool) -> Result<(), DiskError> {
         if self.is_synced {
             return Ok(());
         }
@@ -186,10 +182,7 @@ impl FoundDirectory {
 
     /// Deletes the files in the recycling pool, because the previous incarnation may still have
     /// writes in flight to them.
-    pub(super) async fn remove_recycled<D: Disk>(
-        &self,
-        context: &LogContext<D>,
-    ) -> Result<(), DiskError> {
+    pub(super) async fn remove_recycled(&self, context: &LogContext) -> Result<(), DiskError> {
         for entry in self.entries.iter().filter(|entry| is_recycled_name(&entry.name)) {
             match context.store.cleaner.remove(self.path.join(&entry.name)).await {
                 Err(error) if !error.is_missing() => return Err(error),

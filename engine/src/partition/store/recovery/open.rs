@@ -69,8 +69,8 @@ pub(crate) struct FoundStreams {
 /// Fails before any partition is changed if a newer release wrote a checkpoint. A standalone engine
 /// also fails on a stream's broken symbolic link, because it cannot know which names the link
 /// hides.
-pub(crate) async fn find_partitions<D: Disk>(
-    context: &Rc<LogContext<D>>,
+pub(crate) async fn find_partitions(
+    context: &Rc<LogContext>,
     is_ours: impl Fn(&PartitionId) -> bool,
 ) -> Result<FoundStreams, OpenLogError> {
     let mut found = find_directories(context, &is_ours).await?;
@@ -94,8 +94,8 @@ pub(crate) async fn find_partitions<D: Disk>(
     Ok(found)
 }
 
-async fn find_directories<D: Disk>(
-    context: &LogContext<D>,
+async fn find_directories(
+    context: &LogContext,
     is_ours: impl Fn(&PartitionId) -> bool,
 ) -> Result<FoundStreams, OpenLogError> {
     let disk = &context.disk;
@@ -138,8 +138,8 @@ async fn find_directories<D: Disk>(
 }
 
 /// Finishes the interrupted deletions in a stream that belong to this shard.
-async fn finish_deletions<D: Disk>(
-    context: &LogContext<D>,
+async fn finish_deletions(
+    context: &LogContext,
     stream: &StreamDirectory,
     is_ours: impl Fn(&PartitionId) -> bool,
 ) -> Result<(), DiskError> {
@@ -150,8 +150,8 @@ async fn finish_deletions<D: Disk>(
 }
 
 /// Reads the checkpoint of one partition that is known to exist.
-pub(crate) async fn find_partition<D: Disk>(
-    context: &LogContext<D>,
+pub(crate) async fn find_partition(
+    context: &LogContext,
     id: PartitionId,
     path: &Path,
 ) -> Result<FoundPartition, OpenLogError> {
@@ -174,8 +174,8 @@ pub(crate) async fn find_partition<D: Disk>(
     })?)
 }
 
-async fn inspect_directories<D: Disk>(
-    context: &LogContext<D>,
+async fn inspect_directories(
+    context: &LogContext,
     directories: &[PartitionDirectory],
 ) -> Result<Vec<FoundPartition>, OpenLogError> {
     let paths: Vec<_> = directories.iter().map(|directory| directory.path.clone()).collect();
@@ -231,7 +231,7 @@ fn require_descriptors(inspections: Vec<DirectoryLook>) -> Result<Vec<DirectoryL
 
 /// Makes the checkpoints and directories of all partitions durable with one sync per file system.
 /// If that fails, each partition is fsynced on open, which attributes the error.
-async fn sync_together<D: Disk>(context: &LogContext<D>, found: &mut [&mut FoundPartition]) {
+async fn sync_together(context: &LogContext, found: &mut [&mut FoundPartition]) {
     // Some directories may be on other file systems.
     let mut file_systems = BTreeMap::new();
     for found in found.iter().filter(|found| found.checkpoint.is_ok()) {
@@ -252,12 +252,12 @@ async fn sync_together<D: Disk>(context: &LogContext<D>, found: &mut [&mut Found
     found.iter_mut().for_each(|found| found.directory.is_synced = true);
 }
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Opens a partition, and recovers it unless it was closed cleanly.
     pub(crate) async fn open(
-        context: Rc<LogContext<D>>,
+        context: Rc<LogContext>,
         found: FoundPartition,
-    ) -> Result<(Rc<PartitionLog<D>>, Option<Recovery>, Vec<SetAside>), OpenLogError> {
+    ) -> Result<(Rc<PartitionLog>, Option<Recovery>, Vec<SetAside>), OpenLogError> {
         let is_only_a_row = found.is_only_a_row();
         let FoundPartition { id, directory, checkpoint, recovery } = found;
         let (mut store, mut checkpoint) = checkpoint?;
@@ -296,8 +296,8 @@ impl<D: Disk> PartitionLog<D> {
 
 /// Checks a partition's directory against its checkpoint, and recovers its segment files if needed.
 /// `is_raised` means that the checkpoint on disk lacks the promise.
-async fn open_files<D: Disk>(
-    context: &LogContext<D>,
+async fn open_files(
+    context: &LogContext,
     found: &FoundDirectory,
     mut checkpoint: Checkpoint,
     store: &mut RowWriter,
@@ -345,7 +345,7 @@ async fn open_files<D: Disk>(
     Ok((checkpoint, None, set_aside))
 }
 
-impl<D: Disk> LogContext<D> {
+impl LogContext {
     /// Returns whether the journals and promise batches of earlier incarnations must be kept: a
     /// partition's checkpoint could not be written, or may have been lost in a failed fsync.
     pub(crate) fn keeps_old_journals(&self) -> bool {

@@ -8,13 +8,13 @@ use super::open::FoundStreams;
 use super::recover_packed::{needs_packed_recovery, recover_packed};
 use crate::format::{Checkpoint, PackedSegment};
 use crate::id::{PartitionId, StreamId};
-use crate::io::disk::{Disk, DiskError};
+use crate::io::disk::DiskError;
 use crate::partition::log::LogContext;
 use crate::partition::store::layout::delete_partition_directory;
 use crate::partition::store::open_error::OpenLogError;
 use crate::shared::{Row, StoredTable, TableChange, TableState, load_table};
 
-impl<D: Disk> LogContext<D> {
+impl LogContext {
     /// Adds the partitions of the shard's table to those that `found` has from the directories.
     pub(super) async fn open_table(&self, found: &mut FoundStreams) -> Result<(), OpenLogError> {
         let shared = &self.store.shared;

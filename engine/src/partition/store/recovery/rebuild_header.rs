@@ -7,7 +7,8 @@ use crate::format::{
     ClosedSegment, FIRST_GROUP_POSITION, FormatError, GROUP_HEADER_BYTES, SegmentHeader,
 };
 use crate::id::{BLOCK_BYTES, PartitionId, Position};
-use crate::io::disk::{Disk, DiskError, DiskFile, WriteMode};
+use crate::io::AnyFile;
+use crate::io::disk::{DiskError, DiskFile, WriteMode};
 use crate::partition::log::LogContext;
 use crate::segment::group_walk::find_group;
 use crate::segment::segment_path;
@@ -16,11 +17,11 @@ use crate::segment::segment_path;
 ///
 /// The file is changed only if its first group proves that it belongs to this segment. The original
 /// creation time is lost, so the first record's append time replaces it.
-pub(crate) async fn rebuild_header<D: Disk>(
-    context: &LogContext<D>,
+pub(crate) async fn rebuild_header(
+    context: &LogContext,
     directory: &Path,
     partition: PartitionId,
-    file: &D::File,
+    file: &AnyFile,
     closed: &ClosedSegment,
 ) -> Result<bool, DiskError> {
     let head = context.memory.allocate_waiting(2 * BLOCK_BYTES).await;

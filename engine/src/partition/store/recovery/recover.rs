@@ -16,6 +16,7 @@ use crate::format::{
     Chain, Checkpoint, EpochStart, FIRST_GROUP_POSITION, Footer, QuarantinedRange,
 };
 use crate::id::{Epoch, Offset, PartitionId};
+use crate::io::AnyFile;
 use crate::io::disk::{Disk, DiskError};
 use crate::journal::{DamagedRange, has_failed};
 use crate::partition::api::open_report::{LostRecords, Recovery, SetAside};
@@ -37,8 +38,8 @@ pub(crate) struct Recovered {
 }
 
 /// Scans the log from its last checkpoint, and closes its segments at the last valid group.
-pub(crate) async fn recover<D: Disk>(
-    context: &LogContext<D>,
+pub(crate) async fn recover(
+    context: &LogContext,
     directory: &Path,
     mut checkpoint: Checkpoint,
     store: &mut RowWriter,
@@ -118,10 +119,10 @@ pub(crate) async fn recover<D: Disk>(
 
 /// Writes the recovered checkpoint. Returns `false` if the disk is full even after unused segments
 /// are deleted. The next open then repeats the recovery.
-async fn checkpoint_recovered<D: Disk>(
+async fn checkpoint_recovered(
     store: &mut RowWriter,
     checkpoint: &mut Checkpoint,
-    spare: &SpareSegment<'_, D>,
+    spare: &SpareSegment<'_>,
 ) -> Result<bool, DiskError> {
     let context = spare.context;
     let mut written = store.write(context, checkpoint).await;
@@ -141,11 +142,11 @@ async fn checkpoint_recovered<D: Disk>(
 
 /// Makes a scanned segment durable, because records must survive a power cut before they are served
 /// (L6). Also rebuilds a damaged header, and returns how many it rebuilt.
-async fn make_tail_durable<D: Disk>(
-    context: &LogContext<D>,
+async fn make_tail_durable(
+    context: &LogContext,
     directory: &Path,
     partition: PartitionId,
-    segment: &ScannedSegment<D>,
+    segment: &ScannedSegment,
 ) -> Result<u64, DiskError> {
     let (file, closed) = (&segment.file, &segment.closed);
     rewrite_tail_groups(context, file, closed.segment, segment.report.in_flight.iter()).await?;
@@ -184,10 +185,10 @@ pub(super) fn epochs_up_to(
 /// Returns whether the log's last write, in a segment or the journal, is torn although the machine
 /// has not rebooted and the shard had no I/O error. That indicates corruption rather than a crash.
 /// Source: `docs/design/crash-recovery.md`.
-pub(super) async fn is_end_damaged<D: Disk>(
-    context: &LogContext<D>,
+pub(super) async fn is_end_damaged(
+    context: &LogContext,
     checkpoint: &Checkpoint,
-    scanned: &[ScannedSegment<D>],
+    scanned: &[ScannedSegment],
 ) -> Result<bool, OpenLogError> {
     if !is_same_boot(context, checkpoint) {
         return Ok(false);
@@ -226,7 +227,7 @@ pub(super) fn mark_lost_tail(recovery: &Recovery, checkpoint: &mut Checkpoint, e
     checkpoint.committed = checkpoint.committed.min(known);
 }
 
-fn note<D: Disk>(recovery: &mut Recovery, directory: &Path, segment: &ScannedSegment<D>) {
+fn note(recovery: &mut Recovery, directory: &Path, segment: &ScannedSegment) {
     recovery.walked_bytes += segment.report.end.position.0.saturating_sub(segment.start.0);
     recovery.quarantined += segment.report.corrupt.len() as u64;
     let path = segment_path(directory, segment.closed.segment);
@@ -263,7 +264,7 @@ fn note<D: Disk>(recovery: &mut Recovery, directory: &Path, segment: &ScannedSeg
 
 /// Returns the range missing after a segment's last valid group, if the file was truncated or
 /// overwritten externally.
-fn gap_after<D: Disk>(directory: &Path, segment: &ScannedSegment<D>) -> Option<Gap> {
+fn gap_after(directory: &Path, segment: &ScannedSegment) -> Option<Gap> {
     let (bytes, durable) = match segment.report.tail {
         Tail::CutShort { bytes, durable } => (segment.missing_bytes.max(bytes), Some(durable)),
         _ if segment.missing_bytes > 0 => (segment.missing_bytes, None),
@@ -276,7 +277,7 @@ fn gap_after<D: Disk>(directory: &Path, segment: &ScannedSegment<D>) -> Option<G
 
 /// Writes a recovered segment's footer and frees the space after it. Failure is harmless, because
 /// the footer is only a cache.
-async fn close_file<D: Disk>(context: &LogContext<D>, segment: &ScannedSegment<D>) {
+async fn close_file(context: &LogContext, segment: &ScannedSegment) {
     let closed = &segment.closed;
     let footer = Footer {
         segment: closed.segment,
@@ -293,7 +294,7 @@ async fn close_file<D: Disk>(context: &LogContext<D>, segment: &ScannedSegment<D
         return;
     }
     // No fsync is needed: the groups are already durable, and a lost footer is rebuilt on demand.
-    let unsynced = async |_: &D::File| Ok(());
+    let unsynced = async |_: &AnyFile| Ok(());
     if let Err(error) = close_segment(&context.disk, &segment.file, &footer, unsynced).await {
         tracing::warn!(%error,
             "cannot write a recovered segment's footer; reads will rebuild its index");
@@ -302,8 +303,8 @@ async fn close_file<D: Disk>(context: &LogContext<D>, segment: &ScannedSegment<D
 
 /// Deletes this partition's segment files that the checkpoint does not name. Moves unrecognized
 /// ones to `set-aside/` (L24).
-async fn clean_up<D: Disk>(
-    context: &LogContext<D>,
+async fn clean_up(
+    context: &LogContext,
     directory: &Path,
     checkpoint: &Checkpoint,
 ) -> Result<Vec<SetAside>, OpenLogError> {

@@ -13,7 +13,7 @@ use crate::format::{
     BatchHeader, Checkpoint, ClosedSegment, EpochStart, PackedSegment, QuarantinedRange,
     SegmentState,
 };
-use crate::io::disk::{Disk, DiskError};
+use crate::io::disk::DiskError;
 use crate::journal::{Replay, ReplayItem, ReplayedTail};
 use crate::partition::api::open_report::{LostRecords, Recovery};
 use crate::partition::log::LogContext;
@@ -48,8 +48,8 @@ impl Seen {
 
 /// Recovers `rows`, and returns their reports and the new pack, if one was needed. After an error
 /// the rows are unchanged. The caller holds the flush lock.
-pub(super) async fn recover_packed<D: Disk>(
-    context: &LogContext<D>,
+pub(super) async fn recover_packed(
+    context: &LogContext,
     rows: &mut [&mut Checkpoint],
 ) -> Result<(Vec<Recovery>, Option<PackEntry>), OpenLogError> {
     let (shared, producers_max) = (&context.store.shared, context.limits.producers_max);
@@ -102,8 +102,8 @@ fn journal_tail<'a>(
     }
 }
 
-async fn write_pack<D: Disk>(
-    context: &LogContext<D>,
+async fn write_pack(
+    context: &LogContext,
     pack: &NewPack,
     tails: &[PackedTail],
     replayed: &[ReplayedTail<'_>],

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::open::find_partition;
 use crate::format::Checkpoint;
-use crate::io::disk::{Disk, DiskError};
+use crate::io::disk::DiskError;
 use crate::partition::fencing::role::StepDown;
 use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::store::checkpoint::row_writer::RowWriter;
@@ -17,10 +17,10 @@ use crate::partition::store::open_error::OpenLogError;
 /// The polling interval while a frozen journal's last frames are in flight.
 const FRAMES_RETRY_AFTER: Duration = Duration::from_millis(1);
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Recovers a new log from the files of this closed or stopped one. After an error, this log is
     /// as usable as before. After a success, it never touches the files again.
-    pub(crate) async fn reopen(self: &Rc<Self>) -> Result<Rc<PartitionLog<D>>, OpenLogError> {
+    pub(crate) async fn reopen(self: &Rc<Self>) -> Result<Rc<PartitionLog>, OpenLogError> {
         assert!(self.has_ended(), "only a log that has ended is reopened");
         // Wakes any task that is creating a file. It sees that the log has ended and removes the
         // file.
@@ -48,7 +48,7 @@ impl<D: Disk> PartitionLog<D> {
     async fn finish_draining(&self) -> Result<(), DiskError> {
         let failures = self.flush_failures();
         let is_draining =
-            |state: &LogState<D>| state.store.needs_journal() && !state.lifecycle.is_stopped();
+            |state: &LogState| state.store.needs_journal() && !state.lifecycle.is_stopped();
         while is_draining(&self.state.borrow()) {
             self.request_flush(failures).map_err(|error| error.duplicate())?;
             self.progress.notified().await;
@@ -70,7 +70,7 @@ impl<D: Disk> PartitionLog<D> {
     async fn recover_successor(
         &self,
         checkpoints: &mut RowWriter,
-    ) -> Result<Rc<PartitionLog<D>>, OpenLogError> {
+    ) -> Result<Rc<PartitionLog>, OpenLogError> {
         let mut found = find_partition(&self.context, self.id, &self.directory).await?;
         if let Some(checkpoint) = found.checkpoint_mut() {
             self.state.borrow().amend(checkpoint);
@@ -97,7 +97,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Closes this log without writing anything, so that changes still queued for it do nothing.
-    fn close_for_successor(&self, successor: &PartitionLog<D>) {
+    fn close_for_successor(&self, successor: &PartitionLog) {
         self.state.borrow_mut().lifecycle.close();
         self.step_down(&StepDown::Closed);
         self.files.abandon();
@@ -110,7 +110,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 }
 
-impl<D: Disk> LogState<D> {
+impl LogState {
     /// Updates the checkpoint from disk with state that only the old log has in memory.
     fn amend(&self, checkpoint: &mut Checkpoint) {
         // A torn last write is the write that failed, not later corruption.

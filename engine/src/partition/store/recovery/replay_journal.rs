@@ -70,7 +70,7 @@ enum Content {
     LostUntil(Offset),
 }
 
-impl<D: Disk> LogContext<D> {
+impl LogContext {
     /// Returns the contents of an earlier incarnation's journal, reading it on first use.
     pub(super) async fn replay(&self, journal: JournalId) -> Result<Rc<Replay>, ReplayError> {
         let mut held = self.store.replays.lock().await;
@@ -159,8 +159,8 @@ impl<D: Disk> LogContext<D> {
 
 /// Durably writes the journaled groups beyond the segments' end to a new segment, chained to the
 /// last one. Returns `None` if there are none.
-pub(crate) async fn append_replayed<D: Disk>(
-    spare: &SpareSegment<'_, D>,
+pub(crate) async fn append_replayed(
+    spare: &SpareSegment<'_>,
     checkpoint: &Checkpoint,
     segments_end: SegmentsEnd,
     recovery: &mut Recovery,
@@ -241,8 +241,8 @@ pub(super) fn note_lost(
     }
 }
 
-async fn write_segment<D: Disk>(
-    context: &LogContext<D>,
+async fn write_segment(
+    context: &LogContext,
     directory: &Path,
     checkpoint: &Checkpoint,
     base_offset: Offset,

@@ -6,7 +6,6 @@ use std::rc::Rc;
 use crate::format::{Checkpoint, Descriptor};
 use crate::id::PartitionName;
 use crate::io::clock::WallTime;
-use crate::io::disk::Disk;
 use crate::partition::api::settings::PartitionSettings;
 use crate::partition::fencing::fence::Fence;
 use crate::partition::fencing::role::Role;
@@ -22,15 +21,15 @@ use crate::partition::store::log_store::LogStore;
 use crate::partition::store::segments::segment_set::SegmentSet;
 use crate::partition::write::pipeline::WritePipeline;
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Builds a log from the checkpoint that a create, a clean open or a recovery has produced.
     pub(super) fn from_checkpoint(
-        context: Rc<LogContext<D>>,
+        context: Rc<LogContext>,
         directory: PathBuf,
         has_directory: bool,
         checkpoint: Checkpoint,
         store: RowWriter,
-    ) -> Rc<PartitionLog<D>> {
+    ) -> Rc<PartitionLog> {
         let id = checkpoint.partition;
         let name = PartitionName { stream: checkpoint.stream_name.clone(), index: id.index };
         let files = StoreFiles::new(store, checkpoint.clean, has_directory);
@@ -39,7 +38,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 }
 
-fn restore<D: Disk>(context: &LogContext<D>, checkpoint: Checkpoint) -> LogState<D> {
+fn restore(context: &LogContext, checkpoint: Checkpoint) -> LogState {
     let last_time = last_time(&checkpoint);
     let Checkpoint { log_start, committed, next_offset, descriptor, .. } = checkpoint;
     let is_committed =

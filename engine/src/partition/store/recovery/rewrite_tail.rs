@@ -12,6 +12,7 @@ use futures_util::stream::iter;
 
 use crate::format::GroupHeader;
 use crate::id::SegmentId;
+use crate::io::AnyFile;
 use crate::io::arena::Extent;
 use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, WriteMode};
 use crate::partition::log::LogContext;
@@ -28,9 +29,9 @@ const READ_AGAIN_AFTER: Duration = Duration::from_millis(5);
 const REWRITTEN_AT_ONCE: usize = 4;
 
 /// Rewrites and fsyncs the groups of `segment` that may have been in flight at the crash.
-pub(crate) async fn rewrite_tail_groups<D: Disk>(
-    context: &LogContext<D>,
-    file: &D::File,
+pub(crate) async fn rewrite_tail_groups(
+    context: &LogContext,
+    file: &AnyFile,
     segment: SegmentId,
     in_flight: impl Iterator<Item = &GroupHeader> + Clone,
 ) -> Result<(), DiskError> {
@@ -50,9 +51,9 @@ pub(crate) async fn rewrite_tail_groups<D: Disk>(
 
 /// Reads a group that the scan has accepted. Fails if the group is no longer valid, which happens
 /// when a failed fsync drops it. The recovered log would otherwise end after a hole.
-async fn read_checked<D: Disk>(
-    context: &LogContext<D>,
-    file: &D::File,
+async fn read_checked(
+    context: &LogContext,
+    file: &AnyFile,
     segment: SegmentId,
     header: &GroupHeader,
 ) -> Result<Extent, DiskError> {

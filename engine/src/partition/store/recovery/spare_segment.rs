@@ -13,8 +13,8 @@ use crate::segment::segment_id_of_name;
 
 /// Files that recovery may delete if the disk is full: the crashed incarnation's unused next
 /// segment, and unreferenced segments.
-pub(crate) struct SpareSegment<'a, D: Disk> {
-    pub(crate) context: &'a LogContext<D>,
+pub(crate) struct SpareSegment<'a> {
+    pub(crate) context: &'a LogContext,
     pub(crate) directory: &'a Path,
     partition: PartitionId,
     /// The old active segment, which must stay because a repeated recovery starts from it.
@@ -22,13 +22,13 @@ pub(crate) struct SpareSegment<'a, D: Disk> {
     segment: Cell<Option<SegmentId>>,
 }
 
-impl<'a, D: Disk> SpareSegment<'a, D> {
+impl<'a> SpareSegment<'a> {
     pub(super) fn of(
-        context: &'a LogContext<D>,
+        context: &'a LogContext,
         directory: &'a Path,
         checkpoint: &Checkpoint,
-        scanned: &[ScannedSegment<D>],
-    ) -> SpareSegment<'a, D> {
+        scanned: &[ScannedSegment],
+    ) -> SpareSegment<'a> {
         let is_used = |segment| scanned.iter().any(|scanned| scanned.closed.segment == segment);
         let next = checkpoint.next.map(|next| next.segment).filter(|next| !is_used(*next));
         let active = checkpoint.active.map(|active| active.segment);

@@ -14,7 +14,7 @@ use std::time::Duration;
 use crate::format::pack::Run;
 use crate::format::{ClosedSegment, SegmentState};
 use crate::id::{Offset, SegmentId};
-use crate::io::disk::{Disk, DiskError, DiskOperation};
+use crate::io::disk::{DiskError, DiskOperation};
 use crate::partition::log::{LogContext, PartitionLog};
 use crate::segment::segment_path;
 use crate::shared::{Listing, Pacer, Pack, SharedError};
@@ -26,14 +26,14 @@ const ROUND_PAUSE: Duration = Duration::from_secs(5);
 const IDLE_PER_ROUND_MAX: usize = 512;
 
 /// The periodic audit of one shard.
-pub(crate) struct FileAudit<D: Disk> {
+pub(crate) struct FileAudit {
     /// The partitions that the next rounds visit.
-    unvisited: Vec<Weak<PartitionLog<D>>>,
+    unvisited: Vec<Weak<PartitionLog>>,
 }
 
-impl<D: Disk> FileAudit<D> {
+impl FileAudit {
     /// Audits the shard until it closes.
-    pub(crate) fn start(context: &Rc<LogContext<D>>) {
+    pub(crate) fn start(context: &Rc<LogContext>) {
         let (shard, runtime) = (Rc::downgrade(context), context.runtime.clone());
         context.runtime.spawn(Box::pin(async move {
             let mut audit = FileAudit { unvisited: Vec::new() };
@@ -45,7 +45,7 @@ impl<D: Disk> FileAudit<D> {
         }));
     }
 
-    async fn run_round(&mut self, context: &Rc<LogContext<D>>) {
+    async fn run_round(&mut self, context: &Rc<LogContext>) {
         warn_if_failed(audit_journal(context).await);
         warn_if_failed(audit_shared_files(context).await);
         if self.unvisited.is_empty() {
@@ -77,7 +77,7 @@ fn lost(path: &Path) -> Arc<DiskError> {
 
 /// Stops using a journal that has lost a file. Its entries are still in memory, and are written to
 /// packs and segments.
-async fn audit_journal<D: Disk>(context: &Rc<LogContext<D>>) -> Result<(), SharedError> {
+async fn audit_journal(context: &Rc<LogContext>) -> Result<(), SharedError> {
     let files = || context.store.journal.borrow().files(&context.directory);
     let before = files();
     let Some(directory) = before.first().and_then(|(path, _)| path.parent()) else { return Ok(()) };
@@ -96,9 +96,7 @@ async fn audit_journal<D: Disk>(context: &Rc<LogContext<D>>) -> Result<(), Share
 }
 
 /// Checks the table and the packs. An open calls this before the shard answers anything.
-pub(crate) async fn audit_shared_files<D: Disk>(
-    context: &LogContext<D>,
-) -> Result<(), SharedError> {
+pub(crate) async fn audit_shared_files(context: &LogContext) -> Result<(), SharedError> {
     let table = &context.store.shared.table;
     if !table.exists() {
         return Ok(());
@@ -134,13 +132,13 @@ pub(crate) async fn audit_shared_files<D: Disk>(
 }
 
 /// The offsets of a segment that have not been trimmed.
-fn live_offsets<D: Disk>(log: &PartitionLog<D>, part: &ClosedSegment) -> Range<Offset> {
+fn live_offsets(log: &PartitionLog, part: &ClosedSegment) -> Range<Offset> {
     part.base_offset.max(log.state.borrow().sequencer.watermarks().log_start)..part.end_offset
 }
 
 /// Finds the packed segments that lack records. The index of a lost pack is gone with it, so this
 /// counts the records in all the others.
-async fn report_incomplete_segments<D: Disk>(context: &LogContext<D>) -> Result<(), SharedError> {
+async fn report_incomplete_segments(context: &LogContext) -> Result<(), SharedError> {
     let (shared, logs) = (&context.store.shared, context.members.all());
     let count = |offsets: Range<Offset>| offsets.end.0.saturating_sub(offsets.start.0);
     let mut lacking: HashMap<SegmentId, (Range<Offset>, u64)> = HashMap::new();
@@ -179,7 +177,7 @@ async fn report_incomplete_segments<D: Disk>(context: &LogContext<D>) -> Result<
     Ok(())
 }
 
-async fn audit_partition<D: Disk>(log: &PartitionLog<D>) -> Result<(), SharedError> {
+async fn audit_partition(log: &PartitionLog) -> Result<(), SharedError> {
     let before = segment_files(log);
     if !before.is_empty() && !log.has_ended() {
         audit_segments(log, &before, &Listing::read(&log.context.disk, &log.directory).await?);
@@ -188,13 +186,13 @@ async fn audit_partition<D: Disk>(log: &PartitionLog<D>) -> Result<(), SharedErr
 }
 
 /// The segments of a log that have files of their own.
-fn segment_files<D: Disk>(log: &PartitionLog<D>) -> Vec<ClosedSegment> {
+fn segment_files(log: &PartitionLog) -> Vec<ClosedSegment> {
     log.state.borrow().store.segments.durable_parts().filter(|it| !it.is_packed()).collect()
 }
 
 /// Has the lost ones among `segments` repaired. If one of them takes appends, the log stops.
-pub(in crate::partition::store) fn audit_segments<D: Disk>(
-    log: &PartitionLog<D>,
+pub(in crate::partition::store) fn audit_segments(
+    log: &PartitionLog,
     segments: &[ClosedSegment],
     listing: &Listing,
 ) {

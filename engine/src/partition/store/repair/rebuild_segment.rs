@@ -18,6 +18,7 @@ use crate::format::{
     SegmentHeader, StoredBatch,
 };
 use crate::id::{BLOCK_BYTES, Epoch, NodeId, Offset, SegmentId};
+use crate::io::AnyDisk;
 use crate::io::disk::{Disk, DiskError, OpenMode};
 use crate::partition::api::change::ChangeError;
 use crate::partition::log::PartitionLog;
@@ -69,10 +70,10 @@ pub(crate) struct Restored {
 }
 
 /// The progress of a rebuild through a damaged segment.
-struct Rebuild<D: Disk> {
+struct Rebuild {
     old: ClosedSegment,
     /// `None` if the segment is packed, or its whole file is missing.
-    reader: Option<SegmentReader<D>>,
+    reader: Option<SegmentReader<AnyDisk>>,
     _pin: SegmentPin,
     cursor: SegmentCursor,
     end: SegmentEnd,
@@ -91,7 +92,7 @@ enum LocalRead {
     LostUntil(Offset),
 }
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Writes the untrimmed records of `old` to a new segment at `path`, and fsyncs the file but
     /// not its directory.
     pub(super) async fn rebuild_segment(
@@ -152,7 +153,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Opens the damaged file. Also returns the chain value at the end of the previous segment.
-    async fn begin_rebuild(&self, old: &ClosedSegment) -> Result<(Rebuild<D>, Chain), RepairError> {
+    async fn begin_rebuild(&self, old: &ClosedSegment) -> Result<(Rebuild, Chain), RepairError> {
         let (pin, before, next, quarantined) = {
             let state = self.state.borrow();
             let index = state.store.segments.closed().iter().position(|closed| closed == old);
@@ -195,7 +196,7 @@ impl<D: Disk> PartitionLog<D> {
     /// Returns the next batches, at least one, from the local file or from another replica.
     async fn take_next(
         self: &Rc<Self>,
-        rebuild: &mut Rebuild<D>,
+        rebuild: &mut Rebuild,
     ) -> Result<Vec<StoredBatch>, RepairError> {
         if self.state.borrow().lifecycle.is_closed() {
             return Err(RepairError::Gone);
@@ -220,7 +221,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Reads the next intact batches from the old file, or finds where the damage ends.
-    async fn read_local(&self, rebuild: &mut Rebuild<D>) -> Result<LocalRead, RepairError> {
+    async fn read_local(&self, rebuild: &mut Rebuild) -> Result<LocalRead, RepairError> {
         let known = rebuild.quarantined.iter().find(|range| range.contains(&rebuild.next));
         if let Some(known) = known {
             return Ok(LocalRead::LostUntil(known.end.min(rebuild.end.offset)));
@@ -293,7 +294,7 @@ impl<D: Disk> PartitionLog<D> {
     /// reply, which may cover only some of them.
     async fn fetch_lost(
         self: &Rc<Self>,
-        rebuild: &mut Rebuild<D>,
+        rebuild: &mut Rebuild,
         until: Offset,
     ) -> Result<Vec<StoredBatch>, RepairError> {
         let (at, end, sources) = {

@@ -21,7 +21,7 @@ use crate::partition::store::segments::drop_plan::Replacement;
 use crate::resources::{Duty, LIMIT_RETRY_AFTER};
 use crate::segment::{recycled_path, segment_path};
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Records that a segment is damaged, and starts a repair if possible.
     pub(in crate::partition::store) fn report_damage(self: &Rc<Self>, segment: SegmentId) {
         if self.note_damage(segment) {
@@ -79,7 +79,7 @@ impl<D: Disk> PartitionLog<D> {
         }));
     }
 
-    pub(crate) fn has_damage(&self, state: &LogState<D>) -> bool {
+    pub(crate) fn has_damage(&self, state: &LogState) -> bool {
         !state.store.segments.quarantined().is_empty()
             || self.files.known_repairs().is_some_and(Repairs::has_damage)
     }
@@ -219,7 +219,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// The segments with known damage above the log start.
-    fn damaged(&self, state: &LogState<D>) -> BTreeSet<SegmentId> {
+    fn damaged(&self, state: &LogState) -> BTreeSet<SegmentId> {
         let log_start = state.sequencer.watermarks().log_start;
         let quarantined =
             state.store.segments.quarantined().iter().filter(|range| range.offsets.end > log_start);
@@ -229,13 +229,13 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Publishes the number of damaged segments.
-    pub(in crate::partition::store) fn publish_damage(&self, state: &LogState<D>) {
+    pub(in crate::partition::store) fn publish_damage(&self, state: &LogState) {
         self.status.set_damaged(self.damaged(state).len());
         self.status.set_lost_files(self.files.has_loss() && !self.sources(state).is_empty());
     }
 
     /// The other replicas' nodes, which may have the lost records.
-    pub(in crate::partition::store) fn sources(&self, state: &LogState<D>) -> Vec<NodeId> {
+    pub(in crate::partition::store) fn sources(&self, state: &LogState) -> Vec<NodeId> {
         let own = Some(self.context.identity.node);
         state.fence.descriptor().map_or_else(Vec::new, |known| known.nodes_beside(own))
     }

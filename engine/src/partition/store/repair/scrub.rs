@@ -20,7 +20,7 @@ const CHUNK_BYTES: usize = 256 << 10;
 /// The delay before the first round, which leaves the device to clients right after a start.
 const FIRST_AFTER: Duration = Duration::from_secs(60);
 
-impl<D: Disk> LogContext<D> {
+impl LogContext {
     /// Starts the scrubber for the lifetime of the shard, if the limits enable it.
     pub(crate) fn scrub_in_background(self: &Rc<Self>) {
         let (rate, every) = (self.limits.scrub_bytes_per_second, self.limits.scrub_every);
@@ -46,8 +46,7 @@ impl<D: Disk> LogContext<D> {
 
     async fn scrub_all(&self) {
         // Weak references, so that partitions deleted during the round are freed.
-        let logs: Vec<Weak<PartitionLog<D>>> =
-            self.members.all().iter().map(Rc::downgrade).collect();
+        let logs: Vec<Weak<PartitionLog>> = self.members.all().iter().map(Rc::downgrade).collect();
         for log in logs {
             // A slow partition's last segment may stay open for years.
             let closed = log
@@ -70,7 +69,7 @@ impl<D: Disk> LogContext<D> {
 /// The minimum pause between two rounds.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Verifies a whole segment, and returns whether it is damaged. Returns `false` if it has left
     /// the log.
     async fn is_damaged(&self, closed: &ClosedSegment) -> bool {

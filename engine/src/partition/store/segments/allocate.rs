@@ -9,6 +9,7 @@ use super::open_segment::{PreallocatedSegment, WritableSegment};
 use super::zero_fill_pace::{ZeroFill, next_zero_fill, pause_after_chunk};
 use crate::format::{FIRST_GROUP_POSITION, NextSegment, SegmentHeader};
 use crate::id::{BLOCK_BYTES, Position, SegmentId};
+use crate::io::AnyFile;
 use crate::io::disk::DiskFile;
 use crate::io::disk::{Disk, DiskError, DiskOperation, OpenMode};
 use crate::partition::lifecycle::state::NoSpace;
@@ -23,7 +24,7 @@ fn allocated_end_of(length_bytes: u64) -> Position {
     Position(whole).max(FIRST_GROUP_POSITION)
 }
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Continues or begins a packed segment. Otherwise opens the active and next segments that the
     /// checkpoint names, or creates an active segment.
     pub(crate) async fn open_store(self: &Rc<Self>, purpose: Purpose) -> Result<(), DiskError> {
@@ -106,7 +107,7 @@ impl<D: Disk> PartitionLog<D> {
     pub(in crate::partition::store) async fn preallocate_segment(
         &self,
         purpose: Purpose,
-    ) -> Result<PreallocatedSegment<D>, DiskError> {
+    ) -> Result<PreallocatedSegment, DiskError> {
         let mut wait = DescriptorWait::default();
         loop {
             let segment = self.context.new_segment_id();
@@ -141,7 +142,7 @@ impl<D: Disk> PartitionLog<D> {
     /// Returns the zero-fill throttle for a file of `file_bytes`: after each chunk it pauses as
     /// [`pause_after_chunk`] decides, and returns the next chunk.
     fn zero_fill_throttle(&self, file_bytes: u64) -> impl AsyncFn(u64) -> FillStep {
-        let filled = |state: &LogState<D>| {
+        let filled = |state: &LogState| {
             let active = state.store.segments.active();
             active.map_or((0, 0), |active| {
                 (state.store.filled_bytes(active), active.writer.file_bytes())
@@ -186,7 +187,7 @@ impl<D: Disk> PartitionLog<D> {
         &self,
         segment: SegmentId,
         purpose: Purpose,
-    ) -> Result<(D::File, u64), MakeError> {
+    ) -> Result<(AnyFile, u64), MakeError> {
         let mut wanted = self.plan_segment();
         wanted.has_marker |= purpose == Purpose::Marker;
         let (partition, created) = (self.id, self.context.clock.wall());
@@ -211,7 +212,7 @@ impl<D: Disk> PartitionLog<D> {
         }
         let _counted = self.context.store.allocator.count(file_bytes);
         let (header, rest) = (header(file_bytes), self.zero_fill_throttle(file_bytes));
-        let sync = async |file: &D::File| {
+        let sync = async |file: &AnyFile| {
             let alone = async || {
                 file.sync().await?;
                 disk.sync_directory(&self.directory).await

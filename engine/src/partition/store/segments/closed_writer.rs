@@ -7,7 +7,8 @@ use crate::format::{
     SegmentState,
 };
 use crate::id::{BLOCK_BYTES, Offset, Position};
-use crate::io::disk::{Disk, DiskError, DiskFile, WriteMode};
+use crate::io::AnyFile;
+use crate::io::disk::{DiskError, DiskFile, WriteMode};
 use crate::partition::log::LogContext;
 use crate::segment::{CloseSegmentError, SegmentWriter, close_segment};
 
@@ -15,23 +16,23 @@ use crate::segment::{CloseSegmentError, SegmentWriter, close_segment};
 const RETRY_AFTER: Duration = Duration::from_millis(2);
 
 /// A closed segment that is being written.
-pub(crate) struct ClosedWriter<'a, D: Disk> {
-    context: &'a LogContext<D>,
-    file: D::File,
+pub(crate) struct ClosedWriter<'a> {
+    context: &'a LogContext,
+    file: AnyFile,
     writer: SegmentWriter,
     quarantined: Vec<QuarantinedRange>,
 }
 
-impl<'a, D: Disk> ClosedWriter<'a, D> {
+impl<'a> ClosedWriter<'a> {
     /// Writes `header` to an empty file. The segment starts at `base_offset` and is chained to
     /// `before`.
     pub(crate) async fn begin(
-        context: &'a LogContext<D>,
-        file: D::File,
+        context: &'a LogContext,
+        file: AnyFile,
         header: &SegmentHeader,
         base_offset: Offset,
         before: Chain,
-    ) -> Result<ClosedWriter<'a, D>, DiskError> {
+    ) -> Result<ClosedWriter<'a>, DiskError> {
         let mut block = context.memory.allocate_waiting(BLOCK_BYTES).await;
         header.write(block.as_mut_slice());
         // The header must be durable first: the next open treats a file with groups but no header
@@ -71,7 +72,7 @@ impl<'a, D: Disk> ClosedWriter<'a, D> {
         let footer = self.writer.footer();
         let footer = Footer { last_chain: last_chain.unwrap_or(footer.last_chain), ..footer };
         loop {
-            let sync = async |file: &D::File| self.context.store.syncs.sync_file(file).await;
+            let sync = async |file: &AnyFile| self.context.store.syncs.sync_file(file).await;
             match close_segment(&self.context.disk, &self.file, &footer, sync).await {
                 Ok(()) => break,
                 Err(CloseSegmentError::Disk(error)) => return Err(error),

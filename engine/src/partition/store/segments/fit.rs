@@ -13,7 +13,7 @@ use crate::partition::log::PartitionLog;
 use crate::partition::store::log_store::ShortSegment;
 use crate::segment::segment_path;
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Extends a segment with zeros up to the end of its first group.
     ///
     /// # Errors

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use crate::format::{ClosedSegment, IndexEntry};
 use crate::id::SegmentId;
 use crate::io::disk::Disk;
+use crate::io::{AnyDisk, AnyFile};
 use crate::partition::log::PartitionLog;
 use crate::partition::store::write::buffer::GROUP_BUFFER_BYTES_MAX;
 use crate::resources::ReadPriority;
@@ -28,7 +29,7 @@ const INDEXED_AT_ONCE: usize = 4;
 /// Most segments that are resumed after a restart never fill up.
 const INDEX_AT: u64 = 2;
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Starts an index rebuild if the active segment's index is incomplete and the segment is half
     /// full.
     pub(super) fn index_if_due(self: &Rc<Self>) {
@@ -55,7 +56,7 @@ impl<D: Disk> PartitionLog<D> {
     pub(in crate::partition::store) fn index_if_missing(
         self: &Rc<Self>,
         segment: SegmentId,
-        file: &D::File,
+        file: &AnyFile,
     ) {
         let Some(unindexed) = self.unindexed(segment) else { return };
         let indexing = &self.context.store.index_rebuilds;
@@ -91,7 +92,7 @@ impl<D: Disk> PartitionLog<D> {
     /// Scans the segment for group starts, one chunk at a time so that other reads can interleave.
     async fn find_index(
         &self,
-        reader: &SegmentReader<D>,
+        reader: &SegmentReader<AnyDisk>,
         unindexed: &ClosedSegment,
     ) -> Result<SparseIndex, SegmentReadError> {
         let mut index = SparseIndex::default();

@@ -2,8 +2,9 @@
 
 use crate::format::{ActiveSegment, Chain, ClosedSegment, NextSegment, SegmentPoint, SegmentState};
 use crate::id::{BLOCK_BYTES, Offset, Position};
+use crate::io::AnyFile;
 use crate::io::disk::DiskFile;
-use crate::io::disk::{Disk, WriteMode};
+use crate::io::disk::WriteMode;
 use crate::segment::SegmentWriter;
 
 /// Next segments up to this size are closed between preallocation and first use. 10,000 small
@@ -12,9 +13,9 @@ const CLOSED_NEXT_BYTES_MAX: u64 = 1 << 20;
 
 /// An open segment: the active one, or a full one that is being closed.
 #[derive(Debug)]
-pub(crate) struct WritableSegment<D: Disk> {
+pub(crate) struct WritableSegment {
     /// `None` until the log needs the file open.
-    pub(crate) file: Option<D::File>,
+    pub(crate) file: Option<AnyFile>,
     pub(crate) writer: SegmentWriter,
     pub(crate) durable: SegmentPoint,
     /// The end of the space allocated on disk. It exceeds the planned size if the file was extended
@@ -22,8 +23,8 @@ pub(crate) struct WritableSegment<D: Disk> {
     pub(crate) allocated_end: Position,
 }
 
-impl<D: Disk> WritableSegment<D> {
-    pub(crate) fn resumed(active: &ActiveSegment) -> WritableSegment<D> {
+impl WritableSegment {
+    pub(crate) fn resumed(active: &ActiveSegment) -> WritableSegment {
         WritableSegment {
             file: None,
             writer: SegmentWriter::resume(active),
@@ -34,10 +35,10 @@ impl<D: Disk> WritableSegment<D> {
 
     /// Turns a preallocated segment into an empty active one that starts at `base_offset`.
     pub(crate) fn begun(
-        prepared: PreallocatedSegment<D>,
+        prepared: PreallocatedSegment,
         base_offset: Offset,
         before: Chain,
-    ) -> WritableSegment<D> {
+    ) -> WritableSegment {
         let PreallocatedSegment { file, checkpoint_entry, allocated_end, .. } = prepared;
         let writer = SegmentWriter::begin(checkpoint_entry, base_offset, before);
         let durable = writer.point();
@@ -111,9 +112,9 @@ impl<D: Disk> WritableSegment<D> {
 
 /// The preallocated next segment.
 #[derive(Debug)]
-pub(crate) struct PreallocatedSegment<D: Disk> {
+pub(crate) struct PreallocatedSegment {
     /// `None` until the log needs the file open.
-    pub(crate) file: Option<D::File>,
+    pub(crate) file: Option<AnyFile>,
     pub(crate) checkpoint_entry: NextSegment,
     /// Whether a checkpoint names the segment. No group may be written to it before that.
     pub(crate) is_checkpointed: bool,
@@ -121,12 +122,9 @@ pub(crate) struct PreallocatedSegment<D: Disk> {
     pub(crate) allocated_end: Position,
 }
 
-impl<D: Disk> PreallocatedSegment<D> {
+impl PreallocatedSegment {
     /// Creates a next segment that no checkpoint names yet.
-    pub(crate) fn new(
-        file: Option<D::File>,
-        checkpoint_entry: NextSegment,
-    ) -> PreallocatedSegment<D> {
+    pub(crate) fn new(file: Option<AnyFile>, checkpoint_entry: NextSegment) -> PreallocatedSegment {
         PreallocatedSegment {
             file,
             checkpoint_entry,
@@ -135,7 +133,7 @@ impl<D: Disk> PreallocatedSegment<D> {
         }
     }
 
-    pub(crate) fn stored(checkpoint_entry: NextSegment) -> PreallocatedSegment<D> {
+    pub(crate) fn stored(checkpoint_entry: NextSegment) -> PreallocatedSegment {
         PreallocatedSegment {
             is_checkpointed: true,
             ..PreallocatedSegment::new(None, checkpoint_entry)

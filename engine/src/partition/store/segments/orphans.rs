@@ -27,8 +27,8 @@ pub(crate) enum Removal {
 
 /// Deletes a segment file that no checkpoint names. If its header is invalid or foreign, moves it
 /// to `set-aside/` instead (scenario L24 in `docs/TESTING.md`).
-pub(crate) async fn remove_or_set_aside<D: Disk>(
-    context: &LogContext<D>,
+pub(crate) async fn remove_or_set_aside(
+    context: &LogContext,
     directory: &Path,
     partition: PartitionId,
     segment: SegmentId,
@@ -57,7 +57,7 @@ pub(crate) async fn remove_or_set_aside<D: Disk>(
     Ok(Some(SetAside { path: kept, partition: None, reason }))
 }
 
-async fn read_head<D: Disk>(context: &LogContext<D>, path: &Path) -> Result<Extent, DiskError> {
+async fn read_head(context: &LogContext, path: &Path) -> Result<Extent, DiskError> {
     let open = async || context.disk.open(path, OpenMode::Read).await;
     let file = context.with_file_descriptor(open).await?;
     let two_blocks = context.memory.allocate_waiting(2 * BLOCK_BYTES).await;

@@ -9,9 +9,9 @@ use crate::io::disk::{Disk, DiskSpace};
 use crate::partition::api::read::ReadError;
 use crate::partition::log::{LogContext, LogState, PartitionLog};
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Publishes the partition's preallocated bytes, and updates its share of the shard's total.
-    pub(crate) fn publish_preallocated(&self, state: &LogState<D>) {
+    pub(crate) fn publish_preallocated(&self, state: &LogState) {
         let share = preallocated_of(state);
         self.status.set_preallocated(share.active_bytes + share.next_bytes);
         self.count_preallocated(share);
@@ -42,7 +42,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 }
 
-fn preallocated_of<D: Disk>(state: &LogState<D>) -> Preallocated {
+fn preallocated_of(state: &LogState) -> Preallocated {
     let segments = &state.store.segments;
     let active_bytes = segments.active().map_or(0, |active| {
         active.writer.file_bytes().saturating_sub(active.writer.point().position.0)
@@ -51,7 +51,7 @@ fn preallocated_of<D: Disk>(state: &LogState<D>) -> Preallocated {
     Preallocated { active_bytes, next_bytes }
 }
 
-impl<D: Disk> LogContext<D> {
+impl LogContext {
     /// Publishes the preallocated bytes of the shard.
     pub(crate) fn publish_preallocated(&self) {
         let total = self.store.allocator.preallocated();

@@ -8,13 +8,14 @@
 use super::recycled_files::{RecycledFile, fits_in_pool, is_suitable_size};
 use crate::format::{ClosedSegment, SegmentHeader, SegmentState};
 use crate::id::SegmentId;
+use crate::io::AnyFile;
 use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode};
 use crate::partition::log::{LogContext, PartitionLog};
 use crate::segment::{
     MakeError, OpenSegmentError, open_segment, recycled_path, reuse_segment, segment_path,
 };
 
-impl<D: Disk> LogContext<D> {
+impl LogContext {
     /// Empties all recycling pools of the shard to free disk space. Returns the bytes freed.
     pub(in crate::partition::store) async fn release_recycled(&self) -> u64 {
         let mut released_bytes = 0;
@@ -42,7 +43,7 @@ impl<D: Disk> LogContext<D> {
     }
 }
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Moves reusable files into the pool, and returns the segments whose files must be deleted
     /// instead. A durable checkpoint has already dropped all of them.
     pub(super) async fn recycle(&self, removed: &[ClosedSegment]) -> Vec<SegmentId> {
@@ -121,7 +122,7 @@ impl<D: Disk> PartitionLog<D> {
     pub(super) async fn create_from_recycled(
         &self,
         header: &SegmentHeader,
-    ) -> Result<Option<D::File>, MakeError> {
+    ) -> Result<Option<AnyFile>, MakeError> {
         if !self.files.has_recycled() {
             return Ok(None);
         }

@@ -9,6 +9,7 @@ use std::rc::Rc;
 
 use super::zero_fill_pace::is_streaming;
 use crate::id::{BLOCK_BYTES, Offset};
+use crate::io::AnyFile;
 use crate::io::disk::{Disk, DiskError, OpenMode};
 use crate::partition::api::change::ChangeError;
 use crate::partition::lifecycle::start::DISK_SPACE_RETRY_AFTER;
@@ -26,7 +27,7 @@ const PREALLOCATE_NEXT_AT: u64 = 4;
 /// The next segment's file is opened when this fraction (1/n) of the active one is free.
 const OPEN_NEXT_AT: u64 = 16;
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Starts preallocating the next segment if the active one is filling up or appends are
     /// waiting.
     pub(crate) fn allocate_if_due(self: &Rc<Self>) {
@@ -191,7 +192,7 @@ impl<D: Disk> PartitionLog<D> {
     ///
     /// Returns `false` if the next segment is not ready or the previous roll has not finished.
     /// Appends stay in the write buffer until then.
-    pub(in crate::partition::store) fn roll_now(&self, state: &mut LogState<D>) -> bool {
+    pub(in crate::partition::store) fn roll_now(&self, state: &mut LogState) -> bool {
         let has_rolled = state.store.segments.roll();
         self.context.counters.rolls.add(u64::from(has_rolled));
         has_rolled
@@ -308,11 +309,11 @@ impl<D: Disk> PartitionLog<D> {
     /// only a cache, and is rebuilt on demand.
     pub(in crate::partition::store) async fn write_footer(
         &self,
-        file: &D::File,
+        file: &AnyFile,
         footer: &crate::format::Footer,
     ) -> Result<(), DiskError> {
         loop {
-            let sync = async |file: &D::File| self.context.store.syncs.sync_file(file).await;
+            let sync = async |file: &AnyFile| self.context.store.syncs.sync_file(file).await;
             match close_segment(&self.context.disk, file, footer, sync).await {
                 Ok(()) => return Ok(()),
                 Err(CloseSegmentError::Disk(error)) if error.is_full() => {
@@ -327,7 +328,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 }
 
-impl<D: Disk> LogState<D> {
+impl LogState {
     /// Returns whether a next segment may be needed. A paused log whose groups are all in flight
     /// needs none.
     fn needs_next(&self) -> bool {

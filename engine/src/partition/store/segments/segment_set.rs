@@ -15,9 +15,9 @@ use crate::format::{
     SegmentPoint,
 };
 use crate::id::{Offset, Position, SegmentId};
+use crate::io::AnyFile;
 use crate::io::arena::Extent;
 use crate::io::clock::WallTime;
-use crate::io::disk::Disk;
 use crate::segment::{ReservedWrite, SparseIndex};
 
 /// The state of the task that preallocates or opens the next segment.
@@ -42,16 +42,16 @@ pub(crate) enum Promotion {
 /// The segments of one partition. Those that every append checks come first.
 #[derive(Debug)]
 #[repr(C)]
-pub(crate) struct SegmentSet<D: Disk> {
+pub(crate) struct SegmentSet {
     promotion: Promotion,
     packed: Option<PackedSegment>,
     /// The segments with files are boxed, because most partitions have none.
-    active: Option<Box<WritableSegment<D>>>,
+    active: Option<Box<WritableSegment>>,
     closed: Vec<ClosedSegment>,
     quarantined: Vec<QuarantinedRange>,
     /// A full segment that is waiting for its last groups to become durable.
-    full_segment: Option<Box<WritableSegment<D>>>,
-    next: Option<Box<PreallocatedSegment<D>>>,
+    full_segment: Option<Box<WritableSegment>>,
+    next: Option<Box<PreallocatedSegment>>,
     allocation: Allocation,
     /// A task is writing the footer of the full segment, or the checkpoint that names it
     /// closed.
@@ -62,7 +62,7 @@ pub(crate) struct SegmentSet<D: Disk> {
     wanted_bytes: usize,
 }
 
-impl<D: Disk> SegmentSet<D> {
+impl SegmentSet {
     /// How much of the start of the set an append to a packed log touches.
     pub(crate) const APPEND_BYTES: usize = std::mem::offset_of!(Self, active);
 
@@ -71,7 +71,7 @@ impl<D: Disk> SegmentSet<D> {
         quarantined: Vec<QuarantinedRange>,
         active: Option<&ActiveSegment>,
         next: Option<NextSegment>,
-    ) -> SegmentSet<D> {
+    ) -> SegmentSet {
         SegmentSet {
             closed,
             quarantined,
@@ -98,15 +98,15 @@ impl<D: Disk> SegmentSet<D> {
         &self.quarantined
     }
 
-    pub(crate) fn full_segment(&self) -> Option<&WritableSegment<D>> {
+    pub(crate) fn full_segment(&self) -> Option<&WritableSegment> {
         self.full_segment.as_deref()
     }
 
-    pub(crate) fn active(&self) -> Option<&WritableSegment<D>> {
+    pub(crate) fn active(&self) -> Option<&WritableSegment> {
         self.active.as_deref()
     }
 
-    pub(crate) fn next(&self) -> Option<&PreallocatedSegment<D>> {
+    pub(crate) fn next(&self) -> Option<&PreallocatedSegment> {
         self.next.as_deref()
     }
 
@@ -175,15 +175,15 @@ impl<D: Disk> SegmentSet<D> {
     }
 
     /// The active and the full segment.
-    pub(crate) fn written(&self) -> impl Iterator<Item = &WritableSegment<D>> {
+    pub(crate) fn written(&self) -> impl Iterator<Item = &WritableSegment> {
         self.active().into_iter().chain(self.full_segment.as_deref())
     }
 
-    fn written_mut(&mut self) -> impl Iterator<Item = &mut WritableSegment<D>> {
+    fn written_mut(&mut self) -> impl Iterator<Item = &mut WritableSegment> {
         self.active.as_deref_mut().into_iter().chain(self.full_segment.as_deref_mut())
     }
 
-    pub(crate) fn find_written(&self, segment: SegmentId) -> Option<&WritableSegment<D>> {
+    pub(crate) fn find_written(&self, segment: SegmentId) -> Option<&WritableSegment> {
         self.written().find(|written| written.writer.segment() == segment)
     }
 
@@ -325,7 +325,7 @@ impl<D: Disk> SegmentSet<D> {
     }
 
     /// Makes a new segment active at `base_offset`, after the closed ones.
-    pub(crate) fn activate(&mut self, prepared: PreallocatedSegment<D>, base_offset: Offset) {
+    pub(crate) fn activate(&mut self, prepared: PreallocatedSegment, base_offset: Offset) {
         assert!(self.active.is_none(), "only one segment is active");
         let before = self.closed.last().map_or(Chain::default(), ClosedSegment::chain_after);
         self.active = Some(Box::new(WritableSegment::begun(prepared, base_offset, before)));
@@ -360,11 +360,11 @@ impl<D: Disk> SegmentSet<D> {
         self.allocation = Allocation::None;
     }
 
-    pub(crate) fn set_next(&mut self, next: Option<PreallocatedSegment<D>>) {
+    pub(crate) fn set_next(&mut self, next: Option<PreallocatedSegment>) {
         self.next = next.map(Box::new);
     }
 
-    pub(crate) fn take_next(&mut self) -> Option<PreallocatedSegment<D>> {
+    pub(crate) fn take_next(&mut self) -> Option<PreallocatedSegment> {
         self.next.take().map(|next| *next)
     }
 
@@ -377,7 +377,7 @@ impl<D: Disk> SegmentSet<D> {
 
     /// Records the open file of the active segment, which has space for groups up to
     /// `allocated_end`.
-    pub(crate) fn open_active(&mut self, file: D::File, allocated_end: Position) {
+    pub(crate) fn open_active(&mut self, file: AnyFile, allocated_end: Position) {
         if let Some(active) = &mut self.active {
             active.allocated_end = active.allocated_end.min(allocated_end);
             active.file = Some(file);
@@ -386,7 +386,7 @@ impl<D: Disk> SegmentSet<D> {
 
     /// Records the open file of the next segment that an earlier incarnation left. A small file
     /// stays closed until it is needed.
-    pub(crate) fn open_stored_next(&mut self, file: D::File, allocated_end: Position) {
+    pub(crate) fn open_stored_next(&mut self, file: AnyFile, allocated_end: Position) {
         let Some(next) = &mut self.next else { return };
         next.allocated_end = next.allocated_end.min(allocated_end);
         if self.active.is_none() || !next.is_opened_late() {
@@ -394,7 +394,7 @@ impl<D: Disk> SegmentSet<D> {
         }
     }
 
-    pub(crate) fn open_next(&mut self, file: D::File) {
+    pub(crate) fn open_next(&mut self, file: AnyFile) {
         if let Some(next) = &mut self.next {
             next.file = Some(file);
         }
@@ -453,16 +453,13 @@ impl<D: Disk> SegmentSet<D> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::blocking::BlockingDisk;
-
-    type Segments = SegmentSet<BlockingDisk>;
 
     fn checkpoint_entry(id: u64) -> NextSegment {
         NextSegment { segment: SegmentId(id), file_bytes: 1 << 20 }
     }
 
-    fn with_active() -> Segments {
-        let mut segments = Segments::new(Vec::new(), Vec::new(), None, None);
+    fn with_active() -> SegmentSet {
+        let mut segments = SegmentSet::new(Vec::new(), Vec::new(), None, None);
         segments.activate(PreallocatedSegment::new(None, checkpoint_entry(1)), Offset(5));
         segments
     }

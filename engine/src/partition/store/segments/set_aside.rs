@@ -16,6 +16,7 @@ use super::orphans::SET_ASIDE;
 use crate::format::ClosedSegment;
 use crate::id::{BLOCK_BYTES, Offset, PartitionName, Position, StreamId};
 use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode, WriteMode};
+use crate::io::{AnyDisk, AnyFile};
 use crate::partition::api::change::ChangeError;
 use crate::partition::api::read::ReadError;
 use crate::partition::lifecycle::state::NoSpace;
@@ -74,7 +75,7 @@ enum SaveError {
     Read(#[from] ReadError),
 }
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Saves the records from `from` on, if this log has not been matched since an unclean
     /// election. In all other cases the records were never acknowledged, as the election proved, or
     /// were trimmed.
@@ -146,7 +147,7 @@ impl<D: Disk> PartitionLog<D> {
     async fn read_into(
         self: &Rc<Self>,
         Range { start: mut from, end }: Range<Offset>,
-        writer: &mut SavedRecordsWriter<'_, D>,
+        writer: &mut SavedRecordsWriter<'_>,
     ) -> Result<(), SaveError> {
         while from < end {
             if self.context.is_closing() {
@@ -178,10 +179,10 @@ impl<D: Disk> PartitionLog<D> {
 }
 
 /// Writes a file of saved records. Its name ends in `.new` until it is complete.
-struct SavedRecordsWriter<'a, D: Disk> {
-    context: &'a LogContext<D>,
+struct SavedRecordsWriter<'a> {
+    context: &'a LogContext,
     path: PathBuf,
-    file: D::File,
+    file: AnyFile,
     position: Position,
     /// The unwritten bytes, which belong at `position`.
     pending: Vec<u8>,
@@ -189,8 +190,8 @@ struct SavedRecordsWriter<'a, D: Disk> {
     failed_syncs: u64,
 }
 
-impl<'a, D: Disk> SavedRecordsWriter<'a, D> {
-    async fn create(context: &'a LogContext<D>, path: &Path) -> Result<Self, DiskError> {
+impl<'a> SavedRecordsWriter<'a> {
+    async fn create(context: &'a LogContext, path: &Path) -> Result<Self, DiskError> {
         let (disk, unfinished) = (&context.disk, path.with_extension("new"));
         disk.create_directory(&context.directory.join(SET_ASIDE)).await?;
         remove_if_there(disk, &unfinished).await?;
@@ -231,7 +232,7 @@ impl<'a, D: Disk> SavedRecordsWriter<'a, D> {
     }
 }
 
-async fn remove_if_there<D: Disk>(disk: &D, path: &Path) -> Result<(), DiskError> {
+async fn remove_if_there(disk: &AnyDisk, path: &Path) -> Result<(), DiskError> {
     match disk.remove(path).await {
         Err(error) if error.is_missing() => Ok(()),
         removed => removed,

@@ -4,12 +4,12 @@
 use std::io;
 use std::sync::Arc;
 
-use crate::io::disk::{Disk, DiskError, DiskOperation};
+use crate::io::disk::{DiskError, DiskOperation};
 use crate::partition::api::append::{AppendError, UnknownReason};
 use crate::partition::log::PartitionLog;
 use crate::partition::write::pipeline::AckAt;
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Takes a slot in the budget before the first segment is opened. Fails with `EMFILE` if none
     /// is free.
     pub(in crate::partition::store) fn take_file_slot(&self) -> Result<(), DiskError> {

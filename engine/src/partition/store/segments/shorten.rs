@@ -22,7 +22,7 @@ use crate::segment::{SegmentCursor, load_index, segment_path};
 #[must_use]
 pub(crate) struct Dropped(Vec<ClosedSegment>);
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Makes `start` the durable log start.
     pub(crate) async fn persist_trim(&self, start: Offset) -> Result<Dropped, ChangeError> {
         let plan = DropPlan::Trim(start);

@@ -13,7 +13,7 @@ use crate::partition::log::{LogContext, LogState, PartitionLog};
 use crate::partition::replication::follower::Follower;
 use crate::partition::write::pipeline::AckAt;
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Starts an fsync of the oldest segment with unsynced groups, if one is due and none is in
     /// flight.
     pub(super) fn sync_if_due(self: &Rc<Self>) {
@@ -49,7 +49,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Returns whether so much is unsynced that further writes must wait for an fsync.
-    pub(super) fn is_sync_behind(&self, state: &LogState<D>) -> bool {
+    pub(super) fn is_sync_behind(&self, state: &LogState) -> bool {
         state.store.in_flight.undurable_bytes() >= UNDURABLE_SYNCS_MAX * self.unsynced_bytes_max()
     }
 
@@ -70,7 +70,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 }
 
-impl<D: Disk> LogContext<D> {
+impl LogContext {
     /// Returns the error that invalidates an fsync: its own, or that of [any earlier
     /// fsync](crate::io::FailedSyncs) on any shard.
     pub(in crate::partition::store) fn sync_failure(
@@ -89,7 +89,7 @@ impl<D: Disk> LogContext<D> {
     }
 }
 
-impl<D: Disk> LogState<D> {
+impl LogState {
     /// Returns whether anything is waiting for admitted batches to be durable: an append, a change,
     /// replication, or a journaled group that counts as durable only after its predecessors.
     pub(super) fn awaits_durable(&self) -> bool {

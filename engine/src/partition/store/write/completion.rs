@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use super::group::GroupKind;
 use super::in_flight::GroupNumber;
-use crate::io::disk::{Disk, DiskError};
+use crate::io::disk::DiskError;
 use crate::journal::EntrySpan;
 use crate::partition::log::{LogContext, LogState, PartitionLog};
 use crate::partition::write::pipeline::AckAt;
 use crate::replica::LogPoint;
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Handles the completion of a group's write.
     pub(in crate::partition::store) fn complete(
         self: &Rc<Self>,
@@ -78,7 +78,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Drops the entries that are not durable, after a disk error has stopped the log.
-    pub(crate) fn stop_store(&self, state: &mut LogState<D>) {
+    pub(crate) fn stop_store(&self, state: &mut LogState) {
         state.store.buffer.clear();
         state.store.tail.get_mut().truncate(state.sequencer.watermarks().durable);
         if !state.store.journaled.is_empty() {
@@ -93,7 +93,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 }
 
-impl<D: Disk> LogContext<D> {
+impl LogContext {
     /// Counts a stopped partition. The first one leaves a note for the next open that a write may
     /// be torn.
     pub(crate) fn count_stopped(self: &Rc<Self>) {

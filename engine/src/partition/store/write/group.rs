@@ -5,12 +5,13 @@ use std::time::Duration;
 use super::in_flight::GroupNumber;
 use crate::format::SegmentPoint;
 use crate::id::{Epoch, Position, SegmentId};
+use crate::io::AnyFile;
 use crate::io::arena::SharedExtent;
-use crate::io::disk::{Disk, WriteMode};
+use crate::io::disk::WriteMode;
 
 /// A framed group, ready to be written to its segment.
-pub(crate) struct GroupWrite<D: Disk> {
-    pub(crate) file: D::File,
+pub(crate) struct GroupWrite {
+    pub(crate) file: AnyFile,
     pub(crate) extent: SharedExtent,
     pub(crate) position: Position,
     pub(crate) number: GroupNumber,

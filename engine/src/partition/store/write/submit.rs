@@ -10,7 +10,7 @@ use super::work::WriteWork;
 use crate::format::GROUP_HEADER_BYTES;
 use crate::io::arena::Extent;
 use crate::io::disk::DiskFile;
-use crate::io::disk::{Disk, WriteMode};
+use crate::io::disk::WriteMode;
 use crate::partition::lifecycle::task_flags::Task;
 use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::store::segments::segment_set::Promotion;
@@ -20,7 +20,7 @@ use crate::replica::LogPoint;
 /// writes thousands of markers at once (`PROTOCOL.md` 16).
 const UNSHARED_MARKERS_MAX: usize = 8;
 
-impl<D: Disk> PartitionLog<D> {
+impl PartitionLog {
     /// Submits every group that is due, and starts any fsync or segment work that is due. Runs at
     /// the end of a loop iteration, after appends and completions.
     pub(crate) fn submit(self: &Rc<Self>) {
@@ -38,7 +38,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Frames the next group for a segment, if one is due and a segment has space for it.
-    fn next_write(self: &Rc<Self>, state: &mut LogState<D>) -> Option<GroupWrite<D>> {
+    fn next_write(self: &Rc<Self>, state: &mut LogState) -> Option<GroupWrite> {
         if !state.lifecycle.is_running() {
             return None;
         }
@@ -84,7 +84,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Frames the oldest group in the write buffer.
-    fn frame_buffered(self: &Rc<Self>, state: &mut LogState<D>) -> Option<GroupWrite<D>> {
+    fn frame_buffered(self: &Rc<Self>, state: &mut LogState) -> Option<GroupWrite> {
         let filled_bytes = state.store.buffer.oldest_bytes()?;
         let fits =
             state.store.segments.active().is_some_and(|active| active.writer.fits(filled_bytes));
@@ -116,11 +116,11 @@ impl<D: Disk> PartitionLog<D> {
     /// has checked that it fits.
     pub(in crate::partition::store) fn frame(
         self: &Rc<Self>,
-        state: &mut LogState<D>,
+        state: &mut LogState,
         mut extent: Extent,
         filled_bytes: usize,
         kind: GroupKind,
-    ) -> GroupWrite<D> {
+    ) -> GroupWrite {
         let expected = "a running log has an active segment";
         let base_offset = state.store.segments.active().expect(expected).writer.point().offset;
         let reserved = state.store.frame(&mut extent, filled_bytes);
@@ -165,7 +165,7 @@ impl<D: Disk> PartitionLog<D> {
     }
 
     /// Writes a group and handles its completion. Runs on one of the shard's write tasks.
-    pub(in crate::partition::store) async fn write(self: &Rc<Self>, write: GroupWrite<D>) {
+    pub(in crate::partition::store) async fn write(self: &Rc<Self>, write: GroupWrite) {
         let GroupWrite { file, extent, position, number, kind } = write;
         let written = file.write(extent, position, kind.mode).await;
         match kind.may_share_sync {

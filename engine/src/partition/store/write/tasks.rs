@@ -4,22 +4,19 @@ use std::rc::Rc;
 
 use super::work::WriteWork;
 use crate::io::disk::DiskFile;
-use crate::io::disk::{Disk, WriteMode};
+use crate::io::disk::WriteMode;
 use crate::journal::FrameWrite;
 use crate::partition::log::{LogContext, PartitionLog};
 use crate::resources::TaskPool;
 
-impl<D: Disk> LogContext<D> {
+impl LogContext {
     /// Starts a disk operation. Operations start in the order of these calls.
-    pub(in crate::partition::store) fn run_write(
-        self: &Rc<Self>,
-        work: WriteWork<D, PartitionLog<D>>,
-    ) {
+    pub(in crate::partition::store) fn run_write(self: &Rc<Self>, work: WriteWork<PartitionLog>) {
         let runtime = self.runtime.as_ref();
         TaskPool::submit(self, |context| &context.store.tasks, runtime, work, Self::complete_work);
     }
 
-    async fn complete_work(self: &Rc<Self>, work: WriteWork<D, PartitionLog<D>>) {
+    async fn complete_work(self: &Rc<Self>, work: WriteWork<PartitionLog>) {
         match work {
             WriteWork::Group { log, write } => log.write(write).await,
             WriteWork::Sync { log, file } => {
