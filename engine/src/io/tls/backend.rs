@@ -260,6 +260,11 @@ impl ServerCertVerifier for MemberVerifier {
 fn provider() -> Arc<CryptoProvider> {
     let mut provider = aws_lc_rs::default_provider();
     provider.cipher_suites.sort_by_key(|it| it.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);
+    // The first draw seeds the generator from CPU jitter, which can take 0.1 s of CPU time. That
+    // must not count against the deadline of the first handshake.
+    if let Err(error) = provider.secure_random.fill(&mut [0]) {
+        tracing::warn!(?error, "cannot seed the random generator; TLS handshakes will fail");
+    }
     Arc::new(provider)
 }
 
