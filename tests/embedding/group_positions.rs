@@ -65,13 +65,13 @@ fn view(logs: &[Log]) -> StreamView {
 fn with_groups(test: impl AsyncFnOnce(Groups) -> Result<(), GroupError>) {
     let world = RealWorld::new(TARGET);
     let engine = world.open();
-    let groups = world.run(Groups::open(world.partition(&engine))).unwrap();
-    world.run(test(groups)).unwrap();
+    let groups = world.run(Groups::open(world.partition(&engine))).expect("the groups open");
+    world.run(test(groups)).expect("every call succeeds");
 }
 
 async fn offsets(groups: &Groups, group: &str) -> Result<Vec<(u32, u64)>, GroupError> {
     let positions = groups.positions(Some(group), None, usize::MAX).await?;
-    Ok(positions.iter().map(|it| (it.partition, it.offset.unwrap().0)).collect())
+    Ok(positions.iter().map(|it| (it.partition, it.offset.expect("it has an offset").0)).collect())
 }
 
 /// The consumer reads by plain offsets and joins again only when it is fenced. After each join, its

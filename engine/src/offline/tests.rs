@@ -64,7 +64,11 @@ impl World {
 
     fn run_task<T: Task>(&self, task: T) -> Result<T::Output, OfflineError> {
         let environment = self.machine.environment(32 << 20);
-        let looked = task.run(environment.disk, environment.runtime, Path::new(DIRECTORY));
+        let looked = task.run(
+            crate::io::AnyDisk::new(environment.disk),
+            environment.runtime,
+            Path::new(DIRECTORY),
+        );
         self.runtime.block_on(looked)
     }
 
