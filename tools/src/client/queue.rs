@@ -24,10 +24,7 @@ pub(crate) async fn run(command: &QueueCommand, json: bool) -> anyhow::Result<Ou
             settle(&args.settle, Settlement::Extend(args.by), "extended", json).await
         }
         QueueCommand::Show(args) => show(args, json).await,
-        QueueCommand::Redrive(args) => {
-            let records = connect(args).await?.redrive().await.map_err(classify)?;
-            print_count("redriven", records, json)
-        }
+        QueueCommand::Redrive(args) => redrive(args, json).await,
         QueueCommand::Work(args) => super::work::run(connect(&args.queue).await?, args, json).await,
     }
 }
@@ -79,6 +76,18 @@ fn print_count(done: &str, records: u64, json: bool) -> anyhow::Result<Outcome> 
         false => writeln!(stdout(), "{done} {}", counted(records, "record"))?,
     }
     Ok(Outcome::Done)
+}
+
+async fn redrive(args: &QueueArgs, json: bool) -> anyhow::Result<Outcome> {
+    let client = super::connect(&args.client, &args.name).await?;
+    let is_complete = client.partitions(&args.name).await.map_err(classify)?.is_some();
+    if !is_complete {
+        eprintln!(
+            "no voter is reachable: redriving only the partitions that a node currently serves"
+        );
+    }
+    let records = QueueClient::new(client, &args.name).redrive().await.map_err(classify)?;
+    print_count("redriven", records, json)
 }
 
 async fn show(args: &QueueArgs, json: bool) -> anyhow::Result<Outcome> {
