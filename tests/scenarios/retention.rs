@@ -1,4 +1,4 @@
-//! L14: client timestamps have no effect on retention.
+//! L14: client timestamps and truncated records have no effect on retention.
 
 use std::time::Duration;
 
@@ -203,4 +203,33 @@ fn clock_that_is_ahead_at_boot_expires_nothing() {
 
     assert_eq!(world.run(partition.apply_retention()).expect("it succeeds"), Offset::ZERO);
     world.close(engine);
+}
+
+/// The batches of one round share a group, so each truncation ends a segment inside a group.
+#[test]
+fn truncated_part_of_a_group_does_not_count_towards_the_size_limit() {
+    let (world, mut workload) = (SimulatedWorld::new(15), Workload::new(15));
+    let open = || {
+        let engine = world.open_as(|config| {
+            config.limits.journal_bytes = 0;
+            config.settings.first_segment_bytes = config.settings.segment_bytes;
+            config.settings.retention.bytes_max = Some(100_000);
+        });
+        engine.expect("the engine opens")
+    };
+    let engine = open();
+    let partition = world.partition(&engine);
+    for kept in 1..=8 {
+        let appends = (0..60)
+            .map(|_| partition.append(batch(&[workload.record(1_000)]), AppendOptions::default()));
+        world.run(futures_util::future::try_join_all(appends)).unwrap();
+        world.run(partition.truncate(Offset(2 * kept))).unwrap();
+    }
+    assert!(engine.partitions()[0].segment_bytes > 150_000, "{:?}", engine.partitions());
+
+    assert_eq!(world.run(partition.apply_retention()).unwrap(), Offset::ZERO);
+
+    world.run(engine.close()).unwrap();
+    let engine = open();
+    assert_eq!(world.run(world.partition(&engine).apply_retention()).unwrap(), Offset::ZERO);
 }

@@ -15,6 +15,7 @@ use crate::partition::api::change::ChangeError;
 use crate::partition::fencing::lease::LeaseState;
 use crate::partition::log::{LogContext, LogState, PartitionLog};
 use crate::partition::replication::leader::Leader;
+use crate::partition::store::TruncatedGroups;
 use crate::resources::Duty;
 
 /// How often retention checks whether the coordinator has confirmed its limits.
@@ -78,13 +79,22 @@ impl PartitionLog {
         };
         self.confirm_limits(limits).await?;
         let _permit = self.context.retention.acquire().await;
+        // The first measurement after a restart takes long, so it must not hold up a promise.
+        self.measure_if_size_limited().await;
         let changing = self.changing.lock().await;
+        self.measure_if_size_limited().await;
         // The log or its settings may have changed meanwhile.
         let now = self.context.retention_time();
         let expired = self.state.borrow().retained_start(now);
         match expired {
             Some(expired) => self.trim_locked(expired.min(start), changing).await,
             None => Ok(self.state.borrow().sequencer.watermarks().log_start),
+        }
+    }
+
+    async fn measure_if_size_limited(&self) {
+        if self.state.borrow().settings.retention.bytes_max.is_some() {
+            Box::pin(TruncatedGroups::measure(self)).await;
         }
     }
 

@@ -6,6 +6,7 @@ use std::mem::offset_of;
 use std::ops::Range;
 use std::time::Duration;
 
+use super::segments::truncated_groups::TruncatedGroups;
 use super::tail_cache::TailCache;
 use crate::format::pack::Run;
 use crate::format::{BatchHeader, BatchStamp, ClosedSegment, FIRST_GROUP_POSITION};
@@ -55,6 +56,7 @@ pub(crate) struct LogStore {
     pub(super) tail: RefCell<TailCache>,
     /// Everything below this offset is durable in segments.
     segments_end: Offset,
+    pub(super) truncated: TruncatedGroups,
 }
 
 /// The smallest buffer that holds a batch of `batch_bytes`.
@@ -80,6 +82,7 @@ impl LogStore {
             tail: RefCell::new(TailCache::starting_at(end)),
             segments,
             segments_end: end.end,
+            truncated: TruncatedGroups::default(),
         }
     }
 
@@ -219,7 +222,7 @@ impl LogStore {
     pub(crate) fn retention_spans(&self) -> (Vec<SegmentSpan>, u64) {
         let spans = self.segments.closed().iter().map(|closed| SegmentSpan {
             end: closed.end_offset,
-            bytes: closed.end_position.0,
+            bytes: self.truncated.retained_bytes(closed),
             last_time: closed.last_time,
         });
         (spans.collect(), self.segments.written_bytes())

@@ -46,6 +46,7 @@ pub(crate) use recovery::found::FoundPartition;
 pub(crate) use recovery::open::find_partitions;
 pub(crate) use segments::orphans::SET_ASIDE;
 pub(crate) use segments::set_aside::parse_kept_name;
+pub(crate) use segments::truncated_groups::TruncatedGroups;
 
 // These modules were public in release 0.1.0.
 pub use read::scan_window;

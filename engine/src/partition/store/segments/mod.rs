@@ -17,4 +17,5 @@ pub(crate) mod segment_set;
 pub(crate) mod set_aside;
 pub(crate) mod shortage;
 pub(crate) mod shorten;
+pub(crate) mod truncated_groups;
 pub(crate) mod zero_fill_pace;
