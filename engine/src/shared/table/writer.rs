@@ -100,12 +100,18 @@ impl Table {
             outcome.clone()
         };
         if !self.is_committing.replace(true) {
-            // On its own task, so that a cancelled caller does not interrupt it.
-            self.io.runtime.spawn(Box::pin(self.clone().commit_queued()));
+            self.start_committing();
         }
         outcome.done.notified().await;
         let result = outcome.result.get().expect("the commit has ended");
         result.as_ref().copied().map_err(DiskError::duplicate)
+    }
+
+    /// Commits on its own task, so that a cancelled caller does not interrupt it. If this were inlined,
+    /// the task would be compiled once for each caller.
+    #[inline(never)]
+    fn start_committing(self: &Rc<Self>) {
+        self.io.runtime.spawn(Box::pin(self.clone().commit_queued()));
     }
 
     async fn commit_queued(self: Rc<Self>) {
