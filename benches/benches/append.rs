@@ -266,7 +266,7 @@ fn compare(table: &mut RatioTable, log: &OpenLog, raw: &mut Raw, case: &Case) {
 }
 
 /// Measures small appends into the segments that large groups left behind, which may be allocated
-/// but not zero-filled. See docs/design/segment-allocation.md.
+/// but not zero-filled. See docs/STORAGE.md#segment-allocation.
 fn compare_after_large_groups(table: &mut RatioTable, log: &OpenLog, raw: &mut Raw) {
     let name = "durable, single records of 1 KiB, 64 in flight, behind large groups";
     let allocated = log.engine.metrics().shards[0].allocated_segments;

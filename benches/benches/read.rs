@@ -41,7 +41,7 @@ const GROUP_BYTES: usize = 64 << 10;
 /// This fits into a shard's tail cache.
 const TAIL_BATCHES: u64 = 128;
 const READERS: u64 = 4;
-/// The chunk size and depth of the engine's read-ahead. Source: docs/design/read-path.md.
+/// The chunk size and depth of the engine's read-ahead. Source: docs/STORAGE.md#the-read-path.
 const CHUNK_BYTES: usize = 512 << 10;
 const CHUNKS_IN_FLIGHT: u32 = 4;
 const RANDOM_READS: u64 = 2_000;

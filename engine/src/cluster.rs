@@ -14,8 +14,7 @@
 //!    [`Lease`] periodically.
 //!
 //! A partition with a single replica needs only steps 1 and 4; [`Gate`] has an example. Replicas
-//! connect to each other through the [`ReplicaPort`]. `docs/FENCING.md` explains the protocol, and
-//! `docs/PROTOCOL.md` lists its rules.
+//! connect to each other through the [`ReplicaPort`]. `docs/PROTOCOL.md` explains the protocol.
 
 #[doc(inline)]
 pub use crate::engine::{

@@ -78,8 +78,8 @@
 //! | recover from the permanent loss of most voters | [`recovery`] |
 //! | look up a type in a request or a status report | [`types`] |
 //!
-//! `docs/OPERATIONS.md` in the repository explains how to run a cluster, and `docs/FENCING.md` what
-//! happens when the voters lose their majority.
+//! `docs/OPERATIONS.md` in the repository explains how to run a cluster, and `docs/PROTOCOL.md`
+//! what happens when the voters lose their majority.
 
 #![deny(unsafe_code)]
 #![warn(missing_docs)]

@@ -148,7 +148,7 @@ fn allocation_on_a_full_disk_refuses_appends_until_space_is_free() {
 }
 
 /// XFS is excluded because it can lose synced writes to such a segment
-/// (`docs/design/segment-allocation.md`).
+/// (`docs/STORAGE.md#segment-allocation`).
 #[test]
 fn real_segments_are_allocated_only_on_ext4_and_keep_their_records() {
     for (kind, is_trusted) in [(FileSystem { bytes: 200 << 20, ..EXT4 }, true), (XFS, false)] {

@@ -1,5 +1,5 @@
 //! A process is killed while a slow device has only half of its last write, and the next process
-//! starts at once. See docs/design/crash-recovery.md.
+//! starts at once. See docs/STORAGE.md#crash-recovery.
 
 use std::fs::File;
 use std::io::Write;

@@ -8,7 +8,7 @@
 //!
 //! A crash during the write of one slot leaves the other intact. A slot that is corrupted *later*
 //! looks the same as a torn one, so every state is written to both slots, under consecutive
-//! sequence numbers, before it is relied on; see `docs/design/format-and-checkpoints.md`. A new
+//! sequence numbers, before it is relied on; see `docs/STORAGE.md#format-and-checkpoints`. A new
 //! file starts with both slots filled, so an empty slot always means corruption.
 
 use super::checkpoint::{CHECKPOINT_BYTES_MAX, Checkpoint};

@@ -34,7 +34,7 @@ const ENVELOPE: Envelope = Envelope::of_payload(Structure::Descriptor, *b"PDSC",
 const MEMBER_BYTES: usize = 20;
 const SET_BYTES_MIN: usize = 5;
 
-/// How a partition behaves while the metadata role has no majority. See `docs/FENCING.md`.
+/// How a partition behaves while the metadata role has no majority. See `docs/PROTOCOL.md`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Policy {
     /// The owner serves only until its lease expires.

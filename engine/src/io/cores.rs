@@ -34,7 +34,7 @@ pub(crate) fn pin_to_core(index: usize, directory: &Path) -> Option<usize> {
 
 /// Picks a shard's core. Shards are assigned to `cores` round-robin, starting at the core that
 /// handles the device's interrupts, because a cross-core wake-up delays every completion. Source:
-/// docs/design/shard-scheduling.md.
+/// docs/STORAGE.md#shard-scheduling.
 fn core_of_shard(index: usize, mut cores: Vec<usize>, interrupted: Option<usize>) -> Option<usize> {
     let first = cores.iter().position(|core| Some(*core) == interrupted).unwrap_or(0);
     cores.rotate_left(first);

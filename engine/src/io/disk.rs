@@ -112,7 +112,7 @@ pub trait Disk: Clone + std::fmt::Debug + 'static {
     fn boot(&self) -> Option<BootId>;
 
     /// Waits until no write to the file is partly done. The writes of a killed process can still be
-    /// in flight; see `docs/design/crash-recovery.md`.
+    /// in flight; see `docs/STORAGE.md#crash-recovery`.
     ///
     /// # Errors
     ///

@@ -369,7 +369,7 @@ fn length_of(descriptor: &OwnedFd) -> io::Result<u64> {
 /// cannot do that, or is not known to preserve later writes to such blocks.
 pub(super) fn allocate(file: &OpenedFile, length_bytes: u64) -> io::Result<bool> {
     // Only for direct writes on ext4. During a shutdown, XFS reports such writes as durable and
-    // then loses them; see docs/design/segment-allocation.md.
+    // then loses them; see docs/STORAGE.md#segment-allocation.
     if file.cache.is_none() {
         return Ok(false);
     }

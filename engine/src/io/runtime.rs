@@ -33,7 +33,7 @@ pub trait Runtime: std::fmt::Debug + 'static {
     ///
     /// While a `sleep` is pending, the runtime arms and cancels a timer each time the thread parks,
     /// and a single append parks it twice. On io_uring, `rest` uses a ring timeout that is armed
-    /// once. Source: `docs/design/shard-scheduling.md`.
+    /// once. Source: `docs/STORAGE.md#shard-scheduling`.
     fn rest(&self, duration: Duration) -> LocalFuture<()> {
         self.sleep(duration)
     }
@@ -46,7 +46,7 @@ pub trait Runtime: std::fmt::Debug + 'static {
     /// Returns how many times a thread may yield and poll, after it starts a small write, before it
     /// sleeps. Zero disables this busy polling.
     ///
-    /// Source: `docs/design/shard-scheduling.md`.
+    /// Source: `docs/STORAGE.md#shard-scheduling`.
     fn awake_turns_max(&self) -> u32 {
         0
     }
@@ -68,7 +68,7 @@ pub trait Runtime: std::fmt::Debug + 'static {
 ///
 /// A shard that lingers for more appends yields in a loop instead of sleeping. Without this call, a
 /// writer thread on the same core would run only after the shard's time slice ends. Source:
-/// docs/design/shard-scheduling.md.
+/// docs/STORAGE.md#shard-scheduling.
 pub(super) fn yield_core() {
     rustix::thread::sched_yield();
 }

@@ -5,7 +5,7 @@ use super::disk::{DiskError, DiskFile, WriteMode};
 use crate::id::{BLOCK_BYTES, Position};
 
 /// The size of one write of zeros, if the arena has the space. The writes are sequential, because
-/// concurrent ones block each other in the file system. Source: docs/design/segment-allocation.md.
+/// concurrent ones block each other in the file system. Source: docs/STORAGE.md#segment-allocation.
 const CHUNK_BYTES: usize = 1 << 20;
 
 /// One zero buffer takes at most 1/`ARENA_SHARE` of the arena. Appends need the rest.

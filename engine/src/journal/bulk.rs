@@ -1,7 +1,7 @@
 //! Decides which frames go to a bulk file instead of the circular journal file. No I/O.
 //!
 //! A bulk file is filled once, and then becomes a pack in which the long entries stay where they
-//! are. Source: `docs/design/shared-storage.md`.
+//! are. Source: `docs/STORAGE.md#shared-storage`.
 
 use std::collections::VecDeque;
 use std::ops::Range;

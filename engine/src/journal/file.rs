@@ -58,7 +58,7 @@ fn failure_path(directory: &Path, journal: JournalId) -> PathBuf {
 
 /// Records for the next open that the journal's shard saw a device error. The journal need not
 /// exist. The marker is not synced, because it matters only until the next reboot; see
-/// `docs/design/crash-recovery.md`.
+/// `docs/STORAGE.md#crash-recovery`.
 pub(crate) async fn note_failure(
     disk: &AnyDisk,
     directory: &Path,

@@ -51,7 +51,7 @@ impl Rule {
     ];
 }
 
-/// A rule that keeps packed records from being lost. Source: `docs/design/shared-storage.md`.
+/// A rule that keeps packed records from being lost. Source: `docs/STORAGE.md#shared-storage`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum StorageRule {

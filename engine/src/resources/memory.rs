@@ -25,7 +25,7 @@ use crate::segment::Sharing;
 const MEMORY_RETRY_AFTER: Duration = Duration::from_millis(1);
 
 /// The tail cache budget while there are no tail readers: half of a core's private cache, so that
-/// new groups reuse memory that is still in it. Source: `docs/design/read-path.md`.
+/// new groups reuse memory that is still in it. Source: `docs/STORAGE.md#the-read-path`.
 const TAIL_BYTES_UNREAD: usize = 1 << 20;
 
 /// How many watchdog rounds the full tail cache budget lasts after a tail read: 10 s.

@@ -24,7 +24,7 @@ const CHUNK_AGE_MAX: Duration = Duration::from_secs(1);
 
 /// How long a finished read-ahead keeps its permit if an append has just started. A synchronous
 /// write is two device operations, and back-to-back reads would delay each of them. Source:
-/// `docs/design/read-path.md`.
+/// `docs/STORAGE.md#the-read-path`.
 const GAP_DURING_APPENDS: Duration = Duration::from_micros(100);
 
 /// The state of a read-ahead chunk.
@@ -133,7 +133,7 @@ impl ReadAhead {
     }
 
     /// The largest read-ahead window of one reader: a third of the budget. A larger one is no
-    /// faster. Source: `docs/design/read-path.md`.
+    /// faster. Source: `docs/STORAGE.md#the-read-path`.
     pub(crate) fn window_bytes_max(&self) -> usize {
         self.bytes_max / 3
     }
@@ -142,7 +142,7 @@ impl ReadAhead {
     /// unconsumed chunks if necessary.
     ///
     /// The free budget must cover both the chunk and `ahead_bytes`, so that any number of scans
-    /// converge on equal shares. Source: `docs/design/read-path.md`.
+    /// converge on equal shares. Source: `docs/STORAGE.md#the-read-path`.
     pub(crate) fn begin(
         &self,
         segment: SegmentId,

@@ -3,7 +3,7 @@
 //!
 //! Each fsync commits the file system's journal and flushes the device's cache. With separate
 //! fsyncs, creating or failing over 10,000 partitions would take a minute. Source:
-//! `docs/design/many-partitions.md`.
+//! `docs/STORAGE.md#many-partitions`.
 
 use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};

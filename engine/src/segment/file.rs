@@ -4,7 +4,7 @@
 //! A new file is zero-filled, so that later durable writes change neither its size nor its extent
 //! map. This cuts a durable 4 KiB append from 148-169 µs to 71 µs. Where the zeros cost more than
 //! they save, the rest of the file is only reserved with `fallocate`; see
-//! `docs/design/segment-allocation.md`.
+//! `docs/STORAGE.md#segment-allocation`.
 
 use std::path::{Path, PathBuf};
 

@@ -1,7 +1,8 @@
 //! Limits the bytes that a shard accepts per loop iteration, and defers further requests in order.
 //!
 //! Nothing is submitted to the device during an iteration. If one copied megabytes, the device
-//! would idle during the copy and the thread during the write. Source: `docs/design/read-path.md`.
+//! would idle during the copy and the thread during the write. Source:
+//! `docs/STORAGE.md#shard-scheduling`.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;

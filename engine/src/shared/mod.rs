@@ -2,7 +2,7 @@
 //! the packs, which hold the records of slow partitions.
 //!
 //! This module knows nothing of running partitions. The engine, the change of the shard count and
-//! the offline tools all use it. Source: `docs/design/shared-storage.md`.
+//! the offline tools all use it. Source: `docs/STORAGE.md#shared-storage`.
 
 mod error;
 mod file_io;

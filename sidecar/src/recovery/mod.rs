@@ -5,7 +5,7 @@
 //! [`restore`] starts one from a snapshot file.
 //!
 //! These functions work on the directories of stopped voters and on snapshot files, never inside a
-//! running voter. `docs/design/voter-changes.md` explains the design.
+//! running voter. `docs/PROTOCOL.md#membership` explains the design.
 
 mod difference;
 mod liveness;

@@ -72,7 +72,7 @@ pub struct Timings {
 
 impl Default for Timings {
     /// Elects a new leader within 2.1 s at worst and grants leases of 4 s. See
-    /// `docs/design/raft-and-leases.md`.
+    /// `docs/PROTOCOL.md#the-metadata-raft-group`.
     fn default() -> Timings {
         Timings {
             heartbeat: Duration::from_millis(100),

@@ -66,7 +66,8 @@ pub(super) fn renew(context: &SessionContext, run: Run) -> RenewalOutcome {
     match context.leases().renew(run, Reading::now()) {
         Ok(()) => RenewalOutcome::Renewed {
             // The node's grants are the same at every index from this one to the present, so
-            // changes to other nodes delay no lease. See `docs/design/raft-and-leases.md`.
+            // changes to other nodes delay no lease. See
+            // `docs/PROTOCOL.md#the-metadata-raft-group`.
             at: MetadataPoint { lineage: view.lineage, index: grants_index },
             lease_us: micros(context.timings.lease),
         },

@@ -25,7 +25,7 @@ pub enum StreamKind {
     Queue,
 }
 
-/// The behaviour of a partition while the voters have no majority (`docs/FENCING.md`).
+/// The behaviour of a partition while the voters have no majority (`docs/PROTOCOL.md`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Policy {

@@ -381,7 +381,7 @@ pub struct SealSet {
     pub ack_quorum: u8,
 }
 
-/// The behaviour of a stream while the voters have no majority (`docs/FENCING.md`).
+/// The behaviour of a stream while the voters have no majority (`docs/PROTOCOL.md`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Policy {
     /// The owner serves until its lease expires.

@@ -1,4 +1,4 @@
-//! The invariants of every state, numbered as in `docs/FENCING.md`.
+//! The invariants of every state, numbered as in `docs/PROTOCOL.md`.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! The invariants of docs/FENCING.md as pure functions over a history. Each checker reports the
+//! The invariants of docs/PROTOCOL.md as pure functions over a history. Each checker reports the
 //! violations that it finds.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -257,7 +257,7 @@ fn promises_never_decrease(findings: &mut Findings<'_>) {
         let (run, highest) = said.entry((*log, by.replica())).or_default();
         if std::mem::replace(run, by.incarnation) != by.incarnation && highest.ballot() == 0 {
             // A replica does not persist the named owner of a term whose promise is already on disk
-            // (`docs/design/replication.md`).
+            // (`docs/PROTOCOL.md#replication`).
             *highest = Epoch::promise_of(highest.term());
         }
         if epoch < highest {

@@ -109,7 +109,7 @@ fn check(timings: &Timings) -> Result<(), String> {
         (t.renew * 2 <= t.node_silent, "node-silent must be at least twice renew"),
         (t.node_silent < t.lease, "node-silent must be below lease"),
         // A lease must outlast the slowest election plus one renewal before and after it. See
-        // docs/design/raft-and-leases.md.
+        // docs/PROTOCOL.md#the-metadata-raft-group.
         (
             t.election_max * 3 + t.heartbeat * 3 + t.renew * 2 <= t.lease,
             "lease must be at least 3 * (election-max + heartbeat) + 2 * renew, so that a new \

@@ -64,7 +64,7 @@ pub fn until_replaced(cluster: &Cluster, stream: &str, old: &str) {
 
 /// Checks that the election history of a stream's first partition has an entry for every epoch in
 /// `written`, unless that entry has aged out. Each entry must have evidence and one of `reasons`.
-/// See "Election history" in docs/FENCING.md.
+/// See "Election history" in docs/PROTOCOL.md.
 pub fn assert_explained(
     cluster: &Cluster,
     stream: &str,

@@ -57,8 +57,8 @@ impl Region {
         let length_bytes = blocks as usize * BLOCK_BYTES;
         let mut map = MmapMut::map_anon(length_bytes)?;
         // With scattered 4 KiB pages, a 1 MiB operation reaches the device as hundreds of fragments
-        // and takes twice as long; see docs/design/read-path.md. Without huge pages the arena is
-        // slower but still correct.
+        // and takes twice as long; see docs/STORAGE.md#the-read-path. Without huge pages the arena
+        // is slower but still correct.
         if let Err(error) = map.advise(Advice::HugePage) {
             tracing::debug!(%error, "the arena has no huge pages");
         }

@@ -27,7 +27,7 @@ use crate::io::tasks::Tasks;
 const ENTRIES: u32 = 64;
 
 /// Each yield takes 2 to 3 µs, and a small durable write takes about 100 µs. Source:
-/// docs/design/shard-scheduling.md.
+/// docs/STORAGE.md#shard-scheduling.
 const AWAKE_TURNS_MAX: u32 = 64;
 
 /// A single-threaded runtime on tokio-uring.

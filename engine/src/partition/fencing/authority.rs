@@ -2,7 +2,7 @@
 //! append, acknowledge or serve reads.
 //!
 //! No I/O and no clock. The caller checks once before it assigns an offset, and again with a fresh
-//! clock reading before it acknowledges. Source: docs/FENCING.md.
+//! clock reading before it acknowledges. Source: docs/PROTOCOL.md.
 
 use super::lease::LeaseState;
 use crate::format::Policy;

@@ -1,7 +1,7 @@
 //! The lease, and the atomics through which every shard checks it on each append.
 //!
 //! The deadline is `sent + duration` on two local clocks. The clock that is further ahead decides,
-//! and the lease is void if the clocks diverge. Source: docs/FENCING.md.
+//! and the lease is void if the clocks diverge. Source: docs/PROTOCOL.md.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

@@ -1,7 +1,6 @@
 //! The storage of a log: the journal, packs, segments and checkpoints, with recovery and repair.
 //!
-//! Code outside this folder does not know where the bytes of an entry are. The submodules are
-//! private, and a method is `pub(crate)` only if it is part of the boundary:
+//! The submodules are private, and a method is `pub(crate)` only if it is part of the boundary:
 //!
 //! | the log asks to | by |
 //! |---|---|

@@ -26,7 +26,7 @@ const READY_RETRY_AFTER: Duration = Duration::from_millis(5);
 /// the device, instead of rejecting it at the limit.
 ///
 /// The value keeps the device busy while an acknowledgement travels to its caller. Source:
-/// `docs/design/journal.md`.
+/// `docs/STORAGE.md#the-journal`.
 const ACCEPTED_BACKPRESSURE_BYTES: usize = 2 << 20;
 
 /// Caps that threshold at this fraction (1/n) of the shard's arena.

@@ -99,7 +99,7 @@ pub(crate) async fn apply_grants(
         retention.set(partition_id(grant.partition), limits);
     }
     // A lease waits for revocations but not for grants, of which there may be thousands
-    // (`docs/design/raft-and-leases.md`).
+    // (`docs/PROTOCOL.md#the-metadata-raft-group`).
     gate.applied(at.lineage, at.index);
     let taking = stream::iter(granted).map(|grant| {
         let gate = &gate;

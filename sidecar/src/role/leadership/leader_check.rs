@@ -68,7 +68,7 @@ impl VoterContext {
         }
         self.leadership.record_confirmed(term, Instant::now());
         // There is no need to wait for committed entries to be applied: only this voter could push
-        // them, and it does so later. See `docs/design/raft-and-leases.md`.
+        // them, and it does so later. See `docs/PROTOCOL.md#the-metadata-raft-group`.
         let view = self.node.view();
         Ok(Confirmed { lineage: view.lineage, index: view.index, term })
     }

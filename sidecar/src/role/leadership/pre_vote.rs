@@ -3,7 +3,7 @@
 //! openraft starts elections on a timer and has no pre-vote. A candidate with a shorter log, or two
 //! candidates at once, then cost another election timeout, during which leases expire. Its timer is
 //! therefore disabled, and this module triggers each election. See
-//! `docs/design/raft-and-leases.md`.
+//! `docs/PROTOCOL.md#the-metadata-raft-group`.
 
 use std::sync::Arc;
 use std::time::Duration;

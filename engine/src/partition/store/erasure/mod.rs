@@ -1,7 +1,7 @@
 //! Removes the bytes of trimmed, truncated and deleted records from the files that stay in use.
 //!
 //! Each round notes where such bytes may be, and the next round removes those that the normal
-//! traffic has not. Source: `docs/design/shared-storage.md`.
+//! traffic has not. Source: `docs/STORAGE.md#shared-storage`.
 
 mod journal;
 mod segments;

@@ -2,8 +2,8 @@
 //!
 //! The groups are already durable in the journal, so write-back only frees journal space.
 //! Synchronous writes would flush the device's cache constantly and delay the journal's frames
-//! (`docs/design/journal.md`). The markers of a large failover share fsyncs in the same way
-//! (`docs/design/many-partitions.md`).
+//! (`docs/STORAGE.md#the-journal`). The markers of a large failover share fsyncs in the same way
+//! (`docs/STORAGE.md#many-partitions`).
 
 use std::rc::Rc;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The partitions' use of the shard's table and packs. Source: `docs/design/shared-storage.md`.
+//! The partitions' use of the shard's table and packs. Source: `docs/STORAGE.md#shared-storage`.
 
 mod bulk_files;
 mod compaction;

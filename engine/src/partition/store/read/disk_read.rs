@@ -170,7 +170,7 @@ impl PartitionLog {
             }
         }
         // Submit the read-ahead before a caller on this thread starts verifying checksums. Source:
-        // `docs/design/read-path.md`.
+        // `docs/STORAGE.md#shard-scheduling`.
         self.context.runtime.busy_turn().await;
         let state = self.state.borrow();
         if state.sequencer.truncations() != truncations {

@@ -14,7 +14,7 @@ use crate::resources::SEQUENTIAL_READERS_MAX;
 pub const SCANS_MAX: usize = SEQUENTIAL_READERS_MAX;
 
 /// The size of one read-ahead chunk, unless a single group is larger. Source:
-/// `docs/design/read-path.md`.
+/// `docs/STORAGE.md#the-read-path`.
 pub const PIECE_BYTES: u64 = 512 << 10;
 
 /// The chunk size while there are appends, which queue behind reads at the device.

@@ -184,7 +184,7 @@ pub(super) fn epochs_up_to(
 
 /// Returns whether the log's last write, in a segment or the journal, is torn although the machine
 /// has not rebooted and the shard had no I/O error. That indicates corruption rather than a crash.
-/// Source: `docs/design/crash-recovery.md`.
+/// Source: `docs/STORAGE.md#crash-recovery`.
 pub(super) async fn is_end_damaged(
     context: &LogContext,
     checkpoint: &Checkpoint,

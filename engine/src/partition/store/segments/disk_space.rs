@@ -1,7 +1,7 @@
 //! Decides the size of the next segment from the free disk space. No I/O.
 //!
 //! Segments leave a reserve for checkpoints, footers and promises, so that trims and restarts still
-//! work when appends are rejected. Source: docs/OPERATIONS.md.
+//! work when appends are rejected. Source: docs/RECOVERY.md.
 
 use crate::id::BLOCK_BYTES;
 use crate::io::disk::DiskSpace;

@@ -1,5 +1,5 @@
 //! Recycles the files of trimmed or truncated segments as next segments. Their blocks are already
-//! written, so they need no zero-fill. Source: `docs/design/segment-allocation.md`.
+//! written, so they need no zero-fill. Source: `docs/STORAGE.md#segment-allocation`.
 //!
 //! A file enters the pool once a durable checkpoint has dropped its segment, and only if this
 //! incarnation created it: a killed process may still have writes in flight to its files. It is

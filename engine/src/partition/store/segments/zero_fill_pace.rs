@@ -4,7 +4,7 @@
 //! Zeros are written one chunk at a time. While there are appends, each chunk is followed by a
 //! pause as long as its write, unless the active segment is filling up faster than the next one is
 //! zeroed. If large groups fill it that fast, zeros would take half of the bandwidth, so the rest
-//! is only allocated. Source: `docs/design/segment-allocation.md`.
+//! is only allocated. Source: `docs/STORAGE.md#segment-allocation`.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ const CHUNK_BYTES: u64 = 1 << 20;
 const FILLED_PERCENT_MAX: u64 = 75;
 
 /// From this group size on, writing to blocks that are only allocated is cheaper than zeroing them
-/// first. Source: `docs/design/segment-allocation.md`.
+/// first. Source: `docs/STORAGE.md#segment-allocation`.
 const LARGE_GROUP_BYTES: u64 = 128 << 10;
 
 /// The progress of a zero-fill: the inputs of the throttle.

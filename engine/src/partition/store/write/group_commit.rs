@@ -1,7 +1,7 @@
 //! Group commit: decides when the write buffer is submitted as a group, whether that write is
 //! synchronous, and when deferred writes are fsynced.
 //!
-//! No I/O and no clock. Source: `docs/design/journal.md`.
+//! No I/O and no clock. Source: `docs/STORAGE.md#the-journal`.
 
 use crate::io::disk::WriteMode;
 
@@ -47,7 +47,7 @@ pub struct GroupsInFlight(pub usize);
 /// The written bytes at which a deferred fsync starts. An fsync costs the device about as much as
 /// writing a megabyte.
 ///
-/// Source: `docs/design/journal.md`.
+/// Source: `docs/STORAGE.md#the-journal`.
 pub const UNSYNCED_BYTES_MAX: usize = 8 << 20;
 
 /// How many times that amount may be non-durable in total: one part being fsynced, one written, and

@@ -1,7 +1,7 @@
 //! The write route: decides whether a partition's buffered appends are written to its own segment,
 //! or to the shard's journal together with other partitions' small groups.
 //!
-//! No I/O and no clock. Source: `docs/design/journal.md`.
+//! No I/O and no clock. Source: `docs/STORAGE.md#the-journal`.
 
 use super::group_commit::{
     GROUP_BYTES_TARGET, GatheredBytes, GroupDecision, GroupsInFlight, decide,
