@@ -73,3 +73,10 @@ fn engine_matches_its_model_on_a_real_disk() {
         Run::new(seed, Machine::real(), false).complete();
     }
 }
+
+/// In this seed, a log starts while the disk and the journal are full, and is then drained.
+#[test]
+fn change_of_a_log_that_started_on_a_full_disk_does_not_hang() {
+    const SEED: u64 = 270_780_326;
+    assert!(Run::new(SEED, Machine::simulated(SEED), false).complete().contains("full disk"));
+}

@@ -91,6 +91,11 @@ impl PartitionLog {
             Some(activation) => Some(self.allocate_marker_buffer(&activation.descriptor).await),
             None => None,
         };
+        // Nothing times out a standalone log's drain, so its marker must not wait for disk space.
+        let is_standalone = self.context.is_standalone();
+        if let Some(activation) = activation.as_ref().filter(|_| is_standalone) {
+            self.wait_for_journal_space(marker_bytes(&activation.descriptor)).await?;
+        }
         let mut state = self.state.borrow_mut();
         if state.lifecycle.is_stopped() {
             // The log stopped during the wait for memory. A stopped replica cannot promise, so it
@@ -102,10 +107,13 @@ impl PartitionLog {
             assert!(epoch >= state.fence.promised(), "a stale epoch is never activated");
             let is_sole = is_sole(&self.context, state.fence.descriptor());
             state.role.own(Ownership { epoch, rule }, is_sole);
-            let (now, is_replicated) = (self.context.clock.wall(), !self.context.is_standalone());
-            let stamp = state.sequencer.assign_marker(epoch, now, is_replicated);
+            let stamp =
+                state.sequencer.assign_marker(epoch, self.context.clock.wall(), !is_standalone);
             state.store.open_buffer(buffer, stamp.base_offset);
             state.store.push_marker(&descriptor.encode(), &stamp);
+            if is_standalone {
+                self.claim_journal_space(&mut state);
+            }
         }
         let is_first_start = state.lifecycle.finish_start();
         self.publish(&state);
@@ -137,8 +145,7 @@ impl PartitionLog {
     }
 
     async fn allocate_marker_buffer(&self, descriptor: &Descriptor) -> crate::io::arena::Extent {
-        let bytes =
-            GROUP_HEADER_BYTES + crate::format::BATCH_HEADER_BYTES + descriptor.encode().len();
+        let bytes = GROUP_HEADER_BYTES + marker_bytes(descriptor);
         // The first appends share the marker's write. Packed logs start by the thousand.
         let blocks_min = if self.state.borrow().store.is_packed() { 1 } else { 4 };
         let buffer_bytes = bytes.next_multiple_of(BLOCK_BYTES).max(blocks_min * BLOCK_BYTES);
@@ -208,4 +215,8 @@ impl PartitionLog {
         self.state.borrow_mut().lifecycle.set_no_space(None);
         self.status.set_disk_full(false);
     }
+}
+
+fn marker_bytes(descriptor: &Descriptor) -> usize {
+    crate::format::BATCH_HEADER_BYTES + descriptor.encode().len()
 }

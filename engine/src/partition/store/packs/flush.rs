@@ -17,6 +17,7 @@ use crate::partition::api::change::ChangeError;
 use crate::partition::lifecycle::start::DISK_SPACE_RETRY_AFTER;
 use crate::partition::log::{LogContext, PartitionLog};
 use crate::replica::rules::StorageRule;
+use crate::resources::LIMIT_RETRY_AFTER;
 use crate::shared::{NewPack, Pacer, TableChange};
 
 /// How often a pack is written before the failed syncs of other files count as its own failure.
@@ -242,6 +243,27 @@ impl PartitionLog {
             self.note_changed();
         }
         self.progress.notify_waiters();
+    }
+
+    /// Waits until the journal can take `bytes` more from a packed log. Fails if that needs a flush,
+    /// and the last flush has failed.
+    pub(crate) async fn wait_for_journal_space(&self, bytes: usize) -> Result<(), DiskError> {
+        let context = &self.context;
+        let is_full = || {
+            let journal = context.store.journal.borrow();
+            journal.is_ready() && !journal.has_space_for(bytes)
+        };
+        while self.state.borrow().store.is_packed() && is_full() {
+            if let (_, Some(error)) = &*context.store.shared.flush_failure.borrow() {
+                return Err(error.duplicate());
+            }
+            if context.is_closing() {
+                break;
+            }
+            context.flush_if_idle();
+            context.runtime.sleep(LIMIT_RETRY_AFTER).await;
+        }
+        Ok(())
     }
 
     /// The number of failed flushes so far, for [`request_flush`](Self::request_flush).
