@@ -17,7 +17,7 @@ use crate::keyed::log::BODY_BYTES_FULL;
 
 const LOCK_BYTES: usize = 24;
 
-/// The lock on one run. Its time stands still between two owners, so it needs no shared clock, and
+/// The lock on one run. Its time is paused between two owners, so it needs no shared clock, and
 /// does not end while its consumer cannot extend it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct HeldLock {

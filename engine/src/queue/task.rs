@@ -135,7 +135,7 @@ impl StateTask for QueueTask {
                 }
                 () = timer => None,
             };
-            // The machine stands still while the disk refuses its changes, which bounds them.
+            // The machine is paused while the disk refuses its changes, which bounds them.
             self.log.retry_refused().await?;
             if let Some(refusal) = self.log.refusal() {
                 first.into_iter().for_each(|request| request.refuse(refusal.clone()));

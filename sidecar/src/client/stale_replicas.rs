@@ -27,7 +27,7 @@ pub(super) struct StaleReplicas(Mutex<HashMap<PartitionKey, String>>);
 
 impl StaleReplicas {
     /// Returns the chosen replica's answer, or `None` if no replica could give one. A query for the
-    /// bounds chooses anew, so that the reads after it go to a replica that has those records.
+    /// bounds chooses again, so that the reads after it go to a replica that has those records.
     pub(super) async fn ask(
         &self,
         nodes: &Nodes,

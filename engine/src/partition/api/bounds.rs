@@ -1,7 +1,7 @@
 //! Where a log starts and ends, and whether it still has the records that a consumer has read.
 //!
 //! A log that loses its tail reuses the offsets, but in a higher epoch. An offset together with an
-//! epoch therefore names a record for good. No I/O.
+//! epoch therefore names a record permanently. No I/O.
 
 use crate::format::EpochStart;
 use crate::id::{Epoch, Offset};
