@@ -49,7 +49,9 @@ impl Compaction {
         if self.is_in_pass() {
             return Some(now + STEP_INTERVAL);
         }
-        if log_end != self.log_end || (machine.run_count() > 0 && machine.cursor() != self.cursor) {
+        // A survey ends at the cursor of the pass before, so it takes two passes to see all runs.
+        let has_unsurveyed = machine.run_count() > 0 && machine.cursor() != self.survey.end();
+        if log_end != self.log_end || has_unsurveyed {
             self.due.get_or_insert(now + PASS_INTERVAL);
         }
         self.due

@@ -54,6 +54,11 @@ impl Survey {
         *self = Survey { ahead, end, earlier_sizes, ..Survey::default() };
     }
 
+    /// Returns where the last walk ends in the log.
+    pub(super) fn end(&self) -> u64 {
+        self.end
+    }
+
     pub(super) fn stop(&mut self) {
         self.ahead.clear();
     }

@@ -80,3 +80,12 @@ fn change_of_a_log_that_started_on_a_full_disk_does_not_hang() {
     const SEED: u64 = 270_780_326;
     assert!(Run::new(SEED, Machine::simulated(SEED), false).complete().contains("full disk"));
 }
+
+/// In these seeds, the last pass after a queue's traffic appends nothing that would start another.
+#[test]
+fn idle_queue_frees_the_log_behind_its_delayed_jobs() {
+    for seed in [270_790_102, 310_004_219] {
+        let _context = FailureContext::new(format!("seed {seed}"));
+        Run::new(seed, Machine::simulated(seed), false).complete();
+    }
+}
