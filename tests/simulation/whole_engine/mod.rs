@@ -89,3 +89,10 @@ fn idle_queue_frees_the_log_behind_its_delayed_jobs() {
         Run::new(seed, Machine::simulated(seed), false).complete();
     }
 }
+
+/// In this seed, an erasure replaces a segment file while a reader opens it.
+#[test]
+fn read_continues_in_a_replaced_segment() {
+    const SEED: u64 = 310_005_072;
+    Run::new(SEED, Machine::simulated(SEED), false).complete();
+}

@@ -362,11 +362,30 @@ impl PartitionLog {
         offset: Offset,
         reach: ReadBound,
     ) -> Result<SegmentSource, ReadError> {
-        let holder = {
-            let state = self.state.borrow();
-            self.check_quarantine(&state, offset)?;
-            self.locate_segment(&state, offset, reach).ok_or_else(|| race_error(&state, offset))?
-        };
+        loop {
+            let holder = {
+                let state = self.state.borrow();
+                self.check_quarantine(&state, offset)?;
+                self.locate_segment(&state, offset, reach)
+                    .ok_or_else(|| race_error(&state, offset))?
+            };
+            let (SegmentLocation::Closed { closed: ClosedSegment { segment, .. }, .. }
+            | SegmentLocation::Written { segment, .. }) = holder;
+            let opened = self.open_located(holder, offset, reach).await;
+            // A repair or an erasure may have replaced the file while it was being opened.
+            let segments = &self.state.borrow().store.segments;
+            if opened.is_ok() || segments.durable_parts().any(|it| it.segment == segment) {
+                return opened;
+            }
+        }
+    }
+
+    async fn open_located(
+        &self,
+        holder: SegmentLocation,
+        offset: Offset,
+        reach: ReadBound,
+    ) -> Result<SegmentSource, ReadError> {
         match holder {
             SegmentLocation::Closed { closed, pin } => {
                 let open = self.open_closed(closed, offset, pin).await?;

@@ -56,7 +56,7 @@ impl PartitionLog {
             }
             (closed, self.files.read_segments.pin(closed.segment))
         };
-        let open = self.open_closed(closed, closed.base_offset, pin.clone()).await?;
+        let open = self.open_closed(closed, closed.base_offset, pin.clone()).await;
         let state = self.state.borrow();
         self.check_read(&state, offset)?;
         if !state.store.segments.closed().contains(&closed) {
@@ -71,7 +71,7 @@ impl PartitionLog {
                 position: closed.end_position,
                 offset: closed.end_offset.min(state.sequencer.watermarks().committed),
             },
-            index: open.index.clone(),
+            index: open?.index.clone(),
             pin,
         }))
     }
