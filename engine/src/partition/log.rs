@@ -4,118 +4,90 @@
 //! A component never awaits. The workflows in the folders beside this file borrow the state only
 //! between awaits. A workflow that changes the log across awaits holds `changing`.
 
-use std::cell::{Cell, Ref, RefCell};
+use std::cell::{Cell, RefCell};
 use std::mem::offset_of;
-use std::path::PathBuf;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
-use tokio::sync::Mutex;
-
-use super::context::ShardContext;
+use super::api::status::SharedStatus;
+use super::context::LogContext;
+use super::fencing::authority::{Ownership, Standing};
+use super::fencing::fence::Fence;
+use super::fencing::role::Role;
+use super::lifecycle::retention_scheduler::ExpiryTimer;
+use super::lifecycle::task_flags::TaskFlags;
+use super::replication::follower::Follower;
+use super::replication::repair::RepairRequest;
+use super::sequencing::epoch_history::EpochHistory;
+use super::sequencing::producers::Producers;
+use super::sequencing::sequencer::Sequencer;
+use super::sequencing::watermarks::Watermarks;
+use super::store::listener::{Demand, LogListener, LogSummary, StoreEvent};
+use super::store::stored_log::{OpenedLog, StoredLog};
+use super::write::pipeline::{AckAt, WritePipeline};
 use crate::format::{Descriptor, Policy};
-use crate::id::{PartitionId, PartitionName};
+use crate::id::{Epoch, PartitionId, PartitionName};
+use crate::io::clock::WallTime;
 use crate::io::prefetch::prefetch;
-use crate::partition::api::settings::PartitionSettings;
-use crate::partition::api::status::SharedStatus;
-use crate::partition::fencing::authority::{Ownership, Standing};
-use crate::partition::fencing::fence::Fence;
-use crate::partition::fencing::role::Role;
-use crate::partition::lifecycle::retention_scheduler::ExpiryTimer;
-use crate::partition::lifecycle::state::Lifecycle;
-use crate::partition::lifecycle::task_flags::{Task, TaskFlags};
-use crate::partition::replication::follower::Follower;
-use crate::partition::sequencing::sequencer::Sequencer;
-use crate::partition::store::files::StoreFiles;
-use crate::partition::store::log_store::LogStore;
-use crate::partition::store::tail_cache::TailCache;
-use crate::partition::write::pipeline::WritePipeline;
-use crate::replica::LogPoint;
-use crate::resources::{Listing, ShardMember, Signal};
-
-/// The resources of the shard that a partition lives on.
-pub(crate) type LogContext = ShardContext<PartitionLog>;
+use crate::resources::{Listing, Signal};
 
 /// The components of one partition, with those that an append uses first.
 #[repr(C)]
 pub(crate) struct LogState {
-    pub(super) lifecycle: Lifecycle,
     pub(super) sequencer: Sequencer,
     pub(super) fence: Fence,
     pub(super) role: Role,
     pub(super) pipeline: WritePipeline,
-    pub(super) store: LogStore,
-    pub(super) settings: PartitionSettings,
 }
 
-/// The log of one partition. Everything that a journaled append touches is at its start, so that
+/// The log of one partition. Everything that an append touches is at its start, so that
 /// the shard can load it into the CPU cache in one go.
 #[repr(C)]
 pub(crate) struct PartitionLog {
     pub(super) context: Rc<LogContext>,
+    pub(crate) stored: Rc<StoredLog>,
     pub(super) status: Arc<SharedStatus>,
     pub(super) id: PartitionId,
     pub(super) tasks: TaskFlags,
     listing: Listing<PartitionLog>,
-    /// Notified when a write completes, a peer replies, the store has space again, or the log
-    /// stops.
-    pub(super) progress: Signal,
     /// Notified when the committed offset moves, and when the log or an epoch of this node ends.
     pub(super) tail_moved: Signal,
     pub(super) state: RefCell<LogState>,
-    pub(super) name: PartitionName,
-    pub(super) directory: PathBuf,
-    pub(super) files: StoreFiles,
     /// Fires when the oldest record exceeds the retention age.
     pub(super) expiry: Cell<Option<ExpiryTimer>>,
-    /// Held by a workflow that changes the log across awaits: a grant, truncation, trim or close.
-    pub(super) changing: Mutex<()>,
+    pub(super) repair_request: RepairRequest,
 }
 
 impl PartitionLog {
-    pub(super) fn new(
-        context: Rc<LogContext>,
-        id: PartitionId,
-        name: PartitionName,
-        directory: PathBuf,
-        state: LogState,
-        files: StoreFiles,
-    ) -> Rc<PartitionLog> {
+    /// Builds a log on a store that was just created or opened.
+    pub(crate) fn new(context: Rc<LogContext>, opened: OpenedLog) -> Rc<PartitionLog> {
+        let OpenedLog { stored, summary, last_time } = opened;
         let log = Rc::new_cyclic(|log| PartitionLog {
+            state: RefCell::new(LogState::restore(&context, summary, last_time)),
             context,
-            id,
-            name,
-            directory,
+            id: stored.id,
+            stored,
             status: Arc::default(),
-            state: RefCell::new(state),
-            files,
             tasks: TaskFlags::default(),
             listing: Listing::new(log.clone()),
             expiry: Cell::new(None),
-            changing: Mutex::new(()),
-            progress: Signal::default(),
             tail_moved: Signal::default(),
+            repair_request: RepairRequest::default(),
         });
         log.context.members.add(&log);
         log.publish(&log.state.borrow());
         log.status.set_halted(log.state.borrow().fence.suspect_flags().is_halted);
+        log.stored.attach(Rc::downgrade(&log) as Weak<dyn LogListener>);
         log
     }
 
     /// Starts loading the memory that an append touches. With thousands of partitions, none of it
-    /// is in the CPU cache. `status` is this log's, passed in so that both loads start at once.
+    /// is in the CPU cache. The arguments are this log's, so that all loads start at once.
     #[inline]
-    pub(crate) fn prefetch(&self, status: &SharedStatus) {
-        Self::prefetch_start(self);
+    pub(crate) fn prefetch(&self, stored: &StoredLog, status: &SharedStatus) {
+        prefetch(self, offset_of!(Self, expiry));
+        StoredLog::prefetch_start(stored);
         prefetch(status, SharedStatus::APPEND_BYTES);
-    }
-
-    /// Starts loading the most used fields of a log, which need not exist any more.
-    #[inline]
-    pub(crate) fn prefetch_start(log: *const Self) {
-        // One word more for the flag of the `RefCell`.
-        let store = offset_of!(Self, state) + size_of::<usize>() + offset_of!(LogState, store);
-        prefetch(log, store + LogStore::APPEND_BYTES);
     }
 
     /// The partition's id.
@@ -125,7 +97,7 @@ impl PartitionLog {
 
     /// The partition's name.
     pub(crate) fn name(&self) -> &PartitionName {
-        &self.name
+        &self.stored.name
     }
 
     /// The status that other threads can read.
@@ -135,7 +107,7 @@ impl PartitionLog {
 
     /// Returns whether the log is closed or has stopped.
     pub(crate) fn has_ended(&self) -> bool {
-        self.state.borrow().lifecycle.has_ended()
+        self.stored.has_ended()
     }
 
     /// The inputs of the gate. An epoch that another thread has revoked counts as not owned.
@@ -169,16 +141,73 @@ impl PartitionLog {
             self.context.gate.ownership.post(self.id, served);
         }
     }
+}
 
-    /// The latest entries, which are still in memory.
-    pub(super) fn cache<'a>(&self, state: &'a LogState) -> Ref<'a, TailCache> {
-        state.store.cache(&self.context, state.sequencer.watermarks().log_end)
+/// This is the only place where storage affects the log.
+impl LogListener for PartitionLog {
+    fn demand(&self) -> Demand {
+        let state = &*self.state.borrow();
+        let LogState { sequencer, pipeline, role, .. } = state;
+        let Watermarks { committed, log_end, .. } = sequencer.watermarks();
+        let durable_waiters = pipeline.acks(AckAt::Durable);
+        Demand {
+            committed,
+            durable_waiters,
+            awaits_durable: durable_waiters > 0
+                || pipeline.acks(AckAt::Quorum) > 0
+                || role.follower().is_some_and(|own| own.is_awaited(sequencer.points().last())),
+            awaits_submit: pipeline.acks(AckAt::Accepted) > 0,
+            has_waiting: state.has_waiting(),
+            has_waiting_callers: pipeline.waiting() > 0,
+            is_epoch_empty: sequencer.epochs().last().is_some_and(|last| last.start >= log_end),
+        }
     }
 
-    /// Schedules the partition to submit its writes at the end of this loop iteration.
-    pub(crate) fn schedule_submit(self: &Rc<Self>) {
-        if self.tasks.claim(Task::Submit) {
-            self.context.run_queue.push(self);
+    fn summary(&self, promise: Option<(Epoch, Descriptor)>) -> LogSummary {
+        let LogState { sequencer, fence, .. } = &*self.state.borrow();
+        let (promise, descriptor) = match promise {
+            Some((promise, descriptor)) => (promise, Some(descriptor)),
+            None => (fence.promised(), fence.descriptor().cloned()),
+        };
+        assert!(promise >= fence.promised(), "a promise never decreases");
+        let promised_generation = descriptor.as_ref().map_or(0, |known| known.loss_generation);
+        let loss_generation = fence.loss_generation().max(promised_generation);
+        let (watermarks, epochs) = (sequencer.watermarks(), sequencer.epochs().entries().iter());
+        LogSummary {
+            watermarks,
+            promise,
+            descriptor,
+            loss_generation,
+            committed_generation: fence.committed_generation(),
+            suspect_flags: fence.suspect_flags_in(loss_generation),
+            epochs: epochs.filter(|entry| entry.start <= watermarks.durable).copied().collect(),
+            producers: sequencer.producers().entries_below(watermarks.durable),
+        }
+    }
+
+    fn notify(self: Rc<Self>, event: StoreEvent<'_>) {
+        match event {
+            StoreEvent::Durable(point) => self.note_durable(point),
+            StoreEvent::Submitted => {
+                self.note_changed();
+                self.acknowledge_accepted();
+            }
+            StoreEvent::Unblocked => self.continue_waiting(),
+            StoreEvent::Promised(epoch, descriptor) => {
+                self.apply_promise(epoch, descriptor.clone())
+            }
+            StoreEvent::DiskFull(Some(no_space)) => self.reject_for_disk_full(no_space),
+            StoreEvent::DiskFull(None) => self.status.set_disk_full(false),
+            StoreEvent::OutOfFiles { error, is_stalled } => {
+                self.reject_for_files(error, is_stalled)
+            }
+            StoreEvent::Failed(error) => self.stop(error.clone()),
+            StoreEvent::RepairDue => self.repair_if_due(),
+            StoreEvent::Cached => self.context.schedule_send(&self),
+            StoreEvent::Grown if !self.has_duties() => {}
+            StoreEvent::Grown | StoreEvent::Changed => self.note_changed(),
+            StoreEvent::Size { segments, bytes } => self.status.set_segments(segments, bytes),
+            StoreEvent::Damage { segments, has_loss } => self.publish_damage(segments, has_loss),
         }
     }
 }
@@ -192,24 +221,35 @@ impl AsRef<Listing<PartitionLog>> for PartitionLog {
 impl Drop for PartitionLog {
     fn drop(&mut self) {
         self.context.retention.cancel(self.expiry.take());
-        self.forget_preallocated();
-    }
-}
-
-impl ShardMember for PartitionLog {
-    fn evict_tail(&self, point: LogPoint) -> bool {
-        let Ok(mut state) = self.state.try_borrow_mut() else { return false };
-        state.store.evict_cache(point);
-        true
-    }
-
-    fn close_idle_files(&self) {
-        self.files.close_readers();
-        self.state.borrow_mut().store.close_idle_files();
     }
 }
 
 impl LogState {
+    fn restore(context: &LogContext, summary: LogSummary, last_time: WallTime) -> LogState {
+        let LogSummary { descriptor, loss_generation, committed_generation, suspect_flags, .. } =
+            summary;
+        let Watermarks { log_start, committed, log_end, .. } = summary.watermarks;
+        let is_committed =
+            is_sole(context, descriptor.as_ref()) && has_only_been_sole(descriptor.as_ref());
+        let committed = if is_committed { log_end } else { committed };
+        let mut sequencer = Sequencer::new(
+            Watermarks::recovered(log_start, committed, log_end),
+            EpochHistory::from_entries(summary.epochs),
+            Producers::from_entries(&summary.producers, context.limits.producers_max),
+            last_time,
+        );
+        let end = sequencer.durable_point();
+        if is_committed {
+            sequencer.commit(end);
+        }
+        // The last entry's epoch was promised before the entry was written, though perhaps only in
+        // memory.
+        let promised = summary.promise.max(end.epoch);
+        let fence =
+            Fence::new(promised, descriptor, loss_generation, committed_generation, suspect_flags);
+        LogState { sequencer, fence, role: Role::default(), pipeline: WritePipeline::default() }
+    }
+
     /// Returns whether entries wait to be appended, from callers or from the owner that this
     /// replica follows.
     pub(super) fn has_waiting(&self) -> bool {
@@ -226,12 +266,19 @@ pub(crate) fn is_sole(context: &LogContext, descriptor: Option<&Descriptor>) -> 
     }
 }
 
+/// Returns whether the unsettled earlier replica sets had the same members as this one. If not, the
+/// log may hold entries that stay uncommitted until the new epoch's marker is committed.
+fn has_only_been_sole(descriptor: Option<&Descriptor>) -> bool {
+    descriptor.is_none_or(|known| {
+        known.seal_sets.iter().all(|earlier| earlier.members == known.set.members)
+    })
+}
+
 impl std::fmt::Debug for PartitionLog {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("PartitionLog")
             .field("id", &self.id)
-            .field("name", &self.name)
-            .field("directory", &self.directory)
+            .field("stored", &self.stored)
             .finish_non_exhaustive()
     }
 }

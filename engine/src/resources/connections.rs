@@ -8,6 +8,7 @@ use super::environment::{Connector, Introduction, ShardEnvironment};
 use crate::format::{DirectoryMode, Identity};
 use crate::id::{NodeId, PartitionId};
 use crate::io::disk::Disk;
+use crate::partition::log::PartitionLog;
 use crate::replica::connection::{ConnectionOwner, PeerConnection};
 use crate::replica::message::Hello;
 
@@ -18,7 +19,7 @@ const QUEUED_BYTES_MAX: usize = 8 << 20;
 const QUEUED_ARENA_SHARE: usize = 16;
 
 /// One shard's replication connections.
-pub(crate) struct Connections<L> {
+pub(crate) struct Connections {
     connector: Connector,
     introduction: Introduction,
     /// The most bytes that may be queued on one connection.
@@ -26,21 +27,21 @@ pub(crate) struct Connections<L> {
     by_node: RefCell<BTreeMap<NodeId, Rc<PeerConnection>>>,
     /// The partitions that receive replies: those that own a replicated epoch, are about to, or are
     /// repairing.
-    subscribers: RefCell<BTreeMap<PartitionId, Weak<L>>>,
+    subscribers: RefCell<BTreeMap<PartitionId, Weak<PartitionLog>>>,
     /// The partitions that may have entries to send at the end of this loop iteration.
-    senders: RefCell<Vec<Weak<L>>>,
+    senders: RefCell<Vec<Weak<PartitionLog>>>,
     /// The partitions that are blocked by a full connection.
-    blocked: RefCell<Vec<Weak<L>>>,
+    blocked: RefCell<Vec<Weak<PartitionLog>>>,
     /// The partitions whose followers may not know the committed point.
-    announcers: RefCell<Vec<Weak<L>>>,
+    announcers: RefCell<Vec<Weak<PartitionLog>>>,
 }
 
-impl<L> Connections<L> {
+impl Connections {
     pub(crate) fn new(
         environment: &ShardEnvironment,
         identity: &Identity,
         shard: (u32, u32),
-    ) -> Connections<L> {
+    ) -> Connections {
         let cluster = match identity.mode {
             DirectoryMode::Standalone => 0,
             DirectoryMode::Cluster { cluster } => cluster,
@@ -85,7 +86,7 @@ impl<L> Connections<L> {
     }
 
     /// Routes the messages about partition `id` to `log`.
-    pub(crate) fn subscribe(&self, id: PartitionId, log: &Rc<L>) {
+    pub(crate) fn subscribe(&self, id: PartitionId, log: &Rc<PartitionLog>) {
         self.subscribers.borrow_mut().insert(id, Rc::downgrade(log));
     }
 
@@ -93,16 +94,16 @@ impl<L> Connections<L> {
         self.subscribers.borrow_mut().remove(&id);
     }
 
-    pub(crate) fn subscriber(&self, id: &PartitionId) -> Option<Rc<L>> {
+    pub(crate) fn subscriber(&self, id: &PartitionId) -> Option<Rc<PartitionLog>> {
         self.subscribers.borrow().get(id).and_then(Weak::upgrade)
     }
 
-    pub(crate) fn subscribers(&self) -> Vec<Rc<L>> {
+    pub(crate) fn subscribers(&self) -> Vec<Rc<PartitionLog>> {
         self.subscribers.borrow().values().filter_map(Weak::upgrade).collect()
     }
 
     /// Queues a partition that has entries to send at the end of this loop iteration.
-    pub(crate) fn push_sender(&self, log: &Rc<L>) {
+    pub(crate) fn push_sender(&self, log: &Rc<PartitionLog>) {
         self.senders.borrow_mut().push(Rc::downgrade(log));
     }
 
@@ -110,28 +111,28 @@ impl<L> Connections<L> {
         !self.senders.borrow().is_empty()
     }
 
-    pub(crate) fn take_senders(&self) -> Vec<Weak<L>> {
+    pub(crate) fn take_senders(&self) -> Vec<Weak<PartitionLog>> {
         self.senders.take()
     }
 
     /// Queues a partition that is waiting for a full connection to drain.
-    pub(crate) fn push_blocked(&self, log: &Rc<L>) {
+    pub(crate) fn push_blocked(&self, log: &Rc<PartitionLog>) {
         self.blocked.borrow_mut().push(Rc::downgrade(log));
     }
 
-    pub(crate) fn take_blocked(&self) -> Vec<Weak<L>> {
+    pub(crate) fn take_blocked(&self) -> Vec<Weak<PartitionLog>> {
         self.blocked.take()
     }
 
     /// Queues a partition whose followers lack its committed offset. Returns `true` for the first
     /// one: the caller then schedules the announcement.
-    pub(crate) fn push_announcer(&self, log: &Rc<L>) -> bool {
+    pub(crate) fn push_announcer(&self, log: &Rc<PartitionLog>) -> bool {
         let mut announcers = self.announcers.borrow_mut();
         announcers.push(Rc::downgrade(log));
         announcers.len() == 1
     }
 
-    pub(crate) fn take_announcers(&self) -> Vec<Weak<L>> {
+    pub(crate) fn take_announcers(&self) -> Vec<Weak<PartitionLog>> {
         self.announcers.take()
     }
 }

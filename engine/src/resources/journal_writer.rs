@@ -8,19 +8,20 @@ use std::time::Duration;
 use super::linger::Linger;
 use crate::format::FrameSequence;
 use crate::journal::{EntrySpan, Journal};
+use crate::partition::store::stored_log::StoredLog;
 
 /// The journal of one shard. Its lists are reused, so that a frame allocates nothing in steady
 /// state.
-pub(crate) struct JournalWriter<L> {
-    journal: RefCell<Journal<Weak<L>>>,
+pub(crate) struct JournalWriter {
+    journal: RefCell<Journal<Weak<StoredLog>>>,
     linger: Cell<Linger>,
     /// The leaders with an entry in the open frame. They can send it once the frame is sealed.
-    leaders: RefCell<Vec<Weak<L>>>,
-    visited: Cell<Vec<Rc<L>>>,
+    leaders: RefCell<Vec<Weak<StoredLog>>>,
+    visited: Cell<Vec<Rc<StoredLog>>>,
 }
 
-impl<L> JournalWriter<L> {
-    pub(crate) fn new(journal: Journal<Weak<L>>) -> JournalWriter<L> {
+impl JournalWriter {
+    pub(crate) fn new(journal: Journal<Weak<StoredLog>>) -> JournalWriter {
         JournalWriter {
             journal: RefCell::new(journal),
             linger: Cell::default(),
@@ -29,11 +30,11 @@ impl<L> JournalWriter<L> {
         }
     }
 
-    pub(crate) fn borrow(&self) -> Ref<'_, Journal<Weak<L>>> {
+    pub(crate) fn borrow(&self) -> Ref<'_, Journal<Weak<StoredLog>>> {
         self.journal.borrow()
     }
 
-    pub(crate) fn borrow_mut(&self) -> RefMut<'_, Journal<Weak<L>>> {
+    pub(crate) fn borrow_mut(&self) -> RefMut<'_, Journal<Weak<StoredLog>>> {
         self.journal.borrow_mut()
     }
 
@@ -44,7 +45,7 @@ impl<L> JournalWriter<L> {
         let mut linger = self.linger.get();
         let lingers = journal.frames.in_flight() == 0
             && journal.pending_bytes() < target_bytes
-            && linger.should_linger(journal.pending(), now);
+            && linger.should_linger(|| journal.pending(), now);
         if lingers {
             linger.note_iteration();
             self.linger.set(linger);
@@ -52,22 +53,22 @@ impl<L> JournalWriter<L> {
         lingers
     }
 
-    pub(crate) fn add_leader(&self, log: &Rc<L>) {
+    pub(crate) fn add_leader(&self, log: &Rc<StoredLog>) {
         self.leaders.borrow_mut().push(Rc::downgrade(log));
     }
 
     /// Passes each leader of the frame that was just sealed to `send`.
-    pub(crate) fn take_leaders(&self, send: impl Fn(&Rc<L>)) {
+    pub(crate) fn take_leaders(&self, send: impl Fn(&Rc<StoredLog>)) {
         let mut leaders = self.leaders.borrow_mut();
         leaders.drain(..).filter_map(|log| log.upgrade()).for_each(|log| send(&log));
     }
 
     /// Returns an empty list for the partitions that fill a frame.
-    pub(crate) fn take_visited(&self) -> Vec<Rc<L>> {
+    pub(crate) fn take_visited(&self) -> Vec<Rc<StoredLog>> {
         self.visited.take()
     }
 
-    pub(crate) fn reuse_visited(&self, visited: Vec<Rc<L>>) {
+    pub(crate) fn reuse_visited(&self, visited: Vec<Rc<StoredLog>>) {
         assert!(visited.is_empty(), "a reused list must be empty");
         self.visited.set(visited);
     }
@@ -78,7 +79,7 @@ impl<L> JournalWriter<L> {
         &self,
         sequence: FrameSequence,
         now: Duration,
-        advance: impl Fn(&Rc<L>, EntrySpan),
+        advance: impl Fn(&Rc<StoredLog>, EntrySpan),
     ) {
         let submitted = self.borrow().oldest_submitted().unwrap_or(now);
         let durable = self.borrow_mut().complete(sequence);

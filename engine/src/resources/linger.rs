@@ -48,9 +48,13 @@ impl Linger {
 
     /// Returns whether to keep lingering: more than an eighth of the callers acknowledged last are
     /// not yet among the `waiting`, and the linger has not timed out.
-    pub(crate) fn should_linger(self, waiting: usize, now: impl FnOnce() -> Duration) -> bool {
+    pub(crate) fn should_linger(
+        self,
+        waiting: impl FnOnce() -> usize,
+        now: impl FnOnce() -> Duration,
+    ) -> bool {
         self.acknowledged >= LINGER_CALLERS_MIN
-            && waiting < self.acknowledged - self.acknowledged / 8
+            && waiting() < self.acknowledged - self.acknowledged / 8
             && self.iterations < LINGER_ITERATIONS_MAX
             && now() < self.until
     }
@@ -71,39 +75,39 @@ mod tests {
 
     #[test]
     fn lingers_until_most_callers_are_back() {
-        assert!(acknowledged(64).should_linger(1, || NOW));
-        assert!(acknowledged(64).should_linger(55, || NOW));
-        assert!(!acknowledged(64).should_linger(56, || NOW));
+        assert!(acknowledged(64).should_linger(|| 1, || NOW));
+        assert!(acknowledged(64).should_linger(|| 55, || NOW));
+        assert!(!acknowledged(64).should_linger(|| 56, || NOW));
     }
 
     #[test]
     fn few_callers_do_not_linger() {
-        assert!(!Linger::default().should_linger(0, || NOW));
-        assert!(!acknowledged(1).should_linger(0, || NOW));
-        assert!(!acknowledged(3).should_linger(1, || NOW));
+        assert!(!Linger::default().should_linger(|| 0, || NOW));
+        assert!(!acknowledged(1).should_linger(|| 0, || NOW));
+        assert!(!acknowledged(3).should_linger(|| 1, || NOW));
     }
 
     #[test]
     fn linger_lasts_at_most_one_write() {
         let later = |micros| move || NOW + Duration::from_micros(micros);
-        assert!(acknowledged(64).should_linger(1, later(99)));
-        assert!(!acknowledged(64).should_linger(1, later(100)));
+        assert!(acknowledged(64).should_linger(|| 1, later(99)));
+        assert!(!acknowledged(64).should_linger(|| 1, later(100)));
     }
 
     #[test]
     fn linger_ends_even_if_the_clock_stalls() {
         let mut callers = acknowledged(64);
         for _ in 0..LINGER_ITERATIONS_MAX {
-            assert!(callers.should_linger(1, || NOW));
+            assert!(callers.should_linger(|| 1, || NOW));
             callers.note_iteration();
         }
-        assert!(!callers.should_linger(1, || NOW));
+        assert!(!callers.should_linger(|| 1, || NOW));
     }
 
     #[test]
     fn completion_without_acknowledgements_changes_nothing() {
         let mut callers = acknowledged(64);
         callers.record_acknowledged(0, NOW + TOOK, TOOK);
-        assert!(callers.should_linger(1, || NOW));
+        assert!(callers.should_linger(|| 1, || NOW));
     }
 }

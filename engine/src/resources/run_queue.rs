@@ -7,6 +7,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
+use std::task::Poll;
 
 use atomic_waker::AtomicWaker;
 
@@ -61,6 +62,15 @@ impl<L> RunQueue<L> {
     /// Returns whether a partition or the journal has work at the end of this loop iteration.
     pub(crate) fn has_work(&self) -> bool {
         !self.ready.borrow().is_empty() || self.is_journal_ready.get()
+    }
+
+    /// Waits until there is work for this loop iteration or the next.
+    pub(crate) async fn wait_for_work(&self) {
+        std::future::poll_fn(|task| {
+            self.waker.register(task.waker());
+            if self.has_work() || self.has_lingering() { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
     }
 
     /// Returns whether a partition other than `log` submits at the end of this loop iteration.

@@ -11,6 +11,7 @@ use super::request::{OnDeleted, OnOpened};
 use super::shard::Shard;
 use crate::id::{BLOCK_BYTES, PartitionId, StreamId};
 use crate::io::disk::DiskError;
+use crate::partition::store::stored_log::StoredLog;
 use crate::partition::{
     ChangeError, FirstPromise, PartitionLog, PartitionSpec, partition_directory, remove_stream,
 };
@@ -54,7 +55,7 @@ impl Shard {
         let missing: Vec<_> = self.missing.borrow().keys().copied().collect();
         // A standalone engine has reported them as offline.
         for id in missing.iter().filter(|_| !self.context.is_standalone()) {
-            let path = partition_directory(&self.context.directory, id);
+            let path = partition_directory(&self.context.store.directory, id);
             tracing::error!(partition = %id, path = %path.display(),
                 "ALARM: the partition's files are missing; it is offline until its directory is \
                  restored");
@@ -118,10 +119,11 @@ impl Shard {
         if self.slots.borrow().len() + self.claims.count() > PARTITIONS_MAX {
             return Err(CreateError::TooManyPartitions { partitions_max: PARTITIONS_MAX });
         }
-        let created = PartitionLog::create(self.context.clone(), spec, initial.promise()).await;
+        let promise = initial.promise().map(|first| (first.epoch, first.descriptor));
+        let created = StoredLog::create(self.context.store.clone(), spec, promise).await;
         let log = created.map_err(|error| CreateError::of_disk(Arc::new(error)))?;
         self.missing.borrow_mut().remove(&id);
-        Ok(self.add(log))
+        Ok(self.add(PartitionLog::new(self.context.clone(), log)))
     }
 
     /// Deletes a partition that is open or missing.
@@ -137,7 +139,7 @@ impl Shard {
             log.status().set_deleted();
             self.remove_partition(id);
         } else if is_missing {
-            self.context.delete_row(id).await.map_err(|error| self.change_error(error))?;
+            self.context.store.delete_row(id).await.map_err(|error| self.change_error(error))?;
             self.missing.borrow_mut().remove(&id);
             self.offline.borrow_mut().retain(|offline| *offline != id);
         }
@@ -151,7 +153,7 @@ impl Shard {
 
     fn change_error(&self, error: DiskError) -> ChangeError {
         if error.is_full() {
-            let (path, needed_bytes) = (self.context.directory.clone(), BLOCK_BYTES as u64);
+            let (path, needed_bytes) = (self.context.store.directory.clone(), BLOCK_BYTES as u64);
             return ChangeError::DiskFull { path: path.into(), available_bytes: 0, needed_bytes };
         }
         match error.is_out_of_files() {
@@ -162,11 +164,11 @@ impl Shard {
 
     /// Removes what is left of streams that have no partition on any shard.
     pub(super) async fn forget_streams(&self, streams: BTreeSet<StreamId>) {
-        self.context.forget_streams(&streams);
-        let (disk, directory) = (&self.context.disk, &self.context.directory);
+        self.context.store.forget_streams(&streams);
+        let (disk, directory) = (&self.context.store.disk, &self.context.store.directory);
         for stream in streams {
             let remove = async || remove_stream(disk, directory, stream).await;
-            if let Err(error) = self.context.with_file_descriptor(remove).await {
+            if let Err(error) = self.context.store.with_file_descriptor(remove).await {
                 tracing::warn!(%error,
                     "cannot remove a deleted stream's directory; the next open will retry");
             }

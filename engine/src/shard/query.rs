@@ -53,7 +53,7 @@ impl Shard {
             }
             Query::Settings(reply) => drop(reply.send(log.settings())),
             Query::UsableSpace(reply) => {
-                self.answer(reply, async move { log.usable_space().await })
+                self.answer(reply, async move { log.stored.usable_space().await })
             }
         }
     }

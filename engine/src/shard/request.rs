@@ -6,6 +6,9 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 
+use super::query::Query;
+use super::record::{PartitionRecord, Slot};
+use super::report::CreateError;
 use crate::format::Member;
 use crate::id::{Epoch, JournalId, Offset, PartitionId};
 use crate::io::runtime::LocalFuture;
@@ -17,10 +20,6 @@ use crate::partition::{
 use crate::replica::CopyStatus;
 use crate::replica::message::Message;
 use crate::replica::outbox::Outbox;
-
-use super::query::Query;
-use super::record::{PartitionRecord, Slot};
-use super::report::CreateError;
 
 /// The reply channel of one request.
 pub(crate) type Reply<T, E> = oneshot::Sender<Result<T, E>>;

@@ -5,7 +5,6 @@
 use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::future::Future;
 use std::path::PathBuf;
 use std::pin::pin;
@@ -27,15 +26,17 @@ use super::record::{PartitionRecord, Slot};
 use super::report::{PartitionOpened, ShardReport};
 use super::request::{Change, Reply, Request};
 use super::watchdog::Watchdog;
-use crate::format::Identity;
+use crate::format::{DirectoryMode, Identity};
 use crate::id::{JournalId, Offset, PartitionId, StreamId};
 use crate::journal::{JournalFault, list_journals, remove_unfinished_journals};
+use crate::partition::store::shard_store::StoreSetup;
+use crate::partition::store::stored_log::StoredLog;
 use crate::partition::{
     AppendError, ChangeError, FileBudget, FoundPartition, GateState, GrantError, LogContext,
     OpenLogError, PartitionLog, ReadError, SelfElectError, SetAside, ShardLimits, SharedStatus,
     find_partitions, replica_lists,
 };
-use crate::resources::ShardEnvironment;
+use crate::resources::{Connections, ShardEnvironment};
 use crate::shared::{FileIo, Layout, ParentSyncs};
 
 /// The number of partitions that close concurrently, so that they share fsyncs.
@@ -109,6 +110,7 @@ pub(crate) struct ShardOpened {
 struct OpenPartition {
     log: Rc<PartitionLog>,
     record: Arc<PartitionRecord>,
+    stored: Rc<StoredLog>,
     status: Arc<SharedStatus>,
 }
 
@@ -145,21 +147,27 @@ impl Shard {
         let current = layout.unwrap_or(Layout::first(setup.shards));
         let mut directory = current.shard(&setup.directory, index);
         directory.creation = setup.table_creation.clone();
-        let context = LogContext::new(
-            &environment,
-            (setup.directory.clone(), directory),
-            identity,
-            setup.gate.clone(),
-            setup.limits,
-            setup.counters.log.clone(),
-            setup.mailbox.waker(),
-            setup.seed,
-        );
-        remove_unfinished_journals(&context.disk, &context.directory).await?;
-        let stale_journals = list_journals(&context.disk, &context.directory).await?;
-        let stale_promise_batches = context.read_promise_batches().await?;
+        let connections = Connections::new(&environment, &identity, directory.shard_and_count());
+        let store = StoreSetup {
+            disk: environment.disk,
+            runtime: environment.runtime,
+            clock: environment.clock,
+            directory: setup.directory.clone(),
+            shard: directory,
+            is_standalone: identity.mode == DirectoryMode::Standalone,
+            rules: setup.gate.rules,
+            limits: setup.limits,
+            counters: setup.counters.log.clone(),
+            waker: setup.mailbox.waker(),
+            seed: setup.seed,
+        };
+        let context = LogContext::new(store, connections, identity, setup.gate.clone());
+        let store = context.store.clone();
+        remove_unfinished_journals(&store.disk, &store.directory).await?;
+        let stale_journals = list_journals(&store.disk, &store.directory).await?;
+        let stale_promise_batches = store.read_promise_batches().await?;
         let is_ours = |id: &PartitionId| shard_of(id, setup.shards) == setup.index;
-        let found = find_partitions(&context, is_ours).await?;
+        let found = find_partitions(&store, is_ours).await?;
         let shard = Rc::new(Shard {
             setup,
             context,
@@ -175,36 +183,39 @@ impl Shard {
         });
         let mut opened = shard.open_all(found.partitions).await?;
         (opened.deleted, opened.had_streams) = (found.deleted, found.had_streams);
-        opened.journal_faults = shard.context.forget_replays().await;
+        opened.journal_faults = store.forget_replays().await;
         opened.missing = shard.report_missing();
-        let needed =
-            shard.context.needed_journals(&stale_journals, &opened.offline, &opened.missing);
+        let needed = store.needed_journals(&stale_journals, &opened.offline, &opened.missing);
         opened.needed_journals = needed.await?;
         opened.stale_journals = stale_journals;
         opened.stale_promise_batches = stale_promise_batches;
-        opened.keeps_old_journals = shard.context.keeps_old_journals();
+        opened.keeps_old_journals = store.keeps_old_journals();
         opened.empty_streams = found.empty_streams;
         opened.is_import_postponed = found.is_import_postponed;
-        opened.replica_lists = replica_lists(&shard.context.disk, &shard.context.directory).await?;
-        Box::pin(shard.context.open_packs()).await?;
-        shard.context.end_opening(shard.setup.file_budget);
+        opened.replica_lists = replica_lists(&store.disk, &store.directory).await?;
+        Box::pin(store.open_packs()).await?;
+        store.end_opening(shard.setup.file_budget);
         Ok((shard, opened))
     }
 
     async fn open_all(&self, found: Vec<FoundPartition>) -> Result<ShardOpened, OpenLogError> {
         let mut opened = ShardOpened::default();
         let context = &self.context;
+        let attach = |(log, recovery, set_aside)| {
+            (PartitionLog::new(context.clone(), log), recovery, set_aside)
+        };
+        let open = async |found: FoundPartition| {
+            (found.id, StoredLog::open(context.store.clone(), found).await.map(attach))
+        };
         let (mut logs, mut with_files) = (Vec::with_capacity(found.len()), Vec::new());
         for found in found {
             match found.is_only_a_row() {
                 // This hardly ever waits, and 100,000 concurrent futures would cost more than it.
-                true => logs.push((found.id, PartitionLog::open(context.clone(), found).await)),
+                true => logs.push(open(found).await),
                 false => with_files.push(found),
             }
         }
-        let open = async |found: FoundPartition| {
-            (found.id, PartitionLog::open(context.clone(), found).await)
-        };
+
         let opens = stream::iter(with_files).map(open).buffer_unordered(self.setup.opened_at_once);
         logs.extend(opens.collect::<Vec<_>>().await);
         logs.sort_by_key(|(id, _)| *id);
@@ -237,7 +248,7 @@ impl Shard {
     /// Runs the event loop until a close is requested, then closes the shard.
     pub(crate) async fn run(self: Rc<Self>) {
         let registration = Registration::new(self.setup.key, self.clone());
-        self.context.scrub_in_background();
+        self.context.store.scrub_in_background();
         self.context.save_committed_in_background();
         let runtime = self.context.runtime.clone();
         let watchdog = Watchdog::new(&self.context, self.setup.counters.clone());
@@ -248,8 +259,8 @@ impl Shard {
             if is_last {
                 break;
             }
-            let is_idle = !self.has_requests() && !self.context.run_queue.has_lingering();
-            if is_idle && !self.context.keeps_polling() {
+            let is_idle = !self.has_requests() && !self.context.store.run_queue.has_lingering();
+            if is_idle && !self.context.store.keeps_polling() {
                 self.park().await;
             } else if self.intake.has_deferred() {
                 runtime.busy_turn().await;
@@ -268,7 +279,7 @@ impl Shard {
     /// before the close.
     fn run_iteration(self: &Rc<Self>, is_last: bool) {
         self.setup.counters.turns.add(1);
-        self.context.run_queue.end_linger(PartitionLog::schedule_submit);
+        self.context.store.begin_iteration();
         self.receive_requests();
         self.setup.mailbox.announce_room();
         while (is_last || !self.intake.is_full())
@@ -277,10 +288,7 @@ impl Shard {
             self.clone().handle(request);
         }
         self.intake.end_iteration();
-        while let Some(log) = self.context.run_queue.pop() {
-            log.submit();
-        }
-        self.context.pump_journal();
+        self.context.store.end_iteration();
         self.context.send_scheduled();
     }
 
@@ -300,7 +308,7 @@ impl Shard {
         if let Request::Append { slot, .. } = request
             && let Some(Some(open)) = self.partitions.borrow().get(slot.0)
         {
-            open.log.prefetch(&open.status);
+            open.log.prefetch(&open.stored, &open.status);
         }
     }
 
@@ -309,7 +317,7 @@ impl Shard {
     fn pass(self: Rc<Self>, request: Request) {
         match self.intake.pass(request, self.setup.limits.mailbox_slots) {
             Some(request) => self.handle(request),
-            None => self.context.run_queue.wake(),
+            None => self.context.store.run_queue.wake(),
         }
     }
 
@@ -322,7 +330,7 @@ impl Shard {
         std::future::poll_fn(|task| {
             self.setup.mailbox.register(task.waker());
             let is_idle = !self.has_requests()
-                && !self.context.run_queue.has_work()
+                && !self.context.store.run_queue.has_work()
                 && !self.context.connections.has_senders()
                 && !self.setup.mailbox.is_close_asked();
             if is_idle { Poll::Pending } else { Poll::Ready(()) }
@@ -333,7 +341,7 @@ impl Shard {
     /// Rejects further requests, then drains every partition and marks it clean.
     async fn close(&self) {
         self.is_closing.set(true);
-        self.context.waits.begin_closing(self.context.clock.now().boottime);
+        self.context.store.begin_closing();
         self.setup.mailbox.end();
         // Wait for creations in progress, which may carry a promise. No new one starts after this
         // point.
@@ -342,7 +350,7 @@ impl Shard {
         let mut report = ShardReport::default();
         let closes = stream::iter(logs).map(|log| async move { (log.id(), log.close().await) });
         let closes = closes.buffer_unordered(CLOSED_AT_ONCE).collect::<Vec<_>>();
-        let closed = match select(pin!(closes), pin!(self.pump_while_closing())).await {
+        let closed = match select(pin!(closes), pin!(self.context.store.run_alone())).await {
             Either::Left((closed, _)) => closed,
             Either::Right((never, _)) => match never {},
         };
@@ -353,36 +361,10 @@ impl Shard {
             }
         }
         self.context.connections.close();
-        self.context.store.shared.close().await;
-        self.context.store.cleaner().finished().await;
-        if report.unclean.is_empty() {
-            self.context.remove_journal().await;
-        } else if self.context.counters.stopped.get() > 0 {
-            // The background task that records the failure may not have run yet.
-            self.context.note_failure().await;
-        }
+        self.context.store.close(report.unclean.is_empty()).await;
         report.unclean.sort();
         for reply in self.setup.mailbox.take_closers() {
             drop(reply.send(Ok(report.clone())));
-        }
-    }
-
-    /// Keeps writing journal frames, because a packed partition drains only through them.
-    async fn pump_while_closing(&self) -> Infallible {
-        let run_queue = &self.context.run_queue;
-        loop {
-            run_queue.end_linger(PartitionLog::schedule_submit);
-            while let Some(log) = run_queue.pop() {
-                log.submit();
-            }
-            self.context.pump_journal();
-            self.context.runtime.turn().await;
-            std::future::poll_fn(|task| {
-                self.setup.mailbox.register(task.waker());
-                let has_work = run_queue.has_work() || run_queue.has_lingering();
-                if has_work { Poll::Ready(()) } else { Poll::Pending }
-            })
-            .await;
         }
     }
 
@@ -397,8 +379,8 @@ impl Shard {
             timestamps: std::sync::OnceLock::new(),
         });
         self.slots.borrow_mut().insert(log.id(), slot);
-        let status = record.status.clone();
-        partitions.push(Some(OpenPartition { log, record: record.clone(), status }));
+        let (stored, status) = (log.stored.clone(), record.status.clone());
+        partitions.push(Some(OpenPartition { log, record: record.clone(), stored, status }));
         record
     }
 
@@ -522,8 +504,8 @@ impl Shard {
             Request::RemoveOldJournals { damaged, whole, imported } => {
                 let runtime = self.context.runtime.clone();
                 runtime.spawn(Box::pin(async move {
-                    self.context.remove_imported_files(&imported).await;
-                    self.context.remove_old_journals(&damaged, &whole).await;
+                    self.context.store.remove_imported_files(&imported).await;
+                    self.context.store.remove_old_journals(&damaged, &whole).await;
                 }));
             }
             Request::ForgetStreams(streams) => {

@@ -37,7 +37,7 @@ impl Watchdog {
 
     /// Runs rounds until the shard closes.
     pub(super) async fn run(mut self) {
-        while let Some(context) = self.context.upgrade().filter(|it| !it.is_closing()) {
+        while let Some(context) = self.context.upgrade().filter(|it| !it.store.is_closing()) {
             self.time_no_op(&context).await;
             self.do_duties(&context);
             let runtime = context.runtime.clone();
@@ -56,8 +56,8 @@ impl Watchdog {
     }
 
     fn do_duties(&mut self, context: &LogContext) {
-        context.memory.age_tail();
-        context.defragment_arena();
+        context.store.memory.age_tail();
+        context.store.defragment_arena();
         // The inspection comes first, because it lists partitions for the other duties.
         context.inspect_changed();
         if self.round.is_multiple_of(LAG_EVERY) {

@@ -3,6 +3,7 @@
 pub(crate) mod append;
 pub(crate) mod bounds;
 pub(crate) mod change;
+mod ended;
 pub(crate) mod grant;
 pub(crate) mod open_report;
 pub(crate) mod promise;

@@ -129,9 +129,10 @@ fn check_rule(owned: Ownership, lease: impl FnOnce() -> LeaseState) -> Result<()
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::id::NodeId;
-    use std::time::Duration;
 
     fn epoch(term: u32) -> Epoch {
         Epoch::named(term, NodeId::STANDALONE)

@@ -227,9 +227,10 @@ impl EventQueue {
 
 #[cfg(test)]
 mod tests {
+    use futures_executor::block_on;
+
     use super::*;
     use crate::id::{NodeId, PartitionIndex, StreamId};
-    use futures_executor::block_on;
 
     fn fenced(index: u32, term: u32) -> GateEvent {
         GateEvent::Fenced {

@@ -178,10 +178,11 @@ impl GateState {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::io::clock::ClockReading;
     use crate::partition::lease::LeaseState;
-    use std::time::Duration;
 
     fn reading(ms: u64) -> ClockReading {
         let at = Duration::from_millis(ms);

@@ -18,10 +18,10 @@ use crate::io::disk::DiskError;
 use crate::partition::api::append::{AppendError, UnknownReason};
 use crate::partition::api::change::ChangeError;
 use crate::partition::api::grant::{Grant, GrantError, GrantOutcome};
-use crate::partition::lifecycle::pause::Paused;
 use crate::partition::lifecycle::start::Activation;
 use crate::partition::log::PartitionLog;
 use crate::partition::replication::reconciliation::Reconciliation;
+use crate::partition::store::pause::Paused;
 use crate::partition::write::pipeline::AckAt;
 use crate::replica::LogPoint;
 use crate::replica::rules::Rule;
@@ -37,7 +37,7 @@ impl PartitionLog {
     /// Resolves once the promise is durable. A sole replica also waits for its marker; otherwise a
     /// gate event reports when the epoch is ready.
     pub(crate) async fn grant(self: &Rc<Self>, grant: Grant) -> Result<GrantOutcome, GrantError> {
-        let _changing = self.changing.lock().await;
+        let _changing = self.stored.changing.lock().await;
         self.check_grant(&grant)?;
         let start = {
             let state = self.state.borrow();
@@ -58,8 +58,8 @@ impl PartitionLog {
         };
         // Drain first: an append admitted in an earlier epoch is acknowledged in that epoch or not
         // at all.
-        let _paused = self.pause();
-        self.drain().await.map_err(grant_error)?;
+        let _paused = self.stored.pause();
+        self.stored.drain().await.map_err(grant_error)?;
         let start = start.max(self.state.borrow().sequencer.watermarks().log_end);
         let activation = Activation {
             epoch: grant.epoch,
@@ -86,8 +86,8 @@ impl PartitionLog {
         if let Err(error) = self.begin_changes(Some(activation)).await {
             return Err(self.fail_grant(error));
         }
-        self.submit();
-        self.drain().await.map_err(grant_error)?;
+        self.stored.submit();
+        self.stored.drain().await.map_err(grant_error)?;
         let epoch = grant.epoch;
         {
             let state = self.state.borrow();
@@ -117,7 +117,7 @@ impl PartitionLog {
             self.lead(start.end, elected_itself);
             return Ok(outcome);
         }
-        if let Err(error) = self.write_promise(epoch, activation.descriptor.clone()).await {
+        if let Err(error) = self.stored.write_promise(epoch, activation.descriptor.clone()).await {
             return Err(self.fail_grant(error));
         }
         let reconciliation = Reconciliation::new(epoch, &activation.descriptor);
@@ -144,7 +144,7 @@ impl PartitionLog {
 
     fn check_grant(&self, grant: &Grant) -> Result<(), GrantError> {
         let mut state = self.state.borrow_mut();
-        state.lifecycle.check_open()?;
+        self.stored.lifecycle.check_open()?;
         if state.fence.suspect_flags_in(grant.descriptor.loss_generation).is_halted {
             return Err(GrantError::LogUnknown);
         }
@@ -157,17 +157,17 @@ impl PartitionLog {
 
     pub(crate) fn fail_grant(self: &Rc<Self>, error: DiskError) -> GrantError {
         if error.is_out_of_files() {
-            if self.state.borrow_mut().lifecycle.abort_start() {
-                self.release_files();
+            if self.stored.lifecycle.abort_start() {
+                self.stored.release_files();
             }
             return GrantError::Busy { retry_after: DESCRIPTOR_RETRY_AFTER };
         }
         if error.is_full() {
-            self.state.borrow_mut().lifecycle.abort_start();
+            self.stored.lifecycle.abort_start();
             return GrantError::DiskFull;
         }
-        self.stop(std::sync::Arc::new(error));
-        let stopped = self.state.borrow().lifecycle.stopped().cloned();
+        self.stored.stop(std::sync::Arc::new(error));
+        let stopped = self.stored.lifecycle.stopped().cloned();
         GrantError::Stopped { error: stopped.expect("the log has stopped") }
     }
 
@@ -216,12 +216,12 @@ impl PartitionLog {
         epoch: Epoch,
         paused: &mut Option<Paused>,
     ) -> Result<(), ChangeError> {
-        let _changing = self.changing.lock().await;
+        let _changing = self.stored.changing.lock().await;
         if !self.state.borrow().role.owns(epoch) {
             return Ok(());
         }
-        *paused = Some(self.pause());
-        self.drain().await?;
+        *paused = Some(self.stored.pause());
+        self.stored.drain().await?;
         self.wait_for_replicas().await;
         Ok(())
     }
@@ -232,9 +232,9 @@ impl PartitionLog {
         let (written, answer) = oneshot::channel::<()>();
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
-            let _changing = log.changing.lock().await;
-            let is_open = log.state.borrow().lifecycle.check_open().is_ok();
-            if is_open && let Err(error) = log.persist_state().await {
+            let _changing = log.stored.changing.lock().await;
+            let is_open = log.stored.lifecycle.check_open().is_ok();
+            if is_open && let Err(error) = log.stored.persist_state().await {
                 tracing::warn!(partition = %log.id, %error,
                     "the state after a revocation was not saved");
             }
@@ -248,14 +248,14 @@ impl PartitionLog {
     fn cancel_reconciliation(&self, epoch: Epoch) -> bool {
         let was_reconciling = self.state.borrow().role.is_reconciling(epoch);
         self.step_down(&StepDown::Reconciled { epoch, has_failed: false });
-        self.progress.notify_waiters();
+        self.stored.progress.notify_waiters();
         was_reconciling
     }
 
     /// Waits until no append is waiting for the ack quorum.
     async fn wait_for_replicas(&self) {
         loop {
-            let progress = self.progress.notified();
+            let progress = self.stored.progress.notified();
             if self.state.borrow().pipeline.acks(AckAt::Quorum) == 0 {
                 return;
             }

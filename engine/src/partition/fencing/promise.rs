@@ -36,17 +36,19 @@ impl PartitionLog {
         if descriptor.term != epoch.term() {
             return Err(PromiseError::OtherTerm { epoch, descriptor: descriptor.term });
         }
-        let _changing = match select(pin!(self.changing.lock()), pin!(self.promise_timeout())).await
+        let _changing =
+            match select(pin!(self.stored.changing.lock()), pin!(self.promise_timeout())).await {
+                Either::Left((changing, _)) => changing,
+                // Do not hold up the other partitions in the same request.
+                Either::Right(_) => {
+                    return Err(PromiseError::Busy { retry_after: LIMIT_RETRY_AFTER });
+                }
+            };
         {
-            Either::Left((changing, _)) => changing,
-            // Do not hold up the other partitions in the same request.
-            Either::Right(_) => return Err(PromiseError::Busy { retry_after: LIMIT_RETRY_AFTER }),
-        };
-        {
-            let mut state = self.state.borrow_mut();
+            let state = self.state.borrow_mut();
             self.check_promise(&state, descriptor.loss_generation)?;
             match judge_promise(state.fence.promised(), epoch) {
-                PromiseVerdict::Raise => state.settings = settings.bounded(),
+                PromiseVerdict::Raise => self.stored.settings.set(settings.bounded()),
                 PromiseVerdict::Repeat => return Ok(self.promised(&state)),
                 PromiseVerdict::Refuse { .. } => return Err(state.fence.promise_refusal()),
             }
@@ -55,7 +57,7 @@ impl PartitionLog {
         if is_durable || !self.context.gate.rules.keeps(Rule::PromiseDurable) {
             self.apply_promise(epoch, descriptor);
         } else {
-            self.persist_promise(epoch, descriptor).await.map_err(promise_error)?;
+            self.stored.persist_promise(epoch, descriptor).await.map_err(promise_error)?;
         }
         let state = self.state.borrow();
         // The log may have stopped while the promise was being written.
@@ -72,9 +74,9 @@ impl PartitionLog {
     /// Returns the current promise, if it is certain. It is not during a change, which may raise
     /// it, or after the log has stopped or closed.
     pub(crate) fn held_term(&self) -> Option<HeldTerm> {
-        let _settled = self.changing.try_lock().ok()?;
+        let _settled = self.stored.changing.try_lock().ok()?;
         let state = self.state.borrow();
-        if self.files.is_persisting() || state.lifecycle.has_ended() {
+        if self.stored.is_persisting() || self.stored.lifecycle.has_ended() {
             return None;
         }
         let (promised, descriptor) = (state.fence.promised(), state.fence.descriptor().cloned());
@@ -86,7 +88,7 @@ impl PartitionLog {
         state: &LogState,
         loss_generation: u64,
     ) -> Result<(), PromiseError> {
-        state.lifecycle.check_open()?;
+        self.stored.lifecycle.check_open()?;
         if state.fence.suspect_flags_in(loss_generation).is_halted {
             return Err(PromiseError::Unknown { reason: UnknownLog::Halted });
         }
@@ -95,7 +97,7 @@ impl PartitionLog {
 
     fn promised(&self, state: &LogState) -> Promised {
         // Such a replica still knows where its log ends, so it votes if no election works without it.
-        let has_lost_files = self.files.has_loss() && state.fence.can_abstain();
+        let has_lost_files = self.stored.has_loss() && state.fence.can_abstain();
         Promised {
             partition: self.id,
             epoch: state.fence.promised(),
@@ -123,7 +125,7 @@ impl PartitionLog {
         drop(state);
         let keeps_leader = !self.context.gate.rules.keeps(Rule::LateWritesIgnored);
         self.step_down(&StepDown::Promised { epoch, keeps_leader });
-        self.progress.notify_waiters();
+        self.stored.progress.notify_waiters();
     }
 }
 

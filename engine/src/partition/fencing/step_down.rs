@@ -17,6 +17,7 @@ impl PartitionLog {
             ended
         };
         if was_leader {
+            self.stored.set_replicating(false);
             self.status.set_lagging(Vec::new());
             self.context.connections.unsubscribe(self.id);
             let reason = match cause {

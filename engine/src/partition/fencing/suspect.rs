@@ -5,21 +5,9 @@
 
 use std::rc::Rc;
 
-use crate::format::LostEnd;
-use crate::id::Offset;
 use crate::partition::lifecycle::task_flags::Task;
 use crate::partition::log::{LogState, PartitionLog};
 use crate::replica::LogPoint;
-
-/// Returns the lost-tail flag for a log that has promised `term` and is missing records at its end.
-/// `end` is the former durable end, if known. An earlier loss in the same term is merged in,
-/// because it may have reached further.
-pub(crate) fn merge_lost_tail(known: Option<LostEnd>, end: Option<Offset>, term: u32) -> LostEnd {
-    match known.filter(|known| known.term == term) {
-        Some(known) => LostEnd { end: known.end.zip(end).map(|(one, other)| one.max(other)), term },
-        None => LostEnd { end, term },
-    }
-}
 
 impl LogState {
     /// The point below which no owner may truncate (I10): the committed point, unless an unclean
@@ -51,11 +39,11 @@ impl PartitionLog {
         }
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
-            let _changing = log.changing.lock().await;
-            if log.state.borrow().lifecycle.is_closed() {
+            let _changing = log.stored.changing.lock().await;
+            if log.stored.lifecycle.is_closed() {
                 return;
             }
-            let cleared = log.persist_cleared_tail().await;
+            let cleared = log.stored.persist_cleared_tail().await;
             log.tasks.finish(Task::ClearLostTail);
             match cleared {
                 Ok(()) => {
@@ -69,20 +57,5 @@ impl PartitionLog {
                 }
             }
         }));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn second_lost_tail_is_merged_with_the_first() {
-        let first = merge_lost_tail(None, Some(Offset(100)), 5);
-
-        assert_eq!(merge_lost_tail(Some(first), Some(Offset(70)), 5), first);
-        assert_eq!(merge_lost_tail(Some(first), None, 5), LostEnd { end: None, term: 5 });
-        let later = LostEnd { end: Some(Offset(70)), term: 6 };
-        assert_eq!(merge_lost_tail(Some(first), Some(Offset(70)), 6), later);
     }
 }

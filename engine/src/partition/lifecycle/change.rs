@@ -15,7 +15,7 @@ use crate::partition::log::{LogState, PartitionLog};
 impl PartitionLog {
     /// Fails if the log is closed or has stopped, or if this node is not its current owner.
     pub(crate) fn check_change(&self, state: &LogState) -> Result<(), ChangeError> {
-        state.lifecycle.check_open()?;
+        self.stored.lifecycle.check_open()?;
         if self.context.is_standalone() {
             return Ok(());
         }
@@ -35,32 +35,33 @@ impl PartitionLog {
         self: &Rc<Self>,
         change: impl FnOnce(PartitionSettings) -> PartitionSettings,
     ) -> Result<Offset, ChangeError> {
-        let _changing = self.changing.lock().await;
-        let settings = change(self.state.borrow().settings).bounded();
-        let (before, log_end) = {
-            let mut state = self.state.borrow_mut();
-            state.lifecycle.check_open()?;
-            (std::mem::replace(&mut state.settings, settings), state.sequencer.watermarks().log_end)
-        };
+        let _changing = self.stored.changing.lock().await;
+        self.stored.lifecycle.check_open()?;
+        let settings = change(self.stored.settings.get()).bounded();
+        let before = self.stored.settings.replace(settings);
+        let log_end = self.state.borrow().sequencer.watermarks().log_end;
         if settings != before
-            && let Err(error) = self.persist_state().await
+            && let Err(error) = self.stored.persist_state().await
         {
             // Roll back, or a retry of the same change would skip the checkpoint.
-            self.state.borrow_mut().settings = before;
+            self.stored.settings.set(before);
             return Err(error);
         }
         Ok(log_end)
     }
 
     pub(crate) fn settings(&self) -> Result<PartitionSettings, ReadError> {
-        let state = self.state.borrow();
-        if state.lifecycle.is_closed() { Err(ReadError::Closed) } else { Ok(state.settings) }
+        if self.stored.lifecycle.is_closed() {
+            Err(ReadError::Closed)
+        } else {
+            Ok(self.stored.settings.get())
+        }
     }
 
     /// Closes the active segment and returns the log end. The next append starts a new segment.
     pub(crate) async fn roll(self: &Rc<Self>) -> Result<Offset, ChangeError> {
-        let _changing = self.changing.lock().await;
+        let _changing = self.stored.changing.lock().await;
         self.check_change(&self.state.borrow())?;
-        self.roll_locked().await
+        self.stored.roll_locked().await
     }
 }

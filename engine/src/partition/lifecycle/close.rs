@@ -10,40 +10,36 @@ use crate::partition::api::change::ChangeError;
 use crate::partition::fencing::events::GateEvent;
 use crate::partition::fencing::role::StepDown;
 use crate::partition::log::PartitionLog;
+use crate::partition::store::open_error::OpenLogError;
 use crate::partition::write::pipeline::AckAt;
 
 impl PartitionLog {
     /// Drains and closes the log, and marks its checkpoint clean. If the checkpoint write fails,
     /// the call can be repeated.
     pub(crate) async fn close(self: &Rc<Self>) -> Result<Offset, ChangeError> {
-        let _changing = self.changing.lock().await;
-        if self.state.borrow().lifecycle.is_closed() && self.files.is_clean() {
+        let _changing = self.stored.changing.lock().await;
+        if self.stored.is_closed_cleanly() {
             return Err(ChangeError::Closed);
         }
-        let _paused = self.pause();
+        let _paused = self.stored.pause();
         self.reject_queued(&AppendError::Closed);
-        let drained = self.drain_journal().await;
+        let drained = self.stored.drain_for_drop().await;
         if let Err(error @ ChangeError::TooFewFiles { .. }) = drained {
             // The log stays open, because only a running log writes the batches it has admitted.
-            self.state.borrow_mut().lifecycle.set_deleting(false);
+            self.stored.lifecycle.set_deleting(false);
             return Err(error);
         }
-        let log_end = {
-            let mut state = self.state.borrow_mut();
-            state.lifecycle.close();
-            let end = state.sequencer.durable_point();
-            state.store.restart_cache(end);
-            state.sequencer.watermarks().log_end
-        };
+        self.stored.mark_closed();
+        let log_end = self.state.borrow().sequencer.watermarks().log_end;
         self.step_down(&StepDown::Closed);
         self.status.set_closed();
         self.reject_queued(&AppendError::Closed);
-        self.files.close_readers();
+
         self.tail_moved.notify_waiters();
         // This comes before the last write, which needs a file descriptor.
-        self.close_files().await;
+        self.stored.close_files().await;
         drained?;
-        self.persist_close().await?;
+        self.stored.persist_close().await?;
         Ok(log_end)
     }
 
@@ -52,7 +48,7 @@ impl PartitionLog {
     pub(crate) async fn delete(self: &Rc<Self>) -> Result<(), ChangeError> {
         // Makes a task that waits for disk space to close a segment give up. The deletion frees
         // space.
-        self.state.borrow_mut().lifecycle.set_deleting(true);
+        self.stored.lifecycle.set_deleting(true);
         match self.close().await {
             // A full disk is no obstacle: the closing checkpoint is not needed, and the deletion
             // frees space.
@@ -62,20 +58,17 @@ impl PartitionLog {
             ) => {}
             Err(error) => return Err(error),
         }
-        self.delete_files().await
+        self.stored.delete_files().await
     }
 
     /// Stops the log at its durable end. After the first disk error nothing more is acknowledged
     /// (I9).
+    #[cold]
     pub(crate) fn stop(&self, error: Arc<DiskError>) {
         {
             let mut state = self.state.borrow_mut();
-            if !state.lifecycle.stop(&error) {
-                return;
-            }
-            tracing::error!(partition = %self.id, %error, "the partition has stopped");
             state.sequencer.stop_at_durable();
-            self.stop_store(&mut state);
+
             self.status.stop(&error);
             if !self.context.is_standalone() {
                 let (partition, reason) = (self.id, error.to_string());
@@ -83,11 +76,26 @@ impl PartitionLog {
                 self.context.gate.events.post(GateEvent::Stopped { partition, epoch, reason });
             }
         }
-        self.context.count_stopped();
+
         self.step_down(&StepDown::Failed(error.clone()));
         self.fail_acks(&[AckAt::Durable, AckAt::Accepted], &UnknownReason::Device(error.clone()));
         self.reject_queued(&AppendError::Stopped { error });
-        self.progress.notify_waiters();
+
         self.tail_moved.notify_waiters();
+    }
+
+    /// Recovers a new log from the files of this closed or stopped one. After an error, this log is
+    /// as usable as before.
+    pub(crate) async fn reopen(&self) -> Result<Rc<PartitionLog>, OpenLogError> {
+        let mut successor = None;
+        let mut attach = |opened| successor = Some(PartitionLog::new(self.context.clone(), opened));
+        self.stored.reopen(&mut attach).await?;
+        let successor = successor.expect("the store has opened a log");
+        self.step_down(&StepDown::Closed);
+        successor.status.revoke(self.status.revoked());
+        successor.status.truncation_watches.adopt(&self.status.truncation_watches);
+        self.status.set_closed();
+        self.tail_moved.notify_waiters();
+        Ok(successor)
     }
 }

@@ -21,9 +21,9 @@ impl PartitionLog {
     ) -> Result<(), PromiseError> {
         let epoch = request.epoch;
         self.promise(request).await?;
-        let _changing = self.changing.lock().await;
-        let _paused = self.pause();
-        self.drain().await.map_err(promise_error)?;
+        let _changing = self.stored.changing.lock().await;
+        let _paused = self.stored.pause();
+        self.stored.drain().await.map_err(promise_error)?;
         {
             let state = self.state.borrow();
             self.check_promise(&state, state.fence.loss_generation())?;
@@ -36,8 +36,8 @@ impl PartitionLog {
 
     async fn drop_everything(self: &Rc<Self>) -> Result<(), ChangeError> {
         self.reset_log(Reset::default()).await?;
-        self.free_preallocated().await?;
-        self.files.close_readers();
+        self.stored.free_preallocated().await?;
+
         tracing::info!(partition = %self.id,
             "deleted the records of a replica that left the replica set");
         Ok(())

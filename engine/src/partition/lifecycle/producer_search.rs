@@ -121,7 +121,8 @@ impl PartitionLog {
             let state = self.state.borrow();
             let (start, committed) =
                 (state.sequencer.watermarks().log_start, state.sequencer.watermarks().committed);
-            let ranges = state.store.ranges().map(|range| range.start.max(start)..range.end);
+            let ranges =
+                self.stored.ranges().into_iter().map(|range| range.start.max(start)..range.end);
             let search =
                 ProducerSearch::new(&state.sequencer.producers().entries_below(committed), to);
             (search, state.sequencer.producers().entries_below(to), ranges.collect::<Vec<_>>())

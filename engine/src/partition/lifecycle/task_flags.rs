@@ -5,8 +5,6 @@ use std::cell::Cell;
 /// Deferred work that a partition schedules at most once at a time.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Task {
-    /// Submit writes at the end of the loop iteration.
-    Submit,
     /// Send new entries to the followers at the end of the loop iteration.
     Send,
     /// Send the committed offset to idle followers.
@@ -17,10 +15,6 @@ pub(crate) enum Task {
     Retention,
     /// Clear the lost-tail flag.
     ClearLostTail,
-    /// Retry after a lack of memory.
-    Resume,
-    /// Reject appends while the shard's packs lack disk space.
-    RejectForSpace,
 }
 
 /// The tasks that one partition has scheduled.
@@ -47,12 +41,12 @@ mod tests {
     #[test]
     fn tasks_are_claimed_independently() {
         let flags = TaskFlags::default();
-        assert!(flags.claim(Task::Submit));
-        assert!(flags.claim(Task::Resume));
+        assert!(flags.claim(Task::AnnounceCommit));
+        assert!(flags.claim(Task::ClearLostTail));
 
-        flags.finish(Task::Submit);
+        flags.finish(Task::AnnounceCommit);
 
-        assert!(flags.claim(Task::Submit));
-        assert!(!flags.claim(Task::Resume));
+        assert!(flags.claim(Task::AnnounceCommit));
+        assert!(!flags.claim(Task::ClearLostTail));
     }
 }

@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use tokio::sync::MutexGuard;
 
-use super::retention::{RetentionLimits, must_roll_for_age, retained_start};
+use super::retention::RetentionLimits;
 use super::task_flags::Task;
 use crate::id::Offset;
 use crate::io::clock::WallTime;
 use crate::partition::api::change::ChangeError;
+use crate::partition::context::LogContext;
 use crate::partition::fencing::lease::LeaseState;
-use crate::partition::log::{LogContext, LogState, PartitionLog};
+use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::replication::leader::Leader;
-use crate::partition::store::TruncatedGroups;
 use crate::resources::Duty;
 
 /// How often retention checks whether the coordinator has confirmed its limits.
@@ -25,7 +25,7 @@ impl PartitionLog {
     /// Drops the records below `to` and returns the new log start. Segments entirely below it are
     /// deleted once the checkpoint is durable.
     pub(crate) async fn trim(self: &Rc<Self>, to: Offset) -> Result<Offset, ChangeError> {
-        let changing = self.changing.lock().await;
+        let changing = self.stored.changing.lock().await;
         self.trim_locked(to, changing).await
     }
 
@@ -53,12 +53,12 @@ impl PartitionLog {
         if to <= start {
             return Ok(start);
         }
-        let dropped = self.persist_trim(to).await?;
+        let dropped = self.stored.persist_trim(to).await?;
         self.state.borrow_mut().sequencer.trim(to);
         self.publish(&self.state.borrow());
         // A follower may have become the owner since it began this trim.
         self.raise_log_start(to);
-        self.free(dropped).await;
+        self.stored.free(dropped).await;
         Ok(self.state.borrow().sequencer.watermarks().log_start)
     }
 
@@ -67,34 +67,28 @@ impl PartitionLog {
     pub(crate) async fn apply_retention(self: &Rc<Self>) -> Result<Offset, ChangeError> {
         let (limits, start) = {
             let _permit = self.context.retention.acquire().await;
-            let _changing = self.changing.lock().await;
+            let _changing = self.stored.changing.lock().await;
             self.check_change(&self.state.borrow())?;
             self.roll_expired().await?;
             let now = self.context.retention_time();
             let state = self.state.borrow();
-            match state.retained_start(now) {
-                Some(start) => (state.settings.retention, start),
+            match self.stored.retained_start(now) {
+                Some(start) => (self.stored.settings.get().retention, start),
                 None => return Ok(state.sequencer.watermarks().log_start),
             }
         };
         self.confirm_limits(limits).await?;
         let _permit = self.context.retention.acquire().await;
         // The first measurement after a restart takes long, so it must not hold up a promise.
-        self.measure_if_size_limited().await;
-        let changing = self.changing.lock().await;
-        self.measure_if_size_limited().await;
+        self.stored.measure_if_size_limited().await;
+        let changing = self.stored.changing.lock().await;
+        self.stored.measure_if_size_limited().await;
         // The log or its settings may have changed meanwhile.
         let now = self.context.retention_time();
-        let expired = self.state.borrow().retained_start(now);
+        let expired = self.stored.retained_start(now);
         match expired {
             Some(expired) => self.trim_locked(expired.min(start), changing).await,
             None => Ok(self.state.borrow().sequencer.watermarks().log_start),
-        }
-    }
-
-    async fn measure_if_size_limited(&self) {
-        if self.state.borrow().settings.retention.bytes_max.is_some() {
-            Box::pin(TruncatedGroups::measure(self)).await;
         }
     }
 
@@ -131,16 +125,11 @@ impl PartitionLog {
     /// closed segments. The caller holds `changing`.
     pub(crate) async fn roll_expired(self: &Rc<Self>) -> Result<(), ChangeError> {
         let now = self.context.retention_time();
-        let must_roll = self.must_roll_for_age(&self.state.borrow(), now);
+        let must_roll = self.stored.must_roll_for_age(now);
         if must_roll {
-            self.roll_locked().await?;
+            self.stored.roll_locked().await?;
         }
         Ok(())
-    }
-
-    fn must_roll_for_age(&self, state: &LogState, now: WallTime) -> bool {
-        let limits = state.settings.retention;
-        state.store.unrolled_times(&self.context).any(|time| must_roll_for_age(limits, time, now))
     }
 
     /// Starts a retention pass in the background if records have expired and this node owns the
@@ -148,7 +137,7 @@ impl PartitionLog {
     pub(crate) fn apply_retention_if_due(self: &Rc<Self>) {
         self.context.retention.cancel(self.expiry.take());
         let state = self.state.borrow();
-        let limits = state.settings.retention;
+        let limits = self.stored.settings.get().retention;
         match self.check_change(&state).and_then(|()| self.check_limits(limits)) {
             Ok(()) if limits.is_limited() => {}
             // The lease and the committed limits change without a change to the partition.
@@ -158,7 +147,8 @@ impl PartitionLog {
             _ => return,
         }
         let now = self.context.retention_time();
-        let is_due = self.must_roll_for_age(&state, now) || state.retained_start(now).is_some();
+        let is_due =
+            self.stored.must_roll_for_age(now) || self.stored.retained_start(now).is_some();
         let watermarks = state.sequencer.watermarks();
         // A pass may fail, and a commit may let a segment expire.
         if is_due || watermarks.committed < watermarks.log_end {
@@ -167,9 +157,7 @@ impl PartitionLog {
         if is_due {
             return self.apply_retention_in_background();
         }
-        let oldest = state.store.unrolled_times(&self.context);
-        let oldest = oldest.chain(state.store.oldest_closed_time());
-        let expiry = oldest.filter_map(|time| limits.expiry_of(time)).min();
+        let expiry = self.stored.next_expiry();
         self.expiry.set(expiry.map(|at| self.context.retention.start_timer(at, self)));
     }
 
@@ -197,13 +185,6 @@ impl LogState {
         let watermarks = self.sequencer.watermarks();
         let (start, end) = (watermarks.log_start, watermarks.committed);
         if to > end { Err(ChangeError::OutOfRange { offset: to, start, end }) } else { Ok(start) }
-    }
-
-    /// The end of the last closed segment that has expired, if any has.
-    fn retained_start(&self, now: WallTime) -> Option<Offset> {
-        let (spans, active_bytes) = self.store.retention_spans();
-        let committed = self.sequencer.watermarks().committed;
-        retained_start(self.settings.retention, &spans, active_bytes, committed, now)
     }
 }
 

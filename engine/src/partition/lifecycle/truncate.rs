@@ -30,25 +30,27 @@ pub(crate) struct TruncationRequest {
 impl PartitionLog {
     /// Durably drops the records from `to` on. Returns the new log end.
     pub(crate) async fn truncate(self: &Rc<Self>, to: Offset) -> Result<Offset, ChangeError> {
-        let _changing = self.changing.lock().await;
+        let _changing = self.stored.changing.lock().await;
         self.check_truncation(to)?;
-        let _paused = self.pause();
-        self.drain_journal().await?;
+        let _paused = self.stored.pause();
+        self.stored.drain_for_drop().await?;
         self.check_truncation(to)?;
         if to == self.state.borrow().sequencer.watermarks().log_end {
             // No record is dropped, only epochs that have none (scenario L12 in `docs/TESTING.md`).
             let before = self.state.borrow().sequencer.save_epochs();
             self.state.borrow_mut().sequencer.truncate_epochs(to, None);
-            let written = self.persist_state().await;
+            self.stored.set_last_epoch(self.state.borrow().sequencer.durable_point().epoch);
+            let written = self.stored.persist_state().await;
             if written.is_err() {
                 self.state.borrow_mut().sequencer.restore_epochs(before);
+                self.stored.set_last_epoch(self.state.borrow().sequencer.durable_point().epoch);
             }
             return written.map(|()| to);
         }
         self.check_batch_boundary(to).await?;
         // After the roll, all records are in closed segments. An empty active segment may start
         // after the truncation point, so it is put back.
-        self.roll_locked().await?;
+        self.stored.roll_locked().await?;
         let producers = self.producers_below(to).await?;
         self.drop_suffix(to, None, &producers).await?;
         Ok(to)
@@ -56,13 +58,13 @@ impl PartitionLog {
 
     /// Makes an empty standalone log continue at `start`, and returns it.
     pub(crate) async fn start_at(self: &Rc<Self>, start: Offset) -> Result<Offset, ChangeError> {
-        let _changing = self.changing.lock().await;
+        let _changing = self.stored.changing.lock().await;
         if !self.context.is_standalone() {
             return Err(ChangeError::StandaloneOnly);
         }
         self.check_change(&self.state.borrow())?;
-        let _paused = self.pause();
-        self.drain_journal().await?;
+        let _paused = self.stored.pause();
+        self.stored.drain_for_drop().await?;
         let reset = {
             let sequencer = &self.state.borrow().sequencer;
             let Watermarks { log_start, log_end, .. } = sequencer.watermarks();
@@ -97,27 +99,25 @@ impl PartitionLog {
         epoch: Epoch,
         TruncationRequest { last, at }: TruncationRequest,
     ) -> Result<(), ChangeError> {
-        let _changing = self.changing.lock().await;
+        let _changing = self.stored.changing.lock().await;
         if self.state.borrow().sequencer.points().last() != last {
             return Ok(());
         }
         self.check_truncation_by(epoch, at)?;
-        let _paused = self.pause();
-        self.drain_journal().await?;
+        let _paused = self.stored.pause();
+        self.stored.drain_for_drop().await?;
         self.check_truncation_by(epoch, at)?;
         let log_end = self.state.borrow().sequencer.watermarks().log_end;
         tracing::info!(partition = %self.id, %at, %log_end, %epoch,
             "truncating the log to match the elected owner");
         if at.end == log_end {
             // Only markers are dropped.
-            {
-                let mut state = self.state.borrow_mut();
-                state.sequencer.truncate_epochs(at.end, Some(at));
-                state.store.restart_cache(at);
-            }
-            return self.persist_state().await;
+            self.state.borrow_mut().sequencer.truncate_epochs(at.end, Some(at));
+            self.stored.set_last_epoch(at.epoch);
+            self.stored.restart_cache();
+            return self.stored.persist_state().await;
         }
-        self.roll_locked().await?;
+        self.stored.roll_locked().await?;
         self.save_dropped_records(at.end).await?;
 
         // Uncommitted batches never evict entries from the producer table, so no search is needed.
@@ -130,7 +130,7 @@ impl PartitionLog {
     fn check_truncation_by(self: &Rc<Self>, epoch: Epoch, at: LogPoint) -> Result<(), ChangeError> {
         let (promised, floor, log_start) = {
             let state = self.state.borrow();
-            state.lifecycle.check_open()?;
+            self.stored.lifecycle.check_open()?;
             if state.fence.suspect_flags().is_halted {
                 return Err(ChangeError::Closed);
             }
@@ -158,9 +158,9 @@ impl PartitionLog {
         reset: Reset,
     ) -> Result<(), ChangeError> {
         let to = reset.to;
-        let _changing = self.changing.lock().await;
-        let _paused = self.pause();
-        self.drain_journal().await?;
+        let _changing = self.stored.changing.lock().await;
+        let _paused = self.stored.pause();
+        self.stored.drain_for_drop().await?;
         let (last, floor) = {
             let state = self.state.borrow();
             (state.sequencer.points().last(), state.truncation_floor())
@@ -185,20 +185,29 @@ impl PartitionLog {
     /// drained the log.
     pub(crate) async fn reset_log(self: &Rc<Self>, reset: Reset) -> Result<(), ChangeError> {
         let to = reset.to;
-        self.roll_locked().await?;
+        self.stored.roll_locked().await?;
         self.save_dropped_records(Offset::ZERO).await?;
         let producers =
             Producers::from_entries(&reset.producers, self.context.limits.producers_max);
-        let dropped = self.persist_reset(reset).await?;
+        let dropped = self.stored.persist_reset(reset).await?;
         {
             let mut state = self.state.borrow_mut();
             state.sequencer.reset(to, producers);
-            state.store.restart_cache(to);
-            state.lifecycle.make_idle();
+
             self.publish(&state);
         }
-        self.free(dropped).await;
+        self.stored.free(dropped).await;
         Ok(())
+    }
+
+    /// Saves the records from `from` on, if this log has not been matched since an unclean
+    /// election. In all other cases the records were never acknowledged, as the election proved, or
+    /// were trimmed.
+    async fn save_dropped_records(&self, from: Offset) -> Result<(), ChangeError> {
+        if self.state.borrow().fence.is_confirmed() {
+            return Ok(());
+        }
+        self.stored.save_dropped_records(from).await
     }
 
     fn check_truncation(&self, to: Offset) -> Result<(), ChangeError> {
@@ -250,7 +259,8 @@ impl PartitionLog {
         last: Option<LogPoint>,
         producers: &[ProducerEntry],
     ) -> Result<(), ChangeError> {
-        let dropped = self.persist_truncation(to, last, producers).await?;
+        let end = last.unwrap_or_else(|| self.state.borrow().sequencer.end_after_truncation(to));
+        let dropped = self.stored.persist_truncation(end, last.is_some(), producers).await?;
         {
             let mut state = self.state.borrow_mut();
             if to < state.sequencer.watermarks().committed {
@@ -260,9 +270,7 @@ impl PartitionLog {
             state
                 .sequencer
                 .truncate(to, last, || Producers::from_entries(producers, producers_max));
-            let end = state.sequencer.durable_point();
-            state.store.restart_cache(end);
-            state.lifecycle.make_idle();
+            assert!(state.sequencer.durable_point() == end, "the log ends where the store does");
         }
         if self.context.is_standalone() {
             // The next append starts a new epoch, so that an (epoch, offset) pair never identifies
@@ -273,7 +281,7 @@ impl PartitionLog {
         // Readers at the old end learn of it now: later the log may have grown past that offset
         // again, with other records.
         self.tail_moved.notify_waiters();
-        self.free(dropped).await;
+        self.stored.free(dropped).await;
         Ok(())
     }
 }

@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use crate::partition::log::{LogContext, PartitionLog};
+use crate::partition::context::LogContext;
+use crate::partition::log::PartitionLog;
 use crate::resources::Duty;
 
 impl PartitionLog {
@@ -20,21 +21,26 @@ impl PartitionLog {
         self.context.watched.add(duty, self);
     }
 
+    /// Returns whether a new record can give the shard's watchdog something to do.
+    pub(crate) fn has_duties(&self) -> bool {
+        !self.state.borrow().role.is_sole() || self.stored.settings.get().retention.is_limited()
+    }
+
     /// Updates the partition's gauges and lists it for its duties. Returns when its oldest write in
     /// flight was submitted, on CLOCK_BOOTTIME.
     fn inspect(&self) -> Option<Duration> {
         let state = self.state.borrow();
-        self.publish_preallocated(&state);
+        self.status.set_preallocated(self.stored.update_preallocated());
         // The failed write of a stopped log stays at the front of its queue.
-        if state.lifecycle.is_stopped() {
+        if self.stored.lifecycle.is_stopped() {
             return None;
         }
-        let oldest_write = state.store.oldest_write();
+        let oldest_write = self.stored.oldest_write();
         let duties = [
             (Duty::Inspect, oldest_write.is_some()),
             (Duty::SampleLag, state.role.is_leader()),
-            (Duty::Repair, self.has_damage(&state)),
-            (Duty::Retention, state.settings.retention.is_limited()),
+            (Duty::Repair, self.stored.has_damage()),
+            (Duty::Retention, self.stored.settings.get().retention.is_limited()),
             (Duty::SaveCommitted, !self.context.is_standalone()),
         ];
         for (duty, _) in duties.into_iter().filter(|(_, is_needed)| *is_needed) {
@@ -53,7 +59,7 @@ impl LogContext {
         let micros =
             oldest.map_or(0, |at| u64::try_from(at.as_micros()).unwrap_or(u64::MAX).max(1));
         self.counters.oldest_write_us.set(micros);
-        self.publish_preallocated();
+        self.store.publish_preallocated();
     }
 
     /// Samples the replica lag of the owned partitions that have changed or are lagging. The

@@ -1,8 +1,7 @@
 //! The read path: serves reads from the tail cache or the segments, and parks readers at the high
 //! watermark until it moves.
 //!
-//! Reads never go above the high watermark. A group leaves the tail cache only when it is durable
-//! in a segment, so every offset is always in one of the two (scenario L11 in `docs/TESTING.md`).
+//! Reads never go above the high watermark.
 
 use std::pin::pin;
 use std::rc::Rc;
@@ -13,12 +12,16 @@ use tokio::sync::oneshot;
 use super::read_index::ROUND_RETRY_AFTER;
 use crate::format::StoredBatch;
 use crate::id::{Epoch, Offset};
+use crate::io::clock::WallTime;
+use crate::partition::MapSource;
 use crate::partition::api::read::{
     EpochEnd, Freshness, Read, ReadAnswer, ReadError, ReadMode, UncheckedAnswer, Wait,
 };
 use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::sequencing::watermarks::Watermarks;
+use crate::partition::store::read::disk_read::StoredRead;
 use crate::resources::LIMIT_RETRY_AFTER;
+use crate::segment::PayloadCheck;
 
 /// The reply channel of a read.
 pub(crate) type ReadReply = oneshot::Sender<Result<UncheckedAnswer, ReadError>>;
@@ -65,22 +68,19 @@ impl PartitionLog {
         self.check_waiting_read(&state, read)?;
         let committed = state.sequencer.watermarks().committed;
         if read.from >= committed {
-            self.context.memory.want_tail();
+            self.context.store.memory.want_tail();
             return match read.wait {
                 Wait::No => Ok(Some(checked_answer(&state, Vec::new(), read.from))),
                 Wait::UpTo(_) | Wait::Forever => Ok(None),
             };
         }
-        let cache = self.cache(&state);
-        if cache.start().is_none_or(|start| start > read.from) {
+        let Some(batches) = self.stored.read_cached(read.from..committed, read.bytes_max) else {
             return Ok(None);
-        }
-        self.context.memory.want_tail();
-        let sharing = |bytes| self.context.memory.sharing(bytes);
-        let cached = cache.read(read.from, committed, read.bytes_max, sharing);
-        let next = cached.batches.last().map_or(read.from, StoredBatch::next_offset);
+        };
+        self.context.store.memory.want_tail();
+        let next = batches.last().map_or(read.from, StoredBatch::next_offset);
         self.context.counters.tail_reads.add(1);
-        Ok(Some(checked_answer(&state, cached.batches, next)))
+        Ok(Some(checked_answer(&state, batches, next)))
     }
 
     /// Fails unless this node owns the partition in the epoch of a fenced read.
@@ -151,6 +151,33 @@ impl PartitionLog {
         self.read_from_disk(&read, mode.payloads).await
     }
 
+    pub(crate) async fn read_from_disk(
+        &self,
+        read: &Read,
+        payloads: PayloadCheck,
+    ) -> Result<UncheckedAnswer, ReadError> {
+        let StoredRead { batches, next_offset, unchecked } =
+            self.stored.read_from_disk(read.from, read.bytes_max, payloads).await?;
+        let state = self.state.borrow();
+        // Check the lease again, because the read may have been slow (I5).
+        self.check_read(&state, read.from)?;
+        Ok(UncheckedAnswer { unchecked, ..checked_answer(&state, batches, next_offset) })
+    }
+
+    /// Returns the offset of the first record appended at or after `time`.
+    pub(crate) async fn offset_at(&self, time: WallTime) -> Result<Offset, ReadError> {
+        let log_start = self.state.borrow().sequencer.watermarks().log_start;
+        self.check_read(&self.state.borrow(), log_start)?;
+        self.stored.offset_at(time).await
+    }
+
+    /// Finds the closed segment that contains `offset`, for a caller to map.
+    pub(crate) async fn map_source(&self, offset: Offset) -> Result<Option<MapSource>, ReadError> {
+        self.check_read(&self.state.borrow(), offset)?;
+        let source = self.stored.map_source(offset).await;
+        self.check_read(&self.state.borrow(), offset).and(source)
+    }
+
     /// Waits until the record at `offset` is committed, even if it has not been appended yet.
     pub(crate) async fn wait_for(&self, offset: Offset) -> Result<Watermarks, ReadError> {
         let was_owner = !self.context.is_standalone() && self.status.owned().is_some();
@@ -163,7 +190,7 @@ impl PartitionLog {
                     return Ok(watermarks);
                 }
                 self.check_read(&state, watermarks.committed)?;
-                if let Some(error) = state.lifecycle.stopped() {
+                if let Some(error) = self.stored.lifecycle.stopped() {
                     return Err(ReadError::Disk(error.clone()));
                 }
             }
@@ -236,7 +263,7 @@ impl PartitionLog {
     }
 
     pub(crate) fn check_read(&self, state: &LogState, from: Offset) -> Result<(), ReadError> {
-        if state.lifecycle.is_closed() {
+        if self.stored.lifecycle.is_closed() {
             return Err(ReadError::Closed);
         }
         let lease = || self.context.gate.lease.state_at(self.context.clock.now());

@@ -107,7 +107,7 @@ impl PartitionLog {
     async fn confirmed(&self, epoch: Epoch, ask: &ConfirmationRound) -> Result<(), ReadError> {
         let needs_quorum = self.context.gate.rules.keeps(Rule::FreshReadAsksQuorum);
         loop {
-            let progress = self.progress.notified();
+            let progress = self.stored.progress.notified();
             {
                 let state = self.state.borrow();
                 if self.owned_epoch(&state)? != epoch {

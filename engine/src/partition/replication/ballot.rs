@@ -118,8 +118,7 @@ impl SelfElection {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::id::Offset;
-    use crate::id::StorageId;
+    use crate::id::{Offset, StorageId};
 
     fn member(node: u32) -> Member {
         Member { node: NodeId::new(node).unwrap(), storage: StorageId(u128::from(node)) }

@@ -74,7 +74,7 @@ impl PartitionLog {
         let mut pause = RECHECK_AFTER;
         let mut lag = Lag::default();
         loop {
-            let progress = self.progress.notified();
+            let progress = self.stored.progress.notified();
             match self.next_for(member) {
                 Next::Over => return,
                 Next::Wait => {
@@ -106,11 +106,7 @@ impl PartitionLog {
         let Some(replica) = replica.filter(|replica| replica.stage == Stage::CatchingUp) else {
             return Next::Over;
         };
-        if state
-            .store
-            .cache(&self.context, state.sequencer.watermarks().log_end)
-            .reaches(replica.sent)
-        {
+        if self.stored.is_cached_after(replica.sent) {
             replica.resume_streaming();
             self.context.schedule_send(self);
             return Next::Over;
@@ -143,7 +139,7 @@ impl PartitionLog {
         let offsets = sent.to.end..chunk.after.end;
         if let Some(bytes) = self.queue_chunk(sent, chunk) {
             let log_end = self.state.borrow().sequencer.watermarks().log_end;
-            self.throttle_catch_up(lag.gained_bytes(offsets, bytes, log_end)).await;
+            self.context.store.throttle_catch_up(lag.gained_bytes(offsets, bytes, log_end)).await;
         }
         Ok(())
     }
@@ -164,17 +160,6 @@ impl PartitionLog {
         let append = replica.append(chunk.entries, chunk.after, committed, log_start);
         self.context.connection(sent.member.node).send(self.message(epoch, Body::Append(append)));
         Some(bytes)
-    }
-
-    /// Throttles to the catch-up rate while the shard has appends, to leave them the device and the
-    /// network.
-    pub(crate) async fn throttle_catch_up(&self, sent_bytes: usize) {
-        let context = &self.context;
-        if sent_bytes > 0 && context.read_queue.has_recent_appends() {
-            let rate = context.limits.catch_up_bytes_per_second.max(1) as u64;
-            let microseconds = sent_bytes as u64 * 1_000_000 / rate;
-            context.runtime.sleep(Duration::from_micros(microseconds)).await;
-        }
     }
 
     /// Resets a replica to this log's start, because the entries that it needs next have been

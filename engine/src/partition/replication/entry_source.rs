@@ -42,7 +42,7 @@ impl PartitionLog {
     ) -> Result<EntryChunk, NoEntries> {
         let first = {
             let state = self.state.borrow();
-            if let Some(chunk) = self.cache(&state).after(point, until, bytes_max) {
+            if let Some(chunk) = self.stored.cached_after(point, until, bytes_max) {
                 return Ok(chunk);
             }
             (point.end < state.sequencer.watermarks().log_start)
@@ -51,7 +51,7 @@ impl PartitionLog {
         let Some(first) = first else {
             return Ok(self.stored_entries(point, until, bytes_max).await?);
         };
-        let in_memory = self.cache(&self.state.borrow()).after(first, until, bytes_max);
+        let in_memory = self.stored.cached_after(first, until, bytes_max);
         let chunk = match in_memory {
             Some(chunk) => chunk,
             None => self.stored_entries(first, until, bytes_max).await?,
@@ -98,7 +98,7 @@ impl PartitionLog {
         if marker.is_some() || point.end >= end {
             return Ok(chunk);
         }
-        let batches = self.read_for_replica(point.end, bytes_max).await?;
+        let batches = self.stored.read_for_replica(point.end, bytes_max).await?;
         if let Some(first) = batches.first() {
             chunk.entries.before.end = first.base_offset();
         }

@@ -10,7 +10,6 @@ use crate::format::{BATCH_HEADER_BYTES, BatchHeader, BatchKind, BatchStamp};
 use crate::id::{Epoch, Offset};
 use crate::io::clock::WallTime;
 use crate::io::disk::Disk;
-use crate::journal::EntrySpan;
 use crate::partition::api::change::ChangeError;
 use crate::partition::fencing::events::GateEvent;
 use crate::partition::fencing::role::StepDown;
@@ -18,7 +17,8 @@ use crate::partition::lifecycle::task_flags::Task;
 use crate::partition::lifecycle::truncate::TruncationRequest;
 use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::sequencing::log_match::Judgement;
-use crate::partition::store::log_store::buffer_bytes_min;
+use crate::partition::store::state::buffer_bytes_min;
+use crate::partition::store::write::push::Space;
 use crate::replica::LogPoint;
 use crate::replica::message::{Append, Body, Message, Reset, Unable};
 use crate::replica::outbox::Outbox;
@@ -37,13 +37,8 @@ enum Step {
     /// The backlog is empty or blocked. Processing resumes when that changes.
     Blocked,
     Start,
-    /// A new group needs a buffer. It is allocated after the log's state is released, because the
-    /// allocation may evict from this log's tail cache.
-    Allocate {
-        buffer_bytes: usize,
-        /// The smallest size that is enough, if the arena is fragmented.
-        bytes_min: usize,
-    },
+    /// The arena has no buffer of this size for the next entry.
+    NoMemory(usize),
     Truncate(Epoch, TruncationRequest),
     /// The log must be reset: the owner's previous point is trimmed here, and an unclean election
     /// may have replaced it.
@@ -81,7 +76,7 @@ impl PartitionLog {
     /// This is where a follower rejects a stale owner.
     pub(crate) fn reject_stale_epoch(&self, epoch: Epoch) -> Option<Body> {
         let state = self.state.borrow();
-        if state.lifecycle.has_ended() {
+        if self.stored.lifecycle.has_ended() {
             return Some(Body::Unable(Unable::Offline));
         }
         state.fence.check_message(epoch).err()
@@ -90,28 +85,19 @@ impl PartitionLog {
     /// Processes the backlog until it is empty or blocked, then commits and reports.
     pub(crate) fn process_backlog(self: &Rc<Self>) {
         loop {
-            let step = self.next_step(&mut self.state.borrow_mut());
-            match step {
+            match self.next_step() {
                 Step::Applied | Step::Missing { .. } => {}
                 Step::Blocked => break,
                 Step::Start => {
                     self.start_if_idle();
                     break;
                 }
-                Step::Allocate { buffer_bytes, bytes_min } => {
-                    let buffer = self.context.memory.allocate_for_append(buffer_bytes);
-                    let buffer =
-                        buffer.or_else(|| self.context.memory.allocate_for_append(bytes_min));
-                    let Some(buffer) = buffer else {
-                        match self.context.memory.could_allocate(bytes_min) {
-                            true => self.resume_later(),
-                            false => self.stop_following_for_memory(bytes_min),
-                        }
-                        break;
-                    };
-                    if let Some(follower) = self.state.borrow_mut().role.follower_mut() {
-                        follower.keep_buffer(buffer);
+                Step::NoMemory(bytes) => {
+                    match self.context.store.memory.could_allocate(bytes) {
+                        true => self.stored.resume_later(),
+                        false => self.stop_following_for_memory(bytes),
                     }
+                    break;
                 }
                 Step::Truncate(epoch, request) => {
                     let shorten =
@@ -143,12 +129,14 @@ impl PartitionLog {
         }
     }
 
-    fn next_step(self: &Rc<Self>, state: &mut LogState) -> Step {
+    fn next_step(&self) -> Step {
+        let mut state = self.state.borrow_mut();
         let Some(follower) = state.role.follower_mut() else { return Step::Blocked };
         let epoch = follower.epoch();
         let Some(mut message) = follower.next_message() else { return Step::Blocked };
-        let step = self.apply_message(state, epoch, &mut message);
-        if let Some(follower) = state.role.follower_mut() {
+        drop(state);
+        let step = self.apply_message(epoch, &mut message);
+        if let Some(follower) = self.state.borrow_mut().role.follower_mut() {
             match step {
                 Step::Applied => follower.record_applied(message),
                 Step::Missing { has } => {
@@ -162,12 +150,8 @@ impl PartitionLog {
     }
 
     /// Matches a message against the log and appends its new entries.
-    fn apply_message(
-        self: &Rc<Self>,
-        state: &mut LogState,
-        epoch: Epoch,
-        message: &mut PendingMessage,
-    ) -> Step {
+    fn apply_message(&self, epoch: Epoch, message: &mut PendingMessage) -> Step {
+        let state = self.state.borrow();
         if state.must_reset(message.before) {
             return Step::ResetLog(epoch);
         }
@@ -195,59 +179,58 @@ impl PartitionLog {
             }
             Judgement::New { present } => {
                 (0..present).for_each(|_| message.pass());
-                self.append_new(state, message)
+                drop(state);
+                self.append_new(message)
             }
         }
     }
 
     /// Appends a message's entries in order while there is space. The remainder is matched again
     /// later.
-    fn append_new(self: &Rc<Self>, state: &mut LogState, message: &mut PendingMessage) -> Step {
-        if !state.lifecycle.is_running() {
+    fn append_new(&self, message: &mut PendingMessage) -> Step {
+        if !self.stored.lifecycle.is_running() {
             return Step::Start;
         }
-        if state.lifecycle.is_paused() {
+        if self.stored.lifecycle.is_paused() {
             return Step::Blocked;
         }
-        self.schedule_submit();
+        self.stored.schedule_submit();
         while let Some(entry) = message.entries.front() {
             let bytes = entry.bytes.len();
-            let is_full = state.store.buffered_bytes() >= self.context.limits.gathered_bytes_max;
-            if is_full || !state.store.has_space(&self.context, bytes) {
-                self.want_space(state, bytes);
+            let is_full = self.stored.buffered_bytes() >= self.context.limits.gathered_bytes_max;
+            if is_full || !self.stored.has_space(bytes) {
+                self.stored.want_space(bytes);
                 return Step::Blocked;
             }
-            let is_framed =
-                entry.header.kind == BatchKind::Records && self.reserve_in_frame(state, bytes);
-            if let Some(buffer_bytes) = state.store.buffer_needed(bytes).filter(|_| !is_framed) {
-                let buffer = state.role.follower_mut().and_then(Follower::take_buffer);
-                match buffer.filter(|buffer| buffer.len() >= buffer_bytes_min(bytes)) {
-                    Some(buffer) => {
-                        state.store.open_buffer(buffer, state.sequencer.watermarks().log_end)
-                    }
-                    None => {
-                        return Step::Allocate { buffer_bytes, bytes_min: buffer_bytes_min(bytes) };
-                    }
-                }
-            }
-            match is_framed {
-                true => self.journal_entry(state, entry),
-                false => append_entry(state, entry),
-            }
-            self.claim_journal_space(state);
+            let Some(space) = self.stored.reserve_entry(entry.header.kind, bytes) else {
+                return Step::NoMemory(buffer_bytes_min(bytes));
+            };
+            self.append_entry(space, entry);
             message.pass();
             self.context.counters.followed_bytes.add(bytes as u64);
         }
         Step::Applied
     }
 
-    /// Copies a replicated batch into the open journal frame.
-    fn journal_entry(self: &Rc<Self>, state: &mut LogState, entry: &Entry) {
-        let Entry { header, bytes, .. } = entry;
-        state.sequencer.accept(header);
-        let BatchStamp { base_offset, epoch, .. } = header.stamp;
-        let span = EntrySpan { base_offset, next_offset: header.next_offset(), epoch };
-        self.push_to_frame(state, span, bytes.len(), |target| target.copy_from_slice(bytes));
+    /// Passes a replicated entry to the store, keeping the offset that the owner assigned.
+    fn append_entry(&self, space: Space, entry: &Entry) {
+        let header = &entry.header;
+        self.state.borrow_mut().sequencer.accept(header);
+        if header.kind == BatchKind::Marker && header.stamp.append_time == WallTime::UNKNOWN {
+            // The owner rebuilt this marker without its time. Use the last time, because times never
+            // decrease along a log.
+            let stamp = BatchStamp {
+                append_time: self.state.borrow().sequencer.last_time(),
+                ..header.stamp
+            };
+            let mut marker = entry.bytes.to_vec();
+            let descriptor = marker.split_off(BATCH_HEADER_BYTES);
+            marker.resize(entry.bytes.len(), 0);
+            BatchHeader::write_marker(&mut marker, &descriptor, &stamp);
+            self.stored.push_replicated(space, &marker, header);
+        } else {
+            self.stored.push_replicated(space, &entry.bytes, header);
+        }
     }
 
     /// Reports new durable progress to the owner, advances the high watermark to the lower of the
@@ -293,7 +276,7 @@ impl PartitionLog {
                 log.context.runtime.sleep(LIMIT_RETRY_AFTER).await;
             }
             log.set_truncating(epoch, false);
-            log.resume();
+            log.stored.resume();
         }));
     }
 
@@ -341,7 +324,7 @@ impl PartitionLog {
     /// reconnects.
     fn stop_following_for_memory(&self, bytes: usize) {
         let Some(epoch) = self.state.borrow().role.follower().map(Follower::epoch) else { return };
-        let arena_bytes = self.context.disk.arena().capacity_bytes();
+        let arena_bytes = self.context.store.disk.arena().capacity_bytes();
         tracing::error!(partition = %self.id, %epoch, bytes, arena_bytes,
             "a batch does not fit in this node's memory: open the engine with a larger arena, as \
              large as the owner's");
@@ -360,9 +343,9 @@ impl PartitionLog {
         self.step_down(&StepDown::CannotFollow);
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
-            let _changing = log.changing.lock().await;
-            let is_closed = log.state.borrow().lifecycle.is_closed();
-            if !is_closed && let Err(error) = log.persist_state().await {
+            let _changing = log.stored.changing.lock().await;
+            let is_closed = log.stored.lifecycle.is_closed();
+            if !is_closed && let Err(error) = log.stored.persist_state().await {
                 tracing::error!(partition = %log.id, %error,
                     "cannot checkpoint that this replica has halted; a restart will forget it");
             }
@@ -373,7 +356,7 @@ impl PartitionLog {
 
     async fn trim_to_owner_start(self: &Rc<Self>, to: Offset) -> Result<Offset, ChangeError> {
         // The log may have been closed meanwhile, and a new checkpoint would mark it unclean.
-        self.state.borrow().lifecycle.check_open()?;
+        self.stored.lifecycle.check_open()?;
         if to == self.state.borrow().sequencer.watermarks().log_end {
             // The owner has rolled its last segment so that retention can delete it. Do the same.
             self.roll_expired().await?;
@@ -385,7 +368,7 @@ impl PartitionLog {
     fn trim_in_background(self: &Rc<Self>, to: Offset) {
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
-            let _changing = log.changing.lock().await;
+            let _changing = log.stored.changing.lock().await;
             let trimmed = log.trim_to_owner_start(to).await;
             log.tasks.finish(Task::Trim);
             match trimmed {
@@ -398,23 +381,5 @@ impl PartitionLog {
                 }
             }
         }));
-    }
-}
-
-/// Copies a replicated entry into the write buffer, keeping the offset that the owner assigned.
-fn append_entry(state: &mut LogState, entry: &Entry) {
-    let header = &entry.header;
-    state.sequencer.accept(header);
-    if header.kind == BatchKind::Marker && header.stamp.append_time == WallTime::UNKNOWN {
-        // The owner rebuilt this marker without its time. Use the last time, because times never
-        // decrease along a log.
-        let stamp = BatchStamp { append_time: state.sequencer.last_time(), ..header.stamp };
-        let mut marker = entry.bytes.to_vec();
-        let descriptor = marker.split_off(BATCH_HEADER_BYTES);
-        marker.resize(entry.bytes.len(), 0);
-        BatchHeader::write_marker(&mut marker, &descriptor, &stamp);
-        state.store.push_entry(&marker, header);
-    } else {
-        state.store.push_entry(&entry.bytes, header);
     }
 }

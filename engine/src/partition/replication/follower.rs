@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use super::follower_backlog::{Backlog, PendingMessage};
 use crate::id::{Epoch, Offset, PartitionId};
-use crate::io::arena::Extent;
 use crate::replica::LogPoint;
 use crate::replica::message::{Append, Body, Message};
 use crate::replica::outbox::Outbox;
@@ -31,8 +30,6 @@ pub(crate) struct Follower {
     must_report: bool,
     waiting: Backlog,
     is_truncating: bool,
-    /// A buffer allocated for the next group.
-    buffer: Option<Extent>,
 }
 
 impl Follower {
@@ -49,7 +46,6 @@ impl Follower {
             must_report: false,
             waiting: Backlog::default(),
             is_truncating: false,
-            buffer: None,
         }
     }
 
@@ -125,14 +121,6 @@ impl Follower {
 
     pub(crate) fn set_truncating(&mut self, is_truncating: bool) {
         self.is_truncating = is_truncating;
-    }
-
-    pub(crate) fn keep_buffer(&mut self, buffer: Extent) {
-        self.buffer = Some(buffer);
-    }
-
-    pub(crate) fn take_buffer(&mut self) -> Option<Extent> {
-        self.buffer.take()
     }
 
     /// Reports to the owner how far the log is both matched and durable, if that is new or was

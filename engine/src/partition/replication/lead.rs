@@ -12,9 +12,10 @@ use crate::format::Member;
 use crate::id::{Epoch, NodeId, Offset, StorageId};
 use crate::partition::api::append::AppendError;
 use crate::partition::api::grant::GrantError;
+use crate::partition::context::LogContext;
 use crate::partition::fencing::events::GateEvent;
 use crate::partition::fencing::role::StepDown;
-use crate::partition::log::{LogContext, LogState, PartitionLog};
+use crate::partition::log::{LogState, PartitionLog};
 use crate::replica::LogPoint;
 use crate::replica::log_start::LogStart;
 use crate::replica::message::{Begin, Body, Message};
@@ -45,7 +46,7 @@ impl PartitionLog {
     pub(crate) fn lead(self: &Rc<Self>, start: Offset, elected_itself: bool) {
         let nodes: BTreeSet<NodeId> = {
             let mut state = self.state.borrow_mut();
-            if state.lifecycle.is_stopped() {
+            if self.stored.lifecycle.is_stopped() {
                 return;
             }
             let epoch = state.role.owned().expect("the epoch has been activated").epoch;
@@ -73,6 +74,7 @@ impl PartitionLog {
             state.role.lead(leader);
             nodes
         };
+        self.stored.set_replicating(true);
         self.context.connections.subscribe(self.id, self);
         for node in nodes {
             if let Some(storage) = self.context.connection(node).storage() {
@@ -126,7 +128,7 @@ impl PartitionLog {
     /// the epoch.
     pub(crate) fn peer_connected(self: &Rc<Self>, node: NodeId, storage: StorageId) {
         // Wake tasks that are waiting for a source to fetch entries from.
-        self.progress.notify_waiters();
+        self.stored.progress.notify_waiters();
         self.note_changed();
         self.request_promise(node, storage);
         let begin = {
@@ -148,7 +150,7 @@ impl PartitionLog {
     }
 
     pub(crate) fn peer_disconnected(self: &Rc<Self>, node: NodeId) {
-        self.progress.notify_waiters();
+        self.stored.progress.notify_waiters();
         self.note_changed();
         let mut state = self.state.borrow_mut();
         let Some(leader) = state.role.leader_mut() else { return };
@@ -166,9 +168,9 @@ impl PartitionLog {
     /// partition's name, descriptor and settings.
     pub(crate) fn begin_message(&self, state: &LogState) -> Message {
         let begin = Begin {
-            name: self.name.clone(),
+            name: self.stored.name.clone(),
             descriptor: state.fence.descriptor().cloned().expect("a promise has a descriptor"),
-            settings: state.settings.to_stored(),
+            settings: self.stored.settings.get().to_stored(),
         };
         self.message(state.fence.promised(), Body::Begin(Box::new(begin)))
     }
@@ -229,7 +231,7 @@ impl PartitionLog {
         if let Some(promised) = ended_by {
             self.lose_epoch(promised);
         }
-        self.progress.notify_waiters();
+        self.stored.progress.notify_waiters();
         self.context.schedule_send(self);
     }
 
@@ -307,16 +309,16 @@ impl PartitionLog {
             let committed = state.sequencer.committed_point();
             let Some(leader) = state.role.leader_mut() else { return };
             let (epoch, log_start) = (leader.epoch(), leader.log_start().target());
-            let cache = state.store.cache(&self.context, state.sequencer.watermarks().log_end);
             for replica in leader.streaming() {
-                self.context.memory.want_tail();
+                self.context.store.memory.want_tail();
                 let connection = self.context.connection(replica.member.node);
                 while replica.has_window() {
                     if self.context.connections.is_full(&connection) {
                         self.context.connections.push_blocked(self);
                         break;
                     }
-                    let Some(chunk) = cache.after(replica.sent, None, SEND_BYTES) else {
+                    let Some(chunk) = self.stored.cached_after(replica.sent, None, SEND_BYTES)
+                    else {
                         replica.fall_behind();
                         behind.push(replica.member);
                         break;

@@ -13,5 +13,6 @@ pub(crate) mod leader;
 pub(crate) mod quorum_trim;
 pub(crate) mod reconcile;
 pub(crate) mod reconciliation;
+pub(crate) mod repair;
 pub(crate) mod self_election;
 pub(crate) mod send;

@@ -144,9 +144,9 @@ impl PartitionLog {
     /// Trims the owner's log as far as the followers have trimmed theirs.
     async fn trim_to_agreed(self: &Rc<Self>, epoch: Epoch) -> Result<Offset, ChangeError> {
         // A promise takes this lock too, so the next owner either learns of the trim or fences it.
-        let _changing = self.changing.lock().await;
+        let _changing = self.stored.changing.lock().await;
         let to = self.with_leader(epoch, |leader, _| leader.agreed_start())?;
-        self.state.borrow().lifecycle.check_open()?;
+        self.stored.lifecycle.check_open()?;
         let start = self.trim_to(to).await?;
         self.process_reports();
         Ok(start)
@@ -161,7 +161,7 @@ impl PartitionLog {
     ) {
         let over = async {
             loop {
-                let progress = self.progress.notified();
+                let progress = self.stored.progress.notified();
                 match self.with_leader(epoch, |leader, own| is_over(leader, own)) {
                     Ok(false) => progress.await,
                     Ok(true) | Err(_) => return,

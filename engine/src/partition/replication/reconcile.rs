@@ -108,12 +108,12 @@ impl PartitionLog {
         start: Offset,
         elected_itself: bool,
     ) -> Result<(), ReconcileError> {
-        let _changing = self.changing.lock().await;
+        let _changing = self.stored.changing.lock().await;
         if !self.is_reconciling(activation.epoch) {
             return Err(ReconcileError::Ended);
         }
-        let _paused = self.pause();
-        if self.drain().await.is_err() || !self.is_reconciling(activation.epoch) {
+        let _paused = self.stored.pause();
+        if self.stored.drain().await.is_err() || !self.is_reconciling(activation.epoch) {
             return Err(ReconcileError::Ended);
         }
         let epoch = activation.epoch;
@@ -140,7 +140,7 @@ impl PartitionLog {
         let state = self.state.borrow();
         state.role.is_reconciling(epoch)
             && state.fence.promised() == epoch
-            && !state.lifecycle.has_ended()
+            && !self.stored.lifecycle.has_ended()
     }
 
     /// Fetches, truncates or resets until the log ends exactly at `start`.
@@ -247,7 +247,7 @@ impl PartitionLog {
         connection.send(self.message(epoch, Body::Fetch { after, until }));
         let answered = async {
             loop {
-                let progress = self.progress.notified();
+                let progress = self.stored.progress.notified();
                 {
                     let mut state = self.state.borrow_mut();
                     let answer = state.role.reconciliation_mut()?.take_answer();
@@ -276,7 +276,7 @@ impl PartitionLog {
         let other = reconciliation.receive(node, epoch, body);
         drop(state);
         if other.is_none() {
-            self.progress.notify_waiters();
+            self.stored.progress.notify_waiters();
         }
         other
     }
@@ -293,13 +293,13 @@ impl PartitionLog {
         let append = Append { number: 0, entries, committed, log_start, wants_report: false };
         self.follow_owner(epoch, append, &closed_outbox);
         loop {
-            let progress = self.progress.notified();
+            let progress = self.stored.progress.notified();
             if !self.is_reconciling(epoch) || self.state.borrow().fence.suspect_flags().is_halted {
                 return Err(ReconcileError::Ended);
             }
             {
                 let state = self.state.borrow();
-                if state.lifecycle.no_space().is_some() {
+                if self.stored.lifecycle.is_disk_full() {
                     return Err(ReconcileError::NoSpace);
                 }
                 let is_waiting = state.role.follower().is_some_and(|own| own.has_waiting());
@@ -327,7 +327,8 @@ impl PartitionLog {
             let from = {
                 let state = log.state.borrow();
                 let points = state.sequencer.points();
-                let is_out = state.lifecycle.is_stopped() || state.fence.suspect_flags().is_halted;
+                let is_out =
+                    log.stored.lifecycle.is_stopped() || state.fence.suspect_flags().is_halted;
                 (points.has(until) && !is_out).then(|| points.floor(after))
             };
             let chunk = match from {

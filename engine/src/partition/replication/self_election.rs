@@ -15,7 +15,7 @@ use crate::partition::fencing::authority::LeaseRule;
 use crate::partition::fencing::grant::grant_error;
 use crate::partition::fencing::role::StepDown;
 use crate::partition::lifecycle::start::Activation;
-use crate::partition::log::{LogState, PartitionLog};
+use crate::partition::log::PartitionLog;
 use crate::replica::LogPoint;
 use crate::replica::message::{Body, Unable};
 use crate::replica::rules::Rule;
@@ -29,7 +29,7 @@ impl PartitionLog {
     /// once the election is decided; a gate event reports when the epoch is ready.
     pub(crate) async fn self_elect(self: &Rc<Self>) -> Result<GrantOutcome, SelfElectError> {
         let (epoch, descriptor) = {
-            let _changing = self.changing.lock().await;
+            let _changing = self.stored.changing.lock().await;
             self.promise_ballot().await?
         };
         self.context.connections.subscribe(self.id, self);
@@ -54,19 +54,27 @@ impl PartitionLog {
             return Err(SelfElectError::NotSealed { answers });
         };
         let start = start?;
-        let _changing = self.changing.lock().await;
+        let _changing = self.stored.changing.lock().await;
         let promised = {
             let state = self.state.borrow();
-            state.check_electable()?;
+            self.check_electable()?;
             state.fence.promised()
         };
         if promised != epoch {
             return Err(SelfElectError::Fenced { promised });
         }
-        let _paused = self.pause();
-        self.drain().await.map_err(grant_error)?;
+        let _paused = self.stored.pause();
+        self.stored.drain().await.map_err(grant_error)?;
         let activation = Activation { epoch, descriptor, rule: LeaseRule::of(Policy::SelfElect) };
         Ok(self.become_owner(activation, start, true).await?)
+    }
+
+    fn check_electable(&self) -> Result<(), SelfElectError> {
+        self.stored.lifecycle.check_open()?;
+        if self.state.borrow().fence.suspect_flags() != Doubt::default() {
+            return Err(SelfElectError::LogUnknown);
+        }
+        Ok(())
     }
 
     /// Durably promises the next ballot, before any other member is asked. The caller holds
@@ -76,8 +84,8 @@ impl PartitionLog {
         let own = Member { node: identity.node, storage: identity.storage };
         let (epoch, sets, descriptor) = {
             let state = self.state.borrow();
-            state.check_electable()?;
-            if self.files.has_loss() {
+            self.check_electable()?;
+            if self.stored.has_loss() {
                 return Err(SelfElectError::LogUnknown);
             }
             let descriptor =
@@ -86,7 +94,7 @@ impl PartitionLog {
             let (epoch, sets) = next_ballot(&descriptor, promised, committed, own)?;
             (epoch, sets, descriptor)
         };
-        self.persist_promise(epoch, descriptor.clone()).await.map_err(grant_error)?;
+        self.stored.persist_promise(epoch, descriptor.clone()).await.map_err(grant_error)?;
         let mut state = self.state.borrow_mut();
         let own = Answer { member: own, last: state.sequencer.durable_point() };
         state.role.begin_election(SelfElection::new(epoch, sets, own));
@@ -107,7 +115,7 @@ impl PartitionLog {
     /// Waits until every set is sealed, and returns the winning point.
     async fn sealed(&self, epoch: Epoch) -> Result<LogPoint, SelfElectError> {
         loop {
-            let progress = self.progress.notified();
+            let progress = self.stored.progress.notified();
             {
                 let state = self.state.borrow();
                 let promised = state.fence.promised();
@@ -151,17 +159,7 @@ impl PartitionLog {
             other => return Some(other),
         }
         drop(state);
-        self.progress.notify_waiters();
+        self.stored.progress.notify_waiters();
         None
-    }
-}
-
-impl LogState {
-    fn check_electable(&self) -> Result<(), SelfElectError> {
-        self.lifecycle.check_open()?;
-        if self.fence.suspect_flags() != Doubt::default() {
-            return Err(SelfElectError::LogUnknown);
-        }
-        Ok(())
     }
 }

@@ -9,8 +9,9 @@ use tokio::sync::futures::OwnedNotified;
 
 use crate::id::{NodeId, StorageId};
 use crate::io::tls::{MemberError, PeerIdentity, Tls};
+use crate::partition::context::LogContext;
 use crate::partition::lifecycle::task_flags::Task;
-use crate::partition::log::{LogContext, PartitionLog};
+use crate::partition::log::PartitionLog;
 use crate::replica::connection::{ConnectionOwner, PeerConnection};
 use crate::replica::message::Message;
 
@@ -28,7 +29,7 @@ impl LogContext {
     pub(crate) fn schedule_send(&self, log: &Rc<PartitionLog>) {
         if log.tasks.claim(Task::Send) {
             self.connections.push_sender(log);
-            self.run_queue.wake();
+            self.store.run_queue.wake();
         }
     }
 

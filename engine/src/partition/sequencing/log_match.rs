@@ -244,8 +244,7 @@ mod tests {
 
             prop_assert!(log.0.iter().all(|entry| points.has(*entry)));
             let point = LogPoint::new(Epoch::promise_of(term), Offset(end));
-            let lies_in = log.0.iter()
-                .any(|entry| entry.epoch == point.epoch && entry.end >= point.end)
+            let lies_in = log.0.iter().any(|entry| entry.epoch == point.epoch && entry.end >= point.end)
                 && log.0.iter().any(|entry| entry.epoch == point.epoch && entry.end <= point.end);
             prop_assert_eq!(points.has(point), lies_in);
         }

@@ -299,8 +299,9 @@ fn push_bounded(batches: &mut VecDeque<ProducerEntry>, entry: ProducerEntry) {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use proptest::prelude::{any, prop, prop_assert_eq, proptest};
+
+    use super::*;
 
     fn sent(id: u64, epoch: u32, sequence: u64) -> Producer {
         Producer { id, epoch, sequence }

@@ -24,8 +24,6 @@ pub(crate) struct Sequencer {
     producers: Producers,
     /// The latest append time. Append times never decrease along a log.
     last_time: WallTime,
-    /// How often the log was truncated. A read that overlaps a truncation starts again.
-    truncations: u64,
 }
 
 /// The epochs of a log before a truncation that may have to be undone.
@@ -48,7 +46,6 @@ impl Sequencer {
             epochs,
             producers,
             last_time,
-            truncations: 0,
         }
     }
 
@@ -68,10 +65,6 @@ impl Sequencer {
         self.last_time
     }
 
-    pub(crate) fn truncations(&self) -> u64 {
-        self.truncations
-    }
-
     /// The points of the log, for log matching.
     pub(crate) fn points(&self) -> Points<'_> {
         Points::new(&self.epochs, self.watermarks.log_start, self.watermarks.log_end)
@@ -85,11 +78,6 @@ impl Sequencer {
     /// The point after the last entry known to be committed.
     pub(crate) fn committed_point(&self) -> LogPoint {
         LogPoint::new(self.committed_epoch, self.watermarks.committed)
-    }
-
-    /// Returns whether the marker of the last epoch is not durable yet.
-    pub(crate) fn is_beginning_epoch(&self) -> bool {
-        self.epochs.last().is_some_and(|last| last.epoch > self.durable_epoch)
     }
 
     /// Checks the producer and the expected offset of a batch. Returns the earlier attempt if the
@@ -223,6 +211,13 @@ impl Sequencer {
         self.epochs.trim(start);
     }
 
+    /// Returns where the log would end after a truncation that also drops the markers at `to`.
+    pub(crate) fn end_after_truncation(&self, to: Offset) -> LogPoint {
+        let mut epochs = self.epochs.clone();
+        epochs.truncate(to);
+        LogPoint::new(epochs.last().map_or(Epoch::NONE, |last| last.epoch), to)
+    }
+
     /// Drops the epochs that a truncation to `to` removes. With `last`, that entry stays; without
     /// it, the markers at `to` go too.
     pub(crate) fn truncate_epochs(&mut self, to: Offset, last: Option<LogPoint>) {
@@ -261,7 +256,6 @@ impl Sequencer {
         self.producers.truncate(to);
         self.truncate_epochs(to, last);
         self.watermarks.truncate(to);
-        self.truncations += 1;
     }
 
     /// Drops every entry. The log continues at `start`.
@@ -270,7 +264,6 @@ impl Sequencer {
         (self.durable_epoch, self.committed_epoch) = (start.epoch, start.epoch);
         self.epochs = EpochHistory::starting_at(start);
         self.producers = producers;
-        self.truncations += 1;
     }
 }
 
@@ -364,7 +357,6 @@ mod tests {
         let end = LogPoint::new(epoch(1), Offset(10));
         assert_eq!(sequencer.points().last(), end);
         assert_eq!((sequencer.durable_point(), sequencer.committed_point()), (end, end));
-        assert_eq!(sequencer.truncations(), 1);
     }
 
     /// This happens after an unclean election. A committed point beyond the log would halt the

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use tokio::sync::Mutex;
 
+use super::checkpoint::row_writer::RowWriter;
+use super::read::open_segments::ReadSegments;
+use super::repair::state::Repairs;
+use super::segments::allocator::Preallocated;
+use super::segments::recycled_files::RecycledFiles;
 use crate::format::Checkpoint;
 use crate::io::disk::DiskError;
-use crate::partition::store::checkpoint::row_writer::RowWriter;
-use crate::partition::store::read::open_segments::ReadSegments;
-use crate::partition::store::repair::state::Repairs;
-use crate::partition::store::segments::allocator::Preallocated;
-use crate::partition::store::segments::recycled_files::RecycledFiles;
 use crate::resources::{FileBudget, FilePermit};
 
 /// The per-partition state of the store that lives across awaits. Only the store uses its fields.

@@ -4,8 +4,8 @@
 //!
 //! | the log asks to | by |
 //! |---|---|
-//! | reserve space | `LogStore::has_space`, `want_space`, `claim_journal_space`, `allocate_if_due` |
-//! | buffer an entry | `LogStore::{open_buffer, push, push_entry, push_marker}` |
+//! | reserve space | `StoredState::has_space`, `want_space`, `claim_journal_space`, `allocate_if_due` |
+//! | buffer an entry | `StoredState::{open_buffer, push, push_entry, push_marker}` |
 //! | journal a small batch at once | `reserve_in_frame`, `push_to_frame` |
 //! | write what is buffered | `submit` |
 //! | read | `cache`, `read_from_disk`, `read_for_replica`, `offset_at`, `map_source` |
@@ -17,22 +17,28 @@
 //! `apply_promise` when a promise is, `resume` when it has space again, `reject_for_disk_full` when
 //! the disk is full, and `stop` after a disk error.
 
-mod checkpoint;
-mod erasure;
-pub(super) mod files;
-mod import;
-mod journal;
-mod layout;
-pub(super) mod log_store;
-mod open_error;
-pub(super) mod packs;
-mod read;
-mod recovery;
-mod repair;
-mod segments;
-pub(super) mod shard_store;
-pub(super) mod tail_cache;
-mod write;
+pub(crate) mod checkpoint;
+pub(crate) mod erasure;
+pub(crate) mod files;
+pub(crate) mod import;
+pub(crate) mod journal;
+pub(crate) mod layout;
+pub(crate) mod lifecycle;
+pub(crate) mod listener;
+pub(crate) mod offsets;
+pub(crate) mod open_error;
+pub(crate) mod packs;
+pub(crate) mod pause;
+pub(crate) mod read;
+pub(crate) mod recovery;
+pub(crate) mod repair;
+pub(crate) mod segments;
+pub(crate) mod shard_store;
+pub(crate) mod start;
+pub(crate) mod state;
+pub(crate) mod stored_log;
+pub(crate) mod tail_cache;
+pub(crate) mod write;
 
 // The shard and the offline tools open, list and remove partitions with these.
 pub(crate) use import::checkpoint_file::CHECKPOINT;

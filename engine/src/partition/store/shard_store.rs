@@ -1,38 +1,82 @@
-//! The part of the store that the partitions of a shard share. Only the store uses its fields.
+//! The storage of one shard: its environment, and what its partitions share.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::rc::Rc;
+use std::convert::Infallible;
+use std::path::PathBuf;
+use std::rc::{Rc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
+use atomic_waker::AtomicWaker;
 use tokio::sync::Mutex;
 
-use crate::id::JournalId;
+use super::import::promise_batches::FoundPromises;
+use super::journal::write_back_queue::WriteBack;
+use super::packs::shared_store::SharedStore;
+use super::segments::allocator::SegmentAllocator;
+use super::stored_log::StoredLog;
+use super::write::work::WriteWork;
+use crate::id::{JournalId, SegmentId};
 use crate::io::AnyDisk;
-use crate::io::disk::Disk;
+use crate::io::clock::Clock;
+use crate::io::disk::{Disk, DiskError};
 use crate::io::runtime::Runtime;
 use crate::journal::{Journal, Replay};
-use crate::partition::store::import::promise_batches::FoundPromises;
-use crate::partition::store::journal::write_back_queue::WriteBack;
-use crate::partition::store::packs::shared_store::SharedStore;
-use crate::partition::store::segments::allocator::SegmentAllocator;
-use crate::partition::store::write::work::WriteWork;
-use crate::resources::{FileCleaner, Gauge, JournalWriter, SharedSyncs, Signal, TaskPool};
-use crate::shared::ParentSyncs;
+use crate::partition::{FileBudget, ShardLimits};
+use crate::replica::rules::Rules;
+use crate::resources::{
+    DESCRIPTOR_RETRY_AFTER, DescriptorWait, FileCleaner, Gauge, JournalWriter, LogCounters,
+    Members, MemoryBudget, ReadQueue, ReadQueueLimits, ResourceWaits, RunQueue, ShardMember,
+    SharedSyncs, Signal, TaskPool,
+};
+use crate::shared::{FileIo, ParentSyncs, Reclaim, ShardDirectory};
 
 /// The fraction (1/n) of the arena that journal frames may use.
 const JOURNAL_MEMORY_SHARE: usize = 4;
 
-/// The shard-wide state of the store. `L` is the type of a partition's log.
-pub(crate) struct ShardStore<L> {
-    pub(super) journal: JournalWriter<L>,
-    pub(super) write_back: WriteBack<L>,
-    pub(super) tasks: TaskPool<WriteWork<L>>,
+/// What a [`Store`] is built from.
+pub(crate) struct StoreSetup {
+    pub(crate) disk: AnyDisk,
+    pub(crate) runtime: Rc<dyn Runtime>,
+    pub(crate) clock: Arc<dyn Clock>,
+    /// The data directory.
+    pub(crate) directory: PathBuf,
+    pub(crate) shard: ShardDirectory,
+    /// The logs have no other replicas and no coordinator.
+    pub(crate) is_standalone: bool,
+    pub(crate) rules: Rules,
+    pub(crate) limits: ShardLimits,
+    pub(crate) counters: Arc<LogCounters>,
+    /// Woken when the store needs another [iteration](Store::end_iteration).
+    pub(crate) waker: Arc<AtomicWaker>,
+    pub(crate) seed: u64,
+}
+
+/// The storage of one shard.
+pub(crate) struct Store {
+    pub(crate) disk: AnyDisk,
+    pub(crate) runtime: Rc<dyn Runtime>,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) directory: PathBuf,
+    is_standalone: bool,
+    pub(crate) rules: Rules,
+    pub(crate) limits: ShardLimits,
+    pub(crate) counters: Arc<LogCounters>,
+    pub(crate) read_queue: Rc<ReadQueue>,
+    pub(crate) memory: MemoryBudget<StoredLog>,
+    pub(crate) run_queue: RunQueue<StoredLog>,
+    pub(crate) waits: ResourceWaits,
+    pub(crate) members: Members<StoredLog>,
+    random: RefCell<fastrand::Rng>,
+    pub(super) journal: JournalWriter,
+    pub(super) write_back: WriteBack,
+    pub(super) tasks: TaskPool<WriteWork>,
     /// Notified when the creation of the journal ends.
     pub(super) journal_created: Signal,
     /// Notified when the write of a frame ends.
     pub(super) frame_completed: Signal,
-    pub(crate) shared: SharedStore<L>,
+    pub(crate) shared: SharedStore,
     pub(super) found_promises: FoundPromises,
     pub(super) syncs: SharedSyncs,
     /// The fsyncs of the directories above those of the partitions.
@@ -55,26 +99,49 @@ pub(crate) struct ShardStore<L> {
     has_unsaved_recovery: Cell<bool>,
 }
 
-impl<L> ShardStore<L> {
-    pub(crate) fn new(
-        disk: &AnyDisk,
-        runtime: Rc<dyn Runtime>,
-        journal: JournalId,
-        journal_bytes: u64,
-        shared: SharedStore<L>,
-    ) -> ShardStore<L> {
-        let memory_bytes = disk.arena().capacity_bytes() / JOURNAL_MEMORY_SHARE;
-        ShardStore {
+impl Store {
+    pub(crate) fn new(setup: StoreSetup) -> Rc<Store> {
+        let StoreSetup { disk, runtime, clock, limits, counters, seed, .. } = setup;
+        let arena = disk.arena().clone();
+        // Mix in the time, so that an incarnation with a fixed seed does not generate its
+        // predecessor's file names.
+        let mut random =
+            fastrand::Rng::with_seed(seed ^ clock.wall().0.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+        let (journal, journal_bytes) = (JournalId(random.u64(1..)), limits.journal_bytes);
+        // Another random id, without another draw.
+        let table = journal.0.rotate_left(32);
+        let memory_bytes = arena.capacity_bytes() / JOURNAL_MEMORY_SHARE;
+        let read_limits = ReadQueueLimits::of(&limits, arena.capacity_bytes());
+        Rc::new_cyclic(|this: &Weak<Store>| Store {
+            directory: setup.directory,
+            is_standalone: setup.is_standalone,
+            rules: setup.rules,
+            read_queue: ReadQueue::new(read_limits, clock.clone()),
+            memory: MemoryBudget::new(
+                arena,
+                runtime.clone(),
+                clock.clone(),
+                limits,
+                counters.clone(),
+            ),
+            run_queue: RunQueue::new(setup.waker),
+            waits: ResourceWaits::default(),
+            members: Members::default(),
+            random: RefCell::new(random),
             journal: JournalWriter::new(Journal::new(journal, journal_bytes, memory_bytes)),
             write_back: WriteBack::default(),
             tasks: TaskPool::default(),
             journal_created: Signal::default(),
             frame_completed: Signal::default(),
-            shared,
+            shared: SharedStore::new(
+                FileIo::new(&disk, &runtime, Some(this.clone())),
+                setup.shard,
+                table,
+            ),
             found_promises: FoundPromises::default(),
             syncs: SharedSyncs::new(disk.clone()),
             parent_syncs: ParentSyncs::default(),
-            cleaner: FileCleaner::new(disk.clone(), runtime),
+            cleaner: FileCleaner::new(disk.clone(), runtime.clone()),
             allocator: SegmentAllocator::default(),
             small_writes: Gauge::default(),
             index_rebuilds: Gauge::default(),
@@ -83,16 +150,151 @@ impl<L> ShardStore<L> {
             large_scan: Mutex::default(),
             replays: Mutex::default(),
             has_unsaved_recovery: Cell::new(false),
+            disk,
+            runtime,
+            clock,
+            limits,
+            counters,
+        })
+    }
+
+    pub(crate) fn is_standalone(&self) -> bool {
+        self.is_standalone
+    }
+
+    /// Begins an iteration of the shard's loop.
+    pub(crate) fn begin_iteration(&self) {
+        self.run_queue.end_linger(StoredLog::schedule_submit);
+    }
+
+    /// Ends an iteration of the shard's loop: submits the writes of all its appends together.
+    pub(crate) fn end_iteration(self: &Rc<Self>) {
+        while let Some(log) = self.run_queue.pop() {
+            log.submit();
+        }
+        self.pump_journal();
+    }
+
+    /// Runs iterations in place of the shard's loop, which has ended when the logs close.
+    pub(crate) async fn run_alone(self: &Rc<Self>) -> Infallible {
+        loop {
+            self.begin_iteration();
+            self.end_iteration();
+            self.runtime.turn().await;
+            self.run_queue.wait_for_work().await;
+        }
+    }
+
+    /// Ends the background work, and limits the waits for disk space and descriptors.
+    pub(crate) fn begin_closing(&self) {
+        self.waits.begin_closing(self.clock.now().boottime);
+    }
+
+    /// Closes the shared files, after all logs. The journal stays unless all of them `are_clean`.
+    pub(crate) async fn close(&self, are_clean: bool) {
+        self.shared.close().await;
+        self.cleaner.finished().await;
+        if are_clean {
+            self.remove_journal().await;
+        } else if self.counters.stopped.get() > 0 {
+            // The background task that records the failure may not have run yet.
+            self.note_failure().await;
+        }
+    }
+
+    /// Returns a new segment id of 64 random bits.
+    pub(crate) fn new_segment_id(&self) -> SegmentId {
+        SegmentId(self.random.borrow_mut().u64(1..))
+    }
+
+    /// Records that a small group or frame is in flight. The shard then polls instead of parking,
+    /// for as long as such a write usually takes.
+    pub(crate) fn note_short_write(&self) {
+        self.run_queue.poll_for(self.runtime.awake_turns_max());
+    }
+
+    /// Returns whether the shard should poll the ring once more instead of parking.
+    pub(crate) fn keeps_polling(&self) -> bool {
+        self.run_queue.take_polling_iteration() && self.has_short_write()
+    }
+
+    /// Records that all partitions are open. From now on they start within `file_budget`.
+    pub(crate) fn end_opening(&self, file_budget: Option<FileBudget>) {
+        self.waits.end_opening(file_budget);
+        self.cleaner.start();
+    }
+
+    pub(crate) fn is_closing(&self) -> bool {
+        self.waits.is_closing()
+    }
+
+    /// Returns whether background work may keep waiting for descriptors or disk space.
+    pub(crate) fn may_wait(&self) -> bool {
+        self.waits.may_wait(self.clock.now().boottime)
+    }
+
+    /// Returns whether an error is a file descriptor shortage that should be retried.
+    pub(crate) fn is_shortage(&self, error: &DiskError) -> bool {
+        error.is_out_of_files() && self.may_wait()
+    }
+
+    /// Runs an operation that opens a file, and retries it until a timeout while the process has no
+    /// free descriptor. For background work only.
+    pub(crate) async fn with_file_descriptor<T>(
+        &self,
+        operation: impl AsyncFn() -> Result<T, DiskError>,
+    ) -> Result<T, DiskError> {
+        let mut wait = DescriptorWait::default();
+        loop {
+            match operation().await {
+                Err(error) if error.is_out_of_files() => {
+                    if !self.wait_for_descriptors(&error, &mut wait).await {
+                        return Err(error);
+                    }
+                }
+                answer => {
+                    self.waits.note_progress();
+                    return answer;
+                }
+            }
+        }
+    }
+
+    /// Closes idle files and waits until descriptors may be available again. Returns `false` once
+    /// the operation, or the whole shard, has waited too long.
+    pub(crate) async fn wait_for_descriptors(
+        &self,
+        error: &DiskError,
+        wait: &mut DescriptorWait,
+    ) -> bool {
+        let now = self.clock.now().boottime;
+        if !self.waits.retries(wait, now) {
+            return false;
+        }
+        self.waits.warn(error, now);
+        self.close_idle_files();
+        self.runtime.sleep(DESCRIPTOR_RETRY_AFTER).await;
+        true
+    }
+
+    /// Closes the files of all partitions that are open only because they may be needed later.
+    pub(crate) fn close_idle_files(&self) {
+        self.shared.close_cached_files();
+        self.members.all().iter().for_each(|log| log.close_idle_files());
+    }
+
+    /// Throttles to the catch-up rate while the shard has appends, to leave them the device and the
+    /// network.
+    pub(crate) async fn throttle_catch_up(&self, sent_bytes: usize) {
+        if sent_bytes > 0 && self.read_queue.has_recent_appends() {
+            let rate = self.limits.catch_up_bytes_per_second.max(1) as u64;
+            let microseconds = sent_bytes as u64 * 1_000_000 / rate;
+            self.runtime.sleep(Duration::from_micros(microseconds)).await;
         }
     }
 
     pub(super) fn note_drop(&self) {
         self.drops.set(self.drops.get() + 1);
-    }
-
-    /// Removes files that are no longer part of any log.
-    pub(crate) fn cleaner(&self) -> &Rc<FileCleaner> {
-        &self.cleaner
     }
 
     /// Returns whether a write is in flight that is short enough to poll for.
@@ -111,5 +313,15 @@ impl<L> ShardStore<L> {
 
     pub(super) fn has_unsaved_recovery(&self) -> bool {
         self.has_unsaved_recovery.get()
+    }
+}
+
+impl Reclaim for Store {
+    fn evict_cached(&self) -> bool {
+        self.memory.evict_one()
+    }
+
+    fn close_cached_files(&self) {
+        self.close_idle_files();
     }
 }

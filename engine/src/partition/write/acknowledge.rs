@@ -17,16 +17,29 @@ use crate::replica::LogPoint;
 use crate::replica::rules::Rule;
 
 impl PartitionLog {
-    /// Advances the durable end over durable journal frames, advances the high watermark according
-    /// to the replica's role, acknowledges appends and wakes tail readers.
+    /// Records that the store has made the log durable up to `point`. A sole replica commits it at
+    /// once.
+    pub(crate) fn note_durable(self: &Rc<Self>, point: LogPoint) {
+        let mut state = self.state.borrow_mut();
+        let committed_before = state.sequencer.watermarks().committed;
+        state.sequencer.mark_durable(point);
+        // A sole replica commits what is durable, but only in its current epoch. A group from an
+        // ended epoch is committed by the next epoch's marker.
+        let is_current = state.fence.promised() <= point.epoch && state.role.owns(point.epoch);
+        if is_current && state.role.is_sole() {
+            state.sequencer.commit(point);
+            state.fence.confirm_committed();
+        }
+        self.commit_and_acknowledge(state, committed_before);
+    }
+
+    /// Advances the high watermark according to the replica's role, acknowledges appends and wakes
+    /// tail readers.
     pub(crate) fn commit_and_acknowledge(
         self: &Rc<Self>,
         mut state: RefMut<'_, LogState>,
         committed_before: Offset,
     ) {
-        if let Some(point) = state.store.durable_beyond(state.sequencer.durable_point()) {
-            self.note_durable(&mut state, point);
-        }
         if state.role.is_leader() {
             self.commit_by_quorum(&mut state);
         } else if state.role.follower().is_some() {
@@ -40,20 +53,6 @@ impl PartitionLog {
         drop(state);
         if has_moved {
             self.tail_moved.notify_waiters();
-        }
-        self.context.memory.keep_tail_budget();
-    }
-
-    /// Records that the store has made the log durable up to `point`. A sole replica commits it at
-    /// once.
-    pub(crate) fn note_durable(&self, state: &mut LogState, point: LogPoint) {
-        state.sequencer.mark_durable(point);
-        // A sole replica commits what is durable, but only in its current epoch. A group from an
-        // ended epoch is committed by the next epoch's marker.
-        let is_current = state.fence.promised() <= point.epoch && state.role.owns(point.epoch);
-        if is_current && state.role.is_sole() {
-            state.sequencer.commit(state.sequencer.durable_point());
-            state.fence.confirm_committed();
         }
     }
 
@@ -78,7 +77,7 @@ impl PartitionLog {
     /// shrunk. The gate is checked again.
     pub(crate) fn acknowledge_accepted(&self) {
         let mut state = self.state.borrow_mut();
-        if state.pipeline.acks(AckAt::Accepted) == 0 || self.is_backpressured(&state) {
+        if state.pipeline.acks(AckAt::Accepted) == 0 || self.is_backpressured() {
             return;
         }
         let mut check_gate = self.cached_gate_check(&state);

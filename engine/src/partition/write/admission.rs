@@ -5,6 +5,7 @@
 //! the sequencer for the last two.
 
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::append_reply::AppendReply;
@@ -12,10 +13,11 @@ use super::batch::AppendBatch;
 use super::pipeline::{AckAt, PendingAck};
 use crate::format::{BATCH_BYTES_MAX, GROUP_HEADER_BYTES, ProducerEntry};
 use crate::id::Epoch;
-use crate::io::disk::Disk;
-use crate::partition::api::append::{AppendError, Appended, Durability};
+use crate::io::disk::{Disk, DiskError};
+use crate::partition::api::append::{AppendError, Appended, Durability, UnknownReason};
 use crate::partition::fencing::authority::Shut;
 use crate::partition::log::{LogState, PartitionLog};
+use crate::partition::store::lifecycle::NoSpace;
 use crate::resources::LIMIT_RETRY_AFTER;
 
 /// The retry delay while an epoch is starting: the time of a few writes and round trips.
@@ -50,7 +52,7 @@ impl PartitionLog {
     ) -> Result<Admission, AppendError> {
         let state = self.state.borrow();
         let limits = &self.context.limits;
-        state.lifecycle.check_open()?;
+        self.stored.lifecycle.check_open()?;
         if batch.is_empty() {
             return Err(AppendError::EmptyBatch);
         }
@@ -63,25 +65,21 @@ impl PartitionLog {
         if !self.context.is_standalone() {
             self.check_gate(&state)?;
         }
-        if state.lifecycle.is_admitting()
+        if self.stored.lifecycle.is_admitting()
             && state.pipeline.waiting() == 0
-            && state.store.has_space(&self.context, batch.bytes())
+            && self.stored.has_space(batch.bytes())
             && (self.context.load.appends.get() < limits.appends_in_flight_max || is_ordered)
-            && state.store.buffered_bytes() < limits.gathered_bytes_max
+            && self.stored.buffered_bytes() < limits.gathered_bytes_max
         {
             return Ok(Admission::Now);
         }
-        if let Some(no_space) = state.lifecycle.no_space() {
-            return Err(AppendError::DiskFull {
-                path: no_space.path.clone(),
-                available_bytes: no_space.available_bytes,
-                needed_bytes: no_space.needed_bytes,
-            });
+        if let Some(no_space) = self.stored.lifecycle.no_space() {
+            return Err(disk_full(no_space));
         }
         if is_ordered {
             return Ok(Admission::Queued);
         }
-        let buffered = state.store.buffered_bytes() + state.pipeline.waiting_bytes();
+        let buffered = self.stored.buffered_bytes() + state.pipeline.waiting_bytes();
         if (buffered > 0 && buffered + batch.bytes() > limits.gathered_bytes_max)
             || self.context.load.appends.get() >= limits.appends_in_flight_max
         {
@@ -93,7 +91,7 @@ impl PartitionLog {
     /// The largest batch that this partition accepts: at most a quarter of the arena, which also
     /// has to hold the read caches.
     pub(crate) fn batch_bytes_max(&self) -> usize {
-        let arena = self.context.disk.arena().capacity_bytes() / 4;
+        let arena = self.context.store.disk.arena().capacity_bytes() / 4;
         BATCH_BYTES_MAX.min(arena.saturating_sub(GROUP_HEADER_BYTES))
     }
 
@@ -119,10 +117,10 @@ impl PartitionLog {
     }
 
     /// Returns whether the write buffer is so full that `Accepted` acknowledgements are delayed.
-    pub(crate) fn is_backpressured(&self, state: &LogState) -> bool {
-        let arena = self.context.disk.arena().capacity_bytes();
+    pub(crate) fn is_backpressured(&self) -> bool {
+        let arena = self.context.store.disk.arena().capacity_bytes();
         let limit = self.context.limits.gathered_bytes_max / 4;
-        state.store.buffered_bytes()
+        self.stored.buffered_bytes()
             > ACCEPTED_BACKPRESSURE_BYTES.min(limit).min(arena / ACCEPTED_ARENA_SHARE)
     }
 
@@ -156,6 +154,23 @@ impl PartitionLog {
         self.add_appends_in_flight(1);
     }
 
+    /// Continues the appends and the follower's backlog, which have waited for the store.
+    pub(crate) fn continue_waiting(self: &Rc<Self>) {
+        self.admit_queued();
+        self.stored.schedule_submit();
+        let (is_wanted, is_following) = {
+            let state = self.state.borrow();
+            (state.has_waiting(), state.role.follower().is_some())
+        };
+        // A change may have left the log idle while appends were queued behind it.
+        if is_wanted {
+            self.start_if_idle();
+        }
+        if is_following {
+            self.process_backlog();
+        }
+    }
+
     /// Admits queued appends in order, as long as the write buffer and the segments have space.
     pub(crate) fn admit_queued(self: &Rc<Self>) {
         loop {
@@ -163,12 +178,13 @@ impl PartitionLog {
                 let mut state = self.state.borrow_mut();
                 let Some(bytes) = state.pipeline.next_waiting_bytes() else { return };
                 let is_full =
-                    state.store.buffered_bytes() >= self.context.limits.gathered_bytes_max;
-                if !state.lifecycle.is_admitting() || is_full {
+                    self.stored.buffered_bytes() >= self.context.limits.gathered_bytes_max;
+                if !self.stored.lifecycle.is_admitting() || is_full {
                     return;
                 }
-                if !state.store.has_space(&self.context, bytes) {
-                    self.want_space(&mut state, bytes);
+                if !self.stored.has_space(bytes) {
+                    drop(state);
+                    self.stored.want_space(bytes);
                     return;
                 }
                 state.pipeline.pop_waiting().expect("an append is waiting")
@@ -189,6 +205,23 @@ impl PartitionLog {
         }
     }
 
+    #[cold]
+    pub(crate) fn reject_for_disk_full(&self, no_space: &NoSpace) {
+        self.context.counters.disk_full.add(self.state.borrow().pipeline.waiting() as u64);
+        self.status.set_disk_full(true);
+        self.reject_queued(&disk_full(no_space.clone()));
+    }
+
+    #[cold]
+    pub(crate) fn reject_for_files(&self, error: &Arc<DiskError>, is_stalled: bool) {
+        self.reject_queued(&AppendError::TooFewFiles { error: error.clone() });
+        if is_stalled {
+            // These batches have offsets and are written later, so their outcome is unknown.
+            let reason = UnknownReason::TooFewFiles(error.clone());
+            self.fail_acks(&[AckAt::Accepted, AckAt::Durable, AckAt::Quorum], &reason);
+        }
+    }
+
     pub(crate) fn add_appends_in_flight(&self, count: usize) {
         let appends = &self.context.load.appends;
         appends.add(count);
@@ -200,4 +233,8 @@ impl PartitionLog {
         appends.subtract(count);
         self.context.counters.appends_in_flight.set(appends.get() as u64);
     }
+}
+
+fn disk_full(NoSpace { path, available_bytes, needed_bytes }: NoSpace) -> AppendError {
+    AppendError::DiskFull { path, available_bytes, needed_bytes }
 }

@@ -5,13 +5,11 @@
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
-use std::time::Duration;
 
 use super::append_reply::AppendReply;
 use super::batch::AppendBatch;
 use crate::id::Offset;
 use crate::partition::api::append::{AppendTerms, Appended, Durability};
-use crate::resources::Linger;
 
 /// A queued append that has no offset yet.
 #[derive(Debug)]
@@ -71,7 +69,6 @@ pub(crate) struct SpareQueues(RefCell<Vec<Box<Queues>>>);
 #[derive(Debug, Default)]
 pub(crate) struct WritePipeline {
     queues: Option<Box<Queues>>,
-    linger: Linger,
 }
 
 impl WritePipeline {
@@ -161,20 +158,6 @@ impl WritePipeline {
     #[inline]
     pub(crate) fn acks(&self, at: AckAt) -> usize {
         self.queues.as_ref().map_or(0, |queues| queues.acks[at as usize].len())
-    }
-
-    /// Returns whether the next group should wait for the callers that the last group acknowledged.
-    pub(crate) fn wants_linger(&self, now: impl FnOnce() -> Duration) -> bool {
-        self.linger.should_linger(self.acks(AckAt::Durable), now)
-    }
-
-    pub(crate) fn note_linger_iteration(&mut self) {
-        self.linger.note_iteration();
-    }
-
-    /// Records that a write which took `took` acknowledged `count` appends at `now`.
-    pub(crate) fn note_acknowledged(&mut self, count: usize, now: Duration, took: Duration) {
-        self.linger.record_acknowledged(count, now, took);
     }
 }
 

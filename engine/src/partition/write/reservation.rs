@@ -11,7 +11,7 @@ use crate::format::BATCH_HEADER_BYTES;
 use crate::partition::api::append::AppendError;
 use crate::partition::api::reply::Reply;
 use crate::partition::log::PartitionLog;
-use crate::partition::store::log_store::{batch_bytes_fitting, buffer_bytes_min};
+use crate::partition::store::state::{batch_bytes_fitting, buffer_bytes_min};
 use crate::resources::LIMIT_RETRY_AFTER;
 
 /// The reply channel of a reservation request.
@@ -28,8 +28,8 @@ impl PartitionLog {
     }
 
     fn try_reserve(&self, payload_bytes: usize) -> Result<Reserved, AppendError> {
-        self.state.borrow().lifecycle.check_open()?;
-        let reserved_max = self.context.memory.reserved_bytes_max();
+        self.stored.lifecycle.check_open()?;
+        let reserved_max = self.context.store.memory.reserved_bytes_max();
         let bytes = BATCH_HEADER_BYTES.saturating_add(payload_bytes);
         // A request above the whole reservation budget can never succeed, so it is not `Busy`.
         let bytes_max = self.batch_bytes_max().min(batch_bytes_fitting(reserved_max));
@@ -37,7 +37,8 @@ impl PartitionLog {
             return Err(AppendError::BatchTooLarge { bytes, bytes_max });
         }
         let busy = AppendError::Busy { retry_after: LIMIT_RETRY_AFTER };
-        let (extent, claim) = self.context.memory.reserve(buffer_bytes_min(bytes)).ok_or(busy)?;
+        let (extent, claim) =
+            self.context.store.memory.reserve(buffer_bytes_min(bytes)).ok_or(busy)?;
         Ok(Reserved::new(extent, payload_bytes, claim))
     }
 }

@@ -29,11 +29,11 @@ impl PartitionLog {
         if state.role.is_leader() {
             self.context.schedule_send(self);
         }
-        self.schedule_submit();
+        self.stored.schedule_submit();
     }
 
     fn epoch_to_sync(&self, state: &LogState) -> Result<Epoch, AppendError> {
-        state.lifecycle.check_open()?;
+        self.stored.lifecycle.check_open()?;
         let watermarks = state.sequencer.watermarks();
         // A standalone log has no epoch before its first append.
         match self.context.is_standalone() && watermarks.committed == watermarks.log_end {

@@ -7,11 +7,12 @@ use crate::format::Descriptor;
 use crate::id::{Epoch, PartitionId};
 use crate::io::disk::{Disk, DiskError};
 use crate::partition::api::change::ChangeError;
-use crate::partition::log::{LogContext, PartitionLog};
 use crate::partition::store::layout::{delete_partition_directory, unless_missing};
+use crate::partition::store::shard_store::Store;
+use crate::partition::store::stored_log::StoredLog;
 use crate::shared::TableChange;
 
-impl PartitionLog {
+impl StoredLog {
     /// Makes the current state durable. An error other than a lack of space or descriptors stops
     /// the log.
     pub(crate) async fn persist_state(&self) -> Result<(), ChangeError> {
@@ -26,8 +27,7 @@ impl PartitionLog {
     ) -> Result<(), ChangeError> {
         let intent =
             CheckpointIntent { promise: Some((epoch, descriptor)), ..CheckpointIntent::default() };
-        // Boxed, or the future of each of thousands of promises would include this one's size.
-        Box::pin(self.checkpoint_change(intent)).await
+        self.checkpoint_change(intent).await
     }
 
     /// Like [`persist_promise`](Self::persist_promise), but the caller decides whether an error
@@ -44,29 +44,6 @@ impl PartitionLog {
         .await
     }
 
-    /// Makes the promise durable before the first write of an epoch, and marks a starting log's
-    /// checkpoint as not clean.
-    pub(crate) async fn persist_start(
-        &self,
-        promise: Option<(Epoch, Descriptor)>,
-        is_starting: bool,
-    ) -> Result<(), DiskError> {
-        if is_starting || promise.is_some() {
-            let written = Box::pin(
-                self.write_checkpoint(CheckpointIntent { promise, ..CheckpointIntent::default() }),
-            )
-            .await;
-            if let Err(error) = written {
-                if is_starting && self.state.borrow().store.segments.next().is_none() {
-                    let left_over = self.state.borrow_mut().store.segments.demote_empty_active();
-                    assert!(left_over.is_none(), "there was no next segment");
-                }
-                return Err(error);
-            }
-        }
-        Ok(())
-    }
-
     /// Makes durable that the replica has caught up on the tail that it had lost.
     pub(crate) async fn persist_cleared_tail(&self) -> Result<(), ChangeError> {
         self.checkpoint_change(CheckpointIntent {
@@ -74,6 +51,18 @@ impl PartitionLog {
             ..CheckpointIntent::default()
         })
         .await
+    }
+
+    /// Returns whether the log is closed, and has nothing left to write.
+    pub(crate) fn is_closed_cleanly(&self) -> bool {
+        self.lifecycle.is_closed() && self.files.is_clean()
+    }
+
+    /// Rejects all further requests, and frees the caches.
+    pub(crate) fn mark_closed(&self) {
+        self.lifecycle.close();
+        self.restart_cache();
+        self.files.close_readers();
     }
 
     /// Marks a drained and closed log clean, so that the next open needs no recovery.
@@ -85,7 +74,7 @@ impl PartitionLog {
             })
             .await?;
         }
-        self.state.borrow_mut().store.segments.set_next(None);
+        self.state.borrow_mut().segments.set_next(None);
         Ok(())
     }
 
@@ -98,11 +87,7 @@ impl PartitionLog {
         let _changing = self.changing.lock().await;
         self.wait_for_rolls().await;
         // A full disk may have kept the log from draining.
-        self.state
-            .borrow_mut()
-            .store
-            .journaled
-            .abandon(&mut self.context.store.journal.borrow_mut().frames);
+        self.state.borrow_mut().journaled.abandon(&mut self.store.journal.borrow_mut().frames);
         if let Err(error) = self.delete_row_and_directory().await {
             return Err(self.failed(error).await);
         }
@@ -111,14 +96,14 @@ impl PartitionLog {
 
     async fn delete_row_and_directory(&self) -> Result<(), DiskError> {
         let mut row = self.files.checkpoints.lock().await;
-        let table = &self.context.store.shared.table;
+        let table = &self.store.shared.table;
         // A partition that a full disk has kept from being imported is only its directory.
         if table.state().knows(&self.id) {
-            match self.context.delete_row(self.id).await {
+            match self.store.delete_row(self.id).await {
                 // After a crash in between, the partition is missing and can be deleted again.
                 Err(error) if error.is_full() && self.files.has_directory() => {
                     self.delete_directory().await?;
-                    self.context.delete_row(self.id).await?;
+                    self.store.delete_row(self.id).await?;
                 }
                 deleted => deleted?,
             }
@@ -128,24 +113,23 @@ impl PartitionLog {
     }
 
     async fn delete_directory(&self) -> Result<(), DiskError> {
-        let context = &self.context;
+        let store = &self.store;
         if !self.files.has_directory() {
             // An earlier incarnation may have left an empty one.
-            if let Err(error) = unless_missing(context.disk.remove_directory(&self.directory).await)
-            {
+            if let Err(error) = unless_missing(store.disk.remove_directory(&self.directory).await) {
                 tracing::warn!(%error, "cannot remove a deleted partition's directory");
             }
             return Ok(());
         }
-        let delete = async || delete_partition_directory(&context.disk, &self.directory).await;
-        context.with_file_descriptor(delete).await
+        let delete = async || delete_partition_directory(&store.disk, &self.directory).await;
+        store.with_file_descriptor(delete).await
     }
 }
 
-impl LogContext {
+impl Store {
     /// Durably deletes a partition from the table.
     pub(crate) async fn delete_row(&self, partition: PartitionId) -> Result<(), DiskError> {
-        self.store.note_drop();
-        self.store.shared.table.commit([TableChange::Deleted(partition)]).await
+        self.note_drop();
+        self.shared.table.commit([TableChange::Deleted(partition)]).await
     }
 }

@@ -3,9 +3,8 @@
 use crate::format::Checkpoint;
 use crate::id::Offset;
 use crate::io::disk::DiskError;
-use crate::partition::context::ShardContext;
 use crate::partition::store::import::checkpoint_file::import_late;
-use crate::resources::ShardMember;
+use crate::partition::store::shard_store::Store;
 use crate::shared::{Row, TableChange};
 
 #[derive(Debug, Default)]
@@ -49,6 +48,10 @@ impl RowWriter {
         self.state = State::Retired;
     }
 
+    pub(crate) fn is_retired(&self) -> bool {
+        matches!(self.state, State::Retired)
+    }
+
     /// The sequence number of the next checkpoint.
     pub(crate) fn next_sequence(&self) -> u64 {
         self.sequence + 1
@@ -60,9 +63,9 @@ impl RowWriter {
     }
 
     /// Makes a checkpoint durable. After an error, either the old or the new one may be on disk.
-    pub(crate) async fn write<L: ShardMember>(
+    pub(crate) async fn write(
         &mut self,
-        context: &ShardContext<L>,
+        store: &Store,
         checkpoint: &Checkpoint,
     ) -> Result<(), DiskError> {
         assert!(checkpoint.sequence == self.next_sequence());
@@ -70,14 +73,14 @@ impl RowWriter {
             State::Current => {}
             State::Retired => return Ok(()),
             // Boxed, or the future of each of thousands of rows would include this one's size.
-            State::Unimported(found) => Box::pin(import_late(context, found)).await?,
+            State::Unimported(found) => Box::pin(import_late(store, found)).await?,
         }
         self.state = State::Current;
         self.sequence += 1;
         let row = TableChange::Row(checkpoint.partition, Row::of(checkpoint));
-        context.store.shared.table.commit([row]).await?;
+        store.shared.table.commit([row]).await?;
         self.committed = checkpoint.committed;
-        context.counters.checkpoints.add(1);
+        store.counters.checkpoints.add(1);
         Ok(())
     }
 }

@@ -1,13 +1,16 @@
 //! Builds a checkpoint from a partition's current state and writes it.
 
+use super::row_writer::RowWriter;
 use crate::format::{Checkpoint, Descriptor};
 use crate::id::Epoch;
 use crate::io::disk::{Disk, DiskError, DiskOperation};
 use crate::partition::api::change::ChangeError;
-use crate::partition::lifecycle::state::NoSpace;
-use crate::partition::log::{LogState, PartitionLog};
-use crate::partition::store::checkpoint::row_writer::RowWriter;
+use crate::partition::sequencing::watermarks::Watermarks;
+use crate::partition::store::lifecycle::NoSpace;
+use crate::partition::store::listener::{LogSummary, StoreEvent};
 use crate::partition::store::segments::drop_plan::{DropPlan, Replacement};
+use crate::partition::store::state::StoredState;
+use crate::partition::store::stored_log::StoredLog;
 
 /// Changes that a checkpoint records before they are applied in memory.
 #[derive(Clone, Debug, Default)]
@@ -24,7 +27,7 @@ pub(crate) struct CheckpointIntent {
     pub(crate) replacement: Option<Replacement>,
 }
 
-impl PartitionLog {
+impl StoredLog {
     /// Writes a durable checkpoint. Checkpoints are written one at a time, and each takes its
     /// snapshot after it gets the lock, so it includes every change made before the call.
     pub(in crate::partition::store) async fn write_checkpoint(
@@ -36,32 +39,37 @@ impl PartitionLog {
 
     /// Writes the row if it lacks runs of a pack.
     pub(in crate::partition::store) async fn save_row(&self) -> Result<(), DiskError> {
-        let mut store = self.files.checkpoints.lock().await;
+        let mut writer = self.files.checkpoints.lock().await;
         match self.files.is_unsaved() {
-            true => self.write_locked(&mut store, CheckpointIntent::default()).await,
+            true => self.write_locked(&mut writer, CheckpointIntent::default()).await,
             false => Ok(()),
         }
     }
 
     /// Writes the row again if it names the journal.
     pub(in crate::partition::store) async fn save_journal_mark(&self) -> Result<(), DiskError> {
-        let mut store = self.files.checkpoints.lock().await;
+        let mut writer = self.files.checkpoints.lock().await;
         match self.files.is_clean() || self.has_ended() {
             true => Ok(()),
-            false => self.write_locked(&mut store, CheckpointIntent::default()).await,
+            false => self.write_locked(&mut writer, CheckpointIntent::default()).await,
         }
     }
 
     async fn write_locked(
         &self,
-        store: &mut RowWriter,
+        writer: &mut RowWriter,
         intent: CheckpointIntent,
     ) -> Result<(), DiskError> {
         let promise = intent.promise.clone();
-        let checkpoint = self.snapshot(&self.state.borrow(), store.next_sequence(), intent);
+        let summary = match self.summary(promise.clone()) {
+            // A background task can outlive a log that was deleted or reopened.
+            Err(_) if writer.is_retired() => return Ok(()),
+            summary => summary?,
+        };
+        let checkpoint = self.snapshot(summary, writer.next_sequence(), intent);
         self.files.begin_checkpoint();
         let was_unsaved = self.files.take_unsaved();
-        let written = store.write(&self.context, &checkpoint).await;
+        let written = writer.write(&self.store, &checkpoint).await;
         if written.is_err() && was_unsaved {
             self.files.mark_unsaved();
         }
@@ -70,10 +78,10 @@ impl PartitionLog {
         // Apply the promise before releasing the lock, or the next checkpoint would record a lower
         // one.
         if let Some((epoch, descriptor)) = promise {
-            self.apply_promise(epoch, descriptor);
+            self.notify(StoreEvent::Promised(epoch, &descriptor));
         }
-        self.state.borrow_mut().store.segments.mark_next_checkpointed(checkpoint.next);
-        self.publish_segments(&self.state.borrow());
+        self.state.borrow_mut().segments.mark_next_checkpointed(checkpoint.next);
+        self.publish_segments();
         Ok(())
     }
 
@@ -103,81 +111,83 @@ impl PartitionLog {
             return ChangeError::DiskFull { path, available_bytes, needed_bytes };
         }
         self.stop(std::sync::Arc::new(error));
-        let stopped = self.state.borrow().lifecycle.stopped().cloned();
+        let stopped = self.lifecycle.stopped().cloned();
         ChangeError::Stopped { error: stopped.expect("the log has stopped") }
     }
 
     pub(crate) async fn measure_space(&self, needed_bytes: u64) -> NoSpace {
-        let space = self.context.disk.space(self.space_path()).await;
+        let space = self.store.disk.space(self.space_path()).await;
         let available_bytes = space.map_or(0, |space| space.available_bytes);
         NoSpace { path: self.space_path().into(), available_bytes, needed_bytes }
     }
 
     /// A directory on the file system that the partition's next records go to.
     pub(in crate::partition::store) fn space_path(&self) -> &std::path::Path {
-        let is_packed = self.state.borrow().store.segments.is_packed();
+        let is_packed = self.state.borrow().segments.is_packed();
         if self.files.has_directory() && !is_packed {
             &self.directory
         } else {
-            &self.context.directory
+            &self.store.directory
         }
     }
 
     /// Publishes the state of the segments after it has changed.
-    pub(in crate::partition::store) fn publish_segments(&self, state: &LogState) {
-        self.publish_size(state);
-        self.publish_damage(state);
-        self.note_changed();
+    pub(in crate::partition::store) fn publish_segments(&self) {
+        self.publish_size(&self.state.borrow());
+        self.publish_damage();
+        self.notify(StoreEvent::Changed);
     }
 
     /// Publishes the number and total size of the segments.
-    pub(in crate::partition::store) fn publish_size(&self, state: &LogState) {
-        let closed: u64 =
-            state.store.segments.closed().iter().map(|closed| closed.end_position.0).sum();
-        let segments = &state.store.segments;
+    pub(in crate::partition::store) fn publish_size(&self, state: &StoredState) {
+        let closed: u64 = state.segments.closed().iter().map(|closed| closed.end_position.0).sum();
+        let segments = &state.segments;
         let count = segments.closed().len() + segments.written().count();
         let count = count + usize::from(segments.is_packed());
-        self.status.set_segments(count, closed + segments.written_bytes());
+        self.notify(StoreEvent::Size { segments: count, bytes: closed + segments.written_bytes() });
     }
 
-    fn snapshot(&self, state: &LogState, sequence: u64, intent: CheckpointIntent) -> Checkpoint {
-        let next_offset = state.sequencer.watermarks().durable;
-        let (promise, descriptor) = match intent.promise {
-            Some((promise, descriptor)) => {
-                assert!(promise >= state.fence.promised(), "a promise never decreases");
-                (promise, Some(descriptor))
-            }
-            None => (state.fence.promised(), state.fence.descriptor().cloned()),
-        };
-        let promised_generation = descriptor.as_ref().map_or(0, |known| known.loss_generation);
-        let loss_generation = state.fence.loss_generation().max(promised_generation);
-        let mut doubt = state.fence.suspect_flags_in(loss_generation);
+    pub(crate) fn summary(
+        &self,
+        promise: Option<(Epoch, Descriptor)>,
+    ) -> Result<LogSummary, DiskError> {
+        self.listener().map(|listener| listener.summary(promise)).ok_or_else(|| {
+            let source = std::io::Error::other("the partition is no longer open");
+            DiskError::new(DiskOperation::Write, &self.directory, None, source)
+        })
+    }
+
+    fn snapshot(&self, summary: LogSummary, sequence: u64, intent: CheckpointIntent) -> Checkpoint {
+        let state = &*self.state.borrow();
+        let Watermarks { log_start, committed, durable, .. } = summary.watermarks;
+        assert!(log_start == self.offsets.start(), "the log has applied every trim");
+        assert!(durable == self.offsets.durable().end, "the log knows what is durable");
+        let mut doubt = summary.suspect_flags;
         doubt.lost_end.take_if(|_| intent.clears_lost_tail);
-        let (active, next) = state.store.segments.for_checkpoint();
-        let epochs = state.sequencer.epochs().entries().iter();
-        let clean = intent.is_closing || state.lifecycle.is_idle();
+        let (active, next) = state.segments.for_checkpoint();
+        let clean = intent.is_closing || self.lifecycle.is_idle();
         let mut checkpoint = Checkpoint {
             sequence,
             partition: self.id,
             stream_name: self.name.stream.clone(),
             clean,
-            log_start: state.sequencer.watermarks().log_start,
-            next_offset,
-            committed: state.sequencer.watermarks().committed.min(next_offset),
-            promise,
-            descriptor,
-            loss_generation,
-            epochs: epochs.filter(|entry| entry.start <= next_offset).copied().collect(),
-            producers: state.sequencer.producers().entries_below(next_offset),
-            closed: state.store.segments.closed().to_vec(),
-            quarantined: state.store.segments.quarantined().to_vec(),
+            log_start,
+            next_offset: durable,
+            committed,
+            promise: summary.promise,
+            descriptor: summary.descriptor,
+            loss_generation: summary.loss_generation,
+            epochs: summary.epochs,
+            producers: summary.producers,
+            closed: state.segments.closed().to_vec(),
+            quarantined: state.segments.quarantined().to_vec(),
             active,
             next,
-            settings: state.settings.to_stored(),
+            settings: self.settings.get().to_stored(),
             journal: (!clean).then(|| self.journal_mark(state)),
             doubt,
-            committed_generation: state.fence.committed_generation(),
-            boot: self.context.disk.boot().filter(|_| !clean),
+            committed_generation: summary.committed_generation,
+            boot: self.store.disk.boot().filter(|_| !clean),
         };
         if let Some(replacement) = intent.replacement {
             replacement.apply(&mut checkpoint.closed, &mut checkpoint.quarantined);

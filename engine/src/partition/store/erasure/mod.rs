@@ -6,12 +6,12 @@
 mod journal;
 mod segments;
 
+use crate::partition::store::shard_store::Store;
 use std::rc::Rc;
 use std::time::Duration;
 
 use self::segments::{Remains, shrink_first_segment};
 use crate::journal::Lap;
-use crate::partition::log::LogContext;
 
 /// The time between two rounds. Bytes stay for at most two.
 const ROUND: Duration = Duration::from_secs(30 * 60);
@@ -37,54 +37,54 @@ pub(super) struct Eraser {
 
 impl Eraser {
     /// Runs rounds until the shard closes.
-    pub(super) fn start(context: &Rc<LogContext>) {
-        let (shard, runtime) = (Rc::downgrade(context), context.runtime.clone());
-        let next_round = context.clock.now().boottime + ROUND;
+    pub(super) fn start(store: &Rc<Store>) {
+        let (shard, runtime) = (Rc::downgrade(store), store.runtime.clone());
+        let next_round = store.clock.now().boottime + ROUND;
         let mut eraser =
             Eraser { pending: None, next_round, erased_drops: None, shrunk_drops: None };
-        context.runtime.spawn(Box::pin(async move {
+        store.runtime.spawn(Box::pin(async move {
             loop {
                 runtime.sleep(TICK).await;
-                let Some(context) = shard.upgrade().filter(|it| !it.is_closing()) else { return };
-                eraser.shrink_if_short(&context).await;
-                if context.clock.now().boottime >= eraser.next_round {
-                    eraser.run_round(&context).await;
+                let Some(store) = shard.upgrade().filter(|it| !it.is_closing()) else { return };
+                eraser.shrink_if_short(&store).await;
+                if store.clock.now().boottime >= eraser.next_round {
+                    eraser.run_round(&store).await;
                 }
             }
         }));
     }
 
-    async fn shrink_if_short(&mut self, context: &LogContext) {
-        let drops = Some(context.store.drops.get());
+    async fn shrink_if_short(&mut self, store: &Store) {
+        let drops = Some(store.drops.get());
         if self.shrunk_drops == drops {
             return;
         }
         if drops > Some(0) {
-            context.measure_write_space().await;
+            store.measure_write_space().await;
         }
-        if context.store.shared.has_space() {
+        if store.shared.has_space() {
             return;
         }
         self.shrunk_drops = drops;
-        for log in context.members.all().iter().filter(|log| log.files.has_directory()) {
+        for log in store.members.all().iter().filter(|log| log.files.has_directory()) {
             if let Err(error) = shrink_first_segment(log).await {
                 tracing::warn!(partition = %log.id, %error, "cannot shrink a trimmed segment");
             }
         }
     }
 
-    async fn run_round(&mut self, context: &Rc<LogContext>) {
-        let now = context.clock.now().boottime;
+    async fn run_round(&mut self, store: &Rc<Store>) {
+        let now = store.clock.now().boottime;
         self.next_round = now + ROUND;
-        let (due, drops) = (self.pending.take(), context.store.drops.get());
+        let (due, drops) = (self.pending.take(), store.drops.get());
         // The first round also looks for what earlier incarnations have dropped.
         let erased = self.erased_drops.replace(drops);
         if erased != Some(drops) {
             let mut logs = Vec::new();
-            for log in context.members.all().iter().filter(|log| log.files.has_directory()) {
+            for log in store.members.all().iter().filter(|log| log.files.has_directory()) {
                 logs.extend(Remains::find(log, erased.is_none()).await);
             }
-            let lap = context.store.journal.borrow().lap().filter(|_| drops > 0);
+            let lap = store.journal.borrow().lap().filter(|_| drops > 0);
             self.pending = Some(Pending { lap, logs });
         }
         let Some(Pending { lap, logs }) = due else { return };
@@ -92,14 +92,14 @@ impl Eraser {
             remains.erase().await;
         }
         if let Some(lap) = lap
-            && !journal::overwrite(context, lap, now + ROUND / 2).await
+            && !journal::overwrite(store, lap, now + ROUND / 2).await
         {
             tracing::warn!("the journal may still hold dropped records; retrying later");
-            context.store.note_drop();
+            store.note_drop();
         }
         // This comes last, because the journal's records have just been flushed to a pack.
         if drops > 0 {
-            context.store.shared.request_erasure();
+            store.shared.request_erasure();
         }
     }
 }

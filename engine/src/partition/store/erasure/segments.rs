@@ -7,8 +7,8 @@ use crate::format::{ClosedSegment, SegmentState};
 use crate::id::{Offset, SegmentId};
 use crate::io::disk::{Disk, OpenMode};
 use crate::partition::api::change::ChangeError;
-use crate::partition::log::PartitionLog;
 use crate::partition::store::repair::rebuild_segment::RepairError;
+use crate::partition::store::stored_log::StoredLog;
 use crate::segment::{load_footer, segment_path};
 
 /// On a full disk, a segment is copied if that frees half of it, and at least this much.
@@ -16,7 +16,7 @@ const FREED_BYTES_MIN: u64 = 1 << 20;
 
 /// The places where one partition's files may have held dropped records at one moment.
 pub(super) struct Remains {
-    log: Weak<PartitionLog>,
+    log: Weak<StoredLog>,
     log_start: Offset,
     /// The files that were not closed. Each may be a recycled one.
     open: Vec<SegmentId>,
@@ -24,12 +24,12 @@ pub(super) struct Remains {
 
 impl Remains {
     /// Returns `None` if the log has dropped nothing since the last call, unless this `is_first`.
-    pub(super) async fn find(log: &Rc<PartitionLog>, is_first: bool) -> Option<Remains> {
+    pub(super) async fn find(log: &Rc<StoredLog>, is_first: bool) -> Option<Remains> {
         let has_dropped = log.files.take_dropped();
         if !(has_dropped || is_first) {
             return None;
         }
-        let log_start = log_start(log);
+        let log_start = log.offsets.start();
         log.release_recycled().await;
         let open =
             if has_dropped || log_start > Offset::ZERO { open_files(log) } else { Vec::new() };
@@ -48,13 +48,13 @@ impl Remains {
         }
     }
 
-    async fn replace_files(&self, log: &Rc<PartitionLog>) -> Result<(), RepairError> {
+    async fn replace_files(&self, log: &Rc<StoredLog>) -> Result<(), RepairError> {
         if open_files(log).iter().any(|segment| self.open.contains(segment)) {
             let _changing = log.changing.lock().await;
             log.demote_locked().await?;
         }
         drop_trimmed_segments(log).await?;
-        let closed = log.state.borrow().store.segments.closed().to_vec();
+        let closed = log.state.borrow().segments.closed().to_vec();
         for segment in closed.iter().filter(|segment| can_copy(log, segment)) {
             if segment.base_offset < self.log_start || !ends_in_footer(log, segment).await? {
                 copy_live_records(log, segment).await?;
@@ -67,8 +67,8 @@ impl Remains {
 }
 
 /// Frees the trimmed part of a log's first segment file, if that is most of it.
-pub(super) async fn shrink_first_segment(log: &Rc<PartitionLog>) -> Result<(), RepairError> {
-    let first = log.state.borrow().store.segments.durable_parts().next();
+pub(super) async fn shrink_first_segment(log: &Rc<StoredLog>) -> Result<(), RepairError> {
+    let first = log.state.borrow().segments.durable_parts().next();
     let Some(first) = first.filter(|it| !it.is_packed() && !log.has_ended()) else { return Ok(()) };
     let live_bytes = live_bytes(log, &first);
     if first.end_position.0 - live_bytes < live_bytes.max(FREED_BYTES_MIN) {
@@ -76,7 +76,7 @@ pub(super) async fn shrink_first_segment(log: &Rc<PartitionLog>) -> Result<(), R
     }
     if open_files(log).contains(&first.segment) {
         let _changing = log.changing.lock().await;
-        log.state.borrow().lifecycle.check_open().map_err(ChangeError::from)?;
+        log.lifecycle.check_open().map_err(ChangeError::from)?;
         log.roll_locked().await?;
     }
     drop_trimmed_segments(log).await?;
@@ -86,28 +86,24 @@ pub(super) async fn shrink_first_segment(log: &Rc<PartitionLog>) -> Result<(), R
     Ok(())
 }
 
-fn log_start(log: &PartitionLog) -> Offset {
-    log.state.borrow().sequencer.watermarks().log_start
-}
-
-fn open_files(log: &PartitionLog) -> Vec<SegmentId> {
-    let segments = &log.state.borrow().store.segments;
+fn open_files(log: &StoredLog) -> Vec<SegmentId> {
+    let segments = &log.state.borrow().segments;
     let next = segments.next().map(|next| next.checkpoint_entry.segment);
     segments.written().map(|written| written.writer.segment()).chain(next).collect()
 }
 
-fn live_records(log: &PartitionLog, segment: &ClosedSegment) -> u64 {
-    segment.end_offset.0.saturating_sub(segment.base_offset.max(log_start(log)).0)
+fn live_records(log: &StoredLog, segment: &ClosedSegment) -> u64 {
+    segment.end_offset.0.saturating_sub(segment.base_offset.max(log.offsets.start()).0)
 }
 
 /// Estimates the size of the records that have not been trimmed.
-fn live_bytes(log: &PartitionLog, segment: &ClosedSegment) -> u64 {
+fn live_bytes(log: &StoredLog, segment: &ClosedSegment) -> u64 {
     let records = (segment.end_offset.0 - segment.base_offset.0).max(1);
     segment.end_position.0 / records * live_records(log, segment)
 }
 
 /// A damaged segment is left as it is, or to its repair.
-fn can_copy(log: &PartitionLog, segment: &ClosedSegment) -> bool {
+fn can_copy(log: &StoredLog, segment: &ClosedSegment) -> bool {
     !segment.is_packed()
         && segment.state == SegmentState::Healthy
         && live_records(log, segment) > 0
@@ -115,11 +111,11 @@ fn can_copy(log: &PartitionLog, segment: &ClosedSegment) -> bool {
 }
 
 /// Drops the segments that were still open when all their records were trimmed.
-async fn drop_trimmed_segments(log: &PartitionLog) -> Result<(), ChangeError> {
+async fn drop_trimmed_segments(log: &StoredLog) -> Result<(), ChangeError> {
     let _changing = log.changing.lock().await;
-    log.state.borrow().lifecycle.check_open()?;
+    log.lifecycle.check_open()?;
     let (first, start) =
-        (log.state.borrow().store.segments.closed().first().copied(), log_start(log));
+        (log.state.borrow().segments.closed().first().copied(), log.offsets.start());
     if first.is_some_and(|first| first.end_offset <= start) && start > Offset::ZERO {
         log.free(log.persist_trim(start).await?).await;
     }
@@ -127,25 +123,25 @@ async fn drop_trimmed_segments(log: &PartitionLog) -> Result<(), ChangeError> {
 }
 
 /// A truncated segment has no footer, and its file goes on with the dropped records.
-async fn ends_in_footer(log: &PartitionLog, segment: &ClosedSegment) -> Result<bool, RepairError> {
-    let disk = &log.context.disk;
+async fn ends_in_footer(log: &StoredLog, segment: &ClosedSegment) -> Result<bool, RepairError> {
+    let disk = &log.store.disk;
     let file = disk.open(&segment_path(&log.directory, segment.segment), OpenMode::Read).await?;
     // If the footer cannot be read, the copy either replaces it or reports why.
     Ok(load_footer(disk, &file, segment).await.is_ok_and(|footer| footer.is_some()))
 }
 
 async fn copy_live_records(
-    log: &Rc<PartitionLog>,
+    log: &Rc<StoredLog>,
     segment: &ClosedSegment,
 ) -> Result<(), RepairError> {
     // The copy must leave space for the commit that frees the original.
     let needed_bytes = 2 * live_bytes(log, segment);
-    let available_bytes = log.context.disk.space(&log.directory).await?.available_bytes;
+    let available_bytes = log.store.disk.space(&log.directory).await?.available_bytes;
     if available_bytes < needed_bytes {
         let path = log.directory.as_path().into();
         return Err(ChangeError::DiskFull { path, available_bytes, needed_bytes }.into());
     }
-    match Box::pin(log.repair(segment.segment, true)).await {
+    match Box::pin(log.rewrite_segment(segment.segment, None)).await {
         Ok(_) | Err(RepairError::Gone) => Ok(()),
         Err(error) => Err(error),
     }

@@ -5,10 +5,9 @@ use std::path::Path;
 use crate::format::{Checkpoint, SlotsError, believe_slots};
 use crate::io::disk::{Disk, DiskError};
 use crate::partition::api::open_report::SetAsideReason;
-use crate::partition::context::ShardContext;
 use crate::partition::store::layout::{partition_directory, unless_missing};
 use crate::partition::store::open_error::{OpenLogError, failed};
-use crate::resources::ShardMember;
+use crate::partition::store::shard_store::Store;
 use crate::shared::{Row, TableChange};
 
 /// The name of the checkpoint file.
@@ -36,14 +35,11 @@ pub(crate) fn decode_checkpoint_file(
 }
 
 /// Imports the file of one partition, for which the disk had no space at the open.
-pub(crate) async fn import_late<L: ShardMember>(
-    context: &ShardContext<L>,
-    checkpoint: &Checkpoint,
-) -> Result<(), DiskError> {
+pub(crate) async fn import_late(store: &Store, checkpoint: &Checkpoint) -> Result<(), DiskError> {
     let row = TableChange::Row(checkpoint.partition, Row::of(checkpoint));
-    context.store.shared.table.commit([row]).await?;
-    let directory = partition_directory(&context.directory, &checkpoint.partition);
-    unless_missing(context.disk.remove(&directory.join(CHECKPOINT)).await)?;
+    store.shared.table.commit([row]).await?;
+    let directory = partition_directory(&store.directory, &checkpoint.partition);
+    unless_missing(store.disk.remove(&directory.join(CHECKPOINT)).await)?;
     // The row must not change while a power cut can bring the file back.
-    context.with_file_descriptor(async || context.disk.sync_directory(&directory).await).await
+    store.with_file_descriptor(async || store.disk.sync_directory(&directory).await).await
 }

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use crate::format::{Checkpoint, LedgerEntry, decode_ledger};
 use crate::id::PartitionId;
 use crate::io::disk::{Disk, DiskFile, OpenMode};
-use crate::partition::log::LogContext;
 use crate::partition::store::open_error::OpenLogError;
+use crate::partition::store::shard_store::Store;
 
 /// The subdirectory of the data directory that holds the promise batches.
 const PROMISES: &str = "promises";
@@ -43,7 +43,7 @@ impl FoundPromises {
     }
 }
 
-impl LogContext {
+impl Store {
     /// Deletes promise batches or replica lists whose content is in the tables. A file that stays
     /// behind is harmless.
     pub(crate) async fn remove_imported_files(&self, paths: &[PathBuf]) {
@@ -86,7 +86,7 @@ impl LogContext {
         let bytes = self.disk.read_file(path).await?;
         let entries = decode_ledger(&bytes)
             .map_err(|source| OpenLogError::Promises { path: path.to_owned(), source })?;
-        entries.into_iter().for_each(|entry| self.store.found_promises.note(entry));
+        entries.into_iter().for_each(|entry| self.found_promises.note(entry));
         Ok(())
     }
 }

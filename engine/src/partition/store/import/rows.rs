@@ -10,16 +10,16 @@ use futures_util::stream::{self, StreamExt, TryStreamExt};
 use super::replica_lists::listed_replicas;
 use crate::format::{CopyList, GENERATION_UNKNOWN};
 use crate::id::PartitionId;
-use crate::partition::log::LogContext;
 use crate::partition::store::open_error::OpenLogError;
 use crate::partition::store::recovery::found::FoundPartition;
 use crate::partition::store::recovery::open::FoundStreams;
+use crate::partition::store::shard_store::Store;
 use crate::shared::{Row, TableChange};
 
 /// The checkpoint files that are removed concurrently.
 const REMOVED_AT_ONCE: usize = 16;
 
-impl LogContext {
+impl Store {
     /// Gives a row to each partition with a checkpoint file, and adds the replicas without any
     /// state to `found.missing`. On a full disk the files stay in use.
     pub(in crate::partition::store) async fn import(
@@ -27,7 +27,7 @@ impl LogContext {
         found: &mut FoundStreams,
         is_ours: impl Fn(&PartitionId) -> bool,
     ) -> Result<(), OpenLogError> {
-        let table = &self.store.shared.table;
+        let table = &self.shared.table;
         let lost = self.replicas_without_state(&found.partitions, is_ours).await?;
         let checkpoints = found.partitions.iter().filter_map(FoundPartition::file_checkpoint);
         let rows = checkpoints.map(|it| TableChange::Row(it.partition, Row::of(it)));
@@ -72,7 +72,7 @@ impl LogContext {
             }
             replicas.entry(found.id).or_insert(GENERATION_UNKNOWN);
         }
-        let state = self.store.shared.table.state();
+        let state = self.shared.table.state();
         replicas.retain(|id, _| is_ours(id) && !imported.contains(id) && !state.knows(id));
         Ok(replicas)
     }

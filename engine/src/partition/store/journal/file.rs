@@ -10,8 +10,8 @@ use crate::id::JournalId;
 use crate::io::AnyFile;
 use crate::io::disk::{Disk, DiskError};
 use crate::journal::{create_journal, note_failure, remove_journal, set_journal_aside};
-use crate::partition::log::LogContext;
 use crate::partition::store::segments::orphans::SET_ASIDE;
+use crate::partition::store::shard_store::Store;
 use crate::partition::store::write::buffer::GROUP_BUFFER_BYTES_MAX;
 
 /// How long a shard does without a journal after it found no disk space for one.
@@ -20,36 +20,36 @@ const DISK_SPACE_RETRY_AFTER: Duration = Duration::from_secs(10);
 /// The journal is created only if the disk has this many times its size free.
 const FREE_JOURNALS_MIN: u64 = 4;
 
-impl LogContext {
+impl Store {
     /// Records that one more partition has started, and creates the journal when the second one
     /// does. Creating it on first use would compete with the partitions' own file creation and
     /// fsyncs, and take seconds.
     pub(crate) fn note_started(self: &Rc<Self>) {
-        self.store.started.add(1);
-        if self.store.started.get() > 1 {
+        self.started.add(1);
+        if self.started.get() > 1 {
             self.create_journal_if_wanted();
         }
     }
 
     /// Creates the journal in the background, unless it exists or is being created.
     pub(in crate::partition::store) fn create_journal_if_wanted(self: &Rc<Self>) {
-        let is_due = self.store.journal.borrow_mut().begin_create();
+        let is_due = self.journal.borrow_mut().begin_create();
         if !is_due {
             return;
         }
-        let context = self.clone();
+        let store = self.clone();
         self.runtime.spawn(Box::pin(async move {
             let (journal, file_bytes) = {
-                let journal = context.store.journal.borrow();
+                let journal = store.journal.borrow();
                 (journal.id(), journal.file_bytes())
             };
-            context.counters.journal_file_bytes.set(file_bytes);
-            let journal_file = match context.disk.space(&context.directory).await {
+            store.counters.journal_file_bytes.set(file_bytes);
+            let journal_file = match store.disk.space(&store.directory).await {
                 Ok(space) if space.available_bytes < FREE_JOURNALS_MIN * file_bytes => None,
                 _ => {
-                    let created = context.clock.wall();
+                    let created = store.clock.wall();
                     let header = JournalHeader { journal, file_bytes, created };
-                    match context.create_journal(&header).await {
+                    match store.create_journal(&header).await {
                         Ok(file) => Some(file),
                         Err(error) => {
                             tracing::warn!(%error,
@@ -60,14 +60,14 @@ impl LogContext {
                     }
                 }
             };
-            context.memory.keep_spare(GROUP_BUFFER_BYTES_MAX);
+            store.memory.keep_spare(GROUP_BUFFER_BYTES_MAX);
             let is_created = journal_file.is_some();
-            context.store.journal.borrow_mut().finish_create(journal_file);
-            context.store.journal_created.notify_waiters();
+            store.journal.borrow_mut().finish_create(journal_file);
+            store.journal_created.notify_waiters();
             if !is_created {
-                context.counters.journal_file_bytes.set(0);
-                context.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
-                context.store.journal.borrow_mut().allow_create();
+                store.counters.journal_file_bytes.set(0);
+                store.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
+                store.journal.borrow_mut().allow_create();
             }
         }));
     }
@@ -77,7 +77,7 @@ impl LogContext {
     async fn create_journal(&self, header: &JournalHeader) -> Result<AnyFile, DiskError> {
         let file =
             create_journal(&self.disk, self.runtime.as_ref(), &self.directory, header).await?;
-        self.store.journal.borrow_mut().note_created();
+        self.journal.borrow_mut().note_created();
         let mut started = self.members.all();
         started.retain(|log| !log.files.is_clean());
         let saved = join_all(started.iter().map(|log| log.save_journal_mark())).await;
@@ -87,16 +87,16 @@ impl LogContext {
     /// Creates the journal if necessary. Returns whether it accepts entries.
     pub(in crate::partition::store) async fn wait_for_journal(self: &Rc<Self>) -> bool {
         self.create_journal_if_wanted();
-        if self.store.journal.borrow().is_being_created() {
-            self.store.journal_created.notified().await;
+        if self.journal.borrow().is_being_created() {
+            self.journal_created.notified().await;
         }
-        self.store.journal.borrow().is_ready()
+        self.journal.borrow().is_ready()
     }
 
     /// Records, if the device still allows it, that an I/O error may have left a torn write. The
     /// next open then does not report that write as damage.
     pub(crate) async fn note_failure(&self) {
-        let journal = self.store.journal.borrow().id();
+        let journal = self.journal.borrow().id();
         if let Err(error) = note_failure(&self.disk, &self.directory, journal).await {
             tracing::warn!(%error,
                 "cannot record the I/O error; the next open may report the failed write as damage");
@@ -106,7 +106,7 @@ impl LogContext {
     /// Deletes the journal file. All partitions are clean, so no recovery needs it.
     pub(crate) async fn remove_journal(&self) {
         let (journal, is_ready) = {
-            let journal = self.store.journal.borrow();
+            let journal = self.journal.borrow();
             (journal.id(), journal.is_ready())
         };
         if !is_ready {

@@ -8,7 +8,9 @@ use std::time::Duration;
 use super::entries::FillOutcome;
 use crate::format::FrameSequence;
 use crate::io::disk::DiskError;
-use crate::partition::log::{LogContext, PartitionLog};
+use crate::partition::store::listener::StoreEvent;
+use crate::partition::store::shard_store::Store;
+use crate::partition::store::stored_log::StoredLog;
 use crate::partition::store::write::group_commit::GROUP_BYTES_TARGET;
 use crate::partition::store::write::route::DIRECT_BYTES_MIN;
 use crate::partition::store::write::work::WriteWork;
@@ -16,16 +18,16 @@ use crate::partition::store::write::work::WriteWork;
 /// How long a frame waits for memory before it tries again.
 const MEMORY_RETRY_AFTER: Duration = Duration::from_millis(1);
 
-impl LogContext {
+impl Store {
     /// Starts any write-back that is due and submits the frames that are ready. Called at the end
     /// of a loop iteration.
     pub(crate) fn pump_journal(self: &Rc<Self>) {
         if !self.run_queue.pop_journal() {
             return;
         }
-        self.store.journal.borrow_mut().reclaim();
+        self.journal.borrow_mut().reclaim();
         if self.memory.take_fragmented() {
-            self.store.journal.borrow_mut().free_sealed_frames();
+            self.journal.borrow_mut().free_sealed_frames();
         }
         self.write_back_if_due();
         if self.sync_write_back_if_due() {
@@ -33,13 +35,13 @@ impl LogContext {
         }
         while self.submit_frame_if_due() {}
         self.maintain_bulk_files();
-        let memory = self.store.journal.borrow().frames.memory_bytes();
+        let memory = self.journal.borrow().frames.memory_bytes();
         self.counters.journal_memory_bytes.set(memory as u64);
     }
 
     /// Schedules the journal if it has pending entries or needs write-back.
     pub(crate) fn resume_store(&self) {
-        let journal = self.store.journal.borrow();
+        let journal = self.journal.borrow();
         if journal.pending() > 0 || journal.needs_write_back() {
             self.run_queue.push_journal();
         }
@@ -56,14 +58,14 @@ impl LogContext {
     /// Returns whether the open frame has room for one more batch, after growing it if necessary.
     #[inline]
     pub(in crate::partition::store) fn make_room_in_frame(&self, batch_bytes: usize) -> bool {
-        let has_room = self.store.journal.borrow().frames.has_room(batch_bytes);
+        let has_room = self.journal.borrow().frames.has_room(batch_bytes);
         has_room || self.grow_frame_for_batch(batch_bytes).is_some()
     }
 
     fn grow_frame_for_batch(&self, batch_bytes: usize) -> Option<()> {
-        let bytes = self.store.journal.borrow().size_for_batch(batch_bytes)?;
+        let bytes = self.journal.borrow().size_for_batch(batch_bytes)?;
         let buffer = self.memory.allocate_for_append(bytes)?;
-        self.store.journal.borrow_mut().grow_frame(buffer);
+        self.journal.borrow_mut().grow_frame(buffer);
         // This frees the buffer again if the batch is rejected.
         self.run_queue.push_journal();
         Some(())
@@ -72,7 +74,7 @@ impl LogContext {
     /// Adds the queued write buffers to the open frame and submits it, if it is due. Returns
     /// whether it did.
     fn submit_frame_if_due(self: &Rc<Self>) -> bool {
-        let journal = &self.store.journal;
+        let journal = &self.journal;
         journal.borrow_mut().free_unused_frame();
         if !journal.borrow().is_ready() {
             self.submit_open_frame();
@@ -96,7 +98,7 @@ impl LogContext {
         let is_submitted = self.submit_open_frame();
         for log in visited.drain(..) {
             // New groups may need another route, or a change may be waiting for the log to drain.
-            let has_more = !log.state.borrow().store.buffer.is_empty();
+            let has_more = !log.state.borrow().buffer.is_empty();
             if has_more {
                 log.submit();
             }
@@ -108,7 +110,7 @@ impl LogContext {
     /// Grows the open frame for the queued partitions. If space or memory is short, it makes room
     /// for only some of them. Returns `false` if it has room for none.
     fn make_room_for_queued(self: &Rc<Self>) -> bool {
-        let mut journal = self.store.journal.borrow_mut();
+        let mut journal = self.journal.borrow_mut();
         if journal.has_room_for_pending() {
             return true;
         }
@@ -124,7 +126,7 @@ impl LogContext {
         false
     }
 
-    fn fill_frame(&self, visited: &mut Vec<Rc<PartitionLog>>) {
+    fn fill_frame(&self, visited: &mut Vec<Rc<StoredLog>>) {
         while let Some(log) = self.take_queued() {
             match log.fill_frame() {
                 // The partition may have buffered more since it was queued. The next frame is sized
@@ -136,12 +138,11 @@ impl LogContext {
     }
 
     /// Dequeues the partition that has waited longest for a frame.
-    fn take_queued(&self) -> Option<Rc<PartitionLog>> {
+    fn take_queued(&self) -> Option<Rc<StoredLog>> {
         loop {
-            let mut journal = self.store.journal.borrow_mut();
+            let mut journal = self.journal.borrow_mut();
             let log = journal.take_waiting(|log| {
-                let queued =
-                    |log: Rc<PartitionLog>| log.state.borrow_mut().store.journaled.take_queued();
+                let queued = |log: Rc<StoredLog>| log.state.borrow_mut().journaled.take_queued();
                 log.upgrade().and_then(queued).unwrap_or(0)
             })?;
             if let Some(log) = log.upgrade() {
@@ -153,8 +154,8 @@ impl LogContext {
     /// Seals and writes the open frame, unless it is empty. Returns whether it did.
     pub(in crate::partition::store) fn submit_open_frame(self: &Rc<Self>) -> bool {
         let now = self.clock.now().boottime;
-        let entries = self.store.journal.borrow().frames.open_entries();
-        let Some(write) = self.store.journal.borrow_mut().seal(now) else { return false };
+        let entries = self.journal.borrow().frames.open_entries();
+        let Some(write) = self.journal.borrow_mut().seal(now) else { return false };
         self.read_queue.note_append(now, write.bytes.len());
         if write.bytes.len() < DIRECT_BYTES_MIN {
             self.note_short_write();
@@ -163,7 +164,7 @@ impl LogContext {
         counters.journal_frames.add(1);
         counters.journal_groups.add(entries as u64);
         counters.journal_bytes.add(write.bytes.len() as u64);
-        self.store.journal.take_leaders(|log| self.schedule_send(log));
+        self.journal.take_leaders(|log| log.notify(StoreEvent::Cached));
         self.run_write(WriteWork::Frame(write));
         true
     }
@@ -175,28 +176,28 @@ impl LogContext {
         sequence: FrameSequence,
         written: Result<(), DiskError>,
     ) {
-        self.store.frame_completed.notify_waiters();
+        self.frame_completed.notify_waiters();
         if let Err(error) = written {
             // The journal is shared, so its failure stops every partition of the shard.
             let error = Arc::new(error);
             tracing::error!(%error, "the journal has failed: all partitions of its shard stop");
-            self.store.journal.borrow_mut().fail();
+            self.journal.borrow_mut().fail();
             for log in self.members.all() {
                 log.stop(error.clone());
             }
             return;
         }
         let now = self.clock.now().boottime;
-        self.store.journal.complete(sequence, now, PartitionLog::complete_journal_entry);
+        self.journal.complete(sequence, now, StoredLog::complete_journal_entry);
         self.run_queue.push_journal();
     }
 
     /// Schedules a retry after a failed frame allocation.
     fn retry_journal_later(self: &Rc<Self>) {
-        let context = self.clone();
+        let store = self.clone();
         self.runtime.spawn(Box::pin(async move {
-            context.runtime.sleep(MEMORY_RETRY_AFTER).await;
-            context.run_queue.push_journal();
+            store.runtime.sleep(MEMORY_RETRY_AFTER).await;
+            store.run_queue.push_journal();
         }));
     }
 }

@@ -16,34 +16,36 @@ use crate::io::AnyFile;
 use crate::io::arena::Extent;
 use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, WriteMode};
 use crate::journal::EntryId;
-use crate::partition::log::{LogContext, LogState, PartitionLog};
+use crate::partition::store::shard_store::Store;
+use crate::partition::store::state::StoredState;
+use crate::partition::store::stored_log::StoredLog;
 use crate::partition::store::write::group::{GroupKind, GroupWrite};
 use crate::partition::store::write::in_flight::GroupNumber;
 use crate::partition::store::write::work::WriteWork;
 
-impl PartitionLog {
+impl StoredLog {
     /// Merges the oldest journal-only entries into one group, and frames it for the active segment.
     ///
     /// If `is_awaited`, something is blocked on it, so it is written synchronously. Otherwise it
     /// takes only durable entries, because the others would then wait for a shared fsync.
     pub(in crate::partition::store) fn frame_write_back(
         self: &Rc<Self>,
-        state: &mut LogState,
+        state: &mut StoredState,
         is_awaited: bool,
     ) -> Option<GroupWrite> {
-        let journal = &self.context.store.journal;
-        if is_awaited && state.store.journaled.is_in_open_frame(&journal.borrow().frames) {
+        let journal = &self.store.journal;
+        if is_awaited && state.journaled.is_in_open_frame(&journal.borrow().frames) {
             // A truncation may follow. Its checkpoint excludes only sealed frames from replay.
-            self.context.submit_open_frame();
+            self.store.submit_open_frame();
         }
         let (plan, mut extent) = self.plan_write_back(state, is_awaited)?;
         let bytes = GROUP_HEADER_BYTES + plan.bytes;
         let target = &mut extent.as_mut_slice()[GROUP_HEADER_BYTES..bytes];
         let epoch =
-            state.store.journaled.begin_write_back(&mut journal.borrow_mut().frames, plan, target);
-        self.context.counters.written_back_groups.add(1);
-        let active = state.store.segments.active().expect("a running log has an active segment");
-        let mode = match is_awaited || !self.context.may_sync_later() {
+            state.journaled.begin_write_back(&mut journal.borrow_mut().frames, plan, target);
+        self.store.counters.written_back_groups.add(1);
+        let active = state.segments.active().expect("a running log has an active segment");
+        let mode = match is_awaited || !self.store.may_sync_later() {
             true => WriteMode::Durable,
             false => active.shared_sync_mode(bytes),
         };
@@ -56,24 +58,24 @@ impl PartitionLog {
     /// is full.
     fn plan_write_back(
         self: &Rc<Self>,
-        state: &mut LogState,
+        state: &mut StoredState,
         is_awaited: bool,
     ) -> Option<(WriteBackPlan, Extent)> {
-        let frames = &self.context.store.journal.borrow().frames;
+        let frames = &self.store.journal.borrow().frames;
         let is_eligible = |id| is_awaited || frames.is_durable(id);
-        let active = state.store.segments.active()?;
+        let active = state.segments.active()?;
         let left = active.writer.file_bytes().saturating_sub(active.writer.point().position.0);
         let left = usize::try_from(left).unwrap_or(usize::MAX).saturating_sub(GROUP_HEADER_BYTES);
-        let first_bytes = state.store.journaled.first_bytes(frames, is_eligible)?;
+        let first_bytes = state.journaled.first_bytes(frames, is_eligible)?;
         if !active.writer.fits(GROUP_HEADER_BYTES + first_bytes) && !self.roll_now(state) {
             return None;
         }
         let mut bytes_max =
             if left < first_bytes { WRITE_BACK_BYTES } else { left.min(WRITE_BACK_BYTES) };
         loop {
-            let plan = state.store.journaled.plan_write_back(frames, bytes_max, is_eligible)?;
+            let plan = state.journaled.plan_write_back(frames, bytes_max, is_eligible)?;
             let buffer_bytes = (GROUP_HEADER_BYTES + plan.bytes).next_multiple_of(BLOCK_BYTES);
-            if let Some(extent) = self.context.memory.allocate_for_write_back(buffer_bytes) {
+            if let Some(extent) = self.store.memory.allocate_for_write_back(buffer_bytes) {
                 return Some((plan, extent));
             }
             if plan.bytes == first_bytes {
@@ -94,7 +96,7 @@ impl PartitionLog {
         kind: GroupKind,
         written: Result<(), DiskError>,
     ) {
-        let write_back = &self.context.store.write_back;
+        let write_back = &self.store.write_back;
         write_back.end();
         if written.is_err() || kind.mode == WriteMode::Durable {
             self.complete(number, kind, written);
@@ -102,29 +104,29 @@ impl PartitionLog {
             write_back.push_written(file, Rc::downgrade(self), number, kind);
         }
         // Other groups may have been waiting for this write before their shared fsync.
-        self.context.schedule_shared_sync();
+        self.store.schedule_shared_sync();
     }
 }
 
-impl LogContext {
+impl Store {
     /// Starts write-back of the oldest journaled groups while the journal needs space.
     pub(super) fn write_back_if_due(self: &Rc<Self>) {
-        while self.store.write_back.may_begin() {
+        while self.write_back.may_begin() {
             let Some((id, log)) = self.next_write_back() else { return };
-            if log.state.borrow().store.segments.is_packed() {
+            if log.state.borrow().segments.is_packed() {
                 return self.flush_if_idle();
             }
-            log.state.borrow_mut().store.journaled.want_write_back();
+            log.state.borrow_mut().journaled.want_write_back();
             log.submit();
-            if self.store.journal.borrow_mut().frames.next_write_back() == Some(id) {
+            if self.journal.borrow_mut().frames.next_write_back() == Some(id) {
                 // The log is waiting for a segment or for memory, and resumes by itself.
                 return;
             }
         }
     }
 
-    fn next_write_back(&self) -> Option<(EntryId, Rc<PartitionLog>)> {
-        let mut journal = self.store.journal.borrow_mut();
+    fn next_write_back(&self) -> Option<(EntryId, Rc<StoredLog>)> {
+        let mut journal = self.journal.borrow_mut();
         let id = journal.needs_write_back().then(|| journal.frames.next_write_back())??;
         Some((id, journal.frames.owner(id)?.upgrade()?))
     }
@@ -142,18 +144,15 @@ impl LogContext {
     /// Starts the shared fsync if it is due. Returns whether it did, in which case more write-backs
     /// may start.
     pub(super) fn sync_write_back_if_due(self: &Rc<Self>) -> bool {
-        let Some(batch) = self.store.write_back.take_due() else { return false };
+        let Some(batch) = self.write_back.take_due() else { return false };
         self.counters.group_syncs.add(1);
         self.run_write(WriteWork::WriteBackSync(batch));
         true
     }
 
-    pub(in crate::partition::store) async fn sync_write_back(
-        self: &Rc<Self>,
-        batch: SyncBatch<PartitionLog>,
-    ) {
+    pub(in crate::partition::store) async fn sync_write_back(self: &Rc<Self>, batch: SyncBatch) {
         let failed = self.sync_failure(self.disk.sync_in_place(batch.files()).await);
-        self.store.write_back.finish_sync(batch, |file, log, number, kind| match (log, &failed) {
+        self.write_back.finish_sync(batch, |file, log, number, kind| match (log, &failed) {
             (Some(log), None) => log.complete(number, kind, Ok(())),
             (Some(log), Some(error)) => {
                 log.complete(number, kind, Err(shared_sync_error(error, file)))

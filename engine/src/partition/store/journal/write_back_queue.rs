@@ -5,6 +5,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
 
 use crate::io::AnyFile;
+use crate::partition::store::stored_log::StoredLog;
 use crate::partition::store::write::group::GroupKind;
 use crate::partition::store::write::in_flight::GroupNumber;
 
@@ -22,35 +23,35 @@ const WRITES_PER_SYNC: usize = 64;
 const UNSYNCED_MAX: usize = 192;
 
 /// A shard's write-back queue.
-pub(crate) struct WriteBack<L> {
+pub(crate) struct WriteBack {
     writing: Cell<usize>,
     /// The number of writes that have completed since the last fsync began.
     ended: Cell<usize>,
-    written: RefCell<SyncBatch<L>>,
+    written: RefCell<SyncBatch>,
     is_syncing: Cell<bool>,
     /// The vectors of the last fsync, reused so that steady state allocates nothing.
-    spare: Cell<Option<SyncBatch<L>>>,
+    spare: Cell<Option<SyncBatch>>,
 }
 
 /// Written groups that share one fsync, each with its file.
-pub(crate) struct SyncBatch<L> {
+pub(crate) struct SyncBatch {
     files: Vec<AnyFile>,
-    groups: Vec<Written<L>>,
+    groups: Vec<Written>,
 }
 
-struct Written<L> {
-    log: Weak<L>,
+struct Written {
+    log: Weak<StoredLog>,
     number: GroupNumber,
     kind: GroupKind,
 }
 
-impl<L> Default for SyncBatch<L> {
+impl Default for SyncBatch {
     fn default() -> Self {
         SyncBatch { files: Vec::new(), groups: Vec::new() }
     }
 }
 
-impl<L> Default for WriteBack<L> {
+impl Default for WriteBack {
     fn default() -> Self {
         WriteBack {
             writing: Cell::new(0),
@@ -62,7 +63,7 @@ impl<L> Default for WriteBack<L> {
     }
 }
 
-impl<L> WriteBack<L> {
+impl WriteBack {
     /// Counts a write that is about to be submitted.
     pub(crate) fn begin(&self) {
         self.writing.set(self.writing.get() + 1);
@@ -78,7 +79,7 @@ impl<L> WriteBack<L> {
     pub(crate) fn push_written(
         &self,
         file: AnyFile,
-        log: Weak<L>,
+        log: Weak<StoredLog>,
         number: GroupNumber,
         kind: GroupKind,
     ) {
@@ -90,8 +91,8 @@ impl<L> WriteBack<L> {
     /// Ends the sync of `batch`, and passes each of its groups to `complete`.
     pub(crate) fn finish_sync(
         &self,
-        mut batch: SyncBatch<L>,
-        complete: impl Fn(&AnyFile, Option<Rc<L>>, GroupNumber, GroupKind),
+        mut batch: SyncBatch,
+        complete: impl Fn(&AnyFile, Option<Rc<StoredLog>>, GroupNumber, GroupKind),
     ) {
         assert!(self.is_syncing.get(), "no sync is in flight");
         for (file, group) in batch.files.drain(..).zip(batch.groups.drain(..)) {
@@ -107,7 +108,7 @@ impl<L> WriteBack<L> {
 
     /// Takes the written groups if an fsync is due: no more writes are in flight, or enough have
     /// completed.
-    pub(crate) fn take_due(&self) -> Option<SyncBatch<L>> {
+    pub(crate) fn take_due(&self) -> Option<SyncBatch> {
         let mut written = self.written.borrow_mut();
         let is_worth_it = self.writing.get() == 0 || self.ended.get() >= WRITES_PER_SYNC;
         if written.files.is_empty() || !is_worth_it || self.is_syncing.replace(true) {
@@ -118,7 +119,7 @@ impl<L> WriteBack<L> {
     }
 }
 
-impl<L> SyncBatch<L> {
+impl SyncBatch {
     pub(crate) fn files(&self) -> &[AnyFile] {
         &self.files
     }

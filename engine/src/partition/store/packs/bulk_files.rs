@@ -7,30 +7,30 @@ use std::time::Duration;
 use crate::format::{FrameSequence, JournalHeader};
 use crate::io::disk::{Disk, DiskError};
 use crate::journal::{create_bulk_file, remove_bulk_file};
-use crate::partition::log::LogContext;
+use crate::partition::store::shard_store::Store;
 use crate::replica::rules::StorageRule;
 
 /// The pause after a file could not be created.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-impl LogContext {
+impl Store {
     /// Starts the work on bulk files that the last frames have made due.
     pub(in crate::partition::store) fn maintain_bulk_files(self: &Rc<Self>) {
         let (is_flush_due, has_work) = {
-            let bulk = &self.store.journal.borrow().bulk;
+            let bulk = &self.journal.borrow().bulk;
             (bulk.is_flush_due(), bulk.has_work(self.released_end()))
         };
         if is_flush_due {
             self.flush_if_idle();
         }
-        if !has_work || self.is_closing() || !self.store.shared.bulk_files.request() {
+        if !has_work || self.is_closing() || !self.shared.bulk_files.request() {
             return;
         }
-        let context = self.clone();
+        let store = self.clone();
         self.runtime.spawn(Box::pin(async move {
-            while context.store.shared.bulk_files.next_run() {
-                if !context.renew_bulk_files().await {
-                    context.runtime.sleep(RETRY_AFTER).await;
+            while store.shared.bulk_files.next_run() {
+                if !store.renew_bulk_files().await {
+                    store.runtime.sleep(RETRY_AFTER).await;
                 }
             }
         }));
@@ -38,18 +38,18 @@ impl LogContext {
 
     fn released_end(&self) -> FrameSequence {
         match self.keeps(StorageRule::BulkFileKept) {
-            true => self.store.journal.borrow().frames.durable_tail(),
+            true => self.journal.borrow().frames.durable_tail(),
             false => FrameSequence(u64::MAX),
         }
     }
 
     /// Returns `false` if a file was wanted and could not be created.
     async fn renew_bulk_files(&self) -> bool {
-        let _lock = self.store.shared.bulk_files.lock.lock().await;
+        let _lock = self.shared.bulk_files.lock.lock().await;
         if self.is_closing() {
             return true;
         }
-        let journal = &self.store.journal;
+        let journal = &self.journal;
         let (wanted, mut is_created) = (journal.borrow_mut().bulk.take_wanted(), true);
         if let Some((number, file_bytes)) = wanted {
             is_created = self.add_bulk_file(number, file_bytes).await.unwrap_or_else(|error| {
@@ -70,11 +70,11 @@ impl LogContext {
     }
 
     async fn add_bulk_file(&self, number: u64, file_bytes: u64) -> Result<bool, DiskError> {
-        self.store.shared.space.update(self.disk.space(&self.directory).await?);
-        if !self.store.shared.space.can_spare(file_bytes) {
+        self.shared.space.update(self.disk.space(&self.directory).await?);
+        if !self.shared.space.can_spare(file_bytes) {
             return Ok(false);
         }
-        let journal = &self.store.journal;
+        let journal = &self.journal;
         let header = JournalHeader {
             journal: journal.borrow().id(),
             file_bytes,
@@ -91,7 +91,7 @@ impl LogContext {
     }
 
     async fn remove_bulk_file(&self, number: u64) {
-        let journal = self.store.journal.borrow().id();
+        let journal = self.journal.borrow().id();
         if let Err(error) = remove_bulk_file(&self.disk, &self.directory, journal, number).await {
             tracing::warn!(%error, "cannot delete a bulk file; it goes with its journal");
         }

@@ -13,9 +13,10 @@ use super::garbage::PackUsage;
 use super::write_space::Pressure;
 use crate::format::pack::PackId;
 use crate::io::disk::{Disk, DiskError};
-use crate::partition::log::{LogContext, PartitionLog};
 use crate::partition::store::erasure::Eraser;
 use crate::partition::store::repair::file_audit::{FileAudit, audit_shared_files};
+use crate::partition::store::shard_store::Store;
+use crate::partition::store::stored_log::StoredLog;
 use crate::replica::rules::StorageRule;
 use crate::shared::{
     LiveSegments, NewPack, Pacer, Pack, Rewrite, Rewritten, SharedError, TableChange,
@@ -37,45 +38,45 @@ const TINY_BYTES_MAX: u64 = 1 << 20;
 /// The polling interval while a read still uses a pack that has left the table.
 const READERS_RETRY_AFTER: Duration = Duration::from_millis(2);
 
-impl LogContext {
+impl Store {
     /// Starts the periodic checks, once the shard has partitions.
     pub(in crate::partition::store) fn maintain_shared_store(self: &Rc<Self>) {
-        if self.store.shared.is_maintained.replace(true) {
+        if self.shared.is_maintained.replace(true) {
             return;
         }
         FileAudit::start(self);
         Eraser::start(self);
-        let (context, runtime) = (Rc::downgrade(self), self.runtime.clone());
+        let (store, runtime) = (Rc::downgrade(self), self.runtime.clone());
         self.runtime.spawn(Box::pin(async move {
             for tick in (1..=IDLE_TICKS).cycle() {
                 runtime.sleep(TICK).await;
-                let Some(context) = context.upgrade().filter(|it| !it.is_closing()) else { return };
-                let shared = &context.store.shared;
-                let has_recycled = context.counters.recycled_bytes.get() > 0;
-                let has_garbage = context.counters.pack_garbage_bytes.get() > 0;
+                let Some(store) = store.upgrade().filter(|it| !it.is_closing()) else { return };
+                let shared = &store.shared;
+                let has_recycled = store.counters.recycled_bytes.get() > 0;
+                let has_garbage = store.counters.pack_garbage_bytes.get() > 0;
                 if tick == 1 || has_recycled || has_garbage || !shared.space.is_enough() {
-                    context.measure_write_space().await;
+                    store.measure_write_space().await;
                 }
                 if has_recycled && !shared.space.is_enough() {
                     // Neither the table nor a pack can use those files.
-                    context.release_recycled().await;
+                    store.release_recycled().await;
                 }
                 if tick == IDLE_TICKS {
-                    context.demote_idle();
+                    store.demote_idle();
                 }
-                let (now, pressure) = (context.clock.now().boottime, shared.space.pressure());
+                let (now, pressure) = (store.clock.now().boottime, shared.space.pressure());
                 if shared
                     .collections
                     .check(now, pressure, || shared.table.state_mut().take_garbage())
                 {
-                    context.request_compaction();
+                    store.request_compaction();
                 }
             }
         }));
     }
 
     pub(in crate::partition::store) fn publish_packs(&self) {
-        let state = self.store.shared.table.state();
+        let state = self.shared.table.state();
         self.counters.packs.set(state.packs().len() as u64);
         let garbage = state.packs().iter().map(|pack| pack.garbage_bytes.get());
         self.counters.pack_garbage_bytes.set(garbage.sum());
@@ -84,33 +85,33 @@ impl LogContext {
 
     pub(in crate::partition::store) async fn measure_write_space(&self) {
         match self.disk.space(&self.directory).await {
-            Ok(space) => self.store.shared.space.update(space),
+            Ok(space) => self.shared.space.update(space),
             Err(error) => tracing::warn!(%error, "cannot measure the free disk space"),
         }
     }
 
     pub(super) fn request_compaction(self: &Rc<Self>) {
-        if self.is_closing() || !self.store.shared.compaction.request() {
+        if self.is_closing() || !self.shared.compaction.request() {
             return;
         }
-        let context = self.clone();
+        let store = self.clone();
         self.runtime.spawn(Box::pin(async move {
-            let shared = &context.store.shared;
+            let shared = &store.shared;
             while shared.compaction.next_run() {
                 let lock = shared.compaction.lock.lock().await;
-                let compacted = context.compact().await;
+                let compacted = store.compact().await;
                 drop(lock);
                 if let Err(error) = compacted {
                     tracing::warn!(%error, "cannot compact packs; retrying later");
                     shared.table.state_mut().note_garbage();
-                    context.runtime.sleep(TICK).await;
+                    store.runtime.sleep(TICK).await;
                 }
             }
         }));
     }
 
     async fn compact(&self) -> Result<(), SharedError> {
-        let shared = &self.store.shared;
+        let shared = &self.shared;
         while !self.is_closing() {
             if let Some(erases) = shared.collections.begin(shared.space.pressure()) {
                 let began = self.clock.now().boottime;
@@ -131,7 +132,7 @@ impl LogContext {
 
     /// Returns whether it has merged any packs.
     async fn merge_if_due(&self) -> Result<bool, SharedError> {
-        let shared = &self.store.shared;
+        let shared = &self.shared;
         let Some(inputs) = self.choose_merge().filter(|_| shared.space.is_enough()) else {
             if self.is_cover_due() {
                 self.cover().await?;
@@ -156,7 +157,7 @@ impl LogContext {
     /// Runs a merge that is due and takes no time. A process that appends once and exits adds a
     /// pack, but would cancel every merge in the background.
     async fn merge_tiny_packs(&self) {
-        let shared = &self.store.shared;
+        let shared = &self.shared;
         let _compaction = shared.compaction.lock.lock().await;
         let is_tiny = |packs: &Vec<Rc<Pack>>| {
             packs.iter().all(|pack| pack.is_covered())
@@ -170,7 +171,7 @@ impl LogContext {
     }
 
     fn choose_merge(&self) -> Option<Vec<Rc<Pack>>> {
-        let shared = &self.store.shared;
+        let shared = &self.shared;
         let state = shared.table.state();
         let are_many = state.packs().len() > UNMERGED_PACKS_MAX;
         let may_merge = |pack: &Pack| !pack.is_damaged() && (are_many || !pack.entry.has_frames);
@@ -182,7 +183,7 @@ impl LogContext {
 
     /// Returns whether recovery would have to read more packs than one merge takes.
     fn is_cover_due(&self) -> bool {
-        let shared = &self.store.shared;
+        let shared = &self.shared;
         let state = shared.table.state();
         let uncovered = state.packs().iter().rev().take_while(|pack| !pack.is_covered());
         let bytes: u64 = uncovered.map(|pack| pack.entry.data_bytes()).sum();
@@ -192,7 +193,7 @@ impl LogContext {
     /// Saves the rows that lack runs of the existing packs, so that recovery needs none of them.
     /// Returns `false` if an offline partition still does.
     async fn cover(&self) -> Result<bool, DiskError> {
-        let shared = &self.store.shared;
+        let shared = &self.shared;
         if shared.table.state().packs().iter().all(|pack| pack.is_covered()) {
             return Ok(true);
         }
@@ -214,13 +215,13 @@ impl LogContext {
     /// Writes the rows of the partitions in `list`. Those that fail stay in it.
     pub(super) async fn save_rows(
         &self,
-        list: &RefCell<Vec<Weak<PartitionLog>>>,
+        list: &RefCell<Vec<Weak<StoredLog>>>,
     ) -> Result<(), DiskError> {
         let mut pacer = Pacer::new(self.runtime.as_ref());
         let (mut logs, mut result) = (list.take(), Ok(()));
         while result.is_ok() && !logs.is_empty() {
             let some = logs.split_off(logs.len().saturating_sub(SAVED_AT_ONCE));
-            let save = async |log: Rc<PartitionLog>| log.save_row().await;
+            let save = async |log: Rc<StoredLog>| log.save_row().await;
             let saves = stream::iter(some.iter().filter_map(Weak::upgrade)).map(save);
             let saved: Vec<_> = saves.buffer_unordered(SAVED_AT_ONCE).collect().await;
             result = saved.into_iter().collect();
@@ -237,7 +238,7 @@ impl LogContext {
     /// dropped record if it `erases`. The emptiest come first, because they free the most space and
     /// need the least.
     async fn collect_garbage(&self, erases: bool) -> Result<(), SharedError> {
-        let shared = &self.store.shared;
+        let shared = &self.shared;
         if let Err(error) = self.cover().await {
             tracing::warn!(%error, "cannot save the table's rows; the newest packs are kept");
         }
@@ -292,7 +293,7 @@ impl LogContext {
     ) -> Result<PackUsage, SharedError> {
         let mut usage = PackUsage::new(pack.entry.data_bytes());
         let add = |run| usage.add(&run, live.needed_offsets(pack, &run));
-        self.store.shared.reader.for_each_run(pack, add).await?;
+        self.shared.reader.for_each_run(pack, add).await?;
         usage.keep(pack.inseparable_bytes.get());
         pack.garbage_bytes.set(usage.garbage_bytes());
         Ok(usage)
@@ -304,7 +305,7 @@ impl LogContext {
         inputs: Vec<Rc<Pack>>,
         live: &LiveSegments,
     ) -> Result<Option<Rc<Pack>>, SharedError> {
-        let shared = &self.store.shared;
+        let shared = &self.shared;
         let (id, last) = (PackId(self.new_segment_id().0), &inputs[inputs.len() - 1]);
         let output = NewPack::in_directory(shared.table.directory(), id, last.entry.sequence);
         let (path, is_cancelled) = (output.path.clone(), &|| self.is_closing());
@@ -339,7 +340,7 @@ impl LogContext {
         old: Vec<Rc<Pack>>,
         new: Option<(TableChange, std::path::PathBuf)>,
     ) -> Result<(), DiskError> {
-        let shared = &self.store.shared;
+        let shared = &self.shared;
         let (added, path) = new.unzip();
         let paths = || old.iter().map(|pack| pack.path.clone()).collect();
         if !self.keeps(StorageRule::CommitBeforeDelete) {

@@ -14,8 +14,10 @@ use crate::io::AnyFile;
 use crate::io::disk::{Disk, DiskError};
 use crate::journal::{BulkFile, EntryId, FrameHold};
 use crate::partition::api::change::ChangeError;
-use crate::partition::lifecycle::start::DISK_SPACE_RETRY_AFTER;
-use crate::partition::log::{LogContext, PartitionLog};
+use crate::partition::store::listener::StoreEvent;
+use crate::partition::store::shard_store::Store;
+use crate::partition::store::start::DISK_SPACE_RETRY_AFTER;
+use crate::partition::store::stored_log::StoredLog;
 use crate::replica::rules::StorageRule;
 use crate::resources::LIMIT_RETRY_AFTER;
 use crate::shared::{NewPack, Pacer, TableChange};
@@ -23,39 +25,37 @@ use crate::shared::{NewPack, Pacer, TableChange};
 /// How often a pack is written before the failed syncs of other files count as its own failure.
 const ATTEMPTS_MAX: usize = 3;
 
-type Flush = FlushPlan<PartitionLog>;
-
-impl LogContext {
+impl Store {
     /// Starts a flush because the journal needs space, unless one is running.
     pub(in crate::partition::store) fn flush_if_idle(self: &Rc<Self>) {
-        if !self.store.shared.flush.is_running() {
+        if !self.shared.flush.is_running() {
             self.request_flush();
         }
     }
 
     /// Ensures that a flush begins after this call.
     fn request_flush(self: &Rc<Self>) {
-        if !self.store.shared.flush.request() {
+        if !self.shared.flush.request() {
             return;
         }
-        let context = self.clone();
+        let store = self.clone();
         self.runtime.spawn(Box::pin(async move {
             // Let the other partitions that are draining join.
-            context.runtime.busy_turn().await;
-            while context.store.shared.flush.next_run() {
-                context.flush_or_back_off().await;
+            store.runtime.busy_turn().await;
+            while store.shared.flush.next_run() {
+                store.flush_or_back_off().await;
             }
-            context.run_queue.push_journal();
+            store.run_queue.push_journal();
         }));
     }
 
     async fn flush_or_back_off(self: &Rc<Self>) {
-        let shared = &self.store.shared;
+        let shared = &self.shared;
         let lock = shared.lock_flush().await;
         let (mut flush, hold) = self.plan_flush().await;
         let flushed = self.flush(&mut flush).await;
         drop((lock, hold));
-        self.store.journal.borrow_mut().reclaim();
+        self.journal.borrow_mut().reclaim();
         self.run_queue.push_journal();
         let Err(error) = flushed.map_err(Arc::new) else {
             shared.flush_failure.borrow_mut().1 = None;
@@ -84,34 +84,34 @@ impl LogContext {
     /// Closes the current bulk file. Returns the end of the entries to flush, which are durable,
     /// and the file if it can become their pack.
     async fn end_of_flush(&self) -> (EntryId, Option<BulkFile<AnyFile>>) {
-        let journal = &self.store.journal;
+        let journal = &self.journal;
         let bulk = journal.borrow_mut().bulk.close();
         let end = journal.borrow().frames.sealed_end();
         while bulk.is_some() && !journal.borrow().has_failed() {
             if journal.borrow().frames.durable_end() >= end {
                 return (end, bulk);
             }
-            self.store.frame_completed.notified().await;
+            self.frame_completed.notified().await;
         }
         (journal.borrow().frames.durable_end(), None)
     }
 
     /// The hold keeps the entries of a partition that is deleted during the flush.
-    async fn plan_flush(&self) -> (Flush, Option<FrameHold>) {
-        let (journal, (end, bulk)) = (&self.store.journal, self.end_of_flush().await);
+    async fn plan_flush(&self) -> (FlushPlan, Option<FrameHold>) {
+        let (journal, (end, bulk)) = (&self.journal, self.end_of_flush().await);
         let (mut id, hold) = {
             let frames = &mut journal.borrow_mut().frames;
             let first = frames.next_write_back();
             (first.unwrap_or(end), first.map(|first| frames.hold(frames.entry(first))))
         };
-        let mut flush = Flush::new(end, bulk);
+        let mut flush = FlushPlan::new(end, bulk);
         let (first, mut pacer) = (id, Pacer::new(self.runtime.as_ref()));
         let mut ahead = (0..AHEAD).fold(id, |id, _| id.next());
         while id < end {
             if ahead < end
                 && let Some(log) = journal.borrow().frames.owner(ahead)
             {
-                PartitionLog::prefetch_start(log.as_ptr());
+                StoredLog::prefetch_start(log.as_ptr());
             }
             let log = journal.borrow().frames.owner_if_oldest(id, first).and_then(Weak::upgrade);
             if let Some(log) = log {
@@ -124,7 +124,7 @@ impl LogContext {
         (flush, hold)
     }
 
-    async fn flush(&self, flush: &mut Flush) -> Result<(), DiskError> {
+    async fn flush(&self, flush: &mut FlushPlan) -> Result<(), DiskError> {
         if flush.members.is_empty() {
             return Ok(());
         }
@@ -133,7 +133,7 @@ impl LogContext {
         let mut members = flush.members.drain(..);
         while let Some(member) = members.next() {
             if let Some(ahead) = members.as_slice().get(AHEAD) {
-                PartitionLog::prefetch_start(ahead.log.as_ptr());
+                StoredLog::prefetch_start(ahead.log.as_ptr());
             }
             if let Some(log) = member.log.upgrade() {
                 log.finish_flush(flush.end, sequence, &member, flush.bytes);
@@ -144,13 +144,13 @@ impl LogContext {
     }
 
     /// Writes the pack and adds it to the table. Returns its sequence.
-    async fn add_pack(&self, flush: &mut Flush) -> Result<u64, DiskError> {
-        let shared = &self.store.shared;
+    async fn add_pack(&self, flush: &mut FlushPlan) -> Result<u64, DiskError> {
+        let shared = &self.shared;
         // Recovery and garbage collection know a run only by a segment id in a durable row.
         if self.keeps(StorageRule::SegmentNamedFirst) {
             self.save_rows(&shared.unnamed).await?;
         }
-        let frames = || Ref::map(self.store.journal.borrow(), |journal| &journal.frames);
+        let frames = || Ref::map(self.journal.borrow(), |journal| &journal.frames);
         let mut attempts = 1;
         loop {
             let (pack, failed_syncs) = (self.new_pack(), self.disk.failed_syncs().count());
@@ -179,7 +179,7 @@ impl LogContext {
 
     /// Names the next pack with new records. The caller holds the flush lock.
     pub(in crate::partition::store) fn new_pack(&self) -> NewPack {
-        let shared = &self.store.shared;
+        let shared = &self.shared;
         let (id, sequence) = (PackId(self.new_segment_id().0), shared.next_sequence());
         shared.use_sequence(sequence);
         NewPack::in_directory(shared.table.directory(), id, sequence)
@@ -187,21 +187,21 @@ impl LogContext {
 
     /// Returns whether the engine enforces `rule`. Only tests disable one.
     pub(super) fn keeps(&self, rule: StorageRule) -> bool {
-        self.gate.rules.keeps_storage_rule(rule)
+        self.rules.keeps_storage_rule(rule)
     }
 }
 
-impl PartitionLog {
+impl StoredLog {
     /// Adds the entries from `oldest` on to a flush. A partition with a segment file writes them
     /// back instead, or it would keep the frames that the flush frees.
-    fn join_flush(self: &Rc<Self>, oldest: EntryId, flush: &mut Flush) {
-        let store = &mut self.state.borrow_mut().store;
-        let Some(packed) = store.segments.packed() else {
-            store.journaled.want_write_back();
+    fn join_flush(self: &Rc<Self>, oldest: EntryId, flush: &mut FlushPlan) {
+        let state = &mut *self.state.borrow_mut();
+        let Some(packed) = state.segments.packed() else {
+            state.journaled.want_write_back();
             return self.schedule_submit();
         };
-        let frames = &self.context.store.journal.borrow().frames;
-        let plan = store.journaled.plan_write_back(frames, usize::MAX, |id| id < flush.end);
+        let frames = &self.store.journal.borrow().frames;
+        let plan = state.journaled.plan_write_back(frames, usize::MAX, |id| id < flush.end);
         let plan = plan.expect("the partition owns a durable entry");
         let member = Member::new(Rc::downgrade(self), packed.segment, oldest, plan.newest);
         flush.add(member, plan.bytes, frames);
@@ -212,35 +212,34 @@ impl PartitionLog {
         self: &Rc<Self>,
         end: EntryId,
         sequence: u64,
-        member: &Member<Self>,
+        member: &Member,
         pack_bytes: u64,
     ) {
         let (first_time, run) = member.packed();
-        let (context, state) = (&self.context, &mut *self.state.borrow_mut());
-        let (shared, store) = (&context.store.shared, &mut state.store);
-        let after =
-            store.journaled.release_packed(&mut context.store.journal.borrow_mut().frames, end);
-        store.mark_packed(after, sequence, *first_time, run);
+        let (store, state) = (&self.store, &mut *self.state.borrow_mut());
+        let shared = &store.shared;
+        let after = state.journaled.release_packed(&mut store.journal.borrow_mut().frames, end);
+        state.mark_packed(after, sequence, *first_time, run);
         if self.files.mark_unsaved() {
             shared.unsaved.borrow_mut().push(Rc::downgrade(self));
         }
-        if state.sequencer.watermarks().log_start > run.base_offset {
+        if self.offsets.start() > run.base_offset {
             shared.table.state_mut().note_garbage();
         }
-        let packed_bytes = store.segments.packed().map_or(0, |packed| packed.bytes);
-        if packed_bytes >= state.settings.first_segment_bytes && !state.lifecycle.has_ended() {
+        let packed_bytes = state.segments.packed().map_or(0, |packed| packed.bytes);
+        if packed_bytes >= self.settings.get().first_segment_bytes && !self.lifecycle.has_ended() {
             if member.is_hot(pack_bytes) {
                 self.want_promotion(state);
             }
-            if packed_bytes >= state.packed_bytes_max() {
-                state.store.segments.roll_packed(context.new_segment_id());
-                context.counters.rolls.add(1);
+            if packed_bytes >= state.packed_bytes_max(self.settings.get()) {
+                state.segments.roll_packed(store.new_segment_id());
+                store.counters.rolls.add(1);
                 shared.unnamed.borrow_mut().push(Rc::downgrade(self));
             }
         }
         self.publish_size(state);
-        if state.settings.retention.is_limited() {
-            self.note_changed();
+        if self.settings.get().retention.is_limited() {
+            self.notify(StoreEvent::Changed);
         }
         self.progress.notify_waiters();
     }
@@ -248,27 +247,27 @@ impl PartitionLog {
     /// Waits until the journal can take `bytes` more from a packed log. Fails if that needs a flush,
     /// and the last flush has failed.
     pub(crate) async fn wait_for_journal_space(&self, bytes: usize) -> Result<(), DiskError> {
-        let context = &self.context;
+        let store = &self.store;
         let is_full = || {
-            let journal = context.store.journal.borrow();
+            let journal = store.journal.borrow();
             journal.is_ready() && !journal.has_space_for(bytes)
         };
-        while self.state.borrow().store.is_packed() && is_full() {
-            if let (_, Some(error)) = &*context.store.shared.flush_failure.borrow() {
+        while self.state.borrow().is_packed() && is_full() {
+            if let (_, Some(error)) = &*store.shared.flush_failure.borrow() {
                 return Err(error.duplicate());
             }
-            if context.is_closing() {
+            if store.is_closing() {
                 break;
             }
-            context.flush_if_idle();
-            context.runtime.sleep(LIMIT_RETRY_AFTER).await;
+            store.flush_if_idle();
+            store.runtime.sleep(LIMIT_RETRY_AFTER).await;
         }
         Ok(())
     }
 
     /// The number of failed flushes so far, for [`request_flush`](Self::request_flush).
     pub(crate) fn flush_failures(&self) -> u64 {
-        self.context.store.shared.flush_failure.borrow().0
+        self.store.shared.flush_failure.borrow().0
     }
 
     /// Asks for this partition's durable journal entries to be packed. `progress` is notified when
@@ -277,17 +276,17 @@ impl PartitionLog {
         &self,
         failures: u64,
     ) -> Result<(), Arc<DiskError>> {
-        let context = &self.context;
-        if let (count, Some(error)) = &*context.store.shared.flush_failure.borrow()
-            && (*count > failures || context.is_closing())
+        let store = &self.store;
+        if let (count, Some(error)) = &*store.shared.flush_failure.borrow()
+            && (*count > failures || store.is_closing())
         {
             return Err(error.clone());
         }
         let state = self.state.borrow();
-        let frames = &context.store.journal.borrow().frames;
-        let has_durable = state.store.journaled.first_bytes(frames, |id| frames.is_durable(id));
-        if state.store.segments.is_packed() && has_durable.is_some() {
-            context.request_flush();
+        let frames = &store.journal.borrow().frames;
+        let has_durable = state.journaled.first_bytes(frames, |id| frames.is_durable(id));
+        if state.segments.is_packed() && has_durable.is_some() {
+            store.request_flush();
         }
         Ok(())
     }
@@ -296,9 +295,9 @@ impl PartitionLog {
     pub(crate) fn request_flush_for_change(&self, failures: u64) -> Result<(), ChangeError> {
         self.request_flush(failures).map_err(|error| match error.is_full() {
             true => ChangeError::DiskFull {
-                path: self.context.directory.as_path().into(),
+                path: self.store.directory.as_path().into(),
                 available_bytes: 0,
-                needed_bytes: self.context.store.shared.space.reserve_bytes(),
+                needed_bytes: self.store.shared.space.reserve_bytes(),
             },
             false => ChangeError::TooFewFiles { error },
         })

@@ -10,6 +10,7 @@ use crate::io::clock::WallTime;
 use crate::io::disk::DiskError;
 use crate::io::prefetch::prefetch;
 use crate::journal::{BulkFile, EntryId, LONG_ENTRY_BYTES_MIN, LiveFrames};
+use crate::partition::store::stored_log::StoredLog;
 use crate::shared::{FileIo, NewPack, Pacer, PackWriter, describe_batches};
 
 /// How many partitions a flush prefetches. Hardly any of them is in the CPU cache.
@@ -26,9 +27,9 @@ const HOT_BYTES_MIN: u32 = 128 << 10;
 /// has this fraction (1/n) of the flush, and whose groups are therefore large.
 const HOT_SHARE: u64 = 8;
 
-/// One partition's share of a flush. `L` is the type of its log.
-pub(super) struct Member<L> {
-    pub(super) log: Weak<L>,
+/// One partition's share of a flush.
+pub(super) struct Member {
+    pub(super) log: Weak<StoredLog>,
     segment: SegmentId,
     oldest: EntryId,
     newest: EntryId,
@@ -37,8 +38,13 @@ pub(super) struct Member<L> {
     long_bytes: u32,
 }
 
-impl<L> Member<L> {
-    pub(super) fn new(log: Weak<L>, segment: SegmentId, oldest: EntryId, newest: EntryId) -> Self {
+impl Member {
+    pub(super) fn new(
+        log: Weak<StoredLog>,
+        segment: SegmentId,
+        oldest: EntryId,
+        newest: EntryId,
+    ) -> Self {
         Member { log, segment, oldest, newest, packed: None, long_bytes: 0 }
     }
 
@@ -68,8 +74,8 @@ impl<L> Member<L> {
 }
 
 /// The entries of one flush.
-pub(super) struct FlushPlan<L> {
-    pub(super) members: Vec<Member<L>>,
+pub(super) struct FlushPlan {
+    pub(super) members: Vec<Member>,
     pub(super) bytes: u64,
     /// The flush takes no entry from this one on.
     pub(super) end: EntryId,
@@ -80,12 +86,12 @@ pub(super) struct FlushPlan<L> {
     in_place_bytes: u64,
 }
 
-impl<L> FlushPlan<L> {
-    pub(super) fn new(end: EntryId, bulk: Option<BulkFile<AnyFile>>) -> FlushPlan<L> {
+impl FlushPlan {
+    pub(super) fn new(end: EntryId, bulk: Option<BulkFile<AnyFile>>) -> FlushPlan {
         FlushPlan { members: Vec::new(), bytes: 0, end, bulk, extra_runs: 0, in_place_bytes: 0 }
     }
 
-    pub(super) fn add<O>(&mut self, member: Member<L>, bytes: usize, frames: &LiveFrames<O>) {
+    pub(super) fn add<O>(&mut self, member: Member, bytes: usize, frames: &LiveFrames<O>) {
         if let Some(bulk) = &self.bulk {
             let (mut count, mut in_place) = (0, 0);
             for (_, entry) in frames.chain(member.newest, member.oldest) {
@@ -174,9 +180,9 @@ impl<L> FlushPlan<L> {
 }
 
 /// Lists the entries of `members`, each with its member's index, so that the first is last.
-fn list_entries<O, L>(
+fn list_entries<O>(
     frames: &LiveFrames<O>,
-    members: &mut [Member<L>],
+    members: &mut [Member],
     entries: &mut Vec<(usize, EntryId)>,
 ) {
     members.iter().for_each(|member| prefetch(frames.entry(member.newest), 1));

@@ -8,10 +8,9 @@ use crate::format::{ClosedSegment, StoredBatch};
 use crate::id::{BLOCK_BYTES, Offset, Position};
 use crate::io::clock::WallTime;
 use crate::partition::api::read::ReadError;
-use crate::partition::log::{LogState, PartitionLog};
-use crate::partition::store::read::disk_read::{
-    INDEX_READ_BYTES, ReadStep, race_error, segment_read_error,
-};
+use crate::partition::store::read::disk_read::{INDEX_READ_BYTES, ReadStep, segment_read_error};
+use crate::partition::store::state::StoredState;
+use crate::partition::store::stored_log::StoredLog;
 use crate::resources::{DESCRIPTOR_RETRY_AFTER, ReadPriority};
 use crate::segment::{SegmentCursor, SegmentReadAnswer, SegmentReadError};
 use crate::shared::{Pack, PackedRead};
@@ -22,7 +21,7 @@ const READ_BYTES_MAX: usize = 1 << 20;
 /// The size of one step of a search by time.
 const SEARCH_BYTES: usize = 64 << 10;
 
-impl PartitionLog {
+impl StoredLog {
     /// Reads `offsets` of a packed segment, at least one batch.
     pub(in crate::partition::store) async fn read_packed(
         &self,
@@ -32,8 +31,8 @@ impl PartitionLog {
         priority: ReadPriority,
     ) -> Result<Vec<StoredBatch>, SegmentReadError> {
         let (read, packs) = self.plan_packed_read(segment, offsets, bytes_max);
-        let _permit = self.context.read_queue.acquire(read.bytes_max.max(1), priority).await;
-        read.read(&self.context.store.shared.reader, &packs, &self.packs_path()).await
+        let _permit = self.store.read_queue.acquire(read.bytes_max.max(1), priority).await;
+        read.read(&self.store.shared.reader, &packs, &self.packs_path()).await
     }
 
     /// Returns a packed segment that ends at `to`. Retention counts its size, so a size that is too
@@ -43,9 +42,9 @@ impl PartitionLog {
         segment: &ClosedSegment,
         to: Offset,
     ) -> ClosedSegment {
-        let start = segment.base_offset.max(self.state.borrow().sequencer.watermarks().log_start);
+        let start = segment.base_offset.max(self.offsets.start());
         let (read, packs) = self.plan_packed_read(segment, start..to, READ_BYTES_MAX);
-        let bytes = read.stored_bytes(&self.context.store.shared.reader, &packs).await;
+        let bytes = read.stored_bytes(&self.store.shared.reader, &packs).await;
         let end_position = Position(bytes.max(1).next_multiple_of(BLOCK_BYTES as u64));
         ClosedSegment { end_offset: to, end_position, ..*segment }
     }
@@ -59,13 +58,29 @@ impl PartitionLog {
         let (times, bytes_max) =
             (segment.first_time..=segment.last_time, bytes_max.min(READ_BYTES_MAX));
         let read = PackedRead { segment: segment.segment, times, offsets, bytes_max };
-        let packs = read.candidates(self.context.store.shared.table.state().packs());
+        let packs = read.candidates(self.store.shared.table.state().packs());
         (read, packs)
     }
 
     /// The directory of the shard's packs.
     pub(in crate::partition::store) fn packs_path(&self) -> PathBuf {
-        self.context.store.shared.table.directory().path.clone()
+        self.store.shared.table.directory().path.clone()
+    }
+
+    /// Returns whether `offset` is still part of the log, in `segment`. If not, garbage collection
+    /// may have removed it, and a failed read is no damage.
+    pub(in crate::partition::store) fn has_packed(
+        &self,
+        segment: &ClosedSegment,
+        offset: Offset,
+    ) -> bool {
+        offset >= self.offsets.start()
+            && self
+                .state
+                .borrow()
+                .segments
+                .packed_at(offset)
+                .is_some_and(|it| it.segment == segment.segment)
     }
 
     /// Serves one step of a read from the packed segment that contains its start.
@@ -77,12 +92,12 @@ impl PartitionLog {
         let offsets = {
             let state = self.state.borrow();
             self.check_quarantine(&state, step.from)?;
-            let end = step.reach.end_in(&state.sequencer.watermarks());
+            let end = self.readable_end(step.reach);
             state.intact_range(segment, step.from..end)
         };
         let mut bytes_max = step.bytes_max;
-        if self.context.read_queue.has_recent_appends() {
-            bytes_max = bytes_max.min(self.context.limits.cold_bytes_beside_appends_max);
+        if self.store.read_queue.has_recent_appends() {
+            bytes_max = bytes_max.min(self.store.limits.cold_bytes_beside_appends_max);
         }
         let read = match offsets.is_empty() {
             true => Ok(Vec::new()),
@@ -99,8 +114,8 @@ impl PartitionLog {
         from: Offset,
         error: SegmentReadError,
     ) -> ReadError {
-        if !self.state.borrow().has_packed(segment, from) {
-            return race_error(&self.state.borrow(), from);
+        if !self.has_packed(segment, from) {
+            return self.race_error(from);
         }
         match error {
             SegmentReadError::Disk(error) if error.is_out_of_files() => {
@@ -125,8 +140,8 @@ impl PartitionLog {
         let skipped = {
             let (read, packs) = self.plan_packed_read(segment, from..segment.end_offset, 1);
             let _permit =
-                self.context.read_queue.acquire(INDEX_READ_BYTES, ReadPriority::Demand).await;
-            read.skip_before(&self.context.store.shared.reader, &packs, time).await
+                self.store.read_queue.acquire(INDEX_READ_BYTES, ReadPriority::Demand).await;
+            read.skip_before(&self.store.shared.reader, &packs, time).await
         };
         let mut next = skipped.map_err(|error| self.packed_read_failed(segment, from, error))?;
         while let Some(from) = next.filter(|next| *next < segment.end_offset) {
@@ -147,21 +162,10 @@ impl PartitionLog {
     }
 }
 
-impl LogState {
-    /// Returns whether `offset` is still part of the log, in `segment`. If not, garbage collection
-    /// may have removed it, and a failed read is no damage.
-    pub(in crate::partition::store) fn has_packed(
-        &self,
-        segment: &ClosedSegment,
-        offset: Offset,
-    ) -> bool {
-        offset >= self.sequencer.watermarks().log_start
-            && self.store.segments.packed_at(offset).is_some_and(|it| it.segment == segment.segment)
-    }
-
+impl StoredState {
     /// Limits `offsets` to `segment`, and ends them before the next quarantined range.
     fn intact_range(&self, segment: &ClosedSegment, offsets: Range<Offset>) -> Range<Offset> {
-        let holes = self.store.segments.quarantined().iter().map(|range| range.offsets.start);
+        let holes = self.segments.quarantined().iter().map(|range| range.offsets.start);
         let hole = holes.filter(|start| *start > offsets.start).min().unwrap_or(offsets.end);
         offsets.start..offsets.end.min(segment.end_offset).min(hole)
     }

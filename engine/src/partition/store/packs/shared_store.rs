@@ -11,6 +11,7 @@ use super::garbage::CollectionSchedule;
 use super::write_space::WriteSpace;
 use crate::id::Offset;
 use crate::io::disk::{Disk, DiskError};
+use crate::partition::store::stored_log::StoredLog;
 use crate::shared::{FileIo, PackReader, ShardDirectory, Table, TableChange};
 
 /// A background task that runs at most once at a time, and again if it was requested meanwhile.
@@ -40,8 +41,8 @@ impl Job {
     }
 }
 
-/// The storage that the partitions of one shard share. `L` is the type of a partition's log.
-pub(crate) struct SharedStore<L> {
+/// The storage that the partitions of one shard share.
+pub(crate) struct SharedStore {
     pub(in crate::partition::store) table: Rc<Table>,
     pub(in crate::partition::store) reader: PackReader,
     pub(super) space: WriteSpace,
@@ -55,20 +56,20 @@ pub(crate) struct SharedStore<L> {
     /// unless a flush has succeeded since.
     pub(super) flush_failure: RefCell<(u64, Option<Arc<DiskError>>)>,
     /// The partitions whose rows may lack runs of a pack.
-    pub(super) unsaved: RefCell<Vec<Weak<L>>>,
+    pub(super) unsaved: RefCell<Vec<Weak<StoredLog>>>,
     /// The partitions whose rows may not name their current packed segment.
-    pub(super) unnamed: RefCell<Vec<Weak<L>>>,
+    pub(super) unnamed: RefCell<Vec<Weak<StoredLog>>>,
     /// The partitions that have, or are getting, a segment file. Each comes with its log
     /// end at the last check for idleness.
-    pub(super) hot: RefCell<Vec<(Weak<L>, Option<Offset>)>>,
+    pub(super) hot: RefCell<Vec<(Weak<StoredLog>, Option<Offset>)>>,
     /// An offline partition still needs the uncovered packs.
     has_unrecovered: Cell<bool>,
     /// Pack files that the table in memory does not name, but the one on disk might.
     orphans: RefCell<Vec<PathBuf>>,
 }
 
-impl<L> SharedStore<L> {
-    pub(crate) fn new(io: FileIo, directory: ShardDirectory, table: u64) -> SharedStore<L> {
+impl SharedStore {
+    pub(crate) fn new(io: FileIo, directory: ShardDirectory, table: u64) -> SharedStore {
         SharedStore {
             table: Table::new(io.clone(), directory, table),
             reader: PackReader::new(io),
@@ -98,7 +99,7 @@ impl<L> SharedStore<L> {
     }
 
     /// The partitions that have, or are getting, an open segment file.
-    pub(in crate::partition::store) fn hot_partitions(&self) -> Vec<Weak<L>> {
+    pub(in crate::partition::store) fn hot_partitions(&self) -> Vec<Weak<StoredLog>> {
         self.hot.borrow().iter().map(|(log, _)| log.clone()).collect()
     }
 

@@ -1,6 +1,7 @@
 //! The disk read path: finds the segment, continues a sequential scan from its read-ahead if
 //! possible, and otherwise reads through the shard's read queue.
 
+use std::ops::Range;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -12,11 +13,12 @@ use crate::format::{ClosedSegment, IndexEntry, StoredBatch};
 use crate::id::{Offset, SegmentId};
 use crate::io::disk::{Disk, DiskError, OpenMode};
 use crate::io::{AnyDisk, AnyFile};
-use crate::partition::api::read::{Read, ReadAnswer, ReadError, UncheckedAnswer};
-use crate::partition::log::{LogState, PartitionLog};
-use crate::partition::sequencing::sequencer::Sequencer;
-use crate::partition::sequencing::watermarks::Watermarks;
+use crate::partition::api::read::ReadError;
+use crate::partition::replication::entries::EntryChunk;
 use crate::partition::store::segments::open_segment::WritableSegment;
+use crate::partition::store::state::StoredState;
+use crate::partition::store::stored_log::StoredLog;
+use crate::replica::LogPoint;
 use crate::resources::{DESCRIPTOR_RETRY_AFTER, LIMIT_RETRY_AFTER, ReadPriority, SegmentPin};
 use crate::segment::{
     PayloadCheck, READ_BYTES_MIN, ScanError, SegmentCursor, SegmentEnd, SegmentRead,
@@ -65,15 +67,6 @@ pub(crate) enum ReadBound {
     Durable,
 }
 
-impl ReadBound {
-    pub(crate) fn end_in(self, watermarks: &Watermarks) -> Offset {
-        match self {
-            ReadBound::Committed => watermarks.committed,
-            ReadBound::Durable => watermarks.durable,
-        }
-    }
-}
-
 /// One step of a read, within one segment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ReadStep {
@@ -96,43 +89,71 @@ pub(crate) enum ScanStep {
     NeedsDisk(Option<Scan>),
 }
 
-impl ReadStep {
-    /// Returns whether the log was truncated, or trimmed past this step, since the read began.
-    fn has_raced(&self, sequencer: &Sequencer) -> bool {
-        sequencer.truncations() != self.truncations || self.from < sequencer.watermarks().log_start
-    }
+/// The batches that a read has found, without gaps.
+#[derive(Debug)]
+pub(crate) struct StoredRead {
+    pub(crate) batches: Vec<StoredBatch>,
+    pub(crate) next_offset: Offset,
+    /// The payloads of this many batches at the start have not been verified.
+    pub(crate) unchecked: usize,
 }
 
-impl PartitionLog {
+impl StoredLog {
+    /// Reads the batches of `offsets` from the tail cache, if it has the first one.
+    pub(crate) fn read_cached(
+        &self,
+        offsets: Range<Offset>,
+        bytes_max: usize,
+    ) -> Option<Vec<StoredBatch>> {
+        let state = self.state.borrow();
+        let cache = state.cache(&self.store, self.offsets.end());
+        cache.start().filter(|start| *start <= offsets.start)?;
+        let sharing = |bytes| self.store.memory.sharing(bytes);
+        Some(cache.read(offsets.start, offsets.end, bytes_max, sharing).batches)
+    }
+
+    /// Returns whether the tail cache has every submitted entry after `point`.
+    pub(crate) fn is_cached_after(&self, point: LogPoint) -> bool {
+        self.state.borrow().cache(&self.store, self.offsets.end()).reaches(point)
+    }
+
+    /// Returns some entries after `point` for another replica, and none after `until`. Returns
+    /// `None` if the tail cache does not reach back to `point`.
+    pub(crate) fn cached_after(
+        &self,
+        point: LogPoint,
+        until: Option<LogPoint>,
+        bytes_max: usize,
+    ) -> Option<EntryChunk> {
+        self.state.borrow().cache(&self.store, self.offsets.end()).after(point, until, bytes_max)
+    }
+
+    /// Empties the tail cache of a drained log.
+    pub(crate) fn restart_cache(&self) {
+        self.state.borrow_mut().restart_cache(self.offsets.durable());
+    }
+
     /// Reads batches from the segments, and continues in the tail cache if the read reaches it.
     pub(crate) async fn read_from_disk(
         self: &Rc<Self>,
-        read: &Read,
+        from: Offset,
+        bytes_max: usize,
         payloads: PayloadCheck,
-    ) -> Result<UncheckedAnswer, ReadError> {
+    ) -> Result<StoredRead, ReadError> {
         let mut batches: Vec<StoredBatch> = Vec::new();
         let mut unchecked = 0;
-        let truncations = self.state.borrow().sequencer.truncations();
+        let truncations = self.offsets.truncations();
         let (blocking, reach) = (Blocking::MayWait, ReadBound::Committed);
-        let mut step = ReadStep {
-            from: read.from,
-            bytes_max: read.bytes_max,
-            payloads,
-            blocking,
-            reach,
-            truncations,
-        };
+        let mut step = ReadStep { from, bytes_max, payloads, blocking, reach, truncations };
         loop {
-            let in_memory = {
-                let state = self.state.borrow();
-                if step.has_raced(&state.sequencer) {
-                    return raced(&state, read);
-                }
-                if step.from >= state.sequencer.watermarks().committed {
-                    break;
-                }
-                self.read_memory(&state, &step)
-            };
+            if self.has_raced(&step) {
+                return Err(self.race_error(from));
+            }
+            let committed = self.readable_end(reach);
+            if step.from >= committed {
+                break;
+            }
+            let in_memory = self.read_cached(step.from..committed, step.bytes_max);
             let has_cached = in_memory.is_some();
             let (found, after) = match in_memory {
                 Some(found) => {
@@ -146,12 +167,9 @@ impl PartitionLog {
                     }
                     Ok(None) => break,
                     Err(_) if !batches.is_empty() => break,
-                    Err(error) => {
-                        let state = self.state.borrow();
-                        // A concurrent truncation or trim may have deleted the file.
-                        let has_raced = step.has_raced(&state.sequencer);
-                        return if has_raced { raced(&state, read) } else { Err(error) };
-                    }
+                    // A concurrent truncation or trim may have deleted the file.
+                    Err(_) if self.has_raced(&step) => return Err(self.race_error(from)),
+                    Err(error) => return Err(error),
                 },
             };
             let bytes = bytes_of(&found);
@@ -171,28 +189,33 @@ impl PartitionLog {
         }
         // Submit the read-ahead before a caller on this thread starts verifying checksums. Source:
         // `docs/STORAGE.md#shard-scheduling`.
-        self.context.runtime.busy_turn().await;
-        let state = self.state.borrow();
-        if state.sequencer.truncations() != truncations {
-            return raced(&state, read);
+        self.store.runtime.busy_turn().await;
+        if self.offsets.truncations() != truncations {
+            return Err(self.race_error(from));
         }
-        // Check the lease again, because the read may have been slow (I5).
-        self.check_read(&state, read.from)?;
         let unchecked = if payloads == PayloadCheck::Later { unchecked } else { 0 };
-        let watermarks = state.sequencer.watermarks();
-        let answer = ReadAnswer { batches, next_offset: step.from, watermarks };
-        Ok(UncheckedAnswer { answer, unchecked })
+        Ok(StoredRead { batches, next_offset: step.from, unchecked })
     }
 
-    /// Reads from the tail cache, if it contains the start offset.
-    fn read_memory(&self, state: &LogState, step: &ReadStep) -> Option<Vec<StoredBatch>> {
-        let cache = self.cache(state);
-        let is_cached = cache.start().is_some_and(|start| start <= step.from);
-        is_cached.then(|| {
-            let committed = state.sequencer.watermarks().committed;
-            let sharing = |bytes| self.context.memory.sharing(bytes);
-            cache.read(step.from, committed, step.bytes_max, sharing).batches
-        })
+    /// Returns whether the log was truncated, or trimmed past `step`, since the read began.
+    fn has_raced(&self, step: &ReadStep) -> bool {
+        self.offsets.truncations() != step.truncations || step.from < self.offsets.start()
+    }
+
+    /// The error for a read that raced with a trim or truncation. A retry sees the new state.
+    pub(crate) fn race_error(&self, from: Offset) -> ReadError {
+        let log_start = self.offsets.start();
+        if from < log_start {
+            return ReadError::BelowLogStart { from, log_start };
+        }
+        ReadError::Busy { retry_after: Duration::ZERO }
+    }
+
+    pub(crate) fn readable_end(&self, bound: ReadBound) -> Offset {
+        match bound {
+            ReadBound::Committed => self.demand().committed,
+            ReadBound::Durable => self.offsets.durable().end,
+        }
     }
 
     /// Reads batches from a segment for another replica. Includes uncommitted batches, and verifies
@@ -202,7 +225,7 @@ impl PartitionLog {
         from: Offset,
         bytes_max: usize,
     ) -> Result<Vec<StoredBatch>, ReadError> {
-        let truncations = self.state.borrow().sequencer.truncations();
+        let truncations = self.offsets.truncations();
         let (payloads, blocking, reach) =
             (PayloadCheck::Later, Blocking::MayWait, ReadBound::Durable);
         let step = ReadStep { from, bytes_max, payloads, blocking, reach, truncations };
@@ -215,7 +238,7 @@ impl PartitionLog {
             let step = ReadStep { payloads: PayloadCheck::Now, ..step };
             answer = self.read_segment(step).await?;
         }
-        if self.state.borrow().sequencer.truncations() != truncations {
+        if self.offsets.truncations() != truncations {
             return Err(ReadError::Busy { retry_after: LIMIT_RETRY_AFTER });
         }
         Ok(answer.map(|found| found.batches).unwrap_or_default())
@@ -227,7 +250,7 @@ impl PartitionLog {
         self: &Rc<Self>,
         step: ReadStep,
     ) -> Result<Option<SegmentReadAnswer>, ReadError> {
-        let packed = self.state.borrow().store.segments.packed_at(step.from);
+        let packed = self.state.borrow().segments.packed_at(step.from);
         if let Some(segment) = packed {
             return match step.blocking {
                 Blocking::MayWait => {
@@ -304,7 +327,7 @@ impl PartitionLog {
         }
         let state = self.state.borrow();
         let segment = source.reader.segment();
-        let written = state.store.segments.find_written(segment)?;
+        let written = state.segments.find_written(segment)?;
         ask(written.writer.index())
     }
 
@@ -313,27 +336,27 @@ impl PartitionLog {
         source: &SegmentSource,
         mut read: SegmentRead,
     ) -> Result<SegmentReadAnswer, ReadError> {
-        let read_queue = &self.context.read_queue;
+        let read_queue = &self.store.read_queue;
         if read_queue.has_recent_appends() {
-            read.bytes_max = read.bytes_max.min(self.context.limits.cold_bytes_beside_appends_max);
+            read.bytes_max = read.bytes_max.min(self.store.limits.cold_bytes_beside_appends_max);
         }
         let first_bytes = chunk_bytes_for(&read).max(self.group_bytes_at(source, read.cursor));
         let _permit = read_queue.acquire(first_bytes, ReadPriority::Demand).await;
-        read.sharing = self.context.memory.sharing(first_bytes);
+        read.sharing = self.store.memory.sharing(first_bytes);
         let mut answer = source.reader.read_in_chunks(read, first_bytes).await;
         for _ in 0..EVICTION_ATTEMPTS_MAX {
             let Err(SegmentReadError::ArenaFull { mut bytes }) = answer else { break };
             // Evict cached data to get memory for this read, or failing that for a single batch.
-            if self.context.memory.allocate(bytes).is_none() {
+            if self.store.memory.allocate(bytes).is_none() {
                 read.bytes_max = 0;
                 bytes = chunk_bytes_for(&read);
-                drop(self.context.memory.allocate(bytes));
+                drop(self.store.memory.allocate(bytes));
             }
             // Take the whole freed block, a power of two. Appends would fragment any remainder
             // during the read.
             answer = source.reader.read_in_chunks(read, bytes.next_power_of_two()).await;
         }
-        self.context.defragment_arena();
+        self.store.defragment_arena();
         answer.map_err(|error| self.read_failed(error))
     }
 
@@ -366,14 +389,13 @@ impl PartitionLog {
             let holder = {
                 let state = self.state.borrow();
                 self.check_quarantine(&state, offset)?;
-                self.locate_segment(&state, offset, reach)
-                    .ok_or_else(|| race_error(&state, offset))?
+                self.locate_segment(&state, offset, reach).ok_or_else(|| self.race_error(offset))?
             };
             let (SegmentLocation::Closed { closed: ClosedSegment { segment, .. }, .. }
             | SegmentLocation::Written { segment, .. }) = holder;
             let opened = self.open_located(holder, offset, reach).await;
             // A repair or an erasure may have replaced the file while it was being opened.
-            let segments = &self.state.borrow().store.segments;
+            let segments = &self.state.borrow().segments;
             if opened.is_ok() || segments.durable_parts().any(|it| it.segment == segment) {
                 return opened;
             }
@@ -389,7 +411,7 @@ impl PartitionLog {
         match holder {
             SegmentLocation::Closed { closed, pin } => {
                 let open = self.open_closed(closed, offset, pin).await?;
-                let readable_end = reach.end_in(&self.state.borrow().sequencer.watermarks());
+                let readable_end = self.readable_end(reach);
                 Ok(closed_source(&open, offset, readable_end))
             }
             SegmentLocation::Written { source: Some(source), .. } => {
@@ -399,10 +421,10 @@ impl PartitionLog {
             SegmentLocation::Written { source: None, segment, pin } => {
                 // The log is idle, so this incarnation has not opened the file yet.
                 let file = self.open_idle(segment).await?;
-                let reader = SegmentReader::new(self.context.disk.clone(), file, segment);
+                let reader = SegmentReader::new(self.store.disk.clone(), file, segment);
                 let state = self.state.borrow();
-                let written = state.store.segments.find_written(segment);
-                let end = reach.end_in(&state.sequencer.watermarks());
+                let written = state.segments.find_written(segment);
+                let end = self.readable_end(reach);
                 let source =
                     written.map(|written| written_source(written, reader, offset, end, pin));
                 source.ok_or(ReadError::Busy { retry_after: LIMIT_RETRY_AFTER })
@@ -413,10 +435,10 @@ impl PartitionLog {
     /// Fails if recovery has found `offset` to be lost.
     pub(in crate::partition::store) fn check_quarantine(
         &self,
-        state: &LogState,
+        state: &StoredState,
         offset: Offset,
     ) -> Result<(), ReadError> {
-        let segments = &state.store.segments;
+        let segments = &state.segments;
         let found = segments.quarantined().iter().find(|range| range.offsets.contains(&offset));
         let Some(range) = found else { return Ok(()) };
         let path = match segments.packed_at(offset) {
@@ -431,17 +453,16 @@ impl PartitionLog {
     /// a trim or truncation has dropped it, which can happen at any await after the caller chose it.
     pub(super) fn locate_segment(
         &self,
-        state: &LogState,
+        state: &StoredState,
         offset: Offset,
         reach: ReadBound,
     ) -> Option<SegmentLocation> {
         // The log start may fall inside a batch, and replicas receive that whole batch, so compare
         // with the segment's base offset too.
-        let is_dropped =
-            |base_offset: Offset| offset < base_offset.min(state.sequencer.watermarks().log_start);
+        let is_dropped = |base_offset: Offset| offset < base_offset.min(self.offsets.start());
         let found_index =
-            state.store.segments.closed().partition_point(|closed| closed.end_offset <= offset);
-        if let Some(closed) = state.store.segments.closed().get(found_index) {
+            state.segments.closed().partition_point(|closed| closed.end_offset <= offset);
+        if let Some(closed) = state.segments.closed().get(found_index) {
             if is_dropped(closed.base_offset) || closed.is_packed() {
                 return None;
             }
@@ -449,14 +470,13 @@ impl PartitionLog {
             return Some(SegmentLocation::Closed { closed: *closed, pin });
         }
         let holds = |written: &&WritableSegment| written.writer.point().offset > offset;
-        let written =
-            state.store.segments.full_segment().filter(holds).or(state.store.segments.active());
+        let written = state.segments.full_segment().filter(holds).or(state.segments.active());
         let written = written.filter(|written| !is_dropped(written.writer.base_offset()))?;
         let segment = written.writer.segment();
         let pin = self.files.read_segments.pin(segment);
         let source = written.file.clone().map(|file| {
-            let reader = SegmentReader::new(self.context.disk.clone(), file, segment);
-            let end = reach.end_in(&state.sequencer.watermarks());
+            let reader = SegmentReader::new(self.store.disk.clone(), file, segment);
+            let end = self.readable_end(reach);
             written_source(written, reader, offset, end, pin.clone())
         });
         Some(SegmentLocation::Written { source, segment, pin })
@@ -475,12 +495,12 @@ impl PartitionLog {
         let path = segment_path(&self.directory, closed.segment);
         let file = self.open_for_reading(&path).await?;
         let index = {
-            let read_queue = &self.context.read_queue;
+            let read_queue = &self.store.read_queue;
             let _permit = read_queue.acquire(INDEX_READ_BYTES, ReadPriority::Demand).await;
-            let load = async || load_index(&self.context.disk, &file, &closed, offset).await;
+            let load = async || load_index(&self.store.disk, &file, &closed, offset).await;
             let mut index = load().await;
             if let Err(ScanError::ArenaFull { bytes }) = index {
-                drop(self.context.memory.allocate(bytes.max(READ_BYTES_MIN)));
+                drop(self.store.memory.allocate(bytes.max(READ_BYTES_MIN)));
                 index = load().await;
             }
             Arc::new(index.map_err(|error| match error {
@@ -490,11 +510,11 @@ impl PartitionLog {
                 error => scan_error(error, path),
             })?)
         };
-        let reader = SegmentReader::new(self.context.disk.clone(), file, closed.segment);
+        let reader = SegmentReader::new(self.store.disk.clone(), file, closed.segment);
         let open = Rc::new(OpenSegment { pin, closed, reader, index });
         // Do not cache a segment that was dropped meanwhile, because nothing would evict it.
-        if self.state.borrow().store.segments.closed().contains(&closed) {
-            self.files.read_segments.keep(open.clone(), self.context.limits.open_segments_max);
+        if self.state.borrow().segments.closed().contains(&closed) {
+            self.files.read_segments.keep(open.clone(), self.store.limits.open_segments_max);
         }
         Ok(open)
     }
@@ -502,9 +522,7 @@ impl PartitionLog {
     /// Converts a segment read error. A lack of memory is `Busy` only if a retry can succeed.
     pub(super) fn read_failed(&self, error: SegmentReadError) -> ReadError {
         match error {
-            SegmentReadError::ArenaFull { bytes }
-                if !self.context.disk.arena().could_lend(bytes) =>
-            {
+            SegmentReadError::ArenaFull { bytes } if !self.store.disk.arena().could_lend(bytes) => {
                 ReadError::TooLittleMemory { bytes }
             }
             error => segment_read_error(error),
@@ -522,10 +540,10 @@ impl PartitionLog {
     }
 
     async fn open_for_reading(&self, path: &std::path::Path) -> Result<AnyFile, ReadError> {
-        let opened = match self.context.disk.open(path, OpenMode::Read).await {
+        let opened = match self.store.disk.open(path, OpenMode::Read).await {
             Err(error) if error.is_out_of_files() => {
-                self.context.close_idle_files();
-                self.context.disk.open(path, OpenMode::Read).await
+                self.store.close_idle_files();
+                self.store.disk.open(path, OpenMode::Read).await
             }
             opened => opened,
         };
@@ -576,19 +594,6 @@ fn written_source(
         offset: written.durable.offset.min(readable_end),
     };
     SegmentSource { reader, cursor, end, index: None, pin }
-}
-
-/// The error for a read that raced with a trim or truncation. A retry sees the new state.
-fn raced(state: &LogState, read: &Read) -> Result<UncheckedAnswer, ReadError> {
-    Err(race_error(state, read.from))
-}
-
-pub(in crate::partition::store) fn race_error(state: &LogState, from: Offset) -> ReadError {
-    let log_start = state.sequencer.watermarks().log_start;
-    if from < log_start {
-        return ReadError::BelowLogStart { from, log_start };
-    }
-    ReadError::Busy { retry_after: Duration::ZERO }
 }
 
 fn disk_error(error: DiskError) -> ReadError {

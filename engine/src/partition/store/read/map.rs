@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::id::{Offset, SegmentId};
 use crate::partition::api::read::ReadError;
-use crate::partition::log::PartitionLog;
+use crate::partition::store::stored_log::StoredLog;
 use crate::resources::SegmentPin;
 use crate::segment::{SegmentEnd, SparseIndex, segment_path};
 
@@ -24,33 +24,27 @@ pub(crate) struct MapSource {
     pub(crate) pin: SegmentPin,
 }
 
-impl PartitionLog {
+impl StoredLog {
     /// Finds the closed segment that contains `offset`, for a caller to map. Returns `None` if
     /// there is none or if part of it is quarantined. A packed one is copied to a file first.
     pub(crate) async fn map_source(
         self: &Rc<Self>,
         offset: Offset,
     ) -> Result<Option<MapSource>, ReadError> {
-        self.check_read(&self.state.borrow(), offset)?;
         self.unpack_closed(offset).await?;
         let (closed, pin) = {
             let state = self.state.borrow();
-            self.check_read(&state, offset)?;
             let found_index =
-                state.store.segments.closed().partition_point(|closed| closed.end_offset <= offset);
-            let Some(closed) = state.store.segments.closed().get(found_index).copied() else {
+                state.segments.closed().partition_point(|closed| closed.end_offset <= offset);
+            let Some(closed) = state.segments.closed().get(found_index).copied() else {
                 return Ok(None);
             };
-            let is_whole = state
-                .store
-                .segments
-                .quarantined()
-                .iter()
-                .all(|range| range.segment != closed.segment);
+            let is_whole =
+                state.segments.quarantined().iter().all(|range| range.segment != closed.segment);
             if !is_whole
                 || closed.is_packed()
                 || closed.base_offset > offset
-                || offset >= state.sequencer.watermarks().committed
+                || offset >= self.demand().committed
             {
                 return Ok(None);
             }
@@ -58,18 +52,17 @@ impl PartitionLog {
         };
         let open = self.open_closed(closed, closed.base_offset, pin.clone()).await;
         let state = self.state.borrow();
-        self.check_read(&state, offset)?;
-        if !state.store.segments.closed().contains(&closed) {
+        if !state.segments.closed().contains(&closed) {
             return Err(ReadError::Busy { retry_after: Duration::ZERO });
         }
         Ok(Some(MapSource {
             path: segment_path(&self.directory, closed.segment),
             segment: closed.segment,
             base_offset: closed.base_offset,
-            first_offset: closed.base_offset.max(state.sequencer.watermarks().log_start),
+            first_offset: closed.base_offset.max(self.offsets.start()),
             end: SegmentEnd {
                 position: closed.end_position,
-                offset: closed.end_offset.min(state.sequencer.watermarks().committed),
+                offset: closed.end_offset.min(self.demand().committed),
             },
             index: open?.index.clone(),
             pin,

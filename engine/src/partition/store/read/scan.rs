@@ -13,11 +13,11 @@ use super::scan_window::{PIECE_BYTES, PIECE_BYTES_BESIDE_APPENDS, next_piece};
 use crate::format::ClosedSegment;
 use crate::id::{Offset, Position};
 use crate::io::disk::Disk;
-use crate::partition::log::PartitionLog;
+use crate::partition::store::stored_log::StoredLog;
 use crate::resources::{ChunkSource, SegmentPin};
 use crate::segment::SegmentRead;
 
-impl PartitionLog {
+impl StoredLog {
     /// Serves a read from the scan's read-ahead, and refills the window.
     pub(super) async fn continue_scan(
         self: &Rc<Self>,
@@ -31,13 +31,13 @@ impl PartitionLog {
             scan.enter(segment, source.cursor);
         }
         if step.blocking == Blocking::MayWait {
-            scan.window = scan.window.grown(self.context.memory.read_ahead().window_bytes_max());
+            scan.window = scan.window.grown(self.store.memory.read_ahead().window_bytes_max());
         }
         self.refill_window(&mut scan, source, step.reach);
         let Some(chunk) = scan.chunks.front().filter(|chunk| chunk.segment == segment) else {
             return ScanStep::NeedsDisk(Some(scan));
         };
-        let sharing = self.context.memory.sharing(chunk.bytes());
+        let sharing = self.store.memory.sharing(chunk.bytes());
         let read = SegmentRead { cursor: scan.cursor, sharing, ..read };
         let (slot, start) = (chunk.slot.clone(), chunk.positions.start);
         let found = match slot.wait().await {
@@ -54,7 +54,7 @@ impl PartitionLog {
         scan.advance(answer.cursor, answer.next_offset);
         self.refill_window(&mut scan, source, step.reach);
         self.track_scan(scan, step.truncations);
-        self.context.counters.ahead_reads.add(1);
+        self.store.counters.ahead_reads.add(1);
         ScanStep::Answered(answer)
     }
 
@@ -72,31 +72,31 @@ impl PartitionLog {
 
     /// Starts read-ahead within one segment.
     fn read_ahead_in(self: &Rc<Self>, scan: &mut Scan, source: &SegmentSource) {
-        let context = &self.context;
+        let store = &self.store;
         let segment = source.reader.segment();
         while scan.window.wants_more(scan.ahead_bytes()) {
             let start = scan.ahead_end(segment).unwrap_or(source.cursor.position);
             let Some(positions) = self.chunk_after(source, start) else { return };
             let begun =
-                context.memory.read_ahead().begin(segment, positions.clone(), scan.ahead_bytes());
+                store.memory.read_ahead().begin(segment, positions.clone(), scan.ahead_bytes());
             let Some(chunk) = begun else { return };
             let chunk_source: ChunkSource = ChunkSource {
                 file: source.reader.file().clone(),
-                arena: context.disk.arena().clone(),
-                read_queue: context.read_queue.clone(),
-                runtime: context.runtime.clone(),
+                arena: store.disk.arena().clone(),
+                read_queue: store.read_queue.clone(),
+                runtime: store.runtime.clone(),
                 pin: source.pin.clone(),
             };
             let slot = Rc::downgrade(&chunk.slot);
-            let load = context.memory.read_ahead().clone().load(chunk_source, positions, slot);
-            context.runtime.spawn(Box::pin(load));
+            let load = store.memory.read_ahead().clone().load(chunk_source, positions, slot);
+            store.runtime.spawn(Box::pin(load));
             scan.chunks.push_back(chunk);
         }
     }
 
     fn chunk_after(&self, source: &SegmentSource, start: Position) -> Option<Range<Position>> {
         let end = source.end.position;
-        let chunk_bytes = match self.context.read_queue.has_recent_appends() {
+        let chunk_bytes = match self.store.read_queue.has_recent_appends() {
             true => PIECE_BYTES_BESIDE_APPENDS,
             false => PIECE_BYTES,
         };
@@ -113,14 +113,13 @@ impl PartitionLog {
         let next = source.end.offset;
         let (holder, readable_end) = {
             let state = self.state.borrow();
-            let readable_end = reach.end_in(&state.sequencer.watermarks());
-            let is_cached = self.cache(&state).start().is_some_and(|start| start <= next);
-            let is_damaged = state
-                .store
-                .segments
-                .quarantined()
-                .iter()
-                .any(|range| range.offsets.contains(&next));
+            let readable_end = self.readable_end(reach);
+            let is_cached = state
+                .cache(&self.store, self.offsets.end())
+                .start()
+                .is_some_and(|start| start <= next);
+            let is_damaged =
+                state.segments.quarantined().iter().any(|range| range.offsets.contains(&next));
             if next >= readable_end || is_cached || is_damaged {
                 return None;
             }
@@ -145,7 +144,7 @@ impl PartitionLog {
             return;
         }
         let log = self.clone();
-        self.context.runtime.spawn(Box::pin(async move {
+        self.store.runtime.spawn(Box::pin(async move {
             // Ignore errors: the read that needs the segment gets them again.
             drop(log.open_closed(closed, next, pin).await);
             log.files.read_segments.end_opening(closed.segment);
@@ -154,10 +153,9 @@ impl PartitionLog {
 
     /// Keeps tracking a scan, unless the log was truncated, trimmed past it or closed meanwhile.
     pub(in crate::partition::store) fn track_scan(&self, scan: Scan, truncations: u64) {
-        let state = self.state.borrow();
-        let is_there = state.sequencer.truncations() == truncations
-            && scan.next_offset >= state.sequencer.watermarks().log_start;
-        if is_there && !state.lifecycle.is_closed() {
+        let is_there =
+            self.offsets.truncations() == truncations && scan.next_offset >= self.offsets.start();
+        if is_there && !self.lifecycle.is_closed() {
             self.files.read_segments.scans.put(scan);
         }
     }

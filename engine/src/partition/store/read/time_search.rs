@@ -7,39 +7,37 @@ use crate::format::ClosedSegment;
 use crate::id::Offset;
 use crate::io::clock::WallTime;
 use crate::partition::api::read::ReadError;
-use crate::partition::log::PartitionLog;
+use crate::partition::store::stored_log::StoredLog;
 use crate::resources::ReadPriority;
 use crate::segment::SegmentCursor;
 
-impl PartitionLog {
+impl StoredLog {
     /// Returns the offset of the first record appended at or after `time`.
     pub(crate) async fn offset_at(self: &Rc<Self>, time: WallTime) -> Result<Offset, ReadError> {
         let mut offset = {
             let state = self.state.borrow();
-            self.check_read(&state, state.sequencer.watermarks().log_start)?;
             let is_before = |closed: &ClosedSegment| closed.last_time < time;
-            let skipped =
-                state.store.segments.closed().iter().rev().find(|closed| is_before(closed));
+            let skipped = state.segments.closed().iter().rev().find(|closed| is_before(closed));
             let start = skipped.map_or(Offset::ZERO, |closed| closed.end_offset);
-            start.max(state.sequencer.watermarks().log_start)
+            start.max(self.offsets.start())
         };
         loop {
             {
                 let state = self.state.borrow();
-                let committed = state.sequencer.watermarks().committed;
+                let committed = self.demand().committed;
                 // A trim may have passed this offset during the last disk read.
-                offset = offset.max(state.sequencer.watermarks().log_start);
+                offset = offset.max(self.offsets.start());
                 if offset >= committed {
                     return Ok(committed);
                 }
                 // Journal-only batches are in the tail cache but in no segment.
-                let cache = self.cache(&state);
+                let cache = state.cache(&self.store, self.offsets.end());
                 if cache.start().is_some_and(|start| start <= offset) {
                     let found = cache.find_time(offset, time);
                     return Ok(found.map_or(committed, |found| found.max(offset).min(committed)));
                 }
             }
-            let packed = self.state.borrow().store.segments.packed_at(offset);
+            let packed = self.state.borrow().segments.packed_at(offset);
             if let Some(segment) = packed {
                 match Box::pin(self.find_packed_time(&segment, offset, time)).await {
                     Ok(Some(found)) => return Ok(self.clamp_found(found.max(offset))),
@@ -55,7 +53,7 @@ impl PartitionLog {
                     offset = offsets.end;
                     continue;
                 }
-                Err(_) if offset < self.state.borrow().sequencer.watermarks().log_start => continue,
+                Err(_) if offset < self.offsets.start() => continue,
                 Err(error) => return Err(error),
             };
             match self.find_time(&source, time).await? {
@@ -67,8 +65,7 @@ impl PartitionLog {
     }
 
     fn clamp_found(&self, found: Offset) -> Offset {
-        let marks = self.state.borrow().sequencer.watermarks();
-        found.max(marks.log_start).min(marks.committed)
+        found.max(self.offsets.start()).min(self.demand().committed)
     }
 
     /// Finds the first record of a segment that was appended at or after `time`.
@@ -77,7 +74,7 @@ impl PartitionLog {
         source: &SegmentSource,
         time: WallTime,
     ) -> Result<Option<Offset>, ReadError> {
-        let read_queue = &self.context.read_queue;
+        let read_queue = &self.store.read_queue;
         let _permit = read_queue.acquire(INDEX_READ_BYTES, ReadPriority::Demand).await;
         // Append times never decrease, so the last index entry before `time` precedes the target.
         let before = self.look_up(source, |index| index.locate_time(time));

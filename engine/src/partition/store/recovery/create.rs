@@ -2,32 +2,32 @@
 
 use std::rc::Rc;
 
-use crate::format::{Checkpoint, Doubt};
+use crate::format::{Checkpoint, Descriptor, Doubt};
 use crate::id::{Epoch, Offset};
 use crate::io::disk::{Disk, DiskError};
-use crate::partition::api::promise::FirstPromise;
 use crate::partition::api::settings::PartitionSpec;
-use crate::partition::log::{LogContext, PartitionLog};
 use crate::partition::store::checkpoint::row_writer::RowWriter;
 use crate::partition::store::layout::{create_partition_directory, partition_directory};
+use crate::partition::store::shard_store::Store;
+use crate::partition::store::stored_log::{OpenedLog, StoredLog};
 
-impl PartitionLog {
+impl StoredLog {
     /// Durably creates a partition, optionally with its first promise.
     pub(crate) async fn create(
-        context: Rc<LogContext>,
+        store: Rc<Store>,
         spec: PartitionSpec,
-        promise: Option<FirstPromise>,
-    ) -> Result<Rc<PartitionLog>, DiskError> {
-        let mut store = RowWriter::default();
-        let mut checkpoint = first_checkpoint(&spec, store.next_sequence());
-        if let Some(FirstPromise { epoch, descriptor }) = promise {
+        promise: Option<(Epoch, Descriptor)>,
+    ) -> Result<OpenedLog, DiskError> {
+        let mut writer = RowWriter::default();
+        let mut checkpoint = first_checkpoint(&spec, writer.next_sequence());
+        if let Some((epoch, descriptor)) = promise {
             checkpoint.loss_generation = descriptor.loss_generation;
             checkpoint.promise = epoch;
             checkpoint.descriptor = Some(descriptor);
         }
-        let directory = partition_directory(&context.directory, &spec.id);
-        store.write(&context, &checkpoint).await?;
-        Ok(PartitionLog::from_checkpoint(context, directory, false, checkpoint, store))
+        let directory = partition_directory(&store.directory, &spec.id);
+        writer.write(&store, &checkpoint).await?;
+        Ok(StoredLog::from_checkpoint(store, directory, false, checkpoint, writer))
     }
 
     /// Durably creates the partition's directory, for its first segment file.
@@ -35,13 +35,13 @@ impl PartitionLog {
         if self.files.has_directory() {
             return Ok(());
         }
-        let (context, syncs) = (&self.context, &self.context.store.parent_syncs);
+        let (store, syncs) = (&self.store, &self.store.parent_syncs);
         syncs.check()?;
-        create_partition_directory(&context.disk, &context.directory, &self.id).await?;
+        create_partition_directory(&store.disk, &store.directory, &self.id).await?;
         // From the inside out: an entry is durable only if all its parent entries are.
         for above in self.directory.ancestors().skip(1).take(3) {
-            let sync = async || context.disk.sync_directory(above).await;
-            if let Err(error) = syncs.note(context.with_file_descriptor(sync).await) {
+            let sync = async || store.disk.sync_directory(above).await;
+            if let Err(error) = syncs.note(store.with_file_descriptor(sync).await) {
                 if !error.is_out_of_files() {
                     self.remove_new_directories().await;
                 }
@@ -56,7 +56,7 @@ impl PartitionLog {
     /// would reuse them, and its own fsync would succeed without writing those entries.
     async fn remove_new_directories(&self) {
         for directory in self.directory.ancestors().take(3) {
-            if let Err(error) = self.context.disk.remove_directory(directory).await {
+            if let Err(error) = self.store.disk.remove_directory(directory).await {
                 tracing::debug!(%error, "a directory stays after the failed fsync");
                 return;
             }

@@ -16,9 +16,9 @@ use crate::io::AnyFile;
 use crate::io::clock::WallTime;
 use crate::io::disk::{Disk, DiskFile, OpenMode};
 use crate::partition::api::open_report::SetAsideReason;
-use crate::partition::log::LogContext;
 use crate::partition::sequencing::producers::Producers;
 use crate::partition::store::open_error::{OpenLogError, failed};
+use crate::partition::store::shard_store::Store;
 use crate::segment::{
     DurableClaim, ScanError, ScanRange, ScanReport, Tail, durable_claim, missing_bytes,
     scan_segment, segment_path,
@@ -45,7 +45,7 @@ pub(crate) struct ScannedSegment {
 
 /// Scans the segments, and reads the journal concurrently, because all its partitions will need it.
 pub(crate) async fn scan_and_read_journal(
-    context: &LogContext,
+    store: &Store,
     directory: &Path,
     checkpoint: &Checkpoint,
     producers: &RefCell<Producers>,
@@ -53,49 +53,48 @@ pub(crate) async fn scan_and_read_journal(
     let journals = async {
         if let Some(mark) = checkpoint.journal {
             // Ignore errors: replay gets them again.
-            drop(context.replay(mark.journal).await);
+            drop(store.replay(mark.journal).await);
         }
     };
-    join(scan_after_late_writes(context, directory, checkpoint, producers), journals).await.0
+    join(scan_after_late_writes(store, directory, checkpoint, producers), journals).await.0
 }
 
 /// Returns whether the machine has not rebooted since the checkpoint, so that no power cut can have
 /// torn a later write.
-pub(crate) fn is_same_boot(context: &LogContext, checkpoint: &Checkpoint) -> bool {
-    checkpoint.boot.is_some() && checkpoint.boot == context.disk.boot()
+pub(crate) fn is_same_boot(store: &Store, checkpoint: &Checkpoint) -> bool {
+    checkpoint.boot.is_some() && checkpoint.boot == store.disk.boot()
 }
 
 /// Scans the segments. If the last group is torn without a reboot, waits for any write still in
 /// flight and scans again.
 async fn scan_after_late_writes(
-    context: &LogContext,
+    store: &Store,
     directory: &Path,
     checkpoint: &Checkpoint,
     producers: &RefCell<Producers>,
 ) -> Result<Vec<ScannedSegment>, OpenLogError> {
     let known = producers.borrow().clone();
-    let scanned = scan_segments(context, directory, checkpoint, producers).await?;
+    let scanned = scan_segments(store, directory, checkpoint, producers).await?;
     let is_broken = scanned.last().is_some_and(|last| last.report.has_broken_end);
-    if !is_broken || !is_same_boot(context, checkpoint) {
+    if !is_broken || !is_same_boot(store, checkpoint) {
         return Ok(scanned);
     }
     drop(scanned);
     let active = checkpoint.active.map(|active| active.segment);
     for segment in active.into_iter().chain(checkpoint.next.map(|next| next.segment)) {
         let path = segment_path(directory, segment);
-        match context.with_file_descriptor(async || context.disk.wait_for_writes(&path).await).await
-        {
+        match store.with_file_descriptor(async || store.disk.wait_for_writes(&path).await).await {
             Err(error) if !error.is_missing() => return Err(failed(directory, error)),
             _ => {}
         }
     }
     *producers.borrow_mut() = known;
-    scan_segments(context, directory, checkpoint, producers).await
+    scan_segments(store, directory, checkpoint, producers).await
 }
 
 /// Scans the active segment and, if the crashed incarnation had rolled, the next one.
 async fn scan_segments(
-    context: &LogContext,
+    store: &Store,
     directory: &Path,
     checkpoint: &Checkpoint,
     producers: &RefCell<Producers>,
@@ -103,7 +102,7 @@ async fn scan_segments(
     let Some(active) = &checkpoint.active else { return Ok(Vec::new()) };
     let before = checkpoint.closed.last().map_or(Chain::default(), |closed| closed.chain_after());
     let open = async |segment: SegmentId| {
-        context.disk.open(&segment_path(directory, segment), OpenMode::Write).await
+        store.disk.open(&segment_path(directory, segment), OpenMode::Write).await
     };
     // Open both files or neither. Holding one descriptor while waiting for another could deadlock
     // with other recoveries.
@@ -119,7 +118,7 @@ async fn scan_segments(
         };
         Ok((file, next))
     };
-    let opened = context.with_file_descriptor(open_both).await;
+    let opened = store.with_file_descriptor(open_both).await;
     let (file, next) = opened.map_err(|error| failed(directory, error))?;
     let length = file.length().await.map_err(|error| failed(directory, error))?;
     let is_truncated = length < active.durable.position.0;
@@ -133,11 +132,11 @@ async fn scan_segments(
     let is_chain_known = !is_truncated || !checkpoint.closed.is_empty();
     let full_bytes = if length < active.file_bytes { 0 } else { active.file_bytes };
     let active_scan =
-        ActiveScan { context, directory, active, file: &file, start, is_chain_known, full_bytes };
+        ActiveScan { store, directory, active, file: &file, start, is_chain_known, full_bytes };
     let (report, claim) = active_scan.scan(next.as_ref(), producers).await?;
     let closed = closed_of(active, &report, is_from_start);
-    let missing = || missing_bytes(&context.disk, &file, active.file_bytes, report.end.position);
-    let missing_bytes = with_memory(context, directory, missing).await?;
+    let missing = || missing_bytes(&store.disk, &file, active.file_bytes, report.end.position);
+    let missing_bytes = with_memory(store, directory, missing).await?;
     let scanned = ScannedSegment { file, start: start.position, closed, report, missing_bytes };
     let mut all = vec![scanned];
     let end = all[0].report.end;
@@ -150,7 +149,7 @@ async fn scan_segments(
             durable: claim.own,
             end: None,
         };
-        let report = scan(context, directory, &file, range, producers).await?;
+        let report = scan(store, directory, &file, range, producers).await?;
         if report.groups == 0 && report.corrupt.is_empty() {
             all[0].report.has_broken_end |= report.has_broken_end;
         } else {
@@ -203,7 +202,7 @@ fn closed_of(active: &ActiveSegment, report: &ScanReport, is_from_start: bool) -
 
 /// The scan of the checkpoint's active segment.
 struct ActiveScan<'a> {
-    context: &'a LogContext,
+    store: &'a Store,
     directory: &'a Path,
     active: &'a ActiveSegment,
     file: &'a AnyFile,
@@ -228,9 +227,9 @@ impl ActiveScan<'_> {
             ));
         };
         let claim_of = async |bytes_max| {
-            let (disk, segment) = (&self.context.disk, next.segment);
+            let (disk, segment) = (&self.store.disk, next.segment);
             let claim = || durable_claim(disk, next_file, segment, bytes_max);
-            with_memory(self.context, self.directory, claim).await
+            with_memory(self.store, self.directory, claim).await
         };
         let peeked = claim_of(PEEK_BYTES).await?;
         if peeked.is_empty {
@@ -269,7 +268,7 @@ impl ActiveScan<'_> {
             durable,
             end: None,
         };
-        scan(self.context, self.directory, self.file, range, producers).await
+        scan(self.store, self.directory, self.file, range, producers).await
     }
 
     /// Returns whether the next segment may have groups: this one may have been full, or its end is
@@ -282,23 +281,23 @@ impl ActiveScan<'_> {
 }
 
 async fn scan(
-    context: &LogContext,
+    store: &Store,
     directory: &Path,
     file: &AnyFile,
     range: ScanRange,
     producers: &RefCell<Producers>,
 ) -> Result<ScanReport, OpenLogError> {
     let note = |header: &BatchHeader| {
-        context.waits.note_progress();
+        store.waits.note_progress();
         producers.borrow_mut().note_settled(header);
     };
-    with_memory(context, directory, || scan_segment(&context.disk, file, range, note)).await
+    with_memory(store, directory, || scan_segment(&store.disk, file, range, note)).await
 }
 
 /// Retries `attempt` while memory is short. Scans that ran out of memory then run one at a time,
 /// because each may need the whole arena.
 async fn with_memory<A, F: Future<Output = Result<A, ScanError>>>(
-    context: &LogContext,
+    store: &Store,
     directory: &Path,
     attempt: impl Fn() -> F,
 ) -> Result<A, OpenLogError> {
@@ -307,15 +306,15 @@ async fn with_memory<A, F: Future<Output = Result<A, ScanError>>>(
         match attempt().await {
             Ok(answer) => return Ok(answer),
             Err(ScanError::Disk(error)) => return Err(failed(directory, error)),
-            Err(ScanError::ArenaFull { bytes }) if !context.disk.arena().could_lend(bytes) => {
+            Err(ScanError::ArenaFull { bytes }) if !store.disk.arena().could_lend(bytes) => {
                 let reason = SetAsideReason::TooLittleMemory { bytes };
                 return Err(OpenLogError::set_aside(directory, reason));
             }
             Err(ScanError::ArenaFull { .. }) => {
                 if large_scan_lock.is_none() {
-                    large_scan_lock = Some(context.store.large_scan.lock().await);
+                    large_scan_lock = Some(store.large_scan.lock().await);
                 }
-                context.memory.wait_for_memory().await;
+                store.memory.wait_for_memory().await;
             }
             Err(ScanError::NewerVersion { source, .. }) => {
                 return Err(OpenLogError::NewerData { path: directory.to_owned(), source });

@@ -6,11 +6,11 @@ use crate::format::Checkpoint;
 use crate::id::{PartitionId, PartitionName, SegmentId};
 use crate::io::disk::{DirectoryEntry, Disk, DiskError, DiskFile, DiskOperation, OpenMode};
 use crate::partition::api::open_report::Recovery;
-use crate::partition::log::LogContext;
 use crate::partition::store::checkpoint::row_writer::RowWriter;
 use crate::partition::store::import::checkpoint_file::CHECKPOINT;
 use crate::partition::store::layout::{partition_directory, unless_missing};
 use crate::partition::store::open_error::{OpenLogError, failed};
+use crate::partition::store::shard_store::Store;
 use crate::segment::{is_recycled_name, segment_id_of_name, segment_path};
 
 /// A row of the table, or a partition directory with a checkpoint or segments.
@@ -41,18 +41,18 @@ impl FoundPartition {
     /// The partition of a row, with what was found in its directory. It is offline if the two
     /// [conflict](Self::conflicts_with).
     pub(super) fn of_row(
-        context: &LogContext,
+        store: &Store,
         row: Checkpoint,
         found: Option<FoundPartition>,
     ) -> FoundPartition {
-        let (id, store) = (row.partition, RowWriter::of_row(&row));
+        let (id, writer) = (row.partition, RowWriter::of_row(&row));
         let Some(mut found) = found else {
-            let path = partition_directory(&context.directory, &id);
+            let path = partition_directory(&store.directory, &id);
             let directory = FoundDirectory { path, entries: Vec::new(), is_synced: true };
-            return FoundPartition { id, directory, checkpoint: Ok((store, row)), recovery: None };
+            return FoundPartition { id, directory, checkpoint: Ok((writer, row)), recovery: None };
         };
         if !found.conflicts_with(&row) {
-            return FoundPartition { checkpoint: Ok((store, row)), ..found };
+            return FoundPartition { checkpoint: Ok((writer, row)), ..found };
         }
         let text = "the shard's table has another state of this partition; move the file away";
         let (path, source) = (found.path().join(CHECKPOINT), std::io::Error::other(text));
@@ -83,8 +83,8 @@ impl FoundPartition {
 
     /// The checkpoint, if it is a row of the table.
     pub(in crate::partition::store) fn row(&self) -> Option<&Checkpoint> {
-        let (store, checkpoint) = self.checkpoint.as_ref().ok()?;
-        store.has_row().then_some(checkpoint)
+        let (writer, checkpoint) = self.checkpoint.as_ref().ok()?;
+        writer.has_row().then_some(checkpoint)
     }
 
     /// Returns whether the partition has a row and no files.
@@ -94,8 +94,8 @@ impl FoundPartition {
 
     /// The checkpoint, if it is a file of this partition.
     pub(in crate::partition::store) fn file_checkpoint(&self) -> Option<&Checkpoint> {
-        let (store, checkpoint) = self.checkpoint.as_ref().ok()?;
-        (!store.has_row() && checkpoint.partition == self.id).then_some(checkpoint)
+        let (writer, checkpoint) = self.checkpoint.as_ref().ok()?;
+        (!writer.has_row() && checkpoint.partition == self.id).then_some(checkpoint)
     }
 
     pub(super) fn has_checkpoint_file(&self) -> bool {
@@ -110,9 +110,9 @@ impl FoundPartition {
     /// Removes that file. Opening the partition fsyncs its directory before the row can change.
     pub(in crate::partition::store) async fn remove_imported_file(
         &self,
-        context: &LogContext,
+        store: &Store,
     ) -> Result<(), DiskError> {
-        unless_missing(context.disk.remove(&self.path().join(CHECKPOINT)).await)
+        unless_missing(store.disk.remove(&self.path().join(CHECKPOINT)).await)
     }
 
     /// If the row names segment files and the directory has none, takes the partition offline and
@@ -129,9 +129,9 @@ impl FoundPartition {
     /// Records that the table has the checkpoint of this partition's file, if that is valid.
     pub(in crate::partition::store) fn note_imported(&mut self) {
         if self.file_checkpoint().is_some()
-            && let Ok((store, checkpoint)) = &mut self.checkpoint
+            && let Ok((writer, checkpoint)) = &mut self.checkpoint
         {
-            *store = RowWriter::of_row(checkpoint);
+            *writer = RowWriter::of_row(checkpoint);
         }
     }
 
@@ -167,24 +167,24 @@ impl FoundDirectory {
 
     /// Fsyncs the checkpoint and the directory, so that a promise or truncation that is acted on
     /// cannot be lost.
-    pub(super) async fn sync(&self, context: &LogContext, has_file: bool) -> Result<(), DiskError> {
+    pub(super) async fn sync(&self, store: &Store, has_file: bool) -> Result<(), DiskError> {
         if self.is_synced {
             return Ok(());
         }
         let checkpoint = self.path.join(CHECKPOINT);
-        let open = async || context.disk.open(&checkpoint, OpenMode::Read).await;
+        let open = async || store.disk.open(&checkpoint, OpenMode::Read).await;
         if has_file {
-            context.with_file_descriptor(open).await?.sync().await?;
+            store.with_file_descriptor(open).await?.sync().await?;
         }
-        let sync = async || context.disk.sync_directory(&self.path).await;
-        context.with_file_descriptor(sync).await
+        let sync = async || store.disk.sync_directory(&self.path).await;
+        store.with_file_descriptor(sync).await
     }
 
     /// Deletes the files in the recycling pool, because the previous incarnation may still have
     /// writes in flight to them.
-    pub(super) async fn remove_recycled(&self, context: &LogContext) -> Result<(), DiskError> {
+    pub(super) async fn remove_recycled(&self, store: &Store) -> Result<(), DiskError> {
         for entry in self.entries.iter().filter(|entry| is_recycled_name(&entry.name)) {
-            match context.store.cleaner.remove(self.path.join(&entry.name)).await {
+            match store.cleaner.remove(self.path.join(&entry.name)).await {
                 Err(error) if !error.is_missing() => return Err(error),
                 _ => {}
             }

@@ -10,6 +10,6 @@ pub(crate) mod recover;
 mod recover_packed;
 pub(crate) mod reopen;
 pub(crate) mod replay_journal;
-pub(crate) mod restore;
+
 pub(crate) mod rewrite_tail;
 pub(crate) mod spare_segment;

@@ -9,8 +9,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::rc::Rc;
 
-use futures_util::stream;
-use futures_util::stream::{StreamExt, TryStreamExt};
+use futures_util::stream::{self, StreamExt, TryStreamExt};
 
 use super::found::{FoundDirectory, FoundPartition, name_of};
 use super::recover::{Recovered, recover};
@@ -18,7 +17,6 @@ use crate::format::{Checkpoint, IDENTITY};
 use crate::id::{PartitionId, PartitionIndex, StreamId};
 use crate::io::disk::{DirectoryLook, Disk, DiskError, DiskOperation, OpenMode};
 use crate::partition::api::open_report::{Recovery, SetAside, SetAsideReason};
-use crate::partition::log::{LogContext, PartitionLog};
 use crate::partition::store::checkpoint::row_writer::RowWriter;
 use crate::partition::store::import::checkpoint_file::{CHECKPOINT, decode_checkpoint_file};
 use crate::partition::store::layout::{
@@ -28,6 +26,8 @@ use crate::partition::store::layout::{
 use crate::partition::store::open_error::{OpenLogError, failed};
 use crate::partition::store::repair::file_audit::audit_segments;
 use crate::partition::store::segments::orphans::{Removal, remove_or_set_aside};
+use crate::partition::store::shard_store::Store;
+use crate::partition::store::stored_log::{OpenedLog, StoredLog};
 use crate::segment::segment_id_of_name;
 use crate::shared::Listing;
 
@@ -70,40 +70,40 @@ pub(crate) struct FoundStreams {
 /// also fails on a stream's broken symbolic link, because it cannot know which names the link
 /// hides.
 pub(crate) async fn find_partitions(
-    context: &Rc<LogContext>,
+    store: &Rc<Store>,
     is_ours: impl Fn(&PartitionId) -> bool,
 ) -> Result<FoundStreams, OpenLogError> {
-    let mut found = find_directories(context, &is_ours).await?;
-    context.open_table(&mut found).await?;
-    Box::pin(context.import(&mut found, is_ours)).await?;
+    let mut found = find_directories(store, &is_ours).await?;
+    store.open_table(&mut found).await?;
+    Box::pin(store.import(&mut found, is_ours)).await?;
     found.partitions.retain_mut(|partition| {
         let Some(loss_generation) = partition.check_missing() else { return true };
         found.missing.insert(partition.id, loss_generation);
         // An offline partition keeps its name, so that no empty one takes its place.
-        context.is_standalone()
+        store.is_standalone()
     });
     let mut unsynced: Vec<_> =
         found.partitions.iter_mut().filter(|it| !it.directory.is_synced).collect();
     if unsynced.len() >= SYNCED_TOGETHER_MIN {
-        sync_together(context, &mut unsynced).await;
+        sync_together(store, &mut unsynced).await;
     }
-    if context.store.shared.table.exists() {
-        context.publish_packs();
-        context.maintain_shared_store();
+    if store.shared.table.exists() {
+        store.publish_packs();
+        store.maintain_shared_store();
     }
     Ok(found)
 }
 
 async fn find_directories(
-    context: &LogContext,
+    store: &Store,
     is_ours: impl Fn(&PartitionId) -> bool,
 ) -> Result<FoundStreams, OpenLogError> {
-    let disk = &context.disk;
-    let Some(layout) = list_streams(disk, &context.directory).await? else {
+    let disk = &store.disk;
+    let Some(layout) = list_streams(disk, &store.directory).await? else {
         return Ok(FoundStreams::default());
     };
     for error in layout.broken_links {
-        if context.is_standalone() {
+        if store.is_standalone() {
             return Err(error.into());
         }
         // A cluster node learns from its tables which partitions are missing.
@@ -111,12 +111,12 @@ async fn find_directories(
     }
     // A killed process may have created these entries without an fsync. Make them durable before
     // relying on them.
-    disk.sync_directory(&context.directory.join(STREAMS)).await?;
+    disk.sync_directory(&store.directory.join(STREAMS)).await?;
     let mut found = FoundStreams { had_streams: true, ..FoundStreams::default() };
     let mut directories = Vec::new();
     for stream in layout.streams {
         unless_missing(disk.sync_directory(&stream.path).await)?;
-        if let Err(error) = finish_deletions(context, &stream, &is_ours).await {
+        if let Err(error) = finish_deletions(store, &stream, &is_ours).await {
             tracing::warn!(%error,
                 "cannot remove a deleted partition's files; the next open will retry");
         }
@@ -128,9 +128,8 @@ async fn find_directories(
         directories.extend(stream.partitions.into_iter().filter(|it| is_ours(&it.id)));
     }
     directories.sort_by_key(|directory| directory.id);
-    let inspections = directories
-        .chunks(DIRECTORIES_PER_INSPECTION)
-        .map(|some| inspect_directories(context, some));
+    let inspections =
+        directories.chunks(DIRECTORIES_PER_INSPECTION).map(|some| inspect_directories(store, some));
     let inspections = stream::iter(inspections).buffered(INSPECTIONS_AT_ONCE);
     let partitions: Vec<Vec<FoundPartition>> = inspections.try_collect().await?;
     found.partitions = partitions.into_iter().flatten().collect();
@@ -139,31 +138,31 @@ async fn find_directories(
 
 /// Finishes the interrupted deletions in a stream that belong to this shard.
 async fn finish_deletions(
-    context: &LogContext,
+    store: &Store,
     stream: &StreamDirectory,
     is_ours: impl Fn(&PartitionId) -> bool,
 ) -> Result<(), DiskError> {
     for tombstone in stream.tombstones.iter().filter(|tombstone| is_ours(&tombstone.id)) {
-        empty_tombstone(&context.disk, &tombstone.path).await?;
+        empty_tombstone(&store.disk, &tombstone.path).await?;
     }
     Ok(())
 }
 
 /// Reads the checkpoint of one partition that is known to exist.
 pub(crate) async fn find_partition(
-    context: &LogContext,
+    store: &Store,
     id: PartitionId,
     path: &Path,
 ) -> Result<FoundPartition, OpenLogError> {
     let directory = PartitionDirectory { id, path: path.to_owned(), is_link: false };
-    let found = inspect_directories(context, &[directory]).await?.pop();
-    if let Some(row) = context.row_of(&id) {
+    let found = inspect_directories(store, &[directory]).await?.pop();
+    if let Some(row) = store.row_of(&id) {
         let found = found.filter(|found| {
             found.directory.exists() || !row.closed.iter().all(|it| it.is_packed())
         });
-        let mut found = FoundPartition::of_row(context, row, found);
+        let mut found = FoundPartition::of_row(store, row, found);
         if found.has_imported_file() {
-            found.remove_imported_file(context).await?;
+            found.remove_imported_file(store).await?;
         }
         found.check_missing();
         return Ok(found);
@@ -175,13 +174,13 @@ pub(crate) async fn find_partition(
 }
 
 async fn inspect_directories(
-    context: &LogContext,
+    store: &Store,
     directories: &[PartitionDirectory],
 ) -> Result<Vec<FoundPartition>, OpenLogError> {
     let paths: Vec<_> = directories.iter().map(|directory| directory.path.clone()).collect();
     let inspection =
-        async || require_descriptors(context.disk.look_into(paths.clone(), CHECKPOINT).await?);
-    let inspections = context.with_file_descriptor(inspection).await?;
+        async || require_descriptors(store.disk.look_into(paths.clone(), CHECKPOINT).await?);
+    let inspections = store.with_file_descriptor(inspection).await?;
     let mut found = Vec::with_capacity(inspections.len());
     for (directory, DirectoryLook { entries, content }) in directories.iter().zip(inspections) {
         let PartitionDirectory { id, path, is_link } = directory;
@@ -231,7 +230,7 @@ fn require_descriptors(inspections: Vec<DirectoryLook>) -> Result<Vec<DirectoryL
 
 /// Makes the checkpoints and directories of all partitions durable with one sync per file system.
 /// If that fails, each partition is fsynced on open, which attributes the error.
-async fn sync_together(context: &LogContext, found: &mut [&mut FoundPartition]) {
+async fn sync_together(store: &Store, found: &mut [&mut FoundPartition]) {
     // Some directories may be on other file systems.
     let mut file_systems = BTreeMap::new();
     for found in found.iter().filter(|found| found.checkpoint.is_ok()) {
@@ -240,10 +239,10 @@ async fn sync_together(context: &LogContext, found: &mut [&mut FoundPartition]) 
         let is_there = |name: &str| (name == CHECKPOINT) == found.row().is_none();
         let file = directory.entries.iter().find(|entry| is_there(&entry.name));
         let path =
-            || file.map_or(context.directory.join(IDENTITY), |it| directory.path.join(&it.name));
+            || file.map_or(store.directory.join(IDENTITY), |it| directory.path.join(&it.name));
         file_systems.entry(file.map(|entry| entry.file_system)).or_insert_with(path);
     }
-    if let Err(error) = context.disk.sync_all(file_systems.into_values().collect()).await {
+    if let Err(error) = store.disk.sync_all(file_systems.into_values().collect()).await {
         if !error.is_declined_sync() {
             tracing::warn!(%error, "the shared sync failed; syncing partitions individually");
         }
@@ -252,19 +251,19 @@ async fn sync_together(context: &LogContext, found: &mut [&mut FoundPartition]) 
     found.iter_mut().for_each(|found| found.directory.is_synced = true);
 }
 
-impl PartitionLog {
+impl StoredLog {
     /// Opens a partition, and recovers it unless it was closed cleanly.
     pub(crate) async fn open(
-        context: Rc<LogContext>,
+        store: Rc<Store>,
         found: FoundPartition,
-    ) -> Result<(Rc<PartitionLog>, Option<Recovery>, Vec<SetAside>), OpenLogError> {
+    ) -> Result<(OpenedLog, Option<Recovery>, Vec<SetAside>), OpenLogError> {
         let is_only_a_row = found.is_only_a_row();
         let FoundPartition { id, directory, checkpoint, recovery } = found;
-        let (mut store, mut checkpoint) = checkpoint?;
+        let (mut writer, mut checkpoint) = checkpoint?;
         if checkpoint.partition != id {
             return Err(OpenLogError::set_aside(&directory.path, SetAsideReason::UnknownFile));
         }
-        let is_raised = context.store.found_promises.raise_promise(&mut checkpoint);
+        let is_raised = store.found_promises.raise_promise(&mut checkpoint);
         let closed_files: Vec<_> =
             checkpoint.closed.iter().filter(|it| !it.is_packed()).copied().collect();
         let (checkpoint, scanned, set_aside) = if is_only_a_row && !is_raised {
@@ -273,7 +272,7 @@ impl PartitionLog {
             let name = name_of(&checkpoint);
             // Boxed, because most of 100,000 partitions do not need this future.
             let opened =
-                Box::pin(open_files(&context, &directory, checkpoint, &mut store, is_raised));
+                Box::pin(open_files(&store, &directory, checkpoint, &mut writer, is_raised));
             opened.await.map_err(|error| error.of(name))?
         };
         if let Err(error) = checkpoint.check_end() {
@@ -281,15 +280,9 @@ impl PartitionLog {
             return Err(OpenLogError::set_aside(&directory.path, reason).of(name_of(&checkpoint)));
         }
         let has_directory = directory.exists();
-        let log = PartitionLog::from_checkpoint(
-            context,
-            directory.path,
-            has_directory,
-            checkpoint,
-            store,
-        );
-        log.publish_segments(&log.state.borrow());
-        audit_segments(&log, &closed_files, &Listing::of(directory.entries));
+        let log =
+            StoredLog::from_checkpoint(store, directory.path, has_directory, checkpoint, writer);
+        audit_segments(&log.stored, &closed_files, &Listing::of(directory.entries));
         Ok((log, recovery.or(scanned), set_aside))
     }
 }
@@ -297,38 +290,38 @@ impl PartitionLog {
 /// Checks a partition's directory against its checkpoint, and recovers its segment files if needed.
 /// `is_raised` means that the checkpoint on disk lacks the promise.
 async fn open_files(
-    context: &LogContext,
+    store: &Store,
     found: &FoundDirectory,
     mut checkpoint: Checkpoint,
-    store: &mut RowWriter,
+    writer: &mut RowWriter,
     is_raised: bool,
 ) -> Result<(Checkpoint, Option<Recovery>, Vec<SetAside>), OpenLogError> {
     let directory = &found.path;
     let failed = |error| failed(directory, error);
-    found.sync(context, !store.has_row()).await.map_err(failed)?;
-    found.remove_recycled(context).await.map_err(failed)?;
+    found.sync(store, !writer.has_row()).await.map_err(failed)?;
+    found.remove_recycled(store).await.map_err(failed)?;
     let is_whole = match found.is_whole(&checkpoint) {
         // An empty file takes its place. Recovery reports the lost tail, and the owner sends it again.
         Err(missing) if checkpoint.descriptor.as_ref().is_some_and(|it| it.set.ack_quorum > 1) => {
-            let create = async || context.disk.open(&missing.path, OpenMode::CreateNew).await;
-            context.with_file_descriptor(create).await.map(|_| false)
+            let create = async || store.disk.open(&missing.path, OpenMode::CreateNew).await;
+            store.with_file_descriptor(create).await.map(|_| false)
         }
         is_whole => is_whole,
     };
     if !is_whole.map_err(failed)? || !checkpoint.clean {
         let Recovered { checkpoint, recovery, set_aside } =
-            recover(context, directory, checkpoint, store).await?;
+            recover(store, directory, checkpoint, writer).await?;
         return Ok((checkpoint, Some(recovery), set_aside));
     }
     let mut unnamed = found.unnamed(&checkpoint);
     if is_raised || !unnamed.is_empty() {
         // On a full disk the open could not replace the files that hold the checkpoint, and a
         // killed process's late write to them could still name these segments.
-        checkpoint.sequence = store.next_sequence();
-        match store.write(context, &checkpoint).await {
+        checkpoint.sequence = writer.next_sequence();
+        match writer.write(store, &checkpoint).await {
             Err(error) if error.is_full() => {
                 if is_raised {
-                    context.store.note_unsaved_recovery();
+                    store.note_unsaved_recovery();
                 }
                 unnamed.clear();
             }
@@ -338,17 +331,16 @@ async fn open_files(
     let mut set_aside = Vec::new();
     for segment in unnamed {
         let partition = checkpoint.partition;
-        let aside =
-            remove_or_set_aside(context, directory, partition, segment, Removal::Later).await;
+        let aside = remove_or_set_aside(store, directory, partition, segment, Removal::Later).await;
         set_aside.extend(aside.map_err(failed)?);
     }
     Ok((checkpoint, None, set_aside))
 }
 
-impl LogContext {
+impl Store {
     /// Returns whether the journals and promise batches of earlier incarnations must be kept: a
     /// partition's checkpoint could not be written, or may have been lost in a failed fsync.
     pub(crate) fn keeps_old_journals(&self) -> bool {
-        self.store.has_unsaved_recovery() || !self.may_sync_later()
+        self.has_unsaved_recovery() || !self.may_sync_later()
     }
 }

@@ -9,15 +9,15 @@ use super::recover_packed::{needs_packed_recovery, recover_packed};
 use crate::format::{Checkpoint, PackedSegment};
 use crate::id::{PartitionId, StreamId};
 use crate::io::disk::DiskError;
-use crate::partition::log::LogContext;
 use crate::partition::store::layout::delete_partition_directory;
 use crate::partition::store::open_error::OpenLogError;
+use crate::partition::store::shard_store::Store;
 use crate::shared::{Row, StoredTable, TableChange, TableState, load_table};
 
-impl LogContext {
+impl Store {
     /// Adds the partitions of the shard's table to those that `found` has from the directories.
     pub(super) async fn open_table(&self, found: &mut FoundStreams) -> Result<(), OpenLogError> {
-        let shared = &self.store.shared;
+        let shared = &self.shared;
         let (io, directory) = (&shared.reader.io, shared.table.directory());
         if let Some(table) = load_table(io, directory).await? {
             let named: BTreeSet<_> = table.packs.iter().map(|pack| pack.id).collect();
@@ -34,7 +34,7 @@ impl LogContext {
         table: StoredTable,
         found: &mut FoundStreams,
     ) -> Result<(), OpenLogError> {
-        let shared = &self.store.shared;
+        let shared = &self.shared;
         let StoredTable { version, rows, deleted, lost, packs, damaged_copy, spare_copy, .. } =
             table;
         if let Some(path) = damaged_copy {
@@ -85,7 +85,7 @@ impl LogContext {
 
     /// Recovers the packed partitions, and puts all rows into the table's state.
     async fn recover_rows(&self, found: &mut [FoundPartition]) -> Result<(), OpenLogError> {
-        let shared = &self.store.shared;
+        let shared = &self.shared;
         let is_due = |found: &&mut FoundPartition| found.row().is_some_and(needs_packed_recovery);
         let mut due: Vec<_> = found.iter_mut().filter(is_due).collect();
         let mut rows: Vec<_> = due.iter_mut().filter_map(|found| found.checkpoint_mut()).collect();
@@ -102,7 +102,7 @@ impl LogContext {
             // The other partitions stay usable, so that a trim can free the space.
             Err(OpenLogError::Disk(error)) if error.is_full() => {
                 shared.note_unrecovered();
-                self.store.note_unsaved_recovery();
+                self.note_unsaved_recovery();
                 for found in due {
                     let row = found.row().expect("the partition has a row");
                     state.apply(TableChange::Row(row.partition, Row::of(row)));
@@ -123,12 +123,12 @@ impl LogContext {
     /// Writes the table to new files, which a killed process cannot write to. Then removes the
     /// packs that it does not name.
     async fn replace_table(&self) -> Result<(), DiskError> {
-        let shared = &self.store.shared;
+        let shared = &self.shared;
         match self.with_room(async || shared.table.write_snapshot().await).await {
             Ok(()) => shared.remove_files(shared.take_orphans()).await,
             Err(error) if error.is_full() => {
                 tracing::warn!(%error, "the disk is full: the next open recovers the table again");
-                self.store.note_unsaved_recovery();
+                self.note_unsaved_recovery();
                 shared.table.sync_found().await?;
             }
             Err(error) => return Err(error),
@@ -142,7 +142,7 @@ impl LogContext {
         &self,
         write: impl AsyncFn() -> Result<T, DiskError>,
     ) -> Result<T, DiskError> {
-        let shared = &self.store.shared;
+        let shared = &self.shared;
         match write().await {
             Err(error) if error.is_full() && self.waits.is_opening() => {
                 shared.table.sync_found().await?;
@@ -155,7 +155,7 @@ impl LogContext {
 
     /// Recovers the row of one partition while the shard runs.
     pub(super) async fn recover_row(&self, found: &mut FoundPartition) -> Result<(), OpenLogError> {
-        let shared = &self.store.shared;
+        let shared = &self.shared;
         let Some(row) = found.checkpoint_mut().filter(|row| needs_packed_recovery(row)) else {
             return Ok(());
         };
@@ -171,11 +171,11 @@ impl LogContext {
 
     /// The row of a partition, if the table has one.
     pub(super) fn row_of(&self, partition: &PartitionId) -> Option<Checkpoint> {
-        self.store.shared.table.state().checkpoint(partition)
+        self.shared.table.state().checkpoint(partition)
     }
 
     /// Forgets the deleted partitions of streams whose ids are never used again.
     pub(crate) fn forget_streams(&self, streams: &BTreeSet<StreamId>) {
-        self.store.shared.table.state_mut().forget_streams(|stream| streams.contains(&stream));
+        self.shared.table.state_mut().forget_streams(|stream| streams.contains(&stream));
     }
 }

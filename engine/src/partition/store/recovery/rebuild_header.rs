@@ -9,7 +9,7 @@ use crate::format::{
 use crate::id::{BLOCK_BYTES, PartitionId, Position};
 use crate::io::AnyFile;
 use crate::io::disk::{DiskError, DiskFile, WriteMode};
-use crate::partition::log::LogContext;
+use crate::partition::store::shard_store::Store;
 use crate::segment::group_walk::find_group;
 use crate::segment::segment_path;
 
@@ -18,13 +18,13 @@ use crate::segment::segment_path;
 /// The file is changed only if its first group proves that it belongs to this segment. The original
 /// creation time is lost, so the first record's append time replaces it.
 pub(crate) async fn rebuild_header(
-    context: &LogContext,
+    store: &Store,
     directory: &Path,
     partition: PartitionId,
     file: &AnyFile,
     closed: &ClosedSegment,
 ) -> Result<bool, DiskError> {
-    let head = context.memory.allocate_waiting(2 * BLOCK_BYTES).await;
+    let head = store.memory.allocate_waiting(2 * BLOCK_BYTES).await;
     let head = file.read(head, Position::ZERO).await?;
     let found = SegmentHeader::decode(head.as_slice());
     let is_ours = found
@@ -47,7 +47,7 @@ pub(crate) async fn rebuild_header(
         created: closed.first_time,
     };
     drop(head);
-    let mut block = context.memory.allocate_waiting(BLOCK_BYTES).await;
+    let mut block = store.memory.allocate_waiting(BLOCK_BYTES).await;
     header.write(block.as_mut_slice());
     file.write(block.freeze(), Position::ZERO, WriteMode::Durable).await?;
     let path = segment_path(directory, closed.segment);

@@ -13,20 +13,19 @@ use super::replay_journal::{Gap, SegmentsEnd, append_replayed};
 use super::rewrite_tail::rewrite_tail_groups;
 use super::spare_segment::SpareSegment;
 use crate::format::{
-    Chain, Checkpoint, EpochStart, FIRST_GROUP_POSITION, Footer, QuarantinedRange,
+    Chain, Checkpoint, EpochStart, FIRST_GROUP_POSITION, Footer, LostEnd, QuarantinedRange,
 };
 use crate::id::{Epoch, Offset, PartitionId};
 use crate::io::AnyFile;
 use crate::io::disk::{Disk, DiskError};
 use crate::journal::{DamagedRange, has_failed};
 use crate::partition::api::open_report::{LostRecords, Recovery, SetAside};
-use crate::partition::fencing::suspect::merge_lost_tail;
-use crate::partition::log::LogContext;
 use crate::partition::sequencing::epoch_history::EpochHistory;
 use crate::partition::sequencing::producers::Producers;
 use crate::partition::store::checkpoint::row_writer::RowWriter;
 use crate::partition::store::open_error::{OpenLogError, failed};
 use crate::partition::store::segments::orphans::{Removal, remove_or_set_aside};
+use crate::partition::store::shard_store::Store;
 use crate::segment::{Tail, close_segment, segment_id_of_name, segment_path};
 
 /// A recovered log's checkpoint, and the report of its recovery.
@@ -39,15 +38,15 @@ pub(crate) struct Recovered {
 
 /// Scans the log from its last checkpoint, and closes its segments at the last valid group.
 pub(crate) async fn recover(
-    context: &LogContext,
+    store: &Store,
     directory: &Path,
     mut checkpoint: Checkpoint,
-    store: &mut RowWriter,
+    writer: &mut RowWriter,
 ) -> Result<Recovered, OpenLogError> {
     let mut recovery = Recovery::default();
-    let producers_max = context.limits.producers_max;
+    let producers_max = store.limits.producers_max;
     let producers = RefCell::new(Producers::from_entries(&checkpoint.producers, producers_max));
-    let mut scanned = scan_and_read_journal(context, directory, &checkpoint, &producers).await?;
+    let mut scanned = scan_and_read_journal(store, directory, &checkpoint, &producers).await?;
     for (index, segment) in scanned.iter().enumerate() {
         note(&mut recovery, directory, segment);
         // A gap after the last segment may be filled from the journal, so it is handled later.
@@ -55,7 +54,7 @@ pub(crate) async fn recover(
         let gap = gap_after(directory, segment).filter(|gap| !is_last && gap.durable.is_some());
         gap.into_iter().for_each(|gap| gap.note(segment.report.end.offset, &mut recovery));
     }
-    recovery.is_end_damaged = is_end_damaged(context, &checkpoint, &scanned).await?;
+    recovery.is_end_damaged = is_end_damaged(store, &checkpoint, &scanned).await?;
     let gap = scanned.last().and_then(|segment| gap_after(directory, segment));
     // Take the end even of an empty active segment: the journal's groups continue from there,
     // whatever the log start is.
@@ -77,13 +76,13 @@ pub(crate) async fn recover(
             offsets: range.offsets.clone(),
         });
         checkpoint.quarantined.extend(ranges);
-        let settled = make_tail_durable(context, directory, checkpoint.partition, segment).await;
+        let settled = make_tail_durable(store, directory, checkpoint.partition, segment).await;
         recovery.mended_headers += settled.map_err(|error| failed(directory, error))?;
         checkpoint.closed.push(segment.closed);
     }
     let before = checkpoint.closed.last().map_or(Chain::default(), |closed| closed.chain_after());
     let segments_end = SegmentsEnd { end, before, gap };
-    let spare = SpareSegment::of(context, directory, &checkpoint, &scanned);
+    let spare = SpareSegment::of(store, directory, &checkpoint, &scanned);
     let replayed =
         append_replayed(&spare, &checkpoint, segments_end, &mut recovery, &producers).await?;
     if let Some(replayed) = replayed {
@@ -97,43 +96,43 @@ pub(crate) async fn recover(
     }
     checkpoint = Checkpoint { journal: None, boot: None, active: None, next: None, ..checkpoint };
     checkpoint.clean = true;
-    checkpoint.sequence = store.next_sequence();
-    checkpoint.epochs = epochs_up_to(end, &checkpoint.epochs, &epochs, context.is_standalone());
+    checkpoint.sequence = writer.next_sequence();
+    checkpoint.epochs = epochs_up_to(end, &checkpoint.epochs, &epochs, store.is_standalone());
     checkpoint.log_start = checkpoint.log_start.min(end);
     checkpoint.committed = checkpoint.committed.min(end);
     checkpoint.next_offset = end;
     // If a file was truncated externally, the log ends below some of the checkpoint's producer
     // entries.
     checkpoint.producers = producers.into_inner().entries_below(end);
-    let is_checkpointed = checkpoint_recovered(store, &mut checkpoint, &spare).await;
+    let is_checkpointed = checkpoint_recovered(writer, &mut checkpoint, &spare).await;
     if !is_checkpointed.map_err(|error| failed(directory, error))? {
         return Ok(Recovered { checkpoint, recovery, set_aside: Vec::new() });
     }
     for segment in &scanned {
-        close_file(context, segment).await;
+        close_file(store, segment).await;
     }
     drop(scanned);
-    let set_aside = clean_up(context, directory, &checkpoint).await?;
+    let set_aside = clean_up(store, directory, &checkpoint).await?;
     Ok(Recovered { checkpoint, recovery, set_aside })
 }
 
 /// Writes the recovered checkpoint. Returns `false` if the disk is full even after unused segments
 /// are deleted. The next open then repeats the recovery.
 async fn checkpoint_recovered(
-    store: &mut RowWriter,
+    writer: &mut RowWriter,
     checkpoint: &mut Checkpoint,
     spare: &SpareSegment<'_>,
 ) -> Result<bool, DiskError> {
-    let context = spare.context;
-    let mut written = store.write(context, checkpoint).await;
+    let store = spare.store;
+    let mut written = writer.write(store, checkpoint).await;
     if written.as_ref().is_err_and(DiskError::is_full) && spare.delete_unused(checkpoint).await {
-        checkpoint.sequence = store.next_sequence();
-        written = store.write(context, checkpoint).await;
+        checkpoint.sequence = writer.next_sequence();
+        written = writer.write(store, checkpoint).await;
     }
     match written {
         Err(error) if error.is_full() => {
             tracing::warn!(%error, "the disk is full: the next open recovers this partition again");
-            context.store.note_unsaved_recovery();
+            store.note_unsaved_recovery();
             Ok(false)
         }
         written => written.map(|()| true),
@@ -143,14 +142,14 @@ async fn checkpoint_recovered(
 /// Makes a scanned segment durable, because records must survive a power cut before they are served
 /// (L6). Also rebuilds a damaged header, and returns how many it rebuilt.
 async fn make_tail_durable(
-    context: &LogContext,
+    store: &Store,
     directory: &Path,
     partition: PartitionId,
     segment: &ScannedSegment,
 ) -> Result<u64, DiskError> {
     let (file, closed) = (&segment.file, &segment.closed);
-    rewrite_tail_groups(context, file, closed.segment, segment.report.in_flight.iter()).await?;
-    let is_rebuilt = rebuild_header(context, directory, partition, file, closed).await?;
+    rewrite_tail_groups(store, file, closed.segment, segment.report.in_flight.iter()).await?;
+    let is_rebuilt = rebuild_header(store, directory, partition, file, closed).await?;
     Ok(u64::from(is_rebuilt))
 }
 
@@ -186,19 +185,19 @@ pub(super) fn epochs_up_to(
 /// has not rebooted and the shard had no I/O error. That indicates corruption rather than a crash.
 /// Source: `docs/STORAGE.md#crash-recovery`.
 pub(super) async fn is_end_damaged(
-    context: &LogContext,
+    store: &Store,
     checkpoint: &Checkpoint,
     scanned: &[ScannedSegment],
 ) -> Result<bool, OpenLogError> {
-    if !is_same_boot(context, checkpoint) {
+    if !is_same_boot(store, checkpoint) {
         return Ok(false);
     }
     let partition = checkpoint.partition;
     let mut is_damaged = scanned.last().is_some_and(|last| last.report.has_broken_end);
     if let Some(mark) = checkpoint.journal {
-        is_damaged |= context.replay(mark.journal).await?.has_broken_end(partition);
-        let ask = async || has_failed(&context.disk, &context.directory, mark.journal).await;
-        is_damaged = is_damaged && !context.with_file_descriptor(ask).await?;
+        is_damaged |= store.replay(mark.journal).await?.has_broken_end(partition);
+        let ask = async || has_failed(&store.disk, &store.directory, mark.journal).await;
+        is_damaged = is_damaged && !store.with_file_descriptor(ask).await?;
     }
     if is_damaged {
         tracing::error!(%partition,
@@ -225,6 +224,16 @@ pub(super) fn mark_lost_tail(recovery: &Recovery, checkpoint: &mut Checkpoint, e
     // what belongs there.
     let known = hole.unwrap_or(end).max(checkpoint.log_start);
     checkpoint.committed = checkpoint.committed.min(known);
+}
+
+/// Returns the lost-tail flag for a log that has promised `term` and is missing records at its end.
+/// `end` is the former durable end, if known. An earlier loss in the same term is merged in,
+/// because it may have reached further.
+fn merge_lost_tail(known: Option<LostEnd>, end: Option<Offset>, term: u32) -> LostEnd {
+    match known.filter(|known| known.term == term) {
+        Some(known) => LostEnd { end: known.end.zip(end).map(|(one, other)| one.max(other)), term },
+        None => LostEnd { end, term },
+    }
 }
 
 fn note(recovery: &mut Recovery, directory: &Path, segment: &ScannedSegment) {
@@ -277,7 +286,7 @@ fn gap_after(directory: &Path, segment: &ScannedSegment) -> Option<Gap> {
 
 /// Writes a recovered segment's footer and frees the space after it. Failure is harmless, because
 /// the footer is only a cache.
-async fn close_file(context: &LogContext, segment: &ScannedSegment) {
+async fn close_file(store: &Store, segment: &ScannedSegment) {
     let closed = &segment.closed;
     let footer = Footer {
         segment: closed.segment,
@@ -295,7 +304,7 @@ async fn close_file(context: &LogContext, segment: &ScannedSegment) {
     }
     // No fsync is needed: the groups are already durable, and a lost footer is rebuilt on demand.
     let unsynced = async |_: &AnyFile| Ok(());
-    if let Err(error) = close_segment(&context.disk, &segment.file, &footer, unsynced).await {
+    if let Err(error) = close_segment(&store.disk, &segment.file, &footer, unsynced).await {
         tracing::warn!(%error,
             "cannot write a recovered segment's footer; reads will rebuild its index");
     }
@@ -304,13 +313,13 @@ async fn close_file(context: &LogContext, segment: &ScannedSegment) {
 /// Deletes this partition's segment files that the checkpoint does not name. Moves unrecognized
 /// ones to `set-aside/` (L24).
 async fn clean_up(
-    context: &LogContext,
+    store: &Store,
     directory: &Path,
     checkpoint: &Checkpoint,
 ) -> Result<Vec<SetAside>, OpenLogError> {
-    let list = async || context.disk.list(directory).await;
+    let list = async || store.disk.list(directory).await;
     let entries =
-        context.with_file_descriptor(list).await.map_err(|error| failed(directory, error))?;
+        store.with_file_descriptor(list).await.map_err(|error| failed(directory, error))?;
     let mut set_aside = Vec::new();
     for entry in entries {
         let Some(segment) = segment_id_of_name(&entry.name) else { continue };
@@ -318,9 +327,23 @@ async fn clean_up(
             continue;
         }
         let partition = checkpoint.partition;
-        let aside =
-            remove_or_set_aside(context, directory, partition, segment, Removal::Later).await;
+        let aside = remove_or_set_aside(store, directory, partition, segment, Removal::Later).await;
         set_aside.extend(aside.map_err(|error| failed(directory, error))?);
     }
     Ok(set_aside)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn second_lost_tail_is_merged_with_the_first() {
+        let first = merge_lost_tail(None, Some(Offset(100)), 5);
+
+        assert_eq!(merge_lost_tail(Some(first), Some(Offset(70)), 5), first);
+        assert_eq!(merge_lost_tail(Some(first), None, 5), LostEnd { end: None, term: 5 });
+        let later = LostEnd { end: Some(Offset(70)), term: 6 };
+        assert_eq!(merge_lost_tail(Some(first), Some(Offset(70)), 6), later);
+    }
 }

@@ -16,9 +16,9 @@ use crate::format::{
 use crate::io::disk::DiskError;
 use crate::journal::{Replay, ReplayItem, ReplayedTail};
 use crate::partition::api::open_report::{LostRecords, Recovery};
-use crate::partition::log::LogContext;
 use crate::partition::sequencing::producers::Producers;
 use crate::partition::store::open_error::OpenLogError;
+use crate::partition::store::shard_store::Store;
 use crate::shared::{NewPack, PackWriter, PackedTail, describe_batches, replay_packs};
 
 /// Returns whether a row is unclean and has no segment file to scan.
@@ -49,14 +49,14 @@ impl Seen {
 /// Recovers `rows`, and returns their reports and the new pack, if one was needed. After an error
 /// the rows are unchanged. The caller holds the flush lock.
 pub(super) async fn recover_packed(
-    context: &LogContext,
+    store: &Store,
     rows: &mut [&mut Checkpoint],
 ) -> Result<(Vec<Recovery>, Option<PackEntry>), OpenLogError> {
-    let (shared, producers_max) = (&context.store.shared, context.limits.producers_max);
+    let (shared, producers_max) = (&store.shared, store.limits.producers_max);
     let segment_of = |row: &&mut Checkpoint| row.active.as_ref().and_then(PackedSegment::of_active);
     // A row without an active segment had not begun to append, and gets a placeholder.
     let placeholder =
-        |row: &Checkpoint| PackedSegment::empty(context.new_segment_id(), row.next_offset);
+        |row: &Checkpoint| PackedSegment::empty(store.new_segment_id(), row.next_offset);
     let segments = rows.iter().map(|row| segment_of(row).unwrap_or_else(|| placeholder(row)));
     let mut tails: Vec<_> = segments.map(PackedTail::new).collect();
     let mut seen: Vec<_> = rows.iter().map(|_| Seen::default()).collect();
@@ -68,24 +68,23 @@ pub(super) async fn recover_packed(
     let mut reports = Vec::with_capacity(rows.len());
     for row in rows.iter() {
         journals.push(match row.journal.filter(|_| row.active.is_some()) {
-            Some(mark) => Some(context.replay(mark.journal).await?),
+            Some(mark) => Some(store.replay(mark.journal).await?),
             None => None,
         });
-        let is_end_damaged = row.active.is_some() && is_end_damaged(context, row, &[]).await?;
+        let is_end_damaged = row.active.is_some() && is_end_damaged(store, row, &[]).await?;
         reports.push(Recovery { is_end_damaged, ..Recovery::default() });
     }
     let replay = |((row, tail), journal): ((&&mut Checkpoint, &PackedTail), _)| {
         journal_tail(row, tail, Option::as_deref(journal))
     };
     let replayed: Vec<_> = rows.iter().zip(&tails).zip(&journals).map(replay).collect();
-    let pack = context.new_pack();
-    let entry =
-        context.with_room(async || write_pack(context, &pack, &tails, &replayed).await).await?;
+    let pack = store.new_pack();
+    let entry = store.with_room(async || write_pack(store, &pack, &tails, &replayed).await).await?;
 
     for (at, ((row, tail), seen)) in rows.iter_mut().zip(tails).zip(seen).enumerate() {
         let mut log = RecoveredLog { row, tail, seen, report: &mut reports[at] };
         log.add_journal(&replayed[at], pack.sequence, producers_max);
-        log.finish(context.is_standalone(), producers_max);
+        log.finish(store.is_standalone(), producers_max);
     }
     Ok((reports, entry))
 }
@@ -103,7 +102,7 @@ fn journal_tail<'a>(
 }
 
 async fn write_pack(
-    context: &LogContext,
+    store: &Store,
     pack: &NewPack,
     tails: &[PackedTail],
     replayed: &[ReplayedTail<'_>],
@@ -123,7 +122,7 @@ async fn write_pack(
     let holes = items.filter(|item| matches!(item, ReplayItem::Lost { .. })).count();
     let stretches = batches.chunk_by(|one, other| one.0 == other.0).count() + holes;
     let bytes = batches.iter().map(|(_, batch)| batch.len() as u64).sum();
-    let shared = &context.store.shared;
+    let shared = &store.shared;
     let write = async || {
         let mut writer = PackWriter::create(&shared.reader.io, pack, stretches, bytes).await?;
         for (segment, batch) in &batches {

@@ -8,19 +8,24 @@ use std::time::Duration;
 use super::open::find_partition;
 use crate::format::Checkpoint;
 use crate::io::disk::DiskError;
-use crate::partition::fencing::role::StepDown;
-use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::store::checkpoint::row_writer::RowWriter;
 use crate::partition::store::checkpoint::snapshot::CheckpointIntent;
+use crate::partition::store::listener::LogSummary;
 use crate::partition::store::open_error::OpenLogError;
+use crate::partition::store::state::StoredState;
+use crate::partition::store::stored_log::{OpenedLog, StoredLog};
 
 /// The polling interval while a frozen journal's last frames are in flight.
 const FRAMES_RETRY_AFTER: Duration = Duration::from_millis(1);
 
-impl PartitionLog {
-    /// Recovers a new log from the files of this closed or stopped one. After an error, this log is
-    /// as usable as before. After a success, it never touches the files again.
-    pub(crate) async fn reopen(self: &Rc<Self>) -> Result<Rc<PartitionLog>, OpenLogError> {
+impl StoredLog {
+    /// Recovers a new log from the files of this closed or stopped one, and passes it to `attach`.
+    /// After an error, the new log must be dropped, and this one is as usable as before. After a
+    /// success, this one is closed and never touches the files again.
+    pub(crate) async fn reopen(
+        self: &Rc<Self>,
+        attach: &mut dyn FnMut(OpenedLog),
+    ) -> Result<(), OpenLogError> {
         assert!(self.has_ended(), "only a log that has ended is reopened");
         // Wakes any task that is creating a file. It sees that the log has ended and removes the
         // file.
@@ -29,18 +34,22 @@ impl PartitionLog {
         let _changing = self.changing.lock().await;
         self.wait_for_rolls().await;
         self.finish_draining().await?;
-        let _flush = self.context.store.shared.lock_flush().await;
+        let _flush = self.store.shared.lock_flush().await;
         let mut checkpoints = self.files.checkpoints.lock().await;
         self.release_recycled().await;
         self.wait_for_frames().await;
-        let recovered = self.recover_successor(&mut checkpoints).await;
-        for fault in self.context.forget_replays().await {
+        let recovered = self.recover_successor(&mut checkpoints, attach).await;
+        for fault in self.store.forget_replays().await {
             tracing::warn!(path = %fault.path.display(), positions = ?fault.positions,
                 "{}", fault.kind);
         }
-        let log = recovered?;
-        self.close_for_successor(&log);
-        Ok(log)
+        recovered?;
+        // Close this log without a write, so that changes still queued for it do nothing.
+        self.lifecycle.close();
+        self.files.abandon();
+        self.files.close_readers();
+        self.release_files();
+        Ok(())
     }
 
     /// Waits until a closed log's entries are packed, which a full disk may have prevented at its
@@ -48,7 +57,7 @@ impl PartitionLog {
     async fn finish_draining(&self) -> Result<(), DiskError> {
         let failures = self.flush_failures();
         let is_draining =
-            |state: &LogState| state.store.needs_journal() && !state.lifecycle.is_stopped();
+            |state: &StoredState| state.needs_journal() && !self.lifecycle.is_stopped();
         while is_draining(&self.state.borrow()) {
             self.request_flush(failures).map_err(|error| error.duplicate())?;
             self.progress.notified().await;
@@ -59,71 +68,59 @@ impl PartitionLog {
     /// Waits for the journal's frames in flight, if recovery has to read the journal. In that case
     /// this log's stop has frozen it, so no new frames follow.
     async fn wait_for_frames(&self) {
-        self.context.submit_open_frame();
-        while !self.state.borrow().store.journaled.is_empty()
-            && self.context.store.journal.borrow().oldest_submitted().is_some()
+        self.store.submit_open_frame();
+        while !self.state.borrow().journaled.is_empty()
+            && self.store.journal.borrow().oldest_submitted().is_some()
         {
-            self.context.runtime.sleep(FRAMES_RETRY_AFTER).await;
+            self.store.runtime.sleep(FRAMES_RETRY_AFTER).await;
         }
     }
 
     async fn recover_successor(
         &self,
         checkpoints: &mut RowWriter,
-    ) -> Result<Rc<PartitionLog>, OpenLogError> {
-        let mut found = find_partition(&self.context, self.id, &self.directory).await?;
+        attach: &mut dyn FnMut(OpenedLog),
+    ) -> Result<(), OpenLogError> {
+        let mut found = find_partition(&self.store, self.id, &self.directory).await?;
         if let Some(checkpoint) = found.checkpoint_mut() {
-            self.state.borrow().amend(checkpoint);
+            self.amend(checkpoint, self.summary(None)?);
         }
-        Box::pin(self.context.recover_row(&mut found)).await?;
+        Box::pin(self.store.recover_row(&mut found)).await?;
         // From here on the row may have more than this log knows.
         checkpoints.retire();
-        let (log, recovery, _logged) = PartitionLog::open(self.context.clone(), found).await?;
-        let is_on_disk = self.files.is_clean() && !self.state.borrow().lifecycle.is_stopped();
+        let (opened, recovery, _logged) = StoredLog::open(self.store.clone(), found).await?;
+        let log = opened.stored.clone();
+        attach(opened);
+        let is_on_disk = self.files.is_clean() && !self.lifecycle.is_stopped();
         if !is_on_disk {
             // A recovery at open skips its checkpoint if the disk is full, and the next open
             // repeats it. A reopen cannot do that, because the running shard deletes the journal
             // and the promise batches that the old checkpoint needs.
             log.write_checkpoint(CheckpointIntent::default()).await?;
         }
-        let log_end = log.state.borrow().sequencer.watermarks().log_end;
-        let durable = self.state.borrow().sequencer.watermarks().durable;
+        let log_end = log.offsets.end();
+        let durable = self.offsets.durable().end;
         if recovery.is_some() && log_end < durable {
             tracing::error!(partition = %self.id, %log_end, %durable,
                 "the device has lost records that had been durable");
         }
         tracing::info!(partition = %self.id, %log_end, "the partition was reopened");
-        Ok(log)
+        Ok(())
     }
 
-    /// Closes this log without writing anything, so that changes still queued for it do nothing.
-    fn close_for_successor(&self, successor: &PartitionLog) {
-        self.state.borrow_mut().lifecycle.close();
-        self.step_down(&StepDown::Closed);
-        self.files.abandon();
-        successor.status.revoke(self.status.revoked());
-        successor.status.truncation_watches.adopt(&self.status.truncation_watches);
-        self.status.set_closed();
-        self.files.read_segments.clear();
-        self.release_files();
-        self.tail_moved.notify_waiters();
-    }
-}
-
-impl LogState {
     /// Updates the checkpoint from disk with state that only the old log has in memory.
-    fn amend(&self, checkpoint: &mut Checkpoint) {
+    fn amend(&self, checkpoint: &mut Checkpoint, summary: LogSummary) {
         // A torn last write is the write that failed, not later corruption.
         checkpoint.boot = None;
-        if self.store.journaled.is_empty() {
+        if self.state.borrow().journaled.is_empty() {
             // The segments hold everything, and other partitions may still be writing to the
             // journal.
             checkpoint.journal = None;
         }
-        if self.fence.promised() > checkpoint.promise {
-            checkpoint.promise = self.fence.promised();
-            checkpoint.descriptor = self.fence.descriptor().cloned();
+        if summary.promise > checkpoint.promise {
+            checkpoint.promise = summary.promise;
+            checkpoint.descriptor = summary.descriptor;
         }
-        checkpoint.doubt.is_halted |= self.fence.suspect_flags().is_halted;
+        checkpoint.doubt.is_halted |= summary.suspect_flags.is_halted;
     }
 }

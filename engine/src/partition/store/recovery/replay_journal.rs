@@ -18,12 +18,12 @@ use crate::journal::{
     DamagedRange, JournalFault, Replay, ReplayError, ReplayItem, ReplayedTail, replay,
 };
 use crate::partition::api::open_report::{LostRecords, Recovery, SetAside, SetAsideReason};
-use crate::partition::log::LogContext;
 use crate::partition::sequencing::producers::Producers;
 use crate::partition::store::import::checkpoint_file::{CHECKPOINT, decode_checkpoint_file};
 use crate::partition::store::journal::backlog::WRITE_BACK_BYTES;
 use crate::partition::store::open_error::{OpenLogError, failed};
 use crate::partition::store::segments::closed_writer::ClosedWriter;
+use crate::partition::store::shard_store::Store;
 use crate::resources::DescriptorWait;
 use crate::segment::segment_path;
 
@@ -70,10 +70,10 @@ enum Content {
     LostUntil(Offset),
 }
 
-impl LogContext {
+impl Store {
     /// Returns the contents of an earlier incarnation's journal, reading it on first use.
     pub(super) async fn replay(&self, journal: JournalId) -> Result<Rc<Replay>, ReplayError> {
-        let mut held = self.store.replays.lock().await;
+        let mut held = self.replays.lock().await;
         if let Some(replay) = held.get(&journal) {
             return Ok(replay.clone());
         }
@@ -107,7 +107,7 @@ impl LogContext {
 
     /// Frees the cached journals once all partitions have opened. Returns the damage found in them.
     pub(crate) async fn forget_replays(&self) -> Vec<JournalFault> {
-        let replays = std::mem::take(&mut *self.store.replays.lock().await);
+        let replays = std::mem::take(&mut *self.replays.lock().await);
         replays.values().flat_map(|replay| replay.faults()).collect()
     }
 
@@ -166,13 +166,13 @@ pub(crate) async fn append_replayed(
     recovery: &mut Recovery,
     producers: &RefCell<Producers>,
 ) -> Result<Option<Replayed>, OpenLogError> {
-    let SpareSegment { context, directory, .. } = *spare;
+    let SpareSegment { store, directory, .. } = *spare;
     let SegmentsEnd { end, before, gap } = segments_end;
     let Some(mark) = checkpoint.journal else {
         gap.into_iter().for_each(|gap| gap.note(end, recovery));
         return Ok(None);
     };
-    let replay = context.replay(mark.journal).await?;
+    let replay = store.replay(mark.journal).await?;
     let place = gap.as_ref().map(|gap| gap.place.clone());
     let tail = replay.tail_of_row(checkpoint, mark.from, end, place);
     note_lost(&tail, gap, checkpoint.partition, recovery);
@@ -202,8 +202,7 @@ pub(crate) async fn append_replayed(
     if contents.is_empty() {
         return Ok(None);
     }
-    let write =
-        async || write_segment(context, directory, checkpoint, end, before, &contents).await;
+    let write = async || write_segment(store, directory, checkpoint, end, before, &contents).await;
     let mut written = write().await;
     if written.as_ref().is_err_and(DiskError::is_full) && spare.delete_unused(checkpoint).await {
         written = write().await;
@@ -242,7 +241,7 @@ pub(super) fn note_lost(
 }
 
 async fn write_segment(
-    context: &LogContext,
+    store: &Store,
     directory: &Path,
     checkpoint: &Checkpoint,
     base_offset: Offset,
@@ -256,17 +255,17 @@ async fn write_segment(
     let groups_bytes: u64 = contents.iter().map(padded).sum();
     let header = SegmentHeader {
         partition: checkpoint.partition,
-        segment: context.new_segment_id(),
+        segment: store.new_segment_id(),
         file_bytes: FIRST_GROUP_POSITION.0 + groups_bytes,
-        created: context.clock.wall(),
+        created: store.clock.wall(),
     };
-    let disk = &context.disk;
+    let disk = &store.disk;
     let path = segment_path(directory, header.segment);
     let file =
-        context.with_file_descriptor(async || disk.open(&path, OpenMode::CreateNew).await).await?;
+        store.with_file_descriptor(async || disk.open(&path, OpenMode::CreateNew).await).await?;
     let write = async || {
         let mut writer =
-            ClosedWriter::begin(context, file.clone(), &header, base_offset, before).await?;
+            ClosedWriter::begin(store, file.clone(), &header, base_offset, before).await?;
         for content in contents {
             match content {
                 Content::Group(group) => writer.push(group).await?,
@@ -279,6 +278,6 @@ async fn write_segment(
     // The directory fsync may need the descriptor.
     drop(file);
     let sync = async || disk.sync_directory(directory).await;
-    context.store.syncs.sync_new(&path, async || context.with_file_descriptor(sync).await).await?;
+    store.syncs.sync_new(&path, async || store.with_file_descriptor(sync).await).await?;
     Ok(written)
 }

@@ -15,7 +15,7 @@ use crate::id::SegmentId;
 use crate::io::AnyFile;
 use crate::io::arena::Extent;
 use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, WriteMode};
-use crate::partition::log::LogContext;
+use crate::partition::store::shard_store::Store;
 use crate::segment::group_walk::{check_group, find_group};
 
 /// The most attempts to read a group. A read that races with a write in flight may see only some of
@@ -30,13 +30,13 @@ const REWRITTEN_AT_ONCE: usize = 4;
 
 /// Rewrites and fsyncs the groups of `segment` that may have been in flight at the crash.
 pub(crate) async fn rewrite_tail_groups(
-    context: &LogContext,
+    store: &Store,
     file: &AnyFile,
     segment: SegmentId,
     in_flight: impl Iterator<Item = &GroupHeader> + Clone,
 ) -> Result<(), DiskError> {
     let rewrite = async |header: &GroupHeader| {
-        let mut group = read_checked(context, file, segment, header).await?;
+        let mut group = read_checked(store, file, segment, header).await?;
         group.as_mut_slice()[header.length_bytes as usize..].fill(0);
         file.write(group.freeze(), header.position, WriteMode::Written).await.map(drop)
     };
@@ -44,22 +44,22 @@ pub(crate) async fn rewrite_tail_groups(
         iter(in_flight.clone().map(Ok))
             .try_for_each_concurrent(REWRITTEN_AT_ONCE, &rewrite)
             .await?;
-        context.store.syncs.sync_file(file).await
+        store.syncs.sync_file(file).await
     };
-    context.disk.failed_syncs().repeat_if_any_fails(file.path(), write).await
+    store.disk.failed_syncs().repeat_if_any_fails(file.path(), write).await
 }
 
 /// Reads a group that the scan has accepted. Fails if the group is no longer valid, which happens
 /// when a failed fsync drops it. The recovered log would otherwise end after a hole.
 async fn read_checked(
-    context: &LogContext,
+    store: &Store,
     file: &AnyFile,
     segment: SegmentId,
     header: &GroupHeader,
 ) -> Result<Extent, DiskError> {
     let (position, bytes) = (header.position, header.padded_bytes());
     for _ in 0..READS_MAX {
-        let extent = context.memory.allocate_waiting(bytes).await;
+        let extent = store.memory.allocate_waiting(bytes).await;
         let extent = file.read(extent, position).await?;
         if let Ok(found) = find_group(extent.as_slice(), segment, position)
             && extent.len() == bytes
@@ -69,7 +69,7 @@ async fn read_checked(
             return Ok(extent);
         }
         drop(extent);
-        context.runtime.sleep(READ_AGAIN_AFTER).await;
+        store.runtime.sleep(READ_AGAIN_AFTER).await;
     }
     let source = std::io::Error::other("a group that recovery has accepted is no longer readable");
     Err(DiskError::new(DiskOperation::Read, file.path(), Some(position), source))

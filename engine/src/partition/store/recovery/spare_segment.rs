@@ -7,14 +7,14 @@ use super::find_end::ScannedSegment;
 use crate::format::Checkpoint;
 use crate::id::{PartitionId, SegmentId};
 use crate::io::disk::Disk;
-use crate::partition::log::LogContext;
 use crate::partition::store::segments::orphans::{Removal, remove_or_set_aside};
+use crate::partition::store::shard_store::Store;
 use crate::segment::segment_id_of_name;
 
 /// Files that recovery may delete if the disk is full: the crashed incarnation's unused next
 /// segment, and unreferenced segments.
 pub(crate) struct SpareSegment<'a> {
-    pub(crate) context: &'a LogContext,
+    pub(crate) store: &'a Store,
     pub(crate) directory: &'a Path,
     partition: PartitionId,
     /// The old active segment, which must stay because a repeated recovery starts from it.
@@ -24,7 +24,7 @@ pub(crate) struct SpareSegment<'a> {
 
 impl<'a> SpareSegment<'a> {
     pub(super) fn of(
-        context: &'a LogContext,
+        store: &'a Store,
         directory: &'a Path,
         checkpoint: &Checkpoint,
         scanned: &[ScannedSegment],
@@ -33,7 +33,7 @@ impl<'a> SpareSegment<'a> {
         let next = checkpoint.next.map(|next| next.segment).filter(|next| !is_used(*next));
         let active = checkpoint.active.map(|active| active.segment);
         let (partition, segment) = (checkpoint.partition, Cell::new(next));
-        SpareSegment { context, directory, partition, active, segment }
+        SpareSegment { store, directory, partition, active, segment }
     }
 
     /// Deletes the unused next segment and any leftovers of earlier attempts that `checkpoint` does
@@ -41,16 +41,16 @@ impl<'a> SpareSegment<'a> {
     /// segment is missing.
     pub(crate) async fn delete_unused(&self, checkpoint: &Checkpoint) -> bool {
         let spare = self.segment.take();
-        let Ok(entries) = self.context.disk.list(self.directory).await else { return false };
+        let Ok(entries) = self.store.disk.list(self.directory).await else { return false };
         let segments = entries.iter().filter_map(|entry| segment_id_of_name(&entry.name));
         let is_needed = |segment: &SegmentId| {
             Some(*segment) == self.active || Some(*segment) != spare && checkpoint.names(*segment)
         };
-        let (context, partition) = (self.context, self.partition);
+        let (store, partition) = (self.store, self.partition);
         let mut is_any = false;
         for segment in segments.filter(|segment| !is_needed(segment)) {
             let removed =
-                remove_or_set_aside(context, self.directory, partition, segment, Removal::Now);
+                remove_or_set_aside(store, self.directory, partition, segment, Removal::Now);
             is_any |= matches!(removed.await, Ok(None));
         }
         is_any

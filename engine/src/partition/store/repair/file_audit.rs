@@ -15,7 +15,8 @@ use crate::format::pack::Run;
 use crate::format::{ClosedSegment, SegmentState};
 use crate::id::{Offset, SegmentId};
 use crate::io::disk::{DiskError, DiskOperation};
-use crate::partition::log::{LogContext, PartitionLog};
+use crate::partition::store::shard_store::Store;
+use crate::partition::store::stored_log::StoredLog;
 use crate::segment::segment_path;
 use crate::shared::{Listing, Pacer, Pack, SharedError};
 
@@ -28,36 +29,36 @@ const IDLE_PER_ROUND_MAX: usize = 512;
 /// The periodic audit of one shard.
 pub(crate) struct FileAudit {
     /// The partitions that the next rounds visit.
-    unvisited: Vec<Weak<PartitionLog>>,
+    unvisited: Vec<Weak<StoredLog>>,
 }
 
 impl FileAudit {
     /// Audits the shard until it closes.
-    pub(crate) fn start(context: &Rc<LogContext>) {
-        let (shard, runtime) = (Rc::downgrade(context), context.runtime.clone());
-        context.runtime.spawn(Box::pin(async move {
+    pub(crate) fn start(store: &Rc<Store>) {
+        let (shard, runtime) = (Rc::downgrade(store), store.runtime.clone());
+        store.runtime.spawn(Box::pin(async move {
             let mut audit = FileAudit { unvisited: Vec::new() };
             loop {
                 runtime.sleep(ROUND_PAUSE).await;
-                let Some(context) = shard.upgrade().filter(|it| !it.is_closing()) else { return };
-                audit.run_round(&context).await;
+                let Some(store) = shard.upgrade().filter(|it| !it.is_closing()) else { return };
+                audit.run_round(&store).await;
             }
         }));
     }
 
-    async fn run_round(&mut self, context: &Rc<LogContext>) {
-        warn_if_failed(audit_journal(context).await);
-        warn_if_failed(audit_shared_files(context).await);
+    async fn run_round(&mut self, store: &Rc<Store>) {
+        warn_if_failed(audit_journal(store).await);
+        warn_if_failed(audit_shared_files(store).await);
         if self.unvisited.is_empty() {
-            self.unvisited = context.members.all().iter().map(Rc::downgrade).collect();
+            self.unvisited = store.members.all().iter().map(Rc::downgrade).collect();
         }
         let mut logs =
             self.unvisited.split_off(self.unvisited.len().saturating_sub(IDLE_PER_ROUND_MAX));
         logs.retain(|log| {
             log.upgrade().is_some_and(|it| it.files.has_directory() && !it.files.is_hot())
         });
-        logs.extend(context.store.shared.hot_partitions());
-        for log in logs.iter().filter_map(Weak::upgrade).take_while(|_| !context.is_closing()) {
+        logs.extend(store.shared.hot_partitions());
+        for log in logs.iter().filter_map(Weak::upgrade).take_while(|_| !store.is_closing()) {
             warn_if_failed(audit_partition(&log).await);
         }
     }
@@ -77,37 +78,37 @@ fn lost(path: &Path) -> Arc<DiskError> {
 
 /// Stops using a journal that has lost a file. Its entries are still in memory, and are written to
 /// packs and segments.
-async fn audit_journal(context: &Rc<LogContext>) -> Result<(), SharedError> {
-    let files = || context.store.journal.borrow().files(&context.directory);
+async fn audit_journal(store: &Rc<Store>) -> Result<(), SharedError> {
+    let files = || store.journal.borrow().files(&store.directory);
     let before = files();
     let Some(directory) = before.first().and_then(|(path, _)| path.parent()) else { return Ok(()) };
-    let listing = Listing::read(&context.disk, directory).await?;
+    let listing = Listing::read(&store.disk, directory).await?;
     let found = files().into_iter().find(|it| before.contains(it) && listing.lacks(&it.0, it.1));
-    if let Some((path, _)) = found.filter(|_| !context.is_closing()) {
+    if let Some((path, _)) = found.filter(|_| !store.is_closing()) {
         tracing::error!(error = %lost(&path), "the shard has no journal until the next start");
-        context.counters.lost_journals.add(1);
-        context.submit_open_frame();
-        let mut journal = context.store.journal.borrow_mut();
+        store.counters.lost_journals.add(1);
+        store.submit_open_frame();
+        let mut journal = store.journal.borrow_mut();
         journal.freeze();
         journal.free_sealed_frames();
-        context.run_queue.push_journal();
+        store.run_queue.push_journal();
     }
     Ok(())
 }
 
 /// Checks the table and the packs. An open calls this before the shard answers anything.
-pub(crate) async fn audit_shared_files(context: &LogContext) -> Result<(), SharedError> {
-    let table = &context.store.shared.table;
+pub(crate) async fn audit_shared_files(store: &Store) -> Result<(), SharedError> {
+    let table = &store.shared.table;
     if !table.exists() {
         return Ok(());
     }
     let before: Vec<_> = table.state().packs().iter().map(Rc::downgrade).collect();
-    let listing = Listing::read(&context.disk, &table.directory().path).await?;
+    let listing = Listing::read(&store.disk, &table.directory().path).await?;
     match table.restore_lost_copies(&listing).await {
         // No promise and no new segment can become durable any more.
         Err(error) if error.is_missing() => {
             let error = lost(&table.directory().path);
-            context.members.all().iter().for_each(|log| log.stop(error.clone()));
+            store.members.all().iter().for_each(|log| log.stop(error.clone()));
             return Ok(());
         }
         restored => restored?,
@@ -125,25 +126,25 @@ pub(crate) async fn audit_shared_files(context: &LogContext) -> Result<(), Share
         tracing::error!(path = %pack.path.display(), "a pack is missing or too short");
         pack.reported_bytes.set(Some(length_of(pack)));
         // A repair would otherwise find the records intact, through the open file.
-        context.store.shared.reader.close(pack.entry.id);
+        store.shared.reader.close(pack.entry.id);
     }
-    let reported = report_incomplete_segments(context).await;
+    let reported = report_incomplete_segments(store).await;
     reported.inspect_err(|_| shrunk.iter().for_each(|pack| pack.reported_bytes.set(None)))
 }
 
 /// The offsets of a segment that have not been trimmed.
-fn live_offsets(log: &PartitionLog, part: &ClosedSegment) -> Range<Offset> {
-    part.base_offset.max(log.state.borrow().sequencer.watermarks().log_start)..part.end_offset
+fn live_offsets(log: &StoredLog, part: &ClosedSegment) -> Range<Offset> {
+    part.base_offset.max(log.offsets.start())..part.end_offset
 }
 
 /// Finds the packed segments that lack records. The index of a lost pack is gone with it, so this
 /// counts the records in all the others.
-async fn report_incomplete_segments(context: &LogContext) -> Result<(), SharedError> {
-    let (shared, logs) = (&context.store.shared, context.members.all());
+async fn report_incomplete_segments(store: &Store) -> Result<(), SharedError> {
+    let (shared, logs) = (&store.shared, store.members.all());
     let count = |offsets: Range<Offset>| offsets.end.0.saturating_sub(offsets.start.0);
     let mut lacking: HashMap<SegmentId, (Range<Offset>, u64)> = HashMap::new();
     for log in &logs {
-        for part in log.state.borrow().store.segments.durable_parts().filter(|it| it.is_packed()) {
+        for part in log.state.borrow().segments.durable_parts().filter(|it| it.is_packed()) {
             let offsets = live_offsets(log, &part);
             lacking.insert(part.segment, (offsets.clone(), count(offsets)));
         }
@@ -165,11 +166,11 @@ async fn report_incomplete_segments(context: &LogContext) -> Result<(), SharedEr
             _ => {}
         }
     }
-    let mut pacer = Pacer::new(context.runtime.as_ref());
+    let mut pacer = Pacer::new(store.runtime.as_ref());
     for log in logs {
         let lacks =
             |it: &ClosedSegment| lacking.get(&it.segment).is_some_and(|(_, records)| *records > 0);
-        for part in log.state.borrow().store.segments.durable_parts().filter(lacks) {
+        for part in log.state.borrow().segments.durable_parts().filter(lacks) {
             log.report_loss(part.segment);
         }
         pacer.step(1).await;
@@ -177,22 +178,22 @@ async fn report_incomplete_segments(context: &LogContext) -> Result<(), SharedEr
     Ok(())
 }
 
-async fn audit_partition(log: &PartitionLog) -> Result<(), SharedError> {
+async fn audit_partition(log: &StoredLog) -> Result<(), SharedError> {
     let before = segment_files(log);
     if !before.is_empty() && !log.has_ended() {
-        audit_segments(log, &before, &Listing::read(&log.context.disk, &log.directory).await?);
+        audit_segments(log, &before, &Listing::read(&log.store.disk, &log.directory).await?);
     }
     Ok(())
 }
 
 /// The segments of a log that have files of their own.
-fn segment_files(log: &PartitionLog) -> Vec<ClosedSegment> {
-    log.state.borrow().store.segments.durable_parts().filter(|it| !it.is_packed()).collect()
+fn segment_files(log: &StoredLog) -> Vec<ClosedSegment> {
+    log.state.borrow().segments.durable_parts().filter(|it| !it.is_packed()).collect()
 }
 
 /// Has the lost ones among `segments` repaired. If one of them takes appends, the log stops.
 pub(in crate::partition::store) fn audit_segments(
-    log: &PartitionLog,
+    log: &StoredLog,
     segments: &[ClosedSegment],
     listing: &Listing,
 ) {
@@ -202,11 +203,11 @@ pub(in crate::partition::store) fn audit_segments(
         let bytes_min = if part.state == SegmentState::Healthy { part.end_position.0 } else { 0 };
         if !listing.lacks(&path, bytes_min)
             || log.has_ended()
-            || !log.state.borrow().store.segments.contains(part)
+            || !log.state.borrow().segments.contains(part)
         {
             continue;
         }
-        if log.state.borrow().store.segments.find_written(part.segment).is_some() {
+        if log.state.borrow().segments.find_written(part.segment).is_some() {
             log.stop(lost(&path));
         } else if !live_offsets(log, part).is_empty() {
             log.report_loss(part.segment);

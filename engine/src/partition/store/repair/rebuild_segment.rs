@@ -1,39 +1,29 @@
 //! Rebuilds a damaged segment from the intact batches in the old file and the lost ones from other
 //! replicas.
 //!
-//! Logs that share a point are identical up to it (`PROTOCOL.md` 12), so any replica with the point
-//! after the damage has the right records. Markers are omitted: the epoch history has them, and
-//! nothing reads them from a closed segment.
+//! Markers are omitted: the epoch history has them, and nothing reads them from a closed segment.
 
 use std::ops::Range;
 use std::path::Path;
-use std::pin::pin;
 use std::rc::Rc;
-use std::time::Duration;
 
-use futures_util::future::{Either, select};
+use futures_util::future::LocalBoxFuture;
 
 use crate::format::{
-    BATCH_BYTES_MAX, BatchHeader, BatchKind, Chain, ClosedSegment, GROUP_HEADER_BYTES,
-    SegmentHeader, StoredBatch,
+    BATCH_BYTES_MAX, Chain, ClosedSegment, GROUP_HEADER_BYTES, SegmentHeader, StoredBatch,
 };
-use crate::id::{BLOCK_BYTES, Epoch, NodeId, Offset, SegmentId};
+use crate::id::{BLOCK_BYTES, NodeId, Offset, SegmentId};
 use crate::io::AnyDisk;
 use crate::io::disk::{Disk, DiskError, OpenMode};
 use crate::partition::api::change::ChangeError;
-use crate::partition::log::PartitionLog;
 use crate::partition::store::journal::backlog::WRITE_BACK_BYTES;
 use crate::partition::store::segments::closed_writer::ClosedWriter;
-use crate::replica::LogPoint;
-use crate::replica::message::{Body, Entries};
+use crate::partition::store::stored_log::StoredLog;
 use crate::resources::{ReadPriority, SegmentPin};
 use crate::segment::{
     PayloadCheck, SegmentCursor, SegmentEnd, SegmentRead, SegmentReadError, SegmentReader, Sharing,
     chunk_bytes_for, segment_path,
 };
-
-/// The timeout for one replica's reply, including the time to connect.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Why a segment was not repaired.
 #[derive(Debug, thiserror::Error)]
@@ -57,6 +47,10 @@ pub(crate) enum RepairError {
     #[error(transparent)]
     Disk(#[from] DiskError),
 }
+
+/// Gets the first batches of a range from another replica, and tells which node has sent them.
+pub(crate) type Fetch<'a> =
+    &'a dyn Fn(Range<Offset>) -> LocalBoxFuture<'static, Option<(NodeId, Vec<StoredBatch>)>>;
 
 /// The records that a rebuild restored.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -92,7 +86,7 @@ enum LocalRead {
     LostUntil(Offset),
 }
 
-impl PartitionLog {
+impl StoredLog {
     /// Writes the untrimmed records of `old` to a new segment at `path`, and fsyncs the file but
     /// not its directory.
     pub(super) async fn rebuild_segment(
@@ -100,7 +94,7 @@ impl PartitionLog {
         old: &ClosedSegment,
         segment: SegmentId,
         path: &Path,
-        even_if_intact: bool,
+        fetch: Option<Fetch<'_>>,
     ) -> Result<(ClosedSegment, Restored), RepairError> {
         let (mut rebuild, before) = self.begin_rebuild(old).await?;
         let has_records = rebuild.next < rebuild.end.offset;
@@ -109,7 +103,7 @@ impl PartitionLog {
             return Err(RepairError::Gone);
         }
         let mut batches =
-            if has_records { self.take_next(&mut rebuild).await? } else { Vec::new() };
+            if has_records { self.take_next(&mut rebuild, fetch).await? } else { Vec::new() };
         let base_offset = batches.first().map_or(old.base_offset, StoredBatch::base_offset);
         // Batches are regrouped, so the new file may be slightly larger.
         let file_bytes = 2 * old.end_position.0 + BATCH_BYTES_MAX as u64;
@@ -117,14 +111,14 @@ impl PartitionLog {
             partition: self.id,
             segment,
             file_bytes: file_bytes.next_multiple_of(BLOCK_BYTES as u64),
-            created: self.context.clock.wall(),
+            created: self.store.clock.wall(),
         };
         self.create_directory().await?;
-        let open = async || self.context.disk.open(path, OpenMode::CreateNew).await;
-        let file = self.context.with_file_descriptor(open).await?;
-        let failed_syncs = self.context.disk.failed_syncs().count();
+        let open = async || self.store.disk.open(path, OpenMode::CreateNew).await;
+        let file = self.store.with_file_descriptor(open).await?;
+        let failed_syncs = self.store.disk.failed_syncs().count();
         let mut writer =
-            ClosedWriter::begin(&self.context, file, &header, base_offset, before).await?;
+            ClosedWriter::begin(&self.store, file, &header, base_offset, before).await?;
         let mut group = vec![0; GROUP_HEADER_BYTES];
         loop {
             for batch in &batches {
@@ -138,17 +132,17 @@ impl PartitionLog {
             if rebuild.next >= rebuild.end.offset {
                 break;
             }
-            batches = self.take_next(&mut rebuild).await?;
+            batches = self.take_next(&mut rebuild, fetch).await?;
         }
         if group.len() > GROUP_HEADER_BYTES {
             writer.push(&group).await?;
         }
-        if rebuild.restored.records == 0 && rebuild.quarantined.is_empty() && !even_if_intact {
+        if rebuild.restored.records == 0 && rebuild.quarantined.is_empty() && fetch.is_some() {
             return Err(RepairError::Intact);
         }
         // The following segment is chained to the old one, so keep its chain value.
         let (closed, _) = writer.close(Some(old.chain_after())).await?;
-        self.context.disk.failed_syncs().check_since(failed_syncs, path)?;
+        self.store.disk.failed_syncs().check_since(failed_syncs, path)?;
         Ok((closed, rebuild.restored))
     }
 
@@ -156,26 +150,21 @@ impl PartitionLog {
     async fn begin_rebuild(&self, old: &ClosedSegment) -> Result<(Rebuild, Chain), RepairError> {
         let (pin, before, next, quarantined) = {
             let state = self.state.borrow();
-            let index = state.store.segments.closed().iter().position(|closed| closed == old);
+            let index = state.segments.closed().iter().position(|closed| closed == old);
             let index = index.ok_or(RepairError::Gone)?;
-            let earlier = index
-                .checked_sub(1)
-                .map(|earlier| state.store.segments.closed()[earlier].chain_after());
-            let of_this = state
-                .store
-                .segments
-                .quarantined()
-                .iter()
-                .filter(|range| range.segment == old.segment);
+            let earlier =
+                index.checked_sub(1).map(|earlier| state.segments.closed()[earlier].chain_after());
+            let of_this =
+                state.segments.quarantined().iter().filter(|range| range.segment == old.segment);
             let quarantined = of_this.map(|range| range.offsets.clone()).collect();
-            let next = old.base_offset.max(state.sequencer.watermarks().log_start);
+            let next = old.base_offset.max(self.offsets.start());
             let pin = self.files.read_segments.pin(old.segment);
             (pin, earlier.unwrap_or_default(), next, quarantined)
         };
         let path = segment_path(&self.directory, old.segment);
-        let open = async || self.context.disk.open(&path, OpenMode::Read).await;
-        let reader = match self.context.with_file_descriptor(open).await {
-            Ok(file) => Some(SegmentReader::new(self.context.disk.clone(), file, old.segment)),
+        let open = async || self.store.disk.open(&path, OpenMode::Read).await;
+        let reader = match self.store.with_file_descriptor(open).await {
+            Ok(file) => Some(SegmentReader::new(self.store.disk.clone(), file, old.segment)),
             Err(error) if error.is_missing() => None,
             Err(error) => return Err(error.into()),
         };
@@ -197,13 +186,24 @@ impl PartitionLog {
     async fn take_next(
         self: &Rc<Self>,
         rebuild: &mut Rebuild,
+        fetch: Option<Fetch<'_>>,
     ) -> Result<Vec<StoredBatch>, RepairError> {
-        if self.state.borrow().lifecycle.is_closed() {
+        if self.lifecycle.is_closed() {
             return Err(RepairError::Gone);
         }
         let batches = match self.read_local(rebuild).await? {
             LocalRead::Batches(batches) => batches,
-            LocalRead::LostUntil(until) => self.fetch_lost(rebuild, until).await?,
+            LocalRead::LostUntil(until) => {
+                let offsets = rebuild.next..until;
+                let Some(fetch) = fetch else {
+                    self.report_damage(rebuild.old.segment);
+                    return Err(RepairError::NoSource { offsets });
+                };
+                let (node, batches) =
+                    fetch(offsets.clone()).await.ok_or(RepairError::NoSource { offsets })?;
+                rebuild.restored.note(node, &batches);
+                batches
+            }
         };
         let mut expected = rebuild.next;
         for batch in &batches {
@@ -216,7 +216,7 @@ impl PartitionLog {
             expected = batch.next_offset();
         }
         rebuild.next = expected;
-        self.throttle_catch_up(batches.iter().map(|batch| batch.bytes().len()).sum()).await;
+        self.store.throttle_catch_up(batches.iter().map(|batch| batch.bytes().len()).sum()).await;
         Ok(batches)
     }
 
@@ -246,7 +246,7 @@ impl PartitionLog {
         };
         loop {
             let permit = self
-                .context
+                .store
                 .read_queue
                 .acquire(chunk_bytes_for(&read), ReadPriority::Background)
                 .await;
@@ -258,9 +258,9 @@ impl PartitionLog {
                     Ok(LocalRead::Batches(answer.batches))
                 }
                 Err(SegmentReadError::ArenaFull { bytes })
-                    if self.context.disk.arena().could_lend(bytes) =>
+                    if self.store.disk.arena().could_lend(bytes) =>
                 {
-                    self.context.memory.wait_for_memory().await;
+                    self.store.memory.wait_for_memory().await;
                     continue;
                 }
                 Err(SegmentReadError::Corrupt { offsets, .. }) if offsets.end > rebuild.next => {
@@ -281,100 +281,13 @@ impl PartitionLog {
         let Range { start, end } = offsets;
         match self.read_packed(old, offsets, WRITE_BACK_BYTES, ReadPriority::Background).await {
             Ok(batches) => Ok(LocalRead::Batches(batches)),
-            Err(_) if !self.state.borrow().has_packed(old, start) => Err(RepairError::Trimmed),
+            Err(_) if !self.has_packed(old, start) => Err(RepairError::Trimmed),
             Err(SegmentReadError::Corrupt { offsets, .. }) => Ok(LocalRead::LostUntil(offsets.end)),
             Err(SegmentReadError::Disk(error)) if !error.is_out_of_files() => {
                 Ok(LocalRead::LostUntil(end))
             }
             Err(error) => Err(error.into()),
         }
-    }
-
-    /// Asks the other replicas in turn for the records up to `until`. Returns the first non-empty
-    /// reply, which may cover only some of them.
-    async fn fetch_lost(
-        self: &Rc<Self>,
-        rebuild: &mut Rebuild,
-        until: Offset,
-    ) -> Result<Vec<StoredBatch>, RepairError> {
-        let (at, end, sources) = {
-            let state = self.state.borrow();
-            let at = match rebuild.next <= state.sequencer.watermarks().log_start {
-                true => state.sequencer.points().first(),
-                false => {
-                    LogPoint::new(state.sequencer.epochs().epoch_below(rebuild.next), rebuild.next)
-                }
-            };
-            let end = LogPoint::new(state.sequencer.epochs().epoch_below(until), until);
-            (at, end, self.sources(&state))
-        };
-        for node in sources {
-            let mut after = at;
-            while let Some(entries) = self.fetch_lost_from(node, after, end).await {
-                let (batches, last) = records_of(&entries);
-                if !batches.is_empty() {
-                    rebuild.restored.note(node, &batches);
-                    return Ok(batches);
-                }
-                // A marker between the records arrives in a reply of its own. Ask again from after
-                // it.
-                if last <= after {
-                    break;
-                }
-                after = last;
-            }
-        }
-        Err(RepairError::NoSource { offsets: rebuild.next..until })
-    }
-
-    /// Fetches the entries between two points from one replica. Returns `None` if it lacks them or
-    /// times out.
-    async fn fetch_lost_from(
-        self: &Rc<Self>,
-        node: NodeId,
-        after: LogPoint,
-        until: LogPoint,
-    ) -> Option<Entries> {
-        let connection = self.context.connection(node);
-        self.context.connections.subscribe(self.id, self);
-        self.files.repairs.ask(Some(node));
-        let answered = async {
-            let mut is_sent = false;
-            loop {
-                let progress = self.progress.notified();
-                let answer = self.files.repairs.take_answer();
-                if answer.is_some() {
-                    return answer;
-                }
-                let is_there = connection.storage().is_some();
-                if self.state.borrow().lifecycle.is_closed() || (is_sent && !is_there) {
-                    return None;
-                }
-                if is_there && !is_sent {
-                    connection.send(self.message(Epoch::NONE, Body::Fetch { after, until }));
-                    is_sent = true;
-                }
-                progress.await;
-            }
-        };
-        let answer = match select(pin!(answered), self.context.runtime.sleep(REPLY_TIMEOUT)).await {
-            Either::Left((answer, _)) => answer,
-            Either::Right(_) => None,
-        };
-        self.files.repairs.ask(None);
-        if !self.state.borrow().role.needs_connections() {
-            self.context.connections.unsubscribe(self.id);
-        }
-        match answer {
-            Some(Body::Fetched(entries)) => Some(entries),
-            _ => None,
-        }
-    }
-
-    /// Handles the reply to [`fetch_lost_from`](Self::fetch_lost_from), which carries no epoch.
-    pub(crate) fn handle_repair_reply(&self, node: NodeId, body: Body) {
-        self.files.repairs.receive(node, body);
-        self.progress.notify_waiters();
     }
 }
 
@@ -388,24 +301,4 @@ impl Restored {
         self.records += last.next_offset().0 - first.base_offset().0;
         self.from = Some(node);
     }
-}
-
-/// Splits entries into their record batches, skipping markers. Also returns the point after the
-/// last entry.
-fn records_of(entries: &Entries) -> (Vec<StoredBatch>, LogPoint) {
-    let (mut batches, mut last) = (Vec::new(), entries.before);
-    for part in &entries.parts {
-        let mut at = 0;
-        while at < part.len() {
-            let header =
-                BatchHeader::decode(&part[at..]).expect("the entries were validated on receipt");
-            let bytes = part.slice(at..at + header.total_bytes());
-            at += bytes.len();
-            last = LogPoint::new(header.stamp.epoch, header.next_offset());
-            if header.kind == BatchKind::Records {
-                batches.push(StoredBatch::from_checked(bytes, header));
-            }
-        }
-    }
-    (batches, last)
 }

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use crate::format::ClosedSegment;
 use crate::io::disk::{Disk, OpenMode};
-use crate::partition::log::{LogContext, PartitionLog};
 use crate::partition::store::read::disk_read::bytes_of;
+use crate::partition::store::shard_store::Store;
+use crate::partition::store::stored_log::StoredLog;
 use crate::resources::ReadPriority;
 use crate::segment::{
     PayloadCheck, SegmentCursor, SegmentEnd, SegmentRead, SegmentReadError, SegmentReader, Sharing,
@@ -20,22 +21,22 @@ const CHUNK_BYTES: usize = 256 << 10;
 /// The delay before the first round, which leaves the device to clients right after a start.
 const FIRST_AFTER: Duration = Duration::from_secs(60);
 
-impl LogContext {
+impl Store {
     /// Starts the scrubber for the lifetime of the shard, if the limits enable it.
     pub(crate) fn scrub_in_background(self: &Rc<Self>) {
         let (rate, every) = (self.limits.scrub_bytes_per_second, self.limits.scrub_every);
         if rate == 0 {
             return;
         }
-        let (context, runtime) = (Rc::downgrade(self), self.runtime.clone());
+        let (store, runtime) = (Rc::downgrade(self), self.runtime.clone());
         self.runtime.spawn(Box::pin(async move {
             runtime.sleep(FIRST_AFTER.min(every)).await;
-            while let Some(context) = context.upgrade() {
-                let began = context.clock.now();
-                context.scrub_all().await;
-                let took = context.clock.now().elapsed_for_holder(began);
-                let is_over = context.is_closing();
-                drop(context);
+            while let Some(store) = store.upgrade() {
+                let began = store.clock.now();
+                store.scrub_all().await;
+                let took = store.clock.now().elapsed_for_holder(began);
+                let is_over = store.is_closing();
+                drop(store);
                 if is_over {
                     return;
                 }
@@ -46,12 +47,12 @@ impl LogContext {
 
     async fn scrub_all(&self) {
         // Weak references, so that partitions deleted during the round are freed.
-        let logs: Vec<Weak<PartitionLog>> = self.members.all().iter().map(Rc::downgrade).collect();
+        let logs: Vec<Weak<StoredLog>> = self.members.all().iter().map(Rc::downgrade).collect();
         for log in logs {
             // A slow partition's last segment may stay open for years.
             let closed = log
                 .upgrade()
-                .map(|log| Vec::from_iter(log.state.borrow().store.segments.durable_parts()));
+                .map(|log| Vec::from_iter(log.state.borrow().segments.durable_parts()));
             for closed in closed.unwrap_or_default() {
                 let Some(log) = log.upgrade().filter(|_| !self.is_closing()) else { break };
                 let is_damaged = match closed.is_packed() {
@@ -69,26 +70,26 @@ impl LogContext {
 /// The minimum pause between two rounds.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 
-impl PartitionLog {
+impl StoredLog {
     /// Verifies a whole segment, and returns whether it is damaged. Returns `false` if it has left
     /// the log.
     async fn is_damaged(&self, closed: &ClosedSegment) -> bool {
         let _pin = {
             let state = self.state.borrow();
-            if closed.base_offset == closed.end_offset || !state.store.segments.contains(closed) {
+            if closed.base_offset == closed.end_offset || !state.segments.contains(closed) {
                 return false;
             }
             self.files.read_segments.pin(closed.segment)
         };
         let path = segment_path(&self.directory, closed.segment);
-        let open = async || self.context.disk.open(&path, OpenMode::Read).await;
-        let file = match self.context.with_file_descriptor(open).await {
+        let open = async || self.store.disk.open(&path, OpenMode::Read).await;
+        let file = match self.store.with_file_descriptor(open).await {
             Ok(file) => file,
             Err(error) => {
-                return error.is_missing() && self.state.borrow().store.segments.contains(closed);
+                return error.is_missing() && self.state.borrow().segments.contains(closed);
             }
         };
-        let reader = SegmentReader::new(self.context.disk.clone(), file, closed.segment);
+        let reader = SegmentReader::new(self.store.disk.clone(), file, closed.segment);
         let mut read = SegmentRead {
             from: closed.base_offset,
             cursor: SegmentCursor::first(closed.base_offset),
@@ -98,9 +99,9 @@ impl PartitionLog {
             payloads: PayloadCheck::Now,
             sharing: Sharing::Lend,
         };
-        while read.from < closed.end_offset && !self.context.is_closing() {
+        while read.from < closed.end_offset && !self.store.is_closing() {
             let permit = self
-                .context
+                .store
                 .read_queue
                 .acquire(chunk_bytes_for(&read), ReadPriority::Background)
                 .await;
@@ -112,18 +113,18 @@ impl PartitionLog {
                     let bytes = answer.cursor.position.0 - read.cursor.position.0;
                     (read.from, read.cursor) = (answer.next_offset, answer.cursor);
                     drop(answer);
-                    self.context.counters.scrubbed_bytes.add(bytes);
+                    self.store.counters.scrubbed_bytes.add(bytes);
                     self.throttle_scrub(bytes).await;
                 }
                 Err(SegmentReadError::ArenaFull { bytes })
-                    if !self.context.disk.arena().could_lend(bytes) =>
+                    if !self.store.disk.arena().could_lend(bytes) =>
                 {
                     tracing::warn!(partition = %self.id, segment = %closed.segment, bytes,
                         "cannot scrub a segment: its groups do not fit in the shard's memory");
                     return false;
                 }
                 Err(SegmentReadError::ArenaFull { .. }) => {
-                    self.context.memory.wait_for_memory().await
+                    self.store.memory.wait_for_memory().await
                 }
                 Err(SegmentReadError::NewerVersion { .. }) => return false,
                 Err(error) => {
@@ -137,18 +138,17 @@ impl PartitionLog {
 
     /// Like [`is_damaged`](Self::is_damaged), for a packed segment.
     async fn is_packed_damaged(&self, segment: &ClosedSegment) -> bool {
-        let mut from =
-            segment.base_offset.max(self.state.borrow().sequencer.watermarks().log_start);
-        while from < segment.end_offset && !self.context.is_closing() {
+        let mut from = segment.base_offset.max(self.offsets.start());
+        while from < segment.end_offset && !self.store.is_closing() {
             let offsets = from..segment.end_offset;
             match self.read_packed(segment, offsets, CHUNK_BYTES, ReadPriority::Background).await {
                 Ok(batches) => {
                     let bytes = bytes_of(&batches) as u64;
                     from = batches.last().map_or(segment.end_offset, |last| last.next_offset());
-                    self.context.counters.scrubbed_bytes.add(bytes);
+                    self.store.counters.scrubbed_bytes.add(bytes);
                     self.throttle_scrub(bytes).await;
                 }
-                Err(_) if !self.state.borrow().has_packed(segment, from) => return false,
+                Err(_) if !self.has_packed(segment, from) => return false,
                 Err(SegmentReadError::NewerVersion { .. }) => return false,
                 Err(SegmentReadError::Disk(error)) if error.is_out_of_files() => return false,
                 Err(error) => {
@@ -161,7 +161,7 @@ impl PartitionLog {
     }
 
     async fn throttle_scrub(&self, bytes: u64) {
-        let rate = self.context.limits.scrub_bytes_per_second.max(1) as u64;
-        self.context.runtime.sleep(Duration::from_micros(bytes * 1_000_000 / rate)).await;
+        let rate = self.store.limits.scrub_bytes_per_second.max(1) as u64;
+        self.store.runtime.sleep(Duration::from_micros(bytes * 1_000_000 / rate)).await;
     }
 }

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::{Mutex, MutexGuard};
 
-use crate::id::{NodeId, SegmentId};
-use crate::replica::message::Body;
+use crate::id::SegmentId;
 
 /// The backoff after a failed repair, which doubles from the minimum to the maximum.
 const PAUSE_MIN: Duration = Duration::from_millis(200);
@@ -30,8 +29,6 @@ pub(crate) struct Repairs {
     /// No repair starts before this time, on CLOCK_BOOTTIME.
     next_at: Cell<Duration>,
     files: Mutex<()>,
-    /// The node that was asked for records, and its answer once there is one.
-    request: RefCell<Option<(NodeId, Option<Body>)>>,
 }
 
 impl Repairs {
@@ -96,23 +93,6 @@ impl Repairs {
     /// after.
     pub(crate) async fn lock_files(&self) -> MutexGuard<'_, ()> {
         self.files.lock().await
-    }
-
-    /// Records which node is asked for records, or that none is.
-    pub(crate) fn ask(&self, node: Option<NodeId>) {
-        self.request.replace(node.map(|node| (node, None)));
-    }
-
-    pub(crate) fn receive(&self, from: NodeId, body: Body) {
-        if let Some((node, answer)) = &mut *self.request.borrow_mut()
-            && *node == from
-        {
-            *answer = Some(body);
-        }
-    }
-
-    pub(crate) fn take_answer(&self) -> Option<Body> {
-        self.request.borrow_mut().as_mut()?.1.take()
     }
 }
 

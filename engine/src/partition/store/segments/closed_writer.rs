@@ -9,7 +9,7 @@ use crate::format::{
 use crate::id::{BLOCK_BYTES, Offset, Position};
 use crate::io::AnyFile;
 use crate::io::disk::{DiskError, DiskFile, WriteMode};
-use crate::partition::log::LogContext;
+use crate::partition::store::shard_store::Store;
 use crate::segment::{CloseSegmentError, SegmentWriter, close_segment};
 
 /// The retry delay when the arena has no free memory.
@@ -17,7 +17,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(2);
 
 /// A closed segment that is being written.
 pub(crate) struct ClosedWriter<'a> {
-    context: &'a LogContext,
+    store: &'a Store,
     file: AnyFile,
     writer: SegmentWriter,
     quarantined: Vec<QuarantinedRange>,
@@ -27,13 +27,13 @@ impl<'a> ClosedWriter<'a> {
     /// Writes `header` to an empty file. The segment starts at `base_offset` and is chained to
     /// `before`.
     pub(crate) async fn begin(
-        context: &'a LogContext,
+        store: &'a Store,
         file: AnyFile,
         header: &SegmentHeader,
         base_offset: Offset,
         before: Chain,
     ) -> Result<ClosedWriter<'a>, DiskError> {
-        let mut block = context.memory.allocate_waiting(BLOCK_BYTES).await;
+        let mut block = store.memory.allocate_waiting(BLOCK_BYTES).await;
         header.write(block.as_mut_slice());
         // The header must be durable first: the next open treats a file with groups but no header
         // as foreign.
@@ -41,13 +41,13 @@ impl<'a> ClosedWriter<'a> {
         let checkpoint_entry =
             NextSegment { segment: header.segment, file_bytes: header.file_bytes };
         let writer = SegmentWriter::begin(checkpoint_entry, base_offset, before);
-        Ok(ClosedWriter { context, file, writer, quarantined: Vec::new() })
+        Ok(ClosedWriter { store, file, writer, quarantined: Vec::new() })
     }
 
     /// Writes one group. `group` holds space for the group header, followed by whole batches.
     pub(crate) async fn push(&mut self, group: &[u8]) -> Result<(), DiskError> {
         let padded_bytes = group.len().next_multiple_of(BLOCK_BYTES);
-        let mut extent = self.context.memory.allocate_waiting(padded_bytes).await;
+        let mut extent = self.store.memory.allocate_waiting(padded_bytes).await;
         extent.as_mut_slice()[..group.len()].copy_from_slice(group);
         let durable = DurableMark { offset: self.writer.base_offset(), position: Position::ZERO };
         let reserved = self.writer.frame(&mut extent, group.len(), durable);
@@ -72,11 +72,11 @@ impl<'a> ClosedWriter<'a> {
         let footer = self.writer.footer();
         let footer = Footer { last_chain: last_chain.unwrap_or(footer.last_chain), ..footer };
         loop {
-            let sync = async |file: &AnyFile| self.context.store.syncs.sync_file(file).await;
-            match close_segment(&self.context.disk, &self.file, &footer, sync).await {
+            let sync = async |file: &AnyFile| self.store.syncs.sync_file(file).await;
+            match close_segment(&self.store.disk, &self.file, &footer, sync).await {
                 Ok(()) => break,
                 Err(CloseSegmentError::Disk(error)) => return Err(error),
-                Err(_) => self.context.runtime.sleep(RETRY_AFTER).await,
+                Err(_) => self.store.runtime.sleep(RETRY_AFTER).await,
             }
         }
         let closed = ClosedSegment {

@@ -9,11 +9,11 @@ use std::rc::Rc;
 use super::disk_space::{SegmentPlan, choose_bytes};
 use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode};
 use crate::io::zeros::{write_zeros, zeros};
-use crate::partition::log::PartitionLog;
-use crate::partition::store::log_store::ShortSegment;
+use crate::partition::store::state::ShortSegment;
+use crate::partition::store::stored_log::StoredLog;
 use crate::segment::segment_path;
 
-impl PartitionLog {
+impl StoredLog {
     /// Extends a segment with zeros up to the end of its first group.
     ///
     /// # Errors
@@ -31,25 +31,25 @@ impl PartitionLog {
             is_refusing: false,
             has_marker: false,
         };
-        let disk = &self.context.disk;
+        let disk = &self.store.disk;
         while choose_bytes(wanted, disk.space(&self.directory).await?).is_err() {
-            if self.context.release_recycled().await == 0 {
+            if self.store.release_recycled().await == 0 {
                 let full = std::io::ErrorKind::StorageFull.into();
                 return Err(DiskError::new(DiskOperation::Space, &self.directory, None, full));
             }
         }
         let path = segment_path(&self.directory, segment);
         let open = async || disk.open(&path, OpenMode::Write).await;
-        let file = self.context.with_file_descriptor(open).await?;
+        let file = self.store.with_file_descriptor(open).await?;
         let zeros = loop {
             match zeros(disk.arena(), missing_bytes) {
                 Some(zeros) => break zeros,
-                None => self.context.memory.wait_for_memory().await,
+                None => self.store.memory.wait_for_memory().await,
             }
         };
         write_zeros(&file, &zeros, allocated_end, needed_end).await?;
         file.sync().await?;
-        self.state.borrow_mut().store.segments.set_allocated_end(segment, needed_end);
+        self.state.borrow_mut().segments.set_allocated_end(segment, needed_end);
         Ok(())
     }
 }

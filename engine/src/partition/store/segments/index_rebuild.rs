@@ -7,7 +7,7 @@ use crate::format::{ClosedSegment, IndexEntry};
 use crate::id::SegmentId;
 use crate::io::disk::Disk;
 use crate::io::{AnyDisk, AnyFile};
-use crate::partition::log::PartitionLog;
+use crate::partition::store::stored_log::StoredLog;
 use crate::partition::store::write::buffer::GROUP_BUFFER_BYTES_MAX;
 use crate::resources::ReadPriority;
 use crate::segment::{
@@ -29,15 +29,15 @@ const INDEXED_AT_ONCE: usize = 4;
 /// Most segments that are resumed after a restart never fill up.
 const INDEX_AT: u64 = 2;
 
-impl PartitionLog {
+impl StoredLog {
     /// Starts an index rebuild if the active segment's index is incomplete and the segment is half
     /// full.
     pub(super) fn index_if_due(self: &Rc<Self>) {
         let file = {
             let state = self.state.borrow();
-            let Some(active) = state.store.segments.active() else { return };
+            let Some(active) = state.segments.active() else { return };
             let is_due = active.writer.unindexed().is_some()
-                && state.store.filled_bytes(active) >= active.writer.file_bytes() / INDEX_AT;
+                && state.filled_bytes(active) >= active.writer.file_bytes() / INDEX_AT;
             if !is_due {
                 return;
             }
@@ -59,15 +59,15 @@ impl PartitionLog {
         file: &AnyFile,
     ) {
         let Some(unindexed) = self.unindexed(segment) else { return };
-        let indexing = &self.context.store.index_rebuilds;
+        let indexing = &self.store.index_rebuilds;
         if indexing.get() == INDEXED_AT_ONCE || !self.files.read_segments.begin_indexing() {
             return;
         }
         indexing.add(1);
         let pin = self.files.read_segments.pin(segment);
-        let reader = SegmentReader::new(self.context.disk.clone(), file.clone(), segment);
+        let reader = SegmentReader::new(self.store.disk.clone(), file.clone(), segment);
         let log = self.clone();
-        self.context.runtime.spawn(Box::pin(async move {
+        self.store.runtime.spawn(Box::pin(async move {
             match log.find_index(&reader, &unindexed).await {
                 Ok(index) => {
                     log.add_index(&unindexed, &index);
@@ -79,14 +79,14 @@ impl PartitionLog {
                 }
             }
             drop(pin);
-            log.context.store.index_rebuilds.subtract(1);
+            log.store.index_rebuilds.subtract(1);
         }));
     }
 
     /// The part of an open segment that its index does not cover.
     fn unindexed(&self, segment: SegmentId) -> Option<ClosedSegment> {
         let state = self.state.borrow();
-        state.store.segments.find_written(segment)?.writer.unindexed().copied()
+        state.segments.find_written(segment)?.writer.unindexed().copied()
     }
 
     /// Scans the segment for group starts, one chunk at a time so that other reads can interleave.
@@ -105,9 +105,9 @@ impl PartitionLog {
             payloads: PayloadCheck::Later,
             sharing: Sharing::Lend,
         };
-        while read.from < unindexed.end_offset && !self.context.is_closing() {
+        while read.from < unindexed.end_offset && !self.store.is_closing() {
             let permit = self
-                .context
+                .store
                 .read_queue
                 .acquire(chunk_bytes_for(&read), ReadPriority::Background)
                 .await;
@@ -115,9 +115,9 @@ impl PartitionLog {
             drop(permit);
             let answer = match answer {
                 Err(SegmentReadError::ArenaFull { bytes })
-                    if self.context.disk.arena().could_lend(bytes) =>
+                    if self.store.disk.arena().could_lend(bytes) =>
                 {
-                    self.context.memory.wait_for_memory().await;
+                    self.store.memory.wait_for_memory().await;
                     continue;
                 }
                 answer => answer?,
@@ -138,8 +138,8 @@ impl PartitionLog {
     }
 
     fn add_index(&self, unindexed: &ClosedSegment, index: &SparseIndex) {
-        if !self.context.is_closing() {
-            self.state.borrow_mut().store.segments.add_index(unindexed, index);
+        if !self.store.is_closing() {
+            self.state.borrow_mut().segments.add_index(unindexed, index);
         }
     }
 }

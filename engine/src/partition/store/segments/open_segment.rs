@@ -3,8 +3,7 @@
 use crate::format::{ActiveSegment, Chain, ClosedSegment, NextSegment, SegmentPoint, SegmentState};
 use crate::id::{BLOCK_BYTES, Offset, Position};
 use crate::io::AnyFile;
-use crate::io::disk::DiskFile;
-use crate::io::disk::WriteMode;
+use crate::io::disk::{DiskFile, WriteMode};
 use crate::segment::SegmentWriter;
 
 /// Next segments up to this size are closed between preallocation and first use. 10,000 small

@@ -6,10 +6,9 @@ use std::path::Path;
 use crate::format::{FormatError, SegmentHeader};
 use crate::id::{BLOCK_BYTES, PartitionId, Position, SegmentId};
 use crate::io::arena::Extent;
-use crate::io::disk::DiskFile;
-use crate::io::disk::{Disk, DiskError, OpenMode};
+use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode};
 use crate::partition::api::open_report::{SetAside, SetAsideReason};
-use crate::partition::log::LogContext;
+use crate::partition::store::shard_store::Store;
 use crate::segment::segment_path;
 
 /// The subdirectory of the data directory for orphaned and damaged files, which the engine never
@@ -28,39 +27,39 @@ pub(crate) enum Removal {
 /// Deletes a segment file that no checkpoint names. If its header is invalid or foreign, moves it
 /// to `set-aside/` instead (scenario L24 in `docs/TESTING.md`).
 pub(crate) async fn remove_or_set_aside(
-    context: &LogContext,
+    store: &Store,
     directory: &Path,
     partition: PartitionId,
     segment: SegmentId,
     removal: Removal,
 ) -> Result<Option<SetAside>, DiskError> {
-    let disk = &context.disk;
+    let disk = &store.disk;
     let path = segment_path(directory, segment);
-    let head = match read_head(context, &path).await {
+    let head = match read_head(store, &path).await {
         Err(error) if error.is_missing() => return Ok(None),
         head => head?,
     };
     let Some(reason) = reason_to_keep(head.as_slice(), partition, segment) else {
         match removal {
             Removal::Now => disk.remove(&path).await?,
-            Removal::Later => context.store.cleaner.remove(path).await?,
+            Removal::Later => store.cleaner.remove(path).await?,
         }
         return Ok(None);
     };
-    let aside = context.directory.join(SET_ASIDE);
+    let aside = store.directory.join(SET_ASIDE);
     disk.create_directory(&aside).await?;
     let kept = aside.join(format!("{}-{}-{segment}.segment", partition.stream, partition.index));
     disk.rename(&path, &kept).await?;
-    context.with_file_descriptor(async || disk.sync_directory(&aside).await).await?;
+    store.with_file_descriptor(async || disk.sync_directory(&aside).await).await?;
     tracing::error!(from = %path.display(), to = %kept.display(), ?reason,
         "an orphaned segment file was set aside");
     Ok(Some(SetAside { path: kept, partition: None, reason }))
 }
 
-async fn read_head(context: &LogContext, path: &Path) -> Result<Extent, DiskError> {
-    let open = async || context.disk.open(path, OpenMode::Read).await;
-    let file = context.with_file_descriptor(open).await?;
-    let two_blocks = context.memory.allocate_waiting(2 * BLOCK_BYTES).await;
+async fn read_head(store: &Store, path: &Path) -> Result<Extent, DiskError> {
+    let open = async || store.disk.open(path, OpenMode::Read).await;
+    let file = store.with_file_descriptor(open).await?;
+    let two_blocks = store.memory.allocate_waiting(2 * BLOCK_BYTES).await;
     file.read(two_blocks, Position::ZERO).await
 }
 

@@ -7,27 +7,29 @@ use std::sync::Arc;
 use super::allocator::Preallocated;
 use crate::io::disk::{Disk, DiskSpace};
 use crate::partition::api::read::ReadError;
-use crate::partition::log::{LogContext, LogState, PartitionLog};
+use crate::partition::store::shard_store::Store;
+use crate::partition::store::state::StoredState;
+use crate::partition::store::stored_log::StoredLog;
 
-impl PartitionLog {
-    /// Publishes the partition's preallocated bytes, and updates its share of the shard's total.
-    pub(crate) fn publish_preallocated(&self, state: &LogState) {
-        let share = preallocated_of(state);
-        self.status.set_preallocated(share.active_bytes + share.next_bytes);
+impl StoredLog {
+    /// Updates the partition's share of the shard's preallocated bytes, and returns it.
+    pub(crate) fn update_preallocated(&self) -> u64 {
+        let share = preallocated_of(&self.state.borrow());
         self.count_preallocated(share);
+        share.active_bytes + share.next_bytes
     }
 
     /// Measures the disk that the next records go to. The partition's preallocated bytes and the
     /// shard's recycled files count as available.
     pub(crate) async fn usable_space(&self) -> Result<(Arc<Path>, DiskSpace), ReadError> {
-        let measured = self.context.disk.space(self.space_path()).await;
-        if self.state.borrow().lifecycle.is_closed() {
+        let measured = self.store.disk.space(self.space_path()).await;
+        if self.lifecycle.is_closed() {
             return Err(ReadError::Closed);
         }
         let mut space = measured.map_err(|error| ReadError::Disk(Arc::new(error)))?;
         let own = preallocated_of(&self.state.borrow());
         let held_bytes =
-            own.active_bytes + own.next_bytes + self.context.counters.recycled_bytes.get();
+            own.active_bytes + own.next_bytes + self.store.counters.recycled_bytes.get();
         space.available_bytes = space.available_bytes.saturating_add(held_bytes);
         Ok((self.space_path().into(), space))
     }
@@ -38,12 +40,12 @@ impl PartitionLog {
     }
 
     fn count_preallocated(&self, share: Preallocated) {
-        self.context.store.allocator.replace_share(self.files.preallocated.replace(share), share);
+        self.store.allocator.replace_share(self.files.preallocated.replace(share), share);
     }
 }
 
-fn preallocated_of(state: &LogState) -> Preallocated {
-    let segments = &state.store.segments;
+fn preallocated_of(state: &StoredState) -> Preallocated {
+    let segments = &state.segments;
     let active_bytes = segments.active().map_or(0, |active| {
         active.writer.file_bytes().saturating_sub(active.writer.point().position.0)
     });
@@ -51,10 +53,10 @@ fn preallocated_of(state: &LogState) -> Preallocated {
     Preallocated { active_bytes, next_bytes }
 }
 
-impl LogContext {
+impl Store {
     /// Publishes the preallocated bytes of the shard.
     pub(crate) fn publish_preallocated(&self) {
-        let total = self.store.allocator.preallocated();
+        let total = self.allocator.preallocated();
         self.counters.unfilled_bytes.set(total.active_bytes);
         self.counters.next_segment_bytes.set(total.next_bytes);
     }

@@ -10,12 +10,13 @@ use crate::format::{ClosedSegment, SegmentHeader, SegmentState};
 use crate::id::SegmentId;
 use crate::io::AnyFile;
 use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode};
-use crate::partition::log::{LogContext, PartitionLog};
+use crate::partition::store::shard_store::Store;
+use crate::partition::store::stored_log::StoredLog;
 use crate::segment::{
     MakeError, OpenSegmentError, open_segment, recycled_path, reuse_segment, segment_path,
 };
 
-impl LogContext {
+impl Store {
     /// Empties all recycling pools of the shard to free disk space. Returns the bytes freed.
     pub(in crate::partition::store) async fn release_recycled(&self) -> u64 {
         let mut released_bytes = 0;
@@ -43,7 +44,7 @@ impl LogContext {
     }
 }
 
-impl PartitionLog {
+impl StoredLog {
     /// Moves reusable files into the pool, and returns the segments whose files must be deleted
     /// instead. A durable checkpoint has already dropped all of them.
     pub(super) async fn recycle(&self, removed: &[ClosedSegment]) -> Vec<SegmentId> {
@@ -65,12 +66,12 @@ impl PartitionLog {
         }
         // The rename must be durable before the header is overwritten. Under its old name, the file
         // would look foreign.
-        match self.context.disk.sync_directory(&self.directory).await {
+        match self.store.disk.sync_directory(&self.directory).await {
             Ok(()) => self.files.recycled.extend(renamed),
             Err(error) => {
                 tracing::warn!(%error,
                     "cannot fsync the directory; the next open will delete the recycled files");
-                self.context.drop_recycled(renamed.iter().map(|file| file.bytes).sum());
+                self.store.drop_recycled(renamed.iter().map(|file| file.bytes).sum());
             }
         }
         left
@@ -85,14 +86,14 @@ impl PartitionLog {
         if !was_created || closed.state != SegmentState::Healthy {
             return Ok(None);
         }
-        let disk = &self.context.disk;
+        let disk = &self.store.disk;
         let file = loop {
             let opened =
                 open_segment(disk, &self.directory, self.id, closed.segment, OpenMode::Read);
             match opened.await {
                 Ok((file, _)) => break file,
                 Err(OpenSegmentError::ArenaFull { .. }) => {
-                    self.context.memory.wait_for_memory().await;
+                    self.store.memory.wait_for_memory().await;
                 }
                 Err(OpenSegmentError::Disk(error)) => return Err(error),
                 // The deletion path moves a file with a bad header to `set-aside/`.
@@ -101,17 +102,17 @@ impl PartitionLog {
         };
         let bytes = file.length().await?;
         drop(file);
-        let held_bytes = self.context.counters.recycled_bytes.get();
+        let held_bytes = self.store.counters.recycled_bytes.get();
         let is_worth = is_suitable_size(bytes, self.plan_segment().planned_bytes)
-            && fits_in_pool(held_bytes, bytes, self.context.limits.recycled_bytes_max);
+            && fits_in_pool(held_bytes, bytes, self.store.limits.recycled_bytes_max);
         if !is_worth {
             return Ok(None);
         }
-        self.context.add_recycled(bytes);
+        self.store.add_recycled(bytes);
         let from = segment_path(&self.directory, closed.segment);
         let to = recycled_path(&self.directory, closed.segment);
         if let Err(error) = disk.rename(&from, &to).await {
-            self.context.drop_recycled(bytes);
+            self.store.drop_recycled(bytes);
             return Err(error);
         }
         Ok(Some(RecycledFile { former: closed.segment, bytes }))
@@ -128,7 +129,7 @@ impl PartitionLog {
         }
         // Check that the name is free, because a rename would replace an existing file.
         let path = segment_path(&self.directory, header.segment);
-        match self.context.disk.open(&path, OpenMode::Read).await {
+        match self.store.disk.open(&path, OpenMode::Read).await {
             Err(error) if error.is_missing() => {}
             taken => return taken.map(|_| None).map_err(MakeError::Disk),
         }
@@ -136,10 +137,10 @@ impl PartitionLog {
         let Some(file) = self.files.recycled.take(header.file_bytes, is_free) else {
             return Ok(None);
         };
-        self.context.drop_recycled(file.bytes);
+        self.store.drop_recycled(file.bytes);
         let from = recycled_path(&self.directory, file.former);
-        let reused = reuse_segment(&self.context.disk, &self.directory, &from, header).await?;
-        self.context.counters.recycled_segments.add(1);
+        let reused = reuse_segment(&self.store.disk, &self.directory, &from, header).await?;
+        self.store.counters.recycled_segments.add(1);
         Ok(Some(reused))
     }
 
@@ -149,9 +150,9 @@ impl PartitionLog {
         let files =
             if self.files.has_recycled() { self.files.recycled.take_all() } else { Vec::new() };
         for file in files {
-            self.context.drop_recycled(file.bytes);
+            self.store.drop_recycled(file.bytes);
             let path = recycled_path(&self.directory, file.former);
-            match self.context.disk.remove(&path).await {
+            match self.store.disk.remove(&path).await {
                 Ok(()) => released_bytes += file.bytes,
                 Err(error) => tracing::warn!(%error,
                     "cannot delete a recycled file; the next open will retry"),

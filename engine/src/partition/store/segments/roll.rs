@@ -12,10 +12,11 @@ use crate::id::{BLOCK_BYTES, Offset};
 use crate::io::AnyFile;
 use crate::io::disk::{Disk, DiskError, OpenMode};
 use crate::partition::api::change::ChangeError;
-use crate::partition::lifecycle::start::DISK_SPACE_RETRY_AFTER;
-use crate::partition::log::{LogState, PartitionLog};
 use crate::partition::store::checkpoint::snapshot::CheckpointIntent;
-use crate::partition::store::log_store::{Purpose, ShortSegment};
+use crate::partition::store::listener::Demand;
+use crate::partition::store::start::DISK_SPACE_RETRY_AFTER;
+use crate::partition::store::state::{Purpose, StoredState};
+use crate::partition::store::stored_log::StoredLog;
 use crate::resources::DESCRIPTOR_RETRY_AFTER;
 use crate::segment::{CloseSegmentError, close_segment, segment_path};
 
@@ -27,51 +28,55 @@ const PREALLOCATE_NEXT_AT: u64 = 4;
 /// The next segment's file is opened when this fraction (1/n) of the active one is free.
 const OPEN_NEXT_AT: u64 = 16;
 
-impl PartitionLog {
+impl StoredLog {
     /// Starts preallocating the next segment if the active one is filling up or appends are
     /// waiting.
-    pub(crate) fn allocate_if_due(self: &Rc<Self>) {
+    pub(crate) fn allocate_if_due(self: &Rc<Self>, demand: &Demand) {
         self.open_next_if_due();
         self.index_if_due();
         {
             let mut state = self.state.borrow_mut();
-            let is_free = state.lifecycle.no_space().is_none()
-                && !state.store.segments.is_allocating()
-                && (state.store.segments.next().is_none()
-                    || state.store.segments.is_packed()
-                    || state.short_segment().is_some()
-                    || state.awaits_naming())
-                && state.needs_next();
+            let is_free = !self.lifecycle.is_disk_full()
+                && !state.segments.is_allocating()
+                && (state.segments.next().is_none()
+                    || state.segments.is_packed()
+                    || (demand.has_waiting && state.has_unusable_next()))
+                && self.needs_next(&state);
             let is_promoted =
-                is_free && state.store.segments.is_packed() && self.is_promotion_due(&state);
-            let is_due = state.store.segments.active().is_some_and(|active| {
+                is_free && state.segments.is_packed() && self.is_promotion_due(&state, demand);
+            let is_due = state.segments.active().is_some_and(|active| {
                 let file_bytes = active.writer.file_bytes();
-                let has_records = state
-                    .sequencer
-                    .epochs()
-                    .last()
-                    .is_none_or(|last| last.start < state.sequencer.watermarks().log_end);
-                let threshold_bytes = match has_records {
-                    true => file_bytes / PREALLOCATE_NEXT_AT,
-                    false => file_bytes - file_bytes / PREALLOCATE_NEXT_AT,
+
+                let threshold_bytes = match demand.is_epoch_empty {
+                    false => file_bytes / PREALLOCATE_NEXT_AT,
+                    true => file_bytes - file_bytes / PREALLOCATE_NEXT_AT,
                 };
                 // Reusing a recycled file takes no additional disk space, so it can start early.
-                state.store.filled_bytes(active) >= threshold_bytes
-                    || state.has_waiting()
-                    || is_streaming(active.group_bytes(), state.store.in_flight.writing())
+                state.filled_bytes(active) >= threshold_bytes
+                    || demand.has_waiting
+                    || is_streaming(active.group_bytes(), state.in_flight.writing())
                     || self.files.has_recycled()
             });
             if !is_free || !(is_due || is_promoted) {
                 return;
             }
-            state.store.segments.begin_allocation();
+            state.segments.begin_allocation();
         }
         let log = self.clone();
-        self.context.runtime.spawn(Box::pin(async move {
+        self.store.runtime.spawn(Box::pin(async move {
             log.preallocate_next().await;
-            log.state.borrow_mut().store.segments.end_allocation();
+            log.state.borrow_mut().segments.end_allocation();
             log.resume();
         }));
+    }
+
+    /// Returns whether a next segment may be needed. A paused log whose groups are all in flight
+    /// needs none.
+    fn needs_next(&self, state: &StoredState) -> bool {
+        let is_used = !self.lifecycle.is_paused()
+            || !state.buffer.is_empty()
+            || state.journaled.has_journal_only();
+        is_used && self.lifecycle.is_running()
     }
 
     /// Opens the next segment's file when the active one is nearly full and the previous one is
@@ -79,36 +84,36 @@ impl PartitionLog {
     fn open_next_if_due(self: &Rc<Self>) {
         let segment = {
             let mut state = self.state.borrow_mut();
-            let is_free = state.lifecycle.is_running()
-                && !state.store.segments.is_packed()
-                && !state.store.segments.has_open_roll()
-                && !state.store.segments.is_allocating();
-            let Some(next) = state.store.segments.next().filter(|next| next.is_closed()) else {
+            let is_free = self.lifecycle.is_running()
+                && !state.segments.is_packed()
+                && !state.segments.has_open_roll()
+                && !state.segments.is_allocating();
+            let Some(next) = state.segments.next().filter(|next| next.is_closed()) else {
                 return;
             };
             let segment = next.checkpoint_entry.segment;
-            let is_due = state.store.segments.needs_roll()
-                || state.store.segments.active().is_none_or(|active| {
+            let is_due = state.segments.needs_roll()
+                || state.segments.active().is_none_or(|active| {
                     let file_bytes = active.writer.file_bytes();
-                    state.store.filled_bytes(active) >= file_bytes - file_bytes / OPEN_NEXT_AT
+                    state.filled_bytes(active) >= file_bytes - file_bytes / OPEN_NEXT_AT
                 });
             if !is_free || !is_due {
                 return;
             }
-            state.store.segments.begin_allocation();
+            state.segments.begin_allocation();
             segment
         };
         let log = self.clone();
-        self.context.runtime.spawn(Box::pin(async move {
+        self.store.runtime.spawn(Box::pin(async move {
             let path = segment_path(&log.directory, segment);
-            let open = async || log.context.disk.open(&path, OpenMode::Write).await;
-            match log.context.with_file_descriptor(open).await {
-                Ok(file) => log.state.borrow_mut().store.segments.open_next(file),
+            let open = async || log.store.disk.open(&path, OpenMode::Write).await;
+            match log.store.with_file_descriptor(open).await {
+                Ok(file) => log.state.borrow_mut().segments.open_next(file),
                 // The next submit retries.
-                Err(error) if log.context.is_shortage(&error) => log.fail_for_descriptors(error),
+                Err(error) if log.store.is_shortage(&error) => log.fail_for_descriptors(error),
                 Err(error) => log.stop(std::sync::Arc::new(error)),
             }
-            log.state.borrow_mut().store.segments.end_allocation();
+            log.state.borrow_mut().segments.end_allocation();
             log.resume();
         }));
     }
@@ -119,22 +124,22 @@ impl PartitionLog {
         loop {
             // Thousands of partitions may be queued for a permit, and an election's drain must not
             // wait for all of them.
-            let permit = self.wait_outside_roll(self.context.store.allocator.acquire()).await;
-            let is_needed = self.state.borrow().needs_next();
+            let permit = self.wait_outside_roll(self.store.allocator.acquire()).await;
+            let is_needed = self.needs_next(&self.state.borrow());
             let prepared = if is_needed { self.prepare_next().await } else { Ok(()) };
             drop(permit);
             let error = match prepared {
                 Ok(()) => {
-                    if self.state.borrow().lifecycle.no_space().is_some() {
+                    if self.lifecycle.is_disk_full() {
                         self.clear_disk_full();
                     }
                     return;
                 }
                 Err(error) => error,
             };
-            if self.context.is_shortage(&error) {
+            if self.store.is_shortage(&error) {
                 self.fail_for_descriptors(error);
-                self.wait_outside_roll(self.context.runtime.sleep(DESCRIPTOR_RETRY_AFTER)).await;
+                self.wait_outside_roll(self.store.runtime.sleep(DESCRIPTOR_RETRY_AFTER)).await;
                 continue;
             }
             if !error.is_full() {
@@ -143,8 +148,8 @@ impl PartitionLog {
             }
             let no_space = self.space_for_next().await;
             self.reject_for_disk_full(no_space);
-            self.wait_outside_roll(self.context.runtime.sleep(DISK_SPACE_RETRY_AFTER)).await;
-            if !self.state.borrow().lifecycle.is_admitting() {
+            self.wait_outside_roll(self.store.runtime.sleep(DISK_SPACE_RETRY_AFTER)).await;
+            if !self.lifecycle.is_admitting() {
                 self.clear_disk_full();
                 return;
             }
@@ -154,22 +159,22 @@ impl PartitionLog {
     /// Awaits `until` with the preallocation marked as waiting, so that a drain does not wait for
     /// it.
     async fn wait_outside_roll<T>(&self, until: impl Future<Output = T>) -> T {
-        self.state.borrow_mut().store.segments.set_allocation_waiting(true);
+        self.state.borrow_mut().segments.set_allocation_waiting(true);
         self.progress.notify_waiters();
         let outcome = until.await;
-        self.state.borrow_mut().store.segments.set_allocation_waiting(false);
+        self.state.borrow_mut().segments.set_allocation_waiting(false);
         outcome
     }
 
     async fn prepare_next(self: &Rc<Self>) -> Result<(), DiskError> {
-        if self.state.borrow().store.segments.is_packed() {
+        if self.state.borrow().segments.is_packed() {
             return Box::pin(self.promote()).await;
         }
-        let short = self.state.borrow().short_segment();
+        let short = self.state.borrow().short_segment().filter(|_| self.demand().has_waiting);
         if let Some(short) = short {
             return self.extend_segment(short).await;
         }
-        let is_preallocated = self.state.borrow().store.segments.next().is_some();
+        let is_preallocated = self.state.borrow().segments.next().is_some();
         if !is_preallocated {
             let mut prepared = self.preallocate_segment(Purpose::Appends).await?;
             if prepared.is_opened_late() {
@@ -177,9 +182,9 @@ impl PartitionLog {
                 prepared.file = None;
             }
             let mut state = self.state.borrow_mut();
-            state.store.segments.set_next(Some(prepared));
-            state.store.segments.forget_wanted_space();
-            if state.store.segments.full_segment().is_some() {
+            state.segments.set_next(Some(prepared));
+            state.segments.forget_wanted_space();
+            if state.segments.full_segment().is_some() {
                 // A checkpoint cannot name a third open segment. The checkpoint that closes the
                 // full segment will name this one.
                 return Ok(());
@@ -192,9 +197,9 @@ impl PartitionLog {
     ///
     /// Returns `false` if the next segment is not ready or the previous roll has not finished.
     /// Appends stay in the write buffer until then.
-    pub(in crate::partition::store) fn roll_now(&self, state: &mut LogState) -> bool {
-        let has_rolled = state.store.segments.roll();
-        self.context.counters.rolls.add(u64::from(has_rolled));
+    pub(in crate::partition::store) fn roll_now(&self, state: &mut StoredState) -> bool {
+        let has_rolled = state.segments.roll();
+        self.store.counters.rolls.add(u64::from(has_rolled));
         has_rolled
     }
 
@@ -202,30 +207,28 @@ impl PartitionLog {
     pub(in crate::partition::store) fn close_full_segment_if_due(self: &Rc<Self>) {
         {
             let mut state = self.state.borrow_mut();
-            if state.lifecycle.is_stopped() || !state.store.segments.begin_closing_full() {
+            if self.lifecycle.is_stopped() || !state.segments.begin_closing_full() {
                 return;
             }
         }
         let log = self.clone();
-        self.context.runtime.spawn(Box::pin(async move {
+        self.store.runtime.spawn(Box::pin(async move {
             if let Err(error) = log.close_full_segment().await {
                 log.stop(std::sync::Arc::new(error));
             }
-            log.state.borrow_mut().store.segments.end_closing_full();
+            log.state.borrow_mut().segments.end_closing_full();
             log.resume();
         }));
     }
 
     pub(crate) async fn roll_locked(self: &Rc<Self>) -> Result<Offset, ChangeError> {
         let _paused = self.pause();
-        self.drain_journal().await?;
-        let is_packed =
-            self.state.borrow().store.segments.packed().is_some_and(|it| !it.is_empty());
+        self.drain_for_drop().await?;
+        let is_packed = self.state.borrow().segments.packed().is_some_and(|it| !it.is_empty());
         let open = {
             let state = self.state.borrow();
-            let log_end = state.sequencer.watermarks().log_end;
-            let active =
-                state.store.segments.active().filter(|active| active.writer.point().group > 0);
+            let log_end = self.offsets.end();
+            let active = state.segments.active().filter(|active| active.writer.point().group > 0);
             if active.is_none() && !is_packed {
                 return Ok(log_end);
             }
@@ -238,11 +241,11 @@ impl PartitionLog {
         }
         let log_end = {
             let mut state = self.state.borrow_mut();
-            if state.store.segments.close_packed().is_none() {
-                state.store.segments.close_active();
+            if state.segments.close_packed().is_none() {
+                state.segments.close_active();
             }
-            state.lifecycle.make_idle();
-            state.sequencer.watermarks().log_end
+            self.lifecycle.make_idle();
+            self.offsets.end()
         };
         self.checkpoint_change(CheckpointIntent::default()).await?;
         Ok(log_end)
@@ -253,7 +256,7 @@ impl PartitionLog {
     pub(in crate::partition::store) async fn wait_for_rolls(&self) {
         loop {
             let progress = self.progress.notified();
-            if !self.state.borrow().store.segments.is_rolling() {
+            if !self.state.borrow().segments.is_rolling() {
                 return;
             }
             progress.await;
@@ -263,8 +266,7 @@ impl PartitionLog {
     async fn close_full_segment(&self) -> Result<(), DiskError> {
         let (file, footer) = {
             let state = self.state.borrow();
-            let full_segment =
-                state.store.segments.full_segment().expect("a full segment is waiting");
+            let full_segment = state.segments.full_segment().expect("a full segment is waiting");
             (
                 full_segment.file.clone().expect("the segment's file is open"),
                 full_segment.writer.footer(),
@@ -273,7 +275,7 @@ impl PartitionLog {
         self.write_footer(&file, &footer).await?;
         // The checkpoint may need this file's descriptor.
         drop(file);
-        self.state.borrow_mut().store.segments.close_full();
+        self.state.borrow_mut().segments.close_full();
         self.write_roll_checkpoint().await
     }
 
@@ -284,17 +286,17 @@ impl PartitionLog {
         let written = loop {
             match self.write_checkpoint(CheckpointIntent::default()).await {
                 // The partition is being deleted, so the checkpoint is not needed.
-                Err(error) if error.is_full() && self.state.borrow().lifecycle.is_deleting() => {
+                Err(error) if error.is_full() && self.lifecycle.is_deleting() => {
                     break Ok(());
                 }
                 // A reopen waits for this task, and can recover the log without the checkpoint.
-                Err(error) if self.state.borrow().lifecycle.is_stopped() => break Err(error),
-                Err(error) if self.context.is_shortage(&error) => self.fail_for_descriptors(error),
-                Err(error) if error.is_full() && self.context.may_wait() => {
+                Err(error) if self.lifecycle.is_stopped() => break Err(error),
+                Err(error) if self.store.is_shortage(&error) => self.fail_for_descriptors(error),
+                Err(error) if error.is_full() && self.store.may_wait() => {
                     let no_space = self.measure_space(BLOCK_BYTES as u64).await;
                     self.reject_for_disk_full(no_space);
                     is_refusing = true;
-                    self.context.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
+                    self.store.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
                 }
                 written => break written,
             }
@@ -313,8 +315,8 @@ impl PartitionLog {
         footer: &crate::format::Footer,
     ) -> Result<(), DiskError> {
         loop {
-            let sync = async |file: &AnyFile| self.context.store.syncs.sync_file(file).await;
-            match close_segment(&self.context.disk, file, footer, sync).await {
+            let sync = async |file: &AnyFile| self.store.syncs.sync_file(file).await;
+            match close_segment(&self.store.disk, file, footer, sync).await {
                 Ok(()) => return Ok(()),
                 Err(CloseSegmentError::Disk(error)) if error.is_full() => {
                     tracing::warn!(partition = %self.id, %error,
@@ -322,31 +324,8 @@ impl PartitionLog {
                     return Ok(());
                 }
                 Err(CloseSegmentError::Disk(error)) => return Err(error),
-                Err(_) => self.context.memory.wait_for_memory().await,
+                Err(_) => self.store.memory.wait_for_memory().await,
             }
         }
-    }
-}
-
-impl LogState {
-    /// Returns whether a next segment may be needed. A paused log whose groups are all in flight
-    /// needs none.
-    fn needs_next(&self) -> bool {
-        let is_used = !self.lifecycle.is_paused()
-            || !self.store.buffer.is_empty()
-            || self.store.journaled.has_journal_only();
-        is_used && self.lifecycle.is_running()
-    }
-
-    /// Returns whether appends wait for a preallocated segment that no checkpoint is about to name.
-    fn awaits_naming(&self) -> bool {
-        let segments = &self.store.segments;
-        self.has_waiting()
-            && !segments.has_open_roll()
-            && segments.next().is_some_and(|next| !next.is_checkpointed)
-    }
-
-    fn short_segment(&self) -> Option<ShortSegment> {
-        self.has_waiting().then(|| self.store.short_segment()).flatten()
     }
 }

@@ -19,8 +19,9 @@ use crate::io::disk::{Disk, DiskError, DiskFile, OpenMode, WriteMode};
 use crate::io::{AnyDisk, AnyFile};
 use crate::partition::api::change::ChangeError;
 use crate::partition::api::read::ReadError;
-use crate::partition::lifecycle::state::NoSpace;
-use crate::partition::log::{LogContext, PartitionLog};
+use crate::partition::store::lifecycle::NoSpace;
+use crate::partition::store::shard_store::Store;
+use crate::partition::store::stored_log::StoredLog;
 use crate::replica::LogPoint;
 use crate::resources::LIMIT_RETRY_AFTER;
 
@@ -64,9 +65,7 @@ fn bytes_from(closed: &[ClosedSegment], start: Offset) -> u64 {
 #[derive(Debug, thiserror::Error)]
 enum SaveError {
     #[error(
-        "the disk has {} bytes free, but the records need about {}",
-        .0.available_bytes,
-        .0.needed_bytes
+        "the disk has {} bytes free, but the records need about {}",.0.available_bytes,.0.needed_bytes
     )]
     NoSpace(NoSpace),
     #[error(transparent)]
@@ -75,27 +74,21 @@ enum SaveError {
     Read(#[from] ReadError),
 }
 
-impl PartitionLog {
-    /// Saves the records from `from` on, if this log has not been matched since an unclean
-    /// election. In all other cases the records were never acknowledged, as the election proved, or
-    /// were trimmed.
+impl StoredLog {
+    /// Saves the records from `from` on.
     ///
     /// The caller holds `changing`, and all records are in closed segments.
     pub(crate) async fn save_dropped_records(
         self: &Rc<Self>,
         from: Offset,
     ) -> Result<(), ChangeError> {
-        let (offsets, last) = {
-            let state = self.state.borrow();
-            let offsets = from.max(state.sequencer.watermarks().log_start)
-                ..state.sequencer.watermarks().log_end;
-            if state.fence.is_confirmed() || offsets.is_empty() {
-                return Ok(());
-            }
-            (offsets, state.sequencer.points().last())
-        };
+        let (offsets, last) =
+            (from.max(self.offsets.start())..self.offsets.end(), self.offsets.durable());
+        if offsets.is_empty() {
+            return Ok(());
+        }
         let name = file_name(&self.name, self.id.stream, offsets.start, last);
-        let path = self.context.directory.join(SET_ASIDE).join(name);
+        let path = self.store.directory.join(SET_ASIDE).join(name);
         let (partition, Range { start, end }) = (&self.name, offsets.clone());
         let error = match Box::pin(self.copy_records(offsets, &path)).await {
             Ok(()) => {
@@ -110,7 +103,7 @@ impl PartitionLog {
         tracing::error!(%partition, %start, %end, %error,
             "cannot save records to set-aside/; until that succeeds, the replica keeps its log \
              and follows no owner");
-        self.context.runtime.sleep(FAILURE_PAUSE).await;
+        self.store.runtime.sleep(FAILURE_PAUSE).await;
         Err(match error {
             SaveError::NoSpace(NoSpace { path, available_bytes, needed_bytes }) => {
                 ChangeError::DiskFull { path, available_bytes, needed_bytes }
@@ -128,18 +121,18 @@ impl PartitionLog {
     ) -> Result<(), SaveError> {
         // Check first: a write that failed halfway would have used up the other partitions' last
         // free space.
-        let needed_bytes = bytes_from(self.state.borrow().store.segments.closed(), offsets.start);
+        let needed_bytes = bytes_from(self.state.borrow().segments.closed(), offsets.start);
         let space = self.measure_space(needed_bytes).await;
         if space.available_bytes < needed_bytes {
             return Err(SaveError::NoSpace(space));
         }
-        let mut writer = SavedRecordsWriter::create(&self.context, path).await?;
+        let mut writer = SavedRecordsWriter::create(&self.store, path).await?;
         let copied = match self.read_into(offsets, &mut writer).await {
             Ok(()) => writer.finish().await.map_err(SaveError::from),
             unread => unread,
         };
         if copied.is_err() {
-            remove_if_there(&self.context.disk, &path.with_extension("new")).await?;
+            remove_if_there(&self.store.disk, &path.with_extension("new")).await?;
         }
         copied
     }
@@ -150,7 +143,7 @@ impl PartitionLog {
         writer: &mut SavedRecordsWriter<'_>,
     ) -> Result<(), SaveError> {
         while from < end {
-            if self.context.is_closing() {
+            if self.store.is_closing() {
                 return Err(ReadError::Closed.into());
             }
             let before = from;
@@ -180,7 +173,7 @@ impl PartitionLog {
 
 /// Writes a file of saved records. Its name ends in `.new` until it is complete.
 struct SavedRecordsWriter<'a> {
-    context: &'a LogContext,
+    store: &'a Store,
     path: PathBuf,
     file: AnyFile,
     position: Position,
@@ -191,21 +184,21 @@ struct SavedRecordsWriter<'a> {
 }
 
 impl<'a> SavedRecordsWriter<'a> {
-    async fn create(context: &'a LogContext, path: &Path) -> Result<Self, DiskError> {
-        let (disk, unfinished) = (&context.disk, path.with_extension("new"));
-        disk.create_directory(&context.directory.join(SET_ASIDE)).await?;
+    async fn create(store: &'a Store, path: &Path) -> Result<Self, DiskError> {
+        let (disk, unfinished) = (&store.disk, path.with_extension("new"));
+        disk.create_directory(&store.directory.join(SET_ASIDE)).await?;
         remove_if_there(disk, &unfinished).await?;
         let open = async || disk.open(&unfinished, OpenMode::CreateNew).await;
-        let file = context.with_file_descriptor(open).await?;
+        let file = store.with_file_descriptor(open).await?;
         let (path, position) = (path.to_owned(), Position::ZERO);
         let failed_syncs = disk.failed_syncs().count();
-        Ok(SavedRecordsWriter { context, path, file, position, pending: Vec::new(), failed_syncs })
+        Ok(SavedRecordsWriter { store, path, file, position, pending: Vec::new(), failed_syncs })
     }
 
     async fn write_whole_blocks(&mut self) -> Result<(), DiskError> {
         let whole_bytes = self.pending.len() / BLOCK_BYTES * BLOCK_BYTES;
         for chunk in self.pending[..whole_bytes].chunks(CHUNK_BYTES) {
-            let mut extent = self.context.memory.allocate_waiting(chunk.len()).await;
+            let mut extent = self.store.memory.allocate_waiting(chunk.len()).await;
             extent.as_mut_slice().copy_from_slice(chunk);
             self.file.write(extent.freeze(), self.position, WriteMode::Written).await?;
             self.position = self.position.plus(chunk.len() as u64);
@@ -218,15 +211,13 @@ impl<'a> SavedRecordsWriter<'a> {
         self.pending.resize(self.pending.len().next_multiple_of(BLOCK_BYTES), 0);
         self.write_whole_blocks().await?;
         self.file.sync().await?;
-        self.context.disk.failed_syncs().check_since(self.failed_syncs, &self.path)?;
-        let SavedRecordsWriter { context, path, file, .. } = self;
+        self.store.disk.failed_syncs().check_since(self.failed_syncs, &self.path)?;
+        let SavedRecordsWriter { store, path, file, .. } = self;
         drop(file);
-        context.disk.rename(&path.with_extension("new"), &path).await?;
+        store.disk.rename(&path.with_extension("new"), &path).await?;
         // Fsync the file's directory entry, and that of its directory, which may be new.
         for directory in path.ancestors().skip(1).take(2) {
-            context
-                .with_file_descriptor(async || context.disk.sync_directory(directory).await)
-                .await?;
+            store.with_file_descriptor(async || store.disk.sync_directory(directory).await).await?;
         }
         Ok(())
     }

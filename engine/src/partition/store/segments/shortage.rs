@@ -5,27 +5,26 @@ use std::io;
 use std::sync::Arc;
 
 use crate::io::disk::{DiskError, DiskOperation};
-use crate::partition::api::append::{AppendError, UnknownReason};
-use crate::partition::log::PartitionLog;
-use crate::partition::write::pipeline::AckAt;
+use crate::partition::store::listener::StoreEvent;
+use crate::partition::store::stored_log::StoredLog;
 
-impl PartitionLog {
+impl StoredLog {
     /// Takes a slot in the budget before the first segment is opened. Fails with `EMFILE` if none
     /// is free.
     pub(in crate::partition::store) fn take_file_slot(&self) -> Result<(), DiskError> {
-        let Some(budget) = self.context.waits.file_budget() else { return Ok(()) };
+        let Some(budget) = self.store.waits.file_budget() else { return Ok(()) };
         if self.files.acquire_permit(budget) {
             return Ok(());
         }
         let source = io::Error::from(rustix::io::Errno::MFILE);
         let error = DiskError::new(DiskOperation::Open, &self.directory, None, source);
-        self.context.waits.warn(&error, self.context.clock.now().boottime);
+        self.store.waits.warn(&error, self.store.clock.now().boottime);
         Err(error)
     }
 
     /// Closes the segment files of a log that is not running, and releases its slot.
     pub(crate) fn release_files(&self) {
-        self.state.borrow_mut().store.segments.close_files();
+        self.state.borrow_mut().segments.close_files();
         self.files.release_permit();
     }
 
@@ -39,15 +38,10 @@ impl PartitionLog {
     /// itself is retried.
     pub(crate) fn fail_for_descriptors(&self, error: DiskError) {
         let error = Arc::new(error);
-        self.reject_queued(&AppendError::TooFewFiles { error: error.clone() });
         // A smaller batch may need no file.
-        self.state.borrow_mut().store.forget_wanted_space();
-        if self.state.borrow().store.segments.needs_roll() {
-            // These batches have offsets and are written once the roll succeeds, so their outcome
-            // is unknown.
-            let reason = UnknownReason::TooFewFiles(error.clone());
-            self.fail_acks(&[AckAt::Accepted, AckAt::Durable, AckAt::Quorum], &reason);
-        }
+        self.state.borrow_mut().forget_wanted_space();
+        let is_stalled = self.state.borrow().segments.needs_roll();
+        self.notify(StoreEvent::OutOfFiles { error: &error, is_stalled });
         self.files.note_shortage(error);
         self.progress.notify_waiters();
     }

@@ -7,45 +7,46 @@
 use super::drop_plan::DropPlan;
 use super::orphans::{Removal, remove_or_set_aside};
 use crate::format::{ClosedSegment, GroupHeader, ProducerEntry, SegmentState};
-use crate::id::{BLOCK_BYTES, Offset, SegmentId};
-use crate::io::disk::DiskFile;
-use crate::io::disk::{Disk, OpenMode};
+use crate::id::{BLOCK_BYTES, Epoch, Offset, SegmentId};
+use crate::io::disk::{Disk, DiskFile, OpenMode};
 use crate::partition::api::change::ChangeError;
-use crate::partition::log::PartitionLog;
 use crate::partition::store::checkpoint::snapshot::CheckpointIntent;
+use crate::partition::store::stored_log::StoredLog;
 use crate::replica::LogPoint;
 use crate::replica::message::Reset;
 use crate::segment::{SegmentCursor, load_index, segment_path};
 
-/// The data that a durable change has dropped. Pass it to [`PartitionLog::free`].
+/// The data that a durable change has dropped. Pass it to [`StoredLog::free`].
 #[derive(Debug)]
 #[must_use]
 pub(crate) struct Dropped(Vec<ClosedSegment>);
 
-impl PartitionLog {
+impl StoredLog {
     /// Makes `start` the durable log start.
     pub(crate) async fn persist_trim(&self, start: Offset) -> Result<Dropped, ChangeError> {
         let plan = DropPlan::Trim(start);
         // The checkpoint may name a segment as active that is closed while it is written. The next
         // trim drops that one.
-        let closed = self.state.borrow().store.segments.closed().len();
+        let closed = self.state.borrow().segments.closed().len();
         self.persist_plan(&plan).await?;
-        Ok(Dropped(self.state.borrow_mut().store.segments.shorten(&plan, closed)))
+        self.offsets.trim(start);
+        Ok(Dropped(self.state.borrow_mut().segments.shorten(&plan, closed)))
     }
 
-    /// Makes `to` the durable end of a drained and rolled log. `last` is the point after the last
-    /// entry to keep, if log matching chose it.
+    /// Makes `end` the durable end of a drained and rolled log, which becomes idle. The markers at
+    /// that offset are dropped, unless log matching has chosen the point.
     pub(crate) async fn persist_truncation(
         &self,
-        to: Offset,
-        last: Option<LogPoint>,
+        end: LogPoint,
+        is_matched: bool,
         producers: &[ProducerEntry],
     ) -> Result<Dropped, ChangeError> {
-        let unused = self.state.borrow_mut().store.segments.demote_empty_active();
+        let (to, last) = (end.end, is_matched.then_some(end));
+        let unused = self.state.borrow_mut().segments.demote_empty_active();
         let kept = self.find_truncated_segment(to).await?;
         let plan = DropPlan::Truncate { to, kept, at: last, producers: producers.to_vec() };
         self.persist_plan(&plan).await?;
-        let mut dropped = self.state.borrow_mut().store.drop_suffix(&plan, to);
+        let mut dropped = self.drop_suffix(&plan, self.offsets.start(), end);
         kept.iter().for_each(|kept| self.files.read_segments.forget(kept.segment));
         dropped.extend(unused);
         Ok(Dropped(dropped))
@@ -53,12 +54,26 @@ impl PartitionLog {
 
     /// Durably drops all of a drained and rolled log, which then continues at `reset`.
     pub(crate) async fn persist_reset(&self, reset: Reset) -> Result<Dropped, ChangeError> {
-        let unused = self.state.borrow_mut().store.segments.demote_empty_active();
-        let (end, plan) = (reset.to.end, DropPlan::Reset(reset));
+        let unused = self.state.borrow_mut().segments.demote_empty_active();
+        let (end, plan) = (reset.to, DropPlan::Reset(reset));
         self.persist_plan(&plan).await?;
-        let mut dropped = self.state.borrow_mut().store.drop_suffix(&plan, end);
+        let mut dropped = self.drop_suffix(&plan, end.end, end);
         dropped.extend(unused);
         Ok(Dropped(dropped))
+    }
+
+    fn drop_suffix(&self, plan: &DropPlan, start: Offset, end: LogPoint) -> Vec<ClosedSegment> {
+        self.offsets.replace(start, end);
+        self.restart_cache();
+        self.lifecycle.make_idle();
+        self.state.borrow_mut().drop_suffix(plan, end.end)
+    }
+
+    /// Records that a drained log now ends in `epoch`, because only markers were truncated. The
+    /// next checkpoint makes that durable.
+    pub(crate) fn set_last_epoch(&self, epoch: Epoch) {
+        assert!(self.offsets.durable().end == self.offsets.end(), "the log must be drained");
+        self.offsets.set_end(LogPoint::new(epoch, self.offsets.end()));
     }
 
     async fn persist_plan(&self, plan: &DropPlan) -> Result<(), ChangeError> {
@@ -71,7 +86,7 @@ impl PartitionLog {
 
     /// Frees the disk space of dropped data. The caller has applied the change to the sequencer.
     pub(crate) async fn free(&self, dropped: Dropped) {
-        self.publish_segments(&self.state.borrow());
+        self.publish_segments();
         self.remove_segments(&dropped.0).await;
         self.note_drop();
     }
@@ -79,29 +94,30 @@ impl PartitionLog {
     /// Has the bytes of dropped records erased from the files that stay.
     pub(in crate::partition::store) fn note_drop(&self) {
         self.files.note_dropped();
-        self.context.store.note_drop();
+        self.store.note_drop();
     }
 
     /// Frees the space that was allocated for future appends to an empty log.
     pub(crate) async fn free_preallocated(&self) -> Result<(), ChangeError> {
         // The preallocated segment is not needed either. It is deleted once a checkpoint no longer
         // names it.
-        let preallocated = self.state.borrow_mut().store.segments.take_next();
+        let preallocated = self.state.borrow_mut().segments.take_next();
         if let Err(error) = self.checkpoint_change(CheckpointIntent::default()).await {
-            self.state.borrow_mut().store.segments.set_next(preallocated);
+            self.state.borrow_mut().segments.set_next(preallocated);
             return Err(error);
         }
         if let Some(next) = preallocated {
             let segment = next.checkpoint_entry.segment;
             drop(next);
             let removed =
-                remove_or_set_aside(&self.context, &self.directory, self.id, segment, Removal::Now);
+                remove_or_set_aside(&self.store, &self.directory, self.id, segment, Removal::Now);
             if let Err(error) = removed.await {
                 tracing::warn!(%error,
                     "cannot delete a preallocated segment; the next open will retry");
             }
         }
         self.release_recycled().await;
+        self.files.close_readers();
         Ok(())
     }
 
@@ -115,20 +131,15 @@ impl PartitionLog {
 
     pub(in crate::partition::store) async fn remove_segment_files(&self, left: &[SegmentId]) {
         for segment in left {
-            let removed = remove_or_set_aside(
-                &self.context,
-                &self.directory,
-                self.id,
-                *segment,
-                Removal::Now,
-            );
+            let removed =
+                remove_or_set_aside(&self.store, &self.directory, self.id, *segment, Removal::Now);
             if let Err(error) = removed.await {
                 tracing::warn!(%error, "cannot delete an obsolete segment");
             }
         }
         // The file system frees the space only once the unlinks are durable.
         if !left.is_empty()
-            && let Err(error) = self.context.disk.sync_directory(&self.directory).await
+            && let Err(error) = self.store.disk.sync_directory(&self.directory).await
         {
             tracing::warn!(%error,
                 "cannot fsync the directory; the space of deleted segments may be freed late");
@@ -144,8 +155,8 @@ impl PartitionLog {
         let holder = {
             let state = self.state.borrow();
             let found_index =
-                state.store.segments.closed().partition_point(|closed| closed.end_offset < to);
-            let holder = state.store.segments.closed().get(found_index).copied();
+                state.segments.closed().partition_point(|closed| closed.end_offset < to);
+            let holder = state.segments.closed().get(found_index).copied();
             holder.filter(|closed| closed.base_offset < to && closed.end_offset > to)
         };
         let Some(closed) = holder else { return Ok(None) };
@@ -153,9 +164,9 @@ impl PartitionLog {
             return Ok(Some(Box::pin(self.truncated_packed(&closed, to)).await));
         }
         let path = segment_path(&self.directory, closed.segment);
-        let disk = &self.context.disk;
+        let disk = &self.store.disk;
         let open = async || disk.open(&path, OpenMode::Read).await;
-        let file = match self.context.with_file_descriptor(open).await {
+        let file = match self.store.with_file_descriptor(open).await {
             Ok(file) => file,
             Err(error) if error.is_missing() => {
                 let state = SegmentState::Quarantined;
@@ -173,7 +184,7 @@ impl PartitionLog {
         // the new end.
         let mut is_behind = false;
         while position < closed.end_position {
-            let block = self.context.memory.allocate_waiting(BLOCK_BYTES).await;
+            let block = self.store.memory.allocate_waiting(BLOCK_BYTES).await;
             let block = match file.read(block, position).await {
                 Ok(block) => block,
                 Err(error) => return Err(self.failed(error).await),

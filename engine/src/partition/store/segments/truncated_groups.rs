@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use crate::format::{ClosedSegment, GroupHeader};
 use crate::id::{BLOCK_BYTES, Offset, Position, SegmentId};
 use crate::io::disk::{Disk, DiskFile, OpenMode};
-use crate::partition::log::PartitionLog;
+use crate::partition::store::stored_log::StoredLog;
 use crate::partition::store::write::buffer::GROUP_BUFFER_BYTES_MAX;
 use crate::segment::{ScanError, load_footer, segment_path};
 
@@ -28,11 +28,11 @@ impl TruncatedGroups {
 
     /// Measures the closed segment files of a log that are new or were truncated since the last
     /// call. The first segment is skipped, because only the size of later ones lets it expire.
-    pub(crate) async fn measure(log: &PartitionLog) {
-        let closed = log.state.borrow().store.segments.closed().to_vec();
+    pub(crate) async fn measure(log: &StoredLog) {
+        let closed = log.state.borrow().segments.closed().to_vec();
         let mut measured = BTreeMap::new();
         for segment in closed.iter().skip(1).filter(|it| !it.is_packed()) {
-            let known = log.state.borrow().store.truncated.get(segment);
+            let known = log.state.borrow().truncated.get(segment);
             let bytes = match known {
                 Some(bytes) => bytes,
                 None => truncated_group_bytes(log, segment).await.unwrap_or_else(|error| {
@@ -43,17 +43,14 @@ impl TruncatedGroups {
             };
             measured.insert((segment.segment, segment.end_offset), bytes);
         }
-        log.state.borrow_mut().store.truncated = TruncatedGroups(measured);
+        log.state.borrow_mut().truncated = TruncatedGroups(measured);
     }
 }
 
-async fn truncated_group_bytes(
-    log: &PartitionLog,
-    segment: &ClosedSegment,
-) -> Result<u64, ScanError> {
-    let (disk, path) = (&log.context.disk, segment_path(&log.directory, segment.segment));
+async fn truncated_group_bytes(log: &StoredLog, segment: &ClosedSegment) -> Result<u64, ScanError> {
+    let (disk, path) = (&log.store.disk, segment_path(&log.directory, segment.segment));
     let open = async || disk.open(&path, OpenMode::Read).await;
-    let file = log.context.with_file_descriptor(open).await.map_err(ScanError::Disk)?;
+    let file = log.store.with_file_descriptor(open).await.map_err(ScanError::Disk)?;
     // A footer matches only a segment that was not truncated.
     if load_footer(disk, &file, segment).await?.is_some() {
         return Ok(0);
@@ -62,7 +59,7 @@ async fn truncated_group_bytes(
     let end = segment.end_position.0;
     for bytes in (0..=end.min(GROUP_BUFFER_BYTES_MAX as u64)).step_by(BLOCK_BYTES).skip(1) {
         let position = Position(end - bytes);
-        let block = log.context.memory.allocate_waiting(BLOCK_BYTES).await;
+        let block = log.store.memory.allocate_waiting(BLOCK_BYTES).await;
         let block = file.read(block, position).await.map_err(ScanError::Disk)?;
         if let Ok((header, _)) = GroupHeader::decode(block.as_slice())
             && (header.segment, header.position) == (segment.segment, position)

@@ -9,59 +9,63 @@ use super::group_commit::{
 };
 use super::work::WriteWork;
 use crate::io::disk::{Disk, DiskError};
-use crate::partition::log::{LogContext, LogState, PartitionLog};
-use crate::partition::replication::follower::Follower;
-use crate::partition::write::pipeline::AckAt;
+use crate::partition::store::listener::Demand;
+use crate::partition::store::shard_store::Store;
+use crate::partition::store::state::StoredState;
+use crate::partition::store::stored_log::StoredLog;
 
-impl PartitionLog {
+impl StoredLog {
     /// Starts an fsync of the oldest segment with unsynced groups, if one is due and none is in
     /// flight.
-    pub(super) fn sync_if_due(self: &Rc<Self>) {
+    pub(super) fn sync_if_due(self: &Rc<Self>, demand: &Demand) {
         let file = {
             let mut state = self.state.borrow_mut();
-            if state.lifecycle.is_stopped() || state.store.in_flight.is_syncing() {
+            if self.lifecycle.is_stopped() || state.in_flight.is_syncing() {
                 return;
             }
-            let Some(oldest) = state.store.in_flight.oldest_written() else { return };
+            let Some(oldest) = state.in_flight.oldest_written() else { return };
             let segment = oldest.segment;
-            let is_closing_full = state
-                .store
-                .segments
-                .full_segment()
-                .is_some_and(|full| full.writer.segment() == segment);
+            let is_closing_full =
+                state.segments.full_segment().is_some_and(|full| full.writer.segment() == segment);
             let unsynced = Unsynced {
-                bytes: state.store.in_flight.written_bytes(),
+                bytes: state.in_flight.written_bytes(),
                 bytes_max: self.unsynced_bytes_max(),
-                is_awaited: state.awaits_durable() || is_closing_full,
-                is_writing: state.store.in_flight.submitted() > 0,
+                is_awaited: self.awaits_durable(&state, demand) || is_closing_full,
+                is_writing: state.in_flight.submitted() > 0,
             };
             if !is_sync_due(unsynced) {
                 return;
             }
-            state.store.in_flight.begin_sync(|end| end.segment == segment);
-            let written = state.store.segments.find_written(segment);
+            state.in_flight.begin_sync(|end| end.segment == segment);
+            let written = state.segments.find_written(segment);
             written
                 .and_then(|written| written.file.clone())
                 .expect("a written segment's file is open")
         };
-        self.context.counters.group_syncs.add(1);
-        self.context.run_write(WriteWork::Sync { log: self.clone(), file });
+        self.store.counters.group_syncs.add(1);
+        self.store.run_write(WriteWork::Sync { log: self.clone(), file });
+    }
+
+    /// Returns whether anything is waiting for admitted batches to be durable: an append, a change,
+    /// replication, or a journaled group that counts as durable only after its predecessors.
+    pub(super) fn awaits_durable(&self, state: &StoredState, demand: &Demand) -> bool {
+        demand.awaits_durable || self.lifecycle.is_paused() || !state.journaled.is_empty()
     }
 
     /// Returns whether so much is unsynced that further writes must wait for an fsync.
-    pub(super) fn is_sync_behind(&self, state: &LogState) -> bool {
-        state.store.in_flight.undurable_bytes() >= UNDURABLE_SYNCS_MAX * self.unsynced_bytes_max()
+    pub(super) fn is_sync_behind(&self, state: &StoredState) -> bool {
+        state.in_flight.undurable_bytes() >= UNDURABLE_SYNCS_MAX * self.unsynced_bytes_max()
     }
 
     fn unsynced_bytes_max(&self) -> usize {
-        let arena = self.context.disk.arena();
+        let arena = self.store.disk.arena();
         UNSYNCED_BYTES_MAX.min(arena.capacity_bytes() / UNSYNCED_ARENA_SHARE)
     }
 
     pub(super) fn complete_sync(self: &Rc<Self>, synced: Result<(), DiskError>) {
-        match self.context.sync_failure(synced) {
+        match self.store.sync_failure(synced) {
             None => {
-                self.state.borrow_mut().store.in_flight.complete_sync();
+                self.state.borrow_mut().in_flight.complete_sync();
                 self.advance();
             }
             Some(error) => self.stop(error),
@@ -70,7 +74,7 @@ impl PartitionLog {
     }
 }
 
-impl LogContext {
+impl Store {
     /// Returns the error that invalidates an fsync: its own, or that of [any earlier
     /// fsync](crate::io::FailedSyncs) on any shard.
     pub(in crate::partition::store) fn sync_failure(
@@ -86,18 +90,5 @@ impl LogContext {
     /// Returns whether fsyncs may be deferred, which they may not after any has failed.
     pub(in crate::partition::store) fn may_sync_later(&self) -> bool {
         self.disk.failed_syncs().first().is_none()
-    }
-}
-
-impl LogState {
-    /// Returns whether anything is waiting for admitted batches to be durable: an append, a change,
-    /// replication, or a journaled group that counts as durable only after its predecessors.
-    pub(super) fn awaits_durable(&self) -> bool {
-        let is_leader_waiting = |own: &Follower| own.is_awaited(self.sequencer.points().last());
-        self.lifecycle.is_paused()
-            || self.pipeline.acks(AckAt::Durable) > 0
-            || !self.store.journaled.is_empty()
-            || self.pipeline.acks(AckAt::Quorum) > 0
-            || self.role.follower().is_some_and(is_leader_waiting)
     }
 }

@@ -6,6 +6,7 @@ pub(crate) mod completion;
 pub(crate) mod group;
 pub mod group_commit;
 pub mod in_flight;
+pub(crate) mod push;
 pub mod route;
 pub(crate) mod submit;
 pub(crate) mod tasks;

@@ -3,20 +3,19 @@
 use std::rc::Rc;
 
 use super::work::WriteWork;
-use crate::io::disk::DiskFile;
-use crate::io::disk::WriteMode;
+use crate::io::disk::{DiskFile, WriteMode};
 use crate::journal::FrameWrite;
-use crate::partition::log::{LogContext, PartitionLog};
+use crate::partition::store::shard_store::Store;
 use crate::resources::TaskPool;
 
-impl LogContext {
+impl Store {
     /// Starts a disk operation. Operations start in the order of these calls.
-    pub(in crate::partition::store) fn run_write(self: &Rc<Self>, work: WriteWork<PartitionLog>) {
+    pub(in crate::partition::store) fn run_write(self: &Rc<Self>, work: WriteWork) {
         let runtime = self.runtime.as_ref();
-        TaskPool::submit(self, |context| &context.store.tasks, runtime, work, Self::complete_work);
+        TaskPool::submit(self, |store| &store.tasks, runtime, work, Self::complete_work);
     }
 
-    async fn complete_work(self: &Rc<Self>, work: WriteWork<PartitionLog>) {
+    async fn complete_work(self: &Rc<Self>, work: WriteWork) {
         match work {
             WriteWork::Group { log, write } => log.write(write).await,
             WriteWork::Sync { log, file } => {

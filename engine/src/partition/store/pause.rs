@@ -2,30 +2,30 @@
 
 use std::rc::Rc;
 
-use super::task_flags::Task;
+use super::listener::StoreEvent;
+use super::stored_log::StoredLog;
 use crate::partition::api::change::ChangeError;
-use crate::partition::log::PartitionLog;
 use crate::resources::LIMIT_RETRY_AFTER;
 
 /// A guard that queues new appends. Dropping the outermost guard admits them.
 pub(crate) struct Paused {
-    log: Rc<PartitionLog>,
+    log: Rc<StoredLog>,
     was_paused: bool,
 }
 
 impl Drop for Paused {
     fn drop(&mut self) {
         if !self.was_paused {
-            self.log.state.borrow_mut().lifecycle.unpause();
+            self.log.lifecycle.unpause();
             self.log.resume();
         }
     }
 }
 
-impl PartitionLog {
+impl StoredLog {
     /// Queues new appends until the returned guard is dropped.
     pub(crate) fn pause(self: &Rc<Self>) -> Paused {
-        let was_paused = self.state.borrow_mut().lifecycle.pause();
+        let was_paused = self.lifecycle.pause();
         Paused { log: self.clone(), was_paused }
     }
 
@@ -41,14 +41,14 @@ impl PartitionLog {
             self.submit();
             {
                 let state = self.state.borrow();
-                if let Some(error) = state.lifecycle.stopped() {
+                if let Some(error) = self.lifecycle.stopped() {
                     return Err(ChangeError::Stopped { error: error.clone() });
                 }
-                if state.store.is_drained(&self.context) {
+                if state.is_drained(&self.store) {
                     return Ok(());
                 }
             }
-            let gives_up = self.context.is_standalone() && !self.context.is_closing();
+            let gives_up = self.store.is_standalone() && !self.store.is_closing();
             if let Some(error) = self.files.take_shortage().filter(|_| gives_up) {
                 return Err(ChangeError::TooFewFiles { error });
             }
@@ -58,11 +58,11 @@ impl PartitionLog {
 
     /// Drains the log, and waits until the journal holds none of its entries. A change that drops
     /// entries needs that, or recovery would replay them.
-    pub(crate) async fn drain_journal(self: &Rc<Self>) -> Result<(), ChangeError> {
+    pub(crate) async fn drain_for_drop(self: &Rc<Self>) -> Result<(), ChangeError> {
         let failures = self.flush_failures();
         loop {
             self.drain().await?;
-            if !self.state.borrow().store.needs_journal() {
+            if !self.state.borrow().needs_journal() {
                 return Ok(());
             }
             self.request_flush_for_change(failures)?;
@@ -70,37 +70,25 @@ impl PartitionLog {
         }
     }
 
-    /// Continues all work that was waiting for space, a pause or the start: admits queued appends,
-    /// processes the follower backlog and schedules a submit.
+    /// Continues all work that was waiting for space, a pause or the start.
     pub(crate) fn resume(self: &Rc<Self>) {
-        self.admit_queued();
+        self.notify(StoreEvent::Unblocked);
         // Submit at the end of the loop iteration, so that callers who were just acknowledged can
         // add their next appends to the same group.
         self.schedule_submit();
-        // A change may have left the log idle while appends were queued behind it.
-        let (is_wanted, is_following) = {
-            let state = self.state.borrow();
-            (state.has_waiting(), state.role.follower().is_some())
-        };
-        if is_wanted {
-            self.start_if_idle();
-        }
-        if is_following {
-            self.process_backlog();
-        }
         self.progress.notify_waiters();
-        self.context.resume_store();
+        self.store.resume_store();
     }
 
     /// Schedules a retry when memory or journal space is short. At most one retry is pending.
     pub(crate) fn resume_later(self: &Rc<Self>) {
-        if !self.tasks.claim(Task::Resume) {
+        if self.is_resume_scheduled.replace(true) {
             return;
         }
         let log = self.clone();
-        self.context.runtime.spawn(Box::pin(async move {
-            log.context.runtime.sleep(LIMIT_RETRY_AFTER).await;
-            log.tasks.finish(Task::Resume);
+        self.store.runtime.spawn(Box::pin(async move {
+            log.store.runtime.sleep(LIMIT_RETRY_AFTER).await;
+            log.is_resume_scheduled.set(false);
             log.resume();
         }));
     }

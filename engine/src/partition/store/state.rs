@@ -1,30 +1,27 @@
-//! The in-memory side of the store for one partition. Its `pub(crate)` methods are the synchronous
-//! half of the boundary between the log and its storage.
+//! Where the entries of one partition are. It does no I/O.
 
 use std::cell::{Ref, RefCell};
 use std::mem::offset_of;
-use std::ops::Range;
-use std::time::Duration;
 
+use super::journal::backlog::JournalBacklog;
+use super::packs::PACKED_GROUP_BYTES_MAX;
+use super::segments::drop_plan::DropPlan;
+use super::segments::open_segment::WritableSegment;
+use super::segments::segment_set::{Promotion, SegmentSet};
 use super::segments::truncated_groups::TruncatedGroups;
+use super::shard_store::Store;
 use super::tail_cache::TailCache;
+use super::write::buffer::WriteBuffer;
+use super::write::group::GroupEnd;
+use super::write::in_flight::InFlight;
 use crate::format::pack::Run;
-use crate::format::{BatchHeader, BatchStamp, ClosedSegment, FIRST_GROUP_POSITION};
+use crate::format::{ClosedSegment, FIRST_GROUP_POSITION};
 use crate::id::{Offset, Position, SegmentId};
 use crate::io::arena::Extent;
 use crate::io::clock::WallTime;
 use crate::partition::lifecycle::retention::SegmentSpan;
-use crate::partition::log::LogContext;
-use crate::partition::store::journal::backlog::JournalBacklog;
-use crate::partition::store::packs::PACKED_GROUP_BYTES_MAX;
-use crate::partition::store::segments::drop_plan::DropPlan;
-use crate::partition::store::segments::open_segment::WritableSegment;
-use crate::partition::store::segments::segment_set::{Promotion, SegmentSet};
-use crate::partition::store::write::buffer::WriteBuffer;
-use crate::partition::store::write::group::GroupEnd;
-use crate::partition::store::write::in_flight::InFlight;
-use crate::partition::write::batch::{AppendBatch, ReservedBatch};
 use crate::replica::LogPoint;
+use crate::resources::Linger;
 use crate::segment::{ReservedWrite, SegmentWriter};
 
 /// Why a segment is being created.
@@ -47,7 +44,7 @@ pub(crate) struct ShortSegment {
 /// Where the entries of one partition are: buffered, in flight, in the journal or in segments.
 #[derive(Debug)]
 #[repr(C)]
-pub(crate) struct LogStore {
+pub(crate) struct StoredState {
     pub(super) buffer: WriteBuffer,
     pub(super) in_flight: InFlight<GroupEnd>,
     pub(super) journaled: JournalBacklog,
@@ -57,6 +54,7 @@ pub(crate) struct LogStore {
     /// Everything below this offset is durable in segments.
     segments_end: Offset,
     pub(super) truncated: TruncatedGroups,
+    pub(super) linger: Linger,
 }
 
 /// The smallest buffer that holds a batch of `batch_bytes`.
@@ -69,13 +67,13 @@ pub(crate) fn batch_bytes_fitting(buffer_bytes: usize) -> usize {
     WriteBuffer::largest_batch_in(buffer_bytes)
 }
 
-impl LogStore {
+impl StoredState {
     /// How much of the start of the store a journaled append touches.
     pub(crate) const APPEND_BYTES: usize = offset_of!(Self, segments) + SegmentSet::APPEND_BYTES;
 
     /// The store of a log that ends at `end`, all of it in `segments`.
-    pub(super) fn new(segments: SegmentSet, end: LogPoint) -> LogStore {
-        LogStore {
+    pub(super) fn new(segments: SegmentSet, end: LogPoint) -> StoredState {
+        StoredState {
             buffer: WriteBuffer::default(),
             in_flight: InFlight::default(),
             journaled: JournalBacklog::default(),
@@ -83,12 +81,8 @@ impl LogStore {
             segments,
             segments_end: end.end,
             truncated: TruncatedGroups::default(),
+            linger: Linger::default(),
         }
-    }
-
-    /// The bytes that have offsets and have not been submitted to the disk.
-    pub(crate) fn buffered_bytes(&self) -> usize {
-        self.buffer.bytes()
     }
 
     /// The size of the buffer to open before a batch of `batch_bytes`; `None` if it fits into the
@@ -100,38 +94,13 @@ impl LogStore {
         }
     }
 
-    /// Opens a buffer for the entries from `base_offset` on.
-    pub(crate) fn open_buffer(&mut self, extent: Extent, base_offset: Offset) {
-        self.buffer.open(extent, base_offset);
-    }
-
-    /// Copies a batch into the open buffer.
-    pub(crate) fn push(&mut self, batch: &AppendBatch, stamp: &BatchStamp) {
-        self.buffer.push(batch, stamp);
-    }
-
-    /// Adds a batch without a copy: its memory becomes the open buffer.
-    pub(crate) fn push_in_place(&mut self, batch: ReservedBatch, stamp: &BatchStamp) {
-        self.buffer.push_in_place(batch, stamp);
-    }
-
-    /// Copies an entry of another replica into the open buffer.
-    pub(crate) fn push_entry(&mut self, entry: &[u8], header: &BatchHeader) {
-        self.buffer.push_replicated(entry, header);
-    }
-
-    /// Writes the marker of an epoch into the open buffer.
-    pub(crate) fn push_marker(&mut self, descriptor: &[u8], stamp: &BatchStamp) {
-        self.buffer.push_marker(descriptor, stamp);
-    }
-
     /// Returns whether disk space is allocated for everything buffered and one more batch. An
     /// append therefore fails on a full disk before it gets an offset, never after.
     #[inline]
-    pub(crate) fn has_space(&self, context: &LogContext, batch_bytes: usize) -> bool {
+    pub(crate) fn has_space(&self, store: &Store, batch_bytes: usize) -> bool {
         match self.segments.is_packed() {
             true => {
-                self.segments.promotion() != Promotion::Switching && context.can_pack(batch_bytes)
+                self.segments.promotion() != Promotion::Switching && store.can_pack(batch_bytes)
             }
             false => self.has_file_space(batch_bytes),
         }
@@ -159,11 +128,6 @@ impl LogStore {
         self.segments.forget_wanted_space();
     }
 
-    /// Returns how far completed writes make the log durable beyond `durable`.
-    pub(crate) fn durable_beyond(&self, durable: LogPoint) -> Option<LogPoint> {
-        self.journaled.durable_beyond(durable)
-    }
-
     /// Returns whether new entries go to the shard's packs.
     pub(crate) fn is_packed(&self) -> bool {
         self.segments.is_packed()
@@ -176,8 +140,8 @@ impl LogStore {
 
     /// Returns whether every entry is durable and no segment is being preallocated or closed. Only
     /// a packed log may still need the journal then.
-    pub(crate) fn is_drained(&self, context: &LogContext) -> bool {
-        let is_durable = || self.journaled.is_durable(&context.store.journal.borrow().frames);
+    pub(crate) fn is_drained(&self, store: &Store) -> bool {
+        let is_durable = || self.journaled.is_durable(&store.journal.borrow().frames);
         self.buffer.is_empty()
             && self.in_flight.is_empty()
             && (self.journaled.is_empty() || (self.segments.is_packed() && is_durable()))
@@ -185,14 +149,9 @@ impl LogStore {
             && self.segments.full_segment().is_none()
     }
 
-    /// When the oldest write in flight was submitted, on CLOCK_BOOTTIME.
-    pub(crate) fn oldest_write(&self) -> Option<Duration> {
-        self.in_flight.oldest().map(|end| end.submitted)
-    }
-
     /// The latest entries, which are still in memory. The log ends at `log_end`.
-    pub(crate) fn cache(&self, context: &LogContext, log_end: Offset) -> Ref<'_, TailCache> {
-        let frames = &context.store.journal.borrow().frames;
+    pub(crate) fn cache(&self, store: &Store, log_end: Offset) -> Ref<'_, TailCache> {
+        let frames = &store.journal.borrow().frames;
         self.journaled.fill_cache(frames, &mut self.tail.borrow_mut(), log_end);
         self.tail.borrow()
     }
@@ -205,16 +164,6 @@ impl LogStore {
     /// Evicts cached entries up to `point`, except those that cannot be read from disk yet.
     pub(crate) fn evict_cache(&mut self, point: LogPoint) {
         self.tail.get_mut().forget_until(point, self.segments_end);
-    }
-
-    /// Closes the files that are open only because they may be needed later.
-    pub(crate) fn close_idle_files(&mut self) {
-        self.segments.close_idle_next();
-    }
-
-    /// The offset ranges of the closed segments, oldest first.
-    pub(crate) fn ranges(&self) -> impl Iterator<Item = Range<Offset>> {
-        self.segments.closed().iter().map(|closed| closed.base_offset..closed.end_offset)
     }
 
     /// The closed segments that retention can delete, oldest first, and the bytes in the open
@@ -234,8 +183,8 @@ impl LogStore {
     }
 
     /// The first append times of the records that retention can free only after a roll.
-    pub(crate) fn unrolled_times(&self, context: &LogContext) -> impl Iterator<Item = WallTime> {
-        let journaled = self.journaled.first_time(&context.store.journal.borrow().frames);
+    pub(crate) fn unrolled_times(&self, store: &Store) -> impl Iterator<Item = WallTime> {
+        let journaled = self.journaled.first_time(&store.journal.borrow().frames);
         let writer = self.segments.active().map(|active| &active.writer);
         let active = writer.filter(|writer| writer.point().offset > writer.base_offset());
         let packed = self.segments.packed().filter(|it| it.end_offset > it.base_offset);
@@ -307,6 +256,13 @@ impl LogStore {
         };
         let needed_end = first_end(wanted_bytes);
         (allocated_end < needed_end).then_some(ShortSegment { segment, allocated_end, needed_end })
+    }
+
+    /// Returns whether the preallocated segment is too short for a waiting batch, or no checkpoint
+    /// is about to name it.
+    pub(super) fn has_unusable_next(&self) -> bool {
+        let is_unnamed = self.segments.next().is_some_and(|next| !next.is_checkpointed);
+        self.short_segment().is_some() || (is_unnamed && !self.segments.has_open_roll())
     }
 
     /// Returns whether the next batch would be the next thing written to a segment.

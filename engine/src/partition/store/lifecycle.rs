@@ -5,20 +5,19 @@
 //!   any phase -> Closed; a disk error stops the log in any phase, permanently
 //! ```
 
+use std::cell::{Cell, OnceCell, RefCell};
 use std::path::Path;
 use std::sync::Arc;
 
 use crate::io::disk::DiskError;
-use crate::partition::api::append::AppendError;
 use crate::partition::api::change::ChangeError;
-use crate::partition::api::grant::{GrantError, SelfElectError};
-use crate::partition::api::promise::PromiseError;
 
 /// A log's lifecycle phase in this incarnation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Phase {
     /// The log has no open segment to append to. This is the phase after opening, and after a
     /// manual roll, a truncation or a reset.
+    #[default]
     Idle,
     /// The log is preparing for its first append: a segment, an epoch and an unclean checkpoint.
     Starting,
@@ -45,81 +44,79 @@ pub(crate) enum Ended {
 }
 
 /// The lifecycle of one partition, from its opening to its close.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Lifecycle {
-    phase: Phase,
+    phase: Cell<Phase>,
     /// Whether the log has ever been running since it was opened.
-    has_started: bool,
+    has_started: Cell<bool>,
     /// New appends wait while a change drains the log.
-    is_paused: bool,
-    is_deleting: bool,
+    is_paused: Cell<bool>,
+    is_deleting: Cell<bool>,
     /// The first disk error.
-    stopped: Option<Arc<DiskError>>,
-    no_space: Option<Box<NoSpace>>,
+    stopped: OnceCell<Arc<DiskError>>,
+    no_space: RefCell<Option<Box<NoSpace>>>,
 }
 
 impl Lifecycle {
-    pub(crate) fn new() -> Lifecycle {
-        Lifecycle {
-            phase: Phase::Idle,
-            has_started: false,
-            is_paused: false,
-            is_deleting: false,
-            stopped: None,
-            no_space: None,
-        }
-    }
-
     pub(crate) fn is_idle(&self) -> bool {
-        self.phase == Phase::Idle
+        self.phase.get() == Phase::Idle
     }
 
     pub(crate) fn is_starting(&self) -> bool {
-        self.phase == Phase::Starting
+        self.phase.get() == Phase::Starting
     }
 
     /// Returns whether the log has started and has not stopped. A paused log is running.
+    #[inline]
     pub(crate) fn is_running(&self) -> bool {
-        self.phase == Phase::Running && self.stopped.is_none()
+        self.phase.get() == Phase::Running && self.stopped.get().is_none()
     }
 
     pub(crate) fn is_paused(&self) -> bool {
-        self.is_paused
+        self.is_paused.get()
     }
 
     /// Returns whether new entries may get their offsets now.
+    #[inline]
     pub(crate) fn is_admitting(&self) -> bool {
-        self.is_running() && !self.is_paused
+        self.is_running() && !self.is_paused.get()
     }
 
     pub(crate) fn is_closed(&self) -> bool {
-        self.phase == Phase::Closed
+        self.phase.get() == Phase::Closed
     }
 
+    #[inline]
     pub(crate) fn is_stopped(&self) -> bool {
-        self.stopped.is_some()
+        self.stopped.get().is_some()
     }
 
     pub(crate) fn is_deleting(&self) -> bool {
-        self.is_deleting
+        self.is_deleting.get()
     }
 
     /// Returns whether the log is closed or has stopped.
+    #[inline]
     pub(crate) fn has_ended(&self) -> bool {
         self.is_closed() || self.is_stopped()
     }
 
     pub(crate) fn stopped(&self) -> Option<&Arc<DiskError>> {
-        self.stopped.as_ref()
+        self.stopped.get()
     }
 
-    pub(crate) fn no_space(&self) -> Option<&NoSpace> {
-        self.no_space.as_deref()
+    pub(crate) fn is_disk_full(&self) -> bool {
+        self.no_space.borrow().is_some()
+    }
+
+    pub(crate) fn no_space(&self) -> Option<NoSpace> {
+        self.no_space.borrow().as_deref().cloned()
     }
 
     /// Fails if the log has ended. Every error type of a partition converts from [`Ended`].
+    #[inline]
     pub(crate) fn check_open(&self) -> Result<(), Ended> {
-        match &self.stopped {
+        match self.stopped.get() {
             Some(error) => Err(Ended::Stopped(error.clone())),
             None if self.is_closed() => Err(Ended::Closed),
             None => Ok(()),
@@ -128,87 +125,80 @@ impl Lifecycle {
 
     /// Begins the start of an idle log for an append. Returns `false` if no start is needed or
     /// possible.
-    pub(crate) fn claim_start(&mut self) -> bool {
+    pub(crate) fn claim_start(&self) -> bool {
         // After a full disk, the failed start schedules the next attempt.
-        self.is_idle() && !self.is_stopped() && self.no_space.is_none() && self.begin_start()
+        self.is_idle() && !self.is_stopped() && !self.is_disk_full() && self.begin_start()
     }
 
     /// Begins the start unless the log is running. Returns whether the log is starting.
-    pub(crate) fn begin_start(&mut self) -> bool {
+    pub(crate) fn begin_start(&self) -> bool {
         assert!(!self.is_closed(), "a closed log cannot start");
         if self.is_idle() {
-            self.phase = Phase::Starting;
+            self.phase.set(Phase::Starting);
         }
         self.is_starting()
     }
 
     /// Returns a starting log to idle. Returns whether it was starting.
-    pub(crate) fn abort_start(&mut self) -> bool {
+    pub(crate) fn abort_start(&self) -> bool {
         let was_starting = self.is_starting();
         if was_starting {
-            self.phase = Phase::Idle;
+            self.phase.set(Phase::Idle);
         }
         was_starting
     }
 
     /// Completes the start. Returns `true` the first time.
-    pub(crate) fn finish_start(&mut self) -> bool {
+    pub(crate) fn finish_start(&self) -> bool {
         assert!(!self.has_ended(), "a log that has ended cannot run");
-        self.phase = Phase::Running;
-        !std::mem::replace(&mut self.has_started, true)
+        self.phase.set(Phase::Running);
+        !self.has_started.replace(true)
     }
 
     /// Makes a drained log idle: its next append starts it again.
-    pub(crate) fn make_idle(&mut self) {
+    pub(crate) fn make_idle(&self) {
         assert!(!self.is_closed(), "a closed log stays closed");
-        self.phase = Phase::Idle;
+        self.phase.set(Phase::Idle);
     }
 
     /// Queues new appends from now on. Returns whether the log was already paused.
-    pub(crate) fn pause(&mut self) -> bool {
-        std::mem::replace(&mut self.is_paused, true)
+    pub(crate) fn pause(&self) -> bool {
+        self.is_paused.replace(true)
     }
 
-    pub(crate) fn unpause(&mut self) {
-        self.is_paused = false;
+    pub(crate) fn unpause(&self) {
+        self.is_paused.set(false);
     }
 
     /// Stops the log. Returns `false` if it had stopped before; the first error stays.
-    pub(crate) fn stop(&mut self, error: &Arc<DiskError>) -> bool {
-        let is_first = self.stopped.is_none();
-        self.stopped.get_or_insert_with(|| error.clone());
+    pub(crate) fn stop(&self, error: &Arc<DiskError>) -> bool {
+        let is_first = self.stopped.get().is_none();
+        self.stopped.get_or_init(|| error.clone());
         is_first
     }
 
-    pub(crate) fn close(&mut self) {
-        self.phase = Phase::Closed;
+    pub(crate) fn close(&self) {
+        self.phase.set(Phase::Closed);
     }
 
-    pub(crate) fn set_deleting(&mut self, is_deleting: bool) {
-        self.is_deleting = is_deleting;
+    pub(crate) fn set_deleting(&self, is_deleting: bool) {
+        self.is_deleting.set(is_deleting);
     }
 
     /// Records that the disk is full, or that it has space again.
-    pub(crate) fn set_no_space(&mut self, no_space: Option<NoSpace>) {
-        self.no_space = no_space.map(Box::new);
+    pub(crate) fn set_no_space(&self, no_space: Option<NoSpace>) {
+        self.no_space.replace(no_space.map(Box::new));
     }
 }
 
-/// Converts [`Ended`] into the variants that each of these errors has for it.
-macro_rules! convert_ended {
-    ($($error:ident),*) => {$(
-        impl From<Ended> for $error {
-            fn from(ended: Ended) -> $error {
-                match ended {
-                    Ended::Stopped(error) => $error::Stopped { error },
-                    Ended::Closed => $error::Closed,
-                }
-            }
+impl From<Ended> for ChangeError {
+    fn from(ended: Ended) -> ChangeError {
+        match ended {
+            Ended::Stopped(error) => ChangeError::Stopped { error },
+            Ended::Closed => ChangeError::Closed,
         }
-    )*};
+    }
 }
-
-convert_ended!(AppendError, ChangeError, GrantError, PromiseError, SelfElectError);
 
 #[cfg(test)]
 mod tests {
@@ -222,7 +212,7 @@ mod tests {
 
     #[test]
     fn only_one_caller_claims_the_start() {
-        let mut lifecycle = Lifecycle::new();
+        let lifecycle = Lifecycle::default();
 
         assert!(lifecycle.claim_start());
         assert!(!lifecycle.claim_start());
@@ -234,7 +224,7 @@ mod tests {
 
     #[test]
     fn full_disk_blocks_the_start_for_an_append_but_not_for_a_grant() {
-        let mut lifecycle = Lifecycle::new();
+        let lifecycle = Lifecycle::default();
         let path = Path::new("partition").into();
 
         lifecycle.set_no_space(Some(NoSpace { path, available_bytes: 0, needed_bytes: 1 }));
@@ -245,7 +235,7 @@ mod tests {
 
     #[test]
     fn first_disk_error_is_reported_even_after_the_close() {
-        let (mut lifecycle, first) = (Lifecycle::new(), disk_error());
+        let (mut lifecycle, first) = (Lifecycle::default(), disk_error());
 
         assert!(lifecycle.stop(&first));
         assert!(!lifecycle.stop(&disk_error()));
@@ -258,7 +248,7 @@ mod tests {
     #[test]
     #[should_panic(expected = "a closed log stays closed")]
     fn closed_log_cannot_become_idle() {
-        let mut lifecycle = Lifecycle::new();
+        let lifecycle = Lifecycle::default();
         lifecycle.close();
 
         lifecycle.make_idle();

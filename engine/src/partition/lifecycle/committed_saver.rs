@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
-use super::snapshot::CheckpointIntent;
 use crate::id::{Offset, PartitionId};
-use crate::partition::log::{LogContext, PartitionLog};
+use crate::partition::context::LogContext;
+use crate::partition::log::PartitionLog;
 use crate::resources::Duty;
 
 /// The time between two rounds. An idle partition is saved in the second round that sees it.
@@ -62,7 +62,9 @@ impl LogContext {
             let mut schedule = Schedule::default();
             loop {
                 runtime.sleep(ROUND_PAUSE).await;
-                let Some(context) = context.upgrade().filter(|it| !it.is_closing()) else { return };
+                let Some(context) = context.upgrade().filter(|it| !it.store.is_closing()) else {
+                    return;
+                };
                 for log in context.due_logs(&mut schedule).iter().filter_map(Weak::upgrade) {
                     log.save_committed().await;
                 }
@@ -75,7 +77,7 @@ impl LogContext {
         let unsaved = logs.iter().filter_map(|log| Some((log.id, log.unsaved_committed()?)));
         let due = schedule.round(unsaved);
         for log in &logs {
-            if log.files.is_persisting() || log.unsaved_committed().is_some() {
+            if log.stored.is_persisting() || log.unsaved_committed().is_some() {
                 log.watch(Duty::SaveCommitted);
             }
         }
@@ -89,20 +91,20 @@ impl PartitionLog {
     fn unsaved_committed(&self) -> Option<Offset> {
         let state = self.state.borrow();
         let is_replicated = state.fence.descriptor().is_some_and(|it| it.set.members.len() > 1);
-        let is_open = !state.lifecycle.has_ended();
+        let is_open = !self.stored.lifecycle.has_ended();
         let committed =
             state.sequencer.watermarks().committed.min(state.sequencer.watermarks().durable);
         // Skip the partition while a checkpoint is being written, which already has a recent
         // offset.
-        let saved = self.files.checkpoints.try_lock().ok()?.committed();
+        let saved = self.stored.saved_committed()?;
         (is_replicated && is_open && committed > saved).then_some(committed)
     }
 
     async fn save_committed(&self) {
         // Do not make other partitions wait for a long change to this one. A later round retries.
-        let Ok(_changing) = self.changing.try_lock() else { return };
+        let Ok(_changing) = self.stored.changing.try_lock() else { return };
         if self.unsaved_committed().is_some()
-            && let Err(error) = self.checkpoint_change(CheckpointIntent::default()).await
+            && let Err(error) = self.stored.persist_state().await
         {
             tracing::warn!(partition = %self.id, %error, "the committed offset was not saved");
         }
