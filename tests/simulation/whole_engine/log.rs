@@ -7,7 +7,7 @@ use fastrand::Rng;
 use palisade_engine::error::{AppendError, ChangeError};
 use palisade_engine::{
     AppendOptions, Appended, BATCH_BYTES_MAX, Durability, Engine, Offset, Partition, PartitionName,
-    PartitionSettings, Producer, RecordBatch, RetentionLimits, Setting, StoredBatch,
+    PartitionSettings, Producer, RecordBatch, RetentionLimits, Setting, StoredBatch, WallTime,
 };
 use palisade_tests::world::{name, small_segments};
 
@@ -73,6 +73,8 @@ pub(super) struct Log {
     deletions: Deletions,
     /// The offset of a `start_at` that may have taken effect.
     pending_start: Option<Offset>,
+    /// A segment expires by its newest record, even if that was truncated at this time.
+    truncated_at: WallTime,
     /// The handle, once the log has been checked since it was last opened.
     partition: Option<Partition>,
 }
@@ -89,6 +91,7 @@ impl Log {
             model: Model::default(),
             deletions: Deletions::default(),
             pending_start: None,
+            truncated_at: WallTime::UNKNOWN,
             partition: None,
         }
     }
@@ -318,6 +321,7 @@ impl Log {
         to: Offset,
     ) -> Option<()> {
         self.model.submit_truncation(to.0);
+        self.truncated_at = engine.clock().wall();
         let end = match log.truncate(to).await {
             Err(ChangeError::OutOfRange { .. }) if to < log.watermarks().log_start => None,
             answer => cx.accept(answer),
@@ -364,7 +368,8 @@ impl Log {
         self.model.acknowledge_trim(start.0);
         if let Some((last, age_max)) = batches.last().zip(limits.age_max)
             && is_clock_trusted
-            && u128::from(now.0.saturating_sub(last.append_time().0)) > 2 * age_max.as_micros()
+            && u128::from(now.0.saturating_sub(last.append_time().max(self.truncated_at).0))
+                > 2 * age_max.as_micros()
         {
             assert_eq!(start, last.next_offset(), "{} keeps expired records", self.name);
         }

@@ -20,7 +20,7 @@ pub struct RetentionLimits {
     /// still at least this large, so the log can exceed the limit by up to one segment.
     pub bytes_max: Option<u64>,
     /// The age to retain. A segment is deleted once the append time of its newest record is older
-    /// than this.
+    /// than this. A truncation does not make its segment expire sooner.
     ///
     /// The active segment rolls when its oldest record reaches this age, so a record lives for at
     /// most about twice as long.
