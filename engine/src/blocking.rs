@@ -24,12 +24,13 @@
 //! # }
 //! ```
 
-use crate::engine::{CloseError, CloseReport, CreateError, RecordStream};
-use crate::format::{RecordBatch, StoredRecord};
-use crate::id::{Offset, PartitionName};
-use crate::partition::{
-    AppendError, AppendOptions, Appended, ChangeError, Read, ReadAnswer, ReadError, Watermarks,
-};
+use palisade_engine_format::id::{Offset, PartitionName};
+use palisade_engine_format::{RecordBatch, StoredRecord, Watermarks};
+use palisade_engine_protocol::AppendOptions;
+use palisade_engine_store::{ChangeError, ReadError};
+
+use crate::handles::{CloseError, CloseReport, CreateError, RecordStream};
+use crate::partition::{AppendError, Appended, Read, ReadAnswer};
 
 /// Blocks the current thread until a future of this crate resolves.
 ///

@@ -17,17 +17,23 @@
 //! connect to each other through the [`ReplicaPort`]. `docs/PROTOCOL.md` explains the protocol.
 
 #[doc(inline)]
-pub use crate::engine::{
+pub use crate::handles::{
     Coordinator, Gate, GateEvents, GateStatus, Lease, ListenError, ReplicaPort, RetentionGate,
 };
 #[doc(inline)]
-pub use crate::format::descriptor::SEAL_SETS_MAX;
-#[doc(inline)]
-pub use crate::format::{Descriptor, Member, Policy, REPLICAS_MAX, ReplicaSet};
-#[doc(inline)]
 pub use crate::partition::{
-    GateEvent, Grant, GrantError, GrantOutcome, HeldTerm, LeaseState, PromiseError, PromiseRequest,
-    Promised, PushPoint, Renewal, SelfElectError, UnknownLog,
+    GateEvent, Grant, GrantError, GrantOutcome, HeldTerm, PromiseError, PromiseRequest, Promised,
+    Renewal, SelfElectError, UnknownLog,
 };
 #[doc(inline)]
-pub use crate::replica::{CopyStatus, LinkError, LogPoint, is_hello, seal};
+pub use crate::replica::LinkError;
+#[doc(inline)]
+pub use palisade_engine_format::LogPoint;
+#[doc(inline)]
+pub use palisade_engine_format::descriptor::SEAL_SETS_MAX;
+#[doc(inline)]
+pub use palisade_engine_format::{Descriptor, Member, Policy, REPLICAS_MAX, ReplicaSet};
+#[doc(inline)]
+pub use palisade_engine_protocol::{CopyStatus, is_hello, seal};
+#[doc(inline)]
+pub use palisade_engine_protocol::{LeaseState, PushPoint};

@@ -15,12 +15,14 @@
 //! [`cluster`](crate::cluster) and [`offline`](crate::offline) have their own errors.
 
 #[doc(inline)]
-pub use crate::engine::{CloseError, CreateError, OpenError, SpawnError};
+pub use crate::handles::{CloseError, CreateError, OpenError, SpawnError};
 #[doc(inline)]
-pub use crate::format::{BatchError, FormatError, SlotsError, Structure};
+pub use crate::partition::{AppendError, UnknownReason};
 #[doc(inline)]
-pub use crate::id::NameError;
+pub use palisade_engine_format::id::NameError;
 #[doc(inline)]
-pub use crate::io::disk::DiskError;
+pub use palisade_engine_format::{BatchError, FormatError, SlotsError, Structure};
 #[doc(inline)]
-pub use crate::partition::{AppendError, ChangeError, ReadError, UnknownReason};
+pub use palisade_engine_io::disk::DiskError;
+#[doc(inline)]
+pub use palisade_engine_store::{ChangeError, ReadError};

@@ -1,8 +1,7 @@
 //! Entry points for `tests/fuzz` into parsers that are private. Each panics on a finding.
 
 use bytes::Bytes;
-
-use crate::replica::message::{Hello, decode_frame, encode_frame};
+use palisade_engine_protocol::{Hello, decode_frame, encode_frame};
 
 /// Decodes a replica's hello and frame. A frame that is accepted must survive a round trip.
 pub fn replica_frame(bytes: &[u8]) {

@@ -27,18 +27,19 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use palisade_engine_format::id::Offset;
 
 use self::stored_group::{
     Change, POSITION, StoredGroup, checked_name, decode, encode, position_key, prefix, split_key,
 };
-pub use self::stream_view::StreamView;
-use crate::engine::Partition;
-use crate::id::Offset;
+use crate::handles::Partition;
 use crate::keyed::StateError;
 use crate::keyed::entry::Purpose;
 use crate::keyed::table::Table;
 use crate::keyed::transaction::{Transaction, Transactions};
 use crate::partition::Freshness;
+
+pub use self::stream_view::StreamView;
 
 /// The most bytes of metadata in one position. Source: Kafka's `offset.metadata.max.bytes`.
 pub const METADATA_BYTES_MAX: usize = 4096;

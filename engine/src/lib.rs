@@ -65,7 +65,7 @@
 //! | supply a custom disk or transport (advanced) | [`Engine::open_on`], [`io`] |
 //!
 //! `docs/EMBEDDING.md` in the repository is the guide to durability, producers, errors and limits.
-#![deny(unsafe_code)]
+#![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 // The supported API: these modules and the names that are re-exported below.
@@ -73,63 +73,68 @@ pub mod blocking;
 pub mod cluster;
 pub mod error;
 pub mod groups;
-pub mod id;
+
 pub mod io;
 pub mod keyed;
 pub mod offline;
 pub mod queue;
 pub mod status;
 
-// The implementation. Imports point down: engine > shard > partition > resources > shared >
-// replica, segment, journal > format, io. Most of these modules are public because the sidecar, the
-// tools and the tests use them, and because every released path must keep compiling.
-#[doc(hidden)]
-pub mod engine;
-#[doc(hidden)]
-pub mod format;
+// The implementation. Imports point down: handles > shard > partition > replica > the inner crates.
+// The hidden modules are public because every released path must keep compiling.
+mod compat;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;
-mod journal;
+mod handles;
 #[doc(hidden)]
 pub mod partition;
 #[doc(hidden)]
 pub mod replica;
-mod resources;
-#[doc(hidden)]
-pub mod segment;
 #[doc(hidden)]
 pub mod shard;
-mod shared;
 
 #[doc(inline)]
-pub use engine::{
+pub use crate::handles::{
     ARENA_BYTES_MIN, Append, Appender, Engine, EngineBuilder, EngineConfig, IoChoice,
     MappedSegment, OwnershipEvent, OwnershipEvents, Partition, Reader, RecordStream, Reservation,
     SHARDS_MAX, ShardIndex, shard_of,
 };
+#[doc(hidden)]
+pub use compat::{engine, format, segment};
 #[doc(inline)]
-pub use format::record_batch::RECORD_PREFIX_BYTES;
+pub use palisade_engine_format::WallTime;
 #[doc(inline)]
-pub use format::{
+pub use palisade_engine_format::id;
+#[doc(inline)]
+pub use palisade_engine_format::id::{Epoch, Offset, PartitionId, PartitionName};
+#[doc(inline)]
+pub use palisade_engine_format::producers::BATCHES_KEPT;
+#[doc(inline)]
+pub use palisade_engine_format::record_batch::RECORD_PREFIX_BYTES;
+#[doc(inline)]
+pub use palisade_engine_format::{
     BATCH_BYTES_MAX, Compression, Encoding, FullRecords, HEADERS_BYTES_MAX, Headers, KEY_BYTES_MAX,
     PayloadRecords, Producer, RECORDS_PER_BATCH_MAX, Record, RecordBatch, RecordBatchBuilder,
     RecordLayout, Records, StoredBatch, StoredRecord,
 };
-#[doc(inline)]
-pub use id::{Epoch, Offset, PartitionId, PartitionName};
-#[doc(inline)]
-pub use io::clock::WallTime;
-#[doc(inline)]
-pub use partition::producers::BATCHES_KEPT;
 // Released at the root, and documented in `error`.
 #[doc(hidden)]
-pub use partition::{AppendError, ReadError};
+pub use crate::partition::AppendError;
 #[doc(inline)]
-pub use partition::{
-    AppendOptions, Appended, Durability, EpochEnd, Freshness, LogBounds, PartitionSettings,
-    PartitionSpec, Read, ReadAnswer, RetentionLimits, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN,
-    Sequences, Setting, ShardLimits, Verification, Wait, Watermarks,
+pub use crate::partition::{
+    Appended, EpochEnd, Freshness, LogBounds, Read, ReadAnswer, Verification, Wait,
+};
+#[doc(inline)]
+pub use palisade_engine_format::Watermarks;
+#[doc(inline)]
+pub use palisade_engine_protocol::{AppendOptions, Durability, Sequences};
+#[doc(hidden)]
+pub use palisade_engine_store::ReadError;
+#[doc(inline)]
+pub use palisade_engine_store::{
+    PartitionSettings, PartitionSpec, RetentionLimits, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN,
+    Setting, ShardLimits,
 };
 
 // The examples in the README and in the embedding guide are doctests of this crate.

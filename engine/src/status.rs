@@ -13,11 +13,15 @@
 //! All of them are plain values. Except for `close`, these calls never wait for a shard.
 
 #[doc(inline)]
-pub use crate::engine::{
-    CloseReport, EngineMetrics, JournalFault, JournalFaultKind, OpenReport, PackMetrics,
-    PartitionOpened, PartitionStatus, ShardMetrics,
+pub use crate::handles::{
+    CloseReport, EngineMetrics, OpenReport, PackMetrics, PartitionOpened, PartitionStatus,
+    ShardMetrics,
 };
 #[doc(inline)]
-pub use crate::partition::{
-    CopyFault, LostRecords, Recovery, ReplicaLag, SetAside, SetAsideReason,
-};
+pub use crate::partition::CopyFault;
+#[doc(inline)]
+pub use palisade_engine_protocol::ReplicaLag;
+#[doc(inline)]
+pub use palisade_engine_store::{JournalFault, JournalFaultKind};
+#[doc(inline)]
+pub use palisade_engine_store::{LostRecords, Recovery, SetAside, SetAsideReason};

@@ -10,10 +10,10 @@
 //! | `c` | the number of partitions that the group knows of |
 
 use bytes::{Buf, Bytes};
+use palisade_engine_format::EpochStart;
+use palisade_engine_format::id::{Epoch, Offset, StreamName};
 
 use super::{GroupError, Position, StreamView};
-use crate::format::EpochStart;
-use crate::id::{Epoch, Offset, StreamName};
 use crate::keyed::table::Table;
 use crate::partition::Bookmark;
 

@@ -15,9 +15,8 @@
 //! until the next change or snapshot, so a release that skips notes also cancels them.
 
 use bytes::{Buf, BufMut, Bytes};
-
-use crate::format::{BatchError, RecordBatch, RecordLayout, StoredBatch};
-use crate::id::Epoch;
+use palisade_engine_format::id::Epoch;
+use palisade_engine_format::{BatchError, RecordBatch, RecordLayout, StoredBatch};
 
 const MAGIC: &[u8; 6] = b"PSTATE";
 pub(super) const NOTE_MAGIC: &[u8] = b"PNOTE";

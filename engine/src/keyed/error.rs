@@ -1,9 +1,10 @@
 //! The errors of keyed state.
 
 use bytes::Bytes;
+use palisade_engine_format::id::Offset;
+use palisade_engine_store::ReadError;
 
-use crate::id::Offset;
-use crate::partition::{AppendError, ReadError};
+use crate::partition::AppendError;
 
 /// Why a call on keyed state failed.
 ///

@@ -10,17 +10,20 @@ use std::rc::Rc;
 
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
+use palisade_engine_format::BATCH_BYTES_MAX;
+use palisade_engine_format::id::Offset;
+use palisade_engine_io::runtime::Runtime;
+use palisade_engine_protocol::AppendOptions;
+use palisade_engine_store::ChangeError;
 
-use super::entry::{self, Kind, NOTE_MAGIC, Purpose};
+use super::entry;
+use super::entry::{Kind, NOTE_MAGIC, Purpose};
 use super::error::StateError;
 use super::ownership::Ownership;
 use super::replay::{Replayed, replay};
 use super::task::Reply;
-use crate::engine::{Appender, Partition};
-use crate::format::BATCH_BYTES_MAX;
-use crate::id::Offset;
-use crate::io::runtime::Runtime;
-use crate::partition::{AppendOptions, ChangeError, Freshness};
+use crate::handles::{Appender, Partition};
+use crate::partition::Freshness;
 
 /// An entry is written once its body has this size.
 pub(crate) const BODY_BYTES_FULL: usize = 64 << 10;

@@ -5,11 +5,13 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use palisade_engine_format::id::Epoch;
+use palisade_engine_io::runtime::Runtime;
+use palisade_engine_store::ReadError;
+
 use super::error::StateError;
-use crate::engine::Partition;
-use crate::id::Epoch;
-use crate::io::runtime::Runtime;
-use crate::partition::{Appended, Freshness, Read, ReadError};
+use crate::handles::Partition;
+use crate::partition::{Appended, Freshness, Read};
 
 /// The quorum counts as reachable for this long after it has answered, so that a busy queue needs
 /// no extra round trips.

@@ -2,13 +2,14 @@
 
 use std::ops::Range;
 
+use palisade_engine_format::StoredBatch;
+use palisade_engine_format::id::Offset;
+use palisade_engine_store::ReadError;
+
 use super::entry::{Entry, Kind, NOTE_MAGIC, Purpose};
 use super::error::StateError;
 use super::table::Table;
-use crate::engine::Partition;
-use crate::format::StoredBatch;
-use crate::id::Offset;
-use crate::partition::ReadError;
+use crate::handles::Partition;
 
 /// The state at the end of a log.
 #[derive(Debug)]

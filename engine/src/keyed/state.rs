@@ -6,7 +6,7 @@ use super::entry::Purpose;
 use super::error::StateError;
 use super::state_batch::StateBatch;
 use super::transaction::Transactions;
-use crate::engine::Partition;
+use crate::handles::Partition;
 use crate::partition::Freshness;
 
 /// An ordered map of bytes that lives in one partition.

@@ -3,11 +3,11 @@
 use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 
+use palisade_engine_io::runtime::Runtime;
 use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::error::StateError;
-use crate::engine::Partition;
-use crate::io::runtime::Runtime;
+use crate::handles::Partition;
 
 /// The most queued requests. Further callers wait.
 const REQUESTS_QUEUED_MAX: usize = 1024;

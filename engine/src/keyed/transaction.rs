@@ -4,14 +4,14 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use palisade_engine_io::runtime::Runtime;
 
 use super::entry::Purpose;
 use super::error::StateError;
 use super::log::{BODY_BYTES_FULL, StateLog};
 use super::table::{Table, pair_bytes};
 use super::task::{Inbox, Reply, StateTask, TaskHandle};
-use crate::engine::Partition;
-use crate::io::runtime::Runtime;
+use crate::handles::Partition;
 use crate::partition::Freshness;
 
 /// The maximum size of a key.

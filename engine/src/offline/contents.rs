@@ -3,16 +3,17 @@
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use palisade_engine_format::id::{BLOCK_BYTES, PartitionId, PartitionName, Position};
+use palisade_engine_format::{
+    BelievedCheckpoint, DirectoryMode, IDENTITY, Identity, SlotsError, believe_slots,
+};
+use palisade_engine_io::AnyDisk;
+use palisade_engine_io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode};
+use palisade_engine_io::runtime::Runtime;
+use palisade_engine_store::{CHECKPOINT, FileIo, list_streams};
+
 use super::tables::Tables;
 use super::task::{OfflineError, Task};
-use crate::format::IDENTITY;
-use crate::format::{BelievedCheckpoint, DirectoryMode, Identity, SlotsError, believe_slots};
-use crate::id::{BLOCK_BYTES, PartitionId, PartitionName, Position};
-use crate::io::AnyDisk;
-use crate::io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode};
-use crate::io::runtime::Runtime;
-use crate::partition::{CHECKPOINT, list_streams};
-use crate::shared::FileIo;
 
 /// The contents of a data directory, according to its checkpoints.
 #[derive(Debug)]

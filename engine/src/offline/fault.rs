@@ -4,8 +4,8 @@ use std::fmt;
 use std::ops::Range;
 use std::path::PathBuf;
 
-use crate::id::{Offset, Position};
-use crate::journal::{JournalFault, JournalFaultKind};
+use palisade_engine_format::id::{Offset, Position};
+use palisade_engine_store::{JournalFault, JournalFaultKind};
 
 /// A fault that [`verify`](super::verify()) found, and its location.
 #[derive(Clone, Debug, PartialEq, Eq)]

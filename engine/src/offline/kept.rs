@@ -9,13 +9,11 @@ use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use bytes::BytesMut;
+use palisade_engine_format::id::{BLOCK_BYTES, Offset, PartitionName, Position};
+use palisade_engine_format::{BATCH_HEADER_BYTES, BatchHeader, FormatError, IDENTITY, StoredBatch};
+use palisade_engine_io::open_regular;
+use palisade_engine_store::{SET_ASIDE, parse_kept_name};
 use rustix::fs::OFlags;
-
-use crate::format::IDENTITY;
-use crate::format::{BATCH_HEADER_BYTES, BatchHeader, FormatError, StoredBatch};
-use crate::id::{BLOCK_BYTES, Offset, PartitionName, Position};
-use crate::io::open_regular;
-use crate::partition::{SET_ASIDE, parse_kept_name};
 
 /// A file of records that a replica truncated from its log after an unclean election, in which an
 /// operator accepted the loss of data.

@@ -57,9 +57,9 @@ pub use task::OfflineError;
 pub use verify::{PartitionReport, VerifyReport, verify};
 
 #[doc(inline)]
-pub use crate::format::{DirectoryMode, Identity, SegmentHeader};
+pub use palisade_engine_format::{DirectoryMode, Identity, SegmentHeader};
 #[doc(inline)]
-pub use crate::segment::{OpenSegmentError, ScanError, SegmentReadError};
+pub use palisade_engine_store::{OpenSegmentError, ScanError, SegmentReadError};
 
 use std::path::Path;
 

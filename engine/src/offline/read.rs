@@ -5,22 +5,22 @@ use std::path::Path;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use palisade_engine_format::id::{Offset, PartitionName};
+use palisade_engine_format::{Checkpoint, ClosedSegment, JournalMark, StoredBatch};
+use palisade_engine_io::AnyDisk;
+use palisade_engine_io::disk::{Disk, DiskFile, OpenMode};
+use palisade_engine_io::runtime::Runtime;
+use palisade_engine_store::{
+    DamagedRange, PayloadCheck, Replay, ReplayItem, SegmentCursor, SegmentRead, SegmentReadError,
+    SegmentReader, Sharing, load_index, open_segment, replay,
+};
 
 use super::contents::{contents_of, find};
 use super::segments::{LogSegment, segments_of};
 use super::tables::Tables;
-use super::task::{self, OfflineError, Task};
+use super::task;
+use super::task::{OfflineError, Task};
 use super::verify::journal_of;
-use crate::format::{Checkpoint, ClosedSegment, JournalMark, StoredBatch};
-use crate::id::{Offset, PartitionName};
-use crate::io::AnyDisk;
-use crate::io::disk::{Disk, DiskFile, OpenMode};
-use crate::io::runtime::Runtime;
-use crate::journal::{DamagedRange, Replay, ReplayItem, replay};
-use crate::segment::{
-    PayloadCheck, SegmentCursor, SegmentRead, SegmentReadError, SegmentReader, Sharing, load_index,
-    open_segment,
-};
 
 /// The size of each read.
 const READ_BYTES: usize = 1 << 20;

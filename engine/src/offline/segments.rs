@@ -3,20 +3,20 @@
 
 use std::path::Path;
 
-use super::tables::Tables;
-use super::task::OfflineError;
-use crate::format::{
+use palisade_engine_format::id::{Offset, SegmentId};
+use palisade_engine_format::{
     Chain, Checkpoint, ClosedSegment, DurableMark, FIRST_GROUP_POSITION, NextSegment,
     PackedSegment, SegmentPoint,
 };
-use crate::id::{Offset, SegmentId};
-use crate::io::AnyDisk;
-use crate::io::disk::{Disk, OpenMode};
-use crate::journal::DamagedRange;
-use crate::segment::{
-    ScanRange, ScanReport, SegmentEnd, Tail, durable_claim, missing_bytes, open_segment,
-    scan_segment, segment_path,
+use palisade_engine_io::AnyDisk;
+use palisade_engine_io::disk::{Disk, OpenMode};
+use palisade_engine_store::{
+    DamagedRange, ScanRange, ScanReport, SegmentEnd, Tail, durable_claim, missing_bytes,
+    open_segment, scan_segment, segment_path,
 };
+
+use super::tables::Tables;
+use super::task::OfflineError;
 
 /// A segment and the part of it that belongs to the log.
 pub(super) struct LogSegment {

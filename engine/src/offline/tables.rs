@@ -6,23 +6,21 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use palisade_engine_format::id::{Offset, PartitionId, Position};
+use palisade_engine_format::{
+    BelievedCheckpoint, Checkpoint, ClosedSegment, FormatError, PackedSegment, StoredBatch,
+};
+use palisade_engine_io::AnyDisk;
+use palisade_engine_io::disk::DiskError;
+use palisade_engine_io::runtime::Runtime;
+use palisade_engine_store::{
+    DamagedRange, FileIo, Layout, Pack, PackReader, PackedRead, PackedTail, SHARED, SHARED_IS_GONE,
+    SegmentReadError, SharedError, load_table, partition_directory, replay_packs,
+};
+
 use super::contents::{CheckpointError, PartitionContents};
 use super::fault::{Fault, FaultKind};
 use super::task::{OfflineError, Task};
-use crate::format::{
-    BelievedCheckpoint, Checkpoint, ClosedSegment, FormatError, PackedSegment, StoredBatch,
-};
-use crate::id::{Offset, PartitionId, Position};
-use crate::io::AnyDisk;
-use crate::io::disk::DiskError;
-use crate::io::runtime::Runtime;
-use crate::journal::DamagedRange;
-use crate::partition::partition_directory;
-use crate::segment::SegmentReadError;
-use crate::shared::{
-    FileIo, Layout, Pack, PackReader, PackedRead, PackedTail, SHARED, SHARED_IS_GONE, SharedError,
-    load_table, replay_packs,
-};
 
 /// The size of each read.
 const READ_BYTES: usize = 1 << 20;

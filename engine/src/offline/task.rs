@@ -7,18 +7,19 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use palisade_engine_format::FormatError;
+use palisade_engine_format::id::{PartitionName, Position};
+use palisade_engine_io::blocking::BlockingRuntime;
+use palisade_engine_io::disk::{Disk, DiskError};
+use palisade_engine_io::runtime::Runtime;
+use palisade_engine_io::transport::Transport;
+use palisade_engine_io::{
+    AnyDisk, Environment, ShardMain, StartError, ThreadOptions, open_regular,
+};
+use palisade_engine_store::{OpenSegmentError, ReplayError, ScanError, SegmentReadError};
 use rustix::fs::OFlags;
 
-use crate::engine::LockedFile;
-use crate::format::FormatError;
-use crate::id::{PartitionName, Position};
-use crate::io::blocking::BlockingRuntime;
-use crate::io::disk::{Disk, DiskError};
-use crate::io::runtime::Runtime;
-use crate::io::transport::Transport;
-use crate::io::{AnyDisk, Environment, ShardMain, StartError, ThreadOptions, open_regular};
-use crate::journal::ReplayError;
-use crate::segment::{OpenSegmentError, ScanError, SegmentReadError};
+use crate::handles::LockedFile;
 
 /// Enough for two groups of the maximum size, and for the chunks that a scan reads.
 const ARENA_BYTES: usize = 64 << 20;
@@ -227,7 +228,7 @@ impl<T: Task> ShardMain for TaskMain<T> {
 /// Takes a shared lock. Several offline tasks can hold it at once, but not while an engine has the
 /// directory open.
 fn lock(directory: &Path) -> Result<LockedFile, OfflineError> {
-    let path = directory.join(crate::format::IDENTITY);
+    let path = directory.join(palisade_engine_format::IDENTITY);
     let file = open_regular(&path, OFlags::RDONLY).map_err(|source| match source.kind() {
         std::io::ErrorKind::NotFound | std::io::ErrorKind::NotADirectory => {
             OfflineError::NotADataDirectory { path: directory.to_owned() }

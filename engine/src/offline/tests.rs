@@ -8,21 +8,22 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use palisade_engine_format::id::{PartitionName, Position};
+use palisade_engine_format::record_batch::RecordBatch;
+use palisade_engine_io::disk::DiskOperation;
+use palisade_engine_io::simulated::{
+    Fault, FaultKind as Strike, PowerLoss, SimulatedMachine, SimulatedRuntime,
+};
+use palisade_engine_protocol::AppendOptions;
+use palisade_engine_store::{PartitionSettings, segment_path};
 
 use super::contents::Inspect;
 use super::read::ReadTask;
 use super::task::Task;
 use super::verify::Verify;
 use super::{FaultKind, OfflineError};
-use crate::engine::{Engine, EngineConfig};
-use crate::id::{PartitionName, Position};
-use crate::io::disk::DiskOperation;
-use crate::io::simulated::{
-    Fault, FaultKind as Strike, PowerLoss, SimulatedMachine, SimulatedRuntime,
-};
-use crate::partition::{AppendOptions, PartitionSettings};
-use crate::segment::segment_path;
-use crate::{Partition, RecordBatch};
+use crate::Partition;
+use crate::handles::{Engine, EngineConfig};
 
 const DIRECTORY: &str = "/data";
 
@@ -65,7 +66,7 @@ impl World {
     fn run_task<T: Task>(&self, task: T) -> Result<T::Output, OfflineError> {
         let environment = self.machine.environment(32 << 20);
         let looked = task.run(
-            crate::io::AnyDisk::new(environment.disk),
+            palisade_engine_io::AnyDisk::new(environment.disk),
             environment.runtime,
             Path::new(DIRECTORY),
         );
@@ -76,7 +77,7 @@ impl World {
     fn read(&self, index: u32) -> Vec<Bytes> {
         let records: Rc<RefCell<Vec<Bytes>>> = Rc::default();
         let taken = records.clone();
-        let visit = move |batch: &crate::StoredBatch| {
+        let visit = move |batch: &palisade_engine_format::stored_batch::StoredBatch| {
             let copies = batch.iter().map(|(_, record)| Bytes::copy_from_slice(record));
             taken.borrow_mut().extend(copies);
             ControlFlow::Continue(())
@@ -249,7 +250,7 @@ fn only_the_damaged_record_of_a_group_is_reported() {
 
     let [partition] = &report.partitions[..] else { panic!("{report:?}") };
     let [fault] = &partition.faults[..] else { panic!("{report:?}") };
-    let offsets = crate::Offset(9)..crate::Offset(10);
+    let offsets = palisade_engine_format::id::Offset(9)..palisade_engine_format::id::Offset(10);
     assert_eq!(fault.kind, FaultKind::Corrupt { offsets }, "{fault}");
     assert_eq!(partition.records, 19);
 }

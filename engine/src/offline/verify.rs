@@ -5,26 +5,27 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use palisade_engine_format::id::{JournalId, Offset, PartitionName, Position, SegmentId};
+use palisade_engine_format::{
+    ActiveSegment, BelievedCheckpoint, Chain, Checkpoint, ClosedSegment, DurableMark,
+    FIRST_GROUP_POSITION, JournalMark, PackedSegment, SegmentPoint,
+};
+use palisade_engine_io::disk::{Disk, DiskError, OpenMode};
+use palisade_engine_io::runtime::Runtime;
+use palisade_engine_io::{AnyDisk, AnyFile};
+use palisade_engine_store::{
+    CorruptRange, DamagedRange, PayloadCheck, Replay, ReplayError, ReplayItem, ReplicaListError,
+    ScanRange, ScanReport, SegmentCursor, SegmentEnd, SegmentRead, SegmentReadError, SegmentReader,
+    Sharing, Tail, is_recycled_name, listed_replicas, load_footer, open_segment,
+    partition_directory, replay, scan_segment, segment_id_of_name, segment_path,
+};
+
 use super::contents::{PartitionContents, contents_of, duplicates_of, find};
 use super::fault::{Fault, FaultKind};
 use super::segments::{scan_tail, segments_of};
 use super::tables::Tables;
-use super::task::{self, OfflineError, Task};
-use crate::format::{
-    ActiveSegment, BelievedCheckpoint, Chain, Checkpoint, ClosedSegment, DurableMark,
-    FIRST_GROUP_POSITION, JournalMark, PackedSegment, SegmentPoint,
-};
-use crate::id::{JournalId, Offset, PartitionName, Position, SegmentId};
-use crate::io::disk::{Disk, DiskError, OpenMode};
-use crate::io::runtime::Runtime;
-use crate::io::{AnyDisk, AnyFile};
-use crate::journal::{DamagedRange, Replay, ReplayError, ReplayItem, replay};
-use crate::partition::{ReplicaListError, listed_replicas, partition_directory};
-use crate::segment::{
-    CorruptRange, PayloadCheck, ScanRange, ScanReport, SegmentCursor, SegmentEnd, SegmentRead,
-    SegmentReadError, SegmentReader, Sharing, Tail, is_recycled_name, load_footer, open_segment,
-    scan_segment, segment_id_of_name, segment_path,
-};
+use super::task;
+use super::task::{OfflineError, Task};
 
 /// The size of each read when a damaged range is checked batch by batch.
 const READ_BYTES: usize = 1 << 20;
@@ -417,7 +418,7 @@ impl PartitionVerifier<'_> {
         };
         entries.sort_by(|one, other| one.name.cmp(&other.name));
         for entry in entries {
-            let is_ours = entry.name == crate::partition::CHECKPOINT
+            let is_ours = entry.name == palisade_engine_store::CHECKPOINT
                 || is_recycled_name(&entry.name)
                 || segment_id_of_name(&entry.name).is_some_and(|id| known.contains(&id));
             if !is_ours {

@@ -3,18 +3,19 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use palisade_engine_format::{DirectoryMode, Identity};
+use palisade_engine_io::clock::Clock;
+use palisade_engine_io::runtime::Runtime;
+use palisade_engine_store::{Gauge, LogCounters, Members, ShardLimits, Store, StoreSetup};
 use tokio::sync::Semaphore;
 
-use super::fencing::admission_clock::AdmissionClock;
-use super::fencing::gate::GateState;
-use super::lifecycle::retention_scheduler::RetentionScheduler;
+use super::connections::Connections;
+use super::gate::admission_clock::AdmissionClock;
+use super::gate::state::GateState;
 use super::log::PartitionLog;
-use super::store::shard_store::{Store, StoreSetup};
-use super::write::pipeline::SpareQueues;
-use crate::format::{DirectoryMode, Identity};
-use crate::io::clock::Clock;
-use crate::io::runtime::Runtime;
-use crate::resources::{Connections, Gauge, LogCounters, Members, ShardLimits, WatchLists};
+use super::schedule::retention_scheduler::RetentionScheduler;
+use super::schedule::watch_lists::WatchLists;
+use super::state::pipeline::SpareQueues;
 
 /// The environment and the resources that the partitions of one shard share.
 pub(crate) struct LogContext {

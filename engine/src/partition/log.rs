@@ -9,27 +9,25 @@ use std::mem::offset_of;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
+use palisade_engine_format::epoch_history::EpochHistory;
+use palisade_engine_format::id::{Epoch, PartitionId, PartitionName};
+use palisade_engine_format::producers::Producers;
+use palisade_engine_format::{Descriptor, Policy, WallTime, Watermarks};
+use palisade_engine_io::prefetch::prefetch;
+use palisade_engine_protocol::{Fence, Ownership, Sequencer, Standing};
+use palisade_engine_store::{
+    Demand, LogListener, LogSummary, OpenedLog, Signal, StoreEvent, StoredLog,
+};
+
 use super::api::status::SharedStatus;
 use super::context::LogContext;
-use super::fencing::authority::{Ownership, Standing};
-use super::fencing::fence::Fence;
-use super::fencing::role::Role;
-use super::lifecycle::retention_scheduler::ExpiryTimer;
-use super::lifecycle::task_flags::TaskFlags;
-use super::replication::follower::Follower;
-use super::replication::repair::RepairRequest;
-use super::sequencing::epoch_history::EpochHistory;
-use super::sequencing::producers::Producers;
-use super::sequencing::sequencer::Sequencer;
-use super::sequencing::watermarks::Watermarks;
-use super::store::listener::{Demand, LogListener, LogSummary, StoreEvent};
-use super::store::stored_log::{OpenedLog, StoredLog};
-use super::write::pipeline::{AckAt, WritePipeline};
-use crate::format::{Descriptor, Policy};
-use crate::id::{Epoch, PartitionId, PartitionName};
-use crate::io::clock::WallTime;
-use crate::io::prefetch::prefetch;
-use crate::resources::{Listing, Signal};
+use super::repair::RepairRequest;
+use super::schedule::retention_scheduler::ExpiryTimer;
+use super::schedule::task_flags::TaskFlags;
+use super::schedule::watch_lists::Listing;
+use super::state::follower::Follower;
+use super::state::pipeline::{AckAt, WritePipeline};
+use super::state::role::Role;
 
 /// The components of one partition, with those that an append uses first.
 #[repr(C)]

@@ -4,10 +4,11 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::Duration;
 
+use palisade_engine_format::id::Offset;
+
 use super::machine::Machine;
 use super::records::{Records, encode_copy};
 use super::survey::Survey;
-use crate::id::Offset;
 use crate::keyed::StateError;
 use crate::keyed::log::StateLog;
 

@@ -1,7 +1,8 @@
 //! The errors of a queue.
 
+use palisade_engine_format::BatchError;
+
 use super::receipt::Receipt;
-use crate::format::BatchError;
 use crate::keyed::StateError;
 use crate::partition::AppendError;
 

@@ -3,6 +3,10 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use palisade_engine_format::id::{Offset, StreamId};
+use palisade_engine_format::{RecordBatch, RecordLayout};
+use palisade_engine_protocol::AppendOptions;
+
 use super::error::QueueError;
 use super::intake::Intake;
 use super::machine::{QueueStats, Settlement};
@@ -10,12 +14,10 @@ use super::receipt::Receipt;
 use super::request::{DeadLetters, Delivery, RECEIVE_RECORDS_MAX, Request};
 use super::settings::{QueueSettings, check_lock};
 use super::task::{OpenOptions, QueueTask};
-use crate::engine::Partition;
-use crate::format::{RecordBatch, RecordLayout};
-use crate::id::{Offset, StreamId};
+use crate::handles::Partition;
 use crate::keyed::StateError;
 use crate::keyed::task::TaskHandle;
-use crate::partition::{AppendOptions, Appended};
+use crate::partition::Appended;
 
 /// The longest wait in the task, which keeps a cancelled waiter for that long.
 const WAIT_MAX: Duration = Duration::from_secs(30);
@@ -23,7 +25,7 @@ const WAIT_MAX: Duration = Duration::from_secs(30);
 /// A queue on one partition. A handle is cheap to clone, and works on any thread and any executor.
 ///
 /// In a cluster, only the partition's owner can open the queue, and the queue closes when that
-/// epoch ends. If the epoch was [revoked](crate::engine::Gate::revoke), the next owner keeps the
+/// epoch ends. If the epoch was [revoked](crate::handles::Gate::revoke), the next owner keeps the
 /// locks and accepts their receipts. After any other end, the records that were in flight are ready
 /// as soon as the queue is opened again.
 ///

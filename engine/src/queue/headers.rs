@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::format::{BatchError, Record, RecordBatch, RecordBatchBuilder};
+use palisade_engine_format::{BatchError, Record, RecordBatch, RecordBatchBuilder};
 
 /// Holds a record back for this many milliseconds after its append. The value is a decimal number,
 /// and any other value is ignored.

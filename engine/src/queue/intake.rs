@@ -5,14 +5,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use palisade_engine_format::id::BLOCK_BYTES;
+use palisade_engine_format::{RecordBatch, RecordLayout};
+use palisade_engine_store::ReadError;
+
 use super::error::QueueError;
 use super::headers::delay_of;
 use super::machine::{DELAYED_RUNS_FULL, Room};
-use crate::engine::Partition;
-use crate::format::{RecordBatch, RecordLayout};
-use crate::id::BLOCK_BYTES;
+use crate::handles::Partition;
 use crate::keyed::StateError;
-use crate::partition::{AppendError, ReadError};
+use crate::partition::AppendError;
 
 /// The reserve is at most this much, or half of a small disk. An empty queue needs a quarter of it.
 const RESERVE_BYTES_MAX: u64 = 512 << 20;

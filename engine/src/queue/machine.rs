@@ -8,14 +8,15 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
+use palisade_engine_format::WallTime;
+use palisade_engine_format::id::{Offset, StreamId};
+
 use super::lock_note::HeldLock;
 use super::progress::Progress;
 use super::receipt::GENERATION_SHIFT;
 use super::run::{DeadReason, Phase, Run};
 use super::run_table::RunTable;
 use super::settings::{QueueSettings, microseconds};
-use crate::id::{Offset, StreamId};
-use crate::io::clock::WallTime;
 
 /// The most runs of one partition. A run is a batch, or a part of one, that is in flight, delayed
 /// or dead. At this limit the partition delivers no new records. Delays may use half of it.

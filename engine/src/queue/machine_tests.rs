@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use palisade_engine_format::WallTime;
+
 use super::machine::{Machine, Now, RUNS_MAX, Room, Settlement};
 use super::settings::QueueSettings;
-use crate::io::clock::WallTime;
 
 const SECOND: Duration = Duration::from_secs(1);
 

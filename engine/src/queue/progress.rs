@@ -1,8 +1,7 @@
 //! The offsets and counters of a queue, and their stored form.
 
 use bytes::Buf;
-
-use crate::id::StreamId;
+use palisade_engine_format::id::StreamId;
 
 /// Stored as little-endian integers, in this order. Release 0.2 ignores and drops the last one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

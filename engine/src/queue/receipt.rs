@@ -4,9 +4,9 @@ use std::fmt;
 use std::str::FromStr;
 
 use bytes::{Buf, BufMut};
+use palisade_engine_format::id::{Offset, PartitionId, StreamId};
 
 use super::error::QueueError;
-use crate::id::{Offset, PartitionId, StreamId};
 
 /// The bits of a lock number that count within one generation.
 pub(super) const GENERATION_SHIFT: u32 = 32;
@@ -112,8 +112,9 @@ impl FromStr for Receipt {
 
 #[cfg(test)]
 mod tests {
+    use palisade_engine_format::id::PartitionIndex;
+
     use super::*;
-    use crate::id::PartitionIndex;
 
     #[test]
     fn receipt_survives_text_and_bytes() {

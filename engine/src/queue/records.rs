@@ -3,17 +3,19 @@
 use std::ops::Range;
 use std::rc::Rc;
 
-use super::run::Run;
-use crate::engine::{Partition, Reader};
-use crate::format::{
+use palisade_engine_format::id::{Epoch, Offset};
+use palisade_engine_format::{
     BatchStamp, OwnedRecords, Producer, RecordBatch, RecordPlace, StoredBatch, StoredRecord,
+    WallTime,
 };
-use crate::id::{Epoch, Offset};
-use crate::io::clock::WallTime;
-use crate::io::runtime::Runtime;
+use palisade_engine_io::runtime::Runtime;
+use palisade_engine_store::ReadError;
+
+use super::run::Run;
+use crate::handles::{Partition, Reader};
 use crate::keyed::StateError;
 use crate::keyed::entry::Entry;
-use crate::partition::{Read, ReadError};
+use crate::partition::Read;
 
 /// A copy takes no further record once it has this size.
 const COPY_BYTES_FULL: usize = 128 << 10;

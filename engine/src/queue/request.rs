@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use palisade_engine_format::id::{Offset, StreamId};
+use palisade_engine_format::{RecordBatch, StoredRecord};
+
 use super::machine::{QueueStats, Settlement};
 use super::receipt::Receipt;
-use crate::format::{RecordBatch, StoredRecord};
-use crate::id::{Offset, StreamId};
 use crate::keyed::StateError;
 use crate::keyed::task::Reply;
 

@@ -12,8 +12,7 @@
 use std::time::Duration;
 
 use bytes::{Buf, BufMut};
-
-use crate::io::clock::WallTime;
+use palisade_engine_format::WallTime;
 
 const RUN_BYTES: usize = 37;
 

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
+use palisade_engine_format::WallTime;
+
 use super::run::{Phase, Run};
-use crate::io::clock::WallTime;
 
 /// The number of records in each phase.
 #[derive(Clone, Copy, Debug, Default)]

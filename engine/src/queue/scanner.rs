@@ -3,16 +3,17 @@
 use std::time::Duration;
 
 use futures_util::stream::{self, LocalBoxStream, StreamExt};
+use palisade_engine_format::id::Offset;
+use palisade_engine_format::{RecordLayout, StoredBatch};
+use palisade_engine_store::ReadError;
 
 use super::headers::delay_of;
 use super::machine::{Machine, Now};
 use super::records::{Chunk, end_of_gap};
-use crate::engine::{Partition, Reader};
-use crate::format::{RecordLayout, StoredBatch};
-use crate::id::Offset;
+use crate::handles::{Partition, Reader};
 use crate::keyed::StateError;
 use crate::keyed::entry::Entry;
-use crate::partition::{ReadError, Verification};
+use crate::partition::Verification;
 
 /// The most runs that one step adds.
 const STEP_RUNS_MAX: usize = 256;

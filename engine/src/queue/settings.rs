@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use bytes::{Buf, BufMut};
+use palisade_engine_format::id::StreamName;
 
 use super::error::QueueError;
-use crate::id::StreamName;
 
 /// The longest lock, and the longest single extension of one.
 pub const LOCK_MAX: Duration = Duration::from_secs(12 * 3600);

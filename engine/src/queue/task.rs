@@ -7,6 +7,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use palisade_engine_format::RecordBatch;
+use palisade_engine_format::id::Offset;
+use palisade_engine_io::runtime::Runtime;
 
 use super::compaction::Compaction;
 use super::error::QueueError;
@@ -24,10 +27,7 @@ use super::run::Phase;
 use super::scanner::Scanner;
 use super::settings::QueueSettings;
 use super::waiters::Waiters;
-use crate::engine::Partition;
-use crate::format::RecordBatch;
-use crate::id::Offset;
-use crate::io::runtime::Runtime;
+use crate::handles::Partition;
 use crate::keyed::StateError;
 use crate::keyed::entry::Purpose;
 use crate::keyed::log::StateLog;

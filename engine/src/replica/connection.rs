@@ -13,15 +13,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{Either, select};
+use palisade_engine_format::FormatError;
+use palisade_engine_format::id::{NodeId, StorageId};
+use palisade_engine_io::runtime::Runtime;
+use palisade_engine_io::tls::{MemberError, PeerIdentity, SecureConnection, Tls};
+use palisade_engine_io::transport::{Connection, Transport, TransportError};
+use palisade_engine_protocol::{Hello, Message, decode_frame, encode_frame};
 use tokio::sync::futures::OwnedNotified;
 
-use super::message::{Hello, Message, decode_frame, encode_frame};
 use super::outbox::Outbox;
-use crate::format::FormatError;
-use crate::id::{NodeId, StorageId};
-use crate::io::runtime::Runtime;
-use crate::io::tls::{MemberError, PeerIdentity, SecureConnection, Tls};
-use crate::io::transport::{Connection, Transport, TransportError};
 
 /// The timeout for connecting, including the handshake.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);

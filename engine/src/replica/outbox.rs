@@ -7,8 +7,7 @@ use std::task::Poll;
 
 use atomic_waker::AtomicWaker;
 use crossbeam::queue::SegQueue;
-
-use super::message::Message;
+use palisade_engine_protocol::Message;
 
 /// A frame is full once it holds this many bytes of entries. The receiver processes only complete
 /// frames, and would have to reallocate its buffer while a larger one arrives.
@@ -92,13 +91,13 @@ impl Outbox {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use palisade_engine_format::entries::Reset;
+    use palisade_engine_format::id::{Epoch, Offset, PartitionId, PartitionIndex, StreamId};
+    use palisade_engine_format::{Producer, ProducerEntry, WallTime};
+    use palisade_engine_io::transport::FRAME_BYTES_MAX;
+    use palisade_engine_protocol::{Body, encode_frame};
 
     use super::*;
-    use crate::format::{Producer, ProducerEntry};
-    use crate::id::{Epoch, Offset, PartitionId, PartitionIndex, StreamId};
-    use crate::io::clock::WallTime;
-    use crate::io::transport::FRAME_BYTES_MAX;
-    use crate::replica::message::{Body, Reset, encode_frame};
 
     /// A node with many replicas was down for longer than their retention, and each partition has
     /// many producers.

@@ -4,9 +4,8 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
+use palisade_engine_format::id::PartitionId;
 use tokio::sync::Notify;
-
-use crate::id::PartitionId;
 
 /// The partition ids that are locked.
 #[derive(Debug, Default)]

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::io::clock::ClockReading;
-use crate::partition::{Counter, LogCounters};
+use palisade_engine_format::ClockReading;
+use palisade_engine_store::{Counter, LogCounters};
 
 /// The counters of one shard.
 #[derive(Debug, Default)]

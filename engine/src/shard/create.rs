@@ -5,16 +5,17 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use palisade_engine_format::id::{BLOCK_BYTES, PartitionId, StreamId};
+use palisade_engine_io::disk::DiskError;
+use palisade_engine_store::{
+    ChangeError, PartitionSpec, StoredLog, partition_directory, remove_stream,
+};
+
 use super::record::PartitionRecord;
 use super::report::CreateError;
 use super::request::{OnDeleted, OnOpened};
 use super::shard::Shard;
-use crate::id::{BLOCK_BYTES, PartitionId, StreamId};
-use crate::io::disk::DiskError;
-use crate::partition::store::stored_log::StoredLog;
-use crate::partition::{
-    ChangeError, FirstPromise, PartitionLog, PartitionSpec, partition_directory, remove_stream,
-};
+use crate::partition::{FirstPromise, PartitionLog};
 
 /// The most partitions on one shard. It bounds the shard's memory, and the time of its open.
 const PARTITIONS_MAX: usize = 250_000;

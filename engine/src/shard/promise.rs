@@ -5,6 +5,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use futures_util::stream::{self, StreamExt};
+use palisade_engine_format::id::{Epoch, PartitionId};
+use palisade_engine_store::DESCRIPTOR_RETRY_AFTER;
 use tokio::task::coop::unconstrained;
 
 use super::create::InitialState;
@@ -12,10 +14,8 @@ use super::record::PartitionRecord;
 use super::report::CreateError;
 use super::request::PromiseAnswer;
 use super::shard::{CREATED_AT_ONCE, Shard};
-use crate::id::{Epoch, PartitionId};
 use crate::partition::{
-    DESCRIPTOR_RETRY_AFTER, FirstPromise, HeldTerm, PartitionLog, PromiseError, PromiseRequest,
-    UnknownLog,
+    FirstPromise, HeldTerm, PartitionLog, PromiseError, PromiseRequest, UnknownLog,
 };
 
 /// The most promises in progress at once. Each takes a few KiB of memory while it waits for its

@@ -6,16 +6,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use futures_util::future::{Either, select};
+use palisade_engine_format::id::{Epoch, Offset};
+use palisade_engine_format::{WallTime, Watermarks};
+use palisade_engine_io::disk::DiskSpace;
+use palisade_engine_store::{MapSource, PartitionSettings, ReadError};
 
 use super::record::Slot;
 use super::request::Reply;
 use super::shard::Shard;
-use crate::id::{Epoch, Offset};
-use crate::io::clock::WallTime;
-use crate::io::disk::DiskSpace;
-use crate::partition::{
-    EpochEnd, Freshness, LogBounds, MapSource, PartitionSettings, ReadError, Watermarks,
-};
+use crate::partition::{EpochEnd, Freshness, LogBounds};
 
 /// A question about one partition, with its reply channel.
 pub(crate) enum Query {

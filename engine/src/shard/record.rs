@@ -2,9 +2,9 @@
 
 use std::sync::{Arc, OnceLock};
 
+use palisade_engine_format::id::{PartitionId, PartitionName};
 use tokio::sync::Mutex;
 
-use crate::id::{PartitionId, PartitionName};
 use crate::partition::{SharedStatus, TimestampIndex};
 
 /// A partition's index on its shard. It is never reused while the engine is open.

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use palisade_engine_protocol::{Body, Message, Unable};
+
 use super::shard::Shard;
-use crate::replica::message::{Body, Message, Unable};
 use crate::replica::outbox::Outbox;
 
 impl Shard {

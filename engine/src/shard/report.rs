@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use crate::id::{Offset, PartitionId, PartitionName};
-use crate::io::disk::DiskError;
-use crate::partition::{OpenLogError, Recovery, SetAsideReason};
+use palisade_engine_format::id::{Offset, PartitionId, PartitionName};
+use palisade_engine_io::disk::DiskError;
+use palisade_engine_store::{OpenLogError, Recovery, SetAsideReason};
 
 /// The state of one partition when the engine opened it.
 #[derive(Clone, Debug)]
@@ -107,7 +107,7 @@ pub enum CreateError {
     /// is refused, because other nodes would mistake it for the original.
     ///
     /// Restore the directory and open the engine again, or remove the replica from its replica set
-    /// ([`Gate::remove_copy`](crate::engine::Gate::remove_copy)).
+    /// ([`Gate::remove_copy`](crate::handles::Gate::remove_copy)).
     #[error("this node's replica of partition {id} is missing")]
     Missing {
         /// The partition.

@@ -4,21 +4,22 @@ use std::any::Any;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use palisade_engine_format::Member;
+use palisade_engine_format::id::{Epoch, JournalId, Offset, PartitionId};
+use palisade_engine_io::runtime::LocalFuture;
+use palisade_engine_protocol::{AppendTerms, CopyStatus, Message};
+use palisade_engine_store::{
+    AppendBatch, ChangeError, PartitionSettings, PartitionSpec, ReadError, Setting,
+};
 use tokio::sync::oneshot;
 
 use super::query::Query;
 use super::record::{PartitionRecord, Slot};
 use super::report::CreateError;
-use crate::format::Member;
-use crate::id::{Epoch, JournalId, Offset, PartitionId};
-use crate::io::runtime::LocalFuture;
 use crate::partition::{
-    AppendBatch, AppendError, AppendReply, AppendTerms, ChangeError, Grant, GrantError,
-    GrantOutcome, HeldTerm, PartitionSettings, PartitionSpec, PromiseError, PromiseRequest,
-    Promised, Read, ReadError, ReadMode, ReserveReply, SelfElectError, Setting, UncheckedAnswer,
+    AppendError, AppendReply, Grant, GrantError, GrantOutcome, HeldTerm, PromiseError,
+    PromiseRequest, Promised, Read, ReadMode, ReserveReply, SelfElectError, UncheckedAnswer,
 };
-use crate::replica::CopyStatus;
-use crate::replica::message::Message;
 use crate::replica::outbox::Outbox;
 
 /// The reply channel of one request.
@@ -163,7 +164,7 @@ pub(crate) enum Request {
         imported: Vec<PathBuf>,
     },
     /// Removes the directories and table entries of streams that have no partition left.
-    ForgetStreams(std::collections::BTreeSet<crate::id::StreamId>),
+    ForgetStreams(std::collections::BTreeSet<palisade_engine_format::id::StreamId>),
 }
 
 impl Request {

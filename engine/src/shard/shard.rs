@@ -14,6 +14,13 @@ use std::task::Poll;
 
 use futures_util::future::{Either, select};
 use futures_util::stream::{self, StreamExt};
+use palisade_engine_format::id::{JournalId, Offset, PartitionId, StreamId};
+use palisade_engine_format::{DirectoryMode, Identity};
+use palisade_engine_store::{
+    ChangeError, FileBudget, FileIo, FoundPartition, JournalFault, Layout, OpenLogError,
+    ParentSyncs, ReadError, SetAside, ShardLimits, StoreSetup, StoredLog, find_partitions,
+    list_journals, remove_unfinished_journals, replica_lists,
+};
 use tokio::sync::{Semaphore, oneshot};
 
 use super::claims::Claims;
@@ -26,18 +33,11 @@ use super::record::{PartitionRecord, Slot};
 use super::report::{PartitionOpened, ShardReport};
 use super::request::{Change, Reply, Request};
 use super::watchdog::Watchdog;
-use crate::format::{DirectoryMode, Identity};
-use crate::id::{JournalId, Offset, PartitionId, StreamId};
-use crate::journal::{JournalFault, list_journals, remove_unfinished_journals};
-use crate::partition::store::shard_store::StoreSetup;
-use crate::partition::store::stored_log::StoredLog;
+use crate::partition::connections::Connections;
 use crate::partition::{
-    AppendError, ChangeError, FileBudget, FoundPartition, GateState, GrantError, LogContext,
-    OpenLogError, PartitionLog, ReadError, SelfElectError, SetAside, ShardLimits, SharedStatus,
-    find_partitions, replica_lists,
+    AppendError, GateState, GrantError, LogContext, PartitionLog, SelfElectError, SharedStatus,
 };
-use crate::resources::{Connections, ShardEnvironment};
-use crate::shared::{FileIo, Layout, ParentSyncs};
+use crate::replica::environment::ShardEnvironment;
 
 /// The number of partitions that close concurrently, so that they share fsyncs.
 const CLOSED_AT_ONCE: usize = 1024;
@@ -167,7 +167,7 @@ impl Shard {
         let stale_journals = list_journals(&store.disk, &store.directory).await?;
         let stale_promise_batches = store.read_promise_batches().await?;
         let is_ours = |id: &PartitionId| shard_of(id, setup.shards) == setup.index;
-        let found = find_partitions(&store, is_ours).await?;
+        let found = find_partitions(&store, &is_ours).await?;
         let shard = Rc::new(Shard {
             setup,
             context,

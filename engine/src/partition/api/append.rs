@@ -1,92 +1,13 @@
-//! The options, the result and the errors of an append.
+//! The result and the errors of an append.
 
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::format::Producer;
-use crate::id::{Epoch, Offset};
-use crate::io::clock::WallTime;
-use crate::io::disk::DiskError;
-
-/// How durable a batch must be before its append is acknowledged.
-///
-/// The level does not affect visibility: readers see only committed batches. With a single replica,
-/// `Local` and `Committed` are the same.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Durability {
-    /// The batch has its offset, but may be only in memory.
-    ///
-    /// A process crash loses the batches that are still in the write buffer. A power cut also loses
-    /// up to 24 MiB per partition that was written but not yet fsynced. If the owner changes before
-    /// the batch is committed, it can be lost too.
-    ///
-    /// When the device falls behind, the acknowledgement is delayed. Keep a bounded number of
-    /// appends in flight, so that this backpressure slows you down instead of ending in
-    /// [`AppendError::Busy`].
-    Accepted,
-    /// The batch is fsynced on this node and survives a power cut.
-    ///
-    /// Other replicas may not have it yet, so it can still be lost if another node becomes the
-    /// owner.
-    Local,
-    /// The batch is fsynced on an ack quorum of replicas and can be read. This is the default, and
-    /// corresponds to Kafka's `acks=all` with an fsync on each replica.
-    ///
-    /// The node checks that it is still the owner just before it acknowledges.
-    #[default]
-    Committed,
-}
-
-/// The options of one append.
-///
-/// The default waits for [`Durability::Committed`], accepts any offset and does not deduplicate.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct AppendOptions {
-    /// How durable the batch must be before the append is acknowledged.
-    pub durability: Durability,
-    /// Appends only if the batch's first record gets exactly this offset; otherwise the append
-    /// fails with [`AppendError::OffsetMismatch`]. Use it for optimistic concurrency control.
-    pub expected_offset: Option<Offset>,
-    /// A timestamp of the caller's choice, stored with the batch and raised to the highest one of
-    /// its records. [`offset_at_timestamp`](crate::Partition::offset_at_timestamp) searches it;
-    /// retention uses [`Appended::append_time`] instead.
-    pub client_time: WallTime,
-    /// The producer id, epoch and sequence number, by which the log detects a duplicate batch. They
-    /// are stored with the batch.
-    ///
-    /// In each producer epoch, sequence numbers start at 0, and at most
-    /// [`BATCHES_KEPT`](crate::partition::producers::BATCHES_KEPT) batches may be unacknowledged. A
-    /// restarted producer uses a higher epoch.
-    pub producer: Producer,
-    /// Set this when the batch has never been sent before.
-    ///
-    /// It matters for a producer's first batch: a log that has [evicted
-    /// producers](AppendError::ProducerForgotten) cannot tell a new producer from an evicted one
-    /// that retries, and rejects the batch unless this is set.
-    pub is_first_try: bool,
-}
-
-/// How a partition checks the sequence numbers of producers; see
-/// [`Partition::with_sequences`](crate::Partition::with_sequences).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Sequences {
-    /// Sequence numbers count batches, and an unknown producer must start at 0.
-    #[default]
-    CountBatches,
-    /// Kafka's rules: a batch has the sequence number of its first record, numbers wrap to 0 at
-    /// 2^31, and an unknown producer may start anywhere. A retry after the producer was evicted is
-    /// therefore appended again.
-    CountRecords,
-}
-
-/// All that decides whether a batch is appended, and when it is acknowledged.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct AppendTerms {
-    pub(crate) options: AppendOptions,
-    pub(crate) sequences: Sequences,
-}
+use palisade_engine_format::WallTime;
+use palisade_engine_format::id::{Epoch, Offset};
+use palisade_engine_io::disk::DiskError;
+use palisade_engine_protocol::SequenceError;
 
 /// The acknowledgement of an append: where the batch is in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,7 +31,7 @@ pub struct Appended {
 #[non_exhaustive]
 pub enum AppendError {
     /// Backpressure: the partition or its shard is at one of its
-    /// [limits](crate::partition::ShardLimits). Retry the same append after `retry_after`.
+    /// [limits](palisade_engine_store::ShardLimits). Retry the same append after `retry_after`.
     #[error("the partition or its shard is at a limit; try again in {retry_after:?}")]
     Busy {
         /// How long to wait before the next attempt.
@@ -202,7 +123,7 @@ pub enum AppendError {
         records: u32,
     },
     /// The log has evicted producers, perhaps this one, because more than
-    /// [`producers_max`](crate::partition::ShardLimits::producers_max) have appended.
+    /// [`producers_max`](palisade_engine_store::ShardLimits::producers_max) have appended.
     ///
     /// This attempt was not appended, but an earlier one may have been. If the batch was never sent
     /// before, set [`is_first_try`](AppendOptions::is_first_try).
@@ -261,6 +182,25 @@ pub enum AppendError {
         /// What interrupted the append.
         reason: UnknownReason,
     },
+}
+
+#[doc(hidden)]
+impl From<SequenceError> for AppendError {
+    fn from(error: SequenceError) -> AppendError {
+        match error {
+            SequenceError::ProducerForgotten { below } => Self::ProducerForgotten { below },
+            SequenceError::SequenceReused { sequence, records } => {
+                Self::SequenceReused { sequence, records }
+            }
+            SequenceError::OutOfOrder { expected, got } => Self::OutOfOrder { expected, got },
+            SequenceError::ProducerFenced { epoch } => Self::ProducerFenced { epoch },
+            SequenceError::AlreadyAppended { oldest, got } => Self::AlreadyAppended { oldest, got },
+            SequenceError::OffsetMismatch { expected, log_end } => {
+                Self::OffsetMismatch { expected, log_end }
+            }
+            SequenceError::OffsetsExhausted { log_end } => Self::OffsetsExhausted { log_end },
+        }
+    }
 }
 
 /// What interrupted an append whose outcome is [unknown](AppendError::Unknown).

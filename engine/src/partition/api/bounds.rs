@@ -3,9 +3,8 @@
 //! A log that loses its tail reuses the offsets, but in a higher epoch. An offset together with an
 //! epoch therefore names a record permanently. No I/O.
 
-use crate::format::EpochStart;
-use crate::id::{Epoch, Offset};
-use crate::partition::sequencing::watermarks::Watermarks;
+use palisade_engine_format::id::{Epoch, Offset};
+use palisade_engine_format::{EpochStart, Watermarks};
 
 /// A log's watermarks and epochs at one instant; see
 /// [`Partition::bounds`](crate::Partition::bounds).

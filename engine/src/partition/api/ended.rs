@@ -1,9 +1,10 @@
 //! Reports a log that is closed or has stopped, in the error type of each request.
 
+use palisade_engine_store::Ended;
+
 use super::append::AppendError;
-use super::grant::GrantError;
-use crate::partition::store::lifecycle::Ended;
-use crate::partition::{PromiseError, SelfElectError};
+use super::grant::{GrantError, SelfElectError};
+use super::promise::PromiseError;
 
 /// Converts [`Ended`] into the variants that each of these errors has for it.
 macro_rules! convert_ended {

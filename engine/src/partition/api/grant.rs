@@ -3,11 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::format::{Descriptor, Policy};
-use crate::id::{Epoch, NodeId, Offset, PartitionId, StorageId};
-use crate::io::disk::DiskError;
-use crate::partition::fencing::push_order::PushPoint;
-use crate::replica::LogPoint;
+use palisade_engine_format::id::{Epoch, NodeId, Offset, PartitionId, StorageId};
+use palisade_engine_format::{Descriptor, LogPoint, Policy};
+use palisade_engine_io::disk::DiskError;
+use palisade_engine_protocol::{BallotError, PushPoint};
 
 /// A coordinator's decision that this node owns one epoch of a partition.
 ///
@@ -56,7 +55,7 @@ pub struct GrantOutcome {
     /// Whether this incarnation already owned the epoch, so that nothing changed.
     pub repeated: bool,
     /// Whether the epoch's marker is durable on an ack quorum, so that the node serves the
-    /// partition. If not, a [`GateEvent`](crate::partition::GateEvent) reports when it is.
+    /// partition. If not, a [`GateEvent`](crate::partition::gate::events::GateEvent) reports when it is.
     pub ready: bool,
 }
 
@@ -202,6 +201,18 @@ pub enum SelfElectError {
     /// The partition or the engine is closed.
     #[error("the partition is closed")]
     Closed,
+}
+
+#[doc(hidden)]
+impl From<BallotError> for SelfElectError {
+    fn from(error: BallotError) -> SelfElectError {
+        match error {
+            BallotError::NotAllowed { policy } => Self::NotAllowed { policy },
+            BallotError::NotMember { storage } => Self::NotMember { storage },
+            BallotError::BallotsExhausted { promised } => Self::BallotsExhausted { promised },
+            BallotError::Fenced { promised } => Self::Fenced { promised },
+        }
+    }
 }
 
 impl From<GrantError> for SelfElectError {

@@ -4,11 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::settings::{PartitionSettings, PartitionSpec};
-use crate::format::Descriptor;
-use crate::id::{Epoch, Offset, PartitionId, PartitionName, StorageId};
-use crate::io::disk::DiskError;
-use crate::replica::LogPoint;
+use palisade_engine_format::id::{Epoch, Offset, PartitionId, PartitionName, StorageId};
+use palisade_engine_format::{Descriptor, LogPoint};
+use palisade_engine_io::disk::DiskError;
+use palisade_engine_store::{PartitionSettings, PartitionSpec};
 
 /// A request that a replica permanently reject every epoch below `epoch` (`PROTOCOL.md` 5).
 ///

@@ -1,15 +1,10 @@
 //! The options, the result and the errors of a read.
 
-use std::ops::Range;
-use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
-use crate::format::{BatchError, FormatError, StoredBatch};
-use crate::id::{Epoch, Offset, Position};
-use crate::io::disk::DiskError;
-use crate::partition::sequencing::watermarks::Watermarks;
-use crate::segment::PayloadCheck;
+use palisade_engine_format::id::{Epoch, Offset};
+use palisade_engine_format::{StoredBatch, Watermarks};
+use palisade_engine_store::PayloadCheck;
 
 /// What a read does when it starts at the high watermark, where there are no committed records yet.
 /// A read that waits may also start at a record that is appended but not committed yet.
@@ -123,7 +118,7 @@ pub struct ReadAnswer {
     /// Whole batches. The first may start below the requested offset.
     ///
     /// They are zero-copy slices of the log's memory until readers pin
-    /// [`ShardLimits::lent_percent_max`](crate::partition::ShardLimits::lent_percent_max) of it.
+    /// [`ShardLimits::lent_percent_max`](palisade_engine_store::ShardLimits::lent_percent_max) of it.
     /// Beyond that, they are copies.
     pub batches: Vec<StoredBatch>,
     /// The offset for the next read.
@@ -153,108 +148,4 @@ impl UncheckedAnswer {
         }
         Some(self.answer)
     }
-}
-
-/// Why a read failed.
-#[derive(Clone, Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum ReadError {
-    /// The offset has been trimmed or has expired. Continue from `log_start`.
-    #[error("offset {from} is below the log start {log_start}")]
-    BelowLogStart {
-        /// The value that the caller requested.
-        from: Offset,
-        /// The first offset that is still in the log.
-        log_start: Offset,
-    },
-    /// The offset is above the high watermark.
-    #[error("offset {from} is beyond the committed end {committed}")]
-    BeyondEnd {
-        /// The value that the caller requested.
-        from: Offset,
-        /// The high watermark: the highest offset that a read may start at.
-        committed: Offset,
-    },
-    /// The log was truncated below the position of a [`Reader`](crate::engine::Reader). Undo the
-    /// effects of the records from `to` on, and [`seek`](crate::engine::Reader::seek) there.
-    #[error("the log was truncated to offset {to}, but the reader had reached {from}")]
-    Truncated {
-        /// The reader's position.
-        from: Offset,
-        /// The first offset whose record was removed or replaced.
-        to: Offset,
-    },
-    /// The stored bytes are corrupt, and stay on disk. To skip them, continue from `offsets.end`.
-    #[error(
-        "{}: bytes {} to {} are damaged; offsets {} to {} are unreadable",
-        path.display(), positions.start, positions.end, offsets.start, offsets.end
-    )]
-    Corrupt {
-        /// The path of the file.
-        path: PathBuf,
-        /// The corrupt byte range in the file.
-        positions: Range<Position>,
-        /// The offsets of the unreadable records, as far as they are known.
-        offsets: Range<Offset>,
-    },
-    /// The records are intact, but cannot be decoded. Usually this build lacks their codec.
-    #[error("offsets {} to {} cannot be decoded: {source}", offsets.start, offsets.end)]
-    Undecodable {
-        /// The offsets of the batch.
-        offsets: Range<Offset>,
-        /// The cause.
-        source: BatchError,
-    },
-    /// A newer release wrote these bytes in a format that this release cannot read.
-    #[error("{} at {position}: {source}", path.display())]
-    NewerVersion {
-        /// The path of the file.
-        path: PathBuf,
-        /// The byte position in the file.
-        position: Position,
-        /// The version found and the version supported.
-        source: FormatError,
-    },
-    /// The node's lease has expired, and the partition's policy is `fail-closed`. Retry once the
-    /// lease is renewed, or find the new owner.
-    #[error("this node's lease has expired")]
-    LeaseExpired,
-    /// This node is not the owner. The read was fenced or asked for [`Freshness::Latest`], or the
-    /// node lost ownership while the read was waiting for records. Send the read to the current
-    /// owner.
-    #[error("this node is not the partition's owner")]
-    NotOwner,
-    /// A [`Freshness::Latest`] read timed out before an ack quorum confirmed that this node is
-    /// still the owner. Retry after `retry_after`.
-    #[error(
-        "too few replicas confirmed that this node owns the partition; try again in {retry_after:?}"
-    )]
-    NotConfirmed {
-        /// How long to wait before the next attempt.
-        retry_after: Duration,
-    },
-    /// The shard is at a limit, or the read raced with a change to the log. Retry the same read
-    /// after `retry_after`.
-    #[error("the shard is at a limit; try again in {retry_after:?}")]
-    Busy {
-        /// How long to wait before the next attempt.
-        retry_after: Duration,
-    },
-    /// The group that holds these records does not fit in the shard's memory, because an engine
-    /// with a larger arena wrote it. Raise
-    /// [`EngineConfig::arena_bytes`](crate::EngineConfig::arena_bytes) and open the engine again.
-    #[error(
-        "the records need a memory buffer of {bytes} bytes, more than the shard's arena can \
-         provide; open the engine with a larger arena"
-    )]
-    TooLittleMemory {
-        /// The size of the contiguous buffer that the read needs.
-        bytes: usize,
-    },
-    /// An I/O operation on the device failed.
-    #[error("{0}")]
-    Disk(Arc<DiskError>),
-    /// The partition or the engine is closed.
-    #[error("the partition is closed")]
-    Closed,
 }

@@ -3,18 +3,19 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
+use palisade_engine_format::id::{Epoch, NodeId};
+use palisade_engine_format::watermarks::SharedWatermarks;
+use palisade_engine_io::disk::DiskError;
+use palisade_engine_protocol::ReplicaLag;
+
 use super::truncation_watch::TruncationWatches;
-use crate::id::{Epoch, NodeId};
-use crate::io::disk::DiskError;
-use crate::partition::replication::lag_meter::ReplicaLag;
-use crate::partition::sequencing::watermarks::SharedWatermarks;
 
 /// Why a replica is offline. An offline replica does not count towards the ack quorum and is not
 /// elected owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CopyFault {
-    /// The engine could not open the partition; see [`SetAside`](crate::partition::SetAside).
+    /// The engine could not open the partition; see [`SetAside`](palisade_engine_store::SetAside).
     SetAside,
     /// The replica's files are missing.
     Missing,

@@ -4,9 +4,10 @@
 
 use std::ops::Range;
 
+use palisade_engine_format::WallTime;
+use palisade_engine_format::id::Offset;
+
 use super::truncation_watch::TruncationWatch;
-use crate::id::Offset;
-use crate::io::clock::WallTime;
 
 /// The bytes of batches in one span, which is about what a repeated search reads.
 const SPAN_BYTES: usize = 1 << 20;
@@ -66,8 +67,8 @@ impl TimestampIndex {
 
 #[cfg(test)]
 mod tests {
-    use super::super::truncation_watch::TruncationWatches;
     use super::*;
+    use crate::partition::api::truncation_watch::TruncationWatches;
 
     fn index_of(watches: &TruncationWatches, times: &[u64]) -> TimestampIndex {
         let mut index = TimestampIndex::new(watches.watch());

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use crate::id::Offset;
+use palisade_engine_format::id::Offset;
 
 /// The value for "no truncation". A truncation to this offset would drop nothing.
 const NO_TRUNCATION: u64 = u64::MAX;

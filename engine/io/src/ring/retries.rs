@@ -1,0 +1,128 @@
+//! Retries after transient kernel errors: completions with `EAGAIN` or `EINTR`, and submissions
+//! with `EAGAIN`. These errors do not indicate a device failure. Source: io_uring_enter(2).
+
+use std::io;
+use std::time::Duration;
+
+use rustix::io::Errno;
+use rustix::time::{
+    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create,
+    timerfd_settime,
+};
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+
+/// The maximum number of retries of one operation. The backoff doubles from 1 ms and totals about
+/// one second.
+pub(super) const RETRIES_MAX: u32 = 10;
+
+/// The longest time that a rejected submission waits for its retry.
+const RESUBMIT_EVERY: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
+
+/// Counts the retries of one operation.
+#[derive(Debug, Default)]
+pub(super) struct Retries(u32);
+
+impl Retries {
+    /// Backs off before the next retry, or returns `error` if it is permanent or the retries are
+    /// used up.
+    #[cold]
+    pub(super) async fn pause_after(&mut self, error: io::Error) -> io::Result<()> {
+        let is_transient = matches!(Errno::from_io_error(&error), Some(Errno::AGAIN | Errno::INTR));
+        if !is_transient || self.0 == RETRIES_MAX {
+            return Err(error);
+        }
+        let pause = Duration::from_millis(1 << self.0);
+        self.0 += 1;
+        // Boxed, so that the timer does not enlarge the future of every write.
+        Box::pin(tokio::time::sleep(pause)).await;
+        Ok(())
+    }
+}
+
+/// Returns a task that wakes the runtime periodically for as long as the runtime lives.
+///
+/// tokio-uring submits when its thread parks, and ignores a rejected submission. If the shard's own
+/// timer was among the rejected entries, nothing else would wake the thread to submit again. The
+/// task uses a timerfd, because a tokio timer would add work to every park.
+pub(super) fn resubmitter() -> io::Result<impl Future<Output = ()>> {
+    let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
+    let timer = timerfd_create(TimerfdClockId::Monotonic, flags)?;
+    let every = Itimerspec { it_interval: RESUBMIT_EVERY, it_value: RESUBMIT_EVERY };
+    timerfd_settime(&timer, TimerfdTimerFlags::empty(), &every)?;
+    // SAFETY: `timer` owns its descriptor, which stays open and the same until the `AsyncFd` drops
+    // it.
+    let timer = unsafe { AsyncFd::register_with_interest(timer, Interest::READABLE) }?;
+    Ok(async move {
+        loop {
+            let read = |timer: &_| Ok(rustix::io::read(timer, &mut [0_u8; 8])?);
+            if let Err(error) = timer.async_io(Interest::READABLE, read).await {
+                tracing::error!(%error, "timer failed; rejected submissions are not retried");
+                return;
+            }
+        }
+    })
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+    use crate::conformance::{has_ring, scratch_directory};
+    use crate::disk::{Disk, DiskFile, OpenMode, WriteMode};
+    use crate::environment::{Environment, ShardMain, ThreadOptions};
+    use crate::ring::RingRuntime;
+    use crate::transport::Transport;
+    use palisade_engine_format::id::{BLOCK_BYTES, Position};
+
+    thread_local! {
+        /// The number of this thread's next completions that fail, and their error.
+        static REFUSALS: Cell<(u32, Errno)> = const { Cell::new((0, Errno::AGAIN)) };
+    }
+
+    /// Returns the result of a completion, or the error that a test injected in its place.
+    pub(in crate::ring) fn unless_refused(result: i32) -> i32 {
+        let (left, errno) = REFUSALS.get();
+        REFUSALS.set((left.saturating_sub(1), errno));
+        if left > 0 { -errno.raw_os_error() } else { result }
+    }
+
+    struct Refused;
+
+    impl ShardMain for Refused {
+        async fn run<D: Disk, T: Transport>(self, environment: Environment<D, T>) {
+            let (disk, directory) = (environment.disk, scratch_directory());
+            let file = disk.open(&directory.path().join("f"), OpenMode::CreateNew).await.unwrap();
+            let block = || disk.arena().allocate(BLOCK_BYTES).unwrap();
+            let mut bytes = block();
+            bytes.as_mut_slice().fill(7);
+            let bytes = bytes.freeze();
+            let write =
+                async || file.write(bytes.clone(), Position::ZERO, WriteMode::Durable).await;
+
+            for errno in [Errno::AGAIN, Errno::INTR] {
+                REFUSALS.set((3, errno));
+                write().await.unwrap();
+                REFUSALS.set((3, errno));
+                file.sync().await.unwrap();
+                REFUSALS.set((3, errno));
+                let read = file.read(block(), Position::ZERO).await.unwrap();
+                assert_eq!(read.as_slice(), bytes.as_slice());
+            }
+            assert_eq!(disk.failed_syncs().count(), 0);
+
+            REFUSALS.set((1, Errno::IO));
+            assert!(write().await.is_err(), "an error of the device is final");
+            REFUSALS.set((RETRIES_MAX + 1, Errno::AGAIN));
+            assert!(write().await.is_err(), "retries are bounded");
+        }
+    }
+
+    #[test]
+    fn transient_errors_are_retried_and_are_not_failed_syncs() {
+        if has_ring() {
+            RingRuntime::run(ThreadOptions::new(1 << 20), Refused).unwrap();
+        }
+    }
+}

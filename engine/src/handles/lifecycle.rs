@@ -1,0 +1,202 @@
+//! Creates, reopens and deletes partitions. The shard updates the catalog when it is done, so the
+//! catalog matches the disk even if the caller drops its future.
+
+use std::sync::Arc;
+
+use palisade_engine_format::id::{PartitionId, PartitionName, StreamId};
+use palisade_engine_store::{ChangeError, PartitionSettings, PartitionSpec};
+use tokio::sync::oneshot;
+
+use super::catalog::{Catalog, Entry};
+use super::partition::MAILBOX_RETRY_AFTER;
+use super::{Engine, Partition};
+use crate::shard::{CreateError, OnOpened, PartitionRecord, Request, Sent};
+
+type Opened = Result<Arc<PartitionRecord>, CreateError>;
+
+impl Engine {
+    /// Durably creates a partition with the given id and settings, or returns the existing
+    /// partition with this id and name.
+    ///
+    /// The id must agree with the name: both have the same index, and one stream id belongs to one
+    /// stream name. The caller must not reuse the id of a deleted partition. An existing partition
+    /// keeps its settings, and is [reopened](Self::reopen_partition) if it was closed or has
+    /// stopped.
+    ///
+    /// A standalone engine can use [`open_partition`](Self::open_partition), which chooses the id.
+    ///
+    /// # Errors
+    ///
+    /// - [`CreateError::IndexMismatch`], [`CreateError::IdTaken`], [`CreateError::NameTaken`]:
+    ///   correct the `spec`.
+    /// - Any other [`CreateError`]: as for [`open_partition`](Self::open_partition).
+    pub async fn create_partition(&self, spec: PartitionSpec) -> Result<Partition, CreateError> {
+        let reserve = |catalog: &mut Catalog| catalog.find_or_reserve_id(&spec.name, spec.id);
+        match self.shared.catalog_mut(reserve)? {
+            Entry::Found(record) => self.reopen_if_ended(record).await,
+            Entry::Reserved(_) => self.create_reserved(spec).await,
+        }
+    }
+
+    /// Returns the partition with this name. A standalone engine creates it if it does not exist.
+    ///
+    /// A new partition gets the engine's [settings](super::EngineConfig::settings) and an id that
+    /// was never used before. The partitions of one stream share a stream id, except that a
+    /// partition which is deleted and created again gets a new one. A partition that was closed or
+    /// has stopped is [reopened](Self::reopen_partition).
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`CreateError`]. Under a coordinator, a partition that does not exist is
+    /// [`CreateError::Unknown`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade_engine::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let directory = tempfile::tempdir_in(".")?;
+    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// // Partition 0 of the stream "orders".
+    /// let name: PartitionName = "orders/0".parse()?;
+    /// let orders = engine.open_partition(&name).await?;
+    ///
+    /// assert_eq!(orders.watermarks().log_end, Offset(0));
+    /// assert_eq!(engine.open_partition(&name).await?.id(), orders.id());
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn open_partition(&self, name: &PartitionName) -> Result<Partition, CreateError> {
+        self.open_partition_with(name, self.shared.config.settings).await
+    }
+
+    /// Like [`open_partition`](Self::open_partition), but a new partition gets these settings. An
+    /// existing partition keeps its own.
+    ///
+    /// # Errors
+    ///
+    /// As for [`open_partition`](Self::open_partition).
+    pub async fn open_partition_with(
+        &self,
+        name: &PartitionName,
+        settings: PartitionSettings,
+    ) -> Result<Partition, CreateError> {
+        loop {
+            let entry = match self.shared.catalog(|it| it.find(name).map(Option::<&_>::cloned))? {
+                Some(record) => Entry::Found(record),
+                None if self.shared.config.coordinator.is_some() => {
+                    return Err(CreateError::Unknown { name: name.clone() });
+                }
+                None => {
+                    let fresh = StreamId(self.shared.random_u128());
+                    self.shared.catalog_mut(|catalog| catalog.find_or_reserve_name(name, fresh))?
+                }
+            };
+            match entry {
+                Entry::Found(record) => match self.reopen_if_ended(record).await {
+                    // The partition was closed for deletion, and its name is free now.
+                    Err(CreateError::UnknownId { .. }) => {}
+                    opened => return opened,
+                },
+                Entry::Reserved(id) => {
+                    let name = name.clone();
+                    return self.create_reserved(PartitionSpec { id, name, settings }).await;
+                }
+            }
+        }
+    }
+
+    /// Reopens a partition that was [closed](Partition::close_partition) or has
+    /// [stopped](Partition::stopped), and returns a new handle. A partition that is in service is
+    /// returned unchanged.
+    ///
+    /// A stopped partition is recovered as after a crash: it keeps every record that was
+    /// acknowledged as durable. Its epoch ends, so under a coordinator it needs a new grant.
+    /// Earlier handles and their readers return `Closed`.
+    ///
+    /// # Errors
+    ///
+    /// - [`CreateError::UnknownId`]: there is no such partition.
+    /// - [`CreateError::Disk`], [`CreateError::TooFewFiles`], [`CreateError::NotReopened`]: the
+    ///   partition stays as it was, and a stopped one still serves reads. Remove the cause and call
+    ///   again.
+    pub async fn reopen_partition(&self, id: PartitionId) -> Result<Partition, CreateError> {
+        let record = self.shared.catalog(|catalog| catalog.get(&id).cloned());
+        self.reopen_if_ended(record.ok_or(CreateError::UnknownId { id })?).await
+    }
+
+    /// Deletes a partition and its files. Succeeds if the partition does not exist.
+    ///
+    /// The engine never deletes a partition on its own. A stream's directory is removed with its
+    /// last partition. A partition whose files are [missing](super::OpenReport::missing) can be
+    /// deleted too, which frees its name.
+    ///
+    /// # Errors
+    ///
+    /// After a [`ChangeError`] the partition may be closed, but its files are still there.
+    pub async fn delete_partition(&self, id: PartitionId) -> Result<(), ChangeError> {
+        let engine = Arc::downgrade(&self.shared.engine);
+        let forget = Box::new(move || {
+            engine.upgrade().is_some_and(|engine| engine.catalog_mut(|it| it.remove(&id)))
+        });
+        let (reply, answer) = oneshot::channel();
+        match self.shared.shard_of(&id).send(Request::Delete { id, forget, reply }) {
+            Sent::Taken => answer.await.unwrap_or(Err(ChangeError::Closed)),
+            Sent::Full => Err(ChangeError::Busy { retry_after: MAILBOX_RETRY_AFTER }),
+        }
+    }
+
+    async fn create_reserved(&self, spec: PartitionSpec) -> Result<Partition, CreateError> {
+        let id = spec.id;
+        let (done, answer) =
+            self.when_opened(move |catalog, created| catalog.end_creation(&id, created));
+        let sent = self.shared.shard_of(&id).send(Request::Create { spec: Box::new(spec), done });
+        if matches!(sent, Sent::Full) {
+            self.shared.catalog_mut(|catalog| catalog.end_creation(&id, None));
+        }
+        self.handle_of(sent, answer).await
+    }
+
+    async fn reopen_if_ended(
+        &self,
+        record: Arc<PartitionRecord>,
+    ) -> Result<Partition, CreateError> {
+        if !record.status.is_closed() && record.status.stopped().is_none() {
+            return Ok(self.handle(record));
+        }
+        let (done, answer) = self
+            .when_opened(|catalog, opened| opened.into_iter().for_each(|it| catalog.insert(it)));
+        let sent = self.shared.shard_of(&record.id).send(Request::Reopen { id: record.id, done });
+        self.handle_of(sent, answer).await
+    }
+
+    /// Creates the callback with which a shard first updates the catalog through `update` and then
+    /// replies.
+    fn when_opened(
+        &self,
+        update: impl FnOnce(&mut Catalog, Option<Arc<PartitionRecord>>) + Send + 'static,
+    ) -> (OnOpened, oneshot::Receiver<Opened>) {
+        let engine = Arc::downgrade(&self.shared.engine);
+        let (reply, answer) = oneshot::channel();
+        let done = Box::new(move |opened: Opened| {
+            if let Some(engine) = engine.upgrade() {
+                engine.catalog_mut(|catalog| update(catalog, opened.as_ref().ok().cloned()));
+            }
+            // The caller may have dropped its future.
+            drop(reply.send(opened));
+        });
+        (done, answer)
+    }
+
+    async fn handle_of(
+        &self,
+        sent: Sent,
+        answer: oneshot::Receiver<Opened>,
+    ) -> Result<Partition, CreateError> {
+        match sent {
+            Sent::Taken => Ok(self.handle(answer.await.unwrap_or(Err(CreateError::Closed))?)),
+            Sent::Full => Err(CreateError::Busy { retry_after: MAILBOX_RETRY_AFTER }),
+        }
+    }
+}

@@ -1,0 +1,771 @@
+//! The handle through which callers on any thread use a partition.
+
+use std::path::Path;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use palisade_engine_format::id::{Epoch, Offset, PartitionId, PartitionName};
+use palisade_engine_format::{DirectoryMode, RecordBatch, WallTime, Watermarks};
+use palisade_engine_io::clock::Clock;
+use palisade_engine_io::disk::{DiskError, DiskSpace};
+use palisade_engine_io::runtime::Runtime;
+use palisade_engine_protocol::{AppendOptions, AppendTerms, Sequences};
+use palisade_engine_store::{
+    AppendBatch, ChangeError, MapSource, PartitionSettings, PayloadCheck, ReadError, Setting,
+};
+use tokio::sync::oneshot;
+
+use super::OpenEngine;
+use super::append_future::Append;
+use super::appender::Appender;
+use super::mapped::{MappedSegment, map_failed};
+use super::reader::Reader;
+use super::record_stream::RecordStream;
+use super::reservation::Reservation;
+use super::shards::{ShardHandle, ShardIndex};
+use super::state_claims::{IsOpen, StateClaim};
+use crate::partition::{
+    AppendError, AppendReply, EpochEnd, Freshness, LogBounds, Read, ReadAnswer, ReadMode,
+    UncheckedAnswer, Verification, Wait,
+};
+use crate::shard::{Change, PartitionRecord, Query, Request, Sent, Slot};
+
+/// How long a caller should wait after finding the mailbox full: a few loop iterations of a busy
+/// shard.
+pub(super) const MAILBOX_RETRY_AFTER: Duration = Duration::from_millis(1);
+
+/// A handle to one partition: an ordered log of records.
+///
+/// Get one from [`Engine::open_partition`](super::Engine::open_partition). A handle is cheap to
+/// clone, can be used from any thread, and keeps the engine open.
+///
+/// | task | methods |
+/// |---|---|
+/// | write | [`appender`](Self::appender), [`append`](Self::append), [`reserve`](Self::reserve), [`sync`](Self::sync) |
+/// | read | [`records`](Self::records), [`reader`](Self::reader), [`read`](Self::read), [`wait_for`](Self::wait_for) |
+/// | search by time | [`Self::offset_at`], [`Self::offset_at_timestamp`] |
+/// | find where an epoch ends | [`epoch_end`](Self::epoch_end) |
+/// | delete records | [`trim`](Self::trim), [`truncate`](Self::truncate) |
+/// | configure | [`settings`](Self::settings), [`set`](Self::set), [`alter`](Self::alter) |
+#[derive(Clone)]
+pub struct Partition {
+    pub(super) record: Arc<PartitionRecord>,
+    /// A copy of the record's slot. With many partitions, the record is not in the CPU cache.
+    pub(super) slot: Slot,
+    pub(super) shard: ShardHandle,
+    pub(super) engine: Arc<OpenEngine>,
+    pub(super) sequences: Sequences,
+}
+
+impl Partition {
+    /// Returns the partition's id.
+    #[must_use]
+    pub fn id(&self) -> PartitionId {
+        self.record.id
+    }
+
+    /// Returns the partition's name.
+    #[must_use]
+    pub fn name(&self) -> &PartitionName {
+        &self.record.name
+    }
+
+    /// Returns the shard that runs the partition.
+    #[must_use]
+    pub fn shard(&self) -> ShardIndex {
+        self.shard.index
+    }
+
+    /// Returns the current watermarks, without waiting for the shard.
+    #[must_use]
+    pub fn watermarks(&self) -> Watermarks {
+        self.record.status.watermarks.load()
+    }
+
+    /// Returns the epoch in which this node owns the partition, if it does.
+    #[must_use]
+    pub fn epoch(&self) -> Option<Epoch> {
+        self.record.status.owned()
+    }
+
+    /// Like [`epoch`](Self::epoch), but only once the epoch has started, which is when
+    /// [`OwnershipEvent::Gained`](crate::OwnershipEvent::Gained) is raised. Until then, the
+    /// watermarks may be behind those that the previous owner has reported.
+    #[must_use]
+    pub fn serving_epoch(&self) -> Option<Epoch> {
+        self.record.status.served()
+    }
+
+    /// Returns the I/O error that stopped the partition, if any.
+    /// [`Engine::reopen_partition`](super::Engine::reopen_partition) puts a stopped partition back
+    /// in service.
+    #[must_use]
+    pub fn stopped(&self) -> Option<Arc<DiskError>> {
+        self.record.status.stopped().cloned()
+    }
+
+    /// Returns whether the partition was closed, deleted or reopened. This handle then rejects all
+    /// requests.
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        self.record.status.is_closed()
+    }
+
+    /// Returns a handle whose appends check producers by these rules. Each producer must keep to
+    /// one kind of rules. Nothing is stored, so choose them again after a restart.
+    #[must_use]
+    pub fn with_sequences(self, sequences: Sequences) -> Partition {
+        Partition { sequences, ..self }
+    }
+
+    /// Returns an [`Appender`], which keeps many batches in flight and in order.
+    #[must_use]
+    pub fn appender(&self) -> Appender {
+        Appender::new(self.clone())
+    }
+
+    /// Commits every record that has been acknowledged, and returns an offset above them all. Use
+    /// it after appends with a lower [`Durability`](crate::Durability).
+    ///
+    /// # Errors
+    ///
+    /// Fails like a committed append. The records may then be lost.
+    pub async fn sync(&self) -> Result<Offset, AppendError> {
+        let (reply, answer) = self.shard.appends.pair();
+        let reply = AppendReply::new(reply);
+        self.shard.send_when_room(Request::Sync { slot: self.slot, reply }).await;
+        Ok(Append::waiting(answer).await?.base_offset)
+    }
+
+    /// Appends one batch atomically. The future resolves once the batch has reached the
+    /// [`Durability`](crate::Durability) in `options`.
+    ///
+    /// This call submits the batch, before the future is first polled, so offsets follow the order
+    /// of the calls. Dropping the future does not cancel the append. To keep several appends in
+    /// flight, prefer an [`appender`](Self::appender): a retry after `Busy` would reorder them.
+    ///
+    /// # Errors
+    ///
+    /// The future resolves to an [`AppendError`]:
+    ///
+    /// - [`AppendError::Busy`]: backpressure; try again after `retry_after`.
+    /// - [`AppendError::Unknown`], [`AppendError::ProducerForgotten`]: the batch may be in the log;
+    ///   read to find out.
+    /// - [`AppendError::AlreadyAppended`]: an earlier attempt succeeded.
+    /// - Any other variant: the batch is not in the log.
+    ///
+    /// # Examples
+    ///
+    /// Keep two appends in flight:
+    ///
+    /// ```
+    /// # use palisade_engine::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let directory = tempfile::tempdir_in(".")?;
+    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
+    /// let mut batch = RecordBatch::builder();
+    /// batch.push(b"tea")?;
+    /// batch.push(b"cake")?;
+    ///
+    /// let first = orders.append(batch.finish(), AppendOptions::default());
+    /// let second = orders.append(RecordBatch::single(b"milk")?, AppendOptions::default());
+    ///
+    /// assert_eq!(first.await?.base_offset, Offset(0));
+    /// assert_eq!(second.await?.base_offset, Offset(2));
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// With a [`Producer`](crate::Producer) the append is idempotent. A retry returns the offset of
+    /// the first attempt, even after a restart or a change of owner:
+    ///
+    /// ```
+    /// # use palisade_engine::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let directory = tempfile::tempdir_in(".")?;
+    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
+    /// let batch = RecordBatch::single(b"tea")?;
+    /// let producer = Producer { id: 42, epoch: 1, sequence: 0 };
+    /// let options = AppendOptions { producer, ..AppendOptions::default() };
+    ///
+    /// let first = orders.append(batch.clone(), AppendOptions { is_first_try: true, ..options });
+    /// let first = first.await?;
+    /// let retry = orders.append(batch, options).await?;
+    ///
+    /// assert_eq!(retry.base_offset, first.base_offset);
+    /// assert_eq!(orders.watermarks().log_end, Offset(1));
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn append(&self, batch: RecordBatch, options: AppendOptions) -> Append {
+        self.append_batch(AppendBatch::CallerOwned(batch), options)
+    }
+
+    /// Reserves `payload_bytes` of the shard's arena for a zero-copy append.
+    ///
+    /// The caller fills the [`Reservation`], for example from a socket, and commits it. A batch of
+    /// 32 KiB or more is never copied again: the device reads it from the reservation, and tail
+    /// readers share the same bytes.
+    ///
+    /// A packed partition is the exception: it copies batches of up to 72 KiB into the journal.
+    ///
+    /// # Errors
+    ///
+    /// - [`AppendError::Busy`]: the arena is full, or reservations already hold their
+    ///   [share](crate::ShardLimits::reserved_percent_max) of it; try again.
+    /// - [`AppendError::BatchTooLarge`], [`AppendError::Stopped`], [`AppendError::Closed`]: as for
+    ///   an append.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade_engine::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let directory = tempfile::tempdir_in(".")?;
+    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
+    /// // Each record is a little-endian `u32` length followed by its bytes.
+    /// let record = b"hello";
+    /// let mut reservation = orders.reserve(4 + record.len()).await?;
+    /// let (length, bytes) = reservation.as_mut_slice().split_at_mut(4);
+    /// length.copy_from_slice(&u32::try_from(record.len())?.to_le_bytes());
+    /// bytes.copy_from_slice(record);
+    ///
+    /// let payload_crc = reservation.payload_crc();
+    /// let appended = reservation.commit(1, payload_crc, AppendOptions::default())?.await?;
+    /// assert_eq!(appended.records, 1);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn reserve(&self, payload_bytes: usize) -> Result<Reservation, AppendError> {
+        let (reply, answer) = self.shard.reservations.pair();
+        let slot = self.slot;
+        match self.shard.send(Request::Reserve { slot, payload_bytes, reply }) {
+            Sent::Taken => {
+                let reserved = answer.await.unwrap_or(Err(AppendError::Closed))?;
+                Ok(Reservation::new(self.clone(), reserved))
+            }
+            Sent::Full => Err(AppendError::Busy { retry_after: MAILBOX_RETRY_AFTER }),
+        }
+    }
+
+    /// Submits a batch that is either in the caller's memory or in a reservation.
+    pub(super) fn append_batch(&self, batch: AppendBatch, options: AppendOptions) -> Append {
+        if batch.is_empty() {
+            return Append::refused(AppendError::EmptyBatch);
+        }
+        let (reply, answer) = self.shard.appends.pair();
+        match self.shard.send(self.append_request(batch, options, AppendReply::new(reply))) {
+            Sent::Taken => Append::waiting(answer),
+            Sent::Full => Append::refused(AppendError::Busy { retry_after: MAILBOX_RETRY_AFTER }),
+        }
+    }
+
+    #[inline]
+    pub(super) fn append_request(
+        &self,
+        batch: AppendBatch,
+        options: AppendOptions,
+        reply: AppendReply,
+    ) -> Request {
+        let client_time = options.client_time.max(batch.summary().timestamp_max);
+        let options = AppendOptions { client_time, ..options };
+        let terms = AppendTerms { options, sequences: self.sequences };
+        Request::Append { slot: self.slot, batch, terms, reply }
+    }
+
+    /// Reads whole committed batches, starting with the one that contains `read.from`.
+    ///
+    /// The first batch can start below that offset. [`reader`](Self::reader) is more convenient for
+    /// reading a whole log.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`ReadError`]. After [`ReadError::BelowLogStart`] or [`ReadError::Corrupt`],
+    /// continue at the offset that the error names.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade_engine::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let directory = tempfile::tempdir_in(".")?;
+    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
+    /// orders.append(RecordBatch::single(b"tea")?, AppendOptions::default()).await?;
+    ///
+    /// let answer = orders.read(Read::from(Offset(0))).await?;
+    /// let records: Vec<_> = answer.batches.iter().flatten().collect();
+    /// assert_eq!(records, [(Offset(0), &b"tea"[..])]);
+    ///
+    /// // At the end of the log, a read can wait for new records (a long poll).
+    /// let wait = Wait::UpTo(std::time::Duration::from_millis(10));
+    /// let answer = orders.read(Read { wait, ..Read::from(answer.next_offset) }).await?;
+    /// assert!(answer.batches.is_empty());
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn read(&self, read: Read) -> Result<ReadAnswer, ReadError> {
+        self.finish_read(&mut self.start_read(read, ReadMode::ORDINARY)).await
+    }
+
+    /// Like [`read`](Self::read), but only while this node owns the partition in `epoch`.
+    ///
+    /// The check is local, and is repeated before the read returns. An owner that is cut off learns
+    /// of its successor late, unless the policy is `fail-closed`. To rule that out, also set
+    /// [`Freshness::Latest`], which asks the other replicas.
+    ///
+    /// # Errors
+    ///
+    /// [`ReadError::NotOwner`] or [`ReadError::LeaseExpired`], and those of [`read`](Self::read).
+    pub async fn read_fenced(&self, epoch: Epoch, read: Read) -> Result<ReadAnswer, ReadError> {
+        let mode = ReadMode { fence: Some(epoch), ..ReadMode::ORDINARY };
+        self.finish_read(&mut self.start_read(read, mode)).await
+    }
+
+    /// Submits a read without waiting for it.
+    pub(super) fn start_read(&self, read: Read, mode: ReadMode) -> PendingRead {
+        PendingRead { read, mode, answer: self.submit_read(read, mode) }
+    }
+
+    /// Waits for a submitted read. If the future is dropped, the call can be repeated.
+    pub(super) async fn finish_read(
+        &self,
+        pending: &mut PendingRead,
+    ) -> Result<ReadAnswer, ReadError> {
+        let read = pending.read;
+        // Payload checksums are verified on the caller's thread. On the shard they would delay
+        // appends.
+        let unchecked = received(&mut pending.answer).await?;
+        if !read.verification.checks_payloads(self.engine.config.verify_payloads) {
+            return Ok(unchecked.answer);
+        }
+        if let Some(answer) = unchecked.check() {
+            return Ok(answer);
+        }
+        // The first batch is damaged. The shard rereads it from disk and locates the damage.
+        let again = Read { wait: Wait::No, ..read };
+        let mode = ReadMode { payloads: PayloadCheck::Now, ..pending.mode };
+        let checked = received(&mut self.submit_read(again, mode)).await?;
+        Ok(checked.answer)
+    }
+
+    fn submit_read(&self, read: Read, mode: ReadMode) -> Option<ReadReceiver> {
+        let (reply, answer) = oneshot::channel();
+        let slot = self.slot;
+        match self.shard.send(Request::Read { slot, read, mode, reply }) {
+            Sent::Taken => Some(answer),
+            Sent::Full => None,
+        }
+    }
+
+    /// Memory-maps the closed segment that contains `offset`, on the calling thread.
+    ///
+    /// Returns `None` if the offset is in the active segment or in a partly damaged one. See
+    /// [`MappedSegment`] for the costs and risks of a map. A segment in the shard's packs is first
+    /// copied to a file of its own.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same [`ReadError`] as a read from `offset`.
+    pub async fn map_closed(
+        &self,
+        offset: Offset,
+        verification: Verification,
+    ) -> Result<Option<MappedSegment>, ReadError> {
+        let checks_payloads = verification.checks_payloads(self.engine.config.verify_payloads);
+        let mut is_last_try = false;
+        loop {
+            let Some(source) = self.find_closed(offset).await? else { return Ok(None) };
+            match MappedSegment::open(source, checks_payloads) {
+                Ok(mapped) => return Ok(Some(mapped)),
+                // The segment was trimmed before its file was opened. The next lookup reports that.
+                Err(error) if error.is_missing() && !is_last_try => is_last_try = true,
+                Err(error) => return Err(map_failed(error)),
+            }
+        }
+    }
+
+    async fn find_closed(&self, offset: Offset) -> Result<Option<MapSource>, ReadError> {
+        self.query(|reply| Query::Map(offset, reply)).await
+    }
+
+    async fn query<T>(
+        &self,
+        query: impl FnOnce(oneshot::Sender<Result<T, ReadError>>) -> Query,
+    ) -> Result<T, ReadError> {
+        let (reply, answer) = oneshot::channel();
+        self.shard.send_when_room(Request::Query { slot: self.slot, query: query(reply) }).await;
+        answer.await.unwrap_or(Err(ReadError::Closed))
+    }
+
+    /// Waits until the record at `offset` is committed, and so can be read. The record need not
+    /// have been appended yet.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`ReadError`] if the partition is closed or stops first, or if this node loses its
+    /// ownership or its lease.
+    pub async fn wait_for(&self, offset: Offset) -> Result<Watermarks, ReadError> {
+        self.query(|reply| Query::WaitFor(offset, reply)).await
+    }
+
+    /// Returns the watermarks and the epochs of the log.
+    ///
+    /// With [`Freshness::Latest`], the committed end covers every record that was acknowledged
+    /// before the call. The owner proves that by asking an ack quorum. Unless the policy is
+    /// `self-elect`, a lease that was requested after the call proves it too.
+    ///
+    /// # Errors
+    ///
+    /// [`ReadError::Closed`] or [`ReadError::LeaseExpired`]. With [`Freshness::Latest`], also
+    /// [`ReadError::NotOwner`], or [`ReadError::NotConfirmed`], after which the call may be
+    /// retried.
+    pub async fn bounds(&self, freshness: Freshness) -> Result<LogBounds, ReadError> {
+        self.query(|reply| Query::Bounds(freshness, reply)).await
+    }
+
+    /// Returns where `epoch` ends, like Kafka's `OffsetForLeaderEpoch`. A consumer that has read
+    /// beyond that end in this epoch has read records that were truncated.
+    ///
+    /// The result is `None` if the epoch is older than all that the log remembers.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ReadError::Closed`] or [`ReadError::LeaseExpired`].
+    pub async fn epoch_end(&self, epoch: Epoch) -> Result<Option<EpochEnd>, ReadError> {
+        self.query(|reply| Query::EpochEnd(epoch, reply)).await
+    }
+
+    /// Returns the offset of the first record whose client [timestamp](crate::Record::timestamp) is
+    /// at least `time`. Timestamps need not increase. Damaged records are skipped.
+    ///
+    /// Client timestamps have no index on disk. A search reads the part of the log before its
+    /// result that no search has read since the partition was opened, and then about 1 MiB.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`ReadError`], as a [`Reader`] does.
+    pub async fn offset_at_timestamp(&self, time: WallTime) -> Result<Option<Offset>, ReadError> {
+        super::timestamp_search::search(self, time).await
+    }
+
+    /// Returns the offset of the first record that was appended at or after `time`, or the
+    /// committed end if there is none.
+    ///
+    /// The search uses the server's append time. Damaged records have no known time and are
+    /// skipped, so the result may be the end of a damaged range.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`ReadError`], as a read does.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade_engine::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let directory = tempfile::tempdir_in(".")?;
+    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
+    /// let appended = orders.append(RecordBatch::single(b"tea")?, AppendOptions::default()).await?;
+    ///
+    /// // A `WallTime` counts microseconds since 1970.
+    /// let ten_minutes_ago = WallTime(engine.clock().wall().0 - 600_000_000);
+    /// assert_eq!(orders.offset_at(ten_minutes_ago).await?, Offset(0));
+    ///
+    /// let later = WallTime(appended.append_time.0 + 1);
+    /// assert_eq!(orders.offset_at(later).await?, orders.watermarks().committed);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn offset_at(&self, time: WallTime) -> Result<Offset, ReadError> {
+        self.query(|reply| Query::OffsetAt(time, reply)).await
+    }
+
+    /// Returns a stream of the records from exactly `from` on. It waits for new records, and ends
+    /// when the partition is closed.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade_engine::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let directory = tempfile::tempdir_in(".")?;
+    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
+    /// let mut records = orders.records(Offset(0));
+    /// orders.append(RecordBatch::single(b"tea")?, AppendOptions::default()).await?;
+    /// assert_eq!(records.next().await.ok_or("the stream has ended")??.value(), "tea");
+    ///
+    /// engine.close().await?;
+    /// assert!(records.next().await.is_none());
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn records(&self, from: Offset) -> RecordStream {
+        self.reader(from).tailing().into_records()
+    }
+
+    /// Returns a [`Reader`] that yields batches in order, starting with the one that contains
+    /// `from`.
+    #[must_use]
+    pub fn reader(&self, from: Offset) -> Reader {
+        Reader::new(self.clone(), from)
+    }
+
+    /// Deletes the records below `to`, and returns the new log start.
+    ///
+    /// Disk space is freed in whole segments. Reads return whole batches, so if `to` lies inside a
+    /// batch, a read from `to` also returns that batch's earlier records.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`ChangeError`], which is [`ChangeError::OutOfRange`] if `to` is above
+    /// `committed`.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade_engine::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let directory = tempfile::tempdir_in(".")?;
+    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
+    /// use palisade_engine::error::ReadError;
+    ///
+    /// for record in ["tea", "cake", "milk"] {
+    ///     let batch = RecordBatch::single(record.as_bytes())?;
+    ///     orders.append(batch, AppendOptions::default()).await?;
+    /// }
+    ///
+    /// assert_eq!(orders.trim(Offset(2)).await?, Offset(2));
+    ///
+    /// let read = orders.read(Read::from(Offset(0))).await;
+    /// assert!(matches!(read, Err(ReadError::BelowLogStart { log_start: Offset(2), .. })));
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn trim(&self, to: Offset) -> Result<Offset, ChangeError> {
+        self.change(Change::Trim(to)).await
+    }
+
+    /// Durably replaces the partition's segment sizes and retention limits.
+    ///
+    /// Existing segments keep their size. New retention limits apply at the next periodic check, or
+    /// when you call [`apply_retention`](Self::apply_retention). Passing the current settings
+    /// writes nothing.
+    ///
+    /// # Errors
+    ///
+    /// After a [`ChangeError`] the new settings may not survive a restart; call again.
+    ///
+    /// # Examples
+    ///
+    /// Delete segments that are older than a week, or that are not needed to keep 10 GiB:
+    ///
+    /// ```
+    /// # use palisade_engine::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let directory = tempfile::tempdir_in(".")?;
+    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
+    /// let week = std::time::Duration::from_secs(7 * 24 * 3600);
+    /// let retention = RetentionLimits { bytes_max: Some(10 << 30), age_max: Some(week) };
+    /// orders.alter(PartitionSettings { retention, ..PartitionSettings::default() }).await?;
+    ///
+    /// // Nothing has expired yet, so the log start stays at 0.
+    /// orders.append(RecordBatch::single(b"tea")?, AppendOptions::default()).await?;
+    /// assert_eq!(orders.apply_retention().await?, Offset(0));
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn alter(&self, settings: PartitionSettings) -> Result<(), ChangeError> {
+        self.change(Change::Alter(settings)).await.map(|_log_end| ())
+    }
+
+    /// Returns the partition's segment sizes and retention limits.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ReadError::Closed`].
+    pub async fn settings(&self) -> Result<PartitionSettings, ReadError> {
+        self.query(Query::Settings).await
+    }
+
+    /// Durably changes one setting. Concurrent changes of other settings are not lost. The result
+    /// is clamped like any [`PartitionSettings`], and [`settings`](Self::settings) returns it.
+    ///
+    /// # Errors
+    ///
+    /// As for [`alter`](Self::alter).
+    pub async fn set(&self, setting: Setting) -> Result<(), ChangeError> {
+        self.change(Change::Set(setting)).await.map(|_log_end| ())
+    }
+
+    /// Durably makes a log without records continue at `start`, for example to copy another log
+    /// with its offsets.
+    ///
+    /// # Errors
+    ///
+    /// - [`ChangeError::NotEmpty`]: trim the log to its end first.
+    /// - [`ChangeError::OutOfRange`]: `start` is below the log end. Offsets are never reused.
+    /// - [`ChangeError::StandaloneOnly`]: the engine runs under a coordinator.
+    pub async fn start_at(&self, start: Offset) -> Result<(), ChangeError> {
+        self.change(Change::StartAt(start)).await.map(|_log_end| ())
+    }
+
+    /// Durably deletes the records from `to` onwards, and returns the new log end.
+    ///
+    /// In a standalone engine the next append starts a new epoch, and a [`Reader`] that has passed
+    /// `to` gets [`ReadError::Truncated`]. Each producer continues from its last batch below `to`.
+    /// To find those batches the engine reads the log backwards, at worst all of it, while appends
+    /// wait.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`ChangeError`], which is [`ChangeError::OutOfRange`] if `to` is inside a batch,
+    /// above the log end, or below the log start. Under a coordinator the lower bound is
+    /// `committed`.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade_engine::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let directory = tempfile::tempdir_in(".")?;
+    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// # let orders = engine.open_partition(&"orders/0".parse()?).await?;
+    /// orders.append(RecordBatch::single(b"tea")?, AppendOptions::default()).await?;
+    /// let mistake = orders.append(RecordBatch::single(b"tae")?, AppendOptions::default()).await?;
+    ///
+    /// assert_eq!(orders.truncate(mistake.base_offset).await?, Offset(1));
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn truncate(&self, to: Offset) -> Result<Offset, ChangeError> {
+        self.change(Change::Truncate(to)).await
+    }
+
+    /// Closes the active segment, so that the next append starts a new one. Returns the log end.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`ChangeError`] if the segment could not be closed.
+    pub async fn roll(&self) -> Result<Offset, ChangeError> {
+        self.change(Change::Roll).await
+    }
+
+    /// Deletes expired segments now instead of at the next periodic check, and returns the log
+    /// start. [`alter`](Self::alter) has an example.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`ChangeError`] if the log could not be trimmed.
+    pub async fn apply_retention(&self) -> Result<Offset, ChangeError> {
+        self.change(Change::ApplyRetention).await
+    }
+
+    /// Drains the partition, marks it clean on disk, and returns the log end.
+    ///
+    /// This handle and its clones then reject all requests.
+    /// [`Engine::open_partition`](super::Engine::open_partition) opens the partition again.
+    ///
+    /// # Errors
+    ///
+    /// [`ChangeError::Stopped`] means that the device failed. The partition is closed, and its next
+    /// open runs a recovery scan.
+    pub async fn close_partition(&self) -> Result<Offset, ChangeError> {
+        self.change(Change::Close).await
+    }
+
+    pub(crate) fn clock(&self) -> &dyn Clock {
+        self.engine.clock.as_ref()
+    }
+
+    pub(crate) fn arena_bytes(&self) -> usize {
+        self.engine.config.arena_bytes
+    }
+
+    /// Returns a directory on the partition's disk, and the space that its next records can use.
+    pub(crate) async fn usable_space(&self) -> Result<(Arc<Path>, DiskSpace), ReadError> {
+        self.query(Query::UsableSpace).await
+    }
+
+    /// Returns the epoch that fences keyed state, or `None` unless this node serves the partition.
+    /// A standalone engine has no other owner to fence, and returns `Epoch::NONE`.
+    pub(crate) fn state_epoch(&self) -> Option<Epoch> {
+        match self.engine.identity.mode {
+            DirectoryMode::Standalone => Some(Epoch::NONE),
+            DirectoryMode::Cluster { .. } => self.serving_epoch(),
+        }
+    }
+
+    /// Returns the right to write the partition's keyed state, unless another task has it.
+    pub(crate) async fn claim_state(&self, is_open: IsOpen) -> Option<StateClaim> {
+        self.engine.state_claims.claim(self.id(), is_open).await
+    }
+
+    /// Runs a task on the partition's shard. A shard that has ended drops it.
+    pub(crate) async fn spawn<F: Future<Output = ()> + 'static>(
+        &self,
+        main: impl FnOnce(Rc<dyn Runtime>) -> F + Send + 'static,
+    ) {
+        self.shard.send_when_room(Request::Spawn(self.engine.environment.runtime_task(main))).await;
+    }
+
+    async fn change(&self, change: Change) -> Result<Offset, ChangeError> {
+        let (reply, answer) = oneshot::channel();
+        let slot = self.slot;
+        match self.shard.send(Request::Change { slot, change, reply }) {
+            Sent::Taken => answer.await.unwrap_or(Err(ChangeError::Closed)),
+            Sent::Full => Err(ChangeError::Busy { retry_after: MAILBOX_RETRY_AFTER }),
+        }
+    }
+}
+
+/// A read that has been submitted to the shard.
+#[derive(Debug)]
+pub(super) struct PendingRead {
+    read: Read,
+    mode: ReadMode,
+    answer: Option<ReadReceiver>,
+}
+
+type ReadReceiver = oneshot::Receiver<Result<UncheckedAnswer, ReadError>>;
+
+/// Waits for the shard's reply. `answer` is `None` if the mailbox was full.
+async fn received(answer: &mut Option<ReadReceiver>) -> Result<UncheckedAnswer, ReadError> {
+    match answer {
+        Some(receiver) => {
+            let received = receiver.await;
+            // A completed receiver must not be polled again.
+            *answer = None;
+            received.unwrap_or(Err(ReadError::Closed))
+        }
+        None => Err(ReadError::Busy { retry_after: MAILBOX_RETRY_AFTER }),
+    }
+}
+
+impl std::fmt::Debug for Partition {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Partition")
+            .field("id", &self.record.id)
+            .field("name", &self.record.name)
+            .field("shard", &self.shard.index)
+            .field("directory", &self.engine.config.data_directory)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,103 @@
+//! Fans promise and term requests out to the shards, with one message for each shard, and returns
+//! the results in request order.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use palisade_engine_format::id::PartitionId;
+use tokio::sync::oneshot;
+
+use super::EngineShared;
+use super::partition::MAILBOX_RETRY_AFTER;
+use crate::partition::{HeldTerm, PromiseError, PromiseRequest, Promised};
+use crate::shard::{PartitionRecord, PromiseAnswer, Request, Sent, shard_of};
+
+/// The requests for one shard, with their indexes in the caller's list.
+struct ShardRequests<Q> {
+    indexes: Vec<usize>,
+    items: Vec<Q>,
+}
+
+impl<Q> Default for ShardRequests<Q> {
+    fn default() -> ShardRequests<Q> {
+        ShardRequests { indexes: Vec::new(), items: Vec::new() }
+    }
+}
+
+impl EngineShared {
+    pub(super) async fn promise(
+        &self,
+        requests: Vec<PromiseRequest>,
+    ) -> Vec<Result<Promised, PromiseError>> {
+        let mut answers: Vec<Result<Promised, PromiseError>> =
+            requests.iter().map(|_| Err(PromiseError::Closed)).collect();
+        if self.config.coordinator.is_none() {
+            return requests.iter().map(|_| Err(PromiseError::Standalone)).collect();
+        }
+        let mut by_shard: BTreeMap<usize, ShardRequests<PromiseRequest>> = BTreeMap::new();
+        for (index, request) in requests.into_iter().enumerate() {
+            let shard =
+                by_shard.entry(shard_of(&request.partition, self.shards.len())).or_default();
+            shard.indexes.push(index);
+            shard.items.push(request);
+        }
+        let mut waiting = Vec::new();
+        for (shard, ShardRequests { indexes, items: requests }) in by_shard {
+            let (reply, answer) = oneshot::channel();
+            match self.shards[shard].send(Request::Promise { requests, reply }) {
+                Sent::Taken => waiting.push((indexes, answer)),
+                Sent::Full => {
+                    let busy = PromiseError::Busy { retry_after: MAILBOX_RETRY_AFTER };
+                    indexes.into_iter().for_each(|index| answers[index] = Err(busy.clone()));
+                }
+            }
+        }
+        for (indexes, answer) in waiting {
+            // If the shard has ended, its results stay `Closed`.
+            for (index, answer) in indexes.into_iter().zip(answer.await.unwrap_or_default()) {
+                answers[index] = self.register_promised(answer);
+            }
+        }
+        answers
+    }
+
+    pub(super) async fn terms(&self, partitions: Vec<PartitionId>) -> Vec<Option<HeldTerm>> {
+        let mut answers = vec![None; partitions.len()];
+        let mut by_shard: BTreeMap<usize, ShardRequests<PartitionId>> = BTreeMap::new();
+        for (index, id) in partitions.into_iter().enumerate() {
+            let shard = by_shard.entry(shard_of(&id, self.shards.len())).or_default();
+            shard.indexes.push(index);
+            shard.items.push(id);
+        }
+        let mut waiting = Vec::new();
+        for (shard, ShardRequests { indexes, items: partitions }) in by_shard {
+            let (reply, answer) = oneshot::channel();
+            if let Sent::Taken = self.shards[shard].send(Request::Terms { partitions, reply }) {
+                waiting.push((indexes, answer));
+            }
+        }
+        for (indexes, answer) in waiting {
+            // If the shard has ended, its results stay `None`.
+            for (index, answer) in indexes.into_iter().zip(answer.await.unwrap_or_default()) {
+                answers[index] = answer;
+            }
+        }
+        answers
+    }
+
+    /// Adds the promising partition to the catalog if it is new. It was created for this promise,
+    /// or for an earlier one whose caller dropped its future.
+    fn register_promised(&self, answer: PromiseAnswer) -> Result<Promised, PromiseError> {
+        if let Some(record) = answer.record {
+            self.register_if_new(record);
+        }
+        answer.promised
+    }
+
+    pub(super) fn register_if_new(&self, record: Arc<PartitionRecord>) {
+        let is_known = self.catalog(|catalog| catalog.get(&record.id).is_some());
+        if !record.status.is_closed() && !is_known {
+            self.catalog_mut(|catalog| catalog.insert(record));
+        }
+    }
+}

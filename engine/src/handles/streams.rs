@@ -1,0 +1,49 @@
+//! Lists and deletes partitions by the name of their stream.
+
+use std::collections::BTreeSet;
+
+use futures_util::stream::{self, StreamExt};
+use palisade_engine_format::id::StreamName;
+use palisade_engine_store::ChangeError;
+
+use super::{Engine, Partition};
+
+/// The deletions in flight, which share their commits of the table.
+const DELETED_AT_ONCE: usize = 256;
+
+impl Engine {
+    /// Returns the names of the streams that have a partition in this engine, in order.
+    #[must_use]
+    pub fn streams(&self) -> Vec<StreamName> {
+        self.shared.catalog(|catalog| {
+            let names: BTreeSet<_> = catalog.records().map(|record| &record.name.stream).collect();
+            names.into_iter().cloned().collect()
+        })
+    }
+
+    /// Returns the partitions of a stream, ordered by index.
+    #[must_use]
+    pub fn stream_partitions(&self, stream: &str) -> Vec<Partition> {
+        let mut records: Vec<_> = self.shared.catalog(|catalog| {
+            catalog.records().filter(|it| it.name.stream.as_str() == stream).cloned().collect()
+        });
+        records.sort_by_key(|record| record.name.index);
+        records.into_iter().map(|record| self.handle(record)).collect()
+    }
+
+    /// Deletes all partitions of a stream, and returns how many there were.
+    ///
+    /// The deletion is not atomic: after an error or a crash, call it again. A partition that is
+    /// [missing](super::OpenReport::missing) must be deleted by its id.
+    ///
+    /// # Errors
+    ///
+    /// Returns the first [`ChangeError`] of [`delete_partition`](Self::delete_partition).
+    pub async fn delete_stream(&self, stream: &str) -> Result<usize, ChangeError> {
+        let ids: Vec<_> = self.stream_partitions(stream).iter().map(Partition::id).collect();
+        let count = ids.len();
+        let deletions = stream::iter(ids).map(|id| self.delete_partition(id));
+        let results: Vec<_> = deletions.buffer_unordered(DELETED_AT_ONCE).collect().await;
+        results.into_iter().collect::<Result<(), _>>().map(|()| count)
+    }
+}

@@ -1,0 +1,108 @@
+//! The reply channel of an append, and the state that an ordered appender shares with its shard.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::task::Waker;
+
+use atomic_waker::AtomicWaker;
+
+use super::append::{AppendError, Appended, UnknownReason};
+use super::reply::Reply;
+
+/// The progress of one appender's batches.
+#[derive(Debug, Default)]
+pub(crate) struct AppendWindow {
+    /// The total cost of the batches that have been answered.
+    released_bytes: AtomicU64,
+    /// The first failure. The shard rejects all later batches, so that the log has no hole.
+    failure: OnceLock<AppendError>,
+    appender: AtomicWaker,
+}
+
+impl AppendWindow {
+    pub(crate) fn released_bytes(&self) -> u64 {
+        // Acquire: a failure is visible with the release of its batch.
+        self.released_bytes.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn failure(&self) -> Option<&AppendError> {
+        self.failure.get()
+    }
+
+    /// Wakes `waker` at the next answer.
+    pub(crate) fn register(&self, waker: &Waker) {
+        self.appender.register(waker);
+    }
+}
+
+/// One batch's share of a window. It is released with the answer.
+#[derive(Debug)]
+struct WindowShare {
+    window: Arc<AppendWindow>,
+    cost_bytes: u32,
+    is_answered: bool,
+}
+
+impl Drop for WindowShare {
+    fn drop(&mut self) {
+        if !self.is_answered {
+            let reason = UnknownReason::ShardEnded;
+            self.window.failure.get_or_init(|| AppendError::Unknown { base_offset: None, reason });
+        }
+        self.window.released_bytes.fetch_add(u64::from(self.cost_bytes), Ordering::Release);
+        self.window.appender.wake();
+    }
+}
+
+/// The reply channel of an append.
+#[derive(Debug)]
+pub(crate) struct AppendReply {
+    reply: Reply<Result<Appended, AppendError>>,
+    share: Option<WindowShare>,
+}
+
+impl AppendReply {
+    pub(crate) fn new(reply: Reply<Result<Appended, AppendError>>) -> AppendReply {
+        AppendReply { reply, share: None }
+    }
+
+    /// Makes this the reply of an ordered append, which costs `cost_bytes` of `window`.
+    pub(crate) fn in_window(self, window: Arc<AppendWindow>, cost_bytes: u32) -> AppendReply {
+        AppendReply { share: Some(WindowShare { window, cost_bytes, is_answered: false }), ..self }
+    }
+
+    /// Returns whether the append waits at a limit, instead of failing with `Busy`. Its window
+    /// bounds how many do.
+    #[inline]
+    pub(crate) fn is_ordered(&self) -> bool {
+        self.share.is_some()
+    }
+
+    /// Fails if an earlier append of the same appender has failed.
+    #[inline]
+    pub(crate) fn check_order(&self) -> Result<(), AppendError> {
+        match self.share.as_ref().and_then(|share| share.window.failure()) {
+            Some(_) => Err(AppendError::EarlierFailed),
+            None => Ok(()),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn send(mut self, answer: Result<Appended, AppendError>) {
+        if let Some(share) = &mut self.share {
+            share.is_answered = true;
+            match &answer {
+                Ok(_) | Err(AppendError::AlreadyAppended { .. }) => {}
+                Err(error) => _ = share.window.failure.get_or_init(|| error.clone()),
+            }
+        }
+        self.reply.send(answer);
+    }
+
+    /// Discards the reply of an append that was never submitted.
+    pub(crate) fn withdraw(mut self) {
+        if let Some(share) = &mut self.share {
+            (share.cost_bytes, share.is_answered) = (0, true);
+        }
+    }
+}

@@ -1,0 +1,553 @@
+//! The path of an append through its partition. It is admitted, queued or rejected; gets its
+//! offset; is copied once into the store; and is acknowledged when it is durable enough.
+//!
+//! The gate is checked before the offset, and again with a fresh clock reading before the
+//! acknowledgement. Nothing here locks or, in steady state, allocates.
+
+use std::cell::RefMut;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use palisade_engine_format::id::{Epoch, Offset};
+use palisade_engine_format::rules::Rule;
+use palisade_engine_format::{
+    BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchStamp, GROUP_HEADER_BYTES, LogPoint, ProducerEntry,
+    Watermarks,
+};
+use palisade_engine_io::disk::{Disk, DiskError};
+use palisade_engine_protocol::{AppendTerms, Durability, Shut};
+use palisade_engine_store::{
+    AppendBatch, LIMIT_RETRY_AFTER, LogListener, NoSpace, Reserved, Space, batch_bytes_fitting,
+    buffer_bytes_min,
+};
+
+use super::api::append::{AppendError, Appended, UnknownReason};
+use super::api::append_reply::AppendReply;
+use super::api::reply::Reply;
+use super::log::{LogState, PartitionLog};
+use super::state::pipeline::{AckAt, PendingAck, QueuedAppend};
+
+/// The retry delay while an epoch is starting: the time of a few writes and round trips.
+const READY_RETRY_AFTER: Duration = Duration::from_millis(5);
+
+/// The write buffer size above which [`Durability::Accepted`] appends are acknowledged late, once
+/// the buffer has shrunk. This backpressure slows a caller with a bounded window to the speed of
+/// the device, instead of rejecting it at the limit.
+///
+/// The value keeps the device busy while an acknowledgement travels to its caller. Source:
+/// `docs/STORAGE.md#the-journal`.
+const ACCEPTED_BACKPRESSURE_BYTES: usize = 2 << 20;
+
+/// Caps that threshold at this fraction (1/n) of the shard's arena.
+const ACCEPTED_ARENA_SHARE: usize = 16;
+
+/// When an acceptable batch gets its offset.
+pub(crate) enum Admission {
+    Now,
+    /// The batch is queued until the log has started, a pause has ended, or a segment has space for
+    /// it.
+    Queued,
+}
+
+/// The reply channel of a reservation request.
+pub(crate) type ReserveReply = Reply<Result<Reserved, AppendError>>;
+
+impl PartitionLog {
+    /// Handles an append. A rejection is sent at once; the acknowledgement is sent when the batch
+    /// has the requested durability.
+    pub(crate) fn append(
+        self: &Rc<Self>,
+        batch: AppendBatch,
+        terms: AppendTerms,
+        reply: AppendReply,
+    ) {
+        match self.check_admission(&batch, reply.is_ordered()) {
+            Err(error) => self.reject(reply, error),
+            Ok(Admission::Now) => _ = self.admit_or_retry(batch, terms, reply),
+            Ok(Admission::Queued) => {
+                self.stored.want_space(batch.bytes());
+                let append = QueuedAppend { batch, terms, reply };
+                self.state
+                    .borrow_mut()
+                    .pipeline
+                    .push_waiting(append, &self.context.load.spare_queues);
+
+                self.add_appends_in_flight(1);
+                self.start_if_idle();
+                // The store may have to write buffered data before it has space.
+                self.stored.schedule_submit();
+                self.stored.allocate_if_due(&self.demand());
+            }
+        }
+    }
+
+    /// Admits the append that is next in order. If the arena is full, an ordered append becomes the
+    /// first in the queue, and the result is `false`.
+    #[inline]
+    pub(super) fn admit_or_retry(
+        self: &Rc<Self>,
+        batch: AppendBatch,
+        terms: AppendTerms,
+        reply: AppendReply,
+    ) -> bool {
+        match self.stored.reserve(&batch) {
+            Some(space) => self.admit(space, batch, terms, reply),
+            None if reply.is_ordered() => {
+                let append = QueuedAppend { batch, terms, reply };
+                self.state.borrow_mut().pipeline.put_back(append, &self.context.load.spare_queues);
+                self.add_appends_in_flight(1);
+                self.stored.resume_later();
+                return false;
+            }
+            None => self.reject(reply, AppendError::Busy { retry_after: LIMIT_RETRY_AFTER }),
+        }
+        true
+    }
+
+    fn reject(&self, reply: AppendReply, error: AppendError) {
+        match error {
+            AppendError::Busy { .. } => self.context.counters.busy.add(1),
+            AppendError::DiskFull { .. } => self.context.counters.disk_full.add(1),
+            _ => self.context.counters.refused.add(1),
+        }
+        reply.send(Err(error));
+    }
+
+    /// Assigns the batch its offset and adds it to the write buffer. An `Accepted` append is
+    /// acknowledged here, unless backpressure delays it; all others are queued for acknowledgement.
+    #[inline]
+    fn admit(
+        self: &Rc<Self>,
+        space: Space,
+        batch: AppendBatch,
+        terms: AppendTerms,
+        reply: AppendReply,
+    ) {
+        let mut state = self.state.borrow_mut();
+        let (records, bytes, options) = (batch.records(), batch.bytes(), terms.options);
+        let checked = reply
+            .check_order()
+            .and_then(|()| self.check_gate(&state))
+            .and_then(|epoch| Ok((epoch, state.sequencer.check_batch(records, &terms)?)));
+        let epoch = match checked {
+            Ok((epoch, None)) => epoch,
+            Ok((_, Some(first))) => {
+                return self.acknowledge_duplicate(&mut state, &first, options.durability, reply);
+            }
+            Err(error) => return self.reject(reply, error),
+        };
+
+        let stamp = state.sequencer.assign(epoch, records, &options, self.context.clock.wall());
+        drop(state);
+        self.stored.push(space, batch, &stamp);
+        let mut state = self.state.borrow_mut();
+        let BatchStamp { base_offset, append_time, .. } = stamp;
+        let appended = Appended { base_offset, records, epoch, append_time };
+        let end = state.sequencer.watermarks().log_end;
+        self.status.watermarks.publish(state.sequencer.watermarks());
+        let counters = &self.context.counters;
+        counters.appends.add(1);
+        counters.records.add(u64::from(records));
+        counters.append_bytes.add(bytes as u64);
+        let is_accepted = options.durability == Durability::Accepted;
+        if is_accepted && !self.is_backpressured() {
+            counters.acknowledged.add(1);
+            reply.send(Ok(appended));
+        } else {
+            let at = AckAt::of(options.durability, state.role.is_leader());
+            let ack = PendingAck { appended, end, reply };
+            state.pipeline.push_ack(at, ack, &self.context.load.spare_queues);
+            self.add_appends_in_flight(1);
+        }
+    }
+
+    /// Checks the log's state, the batch size, the gate and the backpressure limits. An ordered
+    /// append is queued at a limit.
+    pub(crate) fn check_admission(
+        &self,
+        batch: &AppendBatch,
+        is_ordered: bool,
+    ) -> Result<Admission, AppendError> {
+        let state = self.state.borrow();
+        let limits = &self.context.limits;
+        self.stored.lifecycle.check_open()?;
+        if batch.is_empty() {
+            return Err(AppendError::EmptyBatch);
+        }
+        let bytes_max = self.batch_bytes_max();
+        if batch.bytes() > bytes_max {
+            return Err(AppendError::BatchTooLarge { bytes: batch.bytes(), bytes_max });
+        }
+        // A standalone log activates its epoch when it starts, so there may be no epoch to check
+        // yet.
+        if !self.context.is_standalone() {
+            self.check_gate(&state)?;
+        }
+        if self.stored.lifecycle.is_admitting()
+            && state.pipeline.waiting() == 0
+            && self.stored.has_space(batch.bytes())
+            && (self.context.load.appends.get() < limits.appends_in_flight_max || is_ordered)
+            && self.stored.buffered_bytes() < limits.gathered_bytes_max
+        {
+            return Ok(Admission::Now);
+        }
+        if let Some(no_space) = self.stored.lifecycle.no_space() {
+            return Err(disk_full(no_space));
+        }
+        if is_ordered {
+            return Ok(Admission::Queued);
+        }
+        let buffered = self.stored.buffered_bytes() + state.pipeline.waiting_bytes();
+        if (buffered > 0 && buffered + batch.bytes() > limits.gathered_bytes_max)
+            || self.context.load.appends.get() >= limits.appends_in_flight_max
+        {
+            return Err(AppendError::Busy { retry_after: LIMIT_RETRY_AFTER });
+        }
+        Ok(Admission::Queued)
+    }
+
+    /// The largest batch that this partition accepts: at most a quarter of the arena, which also
+    /// has to hold the read caches.
+    pub(crate) fn batch_bytes_max(&self) -> usize {
+        let arena = self.context.store.disk.arena().capacity_bytes() / 4;
+        BATCH_BYTES_MAX.min(arena.saturating_sub(GROUP_HEADER_BYTES))
+    }
+
+    /// Checks that this node owns the partition, and returns the epoch to append in.
+    ///
+    /// This is where a stale owner's appends are rejected: when a higher epoch has been promised,
+    /// or the lease has expired under `fail-closed`. The gate is checked again before the
+    /// acknowledgement.
+    pub(crate) fn check_gate(&self, state: &LogState) -> Result<Epoch, AppendError> {
+        let lease = || self.context.gate.lease.state_at(self.context.admission_clock.now());
+        let admitted = self.standing(state).admit(lease).map_err(|shut| match shut {
+            Shut::NotOwner => AppendError::NotOwner,
+            Shut::Fenced { promised } => AppendError::Fenced { promised },
+            Shut::LeaseExpired { epoch } => AppendError::LeaseExpired { epoch },
+        });
+        // An elected owner serves only once its marker is committed (`PROTOCOL.md` 10).
+        match state.role.reconciliation().is_some()
+            || (admitted.is_ok() && state.role.awaits_quorum())
+        {
+            true => Err(AppendError::NotReady { retry_after: READY_RETRY_AFTER }),
+            false => admitted,
+        }
+    }
+
+    /// Returns whether the write buffer is so full that `Accepted` acknowledgements are delayed.
+    pub(crate) fn is_backpressured(&self) -> bool {
+        let arena = self.context.store.disk.arena().capacity_bytes();
+        let limit = self.context.limits.gathered_bytes_max / 4;
+        self.stored.buffered_bytes()
+            > ACCEPTED_BACKPRESSURE_BYTES.min(limit).min(arena / ACCEPTED_ARENA_SHARE)
+    }
+
+    /// Acknowledges a duplicate append with the result of the original, once the original has the
+    /// requested durability.
+    pub(crate) fn acknowledge_duplicate(
+        &self,
+        state: &mut LogState,
+        first: &ProducerEntry,
+        durability: Durability,
+        reply: AppendReply,
+    ) {
+        let ProducerEntry { base_offset, records, epoch, append_time, .. } = *first;
+        let appended = Appended { base_offset, records, epoch, append_time };
+        let end = base_offset
+            .checked_add(u64::from(records))
+            .expect("the offset range was checked at admission");
+        self.context.counters.repeated.add(1);
+        let is_answered = match durability {
+            Durability::Accepted => true,
+            Durability::Local => end <= state.sequencer.watermarks().durable,
+            Durability::Committed => end <= state.sequencer.watermarks().committed,
+        };
+        if is_answered {
+            reply.send(Ok(appended));
+            return;
+        }
+        let at = AckAt::of(durability, state.role.is_leader());
+        let ack = PendingAck { appended, end, reply };
+        state.pipeline.insert_ack(at, ack, &self.context.load.spare_queues);
+        self.add_appends_in_flight(1);
+    }
+
+    /// Continues the appends and the follower's backlog, which have waited for the store.
+    pub(crate) fn continue_waiting(self: &Rc<Self>) {
+        self.admit_queued();
+        self.stored.schedule_submit();
+        let (is_wanted, is_following) = {
+            let state = self.state.borrow();
+            (state.has_waiting(), state.role.follower().is_some())
+        };
+        // A change may have left the log idle while appends were queued behind it.
+        if is_wanted {
+            self.start_if_idle();
+        }
+        if is_following {
+            self.process_backlog();
+        }
+    }
+
+    /// Admits queued appends in order, as long as the write buffer and the segments have space.
+    pub(crate) fn admit_queued(self: &Rc<Self>) {
+        loop {
+            let append = {
+                let mut state = self.state.borrow_mut();
+                let Some(bytes) = state.pipeline.next_waiting_bytes() else { return };
+                let is_full =
+                    self.stored.buffered_bytes() >= self.context.limits.gathered_bytes_max;
+                if !self.stored.lifecycle.is_admitting() || is_full {
+                    return;
+                }
+                if !self.stored.has_space(bytes) {
+                    drop(state);
+                    self.stored.want_space(bytes);
+                    return;
+                }
+                state.pipeline.pop_waiting().expect("an append is waiting")
+            };
+            self.sub_appends_in_flight(1);
+            if !self.admit_or_retry(append.batch, append.terms, append.reply) {
+                return;
+            }
+        }
+    }
+
+    /// Fails all queued appends with `error`.
+    pub(crate) fn reject_queued(&self, error: &AppendError) {
+        let waiting = self.state.borrow_mut().pipeline.take_waiting();
+        self.sub_appends_in_flight(waiting.len());
+        for append in waiting {
+            append.reply.send(Err(error.clone()));
+        }
+    }
+
+    #[cold]
+    pub(crate) fn reject_for_disk_full(&self, no_space: &NoSpace) {
+        self.context.counters.disk_full.add(self.state.borrow().pipeline.waiting() as u64);
+        self.status.set_disk_full(true);
+        self.reject_queued(&disk_full(no_space.clone()));
+    }
+
+    #[cold]
+    pub(crate) fn reject_for_files(&self, error: &Arc<DiskError>, is_stalled: bool) {
+        self.reject_queued(&AppendError::TooFewFiles { error: error.clone() });
+        if is_stalled {
+            // These batches have offsets and are written later, so their outcome is unknown.
+            let reason = UnknownReason::TooFewFiles(error.clone());
+            self.fail_acks(&[AckAt::Accepted, AckAt::Durable, AckAt::Quorum], &reason);
+        }
+    }
+
+    pub(crate) fn add_appends_in_flight(&self, count: usize) {
+        let appends = &self.context.load.appends;
+        appends.add(count);
+        self.context.counters.appends_in_flight.set(appends.get() as u64);
+    }
+
+    pub(crate) fn sub_appends_in_flight(&self, count: usize) {
+        let appends = &self.context.load.appends;
+        appends.subtract(count);
+        self.context.counters.appends_in_flight.set(appends.get() as u64);
+    }
+
+    /// Records that the store has made the log durable up to `point`. A sole replica commits it at
+    /// once.
+    pub(crate) fn note_durable(self: &Rc<Self>, point: LogPoint) {
+        let mut state = self.state.borrow_mut();
+        let committed_before = state.sequencer.watermarks().committed;
+        state.sequencer.mark_durable(point);
+        // A sole replica commits what is durable, but only in its current epoch. A group from an
+        // ended epoch is committed by the next epoch's marker.
+        let is_current = state.fence.promised() <= point.epoch && state.role.owns(point.epoch);
+        if is_current && state.role.is_sole() {
+            state.sequencer.commit(point);
+            state.fence.confirm_committed();
+        }
+        self.commit_and_acknowledge(state, committed_before);
+    }
+
+    /// Advances the high watermark according to the replica's role, acknowledges appends and wakes
+    /// tail readers.
+    pub(crate) fn commit_and_acknowledge(
+        self: &Rc<Self>,
+        mut state: RefMut<'_, LogState>,
+        committed_before: Offset,
+    ) {
+        if state.role.is_leader() {
+            self.commit_by_quorum(&mut state);
+        } else if state.role.follower().is_some() {
+            self.commit_and_report(&mut state);
+        }
+
+        // Publish first, so that a caller with an acknowledgement sees its batch in the watermarks.
+        self.status.watermarks.publish(state.sequencer.watermarks());
+        self.acknowledge(&mut state);
+        let has_moved = state.sequencer.watermarks().committed > committed_before;
+        drop(state);
+        if has_moved {
+            self.tail_moved.notify_waiters();
+        }
+    }
+
+    /// Acknowledges every append that has reached its requested durability.
+    ///
+    /// The gate is checked again with a fresh clock reading. If this node has been fenced or its
+    /// lease has expired, the append fails with [`AppendError::Unknown`] instead.
+    fn acknowledge(&self, state: &mut LogState) {
+        let Watermarks { durable, committed, .. } = state.sequencer.watermarks();
+        let promised = state.fence.promised();
+        let mut check_gate = self.cached_gate_check(state);
+        while let Some(ack) = state.pipeline.pop_ack(AckAt::Durable, durable) {
+            self.send_ack(ack, &mut check_gate, promised);
+        }
+        while let Some(ack) = state.pipeline.pop_ack(AckAt::Quorum, committed) {
+            self.send_ack(ack, &mut check_gate, promised);
+        }
+        state.pipeline.release_if_idle(&self.context.load.spare_queues);
+    }
+
+    /// Acknowledges the `Accepted` appends that backpressure delayed, once the write buffer has
+    /// shrunk. The gate is checked again.
+    pub(crate) fn acknowledge_accepted(&self) {
+        let mut state = self.state.borrow_mut();
+        if state.pipeline.acks(AckAt::Accepted) == 0 || self.is_backpressured() {
+            return;
+        }
+        let mut check_gate = self.cached_gate_check(&state);
+        let promised = state.fence.promised();
+        while let Some(ack) = state.pipeline.pop_ack(AckAt::Accepted, Offset(u64::MAX)) {
+            self.send_ack(ack, &mut check_gate, promised);
+        }
+    }
+
+    /// Returns a gate check for acknowledgements that caches its result per epoch.
+    fn cached_gate_check<'a>(
+        &'a self,
+        state: &LogState,
+    ) -> impl FnMut(Epoch) -> Result<(), Shut> + use<'a> {
+        let standing = self.standing(state);
+        let context = &self.context;
+        let mut cached: Option<(Epoch, Result<(), Shut>)> = None;
+        move |epoch| match cached {
+            Some((cached_epoch, verdict)) if cached_epoch == epoch => verdict,
+            _ => {
+                let lease = || context.gate.lease.state_at(context.clock.now());
+                let verdict = match context.gate.rules.keeps(Rule::LateWritesIgnored) {
+                    true => standing.acknowledge(epoch, lease),
+                    false => Ok(()),
+                };
+                cached = Some((epoch, verdict));
+                verdict
+            }
+        }
+    }
+
+    fn send_ack(
+        &self,
+        ack: PendingAck,
+        check_gate: &mut impl FnMut(Epoch) -> Result<(), Shut>,
+        promised: Epoch,
+    ) {
+        self.sub_appends_in_flight(1);
+        let answer = match check_gate(ack.appended.epoch) {
+            Ok(()) => {
+                // A sync has no records, and is no append.
+                self.context.counters.acknowledged.add(u64::from(ack.appended.records > 0));
+                Ok(ack.appended)
+            }
+            Err(shut) => {
+                self.context.counters.withheld.add(1);
+                Err(unknown(&ack, reason(shut, promised)))
+            }
+        };
+        ack.reply.send(answer);
+    }
+
+    /// Fails the appends in these queues with an unknown outcome: they have offsets and may
+    /// survive.
+    pub(crate) fn fail_acks(&self, queues: &[AckAt], reason: &UnknownReason) {
+        for at in queues {
+            let acks = self.state.borrow_mut().pipeline.take_acks(*at);
+            self.sub_appends_in_flight(acks.len());
+            for ack in acks {
+                let error = unknown(&ack, reason.clone());
+                ack.reply.send(Err(error));
+            }
+        }
+    }
+
+    /// Acknowledges an append of no records at the log end, once that end is committed.
+    pub(crate) fn sync(self: &Rc<Self>, reply: AppendReply) {
+        let mut state = self.state.borrow_mut();
+        let watermarks = state.sequencer.watermarks();
+        let epoch = match self.epoch_to_sync(&state) {
+            Ok(epoch) => epoch,
+            Err(error) => return reply.send(Err(error)),
+        };
+        let (end, append_time) = (watermarks.log_end, state.sequencer.last_time());
+        let appended = Appended { base_offset: end, records: 0, epoch, append_time };
+        if watermarks.committed == end {
+            return reply.send(Ok(appended));
+        }
+        let at = AckAt::of(Durability::Committed, state.role.is_leader());
+        let ack = PendingAck { appended, end, reply };
+        state.pipeline.push_ack(at, ack, &self.context.load.spare_queues);
+        self.add_appends_in_flight(1);
+        if state.role.is_leader() {
+            self.context.schedule_send(self);
+        }
+        self.stored.schedule_submit();
+    }
+
+    fn epoch_to_sync(&self, state: &LogState) -> Result<Epoch, AppendError> {
+        self.stored.lifecycle.check_open()?;
+        let watermarks = state.sequencer.watermarks();
+        // A standalone log has no epoch before its first append.
+        match self.context.is_standalone() && watermarks.committed == watermarks.log_end {
+            true => Ok(state.sequencer.durable_point().epoch),
+            false => self.check_gate(state),
+        }
+    }
+
+    /// Reserves memory for a batch with `payload_bytes`.
+    pub(crate) fn reserve(self: &Rc<Self>, payload_bytes: usize, reply: ReserveReply) {
+        let reserved = self.try_reserve(payload_bytes);
+        if let Err(AppendError::Busy { .. }) = &reserved {
+            self.context.counters.busy.add(1);
+        }
+        reply.send(reserved);
+    }
+
+    fn try_reserve(&self, payload_bytes: usize) -> Result<Reserved, AppendError> {
+        self.stored.lifecycle.check_open()?;
+        let reserved_max = self.context.store.memory.reserved_bytes_max();
+        let bytes = BATCH_HEADER_BYTES.saturating_add(payload_bytes);
+        // A request above the whole reservation budget can never succeed, so it is not `Busy`.
+        let bytes_max = self.batch_bytes_max().min(batch_bytes_fitting(reserved_max));
+        if bytes > bytes_max {
+            return Err(AppendError::BatchTooLarge { bytes, bytes_max });
+        }
+        let busy = AppendError::Busy { retry_after: LIMIT_RETRY_AFTER };
+        let (extent, claim) =
+            self.context.store.memory.reserve(buffer_bytes_min(bytes)).ok_or(busy)?;
+        Ok(Reserved::new(extent, payload_bytes, claim))
+    }
+}
+
+fn disk_full(NoSpace { path, available_bytes, needed_bytes }: NoSpace) -> AppendError {
+    AppendError::DiskFull { path, available_bytes, needed_bytes }
+}
+
+fn unknown(ack: &PendingAck, reason: UnknownReason) -> AppendError {
+    AppendError::Unknown { base_offset: Some(ack.appended.base_offset), reason }
+}
+
+fn reason(shut: Shut, promised: Epoch) -> UnknownReason {
+    match shut {
+        Shut::LeaseExpired { .. } => UnknownReason::LeaseExpired,
+        Shut::NotOwner | Shut::Fenced { .. } => UnknownReason::EpochEnded { promised },
+    }
+}

@@ -1,0 +1,139 @@
+//! The connections of a shard to other nodes, and the partitions that use them or wait to send.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::{Rc, Weak};
+
+use palisade_engine_format::id::{NodeId, PartitionId};
+use palisade_engine_format::{DirectoryMode, Identity};
+use palisade_engine_io::disk::Disk;
+use palisade_engine_protocol::Hello;
+
+use super::log::PartitionLog;
+use crate::replica::connection::{ConnectionOwner, PeerConnection};
+use crate::replica::environment::{Connector, Introduction, ShardEnvironment};
+
+/// The most entry bytes queued on one connection. The next constant caps that at a fraction (1/n)
+/// of the arena.
+const QUEUED_BYTES_MAX: usize = 8 << 20;
+
+const QUEUED_ARENA_SHARE: usize = 16;
+
+/// One shard's replication connections.
+pub(crate) struct Connections {
+    connector: Connector,
+    introduction: Introduction,
+    /// The most bytes that may be queued on one connection.
+    queued_bytes_max: usize,
+    by_node: RefCell<BTreeMap<NodeId, Rc<PeerConnection>>>,
+    /// The partitions that receive replies: those that own a replicated epoch, are about to, or are
+    /// repairing.
+    subscribers: RefCell<BTreeMap<PartitionId, Weak<PartitionLog>>>,
+    /// The partitions that may have entries to send at the end of this loop iteration.
+    senders: RefCell<Vec<Weak<PartitionLog>>>,
+    /// The partitions that are blocked by a full connection.
+    blocked: RefCell<Vec<Weak<PartitionLog>>>,
+    /// The partitions whose followers may not know the committed point.
+    announcers: RefCell<Vec<Weak<PartitionLog>>>,
+}
+
+impl Connections {
+    pub(crate) fn new(
+        environment: &ShardEnvironment,
+        identity: &Identity,
+        shard: (u32, u32),
+    ) -> Connections {
+        let cluster = match identity.mode {
+            DirectoryMode::Standalone => 0,
+            DirectoryMode::Cluster { cluster } => cluster,
+        };
+        let hello = Hello { cluster, node: identity.node, storage: identity.storage };
+        let arena_bytes = environment.disk.arena().capacity_bytes();
+        Connections {
+            queued_bytes_max: QUEUED_BYTES_MAX.min(arena_bytes / QUEUED_ARENA_SHARE),
+            connector: environment.connector.clone(),
+            introduction: (hello, shard),
+            by_node: RefCell::default(),
+            subscribers: RefCell::default(),
+            senders: RefCell::default(),
+            blocked: RefCell::default(),
+            announcers: RefCell::default(),
+        }
+    }
+
+    /// Returns the connection to `node`. The first call opens it, and `owner` then receives its
+    /// events.
+    pub(crate) fn connection(
+        &self,
+        node: NodeId,
+        owner: impl FnOnce() -> Weak<dyn ConnectionOwner>,
+    ) -> Rc<PeerConnection> {
+        if let Some(connection) = self.by_node.borrow().get(&node) {
+            return connection.clone();
+        }
+        let connection = Rc::new(PeerConnection::new(node));
+        self.by_node.borrow_mut().insert(node, connection.clone());
+        (self.connector)(self.introduction, connection.clone(), owner());
+        connection
+    }
+
+    pub(crate) fn close(&self) {
+        self.by_node.borrow().values().for_each(|connection| connection.close());
+    }
+
+    /// Returns whether a connection applies backpressure: nothing more may be queued on it.
+    pub(crate) fn is_full(&self, connection: &PeerConnection) -> bool {
+        connection.waiting_bytes() >= self.queued_bytes_max
+    }
+
+    /// Routes the messages about partition `id` to `log`.
+    pub(crate) fn subscribe(&self, id: PartitionId, log: &Rc<PartitionLog>) {
+        self.subscribers.borrow_mut().insert(id, Rc::downgrade(log));
+    }
+
+    pub(crate) fn unsubscribe(&self, id: PartitionId) {
+        self.subscribers.borrow_mut().remove(&id);
+    }
+
+    pub(crate) fn subscriber(&self, id: &PartitionId) -> Option<Rc<PartitionLog>> {
+        self.subscribers.borrow().get(id).and_then(Weak::upgrade)
+    }
+
+    pub(crate) fn subscribers(&self) -> Vec<Rc<PartitionLog>> {
+        self.subscribers.borrow().values().filter_map(Weak::upgrade).collect()
+    }
+
+    /// Queues a partition that has entries to send at the end of this loop iteration.
+    pub(crate) fn push_sender(&self, log: &Rc<PartitionLog>) {
+        self.senders.borrow_mut().push(Rc::downgrade(log));
+    }
+
+    pub(crate) fn has_senders(&self) -> bool {
+        !self.senders.borrow().is_empty()
+    }
+
+    pub(crate) fn take_senders(&self) -> Vec<Weak<PartitionLog>> {
+        self.senders.take()
+    }
+
+    /// Queues a partition that is waiting for a full connection to drain.
+    pub(crate) fn push_blocked(&self, log: &Rc<PartitionLog>) {
+        self.blocked.borrow_mut().push(Rc::downgrade(log));
+    }
+
+    pub(crate) fn take_blocked(&self) -> Vec<Weak<PartitionLog>> {
+        self.blocked.take()
+    }
+
+    /// Queues a partition whose followers lack its committed offset. Returns `true` for the first
+    /// one: the caller then schedules the announcement.
+    pub(crate) fn push_announcer(&self, log: &Rc<PartitionLog>) -> bool {
+        let mut announcers = self.announcers.borrow_mut();
+        announcers.push(Rc::downgrade(log));
+        announcers.len() == 1
+    }
+
+    pub(crate) fn take_announcers(&self) -> Vec<Weak<PartitionLog>> {
+        self.announcers.take()
+    }
+}

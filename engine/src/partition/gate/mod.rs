@@ -1,0 +1,7 @@
+//! The gate: what the coordinator's threads and the shards share.
+
+pub(crate) mod admission_clock;
+pub(crate) mod committed_retention;
+pub(crate) mod events;
+pub(crate) mod ownership_feed;
+pub(crate) mod state;

@@ -1,0 +1,255 @@
+//! Starts a log, changes its settings, and closes, deletes, stops or reopens it.
+//!
+//! A start makes the promise durable and begins the epoch before the first append gets an offset.
+//! Changes run one at a time, under the `changing` lock.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use palisade_engine_format::id::{Epoch, NodeId, Offset};
+use palisade_engine_format::{Descriptor, Member, Policy, ReplicaSet};
+use palisade_engine_io::disk::{DiskError, DiskOperation};
+use palisade_engine_protocol::{LeaseRule, Ownership, Shut};
+use palisade_engine_store::{ChangeError, OpenLogError, PartitionSettings, ReadError};
+
+use super::api::append::{AppendError, UnknownReason};
+use super::gate::events::GateEvent;
+use super::log::{LogState, PartitionLog, is_sole};
+use super::state::pipeline::AckAt;
+use super::state::role::StepDown;
+
+/// An epoch to activate, with its descriptor and lease rule.
+#[derive(Clone, Debug)]
+pub(crate) struct Activation {
+    pub(crate) epoch: Epoch,
+    pub(crate) descriptor: Descriptor,
+    pub(crate) rule: LeaseRule,
+}
+
+impl PartitionLog {
+    /// Starts the log in the background if it is idle.
+    pub(crate) fn start_if_idle(self: &Rc<Self>) {
+        if self.stored.lifecycle.claim_start() {
+            let log = self.clone();
+            self.context.runtime.spawn(Box::pin(async move { log.start_claimed().await }));
+        }
+    }
+
+    async fn start_claimed(self: &Rc<Self>) {
+        let _changing = self.stored.changing.lock().await;
+        // The log may have been closed, truncated or started by a grant while this task waited for
+        // the lock.
+        if self.is_start_due()
+            && let Err(error) = self.start().await
+        {
+            self.stored.fail_start(error).await;
+        }
+        self.stored.resume();
+    }
+
+    fn is_start_due(&self) -> bool {
+        self.stored.lifecycle.is_starting() && !self.stored.lifecycle.is_stopped()
+    }
+
+    /// Takes the log from idle to running. A standalone log grants itself a new epoch. The caller
+    /// holds `changing`.
+    pub(crate) async fn start(self: &Rc<Self>) -> Result<(), DiskError> {
+        let activation = {
+            let state = self.state.borrow();
+            let grants_itself = self.context.is_standalone() && state.role.owned().is_none();
+            grants_itself.then(|| self.own_grant(&state)).transpose()?
+        };
+        self.begin_changes(activation).await
+    }
+
+    /// Starts the store and makes the promise durable. Then activates the epoch, if one is given,
+    /// and buffers its marker. The caller holds `changing`.
+    pub(crate) async fn begin_changes(
+        self: &Rc<Self>,
+        activation: Option<Activation>,
+    ) -> Result<(), DiskError> {
+        let promise = activation.as_ref().map(|it| (it.epoch, it.descriptor.clone()));
+        self.stored.begin_start(promise).await?;
+        // Reserve the marker's space first, so that no await separates the activation from its
+        // marker.
+        let marker = match activation {
+            Some(it) => Some((self.stored.reserve_marker(&it.descriptor).await?, it)),
+            None => None,
+        };
+        if self.stored.lifecycle.is_stopped() {
+            // The log stopped during the wait for memory. A stopped replica cannot promise, so it
+            // must not become the owner.
+            return Ok(());
+        }
+        if let Some((space, Activation { epoch, descriptor, rule })) = marker {
+            let mut state = self.state.borrow_mut();
+            assert!(epoch >= state.fence.promised(), "a stale epoch is never activated");
+            let is_sole = is_sole(&self.context, state.fence.descriptor());
+            state.role.own(Ownership { epoch, rule }, is_sole);
+            let (now, is_replicated) = (self.context.clock.wall(), !self.context.is_standalone());
+            let stamp = state.sequencer.assign_marker(epoch, now, is_replicated);
+            drop(state);
+            self.stored.push_marker(space, &descriptor, &stamp);
+        }
+        self.publish(&self.state.borrow());
+        self.stored.finish_start();
+        Ok(())
+    }
+
+    /// Returns the grant that a standalone engine gives itself. It always uses a new term, so no
+    /// epoch is ever resumed.
+    fn own_grant(&self, state: &LogState) -> Result<Activation, DiskError> {
+        let term = state.fence.promised().term().checked_add(1).ok_or_else(|| {
+            let source = std::io::Error::other("the log has the highest term; it can only be read");
+            DiskError::new(DiskOperation::Write, &self.stored.directory, None, source)
+        })?;
+        let member = Member { node: NodeId::STANDALONE, storage: self.context.identity.storage };
+        let descriptor = Descriptor {
+            term,
+            set: ReplicaSet { members: vec![member], ack_quorum: 1 },
+            seal_sets: Vec::new(),
+            policy: Policy::ServeSettled,
+            loss_generation: state.fence.loss_generation(),
+            successors: Vec::new(),
+        };
+        let epoch = Epoch::named(term, NodeId::STANDALONE);
+        Ok(Activation { epoch, descriptor, rule: LeaseRule::Unbounded })
+    }
+
+    /// Fails if the log is closed or has stopped, or if this node is not its current owner.
+    pub(crate) fn check_change(&self, state: &LogState) -> Result<(), ChangeError> {
+        self.stored.lifecycle.check_open()?;
+        if self.context.is_standalone() {
+            return Ok(());
+        }
+        let lease = || self.context.gate.lease.state_at(self.context.clock.now());
+        match self.standing(state).admit(lease) {
+            Ok(_) => Ok(()),
+            Err(Shut::NotOwner) => Err(ChangeError::NotOwner),
+            Err(Shut::Fenced { promised }) => Err(ChangeError::Fenced { promised }),
+            Err(Shut::LeaseExpired { .. }) => Err(ChangeError::LeaseExpired),
+        }
+    }
+
+    /// Durably changes the settings and returns the log end. Existing segments keep their size, and
+    /// the new retention limits apply from the next retention pass. No epoch is needed, because no
+    /// record changes.
+    pub(crate) async fn alter(
+        self: &Rc<Self>,
+        change: impl FnOnce(PartitionSettings) -> PartitionSettings,
+    ) -> Result<Offset, ChangeError> {
+        let _changing = self.stored.changing.lock().await;
+        self.stored.lifecycle.check_open()?;
+        let settings = change(self.stored.settings.get()).bounded();
+        let before = self.stored.settings.replace(settings);
+        let log_end = self.state.borrow().sequencer.watermarks().log_end;
+        if settings != before
+            && let Err(error) = self.stored.persist_state().await
+        {
+            // Roll back, or a retry of the same change would skip the checkpoint.
+            self.stored.settings.set(before);
+            return Err(error);
+        }
+        Ok(log_end)
+    }
+
+    pub(crate) fn settings(&self) -> Result<PartitionSettings, ReadError> {
+        if self.stored.lifecycle.is_closed() {
+            Err(ReadError::Closed)
+        } else {
+            Ok(self.stored.settings.get())
+        }
+    }
+
+    /// Closes the active segment and returns the log end. The next append starts a new segment.
+    pub(crate) async fn roll(self: &Rc<Self>) -> Result<Offset, ChangeError> {
+        let _changing = self.stored.changing.lock().await;
+        self.check_change(&self.state.borrow())?;
+        self.stored.roll_locked().await
+    }
+
+    /// Drains and closes the log, and marks its checkpoint clean. If the checkpoint write fails,
+    /// the call can be repeated.
+    pub(crate) async fn close(self: &Rc<Self>) -> Result<Offset, ChangeError> {
+        let _changing = self.stored.changing.lock().await;
+        if self.stored.is_closed_cleanly() {
+            return Err(ChangeError::Closed);
+        }
+        let _paused = self.stored.pause();
+        self.reject_queued(&AppendError::Closed);
+        let drained = self.stored.drain_for_drop().await;
+        if let Err(error @ ChangeError::TooFewFiles { .. }) = drained {
+            // The log stays open, because only a running log writes the batches it has admitted.
+            self.stored.lifecycle.set_deleting(false);
+            return Err(error);
+        }
+        self.stored.mark_closed();
+        let log_end = self.state.borrow().sequencer.watermarks().log_end;
+        self.step_down(&StepDown::Closed);
+        self.status.set_closed();
+        self.reject_queued(&AppendError::Closed);
+
+        self.tail_moved.notify_waiters();
+        // This comes before the last write, which needs a file descriptor.
+        self.stored.close_files().await;
+        drained?;
+        self.stored.persist_close().await?;
+        Ok(log_end)
+    }
+
+    /// Closes the log and deletes its files. The deletion takes effect when the directory is
+    /// renamed.
+    pub(crate) async fn delete(self: &Rc<Self>) -> Result<(), ChangeError> {
+        // Makes a task that waits for disk space to close a segment give up. The deletion frees
+        // space.
+        self.stored.lifecycle.set_deleting(true);
+        match self.close().await {
+            // A full disk is no obstacle: the closing checkpoint is not needed, and the deletion
+            // frees space.
+            Ok(_)
+            | Err(
+                ChangeError::Closed | ChangeError::Stopped { .. } | ChangeError::DiskFull { .. },
+            ) => {}
+            Err(error) => return Err(error),
+        }
+        self.stored.delete_files().await
+    }
+
+    /// Stops the log at its durable end. After the first disk error nothing more is acknowledged
+    /// (I9).
+    #[cold]
+    pub(crate) fn stop(&self, error: Arc<DiskError>) {
+        {
+            let mut state = self.state.borrow_mut();
+            state.sequencer.stop_at_durable();
+
+            self.status.stop(&error);
+            if !self.context.is_standalone() {
+                let (partition, reason) = (self.id, error.to_string());
+                let epoch = state.role.owned().map_or(state.fence.promised(), |owned| owned.epoch);
+                self.context.gate.events.post(GateEvent::Stopped { partition, epoch, reason });
+            }
+        }
+
+        self.step_down(&StepDown::Failed(error.clone()));
+        self.fail_acks(&[AckAt::Durable, AckAt::Accepted], &UnknownReason::Device(error.clone()));
+        self.reject_queued(&AppendError::Stopped { error });
+
+        self.tail_moved.notify_waiters();
+    }
+
+    /// Recovers a new log from the files of this closed or stopped one. After an error, this log is
+    /// as usable as before.
+    pub(crate) async fn reopen(&self) -> Result<Rc<PartitionLog>, OpenLogError> {
+        let mut successor = None;
+        let mut attach = |opened| successor = Some(PartitionLog::new(self.context.clone(), opened));
+        self.stored.reopen(&mut attach).await?;
+        let successor = successor.expect("the store has opened a log");
+        self.step_down(&StepDown::Closed);
+        successor.status.revoke(self.status.revoked());
+        successor.status.truncation_watches.adopt(&self.status.truncation_watches);
+        self.status.set_closed();
+        self.tail_moved.notify_waiters();
+        Ok(successor)
+    }
+}

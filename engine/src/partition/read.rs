@@ -1,0 +1,409 @@
+//! The path of a read: serves it from the store, or parks it until the high watermark moves. Reads
+//! never go above the high watermark.
+//!
+//! A linearizable read (Raft's ReadIndex) first confirms with an ack quorum that no newer owner can
+//! have acknowledged anything (`PROTOCOL.md` 25).
+
+use std::pin::pin;
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures_util::future::{Either, select};
+use palisade_engine_format::id::{Epoch, Offset};
+use palisade_engine_format::rules::Rule;
+use palisade_engine_format::{Doubt, Policy, StoredBatch, WallTime, Watermarks};
+use palisade_engine_protocol::ConfirmationRound;
+use palisade_engine_store::{LIMIT_RETRY_AFTER, MapSource, PayloadCheck, ReadError, StoredRead};
+use tokio::sync::oneshot;
+
+use super::api::bounds::LogBounds;
+use super::api::read::{EpochEnd, Freshness, Read, ReadAnswer, ReadMode, UncheckedAnswer, Wait};
+use super::log::{LogState, PartitionLog};
+
+/// The reply channel of a read.
+pub(crate) type ReadReply = oneshot::Sender<Result<UncheckedAnswer, ReadError>>;
+
+/// The timeout of a confirmation round.
+const ROUND_WAIT: Duration = Duration::from_secs(1);
+
+/// The retry delay after a round that did not reach a quorum.
+pub(crate) const ROUND_RETRY_AFTER: Duration = Duration::from_millis(50);
+
+impl PartitionLog {
+    /// Handles a read. A tail cache hit is answered at once; any other read runs on its own task.
+    pub(crate) fn read(self: &Rc<Self>, read: Read, mode: ReadMode, reply: ReadReply) {
+        // A standalone log has no other owner, so its reads are always linearizable, even before it
+        // has an epoch.
+        let freshness =
+            if self.context.is_standalone() { Freshness::Known } else { read.freshness };
+        let read = Read { freshness, ..read };
+        let now = match read.freshness {
+            Freshness::Known => self.check_fence(mode).and_then(|()| self.read_now(&read)),
+            Freshness::Latest => Ok(None),
+        };
+        let now = match now {
+            Err(ReadError::Busy { .. }) if mode.waits_for_room => Ok(None),
+            now => now,
+        };
+        match now {
+            Ok(Some(answer)) => drop(reply.send(Ok(answer))),
+            Err(error) => drop(reply.send(Err(error))),
+            Ok(None) => {
+                let log = self.clone();
+                self.context.runtime.spawn(Box::pin(async move {
+                    let mut reply = reply;
+                    let mut read_on = pin!(log.read_until_served(read, mode));
+                    // Cancel the read when the caller drops its future, so that no waiter is left
+                    // behind.
+                    let answer = match select(read_on.as_mut(), pin!(reply.closed())).await {
+                        Either::Left((answer, _)) => answer,
+                        Either::Right(_) => return,
+                    };
+                    drop(reply.send(answer));
+                }));
+            }
+        }
+    }
+
+    /// Serves a read from memory. Returns `None` if the read has to wait or go to disk.
+    fn read_now(&self, read: &Read) -> Result<Option<UncheckedAnswer>, ReadError> {
+        let state = self.state.borrow();
+        self.check_waiting_read(&state, read)?;
+        let committed = state.sequencer.watermarks().committed;
+        if read.from >= committed {
+            self.context.store.memory.want_tail();
+            return match read.wait {
+                Wait::No => Ok(Some(checked_answer(&state, Vec::new(), read.from))),
+                Wait::UpTo(_) | Wait::Forever => Ok(None),
+            };
+        }
+        let Some(batches) = self.stored.read_cached(read.from..committed, read.bytes_max) else {
+            return Ok(None);
+        };
+        self.context.store.memory.want_tail();
+        let next = batches.last().map_or(read.from, StoredBatch::next_offset);
+        self.context.counters.tail_reads.add(1);
+        Ok(Some(checked_answer(&state, batches, next)))
+    }
+
+    /// Fails unless this node owns the partition in the epoch of a fenced read.
+    fn check_fence(&self, mode: ReadMode) -> Result<(), ReadError> {
+        let Some(epoch) = mode.fence else { return Ok(()) };
+        let state = self.state.borrow();
+        self.check_read(&state, state.sequencer.watermarks().log_start)?;
+        let is_served = self.owned_epoch(&state)? == epoch && self.status.served() == Some(epoch);
+        if is_served { Ok(()) } else { Err(ReadError::NotOwner) }
+    }
+
+    async fn read_until_served(
+        self: &Rc<Self>,
+        read: Read,
+        mode: ReadMode,
+    ) -> Result<UncheckedAnswer, ReadError> {
+        loop {
+            let retry_after = match self.read_later(read, mode).await {
+                Err(ReadError::Busy { retry_after }) if mode.waits_for_room => retry_after,
+                answer => return self.check_fence(mode).and(answer),
+            };
+            self.context.runtime.sleep(retry_after.max(LIMIT_RETRY_AFTER)).await;
+            if read.freshness == Freshness::Known {
+                match self.read_now(&read) {
+                    Ok(None) | Err(ReadError::Busy { .. }) => {}
+                    Ok(Some(answer)) => return self.check_fence(mode).map(|()| answer),
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+    }
+
+    async fn read_later(
+        self: &Rc<Self>,
+        read: Read,
+        mode: ReadMode,
+    ) -> Result<UncheckedAnswer, ReadError> {
+        if read.freshness == Freshness::Latest {
+            self.confirm_ownership().await?;
+            let answer = self.read_now(&read)?;
+            // The lease or the epoch may have ended since the high watermark was read
+            // (`PROTOCOL.md` 25).
+            self.owned_epoch(&self.state.borrow())?;
+            if let Some(answer) = answer {
+                return Ok(answer);
+            }
+        }
+        self.check_waiting_read(&self.state.borrow(), &read)?;
+        if self.state.borrow().sequencer.watermarks().committed <= read.from {
+            self.wait_for_more(&read).await?;
+            let state = self.state.borrow();
+            if state.sequencer.watermarks().committed < read.from {
+                self.check_waiting_read(&state, &read)?;
+                return Ok(checked_answer(&state, Vec::new(), read.from));
+            }
+            drop(state);
+            if let Some(answer) = self.read_now(&Read { wait: Wait::No, ..read })? {
+                return Ok(answer);
+            }
+        }
+        let disk_reads = &self.context.load.disk_reads;
+        let permit = match mode.waits_for_room {
+            true => disk_reads.acquire().await.ok(),
+            false => disk_reads.try_acquire().ok(),
+        };
+        let _permit = permit.ok_or(ReadError::Busy { retry_after: LIMIT_RETRY_AFTER })?;
+        self.context.counters.cold_reads.add(1);
+        self.read_from_disk(&read, mode.payloads).await
+    }
+
+    pub(crate) async fn read_from_disk(
+        &self,
+        read: &Read,
+        payloads: PayloadCheck,
+    ) -> Result<UncheckedAnswer, ReadError> {
+        let StoredRead { batches, next_offset, unchecked } =
+            self.stored.read_from_disk(read.from, read.bytes_max, payloads).await?;
+        let state = self.state.borrow();
+        // Check the lease again, because the read may have been slow (I5).
+        self.check_read(&state, read.from)?;
+        Ok(UncheckedAnswer { unchecked, ..checked_answer(&state, batches, next_offset) })
+    }
+
+    /// Returns the offset of the first record appended at or after `time`.
+    pub(crate) async fn offset_at(&self, time: WallTime) -> Result<Offset, ReadError> {
+        let log_start = self.state.borrow().sequencer.watermarks().log_start;
+        self.check_read(&self.state.borrow(), log_start)?;
+        self.stored.offset_at(time).await
+    }
+
+    /// Finds the closed segment that contains `offset`, for a caller to map.
+    pub(crate) async fn map_source(&self, offset: Offset) -> Result<Option<MapSource>, ReadError> {
+        self.check_read(&self.state.borrow(), offset)?;
+        let source = self.stored.map_source(offset).await;
+        self.check_read(&self.state.borrow(), offset).and(source)
+    }
+
+    /// Waits until the record at `offset` is committed, even if it has not been appended yet.
+    pub(crate) async fn wait_for(&self, offset: Offset) -> Result<Watermarks, ReadError> {
+        let was_owner = !self.context.is_standalone() && self.status.owned().is_some();
+        loop {
+            let moved = self.tail_moved.notified();
+            {
+                let state = self.state.borrow();
+                let watermarks = state.sequencer.watermarks();
+                if watermarks.committed > offset {
+                    return Ok(watermarks);
+                }
+                self.check_read(&state, watermarks.committed)?;
+                if let Some(error) = self.stored.lifecycle.stopped() {
+                    return Err(ReadError::Disk(error.clone()));
+                }
+            }
+            if was_owner && self.status.owned().is_none() {
+                return Err(ReadError::NotOwner);
+            }
+            moved.await;
+        }
+    }
+
+    /// Finds the end of the highest epoch that is not above `epoch`.
+    pub(crate) fn epoch_end(&self, epoch: Epoch) -> Result<Option<EpochEnd>, ReadError> {
+        let state = self.state.borrow();
+        let watermarks = state.sequencer.watermarks();
+        self.check_read(&state, watermarks.log_start)?;
+        let starts = state.sequencer.epochs().entries();
+        let (earlier, later) = starts.split_at(starts.partition_point(|it| it.epoch <= epoch));
+        let end_offset = later.first().map_or(watermarks.log_end, |next| next.start);
+        let found = earlier.last().filter(|found| found.epoch != Epoch::NONE);
+        Ok(found.map(|found| EpochEnd { epoch: found.epoch, end_offset }))
+    }
+
+    /// Waits, without polling, until the high watermark passes `from` or the read times out.
+    async fn wait_for_more(&self, read: &Read) -> Result<(), ReadError> {
+        let counted =
+            self.context.load.waiting_readers.try_enter(self.context.limits.readers_waiting_max);
+        let _counted = counted.ok_or(ReadError::Busy { retry_after: LIMIT_RETRY_AFTER })?;
+        let was_owner = !self.context.is_standalone() && {
+            let state = self.state.borrow();
+            // This includes an epoch that another thread has revoked before the shard has processed
+            // the revocation.
+            state.role.owned().is_some_and(|owned| owned.epoch >= state.fence.promised())
+        };
+        let more = async {
+            loop {
+                let moved = self.tail_moved.notified();
+                {
+                    let state = self.state.borrow();
+                    self.check_waiting_read(&state, read)?;
+                    if state.sequencer.watermarks().committed > read.from {
+                        return Ok(());
+                    }
+                }
+                // The next owner's appends may never reach this replica.
+                if was_owner && self.status.owned().is_none() {
+                    return Err(ReadError::NotOwner);
+                }
+                moved.await;
+            }
+        };
+        match read.wait {
+            Wait::UpTo(duration) => {
+                let over = self.context.runtime.sleep(duration);
+                match select(pin!(more), over).await {
+                    Either::Left((more, _)) => more,
+                    Either::Right(_) => Ok(()),
+                }
+            }
+            Wait::No | Wait::Forever => more.await,
+        }
+    }
+
+    /// Like [`check_read`](Self::check_read), but a read that waits may start up to the log end.
+    fn check_waiting_read(&self, state: &LogState, read: &Read) -> Result<(), ReadError> {
+        let is_coming = read.wait != Wait::No && read.from <= state.sequencer.watermarks().log_end;
+        match self.check_read(state, read.from) {
+            Err(ReadError::BeyondEnd { .. }) if is_coming => Ok(()),
+            checked => checked,
+        }
+    }
+
+    pub(crate) fn check_read(&self, state: &LogState, from: Offset) -> Result<(), ReadError> {
+        if self.stored.lifecycle.is_closed() {
+            return Err(ReadError::Closed);
+        }
+        let lease = || self.context.gate.lease.state_at(self.context.clock.now());
+        if self.standing(state).read(lease).is_err() {
+            return Err(ReadError::LeaseExpired);
+        }
+        let (log_start, committed) =
+            (state.sequencer.watermarks().log_start, state.sequencer.watermarks().committed);
+        if from < log_start {
+            return Err(ReadError::BelowLogStart { from, log_start });
+        }
+        if from > committed {
+            // A new owner learns the true high watermark only when its marker is committed.
+            return Err(match state.role.leader() {
+                Some(leader)
+                    if !leader.is_ready() && from <= state.sequencer.watermarks().log_end =>
+                {
+                    ReadError::Busy { retry_after: ROUND_RETRY_AFTER }
+                }
+                _ => ReadError::BeyondEnd { from, committed },
+            });
+        }
+        Ok(())
+    }
+
+    /// Serves [`Partition::bounds`](crate::Partition::bounds).
+    pub(crate) async fn bounds(
+        self: &Rc<Self>,
+        freshness: Freshness,
+    ) -> Result<LogBounds, ReadError> {
+        let check =
+            |state: &LogState| self.check_read(state, state.sequencer.watermarks().log_start);
+        if freshness == Freshness::Latest {
+            check(&self.state.borrow())?;
+            self.confirm_complete().await?;
+        }
+        let state = self.state.borrow();
+        check(&state)?;
+        let epochs = state.sequencer.epochs().entries().to_vec();
+        Ok(LogBounds::new(state.sequencer.watermarks(), epochs, state.fence.loss_generation()))
+    }
+
+    /// Like [`confirm_ownership`](Self::confirm_ownership), but also succeeds where the log is
+    /// complete and merely cannot grow: without its followers, or on a sole replica's full disk.
+    pub(crate) async fn confirm_complete(self: &Rc<Self>) -> Result<(), ReadError> {
+        if self.context.is_standalone() || self.is_idle_sole_replica() {
+            return Ok(());
+        }
+        let epoch = self.owned_epoch(&self.state.borrow())?;
+        if self.status.served() != Some(epoch) {
+            return Err(ReadError::NotConfirmed { retry_after: ROUND_RETRY_AFTER });
+        }
+        let (round, renewal) = (pin!(self.confirm_ownership()), pin!(self.lease_renewed()));
+        if let Either::Left((confirmed, _)) = select(round, renewal).await {
+            confirmed?;
+        }
+        if self.status.owned() == Some(epoch) { Ok(()) } else { Err(ReadError::NotOwner) }
+    }
+
+    /// Returns whether this intact replica is the only one, and owns no epoch. No other node can
+    /// become the owner without its promise.
+    fn is_idle_sole_replica(&self) -> bool {
+        let state = self.state.borrow();
+        let (fence, watermarks) = (&state.fence, state.sequencer.watermarks());
+        let is_sole = fence.descriptor().is_some_and(|term| {
+            let mut members = term.seal_sets.iter().chain([&term.set]).flat_map(|it| &it.members);
+            members.all(|member| member.storage == self.context.identity.storage)
+        });
+        is_sole
+            && state.role.owned().is_none()
+            && fence.suspect_flags() == Doubt::default()
+            && watermarks.committed == watermarks.log_end
+    }
+
+    /// Resolves when a lease that was requested after the call takes effect. By then the node has
+    /// applied every earlier revocation. That proves nothing if a successor may elect itself.
+    async fn lease_renewed(&self) {
+        let asked = self.context.clock.now();
+        let policy = self.state.borrow().fence.descriptor().map(|term| term.policy);
+        if policy.is_none_or(|policy| policy == Policy::SelfElect) {
+            return std::future::pending().await;
+        }
+        while !self.context.gate.lease.was_requested_after(asked) {
+            self.context.runtime.sleep(ROUND_RETRY_AFTER).await;
+        }
+    }
+
+    /// Resolves once `committed` covers every record acknowledged before the call. It starts a
+    /// round in which an ack quorum confirms this node's epoch. A sole replica needs no round.
+    pub(crate) async fn confirm_ownership(self: &Rc<Self>) -> Result<(), ReadError> {
+        let (epoch, ask) = {
+            let mut state = self.state.borrow_mut();
+            let epoch = self.owned_epoch(&state)?;
+            let Some(leader) = state.role.leader_mut() else { return Ok(()) };
+            if !leader.is_ready() {
+                return Err(ReadError::Busy { retry_after: ROUND_RETRY_AFTER });
+            }
+            (epoch, leader.begin_confirmation())
+        };
+        self.context.schedule_send(self);
+        let round = self.confirmed(epoch, &ask);
+        match select(pin!(round), self.context.runtime.sleep(ROUND_WAIT)).await {
+            Either::Left((confirmed, _)) => confirmed,
+            Either::Right(_) => Err(ReadError::NotConfirmed { retry_after: ROUND_RETRY_AFTER }),
+        }
+    }
+
+    async fn confirmed(&self, epoch: Epoch, ask: &ConfirmationRound) -> Result<(), ReadError> {
+        let needs_quorum = self.context.gate.rules.keeps(Rule::FreshReadAsksQuorum);
+        loop {
+            let progress = self.stored.progress.notified();
+            {
+                let state = self.state.borrow();
+                if self.owned_epoch(&state)? != epoch {
+                    return Err(ReadError::NotOwner);
+                }
+                let leader = state.role.leader().ok_or(ReadError::NotOwner)?;
+                if leader.progress().is_answered(ask, needs_quorum) {
+                    return Ok(());
+                }
+            }
+            progress.await;
+        }
+    }
+
+    pub(crate) fn owned_epoch(&self, state: &LogState) -> Result<Epoch, ReadError> {
+        let lease = || self.context.gate.lease.state_at(self.context.clock.now());
+        self.standing(state).admit(lease).map_err(|_shut| ReadError::NotOwner)
+    }
+}
+
+/// Builds a reply from the tail cache, whose payloads need no verification.
+fn checked_answer(
+    state: &LogState,
+    batches: Vec<StoredBatch>,
+    next_offset: Offset,
+) -> UncheckedAnswer {
+    let answer = ReadAnswer { batches, next_offset, watermarks: state.sequencer.watermarks() };
+    UncheckedAnswer { answer, unchecked: 0 }
+}

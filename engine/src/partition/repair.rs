@@ -1,0 +1,193 @@
+//! Repairs damaged segments with records from the other replicas. The store rebuilds the files.
+//!
+//! Logs that share a point are identical up to it (`PROTOCOL.md` 12), so any replica with the point
+//! after the damage has the right records. Repair needs no epoch, because it changes no record.
+
+use std::cell::{Cell, RefCell};
+use std::ops::Range;
+use std::pin::pin;
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::{Either, select};
+use palisade_engine_format::entries::Entries;
+use palisade_engine_format::id::{Epoch, NodeId, Offset, SegmentId};
+use palisade_engine_format::{BatchHeader, BatchKind, LogPoint, StoredBatch};
+use palisade_engine_protocol::Body;
+use palisade_engine_store::Restored;
+
+use super::gate::events::GateEvent;
+use super::log::{LogState, PartitionLog};
+use super::schedule::watch_lists::Duty;
+
+/// The timeout for one replica's reply, including the time to connect.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The node that a repair has asked for records, and its answer once there is one.
+#[derive(Debug, Default)]
+pub(crate) struct RepairRequest {
+    asked: Cell<Option<NodeId>>,
+    answer: RefCell<Option<Box<Body>>>,
+}
+
+impl RepairRequest {
+    fn ask(&self, node: Option<NodeId>) {
+        self.asked.set(node);
+        self.answer.take();
+    }
+
+    fn receive(&self, from: NodeId, body: Body) {
+        if self.asked.get() == Some(from) {
+            self.answer.replace(Some(Box::new(body)));
+        }
+    }
+
+    fn take_answer(&self) -> Option<Body> {
+        self.answer.take().map(|body| *body)
+    }
+}
+
+impl PartitionLog {
+    /// Starts the repair of the next damaged segment, if there is one and the partition has other
+    /// replicas. The watchdog calls this again for as long as there is damage.
+    pub(crate) fn repair_if_due(self: &Rc<Self>) {
+        if !self.stored.has_damage() || self.has_ended() {
+            return;
+        }
+        self.watch(Duty::Repair);
+        if !self.sources(&self.state.borrow()).is_empty()
+            && let Some(segment) = self.stored.begin_repair()
+        {
+            self.context.runtime.spawn(Box::pin(self.clone().repair(segment)));
+        }
+    }
+
+    async fn repair(self: Rc<Self>, segment: SegmentId) {
+        let fetch = |offsets| self.clone().fetch_lost(offsets).boxed_local();
+        if let Some(Restored { offsets, records, from }) = self.stored.repair(segment, &fetch).await
+        {
+            let (partition, node) = (self.id, from.map(|from| self.context.gate.name_of(from)));
+            tracing::warn!(%partition, ?offsets, records, node, "repaired a damaged segment");
+            self.context.gate.events.post(GateEvent::Repaired { partition, offsets, records });
+        }
+        self.repair_if_due();
+    }
+
+    pub(crate) fn publish_damage(&self, segments: usize, has_loss: bool) {
+        self.status.set_damaged(segments);
+        self.status.set_lost_files(has_loss && !self.sources(&self.state.borrow()).is_empty());
+        if has_loss {
+            self.watch(Duty::Repair);
+        }
+    }
+
+    /// The other replicas' nodes, which may have the lost records.
+    fn sources(&self, state: &LogState) -> Vec<NodeId> {
+        let own = Some(self.context.identity.node);
+        state.fence.descriptor().map_or_else(Vec::new, |known| known.nodes_beside(own))
+    }
+
+    /// Asks the other replicas in turn for the records up to `until`. Returns the first non-empty
+    /// reply, which may cover only some of them.
+    async fn fetch_lost(
+        self: Rc<Self>,
+        Range { start, end: until }: Range<Offset>,
+    ) -> Option<(NodeId, Vec<StoredBatch>)> {
+        let (at, end, sources) = {
+            let state = self.state.borrow();
+            let at = match start <= state.sequencer.watermarks().log_start {
+                true => state.sequencer.points().first(),
+                false => LogPoint::new(state.sequencer.epochs().epoch_below(start), start),
+            };
+            let end = LogPoint::new(state.sequencer.epochs().epoch_below(until), until);
+            (at, end, self.sources(&state))
+        };
+        for node in sources {
+            let mut after = at;
+            while let Some(entries) = self.fetch_lost_from(node, after, end).await {
+                let (batches, last) = records_of(&entries);
+                if !batches.is_empty() {
+                    return Some((node, batches));
+                }
+                // A marker between the records arrives in a reply of its own. Ask again from after
+                // it.
+                if last <= after {
+                    break;
+                }
+                after = last;
+            }
+        }
+        None
+    }
+
+    /// Fetches the entries between two points from one replica. Returns `None` if it lacks them or
+    /// times out.
+    async fn fetch_lost_from(
+        self: &Rc<Self>,
+        node: NodeId,
+        after: LogPoint,
+        until: LogPoint,
+    ) -> Option<Entries> {
+        let connection = self.context.connection(node);
+        self.context.connections.subscribe(self.id, self);
+        self.repair_request.ask(Some(node));
+        let answered = async {
+            let mut is_sent = false;
+            loop {
+                let progress = self.stored.progress.notified();
+                let answer = self.repair_request.take_answer();
+                if answer.is_some() {
+                    return answer;
+                }
+                let is_there = connection.storage().is_some();
+                if self.stored.lifecycle.is_closed() || (is_sent && !is_there) {
+                    return None;
+                }
+                if is_there && !is_sent {
+                    connection.send(self.message(Epoch::NONE, Body::Fetch { after, until }));
+                    is_sent = true;
+                }
+                progress.await;
+            }
+        };
+        let answer = match select(pin!(answered), self.context.runtime.sleep(REPLY_TIMEOUT)).await {
+            Either::Left((answer, _)) => answer,
+            Either::Right(_) => None,
+        };
+        self.repair_request.ask(None);
+        if !self.state.borrow().role.needs_connections() {
+            self.context.connections.unsubscribe(self.id);
+        }
+        match answer {
+            Some(Body::Fetched(entries)) => Some(entries),
+            _ => None,
+        }
+    }
+
+    /// Handles the reply to [`fetch_lost_from`](Self::fetch_lost_from), which carries no epoch.
+    pub(crate) fn handle_repair_reply(&self, node: NodeId, body: Body) {
+        self.repair_request.receive(node, body);
+        self.stored.progress.notify_waiters();
+    }
+}
+
+/// Splits entries into their record batches, skipping markers. Also returns the point after the
+/// last entry.
+fn records_of(entries: &Entries) -> (Vec<StoredBatch>, LogPoint) {
+    let (mut batches, mut last) = (Vec::new(), entries.before);
+    for part in &entries.parts {
+        let mut at = 0;
+        while at < part.len() {
+            let header =
+                BatchHeader::decode(&part[at..]).expect("the entries were validated on receipt");
+            let bytes = part.slice(at..at + header.total_bytes());
+            at += bytes.len();
+            last = LogPoint::new(header.stamp.epoch, header.next_offset());
+            if header.kind == BatchKind::Records {
+                batches.push(StoredBatch::from_checked(bytes, header));
+            }
+        }
+    }
+    (batches, last)
+}

@@ -1,0 +1,159 @@
+//! Reads and writes byte ranges of any size through buffers of the arena.
+
+use std::ops::Range;
+use std::path::Path;
+use std::rc::{Rc, Weak};
+use std::time::Duration;
+
+use palisade_engine_format::id::{BLOCK_BYTES, Position};
+use palisade_engine_io::arena::Extent;
+use palisade_engine_io::disk::{Disk, DiskError, DiskFile, OpenMode, WriteMode};
+use palisade_engine_io::runtime::Runtime;
+use palisade_engine_io::{AnyDisk, AnyFile};
+
+/// The size of one read or write. A journal frame that is submitted meanwhile waits for it.
+const CHUNK_BYTES_MAX: usize = 256 << 10;
+
+/// One buffer takes at most this fraction (1/n) of the arena.
+const ARENA_SHARE: usize = 32;
+
+const MEMORY_RETRY_AFTER: Duration = Duration::from_millis(1);
+
+/// A shard that can give up cached resources.
+pub trait Reclaim {
+    /// Frees one cached buffer. Returns `false` if there is none.
+    fn evict_cached(&self) -> bool;
+
+    /// Closes the files that are open only because they may be needed later.
+    fn close_cached_files(&self);
+}
+
+/// A disk, and the means to wait for its memory.
+#[derive(Clone)]
+pub struct FileIo {
+    pub(crate) disk: AnyDisk,
+    pub(crate) runtime: Rc<dyn Runtime>,
+    shard: Option<Weak<dyn Reclaim>>,
+}
+
+impl FileIo {
+    /// `shard` is the other user of the disk's arena, if there is one.
+    pub fn new(
+        disk: &AnyDisk,
+        runtime: &Rc<dyn Runtime>,
+        shard: Option<Weak<dyn Reclaim>>,
+    ) -> FileIo {
+        FileIo { disk: disk.clone(), runtime: runtime.clone(), shard }
+    }
+
+    fn shard(&self) -> Option<Rc<dyn Reclaim>> {
+        self.shard.as_ref()?.upgrade()
+    }
+
+    /// The size of one read or write, in whole blocks.
+    pub(crate) fn chunk_bytes(&self) -> usize {
+        let share = self.disk.arena().capacity_bytes() / ARENA_SHARE;
+        share.next_multiple_of(BLOCK_BYTES).min(CHUNK_BYTES_MAX)
+    }
+
+    /// Allocates up to `wanted_bytes`, and less if the arena is fragmented or nearly full.
+    async fn buffer(&self, wanted_bytes: usize) -> Extent {
+        let mut bytes = wanted_bytes.next_multiple_of(BLOCK_BYTES).min(self.chunk_bytes());
+        loop {
+            if let Some(extent) = self.disk.arena().allocate(bytes) {
+                return extent;
+            }
+            if self.shard().is_some_and(|shard| shard.evict_cached()) {
+                continue;
+            }
+            if bytes == BLOCK_BYTES {
+                self.runtime.sleep(MEMORY_RETRY_AFTER).await;
+            }
+            bytes = (bytes / 2).next_multiple_of(BLOCK_BYTES);
+        }
+    }
+
+    /// Runs an operation that needs a descriptor. If none is free, frees some and tries once more.
+    async fn with_descriptor<T>(
+        &self,
+        operation: impl AsyncFn() -> Result<T, DiskError>,
+    ) -> Result<T, DiskError> {
+        match operation().await {
+            Err(error) if error.is_out_of_files() => {
+                self.shard().inspect(|shard| shard.close_cached_files());
+                operation().await
+            }
+            done => done,
+        }
+    }
+
+    pub(crate) async fn open(&self, path: &Path, mode: OpenMode) -> Result<AnyFile, DiskError> {
+        self.with_descriptor(async || self.disk.open(path, mode).await).await
+    }
+
+    pub(crate) async fn sync_directory(&self, path: &Path) -> Result<(), DiskError> {
+        self.with_descriptor(async || self.disk.sync_directory(path).await).await
+    }
+
+    /// Writes `bytes` at the block-aligned `position`, padded with zeros. Does not sync.
+    pub(crate) async fn write(
+        &self,
+        file: &AnyFile,
+        mut position: Position,
+        mut bytes: &[u8],
+    ) -> Result<(), DiskError> {
+        while !bytes.is_empty() {
+            let mut extent = self.buffer(bytes.len()).await;
+            let (chunk, rest) = bytes.split_at(extent.len().min(bytes.len()));
+            let (filled, padding) = extent.as_mut_slice().split_at_mut(chunk.len());
+            filled.copy_from_slice(chunk);
+            padding.fill(0);
+            file.write(extent.freeze(), position, WriteMode::Written).await?;
+            (position, bytes) = (position.plus(chunk.len() as u64), rest);
+        }
+        Ok(())
+    }
+
+    /// Appends the bytes in `positions` to `target`. Appends fewer only if the file ends first.
+    pub(crate) async fn read(
+        &self,
+        file: &AnyFile,
+        positions: Range<u64>,
+        target: &mut Vec<u8>,
+    ) -> Result<(), DiskError> {
+        let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX / 2);
+        let mut next = positions.start;
+        while next < positions.end {
+            let start = next - next % BLOCK_BYTES as u64;
+            let buffer = self.buffer(size(positions.end - start)).await;
+            let asked_bytes = buffer.len();
+            let chunk = file.read(buffer, Position(start)).await?;
+            let wanted = size(next - start)..size(positions.end - start).min(chunk.len());
+            target.extend_from_slice(chunk.as_slice().get(wanted).unwrap_or_default());
+            if chunk.len() < asked_bytes {
+                break;
+            }
+            next = start + asked_bytes as u64;
+        }
+        Ok(())
+    }
+
+    /// Removes a file. A missing one is no error.
+    pub(crate) async fn remove(&self, path: &Path) -> Result<(), DiskError> {
+        match self.disk.remove(path).await {
+            Err(error) if error.is_missing() => Ok(()),
+            removed => removed,
+        }
+    }
+
+    /// Lists the names in a directory, sorted. Returns `None` if it does not exist.
+    pub(crate) async fn list(&self, directory: &Path) -> Result<Option<Vec<String>>, DiskError> {
+        let entries = match self.with_descriptor(async || self.disk.list(directory).await).await {
+            Err(error) if error.is_missing() => return Ok(None),
+            entries => entries?,
+        };
+        let mut names: Vec<_> = entries.into_iter().map(|entry| entry.name).collect();
+        names.sort_unstable();
+        Ok(Some(names))
+    }
+}

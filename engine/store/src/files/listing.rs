@@ -1,0 +1,34 @@
+//! The files of a directory at one moment, for finding those that are missing or too short.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use palisade_engine_io::AnyDisk;
+use palisade_engine_io::disk::{DirectoryEntry, Disk, DiskError};
+
+/// The names and lengths of a directory's files.
+#[derive(Debug)]
+pub struct Listing(BTreeMap<String, u64>);
+
+impl Listing {
+    pub(crate) fn of(entries: Vec<DirectoryEntry>) -> Listing {
+        Listing(entries.into_iter().map(|entry| (entry.name, entry.length_bytes)).collect())
+    }
+
+    /// Lists a directory. One that does not exist has no files.
+    pub(crate) async fn read(disk: &AnyDisk, directory: &Path) -> Result<Listing, DiskError> {
+        match disk.list(directory).await {
+            Err(error) if error.is_missing() => Ok(Listing::of(Vec::new())),
+            entries => entries.map(Listing::of),
+        }
+    }
+
+    pub(crate) fn length_bytes(&self, file: &Path) -> Option<u64> {
+        self.0.get(file.file_name()?.to_str()?).copied()
+    }
+
+    /// Returns whether a file is missing, or shorter than `bytes_min`.
+    pub(crate) fn lacks(&self, file: &Path, bytes_min: u64) -> bool {
+        self.length_bytes(file).is_none_or(|bytes| bytes < bytes_min)
+    }
+}

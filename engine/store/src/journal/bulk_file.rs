@@ -1,0 +1,107 @@
+//! Creates, lists and removes the bulk files of a journal.
+//!
+//! A file is allocated and gets a journal header, and then an empty marker file (`.made`). A marker
+//! without its whole file therefore shows that frames may be lost.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use palisade_engine_format::JournalHeader;
+use palisade_engine_format::id::JournalId;
+use palisade_engine_io::disk::{Disk, DiskError, DiskFile, OpenMode};
+use palisade_engine_io::runtime::Runtime;
+use palisade_engine_io::{AnyDisk, AnyFile};
+
+use super::file::{JOURNALS, MARKER, exists, journal_path, names, remove, touch, write_header};
+
+const EXTENSION: &str = "bulk";
+
+/// The path of a bulk file, given the path of its journal.
+pub(super) fn bulk_path(journal: &Path, number: u64) -> PathBuf {
+    journal.with_extension(format!("{number}.{EXTENSION}"))
+}
+
+fn marker_path(journal: &Path, number: u64) -> PathBuf {
+    journal.with_extension(format!("{number}.{EXTENSION}{MARKER}"))
+}
+
+/// Splits the name of a bulk file, or of its marker, into the journal's digits and the number.
+pub(super) fn split_name(name: &str) -> Option<(&str, u64)> {
+    let name = name.strip_suffix(MARKER).unwrap_or(name);
+    let (journal, number) = name.strip_suffix(EXTENSION)?.strip_suffix('.')?.split_once('.')?;
+    Some((journal, u64::from(number.parse::<u32>().ok()?)))
+}
+
+/// Lists the numbers of a journal's bulk files that exist or have a marker.
+pub(super) async fn list_bulk_files(
+    disk: &AnyDisk,
+    directory: &Path,
+    journal: JournalId,
+) -> Result<BTreeSet<u64>, DiskError> {
+    let (names, digits) = (names(disk, directory).await?, journal.to_string());
+    let files = names.iter().filter_map(|name| split_name(name));
+    Ok(files.filter(|(of, _)| *of == digits).map(|(_, number)| number).collect())
+}
+
+/// Returns whether a bulk file was completely created, and its removal has not begun.
+pub(super) async fn is_marked(
+    disk: &AnyDisk,
+    journal: &Path,
+    number: u64,
+) -> Result<bool, DiskError> {
+    exists(disk, &marker_path(journal, number)).await
+}
+
+/// Creates a bulk file, and returns it once it is durable. Returns `None` if the file system does
+/// not allocate blocks without writing them. Unless a file is returned, the caller removes it.
+pub(crate) async fn create_bulk_file(
+    disk: &AnyDisk,
+    runtime: &dyn Runtime,
+    directory: &Path,
+    header: &JournalHeader,
+    number: u64,
+) -> Result<Option<AnyFile>, DiskError> {
+    let journal = journal_path(directory, header.journal);
+    let file = disk.open(&bulk_path(&journal, number), OpenMode::CreateNew).await?;
+    if !file.allocate(header.file_bytes).await? {
+        return Ok(None);
+    }
+    write_header(disk, runtime, &file, header).await?;
+    file.sync().await?;
+    disk.sync_directory(&directory.join(JOURNALS)).await?;
+    // The next sync of the directory makes the marker durable. Frames do not depend on it.
+    touch(disk, &marker_path(&journal, number)).await?;
+    Ok(Some(file))
+}
+
+/// Removes a bulk file from its journal. A pack that it has become keeps its own name.
+pub(crate) async fn remove_bulk_file(
+    disk: &AnyDisk,
+    directory: &Path,
+    journal: JournalId,
+    number: u64,
+) -> Result<(), DiskError> {
+    let journal = journal_path(directory, journal);
+    remove(disk, &marker_path(&journal, number)).await?;
+    // Otherwise a power cut could leave the marker without its file.
+    disk.sync_directory(&directory.join(JOURNALS)).await?;
+    remove(disk, &bulk_path(&journal, number)).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_read_back_and_others_refused() {
+        let journal = journal_path(Path::new("/d"), JournalId(0xab));
+
+        for path in [bulk_path(&journal, 12), marker_path(&journal, 12)] {
+            let name = path.file_name().unwrap().to_str().unwrap();
+            assert_eq!(split_name(name), Some(("00000000000000ab", 12)));
+        }
+        for other in ["00000000000000ab.journal", "00000000000000ab.x.bulk", "12.bulk"] {
+            assert_eq!(split_name(other), None);
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! Submits the shard's journal frames, in which the small batches of many partitions share one
+//! synchronous write, and delivers their completions.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use palisade_engine_format::FrameSequence;
+use palisade_engine_io::disk::DiskError;
+
+use super::append::FillOutcome;
+use crate::listener::StoreEvent;
+use crate::log::StoredLog;
+use crate::store::Store;
+use crate::write::group_commit::GROUP_BYTES_TARGET;
+use crate::write::route::DIRECT_BYTES_MIN;
+use crate::write::work::WriteWork;
+
+/// How long a frame waits for memory before it tries again.
+const MEMORY_RETRY_AFTER: Duration = Duration::from_millis(1);
+
+impl Store {
+    /// Starts any write-back that is due and submits the frames that are ready. Called at the end
+    /// of a loop iteration.
+    pub(crate) fn pump_journal(self: &Rc<Self>) {
+        if !self.run_queue.pop_journal() {
+            return;
+        }
+        self.journal.borrow_mut().reclaim();
+        if self.memory.take_fragmented() {
+            self.journal.borrow_mut().free_sealed_frames();
+        }
+        self.write_back_if_due();
+        if self.sync_write_back_if_due() {
+            self.write_back_if_due();
+        }
+        while self.submit_frame_if_due() {}
+        self.maintain_bulk_files();
+        let memory = self.journal.borrow().frames.memory_bytes();
+        self.counters.journal_memory_bytes.set(memory as u64);
+    }
+
+    /// Schedules the journal if it has pending entries or needs write-back.
+    pub(crate) fn resume_store(&self) {
+        let journal = self.journal.borrow();
+        if journal.pending() > 0 || journal.needs_write_back() {
+            self.run_queue.push_journal();
+        }
+    }
+
+    /// Schedules write-back if fragmentation has failed an allocation. Frames fill the gaps beside
+    /// large buffers and outlive them, and they cannot be evicted.
+    pub fn defragment_arena(&self) {
+        if self.memory.is_fragmented() {
+            self.run_queue.push_journal();
+        }
+    }
+
+    /// Returns whether the open frame has room for one more batch, after growing it if necessary.
+    #[inline]
+    pub(crate) fn make_room_in_frame(&self, batch_bytes: usize) -> bool {
+        let has_room = self.journal.borrow().frames.has_room(batch_bytes);
+        has_room || self.grow_frame_for_batch(batch_bytes).is_some()
+    }
+
+    fn grow_frame_for_batch(&self, batch_bytes: usize) -> Option<()> {
+        let bytes = self.journal.borrow().size_for_batch(batch_bytes)?;
+        let buffer = self.memory.allocate_for_append(bytes)?;
+        self.journal.borrow_mut().grow_frame(buffer);
+        // This frees the buffer again if the batch is rejected.
+        self.run_queue.push_journal();
+        Some(())
+    }
+
+    /// Adds the queued write buffers to the open frame and submits it, if it is due. Returns
+    /// whether it did.
+    fn submit_frame_if_due(self: &Rc<Self>) -> bool {
+        let journal = &self.journal;
+        journal.borrow_mut().free_unused_frame();
+        if !journal.borrow().is_ready() {
+            self.submit_open_frame();
+            // The queued partitions write to their own segments instead.
+            while let Some(log) = self.take_queued() {
+                log.submit();
+            }
+            return false;
+        }
+        if !journal.borrow().is_frame_due() {
+            return false;
+        }
+        if journal.lingers(GROUP_BYTES_TARGET, || self.clock.now().boottime) {
+            self.run_queue.linger_journal();
+            return false;
+        }
+        let mut visited = journal.take_visited();
+        if self.make_room_for_queued() {
+            self.fill_frame(&mut visited);
+        }
+        let is_submitted = self.submit_open_frame();
+        for log in visited.drain(..) {
+            // New groups may need another route, or a change may be waiting for the log to drain.
+            let has_more = !log.state.borrow().buffer.is_empty();
+            if has_more {
+                log.submit();
+            }
+        }
+        journal.reuse_visited(visited);
+        is_submitted
+    }
+
+    /// Grows the open frame for the queued partitions. If space or memory is short, it makes room
+    /// for only some of them. Returns `false` if it has room for none.
+    fn make_room_for_queued(self: &Rc<Self>) -> bool {
+        let mut journal = self.journal.borrow_mut();
+        if journal.has_room_for_pending() {
+            return true;
+        }
+        let buffer = journal.sizes_for_pending().find_map(|bytes| self.memory.allocate(bytes));
+        if let Some(buffer) = buffer {
+            journal.grow_frame(buffer);
+            return true;
+        }
+        // Without space, the end of a write-back schedules the journal again.
+        if journal.sizes_for_pending().next().is_some() {
+            self.retry_journal_later();
+        }
+        false
+    }
+
+    fn fill_frame(&self, visited: &mut Vec<Rc<StoredLog>>) {
+        while let Some(log) = self.take_queued() {
+            match log.fill_frame() {
+                // The partition may have buffered more since it was queued. The next frame is sized
+                // for that.
+                FillOutcome::FrameFull => return self.run_queue.push_journal(),
+                FillOutcome::Done => visited.push(log),
+            }
+        }
+    }
+
+    /// Dequeues the partition that has waited longest for a frame.
+    fn take_queued(&self) -> Option<Rc<StoredLog>> {
+        loop {
+            let mut journal = self.journal.borrow_mut();
+            let log = journal.take_waiting(|log| {
+                let queued = |log: Rc<StoredLog>| log.state.borrow_mut().journaled.take_queued();
+                log.upgrade().and_then(queued).unwrap_or(0)
+            })?;
+            if let Some(log) = log.upgrade() {
+                return Some(log);
+            }
+        }
+    }
+
+    /// Seals and writes the open frame, unless it is empty. Returns whether it did.
+    pub(crate) fn submit_open_frame(self: &Rc<Self>) -> bool {
+        let now = self.clock.now().boottime;
+        let entries = self.journal.borrow().frames.open_entries();
+        let Some(write) = self.journal.borrow_mut().seal(now) else { return false };
+        self.read_queue.note_append(now, write.bytes.len());
+        if write.bytes.len() < DIRECT_BYTES_MIN {
+            self.note_short_write();
+        }
+        let counters = &self.counters;
+        counters.journal_frames.add(1);
+        counters.journal_groups.add(entries as u64);
+        counters.journal_bytes.add(write.bytes.len() as u64);
+        self.journal.take_leaders(|log| log.notify(StoreEvent::Cached));
+        self.run_write(WriteWork::Frame(write));
+        true
+    }
+
+    /// Handles the completion of a frame's write: commits and acknowledges in each partition that
+    /// has an entry in it.
+    pub(crate) fn complete_frame(
+        self: &Rc<Self>,
+        sequence: FrameSequence,
+        written: Result<(), DiskError>,
+    ) {
+        self.frame_completed.notify_waiters();
+        if let Err(error) = written {
+            // The journal is shared, so its failure stops every partition of the shard.
+            let error = Arc::new(error);
+            tracing::error!(%error, "the journal has failed: all partitions of its shard stop");
+            self.journal.borrow_mut().fail();
+            for log in self.members.all() {
+                log.stop(error.clone());
+            }
+            return;
+        }
+        let now = self.clock.now().boottime;
+        self.journal.complete(sequence, now, StoredLog::complete_journal_entry);
+        self.run_queue.push_journal();
+    }
+
+    /// Schedules a retry after a failed frame allocation.
+    fn retry_journal_later(self: &Rc<Self>) {
+        let store = self.clone();
+        self.runtime.spawn(Box::pin(async move {
+            store.runtime.sleep(MEMORY_RETRY_AFTER).await;
+            store.run_queue.push_journal();
+        }));
+    }
+}

@@ -1,0 +1,257 @@
+//! The storage of one partition: its state, the locks around that state, and its link to the log.
+//!
+//! The workflows in the folders beside this file borrow the state only between awaits.
+
+pub(crate) mod files;
+pub(crate) mod lifecycle;
+pub(crate) mod offsets;
+pub(crate) mod pause;
+pub(crate) mod start;
+pub(crate) mod state;
+
+use std::cell::{Cell, OnceCell, RefCell};
+use std::mem::offset_of;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::rc::{Rc, Weak};
+use std::time::Duration;
+
+use palisade_engine_format::epoch_history::EpochHistory;
+use palisade_engine_format::id::{Epoch, Offset, PartitionId, PartitionName};
+use palisade_engine_format::{Checkpoint, LogPoint, WallTime, Watermarks};
+use palisade_engine_io::prefetch::prefetch;
+use tokio::sync::Mutex;
+
+use crate::listener::{Demand, LogListener, LogSummary, StoreEvent};
+use crate::log::files::StoreFiles;
+use crate::log::lifecycle::Lifecycle;
+use crate::log::offsets::Offsets;
+use crate::log::state::StoredState;
+use crate::memory::members::ShardMember;
+use crate::retention::{must_roll_for_age, retained_start};
+use crate::segment_set::state::SegmentSet;
+use crate::segment_set::truncated_groups::TruncatedGroups;
+use crate::settings::PartitionSettings;
+use crate::signal::Signal;
+use crate::store::Store;
+use crate::table::row_writer::RowWriter;
+
+/// The storage of one partition. Everything that a journaled append touches is at its start, so
+/// that the shard can load it into the CPU cache in one go.
+#[repr(C)]
+pub struct StoredLog {
+    pub(crate) store: Rc<Store>,
+    listener: OnceCell<Weak<dyn LogListener>>,
+    pub id: PartitionId,
+    pub lifecycle: Lifecycle,
+    pub(crate) offsets: Offsets,
+    pub(crate) is_replicating: Cell<bool>,
+    pub(crate) is_submit_scheduled: Cell<bool>,
+    pub(crate) is_resume_scheduled: Cell<bool>,
+    pub(crate) is_rejection_scheduled: Cell<bool>,
+    /// Notified when a write completes, the store has space again, or the log stops. The log also
+    /// notifies it when a peer replies, because its workflows wait for both.
+    pub progress: Signal,
+    pub settings: Cell<PartitionSettings>,
+    pub state: RefCell<StoredState>,
+    pub name: PartitionName,
+    pub directory: PathBuf,
+    pub(crate) files: StoreFiles,
+    /// Held by a workflow that changes the log across awaits: a grant, truncation, trim or close.
+    pub changing: Mutex<()>,
+}
+
+/// A log that was just created or opened. It needs a [listener](StoredLog::attach) before the next
+/// await.
+#[derive(Debug)]
+pub struct OpenedLog {
+    pub stored: Rc<StoredLog>,
+    pub summary: LogSummary,
+    /// The append time of the last batch.
+    pub last_time: WallTime,
+}
+
+impl StoredLog {
+    /// Builds a log from the checkpoint that a create, a clean open or a recovery has produced.
+    pub(crate) fn from_checkpoint(
+        store: Rc<Store>,
+        directory: PathBuf,
+        has_directory: bool,
+        checkpoint: Checkpoint,
+        writer: RowWriter,
+    ) -> OpenedLog {
+        let Checkpoint { partition: id, log_start, committed, next_offset, .. } = checkpoint;
+        let Checkpoint { closed, quarantined, active, next, mut epochs, .. } = checkpoint;
+        let last_time = active.map(|it| it.last_time).max(closed.last().map(|it| it.last_time));
+        let mut history = EpochHistory::from_entries(epochs.drain(..));
+        history.end_at(next_offset);
+        epochs.extend(history.entries());
+        let end = LogPoint::new(epochs.last().map_or(Epoch::NONE, |last| last.epoch), next_offset);
+        let segments = SegmentSet::new(closed, quarantined, active.as_ref(), next);
+        let stored = Rc::new(StoredLog {
+            store,
+            listener: OnceCell::new(),
+            id,
+            lifecycle: Lifecycle::default(),
+            offsets: Offsets::new(log_start, end),
+            is_replicating: Cell::new(false),
+            is_submit_scheduled: Cell::new(false),
+            is_resume_scheduled: Cell::new(false),
+            is_rejection_scheduled: Cell::new(false),
+            progress: Signal::default(),
+            settings: Cell::new(PartitionSettings::from_stored(checkpoint.settings)),
+            state: RefCell::new(StoredState::new(segments, end)),
+            name: PartitionName { stream: checkpoint.stream_name, index: id.index },
+            directory,
+            files: StoreFiles::new(writer, checkpoint.clean, has_directory),
+            changing: Mutex::new(()),
+        });
+        stored.store.members.add(&stored);
+        let summary = LogSummary {
+            watermarks: Watermarks { log_start, committed, durable: end.end, log_end: end.end },
+            promise: checkpoint.promise,
+            descriptor: checkpoint.descriptor,
+            loss_generation: checkpoint.loss_generation,
+            committed_generation: checkpoint.committed_generation,
+            suspect_flags: checkpoint.doubt,
+            epochs,
+            producers: checkpoint.producers,
+        };
+        OpenedLog { stored, summary, last_time: last_time.unwrap_or(WallTime::UNKNOWN) }
+    }
+
+    /// Sets the listener, and reports the state of the segments to it. The listener must live until
+    /// the log is closed.
+    pub fn attach(&self, listener: Weak<dyn LogListener>) {
+        assert!(self.listener.set(listener).is_ok(), "a log has only one listener");
+        self.publish_segments();
+    }
+
+    #[inline]
+    pub(crate) fn listener(&self) -> Option<Rc<dyn LogListener>> {
+        self.listener.get()?.upgrade()
+    }
+
+    #[inline]
+    pub(crate) fn demand(&self) -> Demand {
+        self.listener().map_or_else(Demand::default, |listener| listener.demand())
+    }
+
+    #[inline]
+    pub(crate) fn notify(&self, event: StoreEvent<'_>) {
+        if let Some(listener) = self.listener() {
+            listener.notify(event);
+        }
+    }
+
+    /// Starts loading the most used fields of a log, which need not exist any more.
+    #[inline]
+    pub fn prefetch_start(log: *const Self) {
+        // One word more for the flag of the `RefCell`.
+        prefetch(log, offset_of!(Self, state) + size_of::<usize>() + StoredState::APPEND_BYTES);
+    }
+
+    /// Sets whether the listener gets [`StoreEvent::Cached`].
+    pub fn set_replicating(&self, is_replicating: bool) {
+        self.is_replicating.set(is_replicating);
+    }
+
+    /// Returns whether the log is closed or has stopped.
+    pub fn has_ended(&self) -> bool {
+        self.lifecycle.has_ended()
+    }
+
+    /// Returns whether a checkpoint is being written.
+    pub fn is_persisting(&self) -> bool {
+        self.files.is_persisting()
+    }
+
+    /// The committed offset that a restart would start with, unless a checkpoint is being written.
+    pub fn saved_committed(&self) -> Option<Offset> {
+        Some(self.files.checkpoints.try_lock().ok()?.committed())
+    }
+
+    /// Returns whether records are unreadable because a file is missing or too short.
+    pub fn has_loss(&self) -> bool {
+        self.files.has_loss()
+    }
+
+    /// When the oldest write in flight was submitted, on CLOCK_BOOTTIME.
+    pub fn oldest_write(&self) -> Option<Duration> {
+        self.state.borrow().in_flight.oldest().map(|end| end.submitted)
+    }
+
+    /// The offset ranges of the closed segments, oldest first.
+    pub fn ranges(&self) -> Vec<Range<Offset>> {
+        self.state
+            .borrow()
+            .segments
+            .closed()
+            .iter()
+            .map(|it| it.base_offset..it.end_offset)
+            .collect()
+    }
+
+    /// The end of the last closed segment that has expired, if any has.
+    pub fn retained_start(&self, now: WallTime) -> Option<Offset> {
+        let (spans, active_bytes) = self.state.borrow().retention_spans();
+        retained_start(
+            self.settings.get().retention,
+            &spans,
+            active_bytes,
+            self.demand().committed,
+            now,
+        )
+    }
+
+    /// Returns whether records have expired that retention can free only after a roll.
+    pub fn must_roll_for_age(&self, now: WallTime) -> bool {
+        let limits = self.settings.get().retention;
+        self.state
+            .borrow()
+            .unrolled_times(&self.store)
+            .any(|time| must_roll_for_age(limits, time, now))
+    }
+
+    /// The time at which retention by age next has something to do.
+    pub fn next_expiry(&self) -> Option<WallTime> {
+        let (state, limits) = (self.state.borrow(), self.settings.get().retention);
+        let oldest = state.unrolled_times(&self.store).chain(state.oldest_closed_time());
+        oldest.filter_map(|time| limits.expiry_of(time)).min()
+    }
+
+    /// Brings the sizes that [`retained_start`](Self::retained_start) uses up to date.
+    pub async fn measure_if_size_limited(&self) {
+        if self.settings.get().retention.bytes_max.is_some() {
+            TruncatedGroups::measure(self).await;
+        }
+    }
+}
+
+impl Drop for StoredLog {
+    fn drop(&mut self) {
+        self.forget_preallocated();
+    }
+}
+
+impl ShardMember for StoredLog {
+    fn evict_tail(&self, point: LogPoint) -> bool {
+        let Ok(mut state) = self.state.try_borrow_mut() else { return false };
+        state.evict_cache(point);
+        true
+    }
+
+    fn close_idle_files(&self) {
+        self.files.close_readers();
+        self.state.borrow_mut().segments.close_idle_next();
+    }
+}
+
+impl std::fmt::Debug for StoredLog {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("StoredLog")
+            .field("name", &self.name)
+            .field("directory", &self.directory)
+            .finish_non_exhaustive()
+    }
+}

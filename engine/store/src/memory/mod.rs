@@ -1,0 +1,5 @@
+//! How a shard's arena is divided, and what is evicted when it is full.
+
+pub(crate) mod budget;
+pub(crate) mod members;
+pub(crate) mod pin_budget;

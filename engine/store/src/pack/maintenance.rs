@@ -1,0 +1,363 @@
+//! The background work on packs: merges, and garbage collection.
+//!
+//! Both decide by durable rows alone. A file is deleted only after a commit has removed it from the
+//! table, and a pack whose index cannot be read is never touched.
+
+use std::cell::RefCell;
+use std::rc::{Rc, Weak};
+use std::time::Duration;
+
+use futures_util::stream::{self, StreamExt};
+use palisade_engine_format::pack::PackId;
+use palisade_engine_format::rules::StorageRule;
+use palisade_engine_io::disk::{Disk, DiskError};
+
+use super::garbage::PackUsage;
+use super::merge_policy::{UNMERGED_PACKS_MAX, choose_merge};
+use super::rewrite::{Rewrite, Rewritten};
+use super::write_space::Pressure;
+use super::writer::NewPack;
+use super::{Pacer, Pack};
+use crate::erasure::Eraser;
+use crate::files::error::SharedError;
+use crate::log::StoredLog;
+use crate::repair::file_audit::{FileAudit, audit_shared_files};
+use crate::store::Store;
+use crate::table::state::{LiveSegments, TableChange};
+
+/// The interval at which a shard checks for garbage and free space.
+const TICK: Duration = Duration::from_secs(1);
+
+/// The number of ticks between two checks for idle partitions with segment files.
+const IDLE_TICKS: u32 = 30;
+
+/// The rows that are saved concurrently, and so share one commit.
+const SAVED_AT_ONCE: usize = 1024;
+
+/// The size of the largest merge that an open waits for.
+const TINY_BYTES_MAX: u64 = 1 << 20;
+
+/// The polling interval while a read still uses a pack that has left the table.
+const READERS_RETRY_AFTER: Duration = Duration::from_millis(2);
+
+impl Store {
+    /// Starts the periodic checks, once the shard has partitions.
+    pub(crate) fn maintain_shared_store(self: &Rc<Self>) {
+        if self.shared.is_maintained.replace(true) {
+            return;
+        }
+        FileAudit::start(self);
+        Eraser::start(self);
+        let (store, runtime) = (Rc::downgrade(self), self.runtime.clone());
+        self.runtime.spawn(Box::pin(async move {
+            for tick in (1..=IDLE_TICKS).cycle() {
+                runtime.sleep(TICK).await;
+                let Some(store) = store.upgrade().filter(|it| !it.is_closing()) else { return };
+                let shared = &store.shared;
+                let has_recycled = store.counters.recycled_bytes.get() > 0;
+                let has_garbage = store.counters.pack_garbage_bytes.get() > 0;
+                if tick == 1 || has_recycled || has_garbage || !shared.space.is_enough() {
+                    store.measure_write_space().await;
+                }
+                if has_recycled && !shared.space.is_enough() {
+                    // Neither the table nor a pack can use those files.
+                    store.release_recycled().await;
+                }
+                if tick == IDLE_TICKS {
+                    store.demote_idle();
+                }
+                let (now, pressure) = (store.clock.now().boottime, shared.space.pressure());
+                if shared
+                    .collections
+                    .check(now, pressure, || shared.table.state_mut().take_garbage())
+                {
+                    store.request_compaction();
+                }
+            }
+        }));
+    }
+
+    pub(crate) fn publish_packs(&self) {
+        let state = self.shared.table.state();
+        self.counters.packs.set(state.packs().len() as u64);
+        let garbage = state.packs().iter().map(|pack| pack.garbage_bytes.get());
+        self.counters.pack_garbage_bytes.set(garbage.sum());
+        self.counters.pack_bytes.set(state.packs().iter().map(|it| it.entry.data_bytes()).sum());
+    }
+
+    pub(crate) async fn measure_write_space(&self) {
+        match self.disk.space(&self.directory).await {
+            Ok(space) => self.shared.space.update(space),
+            Err(error) => tracing::warn!(%error, "cannot measure the free disk space"),
+        }
+    }
+
+    pub(super) fn request_compaction(self: &Rc<Self>) {
+        if self.is_closing() || !self.shared.compaction.request() {
+            return;
+        }
+        let store = self.clone();
+        self.runtime.spawn(Box::pin(async move {
+            let shared = &store.shared;
+            while shared.compaction.next_run() {
+                let lock = shared.compaction.lock.lock().await;
+                let compacted = store.compact().await;
+                drop(lock);
+                if let Err(error) = compacted {
+                    tracing::warn!(%error, "cannot compact packs; retrying later");
+                    shared.table.state_mut().note_garbage();
+                    store.runtime.sleep(TICK).await;
+                }
+            }
+        }));
+    }
+
+    async fn compact(&self) -> Result<(), SharedError> {
+        let shared = &self.shared;
+        while !self.is_closing() {
+            if let Some(erases) = shared.collections.begin(shared.space.pressure()) {
+                let began = self.clock.now().boottime;
+                let collected = self.collect_garbage(erases).await;
+                shared.collections.end(began, self.clock.now().boottime);
+                self.measure_write_space().await;
+                if erases && collected.is_err() {
+                    shared.request_erasure();
+                }
+                collected?;
+            }
+            if !self.merge_if_due().await? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether it has merged any packs.
+    async fn merge_if_due(&self) -> Result<bool, SharedError> {
+        let shared = &self.shared;
+        let Some(inputs) = self.choose_merge().filter(|_| shared.space.is_enough()) else {
+            if self.is_cover_due() {
+                self.cover().await?;
+            }
+            return Ok(false);
+        };
+        if !self.cover().await? {
+            return Ok(false);
+        }
+        let live = shared.table.state().live_segments();
+        self.rewrite(inputs, &live).await?;
+        Ok(true)
+    }
+
+    /// Does the work on packs that an open waits for, once the partitions are open.
+    pub async fn open_packs(&self) -> Result<(), SharedError> {
+        audit_shared_files(self).await?;
+        self.merge_tiny_packs().await;
+        Ok(())
+    }
+
+    /// Runs a merge that is due and takes no time. A process that appends once and exits adds a
+    /// pack, but would cancel every merge in the background.
+    async fn merge_tiny_packs(&self) {
+        let shared = &self.shared;
+        let _compaction = shared.compaction.lock.lock().await;
+        let is_tiny = |packs: &Vec<Rc<Pack>>| {
+            packs.iter().all(|pack| pack.is_covered())
+                && packs.iter().map(|pack| pack.entry.data_bytes()).sum::<u64>() <= TINY_BYTES_MAX
+        };
+        let Some(inputs) = self.choose_merge().filter(is_tiny) else { return };
+        let live = shared.table.state().live_segments();
+        if let Err(error) = self.rewrite(inputs, &live).await {
+            tracing::warn!(%error, "cannot merge packs; retrying later");
+        }
+    }
+
+    fn choose_merge(&self) -> Option<Vec<Rc<Pack>>> {
+        let shared = &self.shared;
+        let state = shared.table.state();
+        let are_many = state.packs().len() > UNMERGED_PACKS_MAX;
+        let may_merge = |pack: &Pack| !pack.is_damaged() && (are_many || !pack.entry.has_frames);
+        let size = |pack: &Rc<Pack>| may_merge(pack).then(|| pack.entry.data_bytes());
+        let sizes: Vec<_> = state.packs().iter().map(size).collect();
+        let chosen = choose_merge(&sizes, shared.space.merged_bytes_max(self.limits.journal_bytes));
+        Some(state.packs()[chosen?].to_vec())
+    }
+
+    /// Returns whether recovery would have to read more packs than one merge takes.
+    fn is_cover_due(&self) -> bool {
+        let shared = &self.shared;
+        let state = shared.table.state();
+        let uncovered = state.packs().iter().rev().take_while(|pack| !pack.is_covered());
+        let bytes: u64 = uncovered.map(|pack| pack.entry.data_bytes()).sum();
+        bytes > shared.space.merged_bytes_max(self.limits.journal_bytes)
+    }
+
+    /// Saves the rows that lack runs of the existing packs, so that recovery needs none of them.
+    /// Returns `false` if an offline partition still does.
+    async fn cover(&self) -> Result<bool, DiskError> {
+        let shared = &self.shared;
+        if shared.table.state().packs().iter().all(|pack| pack.is_covered()) {
+            return Ok(true);
+        }
+        let sequence_end = {
+            // A flush in progress may have a pack whose partitions are not listed yet.
+            let _flush = shared.lock_flush().await;
+            shared.next_sequence()
+        };
+        if self.keeps(StorageRule::RowsSavedBeforeCover) {
+            self.save_rows(&shared.unsaved).await?;
+        }
+        if shared.has_unrecovered() {
+            return Ok(false);
+        }
+        shared.commit_packs(vec![TableChange::Covered(sequence_end)], None).await?;
+        Ok(true)
+    }
+
+    /// Writes the rows of the partitions in `list`. Those that fail stay in it.
+    pub(super) async fn save_rows(
+        &self,
+        list: &RefCell<Vec<Weak<StoredLog>>>,
+    ) -> Result<(), DiskError> {
+        let mut pacer = Pacer::new(self.runtime.as_ref());
+        let (mut logs, mut result) = (list.take(), Ok(()));
+        while result.is_ok() && !logs.is_empty() {
+            let some = logs.split_off(logs.len().saturating_sub(SAVED_AT_ONCE));
+            let save = async |log: Rc<StoredLog>| log.save_row().await;
+            let saves = stream::iter(some.iter().filter_map(Weak::upgrade)).map(save);
+            let saved: Vec<_> = saves.buffer_unordered(SAVED_AT_ONCE).collect().await;
+            result = saved.into_iter().collect();
+            if result.is_err() {
+                logs.extend(some);
+            }
+            pacer.step(SAVED_AT_ONCE).await;
+        }
+        list.borrow_mut().append(&mut logs);
+        result
+    }
+
+    /// Deletes the packs without live runs, then rewrites those with enough garbage, or with any
+    /// dropped record if it `erases`. The emptiest come first, because they free the most space and
+    /// need the least.
+    async fn collect_garbage(&self, erases: bool) -> Result<(), SharedError> {
+        let shared = &self.shared;
+        if let Err(error) = self.cover().await {
+            tracing::warn!(%error, "cannot save the table's rows; the newest packs are kept");
+        }
+        // A pack that is added later may have segments that these rows lack.
+        let (packs, live) = {
+            let state = shared.table.state();
+            (state.packs().to_vec(), state.live_segments())
+        };
+        let mut sparse = Vec::new();
+        for pack in packs.into_iter().take_while(|_| !self.is_closing()) {
+            match self.measure_pack(&pack, &live).await {
+                Ok(usage) if !usage.has_live_run => self.replace_packs(vec![pack], None).await?,
+                Ok(usage) if usage.garbage_bytes() > 0 && !pack.is_damaged() => {
+                    // A merge waits until nothing holds its inputs.
+                    sparse.push((usage, Rc::downgrade(&pack)));
+                }
+                Ok(_) => {}
+                Err(_) if !self.keeps(StorageRule::UnreadablePackKept) => {
+                    self.replace_packs(vec![pack], None).await?;
+                }
+                Err(error) => self.leave_damaged(&[pack], error)?,
+            }
+        }
+        self.publish_packs();
+        let mut pressure = Pressure::None;
+        sparse.sort_by_key(|(usage, _)| usage.live_bytes);
+        for (usage, pack) in sparse.into_iter().take_while(|_| !self.is_closing()) {
+            // Stopping just above the reserve would have appends rejected again at once.
+            pressure = match shared.space.pressure() {
+                Pressure::None => Pressure::None,
+                now => now.max(pressure),
+            };
+            shared.collections.note_pressure(pressure);
+            let is_due = usage.is_worth_rewriting(pressure) || (erases && usage.dropped_bytes > 0);
+            let Some(pack) = pack.upgrade().filter(|_| is_due) else { continue };
+            if let Some(new) = self.rewrite(vec![pack], &live).await? {
+                new.inseparable_bytes.set(self.measure_pack(&new, &live).await?.dropped_bytes);
+                new.garbage_bytes.set(0);
+            }
+            self.measure_write_space().await;
+            // A long collection must not let the small packs of new flushes pile up.
+            self.merge_if_due().await?;
+        }
+        self.publish_packs();
+        Ok(())
+    }
+
+    async fn measure_pack(
+        &self,
+        pack: &Pack,
+        live: &LiveSegments,
+    ) -> Result<PackUsage, SharedError> {
+        let mut usage = PackUsage::new(pack.entry.data_bytes());
+        let add = |run| usage.add(&run, live.needed_offsets(pack, &run));
+        self.shared.reader.for_each_run(pack, add).await?;
+        usage.keep(pack.inseparable_bytes.get());
+        pack.garbage_bytes.set(usage.garbage_bytes());
+        Ok(usage)
+    }
+
+    /// Returns the pack that has replaced `inputs`, if there is one.
+    async fn rewrite(
+        &self,
+        inputs: Vec<Rc<Pack>>,
+        live: &LiveSegments,
+    ) -> Result<Option<Rc<Pack>>, SharedError> {
+        let shared = &self.shared;
+        let (id, last) = (PackId(self.new_segment_id().0), &inputs[inputs.len() - 1]);
+        let output = NewPack::in_directory(shared.table.directory(), id, last.entry.sequence);
+        let (path, is_cancelled) = (output.path.clone(), &|| self.is_closing());
+        match (Rewrite { inputs: &inputs, live, output, is_cancelled }).run(&shared.reader).await {
+            Ok(Rewritten::Pack(entry)) => {
+                self.counters.pack_bytes_rewritten.add(entry.data_bytes());
+                self.replace_packs(inputs, Some((TableChange::Pack(entry), path))).await?;
+            }
+            Ok(Rewritten::Nothing) => self.replace_packs(inputs, None).await?,
+            Ok(Rewritten::Cancelled) => {}
+            Err(error) => self.leave_damaged(&inputs, error)?,
+        }
+        Ok(shared.table.state().packs().iter().rfind(|pack| pack.entry.id == id).cloned())
+    }
+
+    /// Excludes the pack that caused `error` from further rewrites. Returns any other error.
+    fn leave_damaged(&self, packs: &[Rc<Pack>], error: SharedError) -> Result<(), SharedError> {
+        let path = error.place().path;
+        let Some(pack) = packs.iter().find(|pack| pack.path == path && !error.is_inconclusive())
+        else {
+            return Err(error);
+        };
+        if !pack.is_damaged() {
+            tracing::error!(%error, "a pack is damaged; it is kept as it is");
+            pack.note_damage();
+        }
+        Ok(())
+    }
+
+    async fn replace_packs(
+        &self,
+        old: Vec<Rc<Pack>>,
+        new: Option<(TableChange, std::path::PathBuf)>,
+    ) -> Result<(), DiskError> {
+        let shared = &self.shared;
+        let (added, path) = new.unzip();
+        let paths = || old.iter().map(|pack| pack.path.clone()).collect();
+        if !self.keeps(StorageRule::CommitBeforeDelete) {
+            shared.remove_files(paths()).await;
+        }
+        let removed = old.iter().map(|pack| TableChange::PackRemoved(pack.entry.id));
+        shared.commit_packs(removed.chain(added).collect(), path).await?;
+        self.publish_packs();
+        for pack in &old {
+            while Rc::strong_count(pack) > 1 {
+                self.runtime.sleep(READERS_RETRY_AFTER).await;
+            }
+            shared.reader.close(pack.entry.id);
+        }
+        shared.remove_files(paths()).await;
+        Ok(())
+    }
+}

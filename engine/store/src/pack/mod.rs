@@ -1,0 +1,107 @@
+//! Packs: the files that hold the records of all slow partitions of a shard. Source:
+//! `docs/STORAGE.md#shared-storage`.
+
+pub(crate) mod bulk_files;
+pub(crate) mod flush;
+pub(crate) mod flush_plan;
+pub(crate) mod garbage;
+pub(crate) mod index_cache;
+pub(crate) mod maintenance;
+pub(crate) mod merge_policy;
+pub(crate) mod promotion;
+pub(crate) mod read;
+pub(crate) mod reader;
+pub(crate) mod replay;
+pub(crate) mod rewrite;
+pub(crate) mod run_parts;
+pub(crate) mod search;
+pub(crate) mod shared_store;
+pub(crate) mod write_space;
+pub(crate) mod writer;
+
+use std::cell::{Cell, OnceCell};
+use std::path::PathBuf;
+
+use palisade_engine_format::pack::{PackEntry, PackSummary};
+use palisade_engine_io::runtime::Runtime;
+
+use crate::files::layout::ShardDirectory;
+use crate::write::route::DIRECT_BYTES_MIN;
+
+/// A pack that a table names. Its file stays for as long as someone holds this value.
+#[derive(Debug)]
+pub struct Pack {
+    pub(crate) entry: PackEntry,
+    pub path: PathBuf,
+    /// Loaded by the first search.
+    summary: OnceCell<PackSummary>,
+    is_covered: Cell<bool>,
+    /// A rewrite could not read the pack, so it is left as it is.
+    is_damaged: Cell<bool>,
+    /// The length to which the file had shrunk when its partitions were last told, 0 if it was gone.
+    pub(crate) reported_bytes: Cell<Option<u64>>,
+    /// The bytes that a rewrite would have freed at the last collection.
+    pub(crate) garbage_bytes: Cell<u64>,
+    /// The estimated bytes of dropped records that a rewrite had to keep, because their batches also
+    /// have live ones.
+    pub(crate) inseparable_bytes: Cell<u64>,
+}
+
+impl Pack {
+    pub fn new(directory: &ShardDirectory, entry: PackEntry) -> Pack {
+        Pack {
+            path: directory.pack_path(entry.id),
+            summary: OnceCell::new(),
+            is_covered: Cell::new(entry.is_covered),
+            is_damaged: Cell::new(false),
+            reported_bytes: Cell::new(None),
+            garbage_bytes: Cell::new(0),
+            inseparable_bytes: Cell::new(0),
+            entry,
+        }
+    }
+
+    /// Returns whether the table's rows include the pack's runs.
+    pub(crate) fn is_covered(&self) -> bool {
+        self.is_covered.get()
+    }
+
+    pub(super) fn cover(&self) {
+        self.is_covered.set(true);
+    }
+
+    pub(crate) fn is_damaged(&self) -> bool {
+        self.is_damaged.get()
+    }
+
+    pub(crate) fn note_damage(&self) {
+        self.is_damaged.set(true);
+    }
+}
+
+/// The runs that background work handles before it lets appends run: a few dozen microseconds.
+const RUNS_PER_TURN: usize = 256;
+
+/// Makes a long loop yield to the shard's other tasks.
+pub(crate) struct Pacer<'a> {
+    runtime: &'a dyn Runtime,
+    runs: usize,
+}
+
+impl<'a> Pacer<'a> {
+    pub(crate) fn new(runtime: &'a dyn Runtime) -> Pacer<'a> {
+        Pacer { runtime, runs: 0 }
+    }
+
+    /// Counts the work on `runs` runs, and yields if enough has been done.
+    pub(crate) async fn step(&mut self, runs: usize) {
+        self.runs += runs;
+        if self.runs >= RUNS_PER_TURN {
+            self.runs = 0;
+            self.runtime.busy_turn().await;
+        }
+    }
+}
+
+/// A packed partition's group takes no more batches beyond this size.
+pub(crate) const PACKED_GROUP_BYTES_MAX: usize = DIRECT_BYTES_MIN;

@@ -1,0 +1,248 @@
+//! Moves a partition between the packs and segment files of its own.
+//!
+//! A partition starts packed. It is promoted when it is hot, when a batch is too large for the
+//! journal, or when the shard has no journal or very few partitions. It is demoted when it is idle.
+
+use std::rc::Rc;
+
+use palisade_engine_format::GROUP_HEADER_BYTES;
+use palisade_engine_io::disk::{Disk, DiskError, OpenMode};
+
+use crate::error::ChangeError;
+use crate::listener::Demand;
+use crate::log::StoredLog;
+use crate::log::state::{Purpose, StoredState};
+use crate::segment::segment_path;
+use crate::segment_set::state::Promotion;
+use crate::settings::PartitionSettings;
+use crate::store::Store;
+use crate::table::snapshot::CheckpointIntent;
+
+/// The most partitions of a shard that get segment files for their rate alone.
+const HOT_PARTITIONS_MAX: usize = 256;
+
+/// In a shard with at most this many partitions, all count as hot. So few have little to share, and
+/// packs would only write their records twice.
+const FEW_PARTITIONS_MAX: usize = 4;
+
+impl Store {
+    fn has_few_partitions(&self) -> bool {
+        self.shared.table.state().row_count() <= FEW_PARTITIONS_MAX
+            && !self.rules.packs_few_partitions()
+    }
+
+    /// Returns whether a packed partition may admit a batch.
+    #[inline]
+    pub(crate) fn can_pack(&self, batch_bytes: usize) -> bool {
+        let journal = self.journal.borrow();
+        self.may_pack(batch_bytes) && journal.is_ready() && journal.has_space_for(batch_bytes)
+    }
+
+    /// Returns whether a batch is small enough for the journal, and the disk has space for a pack.
+    #[inline]
+    pub(crate) fn may_pack(&self, batch_bytes: usize) -> bool {
+        self.fits_in_journal(batch_bytes) && self.shared.space.is_enough()
+    }
+
+    #[inline]
+    fn fits_in_journal(&self, batch_bytes: usize) -> bool {
+        GROUP_HEADER_BYTES + batch_bytes <= self.journal.borrow().group_bytes_max()
+    }
+
+    /// Demotes the partitions that have had no append since the last call.
+    pub(super) fn demote_idle(&self) {
+        let may_demote = self.journal.borrow().is_ready() && !self.has_few_partitions();
+        self.shared.hot.borrow_mut().retain_mut(|(log, seen_end)| {
+            let Some(log) = log.upgrade() else { return false };
+            let state = log.state.borrow();
+            let (segments, end) = (&state.segments, log.offsets.end());
+            let has_files = segments.active().is_some() || segments.next().is_some();
+            let is_coming = segments.promotion() != Promotion::None || log.lifecycle.is_starting();
+            if log.lifecycle.has_ended() || !(has_files || is_coming) {
+                log.files.set_hot(false);
+                return false;
+            }
+            if seen_end.replace(end) == Some(end) && may_demote {
+                let log = log.clone();
+                self.runtime.spawn(Box::pin(async move {
+                    if let Err(error) = log.demote().await {
+                        tracing::warn!(partition = %log.id, %error,
+                            "cannot close the segment of an idle partition");
+                    }
+                }));
+            }
+            true
+        });
+    }
+}
+
+impl StoredLog {
+    /// Prepares a starting log to append to a packed segment. Returns `false` if it needs a segment
+    /// file instead.
+    pub(crate) async fn open_packed(self: &Rc<Self>) -> Result<bool, DiskError> {
+        let store = &self.store;
+        store.maintain_shared_store();
+        let stays_hot = self.state.borrow().segments.active().is_some()
+            && (self.files.is_hot() || store.shared.hot.borrow().len() < HOT_PARTITIONS_MAX);
+        let is_small = store.fits_in_journal(self.state.borrow().segments.wanted_bytes());
+        let is_hot = stays_hot || store.has_few_partitions();
+        if is_hot || !is_small || !store.wait_for_journal().await {
+            self.list_as_hot();
+            self.state.borrow_mut().segments.close_packed();
+            return self.create_directory().await.map(|()| false);
+        }
+        self.give_up_files().await?;
+        let mut state = self.state.borrow_mut();
+        let log_end = self.offsets.end();
+        state.segments.open_packed(store.new_segment_id(), log_end);
+        Ok(true)
+    }
+
+    fn list_as_hot(self: &Rc<Self>) {
+        if !self.files.is_hot() {
+            self.files.set_hot(true);
+            self.store.shared.hot.borrow_mut().push((Rc::downgrade(self), None));
+        }
+    }
+
+    /// Asks for the promotion of a hot partition, unless too many have files.
+    pub(super) fn want_promotion(self: &Rc<Self>, state: &mut StoredState) {
+        let has_slot = self.store.shared.hot.borrow().len() < HOT_PARTITIONS_MAX;
+        let is_new = state.segments.promotion() == Promotion::None;
+        if has_slot && is_new {
+            state.segments.set_promotion(Promotion::Wanted);
+            self.list_as_hot();
+            self.schedule_submit();
+        }
+    }
+
+    /// Returns whether a packed log has entries that only a segment file can take.
+    fn must_promote(&self, state: &StoredState, demand: &Demand) -> bool {
+        let is_large = !self.store.fits_in_journal(state.segments.wanted_bytes());
+        let has_journal = self.store.journal.borrow().is_ready();
+        (demand.has_waiting && (is_large || !has_journal))
+            || !(has_journal || state.buffer.is_empty())
+    }
+
+    /// Returns whether a packed log should get a segment file now. Rejects its queued appends if
+    /// they wait for disk space instead.
+    pub(crate) fn is_promotion_due(self: &Rc<Self>, state: &StoredState, demand: &Demand) -> bool {
+        if self.must_promote(state, demand) || state.segments.promotion() == Promotion::Wanted {
+            return true;
+        }
+        let space = &self.store.shared.space;
+        if demand.has_waiting && !space.is_enough() {
+            self.reject_for_space_later(space.reserve_bytes());
+        }
+        false
+    }
+
+    /// Gives a packed log a segment file. If that was only for its rate, a lack of space or
+    /// descriptors is no error.
+    pub(crate) async fn promote(self: &Rc<Self>) -> Result<(), DiskError> {
+        if !self.is_promotion_due(&self.state.borrow(), &self.demand()) {
+            return Ok(());
+        }
+        self.list_as_hot();
+        let promoted = self.switch_to_file().await;
+        self.state.borrow_mut().segments.set_promotion(Promotion::None);
+        if self.state.borrow().segments.is_packed() {
+            self.release_files();
+        }
+        match promoted {
+            Err(error) if error.is_full() || error.is_out_of_files() => {
+                if self.must_promote(&self.state.borrow(), &self.demand()) {
+                    Err(error)
+                } else {
+                    Ok(())
+                }
+            }
+            promoted => promoted,
+        }
+    }
+
+    async fn switch_to_file(self: &Rc<Self>) -> Result<(), DiskError> {
+        self.take_file_slot()?;
+        self.create_directory().await?;
+        self.open_stored_next().await?;
+        if self.state.borrow().segments.next().is_none() {
+            let prepared = self.preallocate_segment(Purpose::Appends).await?;
+            self.state.borrow_mut().segments.set_next(Some(prepared));
+        }
+        // The file continues where the packs end, so no flush may have a part of this log.
+        self.state.borrow_mut().segments.set_promotion(Promotion::Switching);
+        let failures = self.flush_failures();
+        loop {
+            let progress = self.progress.notified();
+            if !self.lifecycle.is_running() {
+                return Ok(());
+            }
+            if self.state.borrow().journaled.is_empty() {
+                break;
+            }
+            self.request_flush(failures).map_err(|error| error.duplicate())?;
+            progress.await;
+        }
+        self.state.borrow_mut().segments.leave_packs();
+        self.store.counters.promotions.add(1);
+        // No group goes to the file before a durable row names it.
+        if let Err(error) = self.write_roll_checkpoint().await {
+            self.stop(std::sync::Arc::new(error));
+        }
+        Ok(())
+    }
+
+    async fn demote(self: &Rc<Self>) -> Result<(), ChangeError> {
+        let Ok(_changing) = self.changing.try_lock() else { return Ok(()) };
+        self.demote_locked().await
+    }
+
+    /// Closes the active segment, and removes the files without records. The caller holds `changing`.
+    pub(crate) async fn demote_locked(self: &Rc<Self>) -> Result<(), ChangeError> {
+        if self.has_ended() || self.lifecycle.is_starting() {
+            return Ok(());
+        }
+        let _paused = self.pause();
+        self.roll_locked().await?;
+        self.lifecycle.make_idle();
+        if let Err(error) = self.give_up_files().await {
+            return Err(self.failed(error).await);
+        }
+        self.release_recycled().await;
+        Ok(())
+    }
+
+    /// Closes the active segment of a log that is not running, and removes its unused files.
+    async fn give_up_files(&self) -> Result<(), DiskError> {
+        let footer = {
+            let state = self.state.borrow();
+            let segments = &state.segments;
+            if segments.active().is_none() && segments.next().is_none() {
+                drop(state);
+                self.release_files();
+                return Ok(());
+            }
+            let used = segments.active().filter(|active| active.writer.point().group > 0);
+            used.map(|active| active.writer.footer())
+        };
+        if let Some(footer) = footer {
+            let path = segment_path(&self.directory, footer.segment);
+            let open = async || self.store.disk.open(&path, OpenMode::Write).await;
+            self.write_footer(&self.store.with_file_descriptor(open).await?, &footer).await?;
+            self.state.borrow_mut().segments.close_active();
+        }
+        let unused = self.state.borrow_mut().segments.take_unused();
+        self.release_files();
+        self.write_checkpoint(CheckpointIntent::default()).await?;
+        self.remove_segment_files(&unused).await;
+        Ok(())
+    }
+}
+
+impl StoredState {
+    /// The size at which the packed segment is closed. It grows as that of segment files does.
+    pub(super) fn packed_bytes_max(&self, settings: PartitionSettings) -> u64 {
+        let last_bytes = self.segments.closed().last().map_or(0, |it| it.end_position.0);
+        (2 * last_bytes).clamp(settings.first_segment_bytes, settings.segment_bytes)
+    }
+}

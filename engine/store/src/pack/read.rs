@@ -1,0 +1,170 @@
+//! Reads a partition's packed segments.
+
+use std::ops::Range;
+use std::path::PathBuf;
+use std::rc::Rc;
+
+use palisade_engine_format::id::{BLOCK_BYTES, Offset, Position};
+use palisade_engine_format::{ClosedSegment, StoredBatch, WallTime};
+
+use super::Pack;
+use super::search::PackedRead;
+use crate::error::ReadError;
+use crate::files::resource_wait::DESCRIPTOR_RETRY_AFTER;
+use crate::log::StoredLog;
+use crate::log::state::StoredState;
+use crate::read::disk_read::{INDEX_READ_BYTES, ReadStep, segment_read_error};
+use crate::read::read_queue::ReadPriority;
+use crate::segment::{SegmentCursor, SegmentReadAnswer, SegmentReadError};
+
+/// The most that one read takes from packs.
+const READ_BYTES_MAX: usize = 1 << 20;
+
+/// The size of one step of a search by time.
+const SEARCH_BYTES: usize = 64 << 10;
+
+impl StoredLog {
+    /// Reads `offsets` of a packed segment, at least one batch.
+    pub(crate) async fn read_packed(
+        &self,
+        segment: &ClosedSegment,
+        offsets: Range<Offset>,
+        bytes_max: usize,
+        priority: ReadPriority,
+    ) -> Result<Vec<StoredBatch>, SegmentReadError> {
+        let (read, packs) = self.plan_packed_read(segment, offsets, bytes_max);
+        let _permit = self.store.read_queue.acquire(read.bytes_max.max(1), priority).await;
+        read.read(&self.store.shared.reader, &packs, &self.packs_path()).await
+    }
+
+    /// Returns a packed segment that ends at `to`. Retention counts its size, so a size that is too
+    /// small merely keeps records longer.
+    pub(crate) async fn truncated_packed(
+        &self,
+        segment: &ClosedSegment,
+        to: Offset,
+    ) -> ClosedSegment {
+        let start = segment.base_offset.max(self.offsets.start());
+        let (read, packs) = self.plan_packed_read(segment, start..to, READ_BYTES_MAX);
+        let bytes = read.stored_bytes(&self.store.shared.reader, &packs).await;
+        let end_position = Position(bytes.max(1).next_multiple_of(BLOCK_BYTES as u64));
+        ClosedSegment { end_offset: to, end_position, ..*segment }
+    }
+
+    fn plan_packed_read(
+        &self,
+        segment: &ClosedSegment,
+        offsets: Range<Offset>,
+        bytes_max: usize,
+    ) -> (PackedRead, Vec<Rc<Pack>>) {
+        let (times, bytes_max) =
+            (segment.first_time..=segment.last_time, bytes_max.min(READ_BYTES_MAX));
+        let read = PackedRead { segment: segment.segment, times, offsets, bytes_max };
+        let packs = read.candidates(self.store.shared.table.state().packs());
+        (read, packs)
+    }
+
+    /// The directory of the shard's packs.
+    pub(crate) fn packs_path(&self) -> PathBuf {
+        self.store.shared.table.directory().path.clone()
+    }
+
+    /// Returns whether `offset` is still part of the log, in `segment`. If not, garbage collection
+    /// may have removed it, and a failed read is no damage.
+    pub(crate) fn has_packed(&self, segment: &ClosedSegment, offset: Offset) -> bool {
+        offset >= self.offsets.start()
+            && self
+                .state
+                .borrow()
+                .segments
+                .packed_at(offset)
+                .is_some_and(|it| it.segment == segment.segment)
+    }
+
+    /// Serves one step of a read from the packed segment that contains its start.
+    pub(crate) async fn read_packed_step(
+        self: &Rc<Self>,
+        segment: &ClosedSegment,
+        step: &ReadStep,
+    ) -> Result<SegmentReadAnswer, ReadError> {
+        let offsets = {
+            let state = self.state.borrow();
+            self.check_quarantine(&state, step.from)?;
+            let end = self.readable_end(step.reach);
+            state.intact_range(segment, step.from..end)
+        };
+        let mut bytes_max = step.bytes_max;
+        if self.store.read_queue.has_recent_appends() {
+            bytes_max = bytes_max.min(self.store.limits.cold_bytes_beside_appends_max);
+        }
+        let read = match offsets.is_empty() {
+            true => Ok(Vec::new()),
+            false => self.read_packed(segment, offsets, bytes_max, ReadPriority::Demand).await,
+        };
+        let batches = read.map_err(|error| self.packed_read_failed(segment, step.from, error))?;
+        let next_offset = batches.last().map_or(step.from, StoredBatch::next_offset);
+        Ok(SegmentReadAnswer { batches, next_offset, cursor: SegmentCursor::first(next_offset) })
+    }
+
+    fn packed_read_failed(
+        self: &Rc<Self>,
+        segment: &ClosedSegment,
+        from: Offset,
+        error: SegmentReadError,
+    ) -> ReadError {
+        if !self.has_packed(segment, from) {
+            return self.race_error(from);
+        }
+        match error {
+            SegmentReadError::Disk(error) if error.is_out_of_files() => {
+                ReadError::Busy { retry_after: DESCRIPTOR_RETRY_AFTER }
+            }
+            SegmentReadError::Corrupt { .. } => {
+                self.report_damage(segment.segment);
+                segment_read_error(error)
+            }
+            error => segment_read_error(error),
+        }
+    }
+
+    /// Finds the first record of a packed segment from `from` on that was appended at or after
+    /// `time`. Damaged records are skipped.
+    pub(crate) async fn find_packed_time(
+        self: &Rc<Self>,
+        segment: &ClosedSegment,
+        from: Offset,
+        time: WallTime,
+    ) -> Result<Option<Offset>, ReadError> {
+        let skipped = {
+            let (read, packs) = self.plan_packed_read(segment, from..segment.end_offset, 1);
+            let _permit =
+                self.store.read_queue.acquire(INDEX_READ_BYTES, ReadPriority::Demand).await;
+            read.skip_before(&self.store.shared.reader, &packs, time).await
+        };
+        let mut next = skipped.map_err(|error| self.packed_read_failed(segment, from, error))?;
+        while let Some(from) = next.filter(|next| *next < segment.end_offset) {
+            let offsets = from..segment.end_offset;
+            next = match self
+                .read_packed(segment, offsets, SEARCH_BYTES, ReadPriority::Demand)
+                .await
+            {
+                Ok(batches) => match batches.iter().find(|batch| batch.append_time() >= time) {
+                    Some(found) => return Ok(Some(found.base_offset())),
+                    None => batches.last().map(StoredBatch::next_offset),
+                },
+                Err(SegmentReadError::Corrupt { offsets, .. }) => Some(offsets.end),
+                Err(error) => return Err(self.packed_read_failed(segment, from, error)),
+            };
+        }
+        Ok(None)
+    }
+}
+
+impl StoredState {
+    /// Limits `offsets` to `segment`, and ends them before the next quarantined range.
+    fn intact_range(&self, segment: &ClosedSegment, offsets: Range<Offset>) -> Range<Offset> {
+        let holes = self.segments.quarantined().iter().map(|range| range.offsets.start);
+        let hole = holes.filter(|start| *start > offsets.start).min().unwrap_or(offsets.end);
+        offsets.start..offsets.end.min(segment.end_offset).min(hole)
+    }
+}

@@ -1,0 +1,305 @@
+//! Finds and reads the records of one packed segment.
+//!
+//! The segment's offsets rise from pack to pack. So a search bisects the packs whose times and
+//! filters admit the segment, and then reads the following ones concurrently.
+//!
+//! Release 0.2.0 broke that order when it merged packs after a change of the shard count. A search
+//! therefore asks every pack that could fill a gap before it reports one.
+
+use std::ops::{Range, RangeInclusive};
+use std::path::Path;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use futures_util::stream::{self, StreamExt};
+use palisade_engine_format::id::{Offset, Position, SegmentId};
+use palisade_engine_format::pack::{Run, RunKey};
+use palisade_engine_format::{FormatError, StoredBatch, WallTime};
+
+use super::Pack;
+use super::reader::PackReader;
+use super::run_parts::run_parts;
+use crate::files::error::SharedError;
+use crate::journal::DamagedRange;
+use crate::segment::SegmentReadError;
+
+/// The disk reads that one search has in flight.
+const READS_AT_ONCE: usize = 32;
+
+/// A read of one packed segment.
+#[derive(Clone, Debug)]
+pub struct PackedRead {
+    pub segment: SegmentId,
+    /// The segment's append times.
+    pub times: RangeInclusive<WallTime>,
+    /// The records to read, at least one. The first batch may start below them.
+    pub offsets: Range<Offset>,
+    /// The read stops before a batch that would exceed this, but returns at least one.
+    pub bytes_max: usize,
+}
+
+/// What one pack has of a segment.
+enum Probe {
+    /// Runs at or after the target, but not necessarily all of them.
+    Runs(Vec<Run>),
+    /// Only runs before the target.
+    Earlier,
+    Absent,
+}
+
+/// The runs that a search found, and the first pack that it could not read.
+#[derive(Default)]
+struct Found<'p> {
+    runs: Vec<(&'p Pack, Run)>,
+    failure: Option<SharedError>,
+}
+
+impl Found<'_> {
+    fn note_failure(&mut self, error: SharedError) {
+        if self.failure.is_none() || error.is_inconclusive() {
+            self.failure = Some(error);
+        }
+    }
+}
+
+impl PackedRead {
+    /// Selects the packs that may hold the segment. Holding them keeps their files.
+    pub fn candidates(&self, packs: &[Rc<Pack>]) -> Vec<Rc<Pack>> {
+        let may_hold = |pack: &&Rc<Pack>| {
+            pack.entry.times.start() <= self.times.end()
+                && pack.entry.times.end() >= self.times.start()
+                && pack.summary.get().is_none_or(|summary| summary.may_have(self.segment))
+        };
+        packs.iter().filter(may_hold).cloned().collect()
+    }
+
+    /// Reads record batches and verifies their checksums. An error about records that no pack has
+    /// names `directory`.
+    pub async fn read(
+        &self,
+        reader: &PackReader,
+        packs: &[Rc<Pack>],
+        directory: &Path,
+    ) -> Result<Vec<StoredBatch>, SegmentReadError> {
+        let Range { start: from, end } = self.offsets;
+        let Found { runs, failure } = self.find(reader, packs, WallTime::UNKNOWN).await;
+        let first = runs.first().map_or(end, |(_, run)| run.base_offset.min(end));
+        if first > from {
+            return Err(gap_error(failure, directory, from..first));
+        }
+        let read = async |(pack, run): (&Pack, Run)| {
+            let Range { start, end } = run.positions();
+            (pack.path.clone(), run, reader.bytes(pack, start.0..end.0).await)
+        };
+        let mut loaded = stream::iter(runs).map(read).buffered(READS_AT_ONCE);
+        let (mut batches, mut taken_bytes) = (Vec::new(), 0);
+        while let Some((path, run, bytes)) = loaded.next().await {
+            let bytes = match bytes {
+                Ok(bytes) => Bytes::from(bytes),
+                Err(_) if !batches.is_empty() => break,
+                Err(error) => {
+                    return Err(gap_error(
+                        Some(error.into()),
+                        &path,
+                        from..run.next_offset.min(end),
+                    ));
+                }
+            };
+            let parts = run_parts(&run, &bytes);
+            for part in parts.filter(|it| it.offsets.end > from && !it.offsets.is_empty()) {
+                let is_full = taken_bytes + part.range.len() > self.bytes_max;
+                let is_last = is_full || part.header.is_none() || part.offsets.start >= end;
+                if is_last && taken_bytes > 0 {
+                    return Ok(batches);
+                }
+                let Some(header) = part.header else {
+                    let offsets = part.offsets.start..part.offsets.end.min(end);
+                    let positions = part.positions(&run);
+                    return Err(SegmentReadError::Corrupt { path, positions, offsets });
+                };
+                taken_bytes += part.range.len();
+                batches.push(StoredBatch::from_checked(bytes.slice(part.range), header));
+            }
+        }
+        match batches.is_empty() {
+            // Only an index that contradicts itself gets here.
+            true => Err(gap_error(None, directory, from..end)),
+            false => Ok(batches),
+        }
+    }
+
+    /// Returns the size of the batches, from the indexes and the last run. Unreadable batches do not
+    /// count.
+    pub(crate) async fn stored_bytes(mut self, reader: &PackReader, packs: &[Rc<Pack>]) -> u64 {
+        let (end, mut total) = (self.offsets.end, 0);
+        while !self.offsets.is_empty() {
+            let Found { runs, .. } = self.find(reader, packs, WallTime::UNKNOWN).await;
+            let next = runs.last().map(|(_, run)| run.next_offset);
+            self.offsets.start = next.filter(|next| *next > self.offsets.start).unwrap_or(end);
+            for (pack, run) in runs {
+                if run.next_offset <= end {
+                    total += u64::from(run.bytes);
+                } else if let Ok(bytes) =
+                    reader.bytes(pack, run.position.0..run.positions().end.0).await
+                {
+                    let kept = run_parts(&run, &bytes).take_while(|part| part.offsets.start < end);
+                    total += kept.last().map_or(0, |part| part.range.end as u64);
+                }
+            }
+        }
+        total
+    }
+
+    /// Skips the runs that were appended before `time`. Returns the offset at which to continue the
+    /// search, or `None` if the segment has no later record.
+    pub(crate) async fn skip_before(
+        &self,
+        reader: &PackReader,
+        packs: &[Rc<Pack>],
+        time: WallTime,
+    ) -> Result<Option<Offset>, SegmentReadError> {
+        let Found { runs, failure } = self.find(reader, packs, time).await;
+        if let Some(failure) = failure {
+            match gap_error(Some(failure), Path::new(""), self.offsets.clone()) {
+                // Damaged records have no time, and are skipped.
+                SegmentReadError::Corrupt { .. } => {}
+                error => return Err(error),
+            }
+        }
+        let first = runs.first().map(|(_, run)| run.base_offset.max(self.offsets.start));
+        Ok(first.filter(|first| *first < self.offsets.end))
+    }
+
+    /// Finds gapless runs, from the first that ends after the start offset and at or after `time`.
+    async fn find<'p>(
+        &self,
+        reader: &PackReader,
+        packs: &'p [Rc<Pack>],
+        time: WallTime,
+    ) -> Found<'p> {
+        let mut found = self.find_in_order(reader, packs, time).await;
+        for pack in packs {
+            let first = found.runs.first().map(|(_, run)| *run);
+            if first.is_some_and(|first| first.base_offset <= self.offsets.start) {
+                break;
+            }
+            let times = &pack.entry.times;
+            if *times.end() < time || first.is_some_and(|first| first.last_time < *times.start()) {
+                continue;
+            }
+            match self.probe(reader, pack, time).await {
+                Ok(Probe::Runs(runs))
+                    if first.is_none_or(|first| runs[0].base_offset < first.base_offset) =>
+                {
+                    found.runs = vec![(pack, runs[0])];
+                }
+                Ok(_) => {}
+                Err(error) => found.note_failure(error),
+            }
+        }
+        found
+    }
+
+    /// Like [`find`](Self::find), but may miss the runs of a pack that is out of order.
+    async fn find_in_order<'p>(
+        &self,
+        reader: &PackReader,
+        packs: &'p [Rc<Pack>],
+        time: WallTime,
+    ) -> Found<'p> {
+        let mut packs: Vec<&Pack> = packs.iter().map(Rc::as_ref).collect();
+        let (mut low, mut high) = (0, packs.len());
+        // A pack that cannot be read is no guide. It stays in the list, in case it is needed.
+        let mut unreadable = 0;
+        while high - low > READS_AT_ONCE + 2 * unreadable {
+            let middle = (low + high) / 2 + unreadable;
+            match self.probe(reader, packs[middle], time).await {
+                Ok(Probe::Runs(runs)) if runs[0].base_offset <= self.offsets.start => {
+                    (low, high) = (middle, middle);
+                }
+                Ok(Probe::Runs(_)) => (high, unreadable) = (middle, 0),
+                Ok(Probe::Earlier) => (low, unreadable) = (middle + 1, 0),
+                Ok(Probe::Absent) => {
+                    packs.remove(middle);
+                    high -= 1;
+                }
+                Err(_) => unreadable += 1,
+            }
+        }
+        let probe = async |pack: &'p Pack| (pack, self.probe(reader, pack, time).await);
+        let mut probes = stream::iter(packs.split_off(low)).map(probe).buffered(READS_AT_ONCE);
+        let (mut found, mut bytes) = (Found::default(), 0);
+        while let Some((pack, probed)) = probes.next().await {
+            match probed {
+                Ok(Probe::Runs(runs)) => {
+                    for run in runs {
+                        let last = found.runs.last().map(|(_, last)| last.next_offset);
+                        if last.is_some_and(|last| last != run.base_offset) {
+                            return found;
+                        }
+                        found.runs.push((pack, run));
+                        bytes += run.bytes as usize;
+                        if bytes >= self.bytes_max || run.next_offset >= self.offsets.end {
+                            return found;
+                        }
+                    }
+                }
+                // An unreadable pack before this one cannot have held the target.
+                Ok(Probe::Earlier) => found.failure = None,
+                Ok(Probe::Absent) => {}
+                Err(error) => found.note_failure(error),
+            }
+        }
+        found
+    }
+
+    async fn probe(
+        &self,
+        reader: &PackReader,
+        pack: &Pack,
+        time: WallTime,
+    ) -> Result<Probe, SharedError> {
+        let segment = self.segment;
+        let is_before = |key: &RunKey| {
+            let is_earlier = key.next_offset <= self.offsets.start || key.last_time < time;
+            key.segment < segment || (key.segment == segment && is_earlier)
+        };
+        let summary = reader.summary(pack).await?;
+        if !summary.may_have(segment) {
+            return Ok(Probe::Absent);
+        }
+        let block = summary.last_keys.partition_point(is_before);
+        let runs = match block < summary.last_keys.len() {
+            true => reader.cached_index_block(pack, block as u64).await?,
+            false => Rc::default(),
+        };
+        let has_earlier = summary.last_keys[..block].last().is_some_and(|it| it.segment == segment)
+            || runs.iter().any(|run| run.segment == segment);
+        let is_wanted = |run: &&Run| run.segment == segment && !is_before(&run.key());
+        let runs: Vec<_> = runs.iter().filter(is_wanted).copied().collect();
+        Ok(match (runs.is_empty(), has_earlier) {
+            (false, _) => Probe::Runs(runs),
+            (true, true) => Probe::Earlier,
+            (true, false) => Probe::Absent,
+        })
+    }
+}
+
+/// The error for `offsets` that could not be read, because of `failure` if that is known.
+fn gap_error(
+    failure: Option<SharedError>,
+    path: &Path,
+    offsets: Range<Offset>,
+) -> SegmentReadError {
+    let DamagedRange { path, positions } = match failure {
+        Some(SharedError::Disk(error)) if !error.is_missing() => return error.into(),
+        Some(SharedError::Invalid {
+            path,
+            positions,
+            source: source @ FormatError::NewerVersion { .. },
+        }) => return SegmentReadError::NewerVersion { path, position: positions.start, source },
+        Some(damage) => damage.place(),
+        None => DamagedRange { path: path.to_owned(), positions: Position::ZERO..Position::ZERO },
+    };
+    SegmentReadError::Corrupt { path, positions, offsets }
+}

@@ -1,0 +1,306 @@
+//! A shard's queue of disk reads. It limits the reads and bytes in flight, with a lower limit while
+//! there are appends, so that scans do not delay writes. Demand reads go before read-ahead;
+//! otherwise the order is FIFO.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use palisade_engine_io::clock::Clock;
+use tokio::sync::oneshot;
+
+use crate::limits::ShardLimits;
+
+/// How long the lower limit stays in force after an append.
+const RECENT_APPEND_WINDOW: Duration = Duration::from_millis(50);
+
+/// The priority of a disk read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReadPriority {
+    /// A reader is waiting for the data.
+    Demand,
+    /// Read-ahead or other background work.
+    Background,
+}
+
+/// The limits on disk reads in flight.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReadQueueLimits {
+    pub(crate) reads_max: usize,
+    pub(crate) bytes_max: usize,
+    pub(crate) bytes_during_appends_max: usize,
+}
+
+impl ReadQueueLimits {
+    /// Takes the shard's limits, capped at an eighth of its arena.
+    pub(crate) fn of(limits: &ShardLimits, arena_bytes: usize) -> ReadQueueLimits {
+        let share = arena_bytes / 8;
+        ReadQueueLimits {
+            reads_max: limits.cold_reads_in_flight_max,
+            bytes_max: limits.cold_bytes_in_flight_max.min(share),
+            bytes_during_appends_max: limits.cold_bytes_beside_appends_max.min(share),
+        }
+    }
+}
+
+/// The disk reads in flight.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ReadQueueLoad {
+    reads: usize,
+    bytes: usize,
+}
+
+impl ReadQueueLoad {
+    /// Returns whether a read of `bytes` may start. One read is always allowed, and more while they
+    /// fit the limits.
+    ///
+    /// While appends have `append_bytes` in flight, reads may have as many. That at most doubles
+    /// the append latency, and a lower limit would starve readers on a busy device.
+    fn admits(self, bytes: usize, limits: &ReadQueueLimits, append_bytes: Option<usize>) -> bool {
+        let bytes_max = match append_bytes {
+            Some(appended) => appended.min(limits.bytes_max).max(limits.bytes_during_appends_max),
+            None => limits.bytes_max,
+        };
+        self.reads == 0
+            || (self.reads < limits.reads_max && self.bytes.saturating_add(bytes) <= bytes_max)
+    }
+}
+
+/// A queued read.
+struct Waiter {
+    bytes: usize,
+    /// Shared, because a queued read-ahead becomes a demand read when its reader catches up.
+    priority: Rc<Cell<ReadPriority>>,
+    sender: oneshot::Sender<ReadPermit>,
+}
+
+#[derive(Default)]
+struct ReadQueueState {
+    load: ReadQueueLoad,
+    waiting: VecDeque<Waiter>,
+}
+
+/// One shard's disk read queue.
+pub struct ReadQueue {
+    limits: ReadQueueLimits,
+    clock: Arc<dyn Clock>,
+    /// When the last group was submitted, on CLOCK_BOOTTIME.
+    appended_at: Cell<Option<Duration>>,
+    /// An estimate of the group bytes in flight at that time.
+    append_bytes: Cell<usize>,
+    state: RefCell<ReadQueueState>,
+}
+
+/// A permit for one disk read in flight, released on drop.
+pub struct ReadPermit {
+    read_queue: Rc<ReadQueue>,
+    bytes: usize,
+}
+
+impl ReadQueue {
+    pub(crate) fn new(limits: ReadQueueLimits, clock: Arc<dyn Clock>) -> Rc<ReadQueue> {
+        Rc::new(ReadQueue {
+            limits,
+            clock,
+            appended_at: Cell::default(),
+            append_bytes: Cell::new(0),
+            state: RefCell::default(),
+        })
+    }
+
+    /// Waits for a permit to read `bytes`.
+    pub(crate) async fn acquire(
+        self: &Rc<Self>,
+        bytes: usize,
+        priority: ReadPriority,
+    ) -> ReadPermit {
+        self.acquire_with_priority(bytes, Rc::new(Cell::new(priority))).await
+    }
+
+    /// Waits for a permit for a read whose priority may rise while it is queued.
+    pub(crate) async fn acquire_with_priority(
+        self: &Rc<Self>,
+        bytes: usize,
+        priority: Rc<Cell<ReadPriority>>,
+    ) -> ReadPermit {
+        let (sender, granted) = oneshot::channel();
+        self.state.borrow_mut().waiting.push_back(Waiter { bytes, priority, sender });
+        self.grant();
+        granted.await.expect("the read queue outlives its waiters")
+    }
+
+    /// Hands out permits while the limits allow. Skips reads that were cancelled.
+    fn grant(self: &Rc<Self>) {
+        loop {
+            let append_bytes = self.has_recent_appends().then(|| self.append_bytes.get());
+            let waiter = {
+                let mut state = self.state.borrow_mut();
+                state.waiting.retain(|waiter| !waiter.sender.is_closed());
+                let is_demanded = |waiter: &Waiter| waiter.priority.get() == ReadPriority::Demand;
+                let next = state.waiting.iter().position(is_demanded).unwrap_or(0);
+                let admitted = state.waiting.get(next).is_some_and(|waiter| {
+                    state.load.admits(waiter.bytes, &self.limits, append_bytes)
+                });
+                if !admitted {
+                    return;
+                }
+                let waiter = state.waiting.remove(next).expect("the waiter is in the queue");
+                state.load.reads += 1;
+                state.load.bytes += waiter.bytes;
+                waiter
+            };
+            let permit = ReadPermit { read_queue: self.clone(), bytes: waiter.bytes };
+            drop(waiter.sender.send(permit));
+        }
+    }
+
+    /// Records that a group was submitted at `now`, as an owner or as a follower.
+    pub(crate) fn note_append(&self, now: Duration, in_flight_bytes: usize) {
+        self.append_bytes.set(in_flight_bytes);
+        self.appended_at.set(Some(now));
+    }
+
+    /// Returns whether the shard has had appends recently.
+    pub(crate) fn has_recent_appends(&self) -> bool {
+        self.has_append_within(RECENT_APPEND_WINDOW)
+    }
+
+    pub(crate) fn has_append_within(&self, past: Duration) -> bool {
+        let since = |at| self.clock.now().boottime.saturating_sub(at);
+        self.appended_at.get().is_some_and(|at| since(at) < past)
+    }
+}
+
+impl Drop for ReadPermit {
+    fn drop(&mut self) {
+        {
+            let mut state = self.read_queue.state.borrow_mut();
+            state.load.reads -= 1;
+            state.load.bytes -= self.bytes;
+        }
+        self.read_queue.grant();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::Future;
+    use std::pin::{Pin, pin};
+    use std::task::{Context, Poll, Waker};
+
+    use palisade_engine_io::simulated::{SimulatedClock, SimulatedRuntime};
+
+    use super::*;
+
+    const LIMITS: ReadQueueLimits =
+        ReadQueueLimits { reads_max: 3, bytes_max: 100, bytes_during_appends_max: 10 };
+
+    fn read_queue() -> Rc<ReadQueue> {
+        ReadQueue::new(LIMITS, Arc::new(SimulatedClock::new(&SimulatedRuntime::new(1))))
+    }
+
+    fn poll<F: Future>(future: Pin<&mut F>) -> Poll<F::Output> {
+        future.poll(&mut Context::from_waker(Waker::noop()))
+    }
+
+    fn expect_permit<F: Future<Output = ReadPermit>>(future: Pin<&mut F>) -> ReadPermit {
+        match poll(future) {
+            Poll::Ready(permit) => permit,
+            Poll::Pending => panic!("the read should have its permit"),
+        }
+    }
+
+    #[test]
+    fn one_read_is_always_admitted_and_more_while_they_fit() {
+        let load = |reads, bytes| ReadQueueLoad { reads, bytes };
+
+        assert!(load(0, 0).admits(1000, &LIMITS, Some(1)));
+        assert!(load(1, 60).admits(40, &LIMITS, None));
+        assert!(!load(1, 60).admits(41, &LIMITS, None));
+        assert!(!load(1, 6).admits(5, &LIMITS, Some(1)));
+        assert!(load(1, 6).admits(44, &LIMITS, Some(50)));
+        assert!(!load(1, 60).admits(41, &LIMITS, Some(500)));
+        assert!(!load(3, 3).admits(1, &LIMITS, None));
+        assert!(!load(1, 1).admits(usize::MAX, &LIMITS, None));
+    }
+
+    #[test]
+    fn demand_read_goes_before_read_ahead() {
+        let read_queue = read_queue();
+        let first = expect_permit(pin!(read_queue.acquire(100, ReadPriority::Background)));
+        let mut ahead = pin!(read_queue.acquire(100, ReadPriority::Background));
+        let mut demanded = pin!(read_queue.acquire(100, ReadPriority::Demand));
+        assert!(poll(ahead.as_mut()).is_pending());
+        assert!(poll(demanded.as_mut()).is_pending());
+
+        drop(first);
+
+        assert!(poll(ahead.as_mut()).is_pending());
+        let second = expect_permit(demanded.as_mut());
+        drop(second);
+        drop(expect_permit(ahead.as_mut()));
+        assert_eq!(read_queue.state.borrow().load, ReadQueueLoad::default());
+    }
+
+    // Otherwise a steady flow of demand reads could starve it.
+    #[test]
+    fn promoted_read_ahead_keeps_its_queue_position() {
+        let read_queue = read_queue();
+        let first = expect_permit(pin!(read_queue.acquire(100, ReadPriority::Demand)));
+        let priority = Rc::new(Cell::new(ReadPriority::Background));
+        let mut ahead = pin!(read_queue.acquire_with_priority(100, priority.clone()));
+        assert!(poll(ahead.as_mut()).is_pending());
+        let mut later = pin!(read_queue.acquire(100, ReadPriority::Demand));
+        assert!(poll(later.as_mut()).is_pending());
+
+        priority.set(ReadPriority::Demand);
+        drop(first);
+
+        assert!(poll(later.as_mut()).is_pending());
+        drop(expect_permit(ahead.as_mut()));
+        drop(expect_permit(later.as_mut()));
+    }
+
+    #[test]
+    fn cancelled_read_does_not_block_the_queue() {
+        let read_queue = read_queue();
+        let first = expect_permit(pin!(read_queue.acquire(100, ReadPriority::Demand)));
+        {
+            let mut gone = pin!(read_queue.acquire(100, ReadPriority::Demand));
+            assert!(poll(gone.as_mut()).is_pending());
+        }
+        let mut next = pin!(read_queue.acquire(1, ReadPriority::Background));
+        assert!(poll(next.as_mut()).is_pending());
+
+        drop(first);
+
+        drop(expect_permit(next.as_mut()));
+        assert_eq!(read_queue.state.borrow().load, ReadQueueLoad::default());
+    }
+
+    #[test]
+    fn old_appends_do_not_count_as_recent() {
+        let runtime = SimulatedRuntime::new(1);
+        let read_queue = ReadQueue::new(LIMITS, Arc::new(SimulatedClock::new(&runtime)));
+        read_queue.note_append(read_queue.clock.now().boottime, 1);
+
+        runtime.run_for(2 * RECENT_APPEND_WINDOW);
+
+        assert!(!read_queue.has_recent_appends());
+    }
+
+    #[test]
+    fn recent_appends_lower_the_read_limit() {
+        let read_queue = read_queue();
+        read_queue.note_append(read_queue.clock.now().boottime, 1);
+        let first = expect_permit(pin!(read_queue.acquire(8, ReadPriority::Demand)));
+        let mut second = pin!(read_queue.acquire(8, ReadPriority::Demand));
+
+        assert!(poll(second.as_mut()).is_pending());
+
+        drop(first);
+        drop(expect_permit(second.as_mut()));
+    }
+}

@@ -1,0 +1,207 @@
+//! Records which segments are damaged, and swaps each rebuilt segment in for the old one.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::rc::Rc;
+
+use palisade_engine_format::id::{Offset, SegmentId};
+use palisade_engine_format::{ClosedSegment, SegmentState};
+use palisade_engine_io::disk::Disk;
+
+use super::rebuild_segment::{Fetch, RepairError, Restored};
+use super::state::Repairs;
+use crate::error::ReadError;
+use crate::limits::LIMIT_RETRY_AFTER;
+use crate::listener::StoreEvent;
+use crate::log::StoredLog;
+use crate::log::state::StoredState;
+use crate::read::disk_read::segment_read_error;
+use crate::segment::{recycled_path, segment_path};
+use crate::segment_set::drop_plan::Replacement;
+use crate::table::snapshot::CheckpointIntent;
+
+impl StoredLog {
+    /// Records that a segment is damaged, and starts a repair if possible.
+    pub(crate) fn report_damage(self: &Rc<Self>, segment: SegmentId) {
+        if self.note_damage(segment) {
+            self.notify(StoreEvent::RepairDue);
+        }
+    }
+
+    /// Records that a file with records of a segment is missing or too short. The watchdog starts the
+    /// repair, because the shard may still be opening.
+    pub(crate) fn report_loss(&self, segment: SegmentId) {
+        self.files.repairs.report_loss(segment);
+        self.note_damage(segment);
+    }
+
+    /// Returns `false` if the damage was known.
+    fn note_damage(&self, segment: SegmentId) -> bool {
+        let is_new = self.files.repairs.report_damage(segment);
+        if is_new {
+            self.store.counters.damaged_segments.add(1);
+            tracing::error!(partition = %self.id, %segment,
+                directory = %self.directory.display(), "a segment is damaged");
+        }
+        self.publish_damage();
+        is_new
+    }
+
+    /// Clears the damage records of removed segments.
+    pub(crate) fn forget_damage(&self, removed: &[ClosedSegment]) {
+        if let Some(repairs) = self.files.known_repairs() {
+            removed.iter().for_each(|closed| repairs.forget_damage(closed.segment));
+        }
+        self.publish_damage();
+    }
+
+    pub fn has_damage(&self) -> bool {
+        !self.state.borrow().segments.quarantined().is_empty()
+            || self.files.known_repairs().is_some_and(Repairs::has_damage)
+    }
+
+    /// Chooses the damaged segment to [`repair`](Self::repair) next, if a repair may start now.
+    pub fn begin_repair(&self) -> Option<SegmentId> {
+        self.files
+            .repairs
+            .begin(&self.damaged(&self.state.borrow()), self.store.clock.now().boottime)
+    }
+
+    /// Rebuilds a damaged segment, and returns the records that `fetch` has supplied for it.
+    pub async fn repair(self: &Rc<Self>, segment: SegmentId, fetch: Fetch<'_>) -> Option<Restored> {
+        let restored = self.rewrite_segment(segment, Some(fetch)).await;
+        let now = self.store.clock.now().boottime;
+        let is_done = matches!(restored, Ok(_) | Err(RepairError::Gone | RepairError::Intact));
+        if is_done {
+            self.files.repairs.succeed(segment, now);
+        } else if self.files.repairs.fail(now)
+            && let Err(error) = &restored
+        {
+            tracing::warn!(partition = %self.id, %segment, %error,
+                "cannot repair a damaged segment yet; retrying");
+        }
+        self.publish_damage();
+        let restored = restored.ok()?;
+        self.store.counters.repaired_segments.add(1);
+        self.store.counters.repaired_records.add(restored.records);
+        Some(restored)
+    }
+
+    /// Copies the closed segment that contains `offset` to a file of its own, if it is packed. A
+    /// damaged one stays packed.
+    pub(crate) async fn unpack_closed(self: &Rc<Self>, offset: Offset) -> Result<(), ReadError> {
+        let packed = {
+            let segments = &self.state.borrow().segments;
+            segments.packed_at(offset).filter(|packed| segments.closed().contains(packed))
+        };
+        let Some(packed) = packed else { return Ok(()) };
+        match Box::pin(self.rewrite_segment(packed.segment, None)).await {
+            Err(RepairError::Read(error)) => Err(segment_read_error(error)),
+            Err(RepairError::Disk(error)) => Err(ReadError::Disk(error.into())),
+            Err(RepairError::Change(_) | RepairError::Trimmed) => {
+                Err(ReadError::Busy { retry_after: LIMIT_RETRY_AFTER })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Replaces a segment by a new file with its untrimmed records. With `fetch`, it does so only
+    /// if the segment is damaged; without, only if it is intact.
+    pub(crate) async fn rewrite_segment(
+        self: &Rc<Self>,
+        segment: SegmentId,
+        fetch: Option<Fetch<'_>>,
+    ) -> Result<Restored, RepairError> {
+        let _files = self.files.repairs.lock_files().await;
+        let old = self.close_damaged(segment).await?.ok_or(RepairError::Gone)?;
+        let new = self.store.new_segment_id();
+        // Until it is complete, the file has a name that the next open deletes.
+        let unfinished = recycled_path(&self.directory, new);
+        let put = async {
+            let (closed, restored) = self.rebuild_segment(&old, new, &unfinished, fetch).await?;
+            self.swap_in_segment(&old, closed, &unfinished).await?;
+            Ok(restored)
+        };
+        let put = put.await;
+        if put.is_err()
+            && let Err(error) = self.store.disk.remove(&unfinished).await
+            && !error.is_missing()
+        {
+            tracing::warn!(%error, "cannot delete an unfinished segment; the next open will retry");
+        }
+        put
+    }
+
+    /// Returns the damaged segment, after rolling it if it is still open. Returns `None` if it is
+    /// no longer in the log.
+    async fn close_damaged(
+        self: &Rc<Self>,
+        segment: SegmentId,
+    ) -> Result<Option<ClosedSegment>, RepairError> {
+        let find = || {
+            let state = self.state.borrow();
+            state.segments.closed().iter().find(|closed| closed.segment == segment).copied()
+        };
+        if let Some(closed) = find() {
+            return Ok(Some(closed));
+        }
+        let _changing = self.changing.lock().await;
+        let is_written = {
+            let state = self.state.borrow();
+            let segments = &state.segments;
+            let is_packed = segments.packed().is_some_and(|packed| packed.segment == segment);
+            !self.lifecycle.is_closed() && (is_packed || segments.find_written(segment).is_some())
+        };
+        if is_written {
+            self.roll_locked().await?;
+        }
+        Ok(find())
+    }
+
+    /// Replaces `old` with `new` in one checkpoint, then deletes the damaged file.
+    async fn swap_in_segment(
+        self: &Rc<Self>,
+        old: &ClosedSegment,
+        new: ClosedSegment,
+        unfinished: &Path,
+    ) -> Result<(), RepairError> {
+        let _changing = self.changing.lock().await;
+        {
+            let state = self.state.borrow();
+            // The segment was trimmed or truncated during the rebuild.
+            if self.lifecycle.is_closed() || !state.segments.closed().contains(old) {
+                return Err(RepairError::Gone);
+            }
+        }
+        let disk = &self.store.disk;
+        disk.rename(unfinished, &segment_path(&self.directory, new.segment)).await?;
+        disk.sync_directory(&self.directory).await?;
+        let replacement = Replacement { old: old.segment, new };
+        let intent =
+            CheckpointIntent { replacement: Some(replacement), ..CheckpointIntent::default() };
+        self.checkpoint_change(intent).await?;
+        self.state.borrow_mut().segments.replace(&replacement);
+        self.publish_segments();
+        self.files.read_segments.forget(old.segment);
+        // Mark it as quarantined so that it is not recycled: its blocks may be bad.
+        let damaged = ClosedSegment { state: SegmentState::Quarantined, ..*old };
+        self.remove_segments(&[damaged]).await;
+        Ok(())
+    }
+
+    /// The segments with known damage above the log start.
+    fn damaged(&self, state: &StoredState) -> BTreeSet<SegmentId> {
+        let log_start = self.offsets.start();
+        let quarantined =
+            state.segments.quarantined().iter().filter(|range| range.offsets.end > log_start);
+
+        let reported = self.files.known_repairs().into_iter().flat_map(Repairs::damaged);
+        quarantined.map(|range| range.segment).chain(reported).collect()
+    }
+
+    /// Publishes the number of damaged segments.
+    pub(crate) fn publish_damage(&self) {
+        let segments = self.damaged(&self.state.borrow()).len();
+        self.notify(StoreEvent::Damage { segments, has_loss: self.files.has_loss() });
+    }
+}

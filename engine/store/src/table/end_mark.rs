@@ -1,0 +1,66 @@
+//! The end mark of a table: an empty file whose name says how far the table has been durable.
+//!
+//! A table that has lost its last commits looks like one that a crash has torn. The mark tells the
+//! two apart. It is renamed after each commit and never synced, so it may lag but is never ahead.
+
+use std::path::PathBuf;
+
+use palisade_engine_format::id::Position;
+use palisade_engine_io::disk::{Disk, DiskError, OpenMode};
+
+use crate::files::file_io::FileIo;
+use crate::files::layout::ShardDirectory;
+
+const EXTENSION: &str = ".end";
+
+/// The end of a durable commit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct EndMark {
+    pub(super) generation: u64,
+    pub(super) position: Position,
+}
+
+impl EndMark {
+    fn parse(name: &str) -> Option<EndMark> {
+        let (generation, position) = name.strip_suffix(EXTENSION)?.split_once('.')?;
+        Some(EndMark {
+            generation: generation.parse().ok()?,
+            position: Position(position.parse().ok()?),
+        })
+    }
+
+    fn path(self, directory: &ShardDirectory) -> PathBuf {
+        directory.path.join(format!("{}.{}{EXTENSION}", self.generation, self.position.0))
+    }
+
+    /// Lists a directory's marks. Release 0.2.0 wrote none, and a crash can leave two.
+    pub(super) async fn list(
+        io: &FileIo,
+        directory: &ShardDirectory,
+    ) -> Result<Vec<EndMark>, DiskError> {
+        let names = io.list(&directory.path).await?.unwrap_or_default();
+        Ok(names.iter().filter_map(|name| EndMark::parse(name)).collect())
+    }
+
+    /// Makes this the directory's only mark. `last` is the current one, if it is known.
+    pub(super) async fn write(
+        self,
+        io: &FileIo,
+        directory: &ShardDirectory,
+        mut last: Option<EndMark>,
+    ) -> Result<(), DiskError> {
+        if last.is_none() {
+            let mut found = EndMark::list(io, directory).await?;
+            found.sort_unstable();
+            last = found.pop();
+            for older in found {
+                io.remove(&older.path(directory)).await?;
+            }
+        }
+        match last {
+            Some(last) if last == self => Ok(()),
+            Some(last) => io.disk.rename(&last.path(directory), &self.path(directory)).await,
+            None => io.open(&self.path(directory), OpenMode::CreateNew).await.map(drop),
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! Writes one partition's checkpoints to its row of the shard's table.
+
+use palisade_engine_format::Checkpoint;
+use palisade_engine_format::id::Offset;
+use palisade_engine_io::disk::DiskError;
+
+use super::state::{Row, TableChange};
+use crate::import::checkpoint_file::import_late;
+use crate::store::Store;
+
+#[derive(Debug, Default)]
+enum State {
+    #[default]
+    Current,
+    /// The partition has this checkpoint in a file of release 0.1.0, and no row yet.
+    Unimported(Box<Checkpoint>),
+    /// The row was deleted or belongs to a reopened log, and must not be written again.
+    Retired,
+}
+
+/// Writes one partition's row, and tracks its sequence number. The default is for a new partition.
+#[derive(Debug, Default)]
+pub struct RowWriter {
+    /// The sequence number of the last checkpoint written.
+    sequence: u64,
+    /// The committed offset in that checkpoint.
+    committed: Offset,
+    state: State,
+}
+
+impl RowWriter {
+    /// For a partition that has `row` in the table.
+    pub(crate) fn of_row(row: &Checkpoint) -> RowWriter {
+        RowWriter { sequence: row.sequence, committed: row.committed, state: State::Current }
+    }
+
+    /// For a partition that has `checkpoint` in a file. The first write imports the file.
+    pub(crate) fn of_file(checkpoint: &Checkpoint) -> RowWriter {
+        let state = State::Unimported(Box::new(checkpoint.clone()));
+        RowWriter { state, ..RowWriter::of_row(checkpoint) }
+    }
+
+    pub(crate) fn has_row(&self) -> bool {
+        !matches!(self.state, State::Unimported(_))
+    }
+
+    /// Makes all further writes do nothing.
+    pub(crate) fn retire(&mut self) {
+        self.state = State::Retired;
+    }
+
+    pub(crate) fn is_retired(&self) -> bool {
+        matches!(self.state, State::Retired)
+    }
+
+    /// The sequence number of the next checkpoint.
+    pub(crate) fn next_sequence(&self) -> u64 {
+        self.sequence + 1
+    }
+
+    /// The committed offset that a restart would start with.
+    pub(crate) fn committed(&self) -> Offset {
+        self.committed
+    }
+
+    /// Makes a checkpoint durable. After an error, either the old or the new one may be on disk.
+    pub(crate) async fn write(
+        &mut self,
+        store: &Store,
+        checkpoint: &Checkpoint,
+    ) -> Result<(), DiskError> {
+        assert!(checkpoint.sequence == self.next_sequence());
+        match &self.state {
+            State::Current => {}
+            State::Retired => return Ok(()),
+            // Boxed, or the future of each of thousands of rows would include this one's size.
+            State::Unimported(found) => Box::pin(import_late(store, found)).await?,
+        }
+        self.state = State::Current;
+        self.sequence += 1;
+        let row = TableChange::Row(checkpoint.partition, Row::of(checkpoint));
+        store.shared.table.commit([row]).await?;
+        self.committed = checkpoint.committed;
+        store.counters.checkpoints.add(1);
+        Ok(())
+    }
+}

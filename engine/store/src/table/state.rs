@@ -1,0 +1,213 @@
+//! The durable content of a table, in memory. It does no I/O.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Range;
+use std::rc::Rc;
+
+use palisade_engine_format::Checkpoint;
+use palisade_engine_format::id::{Offset, PartitionId, SegmentId, StreamId};
+use palisade_engine_format::pack::{PackEntry, PackId, Run};
+use palisade_engine_format::table::{ENTRY_BYTES_MAX, TableEntry};
+
+use crate::files::layout::ShardDirectory;
+use crate::pack::Pack;
+
+/// The end of a segment that is still growing.
+const OPEN_END: Offset = Offset(u64::MAX);
+
+/// One partition's checkpoint.
+#[derive(Debug)]
+pub struct Row {
+    encoded: Box<[u8]>,
+    /// Its packed segments, each with the offsets that are part of the log.
+    packed: Box<[(SegmentId, Range<Offset>)]>,
+}
+
+impl Row {
+    pub(crate) fn of(checkpoint: &Checkpoint) -> Row {
+        let closed = checkpoint.closed.iter().filter(|closed| closed.is_packed());
+        let closed = closed.map(|it| (it.segment, it.base_offset, it.end_offset));
+        let active = checkpoint.active.filter(|active| active.is_packed());
+        let all = closed.chain(active.map(|it| (it.segment, it.base_offset, OPEN_END)));
+        let packed = all.map(|(id, base, end)| (id, base.max(checkpoint.log_start)..end));
+        Row { encoded: checkpoint.encode().into(), packed: packed.collect() }
+    }
+
+    /// Returns whether this row has packed records that `later` no longer has.
+    fn has_more_than(&self, later: &Row) -> bool {
+        self.packed.len() > later.packed.len()
+            || self.packed.iter().zip(&later.packed).any(|((id, before), (same, after))| {
+                let is_truncated = before.end != OPEN_END && after.end < before.end;
+                id != same || after.start > before.start || is_truncated
+            })
+    }
+}
+
+/// One change to a table.
+#[derive(Debug)]
+pub enum TableChange {
+    Row(PartitionId, Row),
+    Deleted(PartitionId),
+    /// A replica without a row, and the highest loss generation that it may have promised.
+    Lost(PartitionId, u64),
+    Pack(PackEntry),
+    PackRemoved(PackId),
+    /// The rows include all runs of the packs below this sequence.
+    Covered(u64),
+}
+
+impl TableChange {
+    pub(super) fn as_entry(&self) -> TableEntry<'_> {
+        match self {
+            TableChange::Row(partition, row) => TableEntry::Row(*partition, &row.encoded),
+            TableChange::Deleted(partition) => TableEntry::Deleted(*partition),
+            TableChange::Lost(partition, generation) => TableEntry::Lost(*partition, *generation),
+            TableChange::Pack(pack) => TableEntry::Pack(pack.clone()),
+            TableChange::PackRemoved(id) => TableEntry::PackRemoved(*id),
+            TableChange::Covered(sequence_end) => TableEntry::Covered(*sequence_end),
+        }
+    }
+}
+
+/// The packed segments that durable rows name. Garbage collection trusts nothing else.
+#[derive(Debug)]
+pub struct LiveSegments(HashMap<SegmentId, Range<Offset>>);
+
+impl LiveSegments {
+    /// Returns whether a run of `pack` is still needed.
+    pub(crate) fn needs(&self, pack: &Pack, run: &Run) -> bool {
+        self.needed_offsets(pack, run).is_some()
+    }
+
+    /// The offsets of a run of `pack` that are still needed, or `None` if the run is garbage.
+    pub(crate) fn needed_offsets(&self, pack: &Pack, run: &Run) -> Option<Range<Offset>> {
+        let live = self.0.get(&run.segment)?;
+        // Recovery extends a growing segment by its uncovered runs, markers included.
+        if live.end == OPEN_END && !pack.is_covered() {
+            return Some(run.base_offset..run.next_offset);
+        }
+        let offsets = run.base_offset.max(live.start)..run.next_offset.min(live.end);
+        (!offsets.is_empty()).then_some(offsets)
+    }
+}
+
+/// The rows and packs of one table.
+#[derive(Debug)]
+pub struct TableState {
+    directory: ShardDirectory,
+    rows: BTreeMap<PartitionId, Row>,
+    /// Deleted partitions whose ids must not be chosen again.
+    deleted: BTreeSet<PartitionId>,
+    /// The replicas that this storage has had, but whose checkpoints could not be imported.
+    lost: BTreeMap<PartitionId, u64>,
+    /// Ordered by sequence.
+    packs: Vec<Rc<Pack>>,
+    /// Whether packed records were dropped since garbage collection last began.
+    has_garbage: bool,
+}
+
+impl TableState {
+    pub(crate) fn new(directory: ShardDirectory) -> TableState {
+        let (rows, deleted, lost, packs) = Default::default();
+        TableState { directory, rows, deleted, lost, packs, has_garbage: false }
+    }
+
+    pub(crate) fn apply(&mut self, change: TableChange) {
+        match change {
+            TableChange::Row(partition, row) => {
+                self.deleted.remove(&partition);
+                self.lost.remove(&partition);
+                let before = self.rows.get(&partition);
+                self.has_garbage |= before.is_some_and(|before| before.has_more_than(&row));
+                self.rows.insert(partition, row);
+            }
+            TableChange::Deleted(partition) => {
+                self.deleted.insert(partition);
+                self.lost.remove(&partition);
+                let before = self.rows.remove(&partition);
+                self.has_garbage |= before.is_some_and(|before| !before.packed.is_empty());
+            }
+            TableChange::Lost(partition, generation) => _ = self.lost.insert(partition, generation),
+            TableChange::Pack(entry) => {
+                let at = self.packs.partition_point(|it| it.entry.sequence <= entry.sequence);
+                self.packs.insert(at, Rc::new(Pack::new(&self.directory, entry)));
+            }
+            TableChange::PackRemoved(id) => self.packs.retain(|pack| pack.entry.id != id),
+            TableChange::Covered(sequence_end) => {
+                let below = self.packs.iter().take_while(|it| it.entry.sequence < sequence_end);
+                below.for_each(|pack| pack.cover());
+            }
+        }
+    }
+
+    pub(crate) fn checkpoint(&self, partition: &PartitionId) -> Option<Checkpoint> {
+        let decoded = Checkpoint::decode(&self.rows.get(partition)?.encoded);
+        Some(decoded.expect("this process encoded the row"))
+    }
+
+    pub(crate) fn row_count(&self) -> usize {
+        self.rows.len()
+    }
+
+    /// Returns whether the table has any entry for a partition.
+    pub(crate) fn knows(&self, partition: &PartitionId) -> bool {
+        self.rows.contains_key(partition)
+            || self.deleted.contains(partition)
+            || self.lost.contains_key(partition)
+    }
+
+    pub(crate) fn lost(&self) -> &BTreeMap<PartitionId, u64> {
+        &self.lost
+    }
+
+    /// An upper bound on the size of the entries of a snapshot.
+    pub(super) fn snapshot_bytes_max(&self) -> usize {
+        let entries = self.rows.len() + self.deleted.len() + self.lost.len() + self.packs.len();
+        entries * ENTRY_BYTES_MAX + self.rows.values().map(|row| row.encoded.len()).sum::<usize>()
+    }
+
+    pub(crate) fn packs(&self) -> &[Rc<Pack>] {
+        &self.packs
+    }
+
+    pub(crate) fn live_segments(&self) -> LiveSegments {
+        LiveSegments(self.rows.values().flat_map(|row| row.packed.iter().cloned()).collect())
+    }
+
+    pub(crate) fn note_garbage(&mut self) {
+        self.has_garbage = true;
+    }
+
+    /// Returns whether packed records were dropped since the last call.
+    pub(crate) fn take_garbage(&mut self) -> bool {
+        std::mem::take(&mut self.has_garbage)
+    }
+
+    /// Forgets the deleted partitions of streams whose ids are never used again. The next snapshot
+    /// leaves them out.
+    pub(crate) fn forget_streams(&mut self, is_gone: impl Fn(StreamId) -> bool) {
+        self.deleted.retain(|partition| !is_gone(partition.stream));
+    }
+
+    /// The entries of a snapshot, in parts: the rows after `after`, up to `rows_max`. The last part
+    /// also has the other entries, and returns no partition to continue after.
+    pub(super) fn snapshot_part(
+        &self,
+        after: Option<PartitionId>,
+        rows_max: usize,
+    ) -> (Vec<TableEntry<'_>>, Option<PartitionId>) {
+        use std::ops::Bound::{Excluded, Unbounded};
+        let rows = self.rows.range((after.map_or(Unbounded, Excluded), Unbounded)).take(rows_max);
+        let mut entries: Vec<_> =
+            rows.map(|(id, row)| TableEntry::Row(*id, &row.encoded)).collect();
+        if let Some(&TableEntry::Row(last, _)) = entries.get(rows_max - 1) {
+            return (entries, Some(last));
+        }
+        entries.extend(self.deleted.iter().copied().map(TableEntry::Deleted));
+        entries.extend(self.lost.iter().map(|(id, generation)| TableEntry::Lost(*id, *generation)));
+        let entry =
+            |pack: &Rc<Pack>| PackEntry { is_covered: pack.is_covered(), ..pack.entry.clone() };
+        entries.extend(self.packs.iter().map(entry).map(TableEntry::Pack));
+        (entries, None)
+    }
+}

@@ -1,0 +1,157 @@
+//! Takes the entries of a log. The log checks for space and reserves memory before it assigns an
+//! offset, so the push itself cannot fail.
+
+use std::rc::Rc;
+
+use palisade_engine_format::id::BLOCK_BYTES;
+use palisade_engine_format::{BATCH_HEADER_BYTES, BatchHeader, BatchKind, BatchStamp, Descriptor};
+use palisade_engine_io::arena::Extent;
+use palisade_engine_io::disk::DiskError;
+
+use super::batch::AppendBatch;
+use crate::journal::EntrySpan;
+use crate::log::StoredLog;
+use crate::log::state::buffer_bytes_min;
+
+/// The memory for one entry. It is valid until the next call to the store.
+#[derive(Debug)]
+pub struct Space(Target);
+
+#[derive(Debug)]
+enum Target {
+    /// The shard's open journal frame.
+    OpenFrame,
+    /// The open group, which has space left.
+    OpenGroup,
+    /// A new group in this extent.
+    NewGroup(Extent),
+    /// The batch's own reservation, which becomes a group without a copy.
+    InPlace,
+}
+
+/// The memory for the marker of an epoch.
+#[derive(Debug)]
+pub struct MarkerSpace(Extent);
+
+impl StoredLog {
+    /// The bytes that have offsets and have not been submitted to the disk.
+    #[inline]
+    pub fn buffered_bytes(&self) -> usize {
+        self.state.borrow().buffer.bytes()
+    }
+
+    /// Returns whether disk space is allocated for everything buffered and one more batch.
+    #[inline]
+    pub fn has_space(&self, batch_bytes: usize) -> bool {
+        self.state.borrow().has_space(&self.store, batch_bytes)
+    }
+
+    /// Finds memory for a caller's batch. Returns `None` if the arena has none.
+    #[inline]
+    pub fn reserve(&self, batch: &AppendBatch) -> Option<Space> {
+        if batch.is_in_place() {
+            return Some(Space(Target::InPlace));
+        }
+        let in_place =
+            || matches!(batch, AppendBatch::Reserved(_)).then_some(Space(Target::InPlace));
+        self.reserve_entry(BatchKind::Records, batch.bytes()).or_else(in_place)
+    }
+
+    /// Finds memory for an entry of another replica. Returns `None` if the arena has none.
+    pub fn reserve_entry(&self, kind: BatchKind, bytes: usize) -> Option<Space> {
+        if kind == BatchKind::Records && self.reserve_in_frame(&self.state.borrow(), bytes) {
+            return Some(Space(Target::OpenFrame));
+        }
+        let Some(buffer_bytes) = self.state.borrow().buffer_needed(bytes) else {
+            return Some(Space(Target::OpenGroup));
+        };
+        // If the arena is fragmented, fall back to the smallest extent that fits.
+        let memory = &self.store.memory;
+        let buffer = memory.allocate_for_append(buffer_bytes);
+        let buffer = buffer.or_else(|| memory.allocate_for_append(buffer_bytes_min(bytes)))?;
+        Some(Space(Target::NewGroup(buffer)))
+    }
+
+    /// Adds a batch that has its offsets, and schedules its write.
+    pub fn push(self: &Rc<Self>, space: Space, batch: AppendBatch, stamp: &BatchStamp) {
+        let state = &mut *self.state.borrow_mut();
+        let span = self.extend(stamp, batch.records());
+        match (space.0, batch) {
+            (Target::OpenFrame, batch) => {
+                return self.push_to_frame(state, span, batch.bytes(), |target| {
+                    batch.write_into(target, stamp);
+                });
+            }
+            (Target::InPlace, AppendBatch::Reserved(batch)) => {
+                state.buffer.push_in_place(batch, stamp)
+            }
+            (Target::NewGroup(extent), batch) => {
+                state.buffer.open(extent, span.base_offset);
+                state.buffer.push(&batch, stamp);
+            }
+            (_, batch) => state.buffer.push(&batch, stamp),
+        }
+        self.claim_journal_space(state);
+        self.schedule_submit();
+    }
+
+    /// Adds an entry of another replica unchanged, and schedules its write.
+    pub fn push_replicated(self: &Rc<Self>, space: Space, entry: &[u8], header: &BatchHeader) {
+        let state = &mut *self.state.borrow_mut();
+        let span = self.extend(&header.stamp, header.records);
+        match space.0 {
+            Target::OpenFrame => {
+                return self
+                    .push_to_frame(state, span, entry.len(), |it| it.copy_from_slice(entry));
+            }
+            Target::NewGroup(extent) => state.buffer.open(extent, span.base_offset),
+            Target::OpenGroup => {}
+            Target::InPlace => unreachable!("an entry of another replica has no reservation"),
+        }
+        state.buffer.push_replicated(entry, header);
+        self.claim_journal_space(state);
+        self.schedule_submit();
+    }
+
+    /// Waits for the memory for a marker with `descriptor`.
+    pub async fn reserve_marker(&self, descriptor: &Descriptor) -> Result<MarkerSpace, DiskError> {
+        let bytes = BATCH_HEADER_BYTES + descriptor.encode().len();
+        // The first appends share the marker's write. Packed logs start by the thousand.
+        let blocks_min = if self.state.borrow().is_packed() { 1 } else { 4 };
+        let buffer_bytes = buffer_bytes_min(bytes).max(blocks_min * BLOCK_BYTES);
+        let buffer = self.store.memory.allocate_waiting(buffer_bytes).await;
+        // Nothing times out a standalone log's drain, so its marker must not wait for disk space.
+        if self.store.is_standalone() {
+            self.wait_for_journal_space(bytes).await?;
+        }
+        Ok(MarkerSpace(buffer))
+    }
+
+    /// Buffers the marker of an epoch. The next submit writes it.
+    pub fn push_marker(
+        self: &Rc<Self>,
+        space: MarkerSpace,
+        descriptor: &Descriptor,
+        stamp: &BatchStamp,
+    ) {
+        let state = &mut *self.state.borrow_mut();
+        self.extend(stamp, 0);
+        state.buffer.open(space.0, stamp.base_offset);
+        state.buffer.push_marker(&descriptor.encode(), stamp);
+        if self.store.is_standalone() {
+            self.claim_journal_space(state);
+        }
+    }
+
+    #[inline]
+    fn extend(
+        &self,
+        &BatchStamp { base_offset, epoch, .. }: &BatchStamp,
+        records: u32,
+    ) -> EntrySpan {
+        let next_offset = base_offset.checked_add(records.into()).expect("the log has checked it");
+        let span = EntrySpan { base_offset, next_offset, epoch };
+        self.offsets.push(span);
+        span
+    }
+}
