@@ -92,36 +92,20 @@ pub mod security;
 pub mod types;
 
 // The implementation. Outside tests, a module imports only modules to its right:
-// types > agent, voter > client, recovery > admin > session > controller, role > raft > wire >
-// status > state > security. The remaining modules are utilities that import none of these. Some
-// modules are public because the tools and the tests use them, and because every released path must
-// keep compiling.
+// types > agent, voter > client > admin. Some modules are public because the tools and the tests
+// use them, and because every released path must keep compiling.
 #[doc(hidden)]
 pub mod agent;
-mod controller;
-mod descriptors;
+#[doc(hidden)]
+mod compat;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;
-#[cfg(test)]
-mod golden;
-mod millis;
-mod net;
-mod raft;
-mod rare_warning;
-#[doc(hidden)]
-pub mod role;
-#[doc(hidden)]
-pub mod session;
-mod side_runtime;
-#[doc(hidden)]
-pub mod state;
-mod status;
-mod stop_flag;
 #[doc(hidden)]
 pub mod voter;
+
 #[doc(hidden)]
-pub mod wire;
+pub use compat::{role, session, state, wire};
 
 #[doc(inline)]
 pub use agent::{
@@ -129,11 +113,13 @@ pub use agent::{
     StopReport, StreamRoute,
 };
 #[doc(inline)]
-pub use role::{StartError, Timings, VoterConfig, VoterOptions};
+pub use palisade_sidecar_metadata::timings::Timings;
+#[doc(inline)]
+pub use palisade_sidecar_metadata::wire::routes::{NodeRoute, PartitionRoute};
+#[doc(inline)]
+pub use palisade_sidecar_voter::member::{StartError, VoterConfig, VoterOptions};
 #[doc(inline)]
 pub use voter::Voter;
-#[doc(inline)]
-pub use wire::routes::{NodeRoute, PartitionRoute};
 
 // The example in the guide to queues is a doctest of this crate.
 #[cfg(doctest)]

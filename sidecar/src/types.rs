@@ -10,24 +10,26 @@
 //! | connection errors | [`WireError`], [`HelloRefusal`] |
 
 #[doc(inline)]
-pub use crate::agent::{LeaseStatus, NodePartition, NodeStatus, ShardCounters};
-#[doc(inline)]
-pub use crate::role::{ReplicaState, ReplicaStatus};
-#[doc(inline)]
-pub use crate::state::{
+pub use palisade_sidecar_metadata::state::{
     CopyFault, Duty, FailedCopies, FailedCopy, GROUPS_SUFFIX, KAFKA_GROUPS_STREAM, Kept,
     KeptBecause, LABEL_BYTES_MAX, OperationId, Policy, Progress, QueueConfig, Reason, Refusal,
     Stage, StreamKind,
 };
 #[doc(inline)]
-pub use crate::status::{
+pub use palisade_sidecar_metadata::status::node::{
+    LeaseStatus, NodePartition, NodeStatus, ShardCounters,
+};
+#[doc(inline)]
+pub use palisade_sidecar_metadata::status::{
     Consumers, DataLoad, Finding, GroupSummary, Job, Load, Majority, Membership, MetadataLoad,
     PolicyShape, QueueSummary, VoterChange, VoterStatus,
 };
 #[doc(inline)]
-pub use crate::wire::{
+pub use palisade_sidecar_metadata::wire::{
     WireError,
     hello::{HelloRefusal, Lane},
     port::Port,
     session::MetadataPoint,
 };
+#[doc(inline)]
+pub use palisade_sidecar_voter::member::{ReplicaState, ReplicaStatus};

@@ -2,11 +2,11 @@
 //! them.
 
 use futures_util::future::BoxFuture;
+use palisade_sidecar_voter::member::{MetadataRole, StartError, VoterConfig, VoterOptions};
+use palisade_sidecar_voter::session::SessionServer;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::admin::{AdminServer, VoterAdmin};
-use crate::role::{MetadataRole, StartError, VoterConfig, VoterOptions};
-use crate::session::SessionServer;
 
 /// A running voter: one member of the Raft group that stores the cluster's metadata.
 ///

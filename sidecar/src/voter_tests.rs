@@ -1,15 +1,18 @@
-//! Tests a single-voter group: its behaviour while the state machine is stalled, and its restart.
+//! Tests a voter whose state machine or followers stall, and its restart.
 
 use std::time::Duration;
 
+use palisade_sidecar_metadata::state::{
+    Command, CreateStream, Policy, Refusal, StreamKind, StreamSettings,
+};
+use palisade_sidecar_metadata::status::Answer;
+use palisade_sidecar_metadata::timings::Timings;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::*;
 use crate::agent::SimulatedNode;
-use crate::role::{Answer, Timings};
-use crate::state::{Command, CreateStream, Policy, Refusal, StreamKind, StreamSettings};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const NODES: usize = 40;
@@ -59,10 +62,10 @@ async fn majority_is_not_held_while_the_leader_commits_nothing() {
     let role = MetadataRole::start(single_voter_config(&directory)).await.unwrap();
     until("it is held", || role.quorum_status().majority.held).await;
 
-    let machine = role.machine().clone();
+    let member = role.clone();
     let (resume, held) = oneshot::channel::<()>();
     let stalling = tokio::task::spawn_blocking(move || {
-        let _stalled = machine.stall();
+        let _stalled = member.stall_state_machine();
         held.blocking_recv()
     });
 
@@ -112,10 +115,10 @@ async fn a_stalled_state_machine_costs_no_lease_and_too_many_changes_are_throttl
     }
     until("all nodes have a session", || voter.sessions().status().sessions == NODES).await;
 
-    let machine = voter.role().machine().clone();
+    let member = voter.role().clone();
     let (resume, held) = oneshot::channel::<()>();
     let stalling = tokio::task::spawn_blocking(move || {
-        let stalled = machine.stall();
+        let stalled = member.stall_state_machine();
         let _ = held.blocking_recv();
         drop(stalled);
     });
@@ -147,4 +150,71 @@ async fn a_stalled_state_machine_costs_no_lease_and_too_many_changes_are_throttl
         assert_eq!((account.lapses, account.declared_gone), (0, 0), "{account:?}");
     }
     voter.stop().await;
+}
+
+/// Starts a group of three, and returns its members and their addresses.
+async fn start_three(
+    directory: &tempfile::TempDir,
+    timings: Timings,
+) -> (Vec<MetadataRole>, Vec<String>) {
+    let (mut listeners, mut peers, mut roles) = (Vec::new(), Vec::new(), Vec::new());
+    for name in ["v1", "v2", "v3"] {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        peers.push((name.to_owned(), listener.local_addr().unwrap().to_string()));
+        listeners.push((name, listener));
+    }
+    for (name, listener) in listeners {
+        let listen = listener.local_addr().unwrap();
+        let config = VoterConfig {
+            name: name.to_owned(),
+            data_directory: directory.path().join(name),
+            listen,
+            admin_listen: listen,
+            peers: peers.clone(),
+            failure_domain: String::new(),
+            timings,
+        };
+        roles.push(MetadataRole::start_on(config, listener).await.unwrap());
+    }
+    (roles, peers.into_iter().map(|(_, address)| address).collect())
+}
+
+// Both followers stall for longer than a leader check may take, as they would on a slow disk.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_keeps_its_sessions_through_a_failed_leader_check() {
+    let timings = Timings {
+        election_min: Duration::from_secs(1),
+        election_max: Duration::from_millis(1100),
+        lease: Duration::from_secs(2),
+        ..Timings::fast()
+    };
+    let directory =
+        tempfile::tempdir_in(concat!(env!("CARGO_MANIFEST_DIR"), "/../target")).unwrap();
+    let (roles, addresses) = start_three(&directory, timings).await;
+    let leads = |role: &MetadataRole| role.leading_term().is_some();
+    until("a voter leads", || roles.iter().any(leads)).await;
+    let leader = roles.iter().position(leads).unwrap();
+    let servers: Vec<_> = roles.iter().cloned().map(SessionServer::start).collect();
+    until("the cluster is formed", || roles[leader].view().cluster.is_some()).await;
+    let (stop, stopping) = watch::channel(false);
+    let node = SimulatedNode {
+        name: "n1".into(),
+        incarnation: 1,
+        sidecars: vec![addresses[leader].clone()],
+        timings,
+    };
+    let node = tokio::spawn(node.run(stopping));
+    until("it renews", || servers[leader].status().renewals > 1).await;
+
+    for follower in (0..3).filter(|position| *position != leader) {
+        roles[follower].stall_raft(timings.lease * 3 / 10);
+    }
+    until("a renewal was deferred", || servers[leader].status().renewals_refused > 0).await;
+    let renewals = servers[leader].status().renewals;
+    until("it renews again", || servers[leader].status().renewals > renewals + 1).await;
+
+    assert_eq!(servers[leader].status().sessions, 1);
+    stop.send_replace(true);
+    let account = node.await.unwrap();
+    assert_eq!((account.sessions, account.lapses, account.declared_gone), (1, 0, 0));
 }

@@ -7,6 +7,7 @@ use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::middleware::Next;
 use axum::response::Response;
+use palisade_sidecar_metadata::security::AUDIT_TARGET;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -15,7 +16,6 @@ use super::changes::configure_request::{CONFIGURE_PATH, ConfigureRequest};
 use super::server::{BODY_BYTES_MAX, bad_request, problem};
 use super::users::{USERS_PATH, UserRequest};
 use super::{ChangeRequest, CreateQueueRequest, CreateStreamRequest};
-use crate::security::{AUDIT_TARGET, User, UserChange};
 
 /// Makes a change unless there is a `refusal`, and logs it in either case.
 pub(super) async fn change(
@@ -66,20 +66,15 @@ fn describe(path: &str, body: &[u8]) -> Option<Value> {
 }
 
 fn without_hashes(UserRequest { change, dry_run, operation_id }: UserRequest) -> Value {
-    let change = match change {
-        UserChange::Create(User { name, rights, verifier }) => {
-            json!({ "create": { "name": name, "rights": rights, "has_token": verifier.is_some() } })
-        }
-        UserChange::SetToken { name, .. } => json!({ "set_token": { "name": name } }),
-        UserChange::SetRights { .. } | UserChange::Delete { .. } => json!(change),
-    };
+    let change = change.without_hashes();
     json!({ "change": change, "dry_run": dry_run, "operation_id": operation_id })
 }
 
 #[cfg(test)]
 mod tests {
+    use palisade_sidecar_metadata::security::{Rights, Token, User, UserChange};
+
     use super::*;
-    use crate::security::{Rights, Token};
 
     #[test]
     fn change_of_a_user_is_described_without_the_hashes_of_its_token() {

@@ -7,6 +7,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::{Method, StatusCode};
+use palisade_sidecar_metadata::security::Credentials;
+use palisade_sidecar_metadata::state::OperationId;
+use palisade_sidecar_metadata::status::node::NodeStatus;
+use palisade_sidecar_metadata::status::{Finding, VoterChange, VoterStatus};
+use palisade_sidecar_voter::what_if::Outlook;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
@@ -21,11 +26,6 @@ use super::messages::{
 };
 use super::source::Page;
 use super::users::{USERS_PATH, UserEntry, UserRequest};
-use super::what_if::Outlook;
-use crate::security::Credentials;
-use crate::state::OperationId;
-use crate::status::node::NodeStatus;
-use crate::status::{Finding, VoterChange, VoterStatus};
 
 /// The connect timeout for one address, if there are several.
 const CONNECT_WITHIN: Duration = Duration::from_millis(500);

@@ -15,16 +15,16 @@ use axum::middleware::Next;
 use axum::response::Response;
 use axum::serve::{IncomingStream, Listener};
 use bytes::Bytes;
+use palisade_sidecar_metadata::net::connection_limit::{ConnectionLimit, Evictable, Slot};
+use palisade_sidecar_metadata::net::refusals::log_refusal;
+use palisade_sidecar_metadata::net::stream::Stream;
+use palisade_sidecar_metadata::security::{PeerIdentity, Tls};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpListener;
 use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use super::server::problem;
 use super::source::BoxFuture;
-use crate::net::connection_limit::{ConnectionLimit, Evictable, Slot};
-use crate::net::refusals::log_refusal;
-use crate::net::stream::Stream;
-use crate::security::{PeerIdentity, Tls};
 
 /// The most open connections.
 pub(super) const CONNECTIONS_MAX: usize = 256;
@@ -43,7 +43,7 @@ const EVICTION_TIMEOUT: Duration = Duration::from_millis(50);
 pub(super) struct LimitedListener {
     listener: TcpListener,
     tls: Option<Tls>,
-    limit: ConnectionLimit<Mutex<Progress>>,
+    limit: ConnectionLimit<SharedProgress>,
     request_within: Duration,
 }
 
@@ -67,8 +67,11 @@ enum Socket {
 #[derive(Clone, Debug)]
 pub(super) struct ConnectionState {
     pub(super) address: SocketAddr,
-    progress: Arc<Mutex<Progress>>,
+    progress: Arc<SharedProgress>,
 }
+
+#[derive(Debug)]
+struct SharedProgress(Mutex<Progress>);
 
 #[derive(Debug)]
 struct Progress {
@@ -154,7 +157,7 @@ impl ConnectionState {
             until,
             waker: None,
         };
-        ConnectionState { address, progress: Arc::new(Mutex::new(progress)) }
+        ConnectionState { address, progress: Arc::new(SharedProgress(Mutex::new(progress))) }
     }
 
     pub(super) fn peer_identity(&self) -> PeerIdentity {
@@ -173,7 +176,7 @@ impl ConnectionState {
     }
 }
 
-impl Evictable for Mutex<Progress> {
+impl Evictable for SharedProgress {
     type Time = Instant;
 
     fn idle_since(&self) -> Option<Instant> {
@@ -192,8 +195,8 @@ impl Evictable for Mutex<Progress> {
     }
 }
 
-fn lock(progress: &Mutex<Progress>) -> MutexGuard<'_, Progress> {
-    progress.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(progress: &SharedProgress) -> MutexGuard<'_, Progress> {
+    progress.0.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Connected<IncomingStream<'_, LimitedListener>> for ConnectionState {

@@ -5,13 +5,13 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::Response;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use palisade_sidecar_metadata::security::{AccessError, Action, Token};
 
 use super::audit;
 use super::connection::ConnectionState;
 use super::http::SNAPSHOT_PATH;
 use super::server::{Source, problem};
 use super::users::USERS_PATH;
-use crate::security::{AccessError, Action, Token};
 
 /// The middleware. It runs after the request has been buffered.
 pub(super) async fn check(

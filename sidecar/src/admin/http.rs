@@ -5,6 +5,8 @@ use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::header::HeaderValue;
 use hyper::{Method, Request, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
+use palisade_sidecar_metadata::net::stream::Stream;
+use palisade_sidecar_metadata::security::Credentials;
 use serde::de::DeserializeOwned;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
@@ -12,8 +14,6 @@ use tokio::time::{Instant, timeout_at};
 use super::error::AdminError;
 use super::messages::AdminAnswer;
 use super::source::AGE_HEADER;
-use crate::net::stream::Stream;
-use crate::security::Credentials;
 
 /// The largest response that is read.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
@@ -144,7 +144,9 @@ pub(super) fn read<T: DeserializeOwned>(reply: Reply) -> Result<T, AdminError> {
         _ => Err(AdminError::NotThisApi {
             url: reply.url,
             status: reply.status.as_u16(),
-            body: crate::state::name::shorten(&String::from_utf8_lossy(&reply.body)),
+            body: palisade_sidecar_metadata::state::name::shorten(&String::from_utf8_lossy(
+                &reply.body,
+            )),
         }),
     }
 }

@@ -3,16 +3,17 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-use uuid::Uuid;
-
-use crate::role::ReplicaStatus;
-use crate::state::{
+use palisade_sidecar_metadata::state::{
     CANARY_INTERVAL, Command, CreateStream, Done, Duty, Election, FailedCopies, Kept, Node,
     Operation, OperationId, Outcome, Partition, PartitionId, Policy, Progress, Refusal, SETTINGS,
     Setting, Stream, StreamKind, StreamSettings, View,
 };
-use crate::status::{Answer, Load, Majority, Membership, PolicyShape, QuorumStatus, VoterStatus};
+use palisade_sidecar_metadata::status::{
+    Answer, Load, Majority, Membership, PolicyShape, QuorumStatus, VoterStatus,
+};
+use palisade_sidecar_voter::member::ReplicaStatus;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 /// The outcome of a change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -247,7 +248,7 @@ pub struct ClusterStatus {
     pub report: StatusReport,
     /// The queues and the consumer groups. A node lists only those that it hosts.
     #[serde(flatten)]
-    pub consumers: crate::status::Consumers,
+    pub consumers: palisade_sidecar_metadata::status::Consumers,
 }
 
 /// One node of `GET /v1/nodes`.
@@ -397,7 +398,7 @@ pub struct ElectionEntry {
     /// The elected owner, or `None` while the election is undecided.
     pub owner: Option<String>,
     /// The cause of the election.
-    pub reason: crate::state::Reason,
+    pub reason: palisade_sidecar_metadata::state::Reason,
     /// The evidence that decided the election.
     pub evidence: String,
     /// The metadata index that recorded it.

@@ -3,13 +3,13 @@
 
 use std::fmt::{Display, Write as _};
 
+use palisade_sidecar_metadata::security::Tls;
+use palisade_sidecar_metadata::status::{Consumers, GroupSummary, Job, PolicyShape};
+use palisade_sidecar_metadata::wire::consumers::QueueCounts;
+use palisade_sidecar_voter::member::MetadataRole;
+
 use super::messages::StatusReport;
 use super::source::{Readiness, Ready};
-use crate::role::MetadataRole;
-use crate::security::Tls;
-use crate::status::{Consumers, GroupSummary};
-use crate::status::{Job, PolicyShape};
-use crate::wire::consumers::QueueCounts;
 
 /// The type of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,7 +86,7 @@ impl MetricsText {
         let help = "The age of the oldest record that is neither acknowledged nor dead";
         gauges("queue_oldest_age_seconds", help, |it| seconds(it.oldest_age_ms.unwrap_or(0)));
         self.head(MetricKind::Gauge, "group_lag", "Records after a consumer group's positions");
-        for GroupSummary { stream, group, lag } in &consumers.groups {
+        for GroupSummary { stream, group, lag, .. } in &consumers.groups {
             let (stream, group) = (escaped(stream), escaped(group));
             self.line(format_args!(
                 "palisade_group_lag{{stream=\"{stream}\",group=\"{group}\"}} {lag}"

@@ -19,7 +19,6 @@ mod source;
 mod users;
 mod voter_routes;
 mod voter_source;
-mod what_if;
 
 pub use changes::configure_request::ConfigureRequest;
 pub use changes::queue_request::CreateQueueRequest;
@@ -33,6 +32,10 @@ pub use messages::{
 };
 #[doc(hidden)]
 pub use metrics::{MetricKind, MetricsText, seconds};
+#[doc(inline)]
+pub use palisade_sidecar_voter::what_if::{Fate, Outlook, StreamOutlook};
+#[doc(hidden)]
+pub use palisade_sidecar_voter::what_if::{can_stop, explain};
 #[doc(hidden)]
 pub use server::{AdminServer, BODY_BYTES_MAX};
 #[doc(hidden)]
@@ -40,8 +43,3 @@ pub use source::{AGE_HEADER, AdminSource, BoxFuture, Page, Readiness, Ready};
 pub use users::{UserEntry, UserRequest};
 #[doc(hidden)]
 pub use voter_source::VoterAdmin;
-#[cfg(test)]
-pub(crate) use what_if::may_stop_node;
-pub use what_if::{Fate, Outlook, StreamOutlook};
-#[doc(hidden)]
-pub use what_if::{can_stop, explain};

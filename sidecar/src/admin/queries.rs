@@ -8,6 +8,9 @@ use axum::extract::{Path, Query, Request, State};
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{Html, IntoResponse, Json, Response};
+use palisade_sidecar_metadata::state::{OperationId, Refusal, View};
+use palisade_sidecar_metadata::status::node::NodeStatus;
+use palisade_sidecar_voter::member::{ClusterHealth, MetadataRole};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -16,12 +19,8 @@ use super::messages::{
     StreamEntry,
 };
 use super::metrics::{self, MetricsText};
-
 use super::server::{Source, bad_request, problem};
 use super::source::{AGE_HEADER, Ready};
-use crate::role::{ClusterHealth, MetadataRole};
-use crate::state::{OperationId, Refusal, View};
-use crate::status::node::NodeStatus;
 
 /// The most elections in one response.
 const ELECTIONS_LISTED_MAX: usize = 20;
@@ -131,7 +130,9 @@ pub(super) async fn stream(State(source): State<Source>, Path(name): Path<String
     match view.stream_by_name(&name) {
         Some(stream) => Json(StreamEntry::from(stream)).into_response(),
         None => {
-            let message = Refusal::StreamNotFound { name: crate::state::name::shorten(&name) };
+            let message = Refusal::StreamNotFound {
+                name: palisade_sidecar_metadata::state::name::shorten(&name),
+            };
             problem(StatusCode::NOT_FOUND, "stream_not_found", &message.to_string())
         }
     }
@@ -215,7 +216,7 @@ pub(super) fn no_metadata() -> Response {
 
 #[cfg(test)]
 mod tests {
-    use crate::state::{CopyFault, Kept, KeptBecause};
+    use palisade_sidecar_metadata::state::{CopyFault, Kept, KeptBecause};
 
     /// No test runs the page's script, so this checks that its wording matches the command line's.
     #[test]

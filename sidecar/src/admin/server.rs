@@ -10,6 +10,8 @@ use axum::http::StatusCode;
 use axum::middleware::{from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Json, Response};
 use axum::routing::{get, post};
+use palisade_sidecar_metadata::net::descriptors::Descriptors;
+use palisade_sidecar_metadata::stop_flag::raised;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -23,8 +25,6 @@ use super::connection::{
 use super::messages::AdminAnswer;
 use super::source::AdminSource;
 use super::{guard, origin, queries, users, voter_routes};
-use crate::descriptors::Descriptors;
-use crate::stop_flag::raised;
 
 /// The largest body a request may have.
 pub const BODY_BYTES_MAX: usize = 64 << 10;

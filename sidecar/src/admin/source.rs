@@ -8,6 +8,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::HeaderValue;
+use palisade_sidecar_metadata::security::Access;
+use palisade_sidecar_metadata::state::{Refusal, View};
+use palisade_sidecar_metadata::status::Consumers;
+use palisade_sidecar_metadata::status::node::NodeStatus;
+use palisade_sidecar_voter::member::MetadataRole;
 
 use super::changes::configure_request::ConfigureRequest;
 use super::changes::queue_request::CreateQueueRequest;
@@ -15,11 +20,6 @@ use super::changes::request::ChangeRequest;
 use super::messages::{AdminAnswer, StatusReport};
 use super::metrics::MetricsText;
 use super::users::UserRequest;
-use crate::role::MetadataRole;
-use crate::security::Access;
-use crate::state::{Refusal, View};
-use crate::status::Consumers;
-use crate::status::node::NodeStatus;
 
 /// The response header that gives the age of the metadata behind a list, in milliseconds.
 pub const AGE_HEADER: &str = "palisade-age-ms";

@@ -3,13 +3,13 @@
 use axum::extract::State;
 use axum::response::{IntoResponse, Json, Response};
 use bytes::Bytes;
+use palisade_sidecar_metadata::security::{Rights, UserChange};
+use palisade_sidecar_metadata::state::OperationId;
 use serde::{Deserialize, Serialize};
 
 use super::changes::routes::{ChangeParameters, Terms, to_response};
 use super::queries::no_metadata;
 use super::server::{Source, bad_request};
-use crate::security::{Rights, UserChange};
-use crate::state::OperationId;
 
 pub(super) const USERS_PATH: &str = "/v1/users";
 

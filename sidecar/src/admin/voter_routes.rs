@@ -7,14 +7,14 @@ use axum::extract::rejection::QueryRejection;
 use axum::extract::{Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Json, Response};
+use palisade_sidecar_metadata::state::Refusal;
+use palisade_sidecar_metadata::status::{Majority, QuorumStatus};
+use palisade_sidecar_voter::member::{ClusterHealth, MetadataRole};
+use palisade_sidecar_voter::what_if::{self, Objection};
 use serde::Deserialize;
 
 use super::messages::{AdminAnswer, CanStop, DrillAnswer};
 use super::server::{Source, bad_request, problem};
-use super::what_if;
-use crate::role::{ClusterHealth, MetadataRole};
-use crate::state::Refusal;
-use crate::status::{Majority, QuorumStatus};
 
 pub(super) async fn list(State(source): State<Source>) -> Response {
     // A voter that is waiting to be added, or whose disk was wiped, does not know the cluster's
@@ -29,10 +29,18 @@ pub(super) async fn can_stop(State(source): State<Source>, Path(name): Path<Stri
     with_health(&source, |health, quorum| {
         Json(match what_if::can_stop_now(health, quorum, &name) {
             Ok(()) => CanStop::Yes { can_stop: true, name },
-            Err(objection) => CanStop::No(objection.answer(&quorum.majority)),
+            Err(objection) => CanStop::No(answer_of(&objection, &quorum.majority)),
         })
         .into_response()
     })
+}
+
+fn answer_of(objection: &Objection, majority: &Majority) -> AdminAnswer {
+    let mut answer = AdminAnswer::refused(&objection.refusal, majority, objection.retry_after_ms());
+    if let AdminAnswer::Refused { message, .. } = &mut answer {
+        *message = objection.to_string();
+    }
+    answer
 }
 
 /// The query parameters of `GET /v1/explain`.

@@ -4,6 +4,13 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
+use palisade_sidecar_metadata::security::Access;
+use palisade_sidecar_metadata::state::{
+    Command, Creation, Done, NodeId, OperationId, Outcome, Refusal, StreamKind, UserCommand, View,
+};
+use palisade_sidecar_metadata::status::{Answer, Consumers, VoterRequest};
+use palisade_sidecar_voter::member::MetadataRole;
+use palisade_sidecar_voter::session::SessionObserver;
 use tokio::time::{Instant, timeout};
 
 use super::changes::configure_request::ConfigureRequest;
@@ -13,14 +20,6 @@ use super::messages::{AdminAnswer, NodeEntry, StatusReport, stream_of};
 use super::metrics::MetricsText;
 use super::source::{AdminSource, BoxFuture, Readiness, Ready};
 use super::users::UserRequest;
-use crate::role::MetadataRole;
-use crate::security::Access;
-use crate::session::SessionObserver;
-use crate::state::{
-    Command, Creation, Done, NodeId, OperationId, Outcome, Refusal, StreamKind, UserCommand, View,
-};
-use crate::status::Consumers;
-use crate::status::{Answer, VoterRequest};
 
 /// The retry delay for a change that cannot be committed now.
 const RETRY_AFTER_MS: u64 = 1000;

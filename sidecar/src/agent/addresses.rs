@@ -4,10 +4,10 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 
+use palisade_sidecar_metadata::security::Security;
 use tokio::net::TcpSocket;
 
 use super::config::NodeOptions;
-use crate::security::Security;
 
 /// The data and admin addresses of one node. The data port is bound at most once.
 #[derive(Debug)]

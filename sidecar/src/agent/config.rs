@@ -8,10 +8,10 @@ use std::sync::Arc;
 use palisade_engine::EngineConfig;
 use palisade_engine::engine::{IoChoice, OpenError};
 use palisade_engine::partition::PartitionSettings;
+use palisade_sidecar_metadata::security::Security;
+use palisade_sidecar_metadata::timings::Timings;
 
 use super::directory::identity::IdentityError;
-use crate::role::Timings;
-use crate::security::Security;
 
 /// The configuration of a node. [`NodeConfig::new`] fills in the defaults.
 #[derive(Clone, Debug)]

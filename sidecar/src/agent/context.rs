@@ -7,6 +7,9 @@ use std::time::Duration;
 use palisade_engine::engine::Engine;
 use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::{Clock, ClockReading};
+use palisade_sidecar_metadata::security::Security;
+use palisade_sidecar_metadata::timings::Timings;
+use palisade_sidecar_metadata::wire::connector::Connector;
 
 use super::addresses::Addresses;
 use super::config::NodeConfig;
@@ -14,9 +17,6 @@ use super::directory::DataDirectory;
 use super::lifecycle::Lifecycle;
 use super::stalls::Stalls;
 use super::sync::lock;
-use crate::role::Timings;
-use crate::security::Security;
-use crate::wire::connector::Connector;
 
 /// The configuration, identity, engine and lifecycle of one node.
 #[derive(Debug)]

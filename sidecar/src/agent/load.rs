@@ -4,13 +4,13 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use palisade_engine::io::clock::ClockReading;
+use palisade_sidecar_metadata::net::descriptors::Descriptors;
+use palisade_sidecar_metadata::status::NodeLoad;
 
 use super::context::NodeContext;
 use super::data::connections::{CONNECTIONS_MAX, DataConnections};
 use super::queue_reserve::QueueReserve;
 use super::sync::lock;
-use crate::descriptors::Descriptors;
-use crate::status::NodeLoad;
 
 /// The window over which rates are averaged.
 const WINDOW: Duration = Duration::from_secs(2);

@@ -39,6 +39,8 @@ pub use routing::feed::Routes;
 pub use routing::labels::LabelError;
 pub use routing::table::{RoutingTable, StreamRoute};
 
-pub use crate::status::node::{LeaseStatus, NodePartition, NodeStatus, ShardCounters};
+pub use palisade_sidecar_metadata::status::node::{
+    LeaseStatus, NodePartition, NodeStatus, ShardCounters,
+};
 #[doc(hidden)]
 pub use simulated_node::{LeaseAccount, SimulatedNode};

@@ -9,6 +9,11 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use palisade_engine::engine::{CloseReport, Engine, EngineMetrics};
+use palisade_sidecar_metadata::security::Access;
+use palisade_sidecar_metadata::state::{LabelChange, LabelTarget};
+use palisade_sidecar_metadata::status::Majority;
+use palisade_sidecar_metadata::status::node::NodeStatus;
+use palisade_sidecar_metadata::stop_flag::raised;
 use tokio::sync::{mpsc, oneshot};
 
 use super::addresses::Addresses;
@@ -30,11 +35,6 @@ use super::users::UserCopy;
 use super::wiring::Components;
 use super::{health, self_election};
 use crate::admin::AdminServer;
-use crate::security::Access;
-use crate::state::{LabelChange, LabelTarget};
-use crate::status::Majority;
-use crate::status::node::NodeStatus;
-use crate::stop_flag::raised;
 
 /// How long a stopping node waits for its clients to receive their responses.
 const RESPONSE_DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -375,7 +375,7 @@ fn cannot_listen(address: SocketAddr, error: &std::io::Error) -> NodeError {
 
 fn check(config: &NodeConfig, options: &NodeOptions) -> Result<(), NodeError> {
     for address in [&options.advertise, &options.advertise_admin].into_iter().flatten() {
-        let checked = crate::state::name::check_address(address);
+        let checked = palisade_sidecar_metadata::state::name::check_address(address);
         checked.map_err(|refusal| NodeError::Config { what: refusal.to_string() })?;
     }
     options.security.check_own_name(&config.name).map_err(|what| NodeError::Config { what })?;
@@ -383,7 +383,9 @@ fn check(config: &NodeConfig, options: &NodeOptions) -> Result<(), NodeError> {
         let what = "no voter is configured; name at least one".to_owned();
         return Err(NodeError::Config { what });
     }
-    if config.name.is_empty() || config.name.len() > crate::wire::hello::NAME_BYTES_MAX {
+    if config.name.is_empty()
+        || config.name.len() > palisade_sidecar_metadata::wire::hello::NAME_BYTES_MAX
+    {
         let what = format!("the node name {:?} is empty or too long", config.name);
         return Err(NodeError::Config { what });
     }

@@ -2,8 +2,9 @@
 
 use std::sync::Mutex;
 
+use palisade_sidecar_metadata::wire::data::DataError;
+
 use super::sync::lock;
-use crate::wire::data::DataError;
 
 /// Queues leave this much of the disk free, or half of a small disk.
 const RESERVE_BYTES: u64 = 512 << 20;

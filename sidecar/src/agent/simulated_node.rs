@@ -6,24 +6,26 @@
 
 use std::time::Duration;
 
+use palisade_sidecar_metadata::net::backoff::Backoff;
+use palisade_sidecar_metadata::net::stream::Stream;
+use palisade_sidecar_metadata::stop_flag::raised;
+use palisade_sidecar_metadata::timings::Timings;
+use palisade_sidecar_metadata::wire::WireError;
+use palisade_sidecar_metadata::wire::connector::Connector;
+use palisade_sidecar_metadata::wire::frame::{
+    MESSAGE_BYTES_MAX, RENEWAL_BYTES_MAX, read_frame, receive, send, within,
+};
+use palisade_sidecar_metadata::wire::hello::{Hello, Lane};
+use palisade_sidecar_metadata::wire::session::{
+    FromNode, FromVoter, Leader, Registered, Registration, RegistrationRefusal, Renewal,
+    RenewalAnswer, RenewalOutcome,
+};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use crate::agent::session::connect::{self, ConnectError};
 use crate::agent::session::lease::renewal_timeout;
 use crate::agent::session::voter_choice::VoterChoice;
-use crate::net::backoff::Backoff;
-use crate::net::stream::Stream;
-use crate::role::Timings;
-use crate::stop_flag::raised;
-use crate::wire::WireError;
-use crate::wire::connector::Connector;
-use crate::wire::frame::{MESSAGE_BYTES_MAX, RENEWAL_BYTES_MAX, read_frame, receive, send, within};
-use crate::wire::hello::{Hello, Lane};
-use crate::wire::session::{
-    FromNode, FromVoter, Leader, Registered, Registration, RegistrationRefusal, Renewal,
-    RenewalAnswer, RenewalOutcome,
-};
 
 /// One simulated node.
 #[derive(Clone, Debug)]

@@ -11,6 +11,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use palisade_sidecar_metadata::security::{Access, Users};
+use palisade_sidecar_metadata::stop_flag::raised;
+use palisade_sidecar_metadata::wire::users::{LookupV13, TableVersion, UserTable};
+use palisade_sidecar_metadata::wire::version::VERSION_13;
+use palisade_sidecar_metadata::wire::{decode_as, encode_as};
 use tokio::sync::watch;
 
 use super::context::NodeContext;
@@ -18,11 +23,6 @@ use super::directory::state_file;
 use super::routing::{RETRY_PAUSE, ask_as, receive_as};
 use super::session::connect::ConnectError;
 use super::session::quorum_view::QuorumView;
-use crate::security::{Access, Users};
-use crate::stop_flag::raised;
-use crate::wire::users::{LookupV13, TableVersion, UserTable};
-use crate::wire::version::VERSION_13;
-use crate::wire::{decode_as, encode_as};
 
 const MAGIC: &[u8; 8] = b"PALUSER1";
 /// The format version of the file.

@@ -16,6 +16,8 @@
 
 use std::sync::Arc;
 
+use palisade_sidecar_metadata::net::descriptors::Descriptors;
+
 use super::assignments::state::Assignments;
 use super::consumers::ConsumerHost;
 use super::context::NodeContext;
@@ -33,7 +35,6 @@ use super::session::quorum_view::QuorumView;
 use super::session::state::SessionState;
 use super::start::EngineStarter;
 use super::users::UserCopy;
-use crate::descriptors::Descriptors;
 
 /// Handles to all components of one node. Only `NodeAgent` and the admin API, which reports on
 /// every component, hold this.

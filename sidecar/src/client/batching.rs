@@ -5,6 +5,9 @@ use std::time::Duration;
 
 use futures_util::stream;
 use palisade_engine::{Compression, Record};
+use palisade_sidecar_metadata::wire::WireError;
+use palisade_sidecar_metadata::wire::data::Durability;
+use palisade_sidecar_metadata::wire::records::{RecordBatch, RecordBatchBuilder};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
@@ -12,9 +15,6 @@ use tokio::time::{Instant, timeout_at};
 use super::data_client::AppendOptions;
 use super::error::ClientError;
 use super::producer_client::ProducerClient;
-use crate::wire::WireError;
-use crate::wire::data::Durability;
-use crate::wire::records::{RecordBatch, RecordBatchBuilder};
 
 /// The settings of a [`BatchingProducer`].
 #[derive(Clone, Copy, Debug)]

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use palisade_sidecar_metadata::wire::data::DataError;
+use palisade_sidecar_metadata::wire::hello::HelloRefusal;
+use palisade_sidecar_metadata::wire::session::PartitionKey;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::connection::{Answer, Outgoing, Submitted};
 use super::error::ClientError;
 use super::nodes::{KnownOwner, Nodes, Searched, closed};
 use super::retry::{self, Next, Repeat};
-use crate::wire::data::DataError;
-use crate::wire::hello::HelloRefusal;
-use crate::wire::session::PartitionKey;
 
 /// How long the lookup of an unknown stream is retried, in case the stream was just created.
 const UNKNOWN_STREAM_WAIT: Duration = Duration::from_secs(1);

@@ -6,16 +6,16 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use palisade_sidecar_metadata::wire::WIRE_VERSION;
+use palisade_sidecar_metadata::wire::data::{ReadAnswer, Request, Response, head, split};
+use palisade_sidecar_metadata::wire::frame::{DATA_FRAME_BYTES_MAX, read_frame, write_frame};
+use palisade_sidecar_metadata::wire::hello::{HelloAnswer, Welcome};
+use palisade_sidecar_metadata::wire::session::MetadataPoint;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::*;
-use crate::wire::WIRE_VERSION;
-use crate::wire::data::{ReadAnswer, Request, Response, head, split};
-use crate::wire::frame::{DATA_FRAME_BYTES_MAX, read_frame, write_frame};
-use crate::wire::hello::{HelloAnswer, Welcome};
-use crate::wire::session::MetadataPoint;
 
 /// The time limit for any condition, generous enough for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(30);

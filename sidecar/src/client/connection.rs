@@ -10,6 +10,25 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use palisade_sidecar_metadata::net::stream::Stream;
+use palisade_sidecar_metadata::security::Credentials;
+use palisade_sidecar_metadata::wire::consumers::{ConsumerCall, ConsumerRequest};
+use palisade_sidecar_metadata::wire::data::{Request, Response, head, head_as, split, split_as};
+use palisade_sidecar_metadata::wire::discovery::{FromClient, ToClient};
+use palisade_sidecar_metadata::wire::encoded::{
+    BatchFormat, Reply, RequestV11, ResponseV11, split_response,
+};
+use palisade_sidecar_metadata::wire::frame::{
+    DATA_FRAME_BYTES_MAX, read_frame, within, write_frame,
+};
+use palisade_sidecar_metadata::wire::hello::{Hello, HelloAnswer};
+use palisade_sidecar_metadata::wire::reads::{RequestV14, ResponseV14};
+use palisade_sidecar_metadata::wire::session::PartitionKey;
+use palisade_sidecar_metadata::wire::users::Login;
+use palisade_sidecar_metadata::wire::version::{
+    VERSION_10, VERSION_11, VERSION_12, VERSION_13, VERSION_14,
+};
+use palisade_sidecar_metadata::wire::{WireError, decode_as, encode_as};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufWriter};
 use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
@@ -20,19 +39,6 @@ use super::activity::ActivityTracker;
 use super::error::ClientError;
 use super::frames::FrameReader;
 use super::node_list::NodeList;
-use crate::net::stream::Stream;
-use crate::security::Credentials;
-use crate::wire::consumers::{ConsumerCall, ConsumerRequest};
-use crate::wire::data::{Request, Response, head, head_as, split, split_as};
-use crate::wire::discovery::{FromClient, ToClient};
-use crate::wire::encoded::{BatchFormat, Reply, RequestV11, ResponseV11, split_response};
-use crate::wire::frame::{DATA_FRAME_BYTES_MAX, read_frame, within, write_frame};
-use crate::wire::hello::{Hello, HelloAnswer};
-use crate::wire::reads::{RequestV14, ResponseV14};
-use crate::wire::session::PartitionKey;
-use crate::wire::users::Login;
-use crate::wire::version::{VERSION_10, VERSION_11, VERSION_12, VERSION_13, VERSION_14};
-use crate::wire::{WireError, decode_as, encode_as};
 
 const WRITE_BUFFER_BYTES: usize = 64 << 10;
 const LARGE_ANSWER_BYTES_MIN: usize = 128 << 10;

@@ -4,6 +4,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use palisade_sidecar_metadata::security::Credentials;
+use palisade_sidecar_metadata::state::StreamRole;
+use palisade_sidecar_metadata::wire::WireError;
+use palisade_sidecar_metadata::wire::consumers::{ConsumerCall, ConsumerRequest, ConsumerResponse};
+use palisade_sidecar_metadata::wire::data::{
+    AppendRequest, Appended, DataError, Durability, Producer, ReadRequest, Request, Response,
+    Watermarks,
+};
+use palisade_sidecar_metadata::wire::encoded::Reply;
+use palisade_sidecar_metadata::wire::reads::{Bounds, Guarantee, RequestV14};
+use palisade_sidecar_metadata::wire::records::{ReceivedBatch, RecordBatch};
+use palisade_sidecar_metadata::wire::session::{PartitionKey, StreamOwners};
 use tokio::time::Instant;
 
 use super::call::{Call, find_stream};
@@ -15,18 +27,6 @@ use super::owners::KnownStream;
 use super::retry::{self, Repeat};
 use super::stale_replicas::StaleReplicas;
 use crate::admin::AdminClient;
-use crate::security::Credentials;
-use crate::state::StreamRole;
-use crate::wire::WireError;
-use crate::wire::consumers::{ConsumerCall, ConsumerRequest, ConsumerResponse};
-use crate::wire::data::{
-    AppendRequest, Appended, DataError, Durability, Producer, ReadRequest, Request, Response,
-    Watermarks,
-};
-use crate::wire::encoded::Reply;
-use crate::wire::reads::{Bounds, Guarantee, RequestV14};
-use crate::wire::records::{ReceivedBatch, RecordBatch};
-use crate::wire::session::{PartitionKey, StreamOwners};
 
 /// An owner that has not heard from the metadata majority for this long may have been replaced
 /// without knowing it. Nodes normally renew their leases twice a second.

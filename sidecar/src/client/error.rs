@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use palisade_engine::error::BatchError;
-
-use crate::wire::WireError;
-use crate::wire::data::DataError;
-use crate::wire::hello::HelloRefusal;
+use palisade_sidecar_metadata::wire::WireError;
+use palisade_sidecar_metadata::wire::data::DataError;
+use palisade_sidecar_metadata::wire::hello::HelloRefusal;
 
 /// An error from a data client call.
 #[derive(Clone, Debug, thiserror::Error)]

@@ -1,10 +1,9 @@
 //! Reads the frames of a node's responses. The kernel writes a large frame into its final buffer.
 
 use bytes::{Buf, Bytes, BytesMut};
+use palisade_sidecar_metadata::wire::WireError;
+use palisade_sidecar_metadata::wire::frame::DATA_FRAME_BYTES_MAX;
 use tokio::io::{AsyncRead, AsyncReadExt};
-
-use crate::wire::WireError;
-use crate::wire::frame::DATA_FRAME_BYTES_MAX;
 
 const LENGTH_BYTES: usize = size_of::<u32>();
 /// The size of a buffer for small frames.

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::data_client::{DataClient, unexpected};
-use super::error::ClientError;
-use crate::state::{GROUPS_SUFFIX, StreamRole};
-use crate::wire::consumers::{
+use palisade_sidecar_metadata::state::{GROUPS_SUFFIX, StreamRole};
+use palisade_sidecar_metadata::wire::consumers::{
     ConsumerCall, ConsumerResponse, GroupCall, GroupPosition, LIST_MAX, StoredOffset,
 };
-use crate::wire::data::DataError;
+use palisade_sidecar_metadata::wire::data::DataError;
+
+use super::data_client::{DataClient, unexpected};
+use super::error::ClientError;
 
 /// The consumer groups of one log stream. Clones are cheap.
 ///

@@ -27,14 +27,6 @@ mod retry;
 mod shared_attempt;
 mod stale_replicas;
 
-#[doc(inline)]
-pub use crate::wire::consumers::{GroupPosition, QueueCounts, StoredOffset};
-#[doc(inline)]
-pub use crate::wire::data::{Appended, BatchHead, DataError, Durability, Producer, Watermarks};
-#[doc(inline)]
-pub use crate::wire::records::{ReceivedBatch, RecordBatch, RecordBatchBuilder};
-#[doc(inline)]
-pub use crate::wire::session::{PartitionOwner, StreamOwners};
 pub use batching::{BatchingOptions, BatchingProducer, Delivery};
 pub use config::DataClientConfig;
 pub use data_client::{AppendOptions, DataClient, PendingAppend, ReadOutcome, partition_of};
@@ -44,6 +36,18 @@ pub use group_client::{GroupClient, GroupMember};
 pub use palisade_engine::queue::{DELAY_HEADER, Receipt, Settlement};
 #[doc(no_inline)]
 pub use palisade_engine::{Compression, Record, RecordLayout, WallTime, error::BatchError};
+#[doc(inline)]
+pub use palisade_sidecar_metadata::wire::consumers::{GroupPosition, QueueCounts, StoredOffset};
+#[doc(inline)]
+pub use palisade_sidecar_metadata::wire::data::{
+    Appended, BatchHead, DataError, Durability, Producer, Watermarks,
+};
+#[doc(inline)]
+pub use palisade_sidecar_metadata::wire::records::{
+    ReceivedBatch, RecordBatch, RecordBatchBuilder,
+};
+#[doc(inline)]
+pub use palisade_sidecar_metadata::wire::session::{PartitionOwner, StreamOwners};
 pub use partition_reader::PartitionReader;
 pub use producer_client::ProducerClient;
 pub use queue_client::{QueueClient, QueueStatus};

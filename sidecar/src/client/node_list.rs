@@ -5,10 +5,10 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use palisade_sidecar_metadata::wire::discovery::ADVERTISED_NODES_MAX;
 use tokio::time::Instant;
 
 use crate::admin::AdminClient;
-use crate::wire::discovery::ADVERTISED_NODES_MAX;
 
 /// The pause after each query, so that many failing clients do not overload the voters.
 const QUERY_PAUSE: Duration = Duration::from_millis(500);

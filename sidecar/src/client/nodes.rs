@@ -7,6 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use palisade_engine::id::{PartitionId, PartitionIndex, StreamId};
+use palisade_sidecar_metadata::security::Credentials;
+use palisade_sidecar_metadata::wire::WireError;
+use palisade_sidecar_metadata::wire::data::{DataError, Request, Response};
+use palisade_sidecar_metadata::wire::encoded::Reply;
+use palisade_sidecar_metadata::wire::hello::Hello;
+use palisade_sidecar_metadata::wire::session::{PartitionKey, StreamOwners};
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 use tokio::time::timeout;
 
@@ -16,12 +22,6 @@ use super::error::ClientError;
 use super::node_list::NodeList;
 use super::owners::{KnownStream, STREAMS_MAX};
 use super::shared_attempt::SharedAttempt;
-use crate::security::Credentials;
-use crate::wire::WireError;
-use crate::wire::data::{DataError, Request, Response};
-use crate::wire::encoded::Reply;
-use crate::wire::hello::Hello;
-use crate::wire::session::{PartitionKey, StreamOwners};
 
 /// The maximum number of addresses learned from owners. The cache is cleared at this limit.
 const ADDRESSES_MAX: usize = 10_000;

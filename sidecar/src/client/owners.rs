@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use crate::wire::session::{MetadataPoint, PartitionOwner, StreamOwners};
+use palisade_sidecar_metadata::wire::session::{MetadataPoint, PartitionOwner, StreamOwners};
 
 /// The maximum number of streams in the cache, which is cleared at this limit.
 pub(super) const STREAMS_MAX: usize = 10_000;

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use palisade_engine::Offset;
+use palisade_sidecar_metadata::wire::data::Watermarks;
+use palisade_sidecar_metadata::wire::reads::{Bounds, Guarantee};
 
 use super::data_client::{DataClient, Fetched, ReadOutcome};
 use super::error::ClientError;
-use crate::wire::data::Watermarks;
-use crate::wire::reads::{Bounds, Guarantee};
 
 /// Reads one partition in order.
 ///

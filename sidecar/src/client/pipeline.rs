@@ -8,14 +8,14 @@ use std::pin::pin;
 
 use futures_util::{FutureExt, Stream, StreamExt};
 use palisade_engine::BATCHES_KEPT;
+use palisade_sidecar_metadata::wire::data::{Appended, DataError};
+use palisade_sidecar_metadata::wire::records::RecordBatch;
 use tokio::time::Instant;
 
 use super::data_client::{AppendOptions, Earlier, PendingAppend};
 use super::error::ClientError;
 use super::producer_client::ProducerClient;
 use super::retry::may_have_executed;
-use crate::wire::data::{Appended, DataError};
-use crate::wire::records::RecordBatch;
 
 /// A batch that has not been answered, with the caller's tag.
 struct Unanswered<T> {

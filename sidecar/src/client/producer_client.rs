@@ -3,13 +3,13 @@
 //! The client assigns sequence numbers, and the engine deduplicates.
 
 use futures_util::Stream;
+use palisade_sidecar_metadata::wire::data::{Appended, DataError, Producer};
+use palisade_sidecar_metadata::wire::records::RecordBatch;
 
 use super::data_client::{AppendOptions, DataClient, Earlier, PendingAppend};
 use super::error::ClientError;
 use super::pipeline::Pipeline;
 use super::retry::may_have_executed;
-use crate::wire::data::{Appended, DataError, Producer};
-use crate::wire::records::RecordBatch;
 
 /// An idempotent producer for one partition: retries never duplicate a batch.
 ///

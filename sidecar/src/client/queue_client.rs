@@ -7,17 +7,17 @@ use futures_util::future::{join_all, try_join_all};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use palisade_engine::id::StreamId;
 use palisade_engine::queue::{Receipt, Settlement};
+use palisade_sidecar_metadata::state::QueueConfig;
+use palisade_sidecar_metadata::wire::consumers::{
+    ConsumerCall, ConsumerResponse, LIST_MAX, QueueCall, QueueCounts, WireSettlement,
+};
+use palisade_sidecar_metadata::wire::data::DataError;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::data_client::{DataClient, unexpected};
 use super::error::ClientError;
 use super::queue_record::QueueRecord;
-use crate::state::QueueConfig;
-use crate::wire::consumers::{
-    ConsumerCall, ConsumerResponse, LIST_MAX, QueueCall, QueueCounts, WireSettlement,
-};
-use crate::wire::data::DataError;
 
 /// The length of one long poll.
 const WATCH_FOR: Duration = Duration::from_secs(20);

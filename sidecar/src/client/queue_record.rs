@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use palisade_engine::queue::Receipt;
 use palisade_engine::{Record, WallTime};
+use palisade_sidecar_metadata::wire::consumers::{ConsumerResponse, DeliveryHead};
 
 use super::data_client::unexpected;
 use super::error::ClientError;
-use crate::wire::consumers::{ConsumerResponse, DeliveryHead};
 
 /// A record that is locked for this consumer.
 #[derive(Clone, Debug, PartialEq, Eq)]

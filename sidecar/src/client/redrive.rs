@@ -7,14 +7,14 @@ use std::time::Duration;
 use palisade_engine::id::StreamId;
 use palisade_engine::queue::{ORIGIN_HEADER, ORIGIN_ID_HEADER, Receipt, Settlement, revived};
 use palisade_engine::{PartitionName, Record, RecordBatchBuilder};
+use palisade_sidecar_metadata::state::LETTERS_PARTITION;
+use palisade_sidecar_metadata::wire::consumers::{ConsumerCall, ConsumerResponse, QueueCall};
+use palisade_sidecar_metadata::wire::data::DataError;
 
 use super::data_client::{AppendOptions, unexpected};
 use super::error::ClientError;
 use super::queue_client::QueueClient;
 use super::queue_record::QueueRecord;
-use crate::state::LETTERS_PARTITION;
-use crate::wire::consumers::{ConsumerCall, ConsumerResponse, QueueCall};
-use crate::wire::data::DataError;
 
 const READ_BYTES: usize = 1 << 20;
 const RECEIVE_RECORDS: u32 = 256;

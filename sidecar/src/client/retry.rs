@@ -5,8 +5,9 @@
 
 use std::time::Duration;
 
+use palisade_sidecar_metadata::wire::data::DataError;
+
 use super::error::ClientError;
-use crate::wire::data::DataError;
 
 /// The longest pause between two attempts.
 const PAUSE_MAX: Duration = Duration::from_millis(250);

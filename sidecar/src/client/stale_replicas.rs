@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream::{self, StreamExt};
+use palisade_sidecar_metadata::wire::data::{DataError, Response};
+use palisade_sidecar_metadata::wire::encoded::Reply;
+use palisade_sidecar_metadata::wire::reads::RequestV14;
+use palisade_sidecar_metadata::wire::session::PartitionKey;
 use tokio::time::timeout;
 
 use super::connection::{Answer, Outgoing};
 use super::data_client::bounds_of;
 use super::nodes::Nodes;
-use crate::wire::data::{DataError, Response};
-use crate::wire::encoded::Reply;
-use crate::wire::reads::RequestV14;
-use crate::wire::session::PartitionKey;
 
 /// The most nodes that one choice asks at a time.
 const QUERIES_MAX: usize = 16;

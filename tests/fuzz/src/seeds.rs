@@ -23,7 +23,8 @@ pub(crate) fn files(directory: &Path, part: &str) -> Seeds {
 
 /// Reads the bytes in those lines of a sidecar's golden file that start with `kind`.
 fn samples(file: &str, kind: &str) -> Seeds {
-    let text = std::fs::read_to_string(golden("sidecar/src/golden").join(file)).expect("it exists");
+    let text =
+        std::fs::read_to_string(golden("sidecar/voter/src/golden").join(file)).expect("it exists");
     let bytes = |hex: &str| {
         let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).expect("it is hexadecimal");
         (0..hex.len()).step_by(2).map(byte).collect()
@@ -54,7 +55,7 @@ pub(crate) fn voter_frames() -> Seeds {
 }
 
 pub(crate) fn log_entries() -> Seeds {
-    let log = files(&golden("sidecar/src/golden"), "state2.log").concat();
+    let log = files(&golden("sidecar/voter/src/golden"), "state2.log").concat();
     let (mut rest, mut entries) = (&log[..], samples("state2.txt", "Entry"));
     while let Some((length, behind)) = rest.split_first_chunk() {
         let entry;
@@ -65,7 +66,7 @@ pub(crate) fn log_entries() -> Seeds {
 }
 
 pub(crate) fn snapshots() -> Seeds {
-    files(&golden("sidecar/src/golden"), ".snapshot")
+    files(&golden("sidecar/voter/src/golden"), ".snapshot")
 }
 
 /// The start of each kind of file, before fields that are all zero.

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use palisade_sidecar_metadata::state::{
+    Command, Configuration, OperationId, Refusal, StreamChange,
+};
 use serde::{Deserialize, Serialize};
 
 use super::request::AdminChange;
-use crate::state::{Command, Configuration, OperationId, Refusal, StreamChange};
 
 pub(crate) const CONFIGURE_PATH: &str = "/v1/configure";
 

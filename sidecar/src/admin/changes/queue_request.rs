@@ -1,10 +1,12 @@
 //! The request that creates a queue.
 
+use palisade_sidecar_metadata::state::{
+    Command, KAFKA_GROUPS_STREAM, NewStream, QueueConfig, Refusal, View,
+};
 use serde::{Deserialize, Serialize};
 
 use super::request::AdminChange;
 use crate::admin::messages::CreateStreamRequest;
-use crate::state::{Command, KAFKA_GROUPS_STREAM, NewStream, QueueConfig, Refusal, View};
 
 /// The body of `POST /v1/queues`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

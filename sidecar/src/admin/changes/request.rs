@@ -4,14 +4,14 @@
 //! it.
 
 use palisade_engine::{SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
-use serde::{Deserialize, Serialize};
-
-use crate::admin::messages::CreateStreamRequest;
-use crate::state::{
+use palisade_sidecar_metadata::state::{
     AlterStream, Command, Duty, Epoch, GrowStream, KAFKA_GROUPS_STREAM, NodeId, OperationId,
     PartitionId, Policy, Refusal, Stream, View, name,
 };
-use crate::status::VoterChange;
+use palisade_sidecar_metadata::status::VoterChange;
+use serde::{Deserialize, Serialize};
+
+use crate::admin::messages::CreateStreamRequest;
 
 /// The body of `POST /v1/changes`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

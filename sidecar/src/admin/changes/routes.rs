@@ -7,6 +7,7 @@ use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Json, Response};
 use bytes::Bytes;
+use palisade_sidecar_metadata::state::{OperationId, QueueConfig, StreamKind};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
@@ -16,7 +17,6 @@ use super::queue_request::CreateQueueRequest;
 use super::request::{AdminChange, ChangeRequest};
 use crate::admin::messages::{AdminAnswer, CreateStreamRequest};
 use crate::admin::server::{Source, bad_request};
-use crate::state::{OperationId, QueueConfig, StreamKind};
 
 /// The deadline of a change that does not specify one.
 const DEADLINE_DEFAULT: Duration = Duration::from_secs(2);

@@ -1,11 +1,11 @@
 //! The node's metrics in `/metrics`.
 
 use palisade_engine::engine::{Engine, PackMetrics, ShardMetrics};
+use palisade_sidecar_metadata::wire::session::health::PeerLag;
 
 use super::status::node_status;
 use crate::admin::{MetricsText, seconds};
 use crate::agent::wiring::Components;
-use crate::wire::session::health::PeerLag;
 
 pub(crate) fn write(node: &Components, text: &mut MetricsText) {
     let status = node_status(node);
@@ -18,7 +18,7 @@ pub(crate) fn write(node: &Components, text: &mut MetricsText) {
     let held_back = node.session.backoffs();
     text.counter("sessions_held_back_total", help, held_back);
     text.counter("pushes_dropped_total", "Stale pushes that were dropped", status.pushes_dropped);
-    let count = |is: fn(&crate::status::node::NodePartition) -> bool| {
+    let count = |is: fn(&palisade_sidecar_metadata::status::node::NodePartition) -> bool| {
         status.partitions.iter().filter(|partition| is(partition)).count()
     };
     text.gauge("partitions_owned", "Partitions that this node owns", count(|p| p.epoch.is_some()));

@@ -8,6 +8,11 @@ use std::time::Duration;
 
 use palisade_engine::engine::PartitionStatus;
 use palisade_engine::partition::LeaseState;
+use palisade_sidecar_metadata::security::Access;
+use palisade_sidecar_metadata::state::{Duty, Refusal, View};
+use palisade_sidecar_metadata::status::node::NodeStatus;
+use palisade_sidecar_metadata::status::{Consumers, QuorumStatus, partitions_of};
+use palisade_sidecar_metadata::wire::session::Policy;
 
 use super::metrics;
 use super::refusal_cache::RefusalCache;
@@ -21,11 +26,6 @@ use crate::agent::health;
 use crate::agent::lifecycle::Phase;
 use crate::agent::sync::lock;
 use crate::agent::wiring::Components;
-use crate::security::Access;
-use crate::state::{Duty, Refusal, View};
-use crate::status::node::NodeStatus;
-use crate::status::{Consumers, QuorumStatus, partitions_of};
-use crate::wire::session::Policy;
 
 /// The data behind a node's admin server.
 #[derive(Debug)]

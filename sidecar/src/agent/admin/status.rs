@@ -2,11 +2,13 @@
 
 use palisade_engine::engine::{PartitionStatus, ShardMetrics};
 use palisade_engine::partition::LeaseState;
+use palisade_sidecar_metadata::millis::millis;
+use palisade_sidecar_metadata::status::node::{
+    LeaseStatus, NodePartition, NodeStatus, ShardCounters,
+};
 
 use crate::agent::lifecycle::Phase;
 use crate::agent::wiring::Components;
-use crate::millis::millis;
-use crate::status::node::{LeaseStatus, NodePartition, NodeStatus, ShardCounters};
 
 pub(crate) fn node_status(node: &Components) -> NodeStatus {
     let identity = node.context.directory().identity();

@@ -19,14 +19,14 @@ use palisade_engine::partition::{
 };
 use palisade_engine::replica::LogPoint;
 use palisade_engine::shard::CreateError;
+use palisade_sidecar_metadata::wire::session::{
+    self, GrantFrame, GrantReport, GrantReportOutcome, MetadataPoint, PartitionKey, Revocation,
+};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::promises::request_of;
 use super::state::Assignments;
-use crate::wire::session::{
-    self, GrantFrame, GrantReport, GrantReportOutcome, MetadataPoint, PartitionKey, Revocation,
-};
 
 /// The most revocations in flight.
 const REVOCATIONS_IN_FLIGHT_MAX: usize = 256;

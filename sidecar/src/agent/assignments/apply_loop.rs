@@ -8,6 +8,10 @@
 use std::collections::BTreeSet;
 
 use palisade_engine::engine::{Engine, RetentionGate};
+use palisade_sidecar_metadata::wire::WireError;
+use palisade_sidecar_metadata::wire::session::{
+    FromNode, GrantFrame, GrantReport, GrantReportOutcome, PartitionKey, Push, Revocation, SealSet,
+};
 use tokio::sync::{mpsc, watch};
 
 use super::apply::{self, Deferred};
@@ -16,10 +20,6 @@ use super::state::{Assignments, is_release};
 use crate::agent::context::NodeContext;
 use crate::agent::health::Health;
 use crate::agent::lifecycle::Phase;
-use crate::wire::WireError;
-use crate::wire::session::{
-    FromNode, GrantFrame, GrantReport, GrantReportOutcome, PartitionKey, Push, Revocation, SealSet,
-};
 
 /// Applies pushes until the session ends.
 ///

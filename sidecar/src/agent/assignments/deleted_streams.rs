@@ -10,14 +10,14 @@ use futures_util::stream::{self, StreamExt};
 use palisade_engine::engine::Engine;
 use palisade_engine::id::PartitionId;
 use palisade_engine::partition::ChangeError;
+use palisade_sidecar_metadata::timings::Timings;
+use palisade_sidecar_metadata::wire::session::FromNode;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use super::apply::{BUSY_ATTEMPTS_MAX, unless_stalled};
 use super::state::Assignments;
 use crate::agent::context::NodeContext;
-use crate::role::Timings;
-use crate::wire::session::FromNode;
 
 /// The most deletions in flight.
 const DELETIONS_IN_FLIGHT_MAX: usize = 16;

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use palisade_engine::engine::Engine;
 use palisade_engine::partition::CopyFault as EngineFault;
+use palisade_sidecar_metadata::state::CopyFault;
+use palisade_sidecar_metadata::wire::session::{FailedCopy, FromNode, PartitionKey};
 use tokio::sync::mpsc;
 
 use super::state::Assignments;
 use crate::agent::context::NodeContext;
-use crate::state::CopyFault;
-use crate::wire::session::{FailedCopy, FromNode, PartitionKey};
 
 /// Reports all offline replicas at the start of the session and after each change. An empty first
 /// report matters too: it tells the leader that the replicas are open.

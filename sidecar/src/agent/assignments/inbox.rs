@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::wire::session::{
+use palisade_sidecar_metadata::wire::session::{
     GrantChange, GrantFrame, MetadataPoint, PartitionKey, Push, Revocation,
 };
 
@@ -188,8 +188,9 @@ impl Announced {
 
 #[cfg(test)]
 mod tests {
+    use palisade_sidecar_metadata::wire::session::{Policy, Replica, Retention};
+
     use super::*;
-    use crate::wire::session::{Policy, Replica, Retention};
 
     fn at(index: u64) -> MetadataPoint {
         MetadataPoint { lineage: 1, index }

@@ -9,12 +9,12 @@ use palisade_engine::engine::{Engine, Gate};
 use palisade_engine::format::Member;
 use palisade_engine::id::{Epoch, NodeId, StorageId};
 use palisade_engine::partition::GrantError;
+use palisade_sidecar_metadata::wire::session::{CopiesReport, FromNode, GrantFrame, PartitionKey};
 use tokio::sync::mpsc;
 
 use super::apply::{partition_id, unless_stalled};
 use super::state::Assignments;
 use crate::agent::context::NodeContext;
-use crate::wire::session::{CopiesReport, FromNode, GrantFrame, PartitionKey};
 
 /// Manages the learners of this node's partitions until the session ends.
 pub(crate) async fn run(
@@ -61,7 +61,7 @@ pub(crate) async fn run(
 /// Returns the joining replicas that are not members yet.
 fn learners(grant: &GrantFrame) -> Vec<Member> {
     let learners = grant.joining.iter().filter(|member| !grant.replicas.contains(member));
-    let member = |replica: &crate::wire::session::Replica| {
+    let member = |replica: &palisade_sidecar_metadata::wire::session::Replica| {
         let storage = StorageId(replica.storage_id);
         NodeId::new(replica.node).map(|node| Member { node, storage })
     };

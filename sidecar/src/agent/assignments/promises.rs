@@ -8,14 +8,14 @@ use palisade_engine::engine::{Engine, ShardIndex};
 use palisade_engine::format::{Member, ReplicaSet};
 use palisade_engine::id::Epoch;
 use palisade_engine::partition::{PromiseError, PromiseRequest};
+use palisade_sidecar_metadata::wire::session::{
+    FromNode, GrantFrame, LogPlace, PartitionKey, PromiseOutcome, PromiseReport, Replica, SealSet,
+    TermFrame, TermReport,
+};
 use tokio::sync::mpsc;
 
 use super::apply::{
     ApplyError, BUSY_ATTEMPTS_MAX, descriptor_of, name_of, partition_id, settings_of,
-};
-use crate::wire::session::{
-    FromNode, GrantFrame, LogPlace, PartitionKey, PromiseOutcome, PromiseReport, Replica, SealSet,
-    TermFrame, TermReport,
 };
 
 /// The promises in flight in one session. Creating thousands of partitions takes seconds. If the
@@ -170,8 +170,9 @@ pub(crate) fn request_of(engine: &Engine, term: &GrantFrame) -> Result<PromiseRe
 
 #[cfg(test)]
 mod tests {
+    use palisade_sidecar_metadata::wire::session::{Policy, Retention};
+
     use super::*;
-    use crate::wire::session::{Policy, Retention};
 
     #[test]
     fn promise_in_flight_is_not_started_again() {

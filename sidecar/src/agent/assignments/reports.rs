@@ -10,10 +10,12 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use palisade_engine::engine::Engine;
 use palisade_engine::partition::GateEvent;
+use palisade_sidecar_metadata::wire::session::{
+    FromNode, GrantReport, GrantReportOutcome, PartitionKey,
+};
 use tokio::sync::mpsc;
 
 use super::state::Assignments;
-use crate::wire::session::{FromNode, GrantReport, GrantReportOutcome, PartitionKey};
 
 /// The pause after each message, during which events are batched. When a node fails, the other
 /// nodes report thousands of epochs.

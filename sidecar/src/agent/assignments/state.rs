@@ -6,13 +6,13 @@ use std::ops::Deref;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use palisade_sidecar_metadata::wire::session::{
+    GrantFrame, GrantReport, GrantReportOutcome, MetadataPoint, PartitionKey, Push,
+};
 use tokio::sync::Notify;
 
 use super::inbox::{Effect, OutOfSequence, PushInbox};
 use crate::agent::sync::lock;
-use crate::wire::session::{
-    GrantFrame, GrantReport, GrantReportOutcome, MetadataPoint, PartitionKey, Push,
-};
 
 /// The grants of one node. The applied metadata point never moves backwards.
 #[derive(Debug, Default)]

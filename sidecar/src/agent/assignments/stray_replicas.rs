@@ -10,12 +10,14 @@ use std::sync::Arc;
 use futures_util::stream::{self, StreamExt};
 use palisade_engine::engine::{Engine, PartitionStatus};
 use palisade_engine::partition::PromiseError;
+use palisade_sidecar_metadata::wire::session::{
+    FromNode, GRANTS_PER_PUSH_MAX, GrantFrame, PartitionKey,
+};
 use tokio::sync::mpsc;
 
 use super::apply::BUSY_ATTEMPTS_MAX;
 use super::promises::request_of;
 use crate::agent::context::NodeContext;
-use crate::wire::session::{FromNode, GRANTS_PER_PUSH_MAX, GrantFrame, PartitionKey};
 
 /// The most removals in flight.
 const REMOVALS_IN_FLIGHT_MAX: usize = 16;

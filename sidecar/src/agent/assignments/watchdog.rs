@@ -4,10 +4,12 @@
 use std::sync::Arc;
 
 use palisade_engine::engine::Engine;
+use palisade_sidecar_metadata::wire::session::{
+    FromNode, GrantReport, GrantReportOutcome, PartitionKey,
+};
 use tokio::sync::mpsc;
 
 use crate::agent::context::NodeContext;
-use crate::wire::session::{FromNode, GrantReport, GrantReportOutcome, PartitionKey};
 
 /// Reports the partitions that stalled shards own, until the session ends.
 pub(crate) async fn run(context: Arc<NodeContext>, engine: Engine, outbox: mpsc::Sender<FromNode>) {

@@ -4,9 +4,9 @@ use palisade_engine::error::AppendError;
 use palisade_engine::groups::GroupError;
 use palisade_engine::keyed::StateError;
 use palisade_engine::queue::QueueError;
+use palisade_sidecar_metadata::wire::data::{DataError, Response};
 
 use crate::agent::data::convert::{append_failed, read_failed};
-use crate::wire::data::{DataError, Response};
 
 pub(crate) fn state_failed(error: StateError) -> DataError {
     match error {

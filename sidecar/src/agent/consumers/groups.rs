@@ -12,6 +12,10 @@ use std::sync::{Arc, Mutex, Weak};
 use palisade_engine::Offset;
 use palisade_engine::groups::{GroupError, Groups, Joined, Position};
 use palisade_engine::keyed::StateError;
+use palisade_sidecar_metadata::state::GROUPS_SUFFIX;
+use palisade_sidecar_metadata::status::{Consumers, GroupSummary};
+use palisade_sidecar_metadata::wire::consumers::{LIST_MAX, StoredOffset};
+use palisade_sidecar_metadata::wire::data::DataError;
 use tokio::time::sleep;
 
 use self::informed::Informed;
@@ -19,10 +23,6 @@ use self::known_stream::KnownStream;
 use super::errors::{group_failed, state_failed};
 use super::{ConsumerHost, Hosted, Hosting, MEASURE_EVERY};
 use crate::agent::sync::lock;
-use crate::state::GROUPS_SUFFIX;
-use crate::status::{Consumers, GroupSummary};
-use crate::wire::consumers::{LIST_MAX, StoredOffset};
-use crate::wire::data::DataError;
 
 /// Each time this many positions or partitions add one interval to the pause between measurements.
 const MEASURED_PER_INTERVAL: usize = 5_000;
@@ -213,10 +213,9 @@ impl GroupService {
             let next = position.offset.unwrap_or(Offset::ZERO).max(marks.log_start);
             marks.committed.0.saturating_sub(next.0)
         };
-        let summary = |group: &[Position]| GroupSummary {
-            stream: self.stream.name().to_owned(),
-            group: group[0].group.clone(),
-            lag: group.iter().map(lag).fold(0, u64::saturating_add),
+        let summary = |group: &[Position]| {
+            let total = group.iter().map(lag).fold(0, u64::saturating_add);
+            GroupSummary::new(self.stream.name().to_owned(), group[0].group.clone(), total)
         };
         positions.chunk_by(|one, next| one.group == next.group).map(summary).collect()
     }
@@ -259,7 +258,7 @@ async fn publish_lags(hosting: &Hosting, service: &GroupService) -> Infallible {
             Vec::new()
         });
         let groups = service.lags(&positions);
-        hosting.publish_measured(Consumers { queues: Vec::new(), groups });
+        hosting.publish_measured(Consumers::new(Vec::new(), groups));
         let intervals = 1 + positions.len() / MEASURED_PER_INTERVAL;
         sleep(MEASURE_EVERY.saturating_mul(u32::try_from(intervals).unwrap_or(u32::MAX))).await;
     }

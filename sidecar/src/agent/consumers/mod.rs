@@ -12,6 +12,11 @@ use std::time::Duration;
 
 use palisade_engine::queue::Queue;
 use palisade_engine::{OwnershipEvent, Partition, PartitionId, PartitionName, RecordLayout};
+use palisade_sidecar_metadata::rare_warning::RareWarning;
+use palisade_sidecar_metadata::state::StreamRole;
+use palisade_sidecar_metadata::status::{Consumers, Finding};
+use palisade_sidecar_metadata::stop_flag::raised;
+use palisade_sidecar_metadata::wire::data::DataError;
 use tokio::runtime::Handle;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
@@ -20,11 +25,6 @@ use self::groups::GroupService;
 use super::context::NodeContext;
 use super::sync::lock;
 use crate::client::{DataClient, DataClientConfig};
-use crate::rare_warning::RareWarning;
-use crate::state::StreamRole;
-use crate::status::{Consumers, Finding};
-use crate::stop_flag::raised;
-use crate::wire::data::DataError;
 
 /// The pause before state that has failed is opened again.
 const REOPEN_PAUSE: Duration = Duration::from_millis(250);

@@ -6,17 +6,17 @@ use std::time::Duration;
 use palisade_engine::Offset;
 use palisade_engine::id::StreamId;
 use palisade_engine::queue::{Queue, QueueError};
+use palisade_sidecar_metadata::rare_warning::RareWarning;
+use palisade_sidecar_metadata::state::LETTERS_PARTITION;
+use palisade_sidecar_metadata::status::{Consumers, QueueSummary};
+use palisade_sidecar_metadata::wire::consumers::QueueCounts;
+use palisade_sidecar_metadata::wire::data::DataError;
 use tokio::time::sleep;
 
 use super::errors::{queue_failed, state_failed};
 use super::{Hosted, Hosting, MEASURE_EVERY, voters};
 use crate::agent::sync::lock;
 use crate::client::{AppendOptions, ClientError, DataClient};
-use crate::rare_warning::RareWarning;
-use crate::state::LETTERS_PARTITION;
-use crate::status::{Consumers, QueueSummary};
-use crate::wire::consumers::QueueCounts;
-use crate::wire::data::DataError;
 
 /// The pause after dead letters could not be forwarded.
 const FORWARD_PAUSE: Duration = Duration::from_secs(1);
@@ -88,8 +88,8 @@ async fn measure(hosting: &Hosting, queue: &Queue) -> Infallible {
         match queue.stats().await {
             Ok(stats) => {
                 let (name, counts) = (partition.stream.to_string(), QueueCounts::of(stats));
-                let queues = vec![QueueSummary { name, partitions_counted: 1, counts }];
-                hosting.publish_measured(Consumers { queues, groups: Vec::new() });
+                let queues = vec![QueueSummary::new(name, 1, counts)];
+                hosting.publish_measured(Consumers::new(queues, Vec::new()));
                 match stats.is_stalled {
                     true => lock(&hosting.host.stalled).insert(id, partition.clone()),
                     false => lock(&hosting.host.stalled).remove(&id),

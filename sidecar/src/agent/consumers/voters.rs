@@ -1,14 +1,14 @@
 //! Asks the voters for a queue's settings, and for the stream that stores consumer groups.
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use palisade_sidecar_metadata::state::{QueueConfig, Refusal};
+use palisade_sidecar_metadata::wire::consumers::{LookupAnswerV12, LookupV12};
+use palisade_sidecar_metadata::wire::data::DataError;
+use palisade_sidecar_metadata::wire::version::VERSION_12;
 
 use crate::agent::context::NodeContext;
 use crate::agent::routing::{ask_as, receive_as};
 use crate::agent::session::connect::ConnectError;
-use crate::state::{QueueConfig, Refusal};
-use crate::wire::consumers::{LookupAnswerV12, LookupV12};
-use crate::wire::data::DataError;
-use crate::wire::version::VERSION_12;
 
 pub(super) async fn queue_config(
     context: &NodeContext,

@@ -7,6 +7,13 @@ use std::sync::Arc;
 
 use palisade_engine::io::ByteStream;
 use palisade_engine::io::transport::{Connection, DetachedConnection};
+use palisade_sidecar_metadata::security::Caller;
+use palisade_sidecar_metadata::stop_flag::raised;
+use palisade_sidecar_metadata::wire::data::head_as;
+use palisade_sidecar_metadata::wire::discovery::{ADVERTISED_NODES_MAX, ToClient};
+use palisade_sidecar_metadata::wire::encode_as;
+use palisade_sidecar_metadata::wire::encoded::ResponseV11;
+use palisade_sidecar_metadata::wire::version::{VERSION_10, VERSION_11};
 use tokio::sync::{Notify, mpsc};
 
 use super::connections::Admitted;
@@ -14,13 +21,6 @@ use super::requests::{Requests, RequestsEnd};
 use super::responses::{REQUESTS_IN_FLIGHT_MAX, Responses};
 use super::server::ConnectionError;
 use super::shard_port::ShardPort;
-use crate::security::Caller;
-use crate::stop_flag::raised;
-use crate::wire::data::head_as;
-use crate::wire::discovery::{ADVERTISED_NODES_MAX, ToClient};
-use crate::wire::encode_as;
-use crate::wire::encoded::ResponseV11;
-use crate::wire::version::{VERSION_10, VERSION_11};
 
 /// What a client has gained in its handshake.
 #[derive(Debug)]

@@ -6,10 +6,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use palisade_engine::io::runtime::Runtime;
+use palisade_sidecar_metadata::net::connection_limit::{ConnectionLimit, Evictable, Slot};
+use palisade_sidecar_metadata::net::descriptors::Descriptors;
 use tokio::sync::Notify;
-
-use crate::descriptors::Descriptors;
-use crate::net::connection_limit::{ConnectionLimit, Evictable, Slot};
 
 /// The most client connections of one data port. A low limit on open files reduces this number.
 pub const CONNECTIONS_MAX: usize = 4_096;

@@ -6,6 +6,12 @@ use std::time::Duration;
 use palisade_engine::groups::{METADATA_BYTES_MAX, Position};
 use palisade_engine::queue::{Delivery, Queue, QueueError, Receipt};
 use palisade_engine::{Offset, Partition};
+use palisade_sidecar_metadata::state::{QueueConfig, StreamRole};
+use palisade_sidecar_metadata::wire::consumers::{
+    ConsumerCall, ConsumerRequest, ConsumerResponse, DeliveryHead, GroupCall, GroupPosition,
+    LIST_MAX, QueueCall, QueueCounts, StoredOffset,
+};
+use palisade_sidecar_metadata::wire::data::DataError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::outbox::Batches;
@@ -13,12 +19,6 @@ use super::shard_port::{READ_BYTES_MAX, READ_WAIT_MAX, ShardPort};
 use crate::agent::consumers::errors::queue_failed;
 use crate::agent::consumers::groups::GroupService;
 use crate::agent::consumers::{Hosted, voters};
-use crate::state::{QueueConfig, StreamRole};
-use crate::wire::consumers::{
-    ConsumerCall, ConsumerRequest, ConsumerResponse, DeliveryHead, GroupCall, GroupPosition,
-    LIST_MAX, QueueCall, QueueCounts, StoredOffset,
-};
-use crate::wire::data::DataError;
 
 /// What each requested record counts against the connection's budget for responses.
 const RECORD_BUDGET_BYTES: usize = 4 << 10;
@@ -174,11 +174,9 @@ async fn serve_groups(
             permit = reserve(budget, READ_BYTES_MAX).await;
             let after = after.as_ref().map(|(group, partition)| (group.as_str(), *partition));
             service.positions(group.as_deref(), after, LIST_MAX, None).await.map(|positions| {
-                let convert = |it: Position| GroupPosition {
-                    group: it.group,
-                    partition: it.partition,
-                    offset: it.offset.map(|offset| offset.0),
-                    generation: it.generation,
+                let convert = |it: Position| {
+                    let offset = it.offset.map(|offset| offset.0);
+                    GroupPosition::new(it.group, it.partition, offset, it.generation)
                 };
                 ConsumerResponse::Positions(positions.into_iter().map(convert).collect())
             })

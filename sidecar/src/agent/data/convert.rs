@@ -10,12 +10,12 @@ use palisade_engine::io::clock::WallTime;
 use palisade_engine::partition::{
     AppendError, AppendOptions, Appended, Durability, ReadAnswer, ReadError, Watermarks,
 };
+use palisade_sidecar_metadata::millis::millis;
+use palisade_sidecar_metadata::wire::data::{self, AppendRequest, BatchHead, DataError, Response};
+use palisade_sidecar_metadata::wire::encoded::BatchFormat;
 
 use super::outbox::Batches;
 use super::shard_port::READ_BYTES_MAX;
-use crate::millis::millis;
-use crate::wire::data::{self, AppendRequest, BatchHead, DataError, Response};
-use crate::wire::encoded::BatchFormat;
 
 /// Returns the engine options for an append request.
 pub(crate) fn options_of(request: &AppendRequest) -> AppendOptions {

@@ -8,6 +8,16 @@ use bytes::Bytes;
 use palisade_engine::io::tls::SecureConnection;
 use palisade_engine::io::transport::{Connection, TransportError};
 use palisade_engine::replica::{LinkError, is_hello};
+use palisade_sidecar_metadata::net::refusals::log_refusal;
+use palisade_sidecar_metadata::security::Caller;
+use palisade_sidecar_metadata::wire::data::{Request, Response, head, split};
+use palisade_sidecar_metadata::wire::directory::PeerRequest;
+use palisade_sidecar_metadata::wire::frame::HELLO_BYTES_MAX;
+use palisade_sidecar_metadata::wire::hello::{HelloAnswer, HelloRefusal, Lane, Welcome};
+use palisade_sidecar_metadata::wire::port::Port;
+use palisade_sidecar_metadata::wire::users::Login;
+use palisade_sidecar_metadata::wire::version::{NEWEST_VERSION, VERSION_10, VERSION_13};
+use palisade_sidecar_metadata::wire::{WireError, decode_as};
 use tokio::sync::Semaphore;
 
 use super::client_session::Client;
@@ -15,16 +25,6 @@ use super::connections::{Admitted, Stage};
 use super::server::{ConnectionError, DataService};
 use super::shard_port::ShardPort;
 use crate::agent::directory::rollback;
-use crate::net::refusals::log_refusal;
-use crate::security::Caller;
-use crate::wire::data::{Request, Response, head, split};
-use crate::wire::directory::PeerRequest;
-use crate::wire::frame::HELLO_BYTES_MAX;
-use crate::wire::hello::{HelloAnswer, HelloRefusal, Lane, Welcome};
-use crate::wire::port::Port;
-use crate::wire::users::Login;
-use crate::wire::version::{NEWEST_VERSION, VERSION_10, VERSION_13};
-use crate::wire::{WireError, decode_as};
 
 /// The most replication connections from other nodes. Clients do not count against this limit.
 pub(super) const LINKS_MAX: usize = 4_096;

@@ -1,13 +1,12 @@
 //! Gathers the responses of one connection, so that one write sends them all. No I/O.
 
 use bytes::Bytes;
+use palisade_sidecar_metadata::wire::WIRE_VERSION;
+use palisade_sidecar_metadata::wire::data::push_head;
+use palisade_sidecar_metadata::wire::encoded::{BatchFormat, Reply, ResponseV11};
+use palisade_sidecar_metadata::wire::reads::ResponseV14;
+use palisade_sidecar_metadata::wire::version::{VERSION_11, VERSION_12, VERSION_14};
 use tokio::sync::OwnedSemaphorePermit;
-
-use crate::wire::WIRE_VERSION;
-use crate::wire::data::push_head;
-use crate::wire::encoded::{BatchFormat, Reply, ResponseV11};
-use crate::wire::reads::ResponseV14;
-use crate::wire::version::{VERSION_11, VERSION_12, VERSION_14};
 
 /// A payload below this size is copied next to its head, which costs less than its own `iovec`.
 const SHARED_BYTES_MIN: usize = 1 << 10;

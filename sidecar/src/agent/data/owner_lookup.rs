@@ -4,15 +4,17 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use palisade_sidecar_metadata::stop_flag::raised;
+use palisade_sidecar_metadata::wire::data::DataError;
+use palisade_sidecar_metadata::wire::session::{
+    Lookup, LookupAnswer, MetadataPoint, PartitionOwner, StreamOwners,
+};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::agent::context::NodeContext;
 use crate::agent::session::lookup::{AnswerQuality, LookupConnection};
 use crate::agent::session::quorum_view::QuorumView;
-use crate::stop_flag::raised;
-use crate::wire::data::DataError;
-use crate::wire::session::{Lookup, LookupAnswer, MetadataPoint, PartitionOwner, StreamOwners};
 
 /// The most queued lookups. Beyond that, clients get a busy error.
 const LOOKUPS_QUEUED_MAX: usize = 256;

@@ -11,6 +11,18 @@ use palisade_engine::error::BatchError;
 use palisade_engine::io::ByteStream;
 use palisade_engine::io::transport::{Connection, FRAME_BYTES_MAX};
 use palisade_engine::{Append, BATCH_BYTES_MAX, Encoding, Partition, RecordBatch};
+use palisade_sidecar_metadata::security::{AUDIT_TARGET, Action, Caller};
+use palisade_sidecar_metadata::state::GROUPS_SUFFIX;
+use palisade_sidecar_metadata::wire::consumers::{ConsumerCall, ConsumerRequest, QueueCall};
+use palisade_sidecar_metadata::wire::data::{
+    AppendRequest, DataError, PREFIX_BYTES, ReadRequest, Request, Response, split_as,
+};
+use palisade_sidecar_metadata::wire::discovery::FromClient;
+use palisade_sidecar_metadata::wire::encoded::{Reply, RequestV11, split_request};
+use palisade_sidecar_metadata::wire::reads::{Bounds, Guarantee, RequestV14};
+use palisade_sidecar_metadata::wire::session::PartitionKey;
+use palisade_sidecar_metadata::wire::version::{VERSION_10, VERSION_11, VERSION_12, VERSION_14};
+use palisade_sidecar_metadata::wire::{WireError, decode_as};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 use super::connections::Admitted;
@@ -20,18 +32,6 @@ use super::outbox::{Batches, Ticket};
 use super::responses::{Pending, REQUESTS_IN_FLIGHT_MAX, Responses};
 use super::server::ConnectionError;
 use super::shard_port::{READ_BYTES_MAX, ShardPort};
-use crate::security::{AUDIT_TARGET, Action, Caller};
-use crate::state::GROUPS_SUFFIX;
-use crate::wire::consumers::{ConsumerCall, ConsumerRequest, QueueCall};
-use crate::wire::data::{
-    AppendRequest, DataError, PREFIX_BYTES, ReadRequest, Request, Response, split_as,
-};
-use crate::wire::discovery::FromClient;
-use crate::wire::encoded::{Reply, RequestV11, split_request};
-use crate::wire::reads::{Bounds, Guarantee, RequestV14};
-use crate::wire::session::PartitionKey;
-use crate::wire::version::{VERSION_10, VERSION_11, VERSION_12, VERSION_14};
-use crate::wire::{WireError, decode_as};
 
 /// The most reads in flight on one connection. Further reads are rejected as busy.
 pub const READS_IN_FLIGHT_MAX: usize = 64;

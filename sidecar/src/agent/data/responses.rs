@@ -13,6 +13,8 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use palisade_engine::Append;
 use palisade_engine::io::runtime::LocalFuture;
 use palisade_engine::io::transport::Connection;
+use palisade_sidecar_metadata::wire::data::Response;
+use palisade_sidecar_metadata::wire::encoded::Reply;
 use tokio::sync::Notify;
 use tokio::task::unconstrained;
 
@@ -21,8 +23,6 @@ use super::convert::{append_failed, appended};
 use super::outbox::{Batches, Outbox, Ticket};
 use super::server::ConnectionError;
 use super::shard_port::ShardPort;
-use crate::wire::data::Response;
-use crate::wire::encoded::Reply;
 
 /// The most requests in flight on one connection. At this limit the node stops reading from the
 /// connection.

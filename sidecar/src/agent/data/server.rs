@@ -15,6 +15,11 @@ use palisade_engine::io::transport::{
 };
 use palisade_engine::io::{Environment, ShardMain};
 use palisade_engine::replica::LinkError;
+use palisade_sidecar_metadata::rare_warning::RareWarning;
+use palisade_sidecar_metadata::security::Access;
+use palisade_sidecar_metadata::stop_flag::raised;
+use palisade_sidecar_metadata::wire::WireError;
+use palisade_sidecar_metadata::wire::hello::HelloRefusal;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::client_session::{ClientSession, Handover};
@@ -29,11 +34,6 @@ use crate::agent::load::LoadMeter;
 use crate::agent::peers::PeerTable;
 use crate::agent::session::quorum_view::QuorumView;
 use crate::agent::session::state::SessionState;
-use crate::rare_warning::RareWarning;
-use crate::security::Access;
-use crate::stop_flag::raised;
-use crate::wire::WireError;
-use crate::wire::hello::HelloRefusal;
 
 /// The pause after `accept` fails, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);

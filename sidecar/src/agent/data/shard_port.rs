@@ -13,17 +13,17 @@ use palisade_engine::{
     Encoding, Engine, Epoch, Freshness, Offset, Partition, Read, ReadAnswer, ReadError,
     RecordLayout, ShardIndex, Wait,
 };
+use palisade_sidecar_metadata::state::{KAFKA_GROUPS_STREAM, StreamRole};
+use palisade_sidecar_metadata::wire::data::{DataError, ReadRequest};
+use palisade_sidecar_metadata::wire::encoded::Reply;
+use palisade_sidecar_metadata::wire::reads::{Bounds, Guarantee};
+use palisade_sidecar_metadata::wire::session::PartitionKey;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::convert::{read_answer, read_failed};
 use super::outbox::Batches;
 use super::server::DataService;
 use crate::agent::assignments::apply::partition_id;
-use crate::state::{KAFKA_GROUPS_STREAM, StreamRole};
-use crate::wire::data::{DataError, ReadRequest};
-use crate::wire::encoded::Reply;
-use crate::wire::reads::{Bounds, Guarantee};
-use crate::wire::session::PartitionKey;
 
 /// The most batch bytes in one read response, unless the first batch alone is larger.
 pub const READ_BYTES_MAX: usize = 1 << 20;

@@ -9,6 +9,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use palisade_sidecar_metadata::state::{DirectoryHistory, Stamp, StorageId};
+use palisade_sidecar_metadata::wire::directory::Remembered;
+use palisade_sidecar_metadata::wire::{decode_as, encode_as};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use uuid::Uuid;
@@ -16,9 +19,6 @@ use uuid::Uuid;
 use super::identity::IdentityError;
 use super::state_file;
 use crate::agent::sync::lock;
-use crate::state::{DirectoryHistory, Stamp, StorageId};
-use crate::wire::directory::Remembered;
-use crate::wire::{decode_as, encode_as};
 
 const MAGIC: &[u8; 8] = b"PALHIST1";
 const VERSION: u8 = 1;

@@ -11,11 +11,11 @@ use std::path::{Path, PathBuf};
 use palisade_engine::engine::Engine;
 use palisade_engine::engine::LockedFile;
 use palisade_engine::id::StorageId;
+use palisade_sidecar_metadata::wire::{WireError, decode_as, encode_as};
 use serde::{Deserialize, Serialize};
 
 use super::state_file;
 use crate::agent::config::NodeError;
-use crate::wire::{WireError, decode_as, encode_as};
 
 const MAGIC: &[u8; 8] = b"PALNODE1";
 /// The format version of [`NodeIdentity`], which is independent of the wire version.

@@ -9,6 +9,7 @@ pub(crate) mod state_file;
 use std::path::Path;
 use std::sync::Mutex;
 
+use palisade_sidecar_metadata::state::StorageId;
 use tokio::sync::Notify;
 use uuid::Uuid;
 
@@ -16,7 +17,6 @@ use self::history::HistoryFile;
 use self::identity::{IdentityError, IdentityFile, Membership, NodeIdentity};
 use super::config::NodeError;
 use super::sync::lock;
-use crate::state::StorageId;
 
 /// A data directory that this process has locked.
 #[derive(Debug)]

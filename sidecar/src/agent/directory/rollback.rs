@@ -8,6 +8,15 @@
 use std::sync::Arc;
 
 use futures_util::stream::{self, StreamExt};
+use palisade_sidecar_metadata::stop_flag::raised;
+use palisade_sidecar_metadata::wire::directory::{
+    DirectoryAnswer, DirectoryRequest, NodeMessage, PeerAnswer, PeerRequest, Remembered,
+    VoterMessage,
+};
+use palisade_sidecar_metadata::wire::frame::{HELLO_BYTES_MAX, read_frame, within};
+use palisade_sidecar_metadata::wire::session::Peer;
+use palisade_sidecar_metadata::wire::version::{VERSION_10, Versioned};
+use palisade_sidecar_metadata::wire::{WIRE_VERSION, WireError, decode_as, encode_as};
 
 use crate::agent::config::NodeError;
 use crate::agent::context::NodeContext;
@@ -15,15 +24,6 @@ use crate::agent::lifecycle::Phase;
 use crate::agent::peers::PeerTable;
 use crate::agent::session::connect::{self, ConnectError};
 use crate::agent::session::registration::control_hello;
-use crate::stop_flag::raised;
-use crate::wire::directory::{
-    DirectoryAnswer, DirectoryRequest, NodeMessage, PeerAnswer, PeerRequest, Remembered,
-    VoterMessage,
-};
-use crate::wire::frame::{HELLO_BYTES_MAX, read_frame, within};
-use crate::wire::session::Peer;
-use crate::wire::version::{VERSION_10, Versioned};
-use crate::wire::{WIRE_VERSION, WireError, decode_as, encode_as};
 
 /// How many peers a node asks in each round.
 const PEERS_PER_ROUND: usize = 16;

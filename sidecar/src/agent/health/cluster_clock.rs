@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::{Clock, ClockReading, WallTime};
+use palisade_sidecar_metadata::wire::session::health::CLOCKS_AGREE_WITHIN;
 use rustix::time::{ClockId, clock_gettime};
 
 use crate::agent::sync::lock;
-use crate::wire::session::health::CLOCKS_AGREE_WITHIN;
 
 /// How long a voter's answer stays valid.
 const ANSWER_VALID_FOR: Duration = Duration::from_secs(3);

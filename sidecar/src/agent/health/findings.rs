@@ -7,12 +7,12 @@ use palisade_engine::Engine;
 use palisade_engine::io::clock::Clock;
 use palisade_engine::io::probe::probe_storage;
 use palisade_engine::partition::LeaseState;
+use palisade_sidecar_metadata::millis::millis;
+use palisade_sidecar_metadata::status::Finding;
+use palisade_sidecar_metadata::wire::session::health::CLOCKS_AGREE_WITHIN;
 
 use super::{Health, blocking};
 use crate::agent::context::NodeContext;
-use crate::millis::millis;
-use crate::status::Finding;
-use crate::wire::session::health::CLOCKS_AGREE_WITHIN;
 
 /// How long after its start a node may lack the cluster's time before that is reported.
 const UNCONFIRMED_FOR_MAX: Duration = Duration::from_secs(10);

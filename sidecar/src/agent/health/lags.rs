@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 
 use palisade_engine::engine::Engine;
 use palisade_engine::id::{Epoch, PartitionId as EngineId};
+use palisade_sidecar_metadata::millis::millis;
+use palisade_sidecar_metadata::state::PartitionId;
+use palisade_sidecar_metadata::wire::session::health::{LISTED_LAGS_MAX, PartitionLag, PeerLag};
 use uuid::Uuid;
 
 use crate::agent::assignments::apply::partition_id;
 use crate::agent::assignments::state::Assignments;
-use crate::millis::millis;
-use crate::state::PartitionId;
-use crate::wire::session::health::{LISTED_LAGS_MAX, PartitionLag, PeerLag};
 
 /// Returns every replica that is not known to be in sync, with its node.
 pub(super) fn list(assignments: &Assignments, engine: &Engine) -> Vec<(u32, PartitionLag)> {
@@ -65,8 +65,9 @@ fn id_of(id: EngineId) -> PartitionId {
 
 #[cfg(test)]
 mod tests {
+    use palisade_sidecar_metadata::wire::session::health::{REPORT_BYTES_MAX, to_json};
+
     use super::*;
-    use crate::wire::session::health::{REPORT_BYTES_MAX, to_json};
 
     fn lags(nodes: u32) -> Vec<(u32, PartitionLag)> {
         let lag = |index: u32| {

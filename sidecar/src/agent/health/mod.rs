@@ -19,6 +19,9 @@ use std::time::Duration;
 use palisade_engine::engine::Engine;
 use palisade_engine::io::clock::Clock;
 use palisade_engine::offline::kept_files;
+use palisade_sidecar_metadata::millis::millis;
+use palisade_sidecar_metadata::stop_flag::raised;
+use palisade_sidecar_metadata::wire::session::health::HealthReport;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -30,9 +33,6 @@ use super::consumers::ConsumerHost;
 use super::context::NodeContext;
 use super::peers::PeerTable;
 use super::session::quorum_view::QuorumView;
-use crate::millis::millis;
-use crate::stop_flag::raised;
-use crate::wire::session::health::HealthReport;
 
 /// A node reports at each renewal, but no more often than this.
 const REPORT_EVERY_MIN: Duration = Duration::from_millis(250);

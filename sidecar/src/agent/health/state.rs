@@ -6,14 +6,14 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use palisade_engine::io::clock::Clock;
+use palisade_sidecar_metadata::status::Finding;
+use palisade_sidecar_metadata::wire::session::health::HealthReport;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
 
 use super::cluster_clock::{BootedAt, ClusterClock};
 use super::disk_watch::DiskWatch;
 use crate::agent::sync::lock;
-use crate::status::Finding;
-use crate::wire::session::health::HealthReport;
 
 /// The most findings of the embedding program in one report.
 const PROGRAM_FINDINGS_MAX: usize = 16;

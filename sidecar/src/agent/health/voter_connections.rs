@@ -8,6 +8,15 @@ use std::time::Duration;
 
 use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::Clock;
+use palisade_sidecar_metadata::net::stream::Stream;
+use palisade_sidecar_metadata::wire::WireError;
+use palisade_sidecar_metadata::wire::frame::{HELLO_BYTES_MAX, within};
+use palisade_sidecar_metadata::wire::hello::{Hello, Welcome};
+use palisade_sidecar_metadata::wire::session::health::{
+    HealthAnswer, LookupAnswerV10, LookupV10, from_json, to_json,
+};
+use palisade_sidecar_metadata::wire::session::{Lookup, LookupAnswer};
+use palisade_sidecar_metadata::wire::version::Versioned;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
@@ -17,13 +26,6 @@ use crate::agent::context::NodeContext;
 use crate::agent::session::connect::{self, ConnectError};
 use crate::agent::session::lookup::hello_of;
 use crate::agent::session::quorum_view::QuorumView;
-use crate::net::stream::Stream;
-use crate::wire::WireError;
-use crate::wire::frame::{HELLO_BYTES_MAX, within};
-use crate::wire::hello::{Hello, Welcome};
-use crate::wire::session::health::{HealthAnswer, LookupAnswerV10, LookupV10, from_json, to_json};
-use crate::wire::session::{Lookup, LookupAnswer};
-use crate::wire::version::Versioned;
 
 /// The timeout for a voter's answer. Half of it bounds the error of the time that the voter
 /// reports.

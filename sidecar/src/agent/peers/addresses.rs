@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use palisade_engine::id::NodeId;
+use palisade_sidecar_metadata::rare_warning::RareWarning;
+use palisade_sidecar_metadata::wire::resolver::Resolver;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::Peers;
-use crate::rare_warning::RareWarning;
-use crate::wire::resolver::Resolver;
 
 /// How long a name server may take. The default timeout of one query is 5 s. Source:
 /// resolv.conf(5).
@@ -86,10 +86,10 @@ async fn choose(addresses: &[SocketAddr]) -> Option<SocketAddr> {
 
 #[cfg(test)]
 mod tests {
+    use palisade_sidecar_metadata::wire::session::Peer;
     use tokio::net::{TcpListener, TcpSocket};
 
     use super::*;
-    use crate::wire::session::Peer;
 
     #[tokio::test]
     async fn of_several_addresses_the_one_that_listens_is_chosen() {

@@ -5,9 +5,8 @@ pub(crate) mod refresh;
 
 use std::collections::BTreeMap;
 
+use palisade_sidecar_metadata::wire::session::Peer;
 use tokio::sync::watch;
-
-use crate::wire::session::Peer;
 
 /// Other nodes by their id.
 pub(crate) type Peers = BTreeMap<u32, Peer>;

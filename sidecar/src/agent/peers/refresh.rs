@@ -8,14 +8,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use palisade_engine::id::NodeId;
+use palisade_sidecar_metadata::stop_flag::raised;
+use palisade_sidecar_metadata::wire::{decode_as, encode_as};
 
 use super::addresses::PeerAddresses;
-use crate::agent::directory::state_file;
-use crate::stop_flag::raised;
-
 use super::{PeerTable, Peers};
 use crate::agent::context::NodeContext;
-use crate::wire::{decode_as, encode_as};
+use crate::agent::directory::state_file;
 
 const MAGIC: &[u8; 8] = b"PALPEER1";
 /// The format version of the file.
@@ -107,8 +106,9 @@ fn names_of(known: &Peers) -> BTreeMap<NodeId, String> {
 
 #[cfg(test)]
 mod tests {
+    use palisade_sidecar_metadata::wire::session::Peer;
+
     use super::*;
-    use crate::wire::session::Peer;
 
     #[tokio::test]
     async fn addresses_persist_and_a_corrupt_file_loads_as_empty() {

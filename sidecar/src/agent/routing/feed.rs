@@ -3,6 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use palisade_sidecar_metadata::rare_warning::RareWarning;
+use palisade_sidecar_metadata::stop_flag::raised;
+use palisade_sidecar_metadata::wire::routes::{LookupV11, RouteUpdate};
+use palisade_sidecar_metadata::wire::version::VERSION_11;
 use tokio::sync::{Notify, watch};
 
 use super::table::RoutingTable;
@@ -10,10 +14,6 @@ use super::{RETRY_PAUSE, ask_as, receive_as};
 use crate::agent::context::NodeContext;
 use crate::agent::session::connect::ConnectError;
 use crate::agent::session::quorum_view::QuorumView;
-use crate::rare_warning::RareWarning;
-use crate::stop_flag::raised;
-use crate::wire::routes::{LookupV11, RouteUpdate};
-use crate::wire::version::VERSION_11;
 
 /// A voter that sends nothing for this long is replaced by another.
 const SILENCE_MAX: Duration = Duration::from_secs(3);

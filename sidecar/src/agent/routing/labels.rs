@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
+use palisade_sidecar_metadata::state::{LabelChange, Refusal};
+use palisade_sidecar_metadata::stop_flag::raised;
+use palisade_sidecar_metadata::wire::routes::{LabelAnswer, LookupV11};
+use palisade_sidecar_metadata::wire::version::VERSION_11;
 use tokio::time::{sleep, timeout};
 
 use super::{RETRY_PAUSE, ask_as, receive_as};
 use crate::agent::context::NodeContext;
 use crate::agent::lifecycle::Phase;
 use crate::agent::session::connect::ConnectError;
-use crate::state::{LabelChange, Refusal};
-use crate::stop_flag::raised;
-use crate::wire::routes::{LabelAnswer, LookupV11};
-use crate::wire::version::VERSION_11;
 
 /// How long a node tries to store its configured labels before it logs a warning and tries again.
 const WARN_AFTER: Duration = Duration::from_secs(30);

@@ -6,12 +6,13 @@ pub(crate) mod table;
 
 use std::time::Duration;
 
+use palisade_sidecar_metadata::net::stream::Stream;
+use palisade_sidecar_metadata::wire::frame::{MESSAGE_BYTES_MAX, read_frame, send_encoded, within};
+use palisade_sidecar_metadata::wire::{WireError, decode_as, encode_as};
+
 use super::context::NodeContext;
 use super::session::connect::{self, ConnectError};
 use super::session::lookup::hello_of;
-use crate::net::stream::Stream;
-use crate::wire::frame::{MESSAGE_BYTES_MAX, read_frame, send_encoded, within};
-use crate::wire::{WireError, decode_as, encode_as};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause before another voter is tried.

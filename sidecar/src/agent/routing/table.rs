@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::state::{STREAM_PARTITIONS_MAX, StreamRole};
-use crate::wire::routes::{NodeRoute, PartitionRoute, RouteUpdate};
-use crate::wire::session::MetadataPoint;
+use palisade_sidecar_metadata::state::{STREAM_PARTITIONS_MAX, StreamRole};
+use palisade_sidecar_metadata::wire::routes::{NodeRoute, PartitionRoute, RouteUpdate};
+use palisade_sidecar_metadata::wire::session::MetadataPoint;
 
 /// The cluster's nodes, streams, owners and replicas at one point of the metadata.
 ///

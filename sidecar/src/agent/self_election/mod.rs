@@ -15,14 +15,14 @@ use futures_util::stream::{self, StreamExt};
 use palisade_engine::engine::Engine;
 use palisade_engine::id::{Epoch, NodeId, PartitionId};
 use palisade_engine::io::clock::ClockReading;
+use palisade_sidecar_metadata::stop_flag::raised;
+use palisade_sidecar_metadata::timings::Timings;
 
 use self::probes::{Absence, Followed, Probes};
 use super::context::NodeContext;
 use super::peers::PeerTable;
 use super::session::quorum_view::QuorumView;
 use super::session::state::SessionState;
-use crate::role::Timings;
-use crate::stop_flag::raised;
 
 /// The most self-elections in flight.
 const ELECTIONS_IN_FLIGHT_MAX: usize = 256;

@@ -165,8 +165,9 @@ fn served_by(node: u32, answer: Result<StreamOwners, ClientError>) -> Option<BTr
 
 #[cfg(test)]
 mod tests {
+    use palisade_sidecar_metadata::wire::session::{MetadataPoint, PartitionOwner};
+
     use super::*;
-    use crate::wire::session::{MetadataPoint, PartitionOwner};
 
     #[test]
     fn only_a_conclusive_answer_lists_the_served_partitions() {

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
+use palisade_sidecar_metadata::net::stream::Stream;
+use palisade_sidecar_metadata::wire::WireError;
+use palisade_sidecar_metadata::wire::connector::Connector;
+use palisade_sidecar_metadata::wire::frame::{HELLO_BYTES_MAX, receive, send, within};
+use palisade_sidecar_metadata::wire::hello::{
+    Hello, HelloAnswer, HelloRefusal, SESSION_MAGIC, Welcome,
+};
+use palisade_sidecar_metadata::wire::port::Port;
 use tokio::io::{AsyncWriteExt, BufWriter};
-
-use crate::net::stream::Stream;
-use crate::role::SESSION_MAGIC;
-use crate::wire::WireError;
-use crate::wire::connector::Connector;
-use crate::wire::frame::{HELLO_BYTES_MAX, receive, send, within};
-use crate::wire::hello::{Hello, HelloAnswer, HelloRefusal, Welcome};
-use crate::wire::port::Port;
 
 /// The reason why a connection to a voter could not be opened.
 #[derive(Debug, thiserror::Error)]

@@ -8,6 +8,14 @@ use std::time::Duration;
 
 use palisade_engine::engine::Engine;
 use palisade_engine::io::clock::ClockReading;
+use palisade_sidecar_metadata::net::backoff::Backoff;
+use palisade_sidecar_metadata::state::Stamp;
+use palisade_sidecar_metadata::stop_flag::raised;
+use palisade_sidecar_metadata::wire::WireError;
+use palisade_sidecar_metadata::wire::directory::{DirectoryRequest, NodeMessage};
+use palisade_sidecar_metadata::wire::frame::{MESSAGE_BYTES_MAX, receive};
+use palisade_sidecar_metadata::wire::hello::HelloRefusal;
+use palisade_sidecar_metadata::wire::session::{FromNode, FromVoter, Push};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
@@ -31,14 +39,6 @@ use crate::agent::health::Health;
 use crate::agent::lifecycle::Phase;
 use crate::agent::peers::PeerTable;
 use crate::agent::start::EngineStarter;
-use crate::net::backoff::Backoff;
-use crate::state::Stamp;
-use crate::stop_flag::raised;
-use crate::wire::WireError;
-use crate::wire::directory::{DirectoryRequest, NodeMessage};
-use crate::wire::frame::{MESSAGE_BYTES_MAX, receive};
-use crate::wire::hello::HelloRefusal;
-use crate::wire::session::{FromNode, FromVoter, Push};
 
 /// The most pushes that are queued while one is being applied.
 const PUSHES_MAX: usize = 64;

@@ -7,20 +7,20 @@ use std::time::Duration;
 
 use palisade_engine::engine::Lease;
 use palisade_engine::io::clock::ClockReading;
+use palisade_sidecar_metadata::net::backoff::Backoff;
+use palisade_sidecar_metadata::net::stream::Stream;
+use palisade_sidecar_metadata::wire::WireError;
+use palisade_sidecar_metadata::wire::frame::{RENEWAL_BYTES_MAX, receive, send, within};
+use palisade_sidecar_metadata::wire::hello::{Hello, Lane};
+use palisade_sidecar_metadata::wire::session::{
+    MetadataPoint, NotLeading, Renewal, RenewalAnswer, RenewalOutcome, ShardProgress,
+};
 
 use super::connect;
 use super::state::{SessionEnd, SessionState, SessionTarget};
 use crate::agent::assignments::state::Assignments;
 use crate::agent::context::NodeContext;
 use crate::agent::load::LoadMeter;
-use crate::net::backoff::Backoff;
-use crate::net::stream::Stream;
-use crate::wire::WireError;
-use crate::wire::frame::{RENEWAL_BYTES_MAX, receive, send, within};
-use crate::wire::hello::{Hello, Lane};
-use crate::wire::session::{
-    MetadataPoint, NotLeading, Renewal, RenewalAnswer, RenewalOutcome, ShardProgress,
-};
 
 /// The components that the lease thread uses.
 #[derive(Clone, Debug)]

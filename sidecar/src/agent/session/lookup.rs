@@ -3,14 +3,15 @@
 
 use std::time::Duration;
 
+use palisade_sidecar_metadata::net::stream::Stream;
+use palisade_sidecar_metadata::wire::WireError;
+use palisade_sidecar_metadata::wire::frame::{MESSAGE_BYTES_MAX, receive, send, within};
+use palisade_sidecar_metadata::wire::hello::{self, Hello};
+use palisade_sidecar_metadata::wire::session::{Lookup, LookupAnswer};
+
 use super::connect::{self, ConnectError};
 use super::voter_choice::VoterChoice;
 use crate::agent::context::NodeContext;
-use crate::net::stream::Stream;
-use crate::wire::WireError;
-use crate::wire::frame::{MESSAGE_BYTES_MAX, receive, send, within};
-use crate::wire::hello::{self, Hello};
-use crate::wire::session::{Lookup, LookupAnswer};
 
 /// The timeout for one voter.
 const VOTER_TIMEOUT: Duration = Duration::from_millis(400);

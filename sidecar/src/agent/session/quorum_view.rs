@@ -4,11 +4,13 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use palisade_engine::io::clock::ClockReading;
+use palisade_sidecar_metadata::state::FailedCopies;
+use palisade_sidecar_metadata::status::{
+    Load, Majority, MajorityView, Membership, QuorumStatus, describe_impact,
+};
 use tokio::sync::Notify;
 
 use crate::agent::sync::lock;
-use crate::state::FailedCopies;
-use crate::status::{Load, Majority, MajorityView, Membership, QuorumStatus, describe_impact};
 
 /// The last known state of the majority. While no voter answers, the majority counts as lost.
 #[derive(Debug, Default)]
@@ -140,10 +142,10 @@ fn mark_majority_lost(status: &mut QuorumStatus, leader_since_ms: u64, lease: Du
 
 /// Returns the status before any voter has answered. The configured addresses serve as names.
 fn initial_status(voters: &[String]) -> QuorumStatus {
-    let voter = |address: &String| crate::status::VoterStatus {
+    let voter = |address: &String| palisade_sidecar_metadata::status::VoterStatus {
         name: address.clone(),
         address: address.clone(),
-        ..crate::status::VoterStatus::default()
+        ..palisade_sidecar_metadata::status::VoterStatus::default()
     };
     QuorumStatus {
         majority: Majority {

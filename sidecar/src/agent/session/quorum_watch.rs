@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use palisade_engine::io::clock::ClockReading;
+use palisade_sidecar_metadata::stop_flag::raised;
+use palisade_sidecar_metadata::wire::session::{Lookup, LookupAnswer};
 
 use super::lookup::{AnswerQuality, LookupConnection};
 use super::quorum_view::QuorumView;
 use crate::agent::context::NodeContext;
 use crate::agent::lifecycle::Phase;
-use crate::stop_flag::raised;
-use crate::wire::session::{Lookup, LookupAnswer};
 
 /// How long all voters must be unreachable before a warning is logged.
 const SILENCE_WARNING_DELAY: Duration = Duration::from_secs(3);

@@ -2,6 +2,18 @@
 
 use std::time::Duration;
 
+use palisade_sidecar_metadata::net::stream::Stream;
+use palisade_sidecar_metadata::wire::WireError;
+use palisade_sidecar_metadata::wire::directory::{
+    DirectoryAnswer, DirectoryRequest, NodeMessage, VoterMessage,
+};
+use palisade_sidecar_metadata::wire::frame::{MESSAGE_BYTES_MAX, within};
+use palisade_sidecar_metadata::wire::hello::{Hello, Lane};
+use palisade_sidecar_metadata::wire::session::{
+    FromNode, FromVoter, Registered, Registration, RegistrationRefusal,
+};
+use palisade_sidecar_metadata::wire::version::Versioned::{V9, V10};
+
 use super::connect;
 use super::connect::ConnectError;
 use super::lease::use_lease;
@@ -9,13 +21,6 @@ use super::state::{SessionEnd, SessionState, SessionTarget};
 use crate::agent::config::NodeError;
 use crate::agent::context::NodeContext;
 use crate::agent::directory::identity::{Membership, NodeIdentity};
-use crate::net::stream::Stream;
-use crate::wire::WireError;
-use crate::wire::directory::{DirectoryAnswer, DirectoryRequest, NodeMessage, VoterMessage};
-use crate::wire::frame::{MESSAGE_BYTES_MAX, within};
-use crate::wire::hello::{Hello, Lane};
-use crate::wire::session::{FromNode, FromVoter, Registered, Registration, RegistrationRefusal};
-use crate::wire::version::Versioned::{V9, V10};
 
 /// The reason why a session failed.
 #[derive(Debug, thiserror::Error)]
@@ -118,6 +123,7 @@ fn no_session(answer: VoterMessage) -> Result<SessionEnd, SessionError> {
         V10(DirectoryAnswer::Behind) => return Err(SessionError::Behind),
         V10(DirectoryAnswer::InUse { address }) => return Ok(SessionEnd::InUse { address }),
         V9(FromVoter::NotLeading(hint)) => return Ok(SessionEnd::NotLeading(hint.leader)),
+        #[deny(clippy::wildcard_enum_match_arm, reason = "each refusal needs its own arm")]
         V9(FromVoter::Refused(refusal)) => match refusal {
             RegistrationRefusal::Later { reason, retry_after_ms } => {
                 return Ok(SessionEnd::Later {
@@ -131,6 +137,7 @@ fn no_session(answer: VoterMessage) -> Result<SessionEnd, SessionError> {
                 "another process has registered under this name since; stop one of the two"
                     .to_owned()
             }
+            other => other.to_string(),
         },
         _ => return Err(WireError::Unexpected { expected: "an answer to the registration" }.into()),
     };

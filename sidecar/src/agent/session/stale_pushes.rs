@@ -8,12 +8,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use palisade_sidecar_metadata::wire::WireError;
+use palisade_sidecar_metadata::wire::session::{FromVoter, Push};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use crate::agent::assignments::state::Assignments;
-use crate::wire::WireError;
-use crate::wire::session::{FromVoter, Push};
 
 /// The most connections that are still read. The oldest is closed first.
 const CONNECTIONS_MAX: usize = 4;

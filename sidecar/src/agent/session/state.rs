@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use palisade_engine::io::clock::ClockReading;
+use palisade_sidecar_metadata::wire::session::Leader;
 use tokio::sync::watch;
 
 use crate::agent::sync::lock;
-use crate::wire::session::Leader;
 
 /// The node's session with the metadata leader.
 ///

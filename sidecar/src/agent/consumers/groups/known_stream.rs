@@ -9,12 +9,12 @@ use futures_util::stream::{self, Stream, StreamExt};
 use palisade_engine::groups::StreamView;
 use palisade_engine::id::{PartitionIndex, StreamId};
 use palisade_engine::{Engine, Freshness, LogBounds, PartitionId};
+use palisade_sidecar_metadata::wire::data::{DataError, Watermarks};
 use tokio::time::{Instant, timeout_at};
 
 use crate::Routes;
 use crate::agent::sync::lock;
 use crate::client::{ClientError, DataClient};
-use crate::wire::data::{DataError, Watermarks};
 
 /// The most lookups of a partition's bounds in flight.
 const LOOKUPS_IN_FLIGHT_MAX: usize = 256;

@@ -1,0 +1,199 @@
+//! The table of users, and its changes (metadata layout 6). These types are stored as they are.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::rights::Rights;
+use super::token::{TokenError, Verifier};
+
+/// The most users. With the limit on prefixes, the whole table fits one message to a node.
+pub const USERS_MAX: usize = 1000;
+
+/// The longest name, which is also the limit of a certificate's common name. Source: RFC 5280.
+const NAME_BYTES_MAX: usize = 64;
+
+/// A user. A token, or a certificate with its name, identifies a client as this user.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct User {
+    /// The name.
+    pub name: String,
+    /// What the user may do.
+    pub rights: Rights,
+    /// The hashes of the user's token, or `None` if only a certificate identifies the user.
+    pub verifier: Option<Verifier>,
+}
+
+/// A change of one user. It also applies to the user's open connections.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+#[non_exhaustive]
+pub enum UserChange {
+    /// Adds a user.
+    Create(User),
+    /// Replaces a user's rights.
+    SetRights {
+        /// The user.
+        name: String,
+        /// All of its new rights.
+        rights: Rights,
+    },
+    /// Replaces a user's token.
+    SetToken {
+        /// The user.
+        name: String,
+        /// The hashes of the new token.
+        verifier: Verifier,
+    },
+    /// Removes a user.
+    Delete {
+        /// The user.
+        name: String,
+    },
+}
+
+/// Why a change was refused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum UserError {
+    Exists,
+    NotFound,
+    TooMany,
+    Invalid { rule: String },
+}
+
+/// All users.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Users {
+    /// The log index of the last change.
+    version: u64,
+    by_name: BTreeMap<String, Arc<User>>,
+}
+
+impl User {
+    /// Describes a new user.
+    #[must_use]
+    pub fn new(name: &str, rights: Rights, verifier: Option<Verifier>) -> User {
+        User { name: name.to_owned(), rights, verifier }
+    }
+
+    fn check(&self) -> Result<(), UserError> {
+        let is_malformed = self.verifier.as_ref().is_some_and(|it| !it.is_well_formed());
+        let rule = (!is_user_name(&self.name))
+            .then(|| TokenError::BadName.to_string())
+            .or_else(|| is_malformed.then(|| "the token's hashes have a wrong length".to_owned()))
+            .or_else(|| self.rights.broken_rule());
+        rule.map_or(Ok(()), |rule| Err(UserError::Invalid { rule }))
+    }
+}
+
+impl UserChange {
+    /// Returns the name of the user.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        match self {
+            UserChange::Create(User { name, .. })
+            | UserChange::SetRights { name, .. }
+            | UserChange::SetToken { name, .. }
+            | UserChange::Delete { name } => name,
+        }
+    }
+
+    /// Describes the change for the audit log, without the hashes of a token.
+    #[doc(hidden)]
+    pub fn without_hashes(&self) -> Value {
+        match self {
+            UserChange::Create(User { name, rights, verifier }) => {
+                json!({
+                    "create": { "name": name, "rights": rights, "has_token": verifier.is_some() }
+                })
+            }
+            UserChange::SetToken { name, .. } => json!({ "set_token": { "name": name } }),
+            UserChange::SetRights { .. } | UserChange::Delete { .. } => json!(self),
+        }
+    }
+}
+
+#[expect(missing_docs, reason = "internal to the sidecar")]
+impl Users {
+    pub(crate) fn version(&self) -> u64 {
+        self.version
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Option<&Arc<User>> {
+        self.by_name.get(name)
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &User> {
+        self.by_name.values().map(Arc::as_ref)
+    }
+
+    /// Returns the table after the change at the log index `index`.
+    pub(crate) fn changed(&self, change: &UserChange, index: u64) -> Result<Users, UserError> {
+        let user = match (change.clone(), self.get(change.name()).map(|it| User::clone(it))) {
+            (UserChange::Create(_), Some(_)) => return Err(UserError::Exists),
+            (UserChange::Create(_), None) if self.by_name.len() >= USERS_MAX => {
+                return Err(UserError::TooMany);
+            }
+            (UserChange::Create(user), None) => Some(user),
+            (_, None) => return Err(UserError::NotFound),
+            (UserChange::SetRights { rights, .. }, Some(old)) => Some(User { rights, ..old }),
+            (UserChange::SetToken { verifier, .. }, Some(old)) => {
+                Some(User { verifier: Some(verifier), ..old })
+            }
+            (UserChange::Delete { .. }, Some(_)) => None,
+        };
+        user.as_ref().map(User::check).transpose()?;
+        let mut by_name = self.by_name.clone();
+        by_name.remove(change.name());
+        by_name.extend(user.map(|user| (user.name.clone(), Arc::new(user))));
+        Ok(Users { version: index, by_name })
+    }
+}
+
+pub(super) fn is_user_name(name: &str) -> bool {
+    (1..=NAME_BYTES_MAX).contains(&name.len())
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._@-".contains(&byte))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::security::Token;
+    use crate::wire::frame::MESSAGE_BYTES_MAX;
+
+    #[test]
+    fn full_table_refuses_one_more_user_and_fits_one_message() {
+        let verifier = Token::generate("u").unwrap().verifier();
+        let rights = Rights { produce: vec!["p".repeat(127); 32], ..Rights::default() };
+        let create = |number: usize| {
+            let name = format!("{number:064}");
+            UserChange::Create(User::new(&name, rights.clone(), Some(verifier.clone())))
+        };
+
+        let full = (0..USERS_MAX).try_fold(Users::default(), |it, n| it.changed(&create(n), 1));
+
+        let full = full.unwrap();
+        assert_eq!(full.changed(&create(USERS_MAX), 2), Err(UserError::TooMany));
+        assert!(postcard::to_stdvec(&full).unwrap().len() < MESSAGE_BYTES_MAX);
+    }
+
+    #[test]
+    fn users_keep_their_bytes() {
+        let (produce, consume) = (vec!["p".to_owned()], vec!["c".to_owned()]);
+        let create = UserChange::Create(User::new(
+            "u",
+            Rights { admin: true, status: false, produce, consume },
+            None,
+        ));
+
+        let users = Users::default().changed(&create, 7).unwrap();
+
+        let user = b"\x01u\x01\x00\x01\x01p\x01\x01c\x00";
+        assert_eq!(postcard::to_stdvec(&create).unwrap(), [&b"\x00"[..], user].concat());
+        assert_eq!(postcard::to_stdvec(&users).unwrap(), [&b"\x07\x01\x01u"[..], user].concat());
+    }
+}

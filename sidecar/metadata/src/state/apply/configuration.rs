@@ -1,0 +1,80 @@
+//! Changes a stream's settings, ack quorum and labels in one step.
+
+use std::sync::Arc;
+
+use uuid::Uuid;
+
+use crate::state::codec::{self, CONFIGURATION_LAYOUT};
+use crate::state::configuration::{Configuration, StreamChange};
+use crate::state::id::PartitionId;
+use crate::state::labels::{LabelChange, LabelTarget};
+use crate::state::outcome::{Done, Outcome};
+use crate::state::refusal::Refusal;
+use crate::state::stream::Reason;
+use crate::state::view::View;
+
+impl View {
+    pub(super) fn apply_configuration(&mut self, configuration: &Configuration) -> Outcome {
+        // Even a refused change is in the log, which only a voter with layout 7 can read.
+        self.log_layout = Some(CONFIGURATION_LAYOUT);
+        self.recorded(configuration.operation, &codec::encode(configuration), |view| {
+            let mut trial = view.clone();
+            (trial.configure(configuration).inspect(|_| *view = trial), None)
+        })
+    }
+
+    /// Returns the outcome that a configuration would have now, without applying it.
+    #[doc(hidden)]
+    pub fn dry_run_configuration(&self, configuration: &Configuration) -> Outcome {
+        self.clone().configure(configuration).map_or_else(Outcome::Refused, Outcome::Done)
+    }
+
+    /// A refusal leaves the view partly changed.
+    fn configure(&mut self, configuration: &Configuration) -> Result<Done, Refusal> {
+        let (name, done) = match &configuration.stream {
+            StreamChange::Create(create) => (create.name.clone(), self.create_stream(create)?),
+            StreamChange::Alter { alter, ack_quorum } => {
+                let missing = || Refusal::StreamNotFound { name: alter.stream.to_string() };
+                let stream = self.streams.get(&alter.stream).cloned().ok_or_else(missing)?;
+                if let Some(ack_quorum) = ack_quorum.filter(|new| *new != stream.ack_quorum) {
+                    let groups =
+                        self.groups_of(&stream).filter(|it| it.replicas == stream.replicas);
+                    for uuid in [stream.uuid].into_iter().chain(groups.map(|it| it.uuid)) {
+                        self.set_ack_quorum(uuid, ack_quorum)?;
+                    }
+                }
+                // This also checks the policy against the new ack quorum.
+                (stream.name.clone(), self.alter_with_groups(alter)?)
+            }
+        };
+        let (target, changes) = (LabelTarget::Stream(name), configuration.labels.clone());
+        self.set_labels(&LabelChange { target, replaces_all: false, changes })?;
+        Ok(done)
+    }
+
+    /// The ack quorum is part of a replica set. Each partition therefore starts a term that seals
+    /// its set under the old quorum, as for any other change of the set (`PROTOCOL.md` 20).
+    fn set_ack_quorum(&mut self, uuid: Uuid, ack_quorum: u8) -> Result<(), Refusal> {
+        let stream = Arc::make_mut(self.streams.get_mut(&uuid).expect("the caller looked it up"));
+        stream.ack_quorum = ack_quorum;
+        let created_with = stream.replicas;
+        for (index, partition) in (0u32..).zip(stream.partitions.clone()) {
+            let set = (partition.descriptor.replica_set.clone(), ack_quorum);
+            let replicas = created_with.min(u8::try_from(set.0.len()).unwrap_or(u8::MAX));
+            if !(1..=replicas).contains(&ack_quorum) {
+                return Err(Refusal::BadAckQuorum { ack_quorum, replicas });
+            }
+            let open = partition.open_sets();
+            let opens_third_set = open.len() > 1 && !open.contains(&set);
+            if opens_third_set || partition.joining.is_some() || partition.must_ask.is_some() {
+                return Err(Refusal::ChangeUnderWay);
+            }
+            self.check_can_elect(&partition, Some(&set))?;
+            let id = PartitionId { stream: uuid, index };
+            let mut next = self.next_term(id)?;
+            next.descriptor.ack_quorum = ack_quorum;
+            self.begin_term(id, next, Reason::ReplicasChanged, None);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,25 @@
+//! The command that creates or alters a stream together with its labels (metadata layout 7).
+
+use serde::{Deserialize, Serialize};
+
+use super::command::{AlterStream, CreateStream};
+use super::id::OperationId;
+
+/// Takes effect as a whole or not at all. Its outcome is recorded under its operation id.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Configuration {
+    #[doc(hidden)]
+    pub operation: OperationId,
+    #[doc(hidden)]
+    pub stream: StreamChange,
+    /// Each key with its new value, or `None` to remove it.
+    #[doc(hidden)]
+    pub labels: Vec<(String, Option<String>)>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "internal to the sidecar")]
+pub enum StreamChange {
+    Create(CreateStream),
+    Alter { alter: AlterStream, ack_quorum: Option<u8> },
+}

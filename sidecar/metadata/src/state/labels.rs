@@ -1,0 +1,89 @@
+//! The labels of nodes and streams (metadata layout 4). Palisade stores them and never reads them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::id::NodeId;
+use super::refusal::Refusal;
+use super::shared_map::SharedMap;
+
+/// The most bytes in the keys and values of one node or stream. Each label counts 8 more.
+pub const LABEL_BYTES_MAX: usize = 4096;
+
+const LABEL_OVERHEAD_BYTES: usize = 8;
+
+/// A change to the labels of one node or stream.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LabelChange {
+    #[doc(hidden)]
+    pub target: LabelTarget,
+    /// Whether the labels that `changes` does not name are removed.
+    #[doc(hidden)]
+    pub replaces_all: bool,
+    /// Each key with its new value, or `None` to remove it.
+    #[doc(hidden)]
+    pub changes: Vec<(String, Option<String>)>,
+}
+
+/// The name of a node or a stream.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "internal to the sidecar")]
+pub enum LabelTarget {
+    Node(String),
+    Stream(String),
+}
+
+/// The id of a node or a stream. A stream that is created again starts without labels.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "internal to the sidecar")]
+pub enum Labelled {
+    Node(NodeId),
+    Stream(Uuid),
+}
+
+/// All labels.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Labels(SharedMap<Labelled, Arc<BTreeMap<String, String>>>);
+
+impl LabelChange {
+    /// Returns the labels after this change.
+    #[doc(hidden)]
+    pub fn applied_to(
+        &self,
+        before: Option<&BTreeMap<String, String>>,
+    ) -> Result<BTreeMap<String, String>, Refusal> {
+        let mut labels = before.filter(|_| !self.replaces_all).cloned().unwrap_or_default();
+        for (key, value) in &self.changes {
+            match value {
+                Some(value) => labels.insert(key.clone(), value.clone()),
+                None => labels.remove(key),
+            };
+        }
+        let size = |key: &String, value: Option<&String>| {
+            key.len() + value.map_or(0, String::len) + LABEL_OVERHEAD_BYTES
+        };
+        let stored: usize = labels.iter().map(|(key, value)| size(key, Some(value))).sum();
+        let sent: usize = self.changes.iter().map(|(key, value)| size(key, value.as_ref())).sum();
+        if stored > LABEL_BYTES_MAX || sent > 2 * LABEL_BYTES_MAX {
+            let (limit, value) = ("label bytes".to_owned(), LABEL_BYTES_MAX as u64);
+            return Err(Refusal::LimitReached { limit, value });
+        }
+        Ok(labels)
+    }
+}
+
+impl Labels {
+    pub(super) fn of(&self, labelled: Labelled) -> Option<&BTreeMap<String, String>> {
+        self.0.get(&labelled).map(Arc::as_ref)
+    }
+
+    pub(super) fn set(&mut self, labelled: Labelled, labels: BTreeMap<String, String>) {
+        match labels.is_empty() {
+            true => self.0.remove(&labelled),
+            false => self.0.insert(labelled, Arc::new(labels)),
+        };
+    }
+}

@@ -1,0 +1,82 @@
+//! The metadata state machine: plain values and deterministic functions.
+//!
+//! It does no I/O and uses no clock or randomness. Every id, term and uuid comes from a counter in
+//! the state. Text that `apply` writes into the state (election evidence, the fields of a refusal)
+//! is replicated data: rewording it would make voters of different builds diverge.
+
+mod any_proposal;
+mod apply;
+#[cfg(test)]
+mod apply_tests;
+mod codec;
+mod command;
+mod configuration;
+#[cfg(test)]
+mod configuration_tests;
+mod copies;
+mod directories;
+mod directory_history;
+#[cfg(test)]
+mod directory_tests;
+mod id;
+mod labels;
+pub mod name;
+mod node;
+mod outcome;
+mod placement;
+pub(crate) mod position;
+#[cfg(test)]
+mod queue_tests;
+mod queues;
+mod refusal;
+#[cfg(test)]
+mod replica_tests;
+mod setting;
+mod shared_map;
+mod stream;
+pub mod version1;
+mod view;
+mod work;
+
+pub use any_proposal::AnyProposal;
+pub use apply::{
+    NODES_MAX, OPERATIONS_MAX, PARTITIONS_MAX, REPLICAS_MAX, Recovery, STREAMS_MAX, TOMBSTONES_MAX,
+    UserCommand, VOTERS_MAX,
+};
+pub use codec::{
+    CONFIGURATION_LAYOUT, DIRECTORIES_LAYOUT, DecodeError, LABELS_LAYOUT, NEWEST_LAYOUT,
+    QUEUES_LAYOUT, STATE_VERSION, USERS_LAYOUT, decode, encode,
+};
+pub use command::{
+    Adopted, AlterStream, Command, CreateStream, ElectOwner, GrowStream, Moved, Proposal,
+    RecordOwner, RegisterNode, STREAM_PARTITIONS_MAX, Won,
+};
+#[doc(hidden)]
+pub use configuration::Configuration;
+pub use configuration::StreamChange;
+pub use copies::{CopiesTold, CopyFault, FailedCopies, FailedCopy, Kept, KeptBecause};
+// Exported for the simulator, which runs the real state machine.
+#[doc(hidden)]
+pub use directories::DirectoryCommand;
+#[doc(hidden)]
+pub use directory_history::{DirectoryHistory, Stamp};
+pub use id::{Epoch, NodeId, OperationId, PartitionId, StorageId};
+#[doc(hidden)]
+pub use labels::LabelChange;
+pub use labels::{LABEL_BYTES_MAX, LabelTarget, Labelled};
+pub use node::{Duty, Node};
+pub use outcome::{Done, Operation, Outcome};
+pub use placement::replacement;
+#[doc(hidden)]
+pub use queues::Creation;
+pub use queues::{
+    GROUPS_SUFFIX, KAFKA_GROUPS_STREAM, LETTERS_PARTITION, NewStream, QueueConfig, StreamRole,
+};
+pub use refusal::Refusal;
+pub use setting::{ADMISSION, CANARY_INTERVAL, MANUAL, SETTINGS, Setting};
+pub use stream::{
+    Deposed, Descriptor, Election, FIRST_EVIDENCE, HISTORY_MAX, LogPoint, Partition, Policy,
+    Reason, ReplicaSet, Stream, StreamKind, StreamSettings,
+};
+pub use view::{ConfigEntry, GrantView, View};
+pub use work::{Progress, Stage, Work};

@@ -1,0 +1,292 @@
+//! The messages of wire version 12: calls on queues and consumer groups.
+//!
+//! On the data port, their frames have the layout in `data.rs`. A refusal is an ordinary
+//! `Response::Failed` of version 11.
+
+use std::time::Duration;
+
+use palisade_engine::queue::{Receipt, Settlement};
+use serde::{Deserialize, Serialize};
+
+use super::session::PartitionKey;
+use crate::millis::millis;
+use crate::state::{QueueConfig, Refusal};
+
+/// The most receipts in one request, and the most positions in one response.
+pub const LIST_MAX: usize = 4096;
+
+pub(crate) type ReceiptBytes = [u8; Receipt::BYTES];
+
+/// A request from a client to a partition's owner.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "internal to the sidecar")]
+pub struct ConsumerRequest<C = ConsumerCall> {
+    pub partition: PartitionKey,
+    pub call: C,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "internal to the sidecar")]
+pub enum ConsumerCall {
+    Queue(QueueCall),
+    /// Goes to the partition that stores the groups.
+    Groups(GroupCall),
+    /// Creates the stream that stores the groups of this partition's stream.
+    CreateGroups,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "internal to the sidecar")]
+pub enum QueueCall {
+    Receive { records_max: u32 },
+    WaitReady { wait_ms: u32 },
+    Settle { receipts: Vec<ReceiptBytes>, how: WireSettlement },
+    Status,
+    Redrive,
+    NoteRedriven { records: u64, end: u64 },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "internal to the sidecar")]
+pub enum WireSettlement {
+    Acknowledge,
+    Release,
+    Reject,
+    Return,
+    Extend { by_ms: Option<u64> },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "internal to the sidecar")]
+pub enum GroupCall {
+    Join { group: String, partitions: Vec<u32> },
+    Commit { group: String, generation: u64, offsets: Vec<(u32, u64)> },
+    Reset { group: String, offsets: Vec<(u32, u64)> },
+    Delete { group: String },
+    Positions { group: Option<String>, after: Option<(String, u32)> },
+    Store { group: String, offsets: Vec<(u32, Option<StoredOffset>)> },
+    Load { group: String, after: Option<u32> },
+}
+
+/// A node's response to a call that has succeeded.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "internal to the sidecar")]
+pub enum ConsumerResponse {
+    Done,
+    /// The values follow the head back to back, and have this CRC-32.
+    Deliveries {
+        records: Vec<DeliveryHead>,
+        values_crc: u32,
+    },
+    IsReady(bool),
+    Settled {
+        stale: Vec<ReceiptBytes>,
+    },
+    Status {
+        counts: QueueCounts,
+        config: QueueConfig,
+        redriven_end: u64,
+    },
+    Redriven {
+        records: u64,
+    },
+    Joined {
+        generation: u64,
+        offsets: Vec<Option<u64>>,
+    },
+    Positions(Vec<GroupPosition>),
+    Loaded {
+        offsets: Vec<(u32, StoredOffset)>,
+        /// The partition after which the next page starts, unless this is the last page.
+        after: Option<u32>,
+    },
+}
+
+/// A delivered record without its value.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "internal to the sidecar")]
+pub struct DeliveryHead {
+    pub receipt: ReceiptBytes,
+    pub deliveries: u32,
+    pub append_time_us: u64,
+    pub timestamp_us: u64,
+    pub key: Option<Vec<u8>>,
+    pub headers: Vec<(String, Vec<u8>)>,
+    pub value_bytes: u32,
+}
+
+/// The number of a queue's records in each state. It is sent as it is, so a new field needs a new
+/// wire version.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct QueueCounts {
+    /// Records that wait for a consumer.
+    pub ready: u64,
+    /// Records that a consumer has locked.
+    pub in_flight: u64,
+    /// Records that wait for their delay or their backoff.
+    pub delayed: u64,
+    /// Dead records that were not redriven, including those in the dead-letter stream.
+    pub dead: u64,
+    /// The age of the oldest record that is neither acknowledged nor dead.
+    pub oldest_age_ms: Option<u64>,
+}
+
+/// A group's position in one partition. It is sent as it is, so a new field needs a new wire
+/// version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct GroupPosition {
+    /// The group's name.
+    pub group: String,
+    /// The partition's index.
+    pub partition: u32,
+    /// The next offset to read, or `None` if the group has not committed one.
+    pub offset: Option<u64>,
+    /// The only generation that may commit.
+    pub generation: u64,
+}
+
+impl GroupPosition {
+    #[doc(hidden)]
+    pub fn new(
+        group: String,
+        partition: u32,
+        offset: Option<u64>,
+        generation: u64,
+    ) -> GroupPosition {
+        GroupPosition { group, partition, offset, generation }
+    }
+}
+
+/// An offset with a broker's own metadata. It is sent as it is, so a new field needs a new wire
+/// version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StoredOffset {
+    /// The next offset to read.
+    pub offset: u64,
+    /// Up to 4,096 bytes that Palisade does not interpret.
+    pub metadata: Vec<u8>,
+}
+
+impl StoredOffset {
+    /// Pairs an offset with its metadata, which may be empty.
+    #[must_use]
+    pub fn new(offset: u64, metadata: Vec<u8>) -> StoredOffset {
+        StoredOffset { offset, metadata }
+    }
+}
+
+/// A node's request on a lookup connection. Any voter answers it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "internal to the sidecar")]
+pub enum LookupV12 {
+    QueueConfig { stream: u128 },
+    CreateGroups { of: String },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "internal to the sidecar")]
+pub enum LookupAnswerV12 {
+    QueueConfig(QueueConfig),
+    Created,
+    Refused(Refusal),
+    /// This voter does not know. Ask another, or ask again.
+    Unknown,
+}
+
+impl QueueCounts {
+    #[doc(hidden)]
+    pub fn of(stats: palisade_engine::queue::QueueStats) -> QueueCounts {
+        let oldest_age_ms = stats.oldest_age.map(millis);
+        let (ready, in_flight, delayed, dead) =
+            (stats.ready, stats.in_flight, stats.delayed, stats.dead);
+        QueueCounts { ready, in_flight, delayed, dead, oldest_age_ms }
+    }
+
+    /// Adds the counts of another partition.
+    #[doc(hidden)]
+    pub fn add(&mut self, other: QueueCounts) {
+        self.ready = self.ready.saturating_add(other.ready);
+        self.in_flight = self.in_flight.saturating_add(other.in_flight);
+        self.delayed = self.delayed.saturating_add(other.delayed);
+        self.dead = self.dead.saturating_add(other.dead);
+        self.oldest_age_ms = self.oldest_age_ms.max(other.oldest_age_ms);
+    }
+}
+
+#[expect(missing_docs, reason = "internal to the sidecar")]
+impl WireSettlement {
+    /// Returns `None` for a settlement that this version cannot express.
+    pub fn of(how: Settlement) -> Option<WireSettlement> {
+        Some(match how {
+            Settlement::Acknowledge => WireSettlement::Acknowledge,
+            Settlement::Release => WireSettlement::Release,
+            Settlement::Reject => WireSettlement::Reject,
+            Settlement::Return => WireSettlement::Return,
+            Settlement::Extend(by) => WireSettlement::Extend { by_ms: by.map(millis) },
+            _ => return None,
+        })
+    }
+
+    pub fn settlement(self) -> Settlement {
+        match self {
+            WireSettlement::Acknowledge => Settlement::Acknowledge,
+            WireSettlement::Release => Settlement::Release,
+            WireSettlement::Reject => Settlement::Reject,
+            WireSettlement::Return => Settlement::Return,
+            WireSettlement::Extend { by_ms } => {
+                Settlement::Extend(by_ms.map(Duration::from_millis))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::encode_as;
+
+    #[test]
+    fn messages_keep_their_bytes() {
+        let request =
+            |call| ConsumerRequest { partition: PartitionKey { stream: 7, index: 3 }, call };
+        let how = WireSettlement::Extend { by_ms: Some(9) };
+        let commit = GroupCall::Commit { group: "g".into(), generation: 2, offsets: vec![(1, 5)] };
+        let head = DeliveryHead {
+            receipt: [1; 24],
+            deliveries: 2,
+            append_time_us: 3,
+            timestamp_us: 4,
+            key: Some(vec![5]),
+            headers: vec![("h".into(), vec![6])],
+            value_bytes: 7,
+        };
+        let counts =
+            QueueCounts { ready: 1, in_flight: 2, delayed: 3, dead: 4, oldest_age_ms: Some(5) };
+        let config = QueueConfig {
+            visibility_ms: 6,
+            max_deliveries: 7,
+            retry_backoff_ms: 8,
+            dead_letter: None,
+        };
+
+        let settle = encode_as(
+            12,
+            &request(ConsumerCall::Queue(QueueCall::Settle { receipts: vec![], how })),
+        );
+        let commit = encode_as(12, &request(ConsumerCall::Groups(commit)));
+        let delivered =
+            encode_as(12, &ConsumerResponse::Deliveries { records: vec![head], values_crc: 8 });
+        let status = encode_as(12, &ConsumerResponse::Status { counts, config, redriven_end: 9 });
+
+        assert_eq!(settle, [12, 7, 3, 0, 2, 0, 4, 1, 9]);
+        assert_eq!(commit, [12, 7, 3, 1, 1, 1, b'g', 2, 1, 1, 5]);
+        assert_eq!(
+            delivered,
+            [&[12, 1, 1][..], &[1; 24], &[2, 3, 4, 1, 1, 5, 1, 1, b'h', 1, 6, 7, 8]].concat()
+        );
+        assert_eq!(status, [12, 4, 1, 2, 3, 4, 1, 5, 6, 7, 8, 0, 9]);
+    }
+}

@@ -1,0 +1,127 @@
+//! The messages of wire version 10 with which a node proves that its data directory is not stale.
+
+#![expect(missing_docs, reason = "internal to the sidecar")]
+
+use serde::{Deserialize, Serialize};
+
+use super::session::{FromNode, FromVoter, Registered, Registration};
+use super::version::Versioned;
+use crate::state::{DirectoryHistory, Stamp, StorageId};
+
+/// Any message from a node on the control connection.
+pub type NodeMessage = Versioned<FromNode, DirectoryRequest>;
+/// Any response of a voter to the first message on the control connection.
+pub type VoterMessage = Versioned<FromVoter, DirectoryAnswer>;
+
+/// A node's message about its data directory, on the control connection.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DirectoryRequest {
+    /// Asks any voter, leader or not, whether it knows a later stamp. This starts no session.
+    Check(DirectoryHistory),
+    /// Replaces [`FromNode::Register`].
+    Register(Registration, DirectoryHistory),
+    /// The directory has made this stamp durable.
+    Advanced(Stamp),
+}
+
+/// A voter's response to a [`DirectoryRequest`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DirectoryAnswer {
+    /// The directory contains every stamp that this voter knows.
+    NotBehind,
+    /// The directory is a stale copy, and must take a new storage id.
+    Behind,
+    /// Another process has a live session under this name, and serves at `address`.
+    InUse { address: String },
+    /// The registration has committed, and assigned this incarnation.
+    Admitted { registered: Registered, incarnation: u64 },
+}
+
+/// The only request on a data port connection on which two nodes compare stamps.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PeerRequest {
+    Compare {
+        cluster: u128,
+        /// The requesting node.
+        from: u32,
+        /// The stamps that the requester knows of the node that it intends to reach.
+        remembered: Vec<Remembered>,
+    },
+}
+
+/// The response to a [`PeerRequest`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PeerAnswer {
+    Compared {
+        /// The responding node.
+        node: u32,
+        history: DirectoryHistory,
+        /// The stamps that the responder knows of the requester.
+        remembered: Vec<Remembered>,
+    },
+}
+
+/// The last stamp that one node has seen of another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Remembered {
+    pub storage: StorageId,
+    pub stamp: Stamp,
+}
+
+impl Remembered {
+    /// Returns whether this stamp came from the process that now has `history`.
+    pub fn is_start_of(&self, history: &DirectoryHistory) -> bool {
+        self.storage == history.storage() && self.stamp.is_same_start(history.stamp())
+    }
+
+    /// Returns whether this stamp proves that the directory with `history` is a stale copy.
+    pub fn is_ahead_of(&self, history: &DirectoryHistory) -> bool {
+        self.storage == history.storage() && !history.contains(self.stamp)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use uuid::Uuid;
+
+    use super::*;
+    use crate::wire::session::MetadataPoint;
+
+    fn bytes<T: Serialize>(message: T) -> Vec<u8> {
+        Versioned::<(), T>::V10(message).encode()
+    }
+
+    #[test]
+    fn messages_keep_their_bytes() {
+        let history = DirectoryHistory::new(StorageId(Uuid::nil()), 9);
+        let (storage, stamp) = ([&[16][..], &[0; 16]].concat(), [1, 9]);
+        let shown = [&storage[..], &[0], &stamp, &[0, 0]].concat();
+        let remembered = vec![Remembered { storage: history.storage(), stamp: history.stamp() }];
+        let registration = Registration {
+            name: "n".to_owned(),
+            incarnation: 2,
+            storage_id: 3,
+            data_address: "d".to_owned(),
+            admin_address: "a".to_owned(),
+            rack: String::new(),
+        };
+        let at = MetadataPoint { lineage: 1, index: 2 };
+        let registered =
+            Registered { node: 3, cluster: 4, at, lease_us: 5, renew_every_us: 6, lease_at: None };
+
+        let check = bytes(DirectoryRequest::Check(history.clone()));
+        assert_eq!(check, [&[10, 0][..], &shown].concat());
+        let register = bytes(DirectoryRequest::Register(registration, history.clone()));
+        assert_eq!(register, [&b"\x0a\x01\x01n\x02\x03\x01d\x01a\0"[..], &shown].concat());
+        assert_eq!(bytes(DirectoryRequest::Advanced(history.stamp())), [10, 2, 1, 9]);
+        assert_eq!(bytes(DirectoryAnswer::NotBehind), [10, 0]);
+        assert_eq!(bytes(DirectoryAnswer::Behind), [10, 1]);
+        assert_eq!(bytes(DirectoryAnswer::InUse { address: "d".to_owned() }), [10, 2, 1, b'd']);
+        let admitted = bytes(DirectoryAnswer::Admitted { registered, incarnation: 7 });
+        assert_eq!(admitted, [10, 3, 3, 4, 1, 2, 5, 6, 0, 7]);
+        let compare = bytes(PeerRequest::Compare { cluster: 4, from: 3, remembered });
+        assert_eq!(compare, [&[10, 0, 4, 3, 1][..], &storage, &stamp].concat());
+        let compared = bytes(PeerAnswer::Compared { node: 3, history, remembered: Vec::new() });
+        assert_eq!(compared, [&[10, 0, 3][..], &shown, &[0]].concat());
+    }
+}

@@ -1,0 +1,119 @@
+//! The data port's messages of wire version 14: stale reads, and reads that notice a loss.
+//!
+//! Their frames have the layout in `data.rs`. Only [`ResponseV14`] is sent in this version; any
+//! other response has the version that introduced it.
+
+#![expect(missing_docs, reason = "internal to the sidecar")]
+
+use palisade_engine::format::EpochStart;
+use palisade_engine::{Epoch, LogBounds, Offset};
+use serde::{Deserialize, Serialize};
+
+use super::consumers::{ConsumerCall, ConsumerRequest};
+use super::data::{ReadRequest, Watermarks};
+use super::session::PartitionKey;
+
+/// The most epochs in one response, which keeps it below the limit of a head. Older epochs are left
+/// out, as if they had been trimmed.
+const EPOCHS_MAX: usize = 100_000;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RequestV14<C = ConsumerCall> {
+    /// Asks for a log's bounds. Any replica answers a stale request.
+    Bounds {
+        partition: PartitionKey,
+        is_stale: bool,
+    },
+    Read {
+        request: ReadRequest,
+        guarantee: Guarantee,
+    },
+    /// A call that a broker makes for the consumer whose session has this id.
+    InSession {
+        session: u64,
+        request: ConsumerRequest<C>,
+    },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Guarantee {
+    /// The owner serves the read, and confirms that it is still the owner before it reports the end
+    /// of the log. The reads of earlier versions get this.
+    Complete,
+    /// The same, but the response has the log's bounds instead unless this is its newest epoch.
+    InEpoch(u64),
+    /// Any replica serves the records that it knows to be committed.
+    Stale,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ResponseV14 {
+    Bounds(Bounds),
+}
+
+/// The engine's [`LogBounds`]. An older node reports no epochs.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Bounds {
+    pub watermarks: Watermarks,
+    /// Each packed epoch with its first offset.
+    pub epochs: Vec<(u64, u64)>,
+    pub loss_generation: u64,
+}
+
+impl Bounds {
+    pub fn of(log: &LogBounds) -> Bounds {
+        let marks = log.watermarks;
+        let [log_start, durable, committed, log_end] =
+            [marks.log_start, marks.durable, marks.committed, marks.log_end].map(|it| it.0);
+        let newest = &log.epochs[log.epochs.len().saturating_sub(EPOCHS_MAX)..];
+        Bounds {
+            watermarks: Watermarks { log_start, durable, committed, log_end },
+            epochs: newest.iter().map(|it| (it.epoch.packed(), it.start.0)).collect(),
+            loss_generation: log.loss_generation,
+        }
+    }
+
+    pub fn to_log(&self) -> LogBounds {
+        let marks = self.watermarks;
+        let [log_start, durable, committed, log_end] =
+            [marks.log_start, marks.durable, marks.committed, marks.log_end].map(Offset);
+        let start =
+            |it: &(u64, u64)| EpochStart { epoch: Epoch::from_packed(it.0), start: Offset(it.1) };
+        LogBounds::new(
+            palisade_engine::Watermarks { log_start, durable, committed, log_end },
+            self.epochs.iter().map(start).collect(),
+            self.loss_generation,
+        )
+    }
+
+    pub fn epoch(&self) -> Option<u64> {
+        self.epochs.last().map(|(epoch, _start)| *epoch)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::encode_as;
+
+    #[test]
+    fn messages_keep_their_bytes() {
+        let partition = PartitionKey { stream: 7, index: 3 };
+        let request = ReadRequest { partition, from: 4, bytes_max: 5, wait_ms: 6 };
+        let call = ConsumerRequest { partition, call: ConsumerCall::CreateGroups };
+        let watermarks = Watermarks { log_start: 1, durable: 3, committed: 2, log_end: 4 };
+        let bounds = Bounds { watermarks, epochs: vec![(5, 6)], loss_generation: 7 };
+
+        let requests = [
+            RequestV14::Bounds { partition, is_stale: true },
+            RequestV14::Read { request, guarantee: Guarantee::InEpoch(9) },
+            RequestV14::InSession { session: 8, request: call },
+        ];
+
+        let expected: [&[u8]; 3] =
+            [&[14, 0, 7, 3, 1], &[14, 1, 7, 3, 4, 5, 6, 1, 9], &[14, 2, 8, 7, 3, 2]];
+        assert_eq!(requests.map(|request| encode_as(14, &request)), expected);
+        assert_eq!(Bounds::of(&bounds.to_log()), bounds);
+        assert_eq!(encode_as(14, &ResponseV14::Bounds(bounds)), [14, 0, 1, 3, 2, 4, 1, 5, 6, 7]);
+    }
+}

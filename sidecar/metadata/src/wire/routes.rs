@@ -1,0 +1,146 @@
+//! The messages of wire version 11 on a lookup connection: the routing table, and changes of
+//! labels.
+//!
+//! The public types are sent as they are, so a new field needs a new wire version.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::session::MetadataPoint;
+use crate::state::{LabelChange, Labelled, Node, Partition, Refusal, View};
+
+/// A node's request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LookupV11 {
+    /// Turns the connection into a feed of [`RouteUpdate`]s, which start from an empty table.
+    WatchRoutes,
+    /// The response is a [`LabelAnswer`].
+    SetLabels(LabelChange),
+}
+
+/// A voter's response to [`LookupV11::SetLabels`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "internal to the sidecar")]
+pub enum LabelAnswer {
+    Admitted,
+    Refused(Refusal),
+    /// The change may be sent again, at best to the voter at `leader`.
+    Retry {
+        reason: String,
+        leader: Option<String>,
+    },
+}
+
+/// One step from a routing table towards the next.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "internal to the sidecar")]
+pub enum RouteUpdate {
+    Node(NodeRoute),
+    /// Adds a stream, or changes its labels, its length and the listed partitions.
+    Stream {
+        id: u128,
+        name: String,
+        labels: BTreeMap<String, String>,
+        partition_count: u32,
+        partitions: Vec<(u32, PartitionRoute)>,
+    },
+    StreamDeleted {
+        name: String,
+    },
+    /// The table is now that of this point. A voter repeats this when nothing changes.
+    Complete(MetadataPoint),
+}
+
+/// A node in the routing table.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct NodeRoute {
+    /// The node's id.
+    pub id: u32,
+    /// The node's name.
+    pub name: String,
+    /// The advertised address of the data port.
+    pub data_address: String,
+    /// The node's rack, which may be empty.
+    pub rack: String,
+    /// Whether the voters have declared the node gone.
+    pub is_gone: bool,
+    /// The node's labels.
+    pub labels: BTreeMap<String, String>,
+}
+
+impl NodeRoute {
+    #[doc(hidden)]
+    pub fn of(view: &View, node: &Node) -> NodeRoute {
+        NodeRoute {
+            id: node.id.0,
+            name: node.name.clone(),
+            data_address: node.data_address.clone(),
+            rack: node.rack.clone(),
+            is_gone: node.gone,
+            labels: view.labels(Labelled::Node(node.id)).cloned().unwrap_or_default(),
+        }
+    }
+}
+
+/// A partition in the routing table.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct PartitionRoute {
+    /// The owner's node id, or `None` during an election.
+    pub owner: Option<u32>,
+    /// The packed epoch.
+    pub epoch: u64,
+    /// The node ids of the replica set, which includes the owner.
+    pub replicas: Vec<u32>,
+}
+
+impl PartitionRoute {
+    #[doc(hidden)]
+    pub fn of(partition: &Partition) -> PartitionRoute {
+        PartitionRoute {
+            owner: partition.owner().map(|node| node.0),
+            epoch: partition.epoch.packed(),
+            replicas: partition.descriptor.replica_set.iter().map(|(node, _)| node.0).collect(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::LabelTarget;
+    use crate::wire::encode_as;
+
+    #[test]
+    fn messages_keep_their_bytes() {
+        let labels = BTreeMap::from([("k".to_owned(), "v".to_owned())]);
+        let (name, data_address, rack) = ("n".to_owned(), "a".to_owned(), "r".to_owned());
+        let node =
+            NodeRoute { id: 1, name, data_address, rack, is_gone: true, labels: labels.clone() };
+        let partitions =
+            vec![(2, PartitionRoute { owner: Some(1), epoch: 9, replicas: vec![1, 4] })];
+        let stream = RouteUpdate::Stream {
+            id: 7,
+            name: "s".to_owned(),
+            labels,
+            partition_count: 3,
+            partitions,
+        };
+        let changes = vec![("k".to_owned(), None)];
+        let change = LabelChange {
+            target: LabelTarget::Stream("s".to_owned()),
+            replaces_all: false,
+            changes,
+        };
+
+        let updates = encode_as(11, &vec![RouteUpdate::Node(node), stream]);
+        let request = encode_as(11, &LookupV11::SetLabels(change));
+
+        let node = b"\x00\x01\x01n\x01a\x01r\x01\x01\x01k\x01v";
+        let stream = b"\x01\x07\x01s\x01\x01k\x01v\x03\x01\x02\x01\x01\x09\x02\x01\x04";
+        assert_eq!(updates, [&b"\x0b\x02"[..], node, stream].concat());
+        assert_eq!(request, b"\x0b\x01\x01\x01s\x00\x01\x01k\x00");
+    }
+}

@@ -1,0 +1,158 @@
+//! A node's health report on a lookup connection, and the voter's response with the cluster's time.
+//!
+//! Reports and responses are JSON inside a version 10 frame. A reader ignores unknown keys and uses
+//! defaults for missing ones, so a new field needs no new wire version.
+
+#![expect(missing_docs, reason = "internal to the sidecar")]
+
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::MetadataPoint;
+use crate::state::PartitionId;
+use crate::status::{Consumers, Finding};
+use crate::wire::WireError;
+
+/// The maximum size of a frame that a node sends on a lookup connection.
+pub const REPORT_BYTES_MAX: usize = 256 << 10;
+/// How many lagging replicas one report lists. It counts the others.
+pub const LISTED_LAGS_MAX: usize = 256;
+/// Wall clocks that are at most this far apart agree.
+pub const CLOCKS_AGREE_WITHIN: Duration = Duration::from_secs(2);
+
+/// The lookup requests that version 10 adds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LookupV10 {
+    /// Reports the node's health, and asks for the cluster's time.
+    Health {
+        /// The node's wall clock when it sent this, in milliseconds since the Unix epoch.
+        wall_ms: u64,
+        /// A [`HealthReport`] as JSON.
+        report: String,
+    },
+}
+
+/// The lookup responses that version 10 adds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LookupAnswerV10 {
+    /// A [`HealthAnswer`] as JSON.
+    Health(String),
+}
+
+/// A node's health. Its lists are bounded, so its size does not grow with the partitions.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct HealthReport {
+    /// The report covers every partition that was granted to the node up to this point.
+    pub applied: MetadataPoint,
+    /// The incarnation's addresses, which may be unregistered if the majority is lost.
+    pub data_address: String,
+    pub admin_address: String,
+    /// How long the node's disk has been stalled, or `None` if it responds.
+    pub disk_stalled_ms: Option<u64>,
+    /// The other nodes with replicas that are not in sync with this owner.
+    pub lagging: Vec<PeerLag>,
+    /// The node's own findings, for `doctor`.
+    pub findings: Vec<Finding>,
+    /// The queues and consumer groups that the node hosts.
+    pub consumers: Consumers,
+}
+
+/// The replicas on one other node that are not in sync with the reporting owner.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PeerLag {
+    pub node: u32,
+    /// The number of such replicas, including unlisted ones.
+    pub replicas: u64,
+    /// The total number of records that they lack.
+    pub lag_records: u64,
+    /// The longest lag among them.
+    pub lag_ms: u64,
+    /// The replicas with the longest lag, up to the report's limit.
+    pub listed: Vec<PartitionLag>,
+}
+
+/// One replica that is not in sync.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PartitionLag {
+    pub partition: PartitionId,
+    pub is_reached: bool,
+    /// `None` until the replica has confirmed anything to this owner.
+    pub lag_records: Option<u64>,
+    pub lag_ms: u64,
+}
+
+/// A voter's response to a health report.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct HealthAnswer {
+    /// The cluster's time in milliseconds since the Unix epoch, or `None` if too few clocks agree.
+    pub time_ms: Option<u64>,
+}
+
+impl PeerLag {
+    /// Returns the number of lagging replicas that the report counts but does not list.
+    pub fn unlisted(&self) -> u64 {
+        self.replicas.saturating_sub(self.listed.len() as u64)
+    }
+}
+
+/// Encodes a report or an answer.
+///
+/// # Panics
+///
+/// If JSON cannot represent the value, which is never the case for this module's types.
+pub fn to_json(value: &impl Serialize) -> String {
+    serde_json::to_string(value).expect("every health type has a JSON form")
+}
+
+/// Decodes a report or an answer.
+///
+/// # Errors
+///
+/// The text is not the JSON of a `T`.
+pub fn from_json<T: DeserializeOwned>(json: &str) -> Result<T, WireError> {
+    serde_json::from_str(json).map_err(|error| WireError::Io(error.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::version::Versioned;
+
+    const REPORT: &str = concat!(
+        r#"{"applied":{"lineage":1,"index":2},"data_address":"a:1","admin_address":"a:2","#,
+        r#""disk_stalled_ms":3,"lagging":[{"node":4,"replicas":5,"lag_records":6,"lag_ms":7,"#,
+        r#""listed":[{"partition":{"stream":"00000000-0000-0000-0000-000000000008","index":9},"#,
+        r#""is_reached":true,"lag_records":6,"lag_ms":7}]}],"#,
+        r#""findings":[{"code":"c","what":"w","advice":"a"}],"#,
+        r#""consumers":{"queues":[{"name":"q","partitions_counted":1,"ready":2,"in_flight":3,"#,
+        r#""delayed":4,"dead":5,"oldest_age_ms":6}],"#,
+        r#""groups":[{"stream":"s","group":"g","lag":7}]}}"#,
+    );
+
+    #[test]
+    fn frames_keep_their_bytes() {
+        let question = LookupV10::Health { wall_ms: 300, report: "{}".to_owned() };
+        let answer = LookupAnswerV10::Health(to_json(&HealthAnswer { time_ms: Some(7) }));
+
+        assert_eq!(Versioned::<(), _>::V10(question).encode(), b"\x0a\x00\xac\x02\x02{}");
+        assert_eq!(Versioned::<(), _>::V10(answer).encode(), b"\x0a\x00\x0d{\"time_ms\":7}");
+    }
+
+    #[test]
+    fn report_keeps_its_keys() {
+        assert_eq!(to_json(&from_json::<HealthReport>(REPORT).unwrap()), REPORT);
+    }
+
+    #[test]
+    fn report_of_a_later_build_is_read() {
+        let report: HealthReport = from_json(r#"{"disk_stalled_ms":9,"later":[1]}"#).unwrap();
+
+        assert_eq!(report, HealthReport { disk_stalled_ms: Some(9), ..HealthReport::default() });
+        assert!(from_json::<HealthReport>("{").is_err());
+    }
+}

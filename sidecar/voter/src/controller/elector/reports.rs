@@ -1,0 +1,152 @@
+//! Acts on the events that nodes report: epochs that are ready, and owners that cannot continue.
+
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
+use std::collections::btree_map::{BTreeMap, Entry};
+
+use palisade_sidecar_metadata::state::{
+    CopyFault, ElectOwner, Epoch, NodeId, PartitionId, Reason, Won,
+};
+
+use super::{Decisions, Elector, ElectorInput, propose};
+use crate::controller::lease_table::Run;
+
+impl Elector {
+    /// Settles terms, records self-elected owners, and replaces owners that have failed.
+    pub(super) fn handle_events(&mut self, input: ElectorInput, decisions: &mut Decisions) {
+        let (proposed, view) = (&mut self.proposed, input.view);
+        self.ready.retain(|id, (epoch, incarnation)| {
+            let Some(partition) = view.partition(*id) else { return false };
+            let found = partition.epoch;
+            if epoch.term() != found.term() || *epoch < found {
+                return false;
+            }
+            if *epoch == found {
+                let is_pending = !partition.is_settled && partition.open_sets().len() > 1;
+                if is_pending && propose(proposed, *id, found, input) {
+                    decisions.settle.push((*id, found.term()));
+                }
+                return is_pending;
+            }
+            // An incarnation that has ended owns nothing, so recording it would be refused forever.
+            let winner = epoch.node().and_then(|node| view.node(node));
+            if winner.is_some_and(|node| node.is_over(*incarnation)) {
+                return false;
+            }
+            // A successor elected itself while the voters had no majority (`PROTOCOL.md` 11).
+            if epoch.ballot() > 0 && propose(proposed, *id, found, input) {
+                decisions.record.push(Won {
+                    partition: *id,
+                    epoch: *epoch,
+                    incarnation: *incarnation,
+                    start: None,
+                    evidence: "it elected itself and has the marker on its quorum".to_owned(),
+                });
+            }
+            epoch.ballot() > 0
+        });
+        self.failed.retain(|id, epoch| {
+            // This includes a self-elected successor that is not recorded yet, because it reports
+            // only once.
+            let is_current = |found: Epoch| {
+                found == *epoch
+                    || epoch.ballot() > 0 && found.term() == epoch.term() && found < *epoch
+            };
+            let partition = view.partition(*id).filter(|partition| is_current(partition.epoch));
+            let Some(partition) = partition else { return false };
+            // Even a sole replica may need to start from the records of a previous set.
+            let has_others =
+                partition.descriptor.replica_set.len() > 1 || partition.open_sets().len() > 1;
+            if has_others && propose(proposed, *id, partition.epoch, input) {
+                let (partition, expected_epoch) = (*id, partition.epoch);
+                let reason = Reason::OwnerFailed;
+                decisions.elect.push(ElectOwner { partition, expected_epoch, reason });
+            }
+            true
+        });
+        self.proposed.retain(|id, (epoch, _)| {
+            view.partition(*id).is_some_and(|partition| partition.epoch == *epoch)
+        });
+    }
+
+    /// Replaces owners that reach too few replicas to acknowledge appends, if the others can
+    /// continue without them.
+    pub(super) fn replace_isolated_owners(
+        &mut self,
+        input: ElectorInput,
+        decisions: &mut Decisions,
+    ) {
+        let isolated = self.isolated_nodes(input);
+        let Elector {
+            cut_off, sessions, proposed, failed_replicas, preferred_owners, awaited, ..
+        } = self;
+        cut_off.retain(|id, (epoch, since)| {
+            let Some(partition) = input.view.partition(*id) else { return false };
+            // Remember the isolated owner until its successor serves.
+            let Some(owner) = partition.owner() else { return true };
+            if partition.epoch != *epoch {
+                return awaited.contains(id);
+            }
+            // The owner may have reconnected and be about to report that.
+            if !input.is_due(*since.get_or_insert(input.now)) {
+                return true;
+            }
+            // A node that is isolated too would be no better as the owner.
+            let is_isolated = |other| {
+                isolated
+                    .get(&other)
+                    .is_some_and(|explained: &BTreeSet<_>| !explained.contains(&owner))
+            };
+            let live = |other: NodeId| {
+                other != owner
+                    && !is_isolated(other)
+                    && input.is_live(sessions, other)
+                    && input.view.copy_fault(other, *id).is_none_or(CopyFault::may_promise)
+            };
+            if partition.can_go_on(live, true) && propose(proposed, *id, *epoch, input) {
+                let run = Run { node: owner.0, incarnation: partition.incarnation };
+                failed_replicas.insert((*id, run));
+                preferred_owners.postpone(*id, input.now);
+                let (partition, expected_epoch) = (*id, *epoch);
+                let reason = Reason::OwnerFailed;
+                decisions.elect.push(ElectOwner { partition, expected_epoch, reason });
+            }
+            true
+        });
+    }
+
+    /// Returns the nodes that reach too few replicas of a partition that they own. Each comes with
+    /// the nodes whose absence alone would explain all of its reports.
+    fn isolated_nodes(&self, input: ElectorInput) -> BTreeMap<NodeId, BTreeSet<NodeId>> {
+        let mut isolated: BTreeMap<NodeId, BTreeSet<NodeId>> = BTreeMap::new();
+        for (id, (epoch, _)) in &self.cut_off {
+            let found = input.view.partition(*id).filter(|partition| partition.epoch == *epoch);
+            let Some((partition, owner)) = found.zip(epoch.node()) else { continue };
+            let members = partition.descriptor.replica_set.iter().map(|(node, _)| *node);
+            let there: BTreeSet<_> =
+                members.filter(|node| input.is_live(&self.sessions, *node)).collect();
+            let explained_by = match there.len().cmp(&partition.descriptor.ack_quorum.into()) {
+                Ordering::Less => continue,
+                Ordering::Equal => there,
+                Ordering::Greater => BTreeSet::new(),
+            };
+            match isolated.entry(owner) {
+                Entry::Vacant(entry) => drop(entry.insert(explained_by)),
+                Entry::Occupied(mut entry) => {
+                    entry.get_mut().retain(|node| explained_by.contains(node));
+                }
+            }
+        }
+        isolated
+    }
+
+    /// Records whether the owner of an epoch reaches enough replicas.
+    pub(super) fn note_reach(&mut self, id: PartitionId, epoch: Epoch, does_reach: bool) {
+        let known = self.cut_off.get(&id).map(|(known, _)| *known);
+        if does_reach && known == Some(epoch) {
+            self.cut_off.remove(&id);
+        } else if !does_reach && known.is_none_or(|known| known < epoch) {
+            self.cut_off.insert(id, (epoch, None));
+        }
+    }
+}

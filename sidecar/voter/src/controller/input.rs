@@ -1,0 +1,67 @@
+//! The input of one pass of the elector: the metadata, the nodes' liveness and a clock reading.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use palisade_sidecar_metadata::state::{NodeId, View};
+
+use super::clock_reading::Reading;
+
+/// The timeouts of the elector.
+#[derive(Clone, Copy, Debug)]
+pub struct ElectorRules {
+    /// The time that a disconnected node has to reconnect before its partitions get other owners.
+    pub reconnect: Duration,
+    /// A request or proposal that had no effect is retried after this time.
+    pub retry: Duration,
+    /// The time that an owner has, in a handover, to complete the appends that it has admitted.
+    pub drain: Duration,
+    /// The time after which a lease has certainly expired.
+    pub lease_over: Duration,
+    /// The time that a new owner has to start serving before another is tried. It doubles with each
+    /// attempt, because the owner may have much to fetch.
+    pub begin: Duration,
+}
+
+/// The state of a node's session.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct NodeSession {
+    pub(crate) incarnation: u64,
+    pub(crate) is_connected: bool,
+    pub(crate) since: Reading,
+}
+
+/// The input of one pass.
+#[derive(Clone, Copy)]
+pub(crate) struct ElectorInput<'s> {
+    pub(crate) view: &'s View,
+    pub(crate) silent: &'s BTreeSet<NodeId>,
+    pub(crate) now: Reading,
+    pub(crate) rules: ElectorRules,
+}
+
+impl ElectorInput<'_> {
+    pub(crate) fn is_due(self, since: Reading) -> bool {
+        self.now.since(since) > self.rules.retry
+    }
+
+    /// Returns whether a node can be sent a request now.
+    pub(crate) fn is_live(self, sessions: &BTreeMap<NodeId, NodeSession>, id: NodeId) -> bool {
+        let session = sessions.get(&id).filter(|session| session.is_connected);
+        let known = self.view.node(id).filter(|node| !node.gone);
+        let is_present = session
+            .zip(known)
+            .is_some_and(|(session, node)| session.incarnation == node.incarnation);
+        is_present && !self.silent.contains(&id)
+    }
+
+    /// Returns whether a node's partitions need other owners.
+    pub(crate) fn is_lost(self, sessions: &BTreeMap<NodeId, NodeSession>, id: NodeId) -> bool {
+        let is_away = |session: &NodeSession| {
+            !session.is_connected && self.now.since(session.since) > self.rules.reconnect
+        };
+        self.view.node(id).is_none_or(|node| node.gone)
+            || self.silent.contains(&id)
+            || sessions.get(&id).is_some_and(is_away)
+    }
+}

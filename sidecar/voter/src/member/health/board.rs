@@ -1,0 +1,87 @@
+//! The latest health report that this voter has received from each node.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use palisade_sidecar_metadata::millis::millis;
+use palisade_sidecar_metadata::state::{Node, NodeId};
+use palisade_sidecar_metadata::wire::session::health::HealthReport;
+use tokio::time::Instant;
+
+/// The time agreed by all clocks is cached for this long. With many nodes it is too costly to
+/// compute for every report.
+const TIME_CACHED_FOR: Duration = Duration::from_millis(250);
+
+/// One report, with its sender and its time of arrival.
+#[derive(Clone, Debug)]
+pub(super) struct Received {
+    pub(super) report: Arc<HealthReport>,
+    pub(super) incarnation: u64,
+    /// The node's wall clock when it sent the report.
+    pub(super) wall_ms: u64,
+    pub(super) at: Instant,
+    /// Whether the node has closed the connection since, as happens when its process exits.
+    pub(super) is_closed: bool,
+}
+
+impl Received {
+    /// Returns whether the report still describes the node.
+    pub(super) fn is_current(&self, fresh_for: Duration) -> bool {
+        !self.is_closed && self.at.elapsed() <= fresh_for
+    }
+
+    /// Returns whether the report comes from the incarnation that the metadata has registered.
+    pub(super) fn is_of(&self, node: &Node) -> bool {
+        self.incarnation == node.incarnation && self.report.data_address == node.data_address
+    }
+
+    /// Extrapolates the node's wall clock to the present.
+    pub(super) fn clock_ms(&self) -> u64 {
+        self.wall_ms.saturating_add(millis(self.at.elapsed()))
+    }
+}
+
+/// The reports of all nodes, at most one for each node in the metadata.
+#[derive(Debug, Default)]
+pub(crate) struct HealthBoard {
+    reports: Mutex<BTreeMap<NodeId, Received>>,
+    counted_time: Mutex<Option<(Instant, u64)>>,
+}
+
+impl HealthBoard {
+    /// Stores a report. A current report from the registered incarnation is never replaced by one
+    /// from another process with the same name.
+    pub(super) fn post(&self, node: &Node, received: Received, fresh_for: Duration) {
+        let mut reports = lock(&self.reports);
+        let is_registered_run = |known: &Received| known.is_of(node) && known.is_current(fresh_for);
+        if received.is_of(node) || !reports.get(&node.id).is_some_and(is_registered_run) {
+            reports.insert(node.id, received);
+        }
+    }
+
+    /// Records that the connection that delivered `report` has closed.
+    pub(super) fn close(&self, node: NodeId, report: &Arc<HealthReport>) {
+        if let Some(known) = lock(&self.reports).get_mut(&node) {
+            known.is_closed |= Arc::ptr_eq(&known.report, report);
+        }
+    }
+
+    pub(super) fn all(&self) -> BTreeMap<NodeId, Received> {
+        lock(&self.reports).clone()
+    }
+
+    /// Returns the time that `count` computes, or its recently cached result.
+    pub(super) fn counted_time(&self, count: impl FnOnce() -> Option<u64>) -> Option<u64> {
+        let mut counted = lock(&self.counted_time);
+        if counted.is_none_or(|(at, _)| at.elapsed() > TIME_CACHED_FOR) {
+            *counted = count().map(|time_ms| (Instant::now(), time_ms));
+        }
+        counted.map(|(at, time_ms)| time_ms.saturating_add(millis(at.elapsed())))
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // Every update leaves the value consistent, so a poisoned lock is safe to use.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

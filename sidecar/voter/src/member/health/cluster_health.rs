@@ -1,0 +1,283 @@
+//! Derives the state of each replica from the metadata and the nodes' reports. No I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::Arc;
+
+use palisade_sidecar_metadata::state::{Duty, Node, NodeId, Partition, PartitionId, View};
+use palisade_sidecar_metadata::status::PolicyShape;
+use palisade_sidecar_metadata::wire::session::MetadataPoint;
+use palisade_sidecar_metadata::wire::session::health::{HealthReport, PartitionLag, PeerLag};
+use serde::{Deserialize, Serialize};
+
+/// Lag of this duration counts as a fault. Shorter lag follows every election and every restart.
+pub(super) const LASTING_LAG_MS: u64 = 4000;
+/// For this long after an election, a replica that has acknowledged nothing is not reported as
+/// behind.
+const ELECTION_GRACE_MS: u64 = 2000;
+
+/// Whether a replica could acknowledge an append now, and if not, why.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum ReplicaState {
+    /// The replica is the owner, or has every record that the owner had two seconds ago.
+    InSync,
+    /// The owner reaches the replica, but it lacks records that are older than that.
+    Behind,
+    /// The replica's node is running, but the owner cannot reach it.
+    Unreachable,
+    /// The disk of the replica's node does not respond.
+    DiskStalled,
+    /// The replica is offline because of a fault, which the status names.
+    Failed,
+    /// The replica's node is gone, or has not opened its replicas yet.
+    NodeAway,
+    /// The replica's node or the owner has sent no current report about it.
+    #[serde(other)]
+    Unknown,
+}
+
+impl fmt::Display for ReplicaState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            ReplicaState::InSync => "in sync",
+            ReplicaState::Behind => "behind",
+            ReplicaState::Unreachable => "unreachable",
+            ReplicaState::DiskStalled => "disk stalled",
+            ReplicaState::Failed => "failed",
+            ReplicaState::NodeAway => "node away",
+            ReplicaState::Unknown => "unknown",
+        })
+    }
+}
+
+/// One replica of a partition.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ReplicaStatus {
+    /// The name of its node.
+    pub node: String,
+    /// Its state.
+    pub state: ReplicaState,
+    /// The number of records that it lacks, if it is not in sync and the owner knows the number.
+    pub lag_records: Option<u64>,
+    /// The milliseconds since it was last caught up, if it is not in sync and the owner knows that.
+    pub lag_ms: Option<u64>,
+}
+
+impl fmt::Display for ReplicaStatus {
+    /// Formats the status, such as `n3 (behind: 120 records, 4.5 s)`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} ({}", self.node, self.state)?;
+        if let Some(lag_ms) = self.lag_ms {
+            let records = self.lag_records.map(|records| format!("{records} records, "));
+            write!(
+                f,
+                ": {}{}.{} s",
+                records.unwrap_or_default(),
+                lag_ms / 1000,
+                lag_ms / 100 % 10
+            )?;
+        }
+        f.write_str(")")
+    }
+}
+
+/// The health of the nodes and replicas at one instant.
+#[derive(Debug)]
+pub struct ClusterHealth {
+    view: Arc<View>,
+    /// The current reports of registered incarnations.
+    reports: BTreeMap<NodeId, Arc<HealthReport>>,
+    /// The current reports of incarnations that no leader has registered.
+    restarted: BTreeMap<NodeId, Arc<HealthReport>>,
+    /// The nodes that have not contacted this voter while it knows no leader.
+    silent: BTreeSet<NodeId>,
+    /// The silent nodes whose silence cannot be explained by this voter being isolated.
+    down: BTreeSet<NodeId>,
+    /// Whether any fault is known of a replica that the metadata considers in service.
+    has_faults: bool,
+}
+
+#[expect(missing_docs, reason = "internal to the sidecar")]
+impl ClusterHealth {
+    /// Like [`PolicyShape::all`], but does not count replicas that are on a stalled disk or that
+    /// their owner cannot reach.
+    pub(crate) fn policies(&self, heard: Option<&BTreeMap<NodeId, u64>>) -> Vec<PolicyShape> {
+        let serves = |id, partition: &Partition, node| self.is_replicating(id, partition, node);
+        PolicyShape::count(self.view(), heard, serves, |node| self.has_restarted(node))
+    }
+
+    /// Starts from the metadata alone, without reports.
+    pub fn new(view: Arc<View>) -> ClusterHealth {
+        let (reports, restarted, silent, down) = Default::default();
+        ClusterHealth { view, reports, restarted, silent, down, has_faults: false }
+    }
+
+    pub(super) fn note_report(&mut self, node: NodeId, report: Arc<HealthReport>) {
+        self.has_faults |= report.disk_stalled_ms.is_some() || !report.lagging.is_empty();
+        self.reports.insert(node, report);
+    }
+
+    pub(super) fn note_restarted(&mut self, node: NodeId, report: Arc<HealthReport>) {
+        self.has_faults |= report.disk_stalled_ms.is_some();
+        self.restarted.insert(node, report);
+    }
+
+    pub(super) fn note_silent(&mut self, node: NodeId) {
+        self.silent.insert(node);
+    }
+
+    pub(super) fn note_down(&mut self, node: NodeId) {
+        self.silent.insert(node);
+        self.down.insert(node);
+        self.has_faults = true;
+    }
+
+    pub fn view(&self) -> &View {
+        &self.view
+    }
+
+    /// Returns a node's latest report, whether its incarnation is registered or not.
+    pub fn report(&self, node: NodeId) -> Option<&HealthReport> {
+        self.reports.get(&node).or(self.restarted.get(&node)).map(Arc::as_ref)
+    }
+
+    /// Returns whether a node reports from an incarnation that no leader has registered, and that
+    /// therefore owns nothing.
+    pub(crate) fn has_restarted(&self, node: NodeId) -> bool {
+        self.restarted.contains_key(&node)
+    }
+
+    pub fn is_silent(&self, node: NodeId) -> bool {
+        self.silent.contains(&node)
+    }
+
+    /// Returns whether a node is gone although the cluster still depends on it.
+    pub fn is_missing(&self, node: &Node) -> bool {
+        node.gone && (node.duty == Duty::Serving || self.view.replica_count(node.id) > 0)
+    }
+
+    pub fn is_stalled(&self, node: NodeId) -> bool {
+        self.report(node).is_some_and(|report| report.disk_stalled_ms.is_some())
+    }
+
+    /// Returns the owners' reports of replicas that are not in sync.
+    pub(super) fn peer_lags(&self) -> impl Iterator<Item = &PeerLag> {
+        self.reports.values().flat_map(|report| &report.lagging)
+    }
+
+    fn peer_lag(&self, partition: &Partition, node: NodeId) -> Option<&PeerLag> {
+        self.reports.get(&partition.owner()?)?.lagging.iter().find(|peer| peer.node == node.0)
+    }
+
+    fn lag(&self, id: PartitionId, partition: &Partition, node: NodeId) -> Option<&PartitionLag> {
+        self.peer_lag(partition, node)?.listed.iter().find(|lag| lag.partition == id)
+    }
+
+    /// Returns whether a node's report covers all the grants that the metadata has for it.
+    fn has_reported(&self, node: NodeId) -> bool {
+        let known = self.reports.get(&node).zip(self.view.node(node));
+        known.is_some_and(|(report, node)| {
+            report.applied >= MetadataPoint { lineage: self.view.lineage, index: node.grants_index }
+        })
+    }
+
+    /// The state of the replica of a partition on `node`.
+    pub(crate) fn state(
+        &self,
+        id: PartitionId,
+        partition: &Partition,
+        node: NodeId,
+    ) -> ReplicaState {
+        if self.view.copy_fault(node, id).is_some() {
+            return ReplicaState::Failed;
+        }
+        if !self.view.serves(node, id) || self.down.contains(&node) {
+            return ReplicaState::NodeAway;
+        }
+        if self.is_stalled(node) {
+            return ReplicaState::DiskStalled;
+        }
+        let is_known = || {
+            self.reports.contains_key(&node)
+                && partition.owner().is_some_and(|owner| self.has_reported(owner))
+                && self.peer_lag(partition, node).is_none_or(|peer| peer.unlisted() == 0)
+        };
+        match self.lag(id, partition, node) {
+            Some(lag) if lag.lag_records.is_none() && lag.lag_ms < ELECTION_GRACE_MS => {
+                ReplicaState::Unknown
+            }
+            Some(lag) if lag.is_reached => ReplicaState::Behind,
+            Some(_) => ReplicaState::Unreachable,
+            None if is_known() => ReplicaState::InSync,
+            None => ReplicaState::Unknown,
+        }
+    }
+
+    /// All replicas of a partition, in the order of its set.
+    pub fn replicas(&self, id: PartitionId, partition: &Partition) -> Vec<ReplicaStatus> {
+        let status = |node: NodeId| {
+            let lag = self.lag(id, partition, node);
+            ReplicaStatus {
+                node: self.view.node_name(node),
+                state: self.state(id, partition, node),
+                lag_records: lag.and_then(|lag| lag.lag_records),
+                lag_ms: lag.map(|lag| lag.lag_ms),
+            }
+        };
+        partition.descriptor.replica_set.iter().map(|(node, _)| status(*node)).collect()
+    }
+
+    /// Returns whether a replica is replicating, however slowly. Brief faults are ignored.
+    pub(crate) fn is_replicating(
+        &self,
+        id: PartitionId,
+        partition: &Partition,
+        node: NodeId,
+    ) -> bool {
+        self.is_sound(id, partition, node)
+            || self.state(id, partition, node) == ReplicaState::Behind
+    }
+
+    /// Returns whether a replica has no known lasting fault.
+    pub(crate) fn is_sound(&self, id: PartitionId, partition: &Partition, node: NodeId) -> bool {
+        if !self.has_faults {
+            return self.view.serves(node, id);
+        }
+        match self.state(id, partition, node) {
+            ReplicaState::InSync | ReplicaState::Unknown => true,
+            ReplicaState::Behind | ReplicaState::Unreachable => {
+                self.lag(id, partition, node).is_none_or(|lag| lag.lag_ms < LASTING_LAG_MS)
+            }
+            ReplicaState::DiskStalled | ReplicaState::Failed | ReplicaState::NodeAway => false,
+        }
+    }
+
+    /// Returns whether a replicated partition has a replica with a lasting fault.
+    pub(super) fn is_under_replicated(&self, id: PartitionId, partition: &Partition) -> bool {
+        let set = &partition.descriptor.replica_set;
+        set.len() > 1 && set.iter().any(|(node, _)| !self.is_sound(id, partition, *node))
+    }
+
+    /// Counts the under-replicated partitions. If owners count more lagging replicas than they
+    /// list, a partition with two unlisted replicas counts twice.
+    pub fn under_replicated(&self) -> u64 {
+        let partitions = self.view.partitions();
+        let named = partitions.filter(|(id, _, it)| self.is_under_replicated(*id, it)).count();
+        let unlisted = self.peer_lags().filter(|peer| self.is_only_lagging(peer));
+        let unlisted = unlisted.fold(0, |sum: u64, peer| sum.saturating_add(peer.unlisted()));
+        unlisted.saturating_add(named as u64).min(self.view.partition_count())
+    }
+
+    /// Returns whether a node has lasting lag that no fault of the whole node explains.
+    pub(super) fn is_only_lagging(&self, peer: &PeerLag) -> bool {
+        let id = NodeId(peer.node);
+        let is_open = |node: &Node| !node.gone && node.opened == node.incarnation;
+        peer.lag_ms >= LASTING_LAG_MS
+            && self.view.node(id).is_some_and(is_open)
+            && !self.down.contains(&id)
+            && !self.is_stalled(id)
+    }
+}

@@ -1,0 +1,153 @@
+//! The checks of `palisade doctor` on nodes and replicas. Each finding comes with advice. No I/O.
+
+use std::collections::BTreeMap;
+
+use palisade_sidecar_metadata::millis::millis;
+use palisade_sidecar_metadata::state::{Duty, Node, NodeId, Reason, View};
+use palisade_sidecar_metadata::status::Finding;
+use palisade_sidecar_metadata::wire::session::health::CLOCKS_AGREE_WITHIN;
+
+use super::cluster_health::{ClusterHealth, ReplicaState};
+
+/// A node is reported only if it is at least this many replicas short of its share.
+const SHORTFALL_MIN: u64 = 2;
+
+/// Checks each node, and then the replicas.
+pub(super) fn examine(health: &ClusterHealth) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for node in health.view().nodes() {
+        findings.extend(check_presence(health, node));
+        findings.extend(health.report(node.id).into_iter().flat_map(|it| it.findings.clone()));
+    }
+    findings.extend(check_lag(health));
+    findings.extend(check_replication(health));
+    findings.extend(check_losses(health.view()));
+    findings.extend(check_shares(health.view()));
+    findings
+}
+
+/// Checks a voter's own clock against the cluster's time.
+pub(super) fn check_voter_clock(name: &str, ahead_ms: Option<i64>) -> Option<Finding> {
+    let ahead_ms = ahead_ms.filter(|ms| ms.unsigned_abs() > millis(CLOCKS_AGREE_WITHIN))?;
+    let what = format!("the clock of voter {name} is {}", Finding::clock_offset(ahead_ms));
+    let advice =
+        "set that clock and synchronize it with a time server; the other clocks outvote it";
+    Some(Finding::new("voter_clock_off", what, advice))
+}
+
+fn check_presence(health: &ClusterHealth, node: &Node) -> Option<Finding> {
+    let name = &node.name;
+    if health.is_missing(node) {
+        let replicas = health.view().replica_count(node.id);
+        let what = format!("node {name} is gone; replicas on it: {replicas}");
+        let advice = format!(
+            "start it again; if it is permanently lost, run `palisade node drain {name} \
+             --replicas`, which needs a node to take the replicas, and then `palisade node \
+             retire {name}`"
+        );
+        return Some(Finding::new("node_gone", what, &advice));
+    }
+    if health.is_silent(node.id) && node.duty != Duty::Waiting {
+        let what =
+            format!("node {name} is silent, and there is no known leader to declare it gone");
+        return Some(Finding::new(
+            "node_silent",
+            what,
+            "start it again, or check the network to it",
+        ));
+    }
+    let (new, old) = (&health.report(node.id)?.data_address, &node.data_address);
+    (new != old).then(|| {
+        let what = format!("node {name} listens at {new}, but nodes and clients are told {old}");
+        let advice = "bring the majority back, which registers the new address, or start the node \
+                      at its old address";
+        Finding::new("node_address_unregistered", what, advice)
+    })
+}
+
+fn check_lag(health: &ClusterHealth) -> Vec<Finding> {
+    let mut by_node: BTreeMap<u32, (u64, u64, u64)> = BTreeMap::new();
+    for peer in health.peer_lags().filter(|peer| health.is_only_lagging(peer)) {
+        let (replicas, records, lag_ms) = by_node.entry(peer.node).or_default();
+        *replicas = replicas.saturating_add(peer.replicas);
+        *records = records.saturating_add(peer.lag_records);
+        *lag_ms = peer.lag_ms.max(*lag_ms);
+    }
+    let found = by_node.into_iter().map(|(node, (replicas, records, lag_ms))| {
+        let what = format!(
+            "replicas on node {} that are not in sync: {replicas}, by up to {} s and at least \
+             {records} records in all",
+            health.view().node_name(NodeId(node)),
+            lag_ms / 1000,
+        );
+        let advice = "stop no other node until they have caught up; if the lag does not shrink, \
+                      check the node's disk and its network to the owners";
+        Finding::new("replicas_behind", what, advice)
+    });
+    found.collect()
+}
+
+fn check_replication(health: &ClusterHealth) -> Option<Finding> {
+    let mut partitions = health.view().partitions();
+    let (id, stream, first) = partitions.find(|(id, _, it)| health.is_under_replicated(*id, it))?;
+    let replicas = health.replicas(id, first).into_iter();
+    let faulty = replicas.filter(|replica| replica.state != ReplicaState::InSync);
+    let faulty: Vec<_> = faulty.map(|replica| replica.to_string()).collect();
+    let what = format!(
+        "partitions that lack a replica: {} of {}; the first is {}/{}, with {}",
+        health.under_replicated(),
+        health.view().partition_count(),
+        stream.name,
+        id.index,
+        faulty.join(", "),
+    );
+    let advice = "bring those replicas back before you stop a node; `palisade partition list` \
+                  shows the state of each";
+    Some(Finding::new("under_replicated", what, advice))
+}
+
+/// Reports the partitions whose latest election was unclean. The loss count is permanent, but the
+/// finding ends with the next election, for example when the partition gets its replicas back.
+fn check_losses(view: &View) -> Option<Finding> {
+    let mut lost = view.partitions().filter(|(_, _, partition)| {
+        partition.history.back().is_some_and(|latest| latest.reason == Reason::LossAccepted)
+    });
+    let (id, stream, _) = lost.next()?;
+    let what = format!(
+        "partitions that continued without records that may have been acknowledged: {}; the first \
+         is {}/{}",
+        1 + lost.count(),
+        stream.name,
+        id.index,
+    );
+    let advice = "`palisade partition history` shows where the log continued; notify its \
+                  producers and consumers, then restore its replicas with `palisade partition \
+                  replicas`";
+    Some(Finding::new("loss_accepted", what, advice))
+}
+
+/// Reports the nodes with less than half of their share of the replicas.
+fn check_shares(view: &View) -> Vec<Finding> {
+    let serving: Vec<_> = view.nodes().filter(|it| !it.gone && it.duty == Duty::Serving).collect();
+    let replicas_of = |node: &Node| u64::from(view.replica_count(node.id));
+    let total: u64 = serving.iter().map(|node| replicas_of(node)).sum();
+    // A node without a rack is a failure domain of its own.
+    let domain_of = |node: &Node| (node.rack.clone(), node.rack.is_empty().then_some(node.id));
+    let mut domains: BTreeMap<_, u64> = BTreeMap::new();
+    for node in &serving {
+        *domains.entry(domain_of(node)).or_default() += 1;
+    }
+    let found = serving.iter().filter_map(|node| {
+        // Replicas are spread over racks first, so each node of a large rack gets fewer.
+        let by_rack = total / domains.len() as u64 / domains[&domain_of(node)];
+        let (replicas, share) = (replicas_of(node), by_rack.min(total / serving.len() as u64));
+        (replicas * 2 < share && replicas + SHORTFALL_MIN <= share).then(|| {
+            let name = &node.name;
+            let what =
+                format!("node {name} has {replicas} of {total} replicas; its share is {share}");
+            let advice = "`palisade rebalance` spreads replicas and owners; `--dry-run` shows how";
+            Finding::new("node_underused", what, advice)
+        })
+    });
+    found.collect()
+}

@@ -1,0 +1,427 @@
+//! Routes proposals to the leader and commits them. Queued proposals share a log entry, and several
+//! entries are in flight at once.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::ServerState;
+use palisade_sidecar_metadata::millis::millis;
+use palisade_sidecar_metadata::state::{
+    AnyProposal, CONFIGURATION_LAYOUT, Command, Configuration, Creation, DirectoryCommand,
+    OperationId, Outcome, Proposal, QUEUES_LAYOUT, Refusal, USERS_LAYOUT, UserCommand, encode,
+};
+use palisade_sidecar_metadata::status::{Answer, VoterRequest};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+
+use super::context::{Route, VoterContext};
+use super::proposal_queue::{ProposalBatches, PushError, Reply};
+use crate::raft::{Change, ProposeAnswer, RaftId, Request, Response, VoterNode};
+
+/// The maximum encoded size of one command.
+const COMMAND_BYTES_MAX: usize = 256 << 10;
+/// The number of entries that may be in flight. At this limit, proposals accumulate in the queue.
+pub(crate) const ENTRIES_IN_FLIGHT_MAX: usize = 4;
+/// A caller's deadline is capped at this value.
+pub(crate) const DEADLINE_MAX: Duration = Duration::from_secs(60);
+/// The polling interval for changes that send no notification.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The result of one attempt to have the leader commit a request.
+pub(crate) enum Attempt {
+    Answered(Answer),
+    NotLeading,
+    /// The outcome is unknown: the change may be in the log.
+    Lost,
+}
+
+/// A request that only the leader can carry out.
+#[derive(Debug)]
+pub(crate) enum LeaderRequest {
+    Proposal { proposal: Proposal, bytes: usize },
+    Creation { creation: Creation, bytes: usize },
+    Configuration { configuration: Configuration, bytes: usize },
+    User { command: Box<UserCommand>, bytes: usize },
+    Voters(VoterRequest),
+}
+
+impl LeaderRequest {
+    fn operation(&self) -> OperationId {
+        match self {
+            LeaderRequest::Proposal { proposal, .. } => proposal.operation,
+            LeaderRequest::Creation { creation, .. } => creation.operation,
+            LeaderRequest::Configuration { configuration, .. } => configuration.operation,
+            LeaderRequest::User { command, .. } => command.operation,
+            LeaderRequest::Voters(request) => request.operation,
+        }
+    }
+
+    /// Returns whether a retry with the same operation id is idempotent.
+    fn repeats_safely(&self) -> bool {
+        match self {
+            LeaderRequest::Proposal { proposal, .. } => proposal.repeats_safely(),
+            LeaderRequest::Creation { .. }
+            | LeaderRequest::Configuration { .. }
+            | LeaderRequest::User { .. } => true,
+            // A membership change that is already in effect is not applied again.
+            LeaderRequest::Voters(_) => true,
+        }
+    }
+
+    /// Returns whether the answer to a retry also covers an earlier attempt that may be in the log.
+    /// A refusal does not if it came from before the log, or from the current membership.
+    fn is_conclusive(&self, answer: &Answer) -> bool {
+        match (self, answer) {
+            (LeaderRequest::Voters(_), Answer::Refused { .. }) => false,
+            (_, Answer::Refused { retry_after, .. }) => retry_after.is_zero(),
+            _ => true,
+        }
+    }
+
+    fn forwarded(&self, deadline_ms: u64) -> Request {
+        match self {
+            LeaderRequest::Proposal { proposal, .. } => {
+                Request::Propose { proposal: proposal.clone(), deadline_ms }
+            }
+            LeaderRequest::Creation { creation, .. } => {
+                Request::Create { creation: creation.clone(), deadline_ms }
+            }
+            LeaderRequest::Configuration { configuration, .. } => {
+                Request::Configure { configuration: configuration.clone(), deadline_ms }
+            }
+            LeaderRequest::User { command, .. } => {
+                Request::ChangeUser { command: UserCommand::clone(command), deadline_ms }
+            }
+            LeaderRequest::Voters(request) => {
+                Request::ChangeVoters { request: request.clone(), deadline_ms }
+            }
+        }
+    }
+}
+
+impl VoterContext {
+    /// Proposes from any voter. See [`propose_as`](super::MetadataRole::propose_as).
+    pub(crate) async fn propose(&self, proposal: Proposal, deadline: Duration) -> Answer {
+        match self.checked_size(&proposal) {
+            Ok(bytes) => self.submit(LeaderRequest::Proposal { proposal, bytes }, deadline).await,
+            Err(refused) => refused,
+        }
+    }
+
+    /// Proposes a creation from any voter, if every voter can read it.
+    pub(crate) async fn propose_creation(&self, creation: Creation, deadline: Duration) -> Answer {
+        match self.check_layout(QUEUES_LAYOUT).and_then(|()| self.checked_size(&creation)) {
+            Ok(bytes) => self.submit(LeaderRequest::Creation { creation, bytes }, deadline).await,
+            Err(refused) => refused,
+        }
+    }
+
+    /// Proposes a stream's configuration from any voter, if every voter can read it.
+    pub(crate) async fn propose_configuration(
+        &self,
+        configuration: Configuration,
+        deadline: Duration,
+    ) -> Answer {
+        match self
+            .check_layout(CONFIGURATION_LAYOUT)
+            .and_then(|()| self.checked_size(&configuration))
+        {
+            Ok(bytes) => {
+                self.submit(LeaderRequest::Configuration { configuration, bytes }, deadline).await
+            }
+            Err(refused) => refused,
+        }
+    }
+
+    /// Proposes a change of a user from any voter, if every voter can read it.
+    pub(crate) async fn propose_user(&self, command: UserCommand, deadline: Duration) -> Answer {
+        let command = Box::new(command);
+        match self.check_layout(USERS_LAYOUT).and_then(|()| self.checked_size(&command)) {
+            Ok(bytes) => self.submit(LeaderRequest::User { command, bytes }, deadline).await,
+            Err(refused) => refused,
+        }
+    }
+
+    fn check_layout(&self, layout: u8) -> Result<(), Answer> {
+        if self.node.view().layout().max(self.layout_read_by_all()) >= layout {
+            return Ok(());
+        }
+        Err(self.refuse(match self.route() {
+            Route::NoMajority => Refusal::NoMajority,
+            Route::NoLeader => Refusal::NoLeader,
+            _ => Refusal::VotersTooOld,
+        }))
+    }
+
+    /// Sends a request to the leader, and retries across leader changes until the deadline.
+    pub(crate) async fn submit(&self, asked: LeaderRequest, deadline: Duration) -> Answer {
+        let until = Instant::now() + deadline.min(DEADLINE_MAX);
+        let unknown = Answer::Unknown { operation_id: asked.operation() };
+        let (mut contacts, mut metrics) = (self.contacts.changed(), self.node.metrics());
+        let mut may_be_in_log = false;
+        loop {
+            let route = self.route();
+            let refusal = match &route {
+                Route::Here | Route::To { .. } => {
+                    match self.submit_once(&route, &asked, until).await {
+                        Attempt::Answered(answer)
+                            if may_be_in_log && !asked.is_conclusive(&answer) =>
+                        {
+                            return unknown;
+                        }
+                        Attempt::Answered(answer) => return answer,
+                        Attempt::NotLeading => {}
+                        Attempt::Lost if !asked.repeats_safely() => return unknown,
+                        Attempt::Lost => may_be_in_log = true,
+                    }
+                    Refusal::NoLeader
+                }
+                Route::NoLeader => Refusal::NoLeader,
+                Route::NoMajority => Refusal::NoMajority,
+                Route::KeptOut(refusal) => Refusal::KeptOut { why: refusal.to_string() },
+                Route::Stopped => Refusal::Stopping,
+            };
+            let is_final = match route {
+                Route::Stopped | Route::KeptOut(_) => true,
+                // A voter that has just started has not reached the others yet.
+                Route::NoMajority => self.lifecycle.uptime() > self.config.timings.voter_silent,
+                _ => false,
+            };
+            if is_final || Instant::now() >= until {
+                return if may_be_in_log { unknown } else { self.refuse(refusal) };
+            }
+            tokio::select! {
+                _ = contacts.changed() => {}
+                _ = metrics.changed() => {}
+                () = sleep_until(until.min(Instant::now() + POLL_INTERVAL)) => {}
+            }
+        }
+    }
+
+    async fn submit_once(&self, route: &Route, asked: &LeaderRequest, until: Instant) -> Attempt {
+        match (route, asked) {
+            (Route::To { name }, _) => self.forward(name, asked, until).await,
+            (_, LeaderRequest::Proposal { proposal, bytes }) => {
+                self.propose_here(proposal.clone(), *bytes, until).await
+            }
+            (_, LeaderRequest::Creation { creation, bytes }) => {
+                self.propose_here(creation.clone(), *bytes, until).await
+            }
+            (_, LeaderRequest::Configuration { configuration, bytes }) => {
+                self.propose_here(configuration.clone(), *bytes, until).await
+            }
+            (_, LeaderRequest::User { command, bytes }) => {
+                self.propose_here(UserCommand::clone(command), *bytes, until).await
+            }
+            (_, LeaderRequest::Voters(request)) => self.change_voters(request, until).await,
+        }
+    }
+
+    /// Handles a proposal that another voter has forwarded. It is not forwarded again.
+    pub(crate) async fn propose_forwarded(
+        &self,
+        proposal: AnyProposal,
+        deadline: Duration,
+    ) -> ProposeAnswer {
+        let until = Instant::now() + deadline.min(DEADLINE_MAX);
+        let operation_id = operation_of(&proposal);
+        let bytes = encode(&proposal).len();
+        if self.leading_term().is_none() {
+            return ProposeAnswer::NotLeading;
+        }
+        match self.propose_here(proposal, bytes, until).await {
+            Attempt::Answered(answer) => ProposeAnswer::Answered(answer),
+            Attempt::NotLeading => ProposeAnswer::NotLeading,
+            Attempt::Lost => ProposeAnswer::Answered(Answer::Unknown { operation_id }),
+        }
+    }
+
+    /// Waits until a voter is no longer live.
+    async fn wait_until_lost(&self, name: &str) {
+        let silent = self.config.timings.voter_silent;
+        while self.contacts.get(name).is_some_and(|contact| contact.is_live(silent)) {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Proposes a no-op through this voter's own log, and returns whether it committed.
+    pub(crate) async fn commits_barrier(&self, deadline: Duration) -> bool {
+        let proposal = Proposal { operation: OperationId::random(), command: Command::Noop };
+        let bytes = encode(&proposal).len();
+        let local = self.propose_here(proposal, bytes, Instant::now() + deadline).await;
+        matches!(local, Attempt::Answered(Answer::Admitted { .. }))
+    }
+
+    /// Proposes a decision that only the leader of `term` may make, such as the expiry of a lease.
+    /// It is never forwarded.
+    pub(crate) async fn propose_in(
+        &self,
+        term: u64,
+        proposal: AnyProposal,
+        deadline: Duration,
+    ) -> Answer {
+        let operation_id = operation_of(&proposal);
+        let bytes = match self.checked_size(&proposal) {
+            Ok(bytes) => bytes,
+            Err(refused) => return refused,
+        };
+        if self.leading_term() != Some(term) {
+            return self.refuse(Refusal::NoLeader);
+        }
+        match self.propose_here(proposal, bytes, Instant::now() + deadline).await {
+            Attempt::Answered(answer) => answer,
+            Attempt::NotLeading => self.refuse(Refusal::NoLeader),
+            Attempt::Lost => Answer::Unknown { operation_id },
+        }
+    }
+
+    /// Returns the encoded size of a proposal, or a refusal if it is too large.
+    fn checked_size(&self, proposal: &impl serde::Serialize) -> Result<usize, Answer> {
+        let bytes = encode(proposal).len();
+        if bytes <= COMMAND_BYTES_MAX {
+            return Ok(bytes);
+        }
+        let (bytes, bytes_max) = (bytes as u64, COMMAND_BYTES_MAX as u64);
+        Err(self.refuse(Refusal::TooLarge { bytes, bytes_max }))
+    }
+
+    /// Queues a proposal on this voter and waits for its outcome.
+    pub(crate) async fn propose_here(
+        &self,
+        proposal: impl Into<AnyProposal>,
+        bytes: usize,
+        until: Instant,
+    ) -> Attempt {
+        let proposal = proposal.into();
+        let operation_id = operation_of(&proposal);
+        let answered = match self.proposals.push(proposal, bytes) {
+            Ok(answered) => answered,
+            Err(PushError::Full) => return Attempt::Answered(self.refuse(Refusal::Busy)),
+            Err(PushError::Closed) => return Attempt::NotLeading,
+        };
+        match timeout_at(until, answered).await {
+            Ok(Ok((index, Outcome::Done(response)))) => {
+                Attempt::Answered(Answer::Admitted { index, operation_id, response })
+            }
+            Ok(Ok((_, Outcome::Refused(reason)))) => Attempt::Answered(self.refuse(reason)),
+            Ok(Err(_dropped)) => Attempt::Lost,
+            Err(_elapsed) => Attempt::Answered(Answer::Unknown { operation_id }),
+        }
+    }
+
+    async fn forward(&self, name: &str, asked: &LeaderRequest, until: Instant) -> Attempt {
+        let Some(leader) = self.other_member(name) else { return Attempt::NotLeading };
+        let remaining = until.saturating_duration_since(Instant::now());
+        let request = asked.forwarded(millis(remaining));
+        let called = tokio::select! {
+            called = self.peers.call(&leader, request, remaining) => called,
+            // A silent leader will not answer, but its successor may.
+            () = self.wait_until_lost(name) => return Attempt::Lost,
+        };
+        match called {
+            // A failing or deposed leader does not know the outcome, but its successor may.
+            Ok(Response::Propose(ProposeAnswer::Answered(Answer::Unknown { .. }))) => Attempt::Lost,
+            Ok(Response::Propose(ProposeAnswer::Answered(answer))) => Attempt::Answered(answer),
+            Ok(Response::Propose(ProposeAnswer::NotLeading)) => Attempt::NotLeading,
+            Ok(_) => Attempt::Lost,
+            Err(error) if error.may_have_arrived() => Attempt::Lost,
+            Err(_) => Attempt::NotLeading,
+        }
+    }
+}
+
+/// Returns the operation id for an answer. Most directory commands have none, because they are
+/// never retried.
+fn operation_of(proposal: &AnyProposal) -> OperationId {
+    match proposal {
+        AnyProposal::Public(proposal) => proposal.operation,
+        AnyProposal::Directory(DirectoryCommand::Create(creation)) => creation.operation,
+        AnyProposal::Directory(DirectoryCommand::ChangeUser(command)) => command.operation,
+        AnyProposal::Directory(DirectoryCommand::Configure(change)) => change.operation,
+        AnyProposal::Directory(_) => OperationId(uuid::Uuid::nil()),
+    }
+}
+
+/// Turns queued proposals into log entries, with a bounded number of entries in flight.
+pub(crate) async fn run_proposer(voter: Arc<VoterContext>, mut batches: ProposalBatches) {
+    let in_flight = Arc::new(Semaphore::new(ENTRIES_IN_FLIGHT_MAX));
+    loop {
+        let Ok(permit) = Arc::clone(&in_flight).acquire_owned().await else { return };
+        let Some((proposals, replies)) = batches.next_batch().await else { return };
+        let voter = Arc::clone(&voter);
+        tokio::spawn(async move {
+            let _permit = permit;
+            tokio::select! {
+                () = commit(&voter, proposals, replies) => {}
+                () = voter.lifecycle.stop_requested() => {}
+            }
+        });
+    }
+}
+
+async fn commit(voter: &VoterContext, proposals: Vec<AnyProposal>, replies: Vec<Reply>) {
+    let changes = proposals.iter().filter(|proposal| proposal.is_change()).count();
+    let written = tokio::select! {
+        biased;
+        written = voter.node.raft().client_write(Change { proposals }) => written,
+        // If a snapshot replaces the log, openraft never completes the write, and this entry would
+        // hold its in-flight permit forever.
+        () = deposed(voter) => return,
+    };
+    match written {
+        Ok(written) => {
+            voter.stats.note_changes(changes);
+            voter.leadership.record_admitted(Instant::now());
+            for (reply, outcome) in replies.into_iter().zip(written.data.outcomes) {
+                // A caller that has timed out was already told that the outcome is unknown.
+                let _ = reply.send((written.log_id.index, outcome));
+            }
+        }
+        Err(error) => tracing::debug!(%error, "the outcome of an entry is unknown"),
+    }
+}
+
+/// Completes one lease duration after this voter has lost its current leadership.
+async fn deposed(voter: &VoterContext) {
+    let mut metrics = voter.node.metrics();
+    let term = metrics.borrow_and_update().current_term;
+    let is_over = |metrics: &openraft::RaftMetrics<RaftId, VoterNode>| {
+        metrics.state != ServerState::Leader || metrics.current_term != term
+    };
+    // An error means that the Raft core has ended, so the write will not complete either.
+    drop(metrics.wait_for(is_over).await);
+    sleep(voter.config.timings.lease).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use palisade_sidecar_metadata::status::VoterChange;
+
+    use super::*;
+
+    #[test]
+    fn only_a_state_machine_refusal_is_conclusive_after_an_unknown_outcome() {
+        let operation = OperationId::random();
+        let proposal = Proposal { operation, command: Command::Noop };
+        let proposal = LeaderRequest::Proposal { proposal, bytes: 0 };
+        let change = VoterChange::Remove { name: "v3".into(), force: false };
+        let voters = LeaderRequest::Voters(VoterRequest { operation, change, dry_run: false });
+        let refused = |reason, retry_ms| Answer::Refused {
+            reason,
+            live: 3,
+            needed: 2,
+            missing: vec![],
+            retry_after: Duration::from_millis(retry_ms),
+        };
+
+        assert!(!proposal.is_conclusive(&refused(Refusal::Busy, 1000)));
+        assert!(proposal.is_conclusive(&refused(Refusal::StreamExists { name: "s".into() }, 0)));
+        assert!(!voters.is_conclusive(&refused(Refusal::VoterNotFound { name: "v3".into() }, 0)));
+        let admitted = Answer::Admitted {
+            index: 1,
+            operation_id: operation,
+            response: palisade_sidecar_metadata::state::Done::Nothing,
+        };
+        assert!(proposal.is_conclusive(&admitted) && voters.is_conclusive(&admitted));
+    }
+}

@@ -1,0 +1,183 @@
+//! Accepts the connections of nodes, checks their hello, and passes each to the handler for its
+//! kind, within that kind's connection limit.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use palisade_sidecar_metadata::net::descriptors::Descriptors;
+use palisade_sidecar_metadata::net::handshakes::{PendingHandshake, PendingHandshakes};
+use palisade_sidecar_metadata::net::refusals::log_refusal;
+use palisade_sidecar_metadata::net::stream::Stream;
+use palisade_sidecar_metadata::rare_warning::RareWarning;
+use palisade_sidecar_metadata::state::{Node, NodeId, View};
+use palisade_sidecar_metadata::stop_flag::raised;
+use palisade_sidecar_metadata::wire::WireError;
+use palisade_sidecar_metadata::wire::frame::{HELLO_BYTES_MAX, receive, send, within};
+use palisade_sidecar_metadata::wire::hello::{Hello, HelloAnswer, HelloRefusal, Lane, Welcome};
+use palisade_sidecar_metadata::wire::version::NEWEST_VERSION;
+use tokio::sync::{Semaphore, watch};
+use tokio::task::JoinSet;
+
+use super::server::SessionContext;
+use super::{control, lease, lookup};
+use crate::member::IncomingSessions;
+
+/// The number of connections of each kind that one voter serves: enough for a thousand nodes, and
+/// as many that are about to close. Each kind has its own slots. A low limit on open files reduces
+/// the number.
+pub const LANES_MAX: usize = 2_048;
+/// The number of connections that may be waiting for their hello.
+const PENDING_HANDSHAKES_MAX: usize = 1_024;
+/// The time that a new connection has to send its hello.
+const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The connection slots for each kind of connection.
+#[derive(Debug)]
+pub(super) struct ConnectionSlots {
+    lease: Semaphore,
+    control: Semaphore,
+    lookup: Semaphore,
+    per_lane: usize,
+    lookups: usize,
+    full: RareWarning,
+}
+
+impl Default for ConnectionSlots {
+    fn default() -> ConnectionSlots {
+        let descriptors = Descriptors::of_process();
+        let per_lane = descriptors.for_lane(LANES_MAX);
+        // Each node has an extra look-up connection to every voter for its health reports.
+        let lookups = descriptors.for_lane(2 * LANES_MAX);
+        let [lease, control, lookup] = [per_lane, per_lane, lookups].map(Semaphore::new);
+        ConnectionSlots { lease, control, lookup, per_lane, lookups, full: RareWarning::default() }
+    }
+}
+
+impl ConnectionSlots {
+    /// Returns the connection limit for one kind.
+    fn count(&self, lane: Lane) -> usize {
+        if lane == Lane::Lookup { self.lookups } else { self.per_lane }
+    }
+
+    fn of(&self, lane: Lane) -> &Semaphore {
+        match lane {
+            Lane::Lease => &self.lease,
+            Lane::Control => &self.control,
+            Lane::Lookup | Lane::Data => &self.lookup,
+        }
+    }
+}
+
+/// Serves connections until the server stops.
+pub(super) async fn run(
+    context: Arc<SessionContext>,
+    mut connections: IncomingSessions,
+    mut stopped: watch::Receiver<bool>,
+) {
+    let mut handshakes =
+        PendingHandshakes::new(Descriptors::of_process().for_handshakes(PENDING_HANDSHAKES_MAX));
+    let mut lanes = JoinSet::new();
+    loop {
+        let connection = tokio::select! {
+            connection = connections.next() => connection,
+            () = raised(&mut stopped) => break,
+            Some(_ended) = lanes.join_next() => continue,
+        };
+        let Some((stream, from)) = connection else { break };
+        let context = context.clone();
+        handshakes.serve(&mut lanes, |handshake| async move {
+            if let Err(error) = serve(&context, (stream, from), handshake).await {
+                tracing::debug!(%from, %error, "a session connection ended");
+            }
+        });
+        // Let this connection read its hello before later ones can evict it.
+        tokio::task::yield_now().await;
+    }
+    lanes.shutdown().await;
+}
+
+async fn serve(
+    context: &Arc<SessionContext>,
+    (mut stream, from): (Stream, SocketAddr),
+    handshake: PendingHandshake,
+) -> Result<(), WireError> {
+    let hello: Hello = match within(HELLO_TIMEOUT, receive(&mut stream, HELLO_BYTES_MAX)).await {
+        // The node runs another release. The first byte of the answer tells it this voter's
+        // version.
+        Err(WireError::Version { found, supported }) => {
+            let refusal = HelloRefusal::Version { yours: found, mine: supported };
+            return send(&mut stream, &HelloAnswer::Refused(refusal)).await;
+        }
+        hello => hello?,
+    };
+    let security = context.role.security();
+    if let Err(error) = security.check_member(&stream.peer_identity(), Some(&hello.name)) {
+        log_refusal(from, &error);
+        let refusal = HelloRefusal::Unauthenticated { reason: error.to_string() };
+        return send(&mut stream, &HelloAnswer::Refused(refusal)).await;
+    }
+    let view = context.role.view();
+    let Some(cluster) = view.cluster.map(|cluster| cluster.as_u128()) else {
+        return send(&mut stream, &HelloAnswer::Refused(HelloRefusal::NotReady)).await;
+    };
+    if let Err(refusal) = check(&hello, cluster, &view) {
+        tracing::warn!(name = ?hello.name, %refusal, "refused a session");
+        return send(&mut stream, &HelloAnswer::Refused(refusal)).await;
+    }
+    // Any client may open a look-up connection and leave it idle, so it stays evictable unless it
+    // belongs to a node.
+    let _handshake = (hello.lane == Lane::Lookup && hello.node.is_none()).then_some(handshake);
+    let Ok(_slot) = context.slots.of(hello.lane).try_acquire() else {
+        if context.slots.full.is_due() {
+            tracing::warn!(
+                name = ?hello.name, lane = ?hello.lane,
+                "refused a session: too many connections; a higher limit on open files may \
+                 allow more"
+            );
+        }
+        let refusal = HelloRefusal::TooMany { connections: context.slots.count(hello.lane) };
+        return send(&mut stream, &HelloAnswer::Refused(refusal)).await;
+    };
+    let welcome =
+        Welcome { version: NEWEST_VERSION, ..Welcome::of_voter(cluster, context.role.name()) };
+    send(&mut stream, &HelloAnswer::Welcome(welcome)).await?;
+    match hello.lane {
+        Lane::Control => {
+            on_side_runtime(context, control::serve(context.clone(), stream, hello)).await
+        }
+        Lane::Lease => lease::serve(context, stream, &hello).await,
+        Lane::Lookup => {
+            on_side_runtime(context, lookup::serve(context.clone(), stream, hello)).await
+        }
+        Lane::Data => Ok(()),
+    }
+}
+
+/// Serves a connection on the side runtime, where it cannot delay a lease. Dropping the future
+/// aborts it.
+async fn on_side_runtime(
+    context: &SessionContext,
+    lane: impl Future<Output = Result<(), WireError>> + Send + 'static,
+) -> Result<(), WireError> {
+    let mut task = JoinSet::new();
+    task.spawn_on(lane, &context.side);
+    match task.join_next().await {
+        Some(Err(error)) => Err(WireError::Io(std::io::Error::other(error))),
+        Some(Ok(outcome)) => outcome,
+        None => Ok(()),
+    }
+}
+
+fn check(hello: &Hello, cluster: u128, view: &View) -> Result<(), HelloRefusal> {
+    hello.check(cluster, &[Lane::Control, Lane::Lease, Lane::Lookup])?;
+    let known = hello.node.and_then(|node| view.node(NodeId(node)));
+    // A restored directory has an old incarnation. Its registration decides whether it is accepted.
+    let is_old = |node: &Node| hello.lane != Lane::Control && node.incarnation > hello.incarnation;
+    match known {
+        Some(node) if node.name != hello.name || is_old(node) => {
+            Err(HelloRefusal::Incarnation { incarnation: hello.incarnation })
+        }
+        _ => Ok(()),
+    }
+}

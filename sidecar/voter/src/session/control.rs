@@ -1,0 +1,319 @@
+//! The control connection. A node registers on it, and then receives its grants as ordered pushes.
+//!
+//! Pushes carry only applied metadata. Their metadata point orders them, whichever voter sent them
+//! (I8).
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use palisade_sidecar_metadata::net::stream::Stream;
+use palisade_sidecar_metadata::state::{Duty, Epoch, LogPoint, Node, NodeId, StorageId, View};
+use palisade_sidecar_metadata::wire::WireError;
+use palisade_sidecar_metadata::wire::directory::{
+    DirectoryAnswer, DirectoryRequest, NodeMessage, VoterMessage,
+};
+use palisade_sidecar_metadata::wire::frame::{MESSAGE_BYTES_MAX, RENEWAL_BYTES_MAX, send, within};
+use palisade_sidecar_metadata::wire::hello::Hello;
+use palisade_sidecar_metadata::wire::session::{
+    FromNode, FromVoter, GrantReport, GrantReportOutcome, MetadataPoint, NotLeading, Peer,
+    PromiseOutcome, PromiseReport, Push,
+};
+use palisade_sidecar_metadata::wire::version::Versioned::{V9, V10};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::{mpsc, watch};
+
+use super::convert::{frame_of, id_of, reported_terms_of};
+use super::registration::{self, Applicant};
+use super::server::SessionContext;
+use crate::controller::{EpochEvent, GrantSet, Promise, Reading, Run, chunk_grants};
+
+/// The number of messages from the node that may wait to be handled.
+const MESSAGES_MAX: usize = 64;
+
+/// Serves one control connection until it ends.
+pub(super) async fn serve(
+    context: Arc<SessionContext>,
+    mut stream: Stream,
+    hello: Hello,
+) -> Result<(), WireError> {
+    let first = NodeMessage::receive(&mut stream, RENEWAL_BYTES_MAX);
+    let (registration, history) = match within(context.timings.lease, first).await? {
+        V9(FromNode::Register(registration)) => (registration, None),
+        V10(DirectoryRequest::Register(registration, history)) => (registration, Some(history)),
+        V10(DirectoryRequest::Check(history)) => {
+            let answer =
+                match context.role.view().is_behind(&hello.name, hello.incarnation, &history) {
+                    true => DirectoryAnswer::Behind,
+                    false => DirectoryAnswer::NotBehind,
+                };
+            return VoterMessage::V10(answer).send(&mut stream).await;
+        }
+        _ => return Err(WireError::Unexpected { expected: "a registration" }),
+    };
+    if registration.name != hello.name || registration.incarnation != hello.incarnation {
+        return Err(WireError::Unexpected { expected: "a registration that matches the hello" });
+    }
+    let applicant = Applicant { registration, known_as: hello.node.map(NodeId), history };
+    let (run, registered) = match registration::register(&context, &applicant).await {
+        Ok(admitted) => admitted,
+        Err(refusal) => return refusal.send(&mut stream).await,
+    };
+    let since = registered.at;
+    let answer: VoterMessage = match applicant.history {
+        Some(_) => V10(DirectoryAnswer::Admitted { registered, incarnation: run.incarnation }),
+        None => V9(FromVoter::Registered(registered)),
+    };
+    if let Err(error) = answer.send(&mut stream).await {
+        context.leases().disconnect(run);
+        return Err(error);
+    }
+    let (changes, requests) = context.take_control(run.node);
+    context.elector().connect(run, Reading::now());
+    context.elector_wakeup.notify_one();
+    tracing::info!(node = hello.name, incarnation = run.incarnation, "session");
+    let outcome = run_session(&context, stream, run, since, changes.clone(), requests).await;
+    // If a newer connection has replaced this one, its end says nothing about the node.
+    if context.drop_control(run.node, &changes) {
+        context.leases().disconnect(run);
+        context.elector().disconnect(run, Reading::now());
+        context.elector_wakeup.notify_one();
+    }
+    outcome
+}
+
+async fn run_session(
+    context: &Arc<SessionContext>,
+    stream: Stream,
+    run: Run,
+    since: MetadataPoint,
+    changes: watch::Receiver<()>,
+    requests: mpsc::Receiver<FromVoter>,
+) -> Result<(), WireError> {
+    let (reader, writer) = stream.into_split();
+    let (sender, mut messages) = mpsc::channel(MESSAGES_MAX);
+    // Receiving is not cancel safe, so it runs in its own task. The task ends with the connection
+    // or when this function returns.
+    let mut listening = tokio::task::JoinSet::new();
+    listening.spawn(listen(reader, sender));
+    let reports = async {
+        while let Some(message) = messages.recv().await {
+            match message? {
+                V9(message) => note(context, run, since, message),
+                V10(DirectoryRequest::Advanced(stamp)) => context.stamps.report(run, stamp),
+                V10(_) => return Err(WireError::Unexpected { expected: "a report" }),
+            }
+        }
+        Ok(())
+    };
+    tokio::select! {
+        outcome = reports => outcome,
+        outcome = push(context, writer, run, since, changes.clone(), requests) => outcome,
+        () = superseded(changes) => Ok(()),
+    }
+}
+
+/// Waits until a newer control connection of the node has replaced this one.
+async fn superseded(mut changes: watch::Receiver<()>) {
+    while changes.changed().await.is_ok() {}
+}
+
+async fn listen<R: AsyncRead + Unpin>(
+    mut reader: R,
+    sender: mpsc::Sender<Result<NodeMessage, WireError>>,
+) {
+    loop {
+        let message = NodeMessage::receive(&mut reader, MESSAGE_BYTES_MAX).await;
+        let is_over = message.is_err();
+        if sender.send(message).await.is_err() || is_over {
+            return;
+        }
+    }
+}
+
+fn note(context: &SessionContext, run: Run, since: MetadataPoint, message: FromNode) {
+    match message {
+        FromNode::Applied(point) => context.note_health(run, |health| health.applied = point),
+        FromNode::Reports(reports) => note_reports(context, run, &reports),
+        FromNode::Promised(answers) => note_promises(context, run, answers),
+        FromNode::Described(reports) => {
+            let mut elector = context.elector();
+            for report in reports {
+                elector.describe(run, id_of(report.partition), reported_terms_of(report));
+            }
+            drop(elector);
+            context.elector_wakeup.notify_one();
+        }
+        FromNode::Copies(reports) => {
+            let mut elector = context.elector();
+            for report in reports {
+                let following = report.following.into_iter().map(NodeId).collect();
+                elector.follow(id_of(report.partition), Epoch(report.epoch), following);
+            }
+            drop(elector);
+            context.elector_wakeup.notify_one();
+        }
+        FromNode::Holds(streams) => {
+            let view = context.role.view();
+            let deleted = context.unknown_streams.sort(NodeId(run.node), streams, &view);
+            if !deleted.is_empty() {
+                context.send_request(run.node, FromVoter::Deleted(deleted));
+            }
+        }
+        // Metadata from before the registration might not show that the node has rejoined a replica
+        // set.
+        FromNode::HasCopies(copies) if point_of(&context.role.view()) >= since => {
+            for part in chunk_grants(context.stray_replicas(NodeId(run.node), copies)) {
+                context.send_request(run.node, FromVoter::Remove(part));
+            }
+        }
+        FromNode::HasCopies(_) => {}
+        FromNode::Failed(copies) => {
+            let failed = copies.into_iter().map(|copy| (id_of(copy.partition), copy.fault));
+            context.replica_health().record(run, failed.collect());
+            context.elector_wakeup.notify_one();
+        }
+        FromNode::Register(_) => {
+            tracing::debug!(node = run.node, "ignoring a second registration on one connection");
+        }
+    }
+}
+
+fn note_reports(context: &SessionContext, run: Run, reports: &[GrantReport]) {
+    for report in reports {
+        tracing::debug!(node = run.node, ?report, "a node reported on a grant");
+        context.note_health(run, |health| match report.outcome {
+            GrantReportOutcome::Ready | GrantReportOutcome::ReadyWith { .. } => health.ready += 1,
+            GrantReportOutcome::Released => health.ready = health.ready.saturating_sub(1),
+            _ => {}
+        });
+        let event = match &report.outcome {
+            GrantReportOutcome::Ready => EpochEvent::Ready,
+            GrantReportOutcome::ReadyWith { self_elected } => {
+                let epochs = self_elected.iter().copied().map(Epoch);
+                context.elector().tell_self_elected(id_of(report.partition), epochs);
+                EpochEvent::Ready
+            }
+            GrantReportOutcome::Released => EpochEvent::Released,
+            GrantReportOutcome::Fenced { .. } => EpochEvent::Fenced,
+            GrantReportOutcome::Failed { .. } | GrantReportOutcome::DiskFull => EpochEvent::Failed,
+            GrantReportOutcome::CutOff => EpochEvent::CutOff,
+            GrantReportOutcome::Taken => continue,
+        };
+        context.elector().tell(run, id_of(report.partition), Epoch(report.epoch), event);
+    }
+    context.elector_wakeup.notify_one();
+}
+
+fn note_promises(context: &SessionContext, run: Run, answers: Vec<PromiseReport>) {
+    let now = Reading::now();
+    let mut elector = context.elector();
+    for answer in answers {
+        let promise = match answer.outcome {
+            PromiseOutcome::Given { storage_id, last } => Promise::Given {
+                storage: StorageId(uuid::Uuid::from_u128(storage_id)),
+                last: LogPoint { epoch: Epoch(last.epoch), end: last.end },
+            },
+            PromiseOutcome::Refused { promised } => Promise::Refused { promised: Epoch(promised) },
+            PromiseOutcome::Unable { reason } => {
+                let (node, partition) = (context.name_of(run), answer.partition);
+                tracing::warn!(node, ?partition, reason, "a replica cannot promise");
+                Promise::Unable
+            }
+        };
+        let term = Epoch(answer.epoch).term();
+        elector.answer(run, id_of(answer.partition), term, promise, now);
+    }
+    drop(elector);
+    context.elector_wakeup.notify_one();
+}
+
+/// Pushes the full set of grants and then every change, for as long as this voter leads.
+async fn push<W: AsyncWrite + Unpin>(
+    context: &Arc<SessionContext>,
+    mut writer: W,
+    run: Run,
+    since: MetadataPoint,
+    mut changes: watch::Receiver<()>,
+    mut requests: mpsc::Receiver<FromVoter>,
+) -> Result<(), WireError> {
+    // Metadata from before the registration might lack grants that the node rightly holds.
+    if context.role.applied().wait_for(|applied| *applied >= since.index).await.is_err() {
+        return Ok(());
+    }
+    let mut peers_index = 0;
+    let mut leading = context.leading.subscribe();
+    let mut grants = GrantSet::default();
+    let mut grants_index = None;
+    loop {
+        changes.borrow_and_update();
+        let view = context.role.view();
+        if let Some(peers) = next_peers(&view, run, &mut peers_index) {
+            send(&mut writer, &FromVoter::Peers(peers)).await?;
+        }
+        for push in next_pushes(&view, run, &mut grants, &mut grants_index) {
+            send(&mut writer, &FromVoter::Push(push)).await?;
+            context.counters.pushes.fetch_add(1, Ordering::Relaxed);
+        }
+        tokio::time::sleep(context.push_pause()).await;
+        let is_leading = loop {
+            let request = tokio::select! {
+                Some(request) = requests.recv() => request,
+                changed = changes.changed() => {
+                    if changed.is_err() { return Ok(()) }
+                    break true
+                }
+                // Operators see the node's applied index, so advance it periodically even if its
+                // grants have not changed.
+                () = tokio::time::sleep(context.timings.lease) => break true,
+                deposed = leading.wait_for(|leading| !leading) => { drop(deposed); break false }
+            };
+            send(&mut writer, &request).await?;
+        };
+        if !is_leading {
+            let answer = FromVoter::NotLeading(NotLeading::default());
+            return send(&mut writer, &answer).await;
+        }
+    }
+}
+
+/// Returns the addresses of the other nodes that have changed since `peers_index`. Nodes need none
+/// while no stream is replicated.
+fn next_peers(view: &View, run: Run, peers_index: &mut u64) -> Option<Vec<Peer>> {
+    if !view.is_replicated() || view.nodes_index() <= *peers_index {
+        return None;
+    }
+    let changed = view.nodes().filter(|node| {
+        node.version > *peers_index && node.id.0 != run.node && node.duty != Duty::Waiting
+    });
+    let peer = |node: &Node| Peer {
+        node: node.id.0,
+        address: node.data_address.clone(),
+        name: node.name.clone(),
+    };
+    let peers: Vec<_> = changed.map(peer).collect();
+    *peers_index = view.nodes_index();
+    Some(peers).filter(|peers| !peers.is_empty())
+}
+
+fn next_pushes(
+    view: &View,
+    run: Run,
+    grants: &mut GrantSet,
+    grants_index: &mut Option<u64>,
+) -> Vec<Push> {
+    let at = point_of(view);
+    let node = view.node(NodeId(run.node));
+    let changed = node.map(|node| node.grants_index);
+    if grants.pushed().is_some() && *grants_index == changed {
+        return grants.advance(at).into_iter().collect();
+    }
+    *grants_index = changed;
+    let held = view.grants_for(NodeId(run.node)).into_iter();
+    // An epoch belongs to one incarnation (`PROTOCOL.md` 3), so skip the grants of any other.
+    let held = held.filter(|grant| grant.incarnation == run.incarnation).map(frame_of);
+    grants.bring_to(at, held.collect())
+}
+
+fn point_of(view: &View) -> MetadataPoint {
+    MetadataPoint { lineage: view.lineage, index: view.index }
+}

@@ -1,0 +1,103 @@
+//! Converts between the types of the metadata and the types on the wire.
+
+use palisade_sidecar_metadata::state::{
+    Epoch, GrantView, NodeId, PartitionId, Policy as StatePolicy, ReplicaSet, StorageId,
+    StreamSettings, View,
+};
+use palisade_sidecar_metadata::wire::session::{
+    GrantFrame, LogPlace, PartitionKey, Policy, Replica, Retention, SealSet, TermReport,
+};
+
+use crate::controller::{ReportedTerm, ReportedTerms};
+
+/// Converts a grant from the metadata to its wire format.
+pub(super) fn frame_of(grant: GrantView) -> GrantFrame {
+    let descriptor = grant.descriptor;
+    let replicas_of = |set: &[(
+        palisade_sidecar_metadata::state::NodeId,
+        palisade_sidecar_metadata::state::StorageId,
+    )]|
+     -> Vec<Replica> {
+        set.iter()
+            .map(|(node, storage)| Replica { node: node.0, storage_id: storage.0.as_u128() })
+            .collect()
+    };
+    GrantFrame {
+        partition: key_of(grant.partition),
+        stream_name: grant.stream_name,
+        epoch: grant.epoch.packed(),
+        replicas: replicas_of(&descriptor.replica_set),
+        ack_quorum: descriptor.ack_quorum,
+        policy: policy_of(grant.policy),
+        loss_generation: descriptor.loss_generation,
+        seal_sets: descriptor
+            .seal_sets
+            .iter()
+            .map(|(set, ack_quorum)| SealSet {
+                replicas: replicas_of(set),
+                ack_quorum: *ack_quorum,
+            })
+            .collect(),
+        successors: descriptor.successors.iter().map(|node| node.0).collect(),
+        retention: retention_of(grant.settings),
+        start: grant.start.map(|start| LogPlace { epoch: start.epoch.packed(), end: start.end }),
+        joining: grant.joining.map(|(set, _)| replicas_of(&set)).unwrap_or_default(),
+    }
+}
+
+/// Returns the current terms of `partitions`, in the form that replicas are asked to promise.
+pub(super) fn terms_of(view: &View, partitions: &[PartitionId]) -> Vec<GrantFrame> {
+    let terms = partitions.iter().filter_map(|id| view.term(*id));
+    let terms = terms.map(|term| {
+        let epoch = Epoch::promise_of(term.descriptor.term);
+        frame_of(GrantView { epoch, ..term })
+    });
+    terms.collect()
+}
+
+/// Converts a node's report of the terms that it has promised.
+pub(super) fn reported_terms_of(report: TermReport) -> ReportedTerms {
+    let storage_of = |id| StorageId(uuid::Uuid::from_u128(id));
+    let set_of = |set: SealSet| -> ReplicaSet {
+        let members = set.replicas.iter();
+        let members = members.map(|member| (NodeId(member.node), storage_of(member.storage_id)));
+        (members.collect(), set.ack_quorum)
+    };
+    ReportedTerms {
+        storage: storage_of(report.storage_id),
+        promised: Epoch(report.promised).term(),
+        newest: report.term.map(|told| ReportedTerm {
+            term: told.term,
+            replica_set: set_of(told.set),
+            seal_sets: told.seal_sets.into_iter().map(set_of).collect(),
+            loss_generation: told.loss_generation,
+        }),
+    }
+}
+
+/// Converts a partition's id to its key on the wire.
+pub(super) fn key_of(id: PartitionId) -> PartitionKey {
+    PartitionKey { stream: id.stream.as_u128(), index: id.index }
+}
+
+/// Converts a partition's key on the wire to its id.
+pub(super) fn id_of(key: PartitionKey) -> PartitionId {
+    PartitionId { stream: uuid::Uuid::from_u128(key.stream), index: key.index }
+}
+
+fn policy_of(policy: StatePolicy) -> Policy {
+    match policy {
+        StatePolicy::FailClosed => Policy::FailClosed,
+        StatePolicy::ServeSettled => Policy::ServeSettled,
+        StatePolicy::SelfElect => Policy::SelfElect,
+    }
+}
+
+fn retention_of(settings: StreamSettings) -> Retention {
+    let unless_zero = |value: u64| (value != 0).then_some(value);
+    Retention {
+        bytes: unless_zero(settings.retention_bytes),
+        age_ms: unless_zero(settings.retention_ms),
+        segment_bytes: unless_zero(settings.segment_bytes),
+    }
+}
