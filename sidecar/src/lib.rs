@@ -101,6 +101,7 @@ mod compat;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;
+mod sync_future;
 #[doc(hidden)]
 pub mod voter;
 

@@ -26,6 +26,7 @@ use super::messages::{
 };
 use super::source::Page;
 use super::users::{USERS_PATH, UserEntry, UserRequest};
+use crate::sync_future::SyncFuture;
 
 /// The connect timeout for one address, if there are several.
 const CONNECT_WITHIN: Duration = Duration::from_millis(500);
@@ -352,39 +353,42 @@ impl AdminClient {
     }
 
     /// Tries each address in turn until one responds.
-    async fn fetch(
-        &self,
-        method: &Method,
-        path: &str,
+    #[inline(never)]
+    fn fetch<'a>(
+        &'a self,
+        method: &'a Method,
+        path: &'a str,
         deadline: Duration,
-    ) -> Result<Reply, AdminError> {
-        let until = Instant::now() + deadline;
-        let mut tried = Vec::new();
-        let mut refused = None;
-        for (position, url) in self.urls.iter().enumerate() {
-            let share = share_until(until, self.urls.len() - position);
-            let connect = self.connect_within(share);
-            match send_request(
-                (url, &self.credentials),
-                method,
-                path,
-                Bytes::new(),
-                (connect, share),
-            )
-            .await?
-            {
-                Ok(reply) if reply.status == StatusCode::SERVICE_UNAVAILABLE => {
-                    refused = Some(reply);
+    ) -> SyncFuture<'a, Result<Reply, AdminError>> {
+        Box::pin(async move {
+            let until = Instant::now() + deadline;
+            let mut tried = Vec::new();
+            let mut refused = None;
+            for (position, url) in self.urls.iter().enumerate() {
+                let share = share_until(until, self.urls.len() - position);
+                let connect = self.connect_within(share);
+                match send_request(
+                    (url, &self.credentials),
+                    method,
+                    path,
+                    Bytes::new(),
+                    (connect, share),
+                )
+                .await?
+                {
+                    Ok(reply) if reply.status == StatusCode::SERVICE_UNAVAILABLE => {
+                        refused = Some(reply);
+                    }
+                    Ok(reply) => return Ok(reply),
+                    Err(Failure::NotSent(why) | Failure::Lost(why)) => tried.push(why),
                 }
-                Ok(reply) => return Ok(reply),
-                Err(Failure::NotSent(why) | Failure::Lost(why)) => tried.push(why),
             }
-        }
-        match refused {
-            Some(reply) => Ok(reply),
-            None if self.urls.is_empty() => Err(AdminError::NoAddress),
-            None => Err(AdminError::Unreachable { tried }),
-        }
+            match refused {
+                Some(reply) => Ok(reply),
+                None if self.urls.is_empty() => Err(AdminError::NoAddress),
+                None => Err(AdminError::Unreachable { tried }),
+            }
+        })
     }
 
     /// Requests a change. Repeating the call with the same operation id applies it only once.
@@ -466,7 +470,6 @@ impl AdminClient {
         self.get_json("/v1/status", deadline).await
     }
 
-    /// Sends a change to each address in turn, until one gives a final answer.
     async fn post(
         &self,
         route: &str,
@@ -475,55 +478,70 @@ impl AdminClient {
         deadline: Duration,
     ) -> Result<AdminAnswer, AdminError> {
         let body = Bytes::from(serde_json::json!(request).to_string());
-        let until = Instant::now() + deadline;
-        let mut tried = Vec::new();
-        let mut refusal = None;
-        let mut may_have_arrived = false;
-        for (position, url) in self.urls.iter().enumerate() {
-            // A hung process uses only its share of the deadline. The operation id makes it safe to
-            // try the next address too.
-            let share = share_until(until, self.urls.len() - position);
-            let left =
-                share.saturating_duration_since(Instant::now()).mul_f64(SERVER_DEADLINE_FRACTION);
-            let path = format!("{route}?deadline_ms={}", left.as_millis());
-            let connect = self.connect_within(share);
-            if self.urls.len() > 1
-                && let Err(why) = check_responsive((url, &self.credentials), share).await?
-            {
-                tried.push(why);
-                continue;
-            }
-            match send_request(
-                (url, &self.credentials),
-                &Method::POST,
-                &path,
-                body.clone(),
-                (connect, share),
-            )
-            .await?
-            {
-                Ok(reply) => match read::<AdminAnswer>(reply)? {
-                    // This process cannot reach a majority, but another one may.
-                    answer @ AdminAnswer::Refused { retry_after_ms: 1.., .. } => {
-                        refusal = Some(better_informed(refusal, answer));
-                    }
-                    AdminAnswer::Refused { reason, .. } if reason == "stopping" => {}
-                    AdminAnswer::Unknown { .. } => may_have_arrived = true,
-                    answer => return Ok(answer),
-                },
-                Err(Failure::NotSent(why)) => tried.push(why),
-                Err(Failure::Lost(why)) => {
-                    may_have_arrived = true;
+        self.post_body(route, body, operation_id, deadline).await
+    }
+
+    /// Sends a change to each address in turn, until one gives a final answer.
+    #[inline(never)]
+    fn post_body<'a>(
+        &'a self,
+        route: &'a str,
+        body: Bytes,
+        operation_id: OperationId,
+        deadline: Duration,
+    ) -> SyncFuture<'a, Result<AdminAnswer, AdminError>> {
+        Box::pin(async move {
+            let until = Instant::now() + deadline;
+            let mut tried = Vec::new();
+            let mut refusal = None;
+            let mut may_have_arrived = false;
+            for (position, url) in self.urls.iter().enumerate() {
+                // A hung process uses only its share of the deadline. The operation id makes it
+                // safe to try the next address too.
+                let share = share_until(until, self.urls.len() - position);
+                let left = share
+                    .saturating_duration_since(Instant::now())
+                    .mul_f64(SERVER_DEADLINE_FRACTION);
+                let path = format!("{route}?deadline_ms={}", left.as_millis());
+                let connect = self.connect_within(share);
+                if self.urls.len() > 1
+                    && let Err(why) = check_responsive((url, &self.credentials), share).await?
+                {
                     tried.push(why);
+                    continue;
+                }
+                match send_request(
+                    (url, &self.credentials),
+                    &Method::POST,
+                    &path,
+                    body.clone(),
+                    (connect, share),
+                )
+                .await?
+                {
+                    Ok(reply) => match read::<AdminAnswer>(reply)? {
+                        // This process cannot reach a majority, but another one may.
+                        answer @ AdminAnswer::Refused { retry_after_ms: 1.., .. } => {
+                            refusal = Some(better_informed(refusal, answer));
+                        }
+                        AdminAnswer::Refused { reason, .. } if reason == "stopping" => {}
+                        AdminAnswer::Unknown { .. } => may_have_arrived = true,
+                        answer => return Ok(answer),
+                    },
+                    Err(Failure::NotSent(why)) => tried.push(why),
+                    Err(Failure::Lost(why)) => {
+                        may_have_arrived = true;
+                        tried.push(why);
+                    }
                 }
             }
-        }
-        match refusal {
-            _ if may_have_arrived => Ok(AdminAnswer::Unknown { operation_id }),
-            Some(refusal) => Ok(refusal),
-            None if self.urls.is_empty() => Err(AdminError::NoAddress),
-            None => Err(AdminError::Unreachable { tried }),
-        }
+            match refusal {
+                _ if may_have_arrived => Ok(AdminAnswer::Unknown { operation_id }),
+                Some(refusal) => Ok(refusal),
+                None if self.urls.is_empty() => Err(AdminError::NoAddress),
+                None => Err(AdminError::Unreachable { tried }),
+            }
+        })
     }
 
     /// Returns the deadline for connecting. A single address may use all the remaining time.

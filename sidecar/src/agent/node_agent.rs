@@ -35,6 +35,7 @@ use super::users::UserCopy;
 use super::wiring::Components;
 use super::{health, self_election};
 use crate::admin::AdminServer;
+use crate::sync_future::SyncFuture;
 
 /// How long a stopping node waits for its clients to receive their responses.
 const RESPONSE_DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -297,16 +298,19 @@ impl NodeAgent {
         self.set_labels(LabelTarget::Node(name), labels, deadline).await
     }
 
-    async fn set_labels(
-        &self,
+    #[inline(never)]
+    fn set_labels<'a>(
+        &'a self,
         target: LabelTarget,
-        labels: &[(&str, Option<&str>)],
+        labels: &'a [(&'a str, Option<&'a str>)],
         deadline: Duration,
-    ) -> Result<(), LabelError> {
-        let changes =
-            labels.iter().map(|(key, value)| ((*key).to_owned(), value.map(str::to_owned)));
-        let change = LabelChange { target, replaces_all: false, changes: changes.collect() };
-        labels::change(&self.running.node.context, change, deadline).await
+    ) -> SyncFuture<'a, Result<(), LabelError>> {
+        Box::pin(async move {
+            let changes =
+                labels.iter().map(|(key, value)| ((*key).to_owned(), value.map(str::to_owned)));
+            let change = LabelChange { target, replaces_all: false, changes: changes.collect() };
+            labels::change(&self.running.node.context, change, deadline).await
+        })
     }
 
     /// Returns how many requests of clients have reached another shard than their partition's.

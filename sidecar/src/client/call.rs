@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use palisade_sidecar_metadata::wire::data::DataError;
 use palisade_sidecar_metadata::wire::hello::HelloRefusal;
 use palisade_sidecar_metadata::wire::session::PartitionKey;
@@ -65,7 +66,7 @@ impl Call<'_> {
                 return Err(last);
             }
             // The known owner is unreachable, and another node may have taken over.
-            Box::pin(self.pause_and_search(&last)).await?;
+            self.pause_and_search(&last).await?;
         }
     }
 
@@ -76,7 +77,7 @@ impl Call<'_> {
     ) -> Result<Submitted, ClientError> {
         let owner = match self.nodes.owner(self.stream, self.partition) {
             Some(owner) => owner,
-            None => Box::pin(self.find_owner()).await?,
+            None => self.find_owner().await?,
         };
         let (connection, slot) = match self.wait.is_zero() {
             true => (self.nodes.connection(&owner.address, owner.key).await?, None),
@@ -89,16 +90,19 @@ impl Call<'_> {
         connection.submit(&request, payload, slot).await.ok_or_else(closed)
     }
 
-    async fn find_owner(&self) -> Result<KnownOwner, ClientError> {
-        let (stream, partition) = (self.stream, self.partition);
-        find_stream(self.nodes, stream).await?;
-        let partitions = self.nodes.partitions(stream);
-        if partitions > 0 && partition >= partitions {
-            let stream = stream.to_owned();
-            return Err(ClientError::UnknownPartition { stream, partition, partitions });
-        }
-        let owner = self.nodes.owner(stream, partition);
-        owner.ok_or_else(|| self.not_served(&"the partition has no owner"))
+    #[inline(never)]
+    fn find_owner(&self) -> BoxFuture<'_, Result<KnownOwner, ClientError>> {
+        Box::pin(async move {
+            let (stream, partition) = (self.stream, self.partition);
+            find_stream(self.nodes, stream).await?;
+            let partitions = self.nodes.partitions(stream);
+            if partitions > 0 && partition >= partitions {
+                let stream = stream.to_owned();
+                return Err(ClientError::UnknownPartition { stream, partition, partitions });
+            }
+            let owner = self.nodes.owner(stream, partition);
+            owner.ok_or_else(|| self.not_served(&"the partition has no owner"))
+        })
     }
 
     /// Waits for the response until the deadline, or until another node owns the partition. The
@@ -132,7 +136,7 @@ impl Call<'_> {
             }
             tokio::select! {
                 answer = submitted.answer() => return answer,
-                searched = Box::pin(self.search()) => if let Err(error) = searched {
+                searched = self.search() => if let Err(error) = searched {
                     tracing::debug!(%error, self.stream, "the owner lookup failed");
                 }
             }
@@ -214,51 +218,57 @@ impl Call<'_> {
     }
 
     /// Backs off, then looks up the owner. Returns `None` if no node could answer.
-    async fn pause_and_search(
-        &mut self,
-        last: &ClientError,
-    ) -> Result<Option<Searched>, ClientError> {
-        self.attempts += 1;
-        let known = self.known_epoch();
-        if self.failed_epoch == 0 {
-            self.failed_epoch = known;
-        }
-        tokio::select! {
-            paused = self.pause(retry::pause(self.attempts, fastrand::f64()), last) => paused?,
-            // Another call's lookup covers every partition of the stream.
-            () = self.nodes.newer_owner(self.stream, self.partition, known) => {
-                return Ok(Some(Searched { is_from_metadata: false }));
+    #[inline(never)]
+    fn pause_and_search<'a>(
+        &'a mut self,
+        last: &'a ClientError,
+    ) -> BoxFuture<'a, Result<Option<Searched>, ClientError>> {
+        Box::pin(async move {
+            self.attempts += 1;
+            let known = self.known_epoch();
+            if self.failed_epoch == 0 {
+                self.failed_epoch = known;
             }
-        }
-        let Ok(searched) = timeout_at(self.last_attempt_at(), self.search()).await else {
-            return Err(self.not_served(last));
-        };
-        match searched {
-            Ok(searched) => Ok(Some(searched)),
-            // The stream was deleted, and a tailing reader must find out.
-            Err(error @ ClientError::UnknownStream { .. })
-                if self.started.elapsed() > UNKNOWN_STREAM_WAIT =>
-            {
-                Err(error)
+            tokio::select! {
+                paused = self.pause(retry::pause(self.attempts, fastrand::f64()), last) => paused?,
+                // Another call's lookup covers every partition of the stream.
+                () = self.nodes.newer_owner(self.stream, self.partition, known) => {
+                    return Ok(Some(Searched { is_from_metadata: false }));
+                }
             }
-            Err(error) => {
-                tracing::debug!(%error, self.stream, "the owner lookup failed");
-                Ok(None)
+            let Ok(searched) = timeout_at(self.last_attempt_at(), self.search()).await else {
+                return Err(self.not_served(last));
+            };
+            match searched {
+                Ok(searched) => Ok(Some(searched)),
+                // The stream was deleted, and a tailing reader must find out.
+                Err(error @ ClientError::UnknownStream { .. })
+                    if self.started.elapsed() > UNKNOWN_STREAM_WAIT =>
+                {
+                    Err(error)
+                }
+                Err(error) => {
+                    tracing::debug!(%error, self.stream, "the owner lookup failed");
+                    Ok(None)
+                }
             }
-        }
+        })
     }
 
     /// Queries nodes until one knows a newer owner or answers from the metadata.
-    async fn search(&self) -> Result<Searched, ClientError> {
-        let partition = self.partition;
-        let epoch = self.nodes.owner(self.stream, partition).map_or(0, |owner| owner.epoch);
-        let searching = self.nodes.search(self.stream, |known| {
-            known.owner(partition).is_some_and(|owner| owner.epoch > epoch)
-        });
-        match timeout_at(self.give_up_at(), searching).await {
-            Ok(searched) => searched,
-            Err(_elapsed) => Err(self.not_served(&"no node reported an owner")),
-        }
+    #[inline(never)]
+    fn search(&self) -> BoxFuture<'_, Result<Searched, ClientError>> {
+        Box::pin(async move {
+            let partition = self.partition;
+            let epoch = self.nodes.owner(self.stream, partition).map_or(0, |owner| owner.epoch);
+            let searching = self.nodes.search(self.stream, |known| {
+                known.owner(partition).is_some_and(|owner| owner.epoch > epoch)
+            });
+            match timeout_at(self.give_up_at(), searching).await {
+                Ok(searched) => searched,
+                Err(_elapsed) => Err(self.not_served(&"no node reported an owner")),
+            }
+        })
     }
 
     fn give_up_at(&self) -> Instant {
@@ -309,22 +319,28 @@ fn is_transient(error: &ClientError, was_found: bool) -> bool {
 /// # Errors
 ///
 /// [`ClientError::StreamReplaced`] if the name now belongs to a different stream.
-pub(super) async fn find_stream(nodes: &Nodes, stream: &str) -> Result<Searched, ClientError> {
-    let give_up_at = Instant::now() + UNKNOWN_STREAM_WAIT.min(nodes.config.deadline);
-    let mut attempt = 0;
-    loop {
-        match nodes.search(stream, |_known| false).await {
-            Err(
-                ClientError::UnknownStream { .. }
-                | ClientError::Data(DataError::Unavailable { .. }),
-            ) if Instant::now() < give_up_at => {
-                attempt += 1;
-                sleep(retry::pause(attempt, fastrand::f64())).await;
+#[inline(never)]
+pub(super) fn find_stream<'a>(
+    nodes: &'a Nodes,
+    stream: &'a str,
+) -> BoxFuture<'a, Result<Searched, ClientError>> {
+    Box::pin(async move {
+        let give_up_at = Instant::now() + UNKNOWN_STREAM_WAIT.min(nodes.config.deadline);
+        let mut attempt = 0;
+        loop {
+            match nodes.search(stream, |_known| false).await {
+                Err(
+                    ClientError::UnknownStream { .. }
+                    | ClientError::Data(DataError::Unavailable { .. }),
+                ) if Instant::now() < give_up_at => {
+                    attempt += 1;
+                    sleep(retry::pause(attempt, fastrand::f64())).await;
+                }
+                _ if nodes.is_replaced(stream) => {
+                    return Err(ClientError::StreamReplaced { stream: stream.to_owned() });
+                }
+                outcome => return outcome,
             }
-            _ if nodes.is_replaced(stream) => {
-                return Err(ClientError::StreamReplaced { stream: stream.to_owned() });
-            }
-            outcome => return outcome,
         }
-    }
+    })
 }

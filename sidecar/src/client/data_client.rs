@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use palisade_sidecar_metadata::security::Credentials;
 use palisade_sidecar_metadata::state::StreamRole;
 use palisade_sidecar_metadata::wire::WireError;
@@ -288,48 +289,56 @@ impl DataClient {
         }
     }
 
-    pub(super) async fn fetch(
-        &self,
-        (stream, partition): (&str, u32),
+    #[inline(never)]
+    pub(super) fn fetch<'a>(
+        &'a self,
+        (stream, partition): (&'a str, u32),
         from: u64,
         guarantee: Guarantee,
         bytes_max: usize,
         wait: Duration,
-    ) -> Result<Fetched, ClientError> {
-        let guarantee = if self.stale.is_some() { Guarantee::Stale } else { guarantee };
-        let bytes_max = u32::try_from(bytes_max).unwrap_or(u32::MAX);
-        let until = Instant::now() + wait;
-        let make = |partition| {
-            // A retry waits only for the remaining time.
-            let left = until.saturating_duration_since(Instant::now());
-            let wait_ms = u32::try_from(left.as_millis()).unwrap_or(u32::MAX);
-            let request = ReadRequest { partition, from, bytes_max, wait_ms };
-            Outgoing::V14(RequestV14::Read { request, guarantee })
-        };
-        let (answer, payload) = match self.ask_replica(stream, partition, make, wait).await? {
-            (Reply::Data(Response::Read(answer)), payload) => (answer, payload),
-            (Reply::Bounds(bounds), _) => return Ok(Fetched::OtherEpoch(bounds)),
-            _ => return Err(unexpected("a read answer")),
-        };
-        let outcome = ReadOutcome {
-            batches: ReceivedBatch::cut_encoded(&answer.batches, &payload.formats, payload.bytes)?,
-            next_offset: answer.next_offset,
-            watermarks: answer.watermarks,
-            metadata_age: Duration::from_millis(answer.metadata_age_ms),
-        };
-        let is_idle = outcome.batches.is_empty() && !wait.is_zero();
-        if is_idle && outcome.metadata_age > OUT_OF_TOUCH_AFTER {
-            // The lookup runs during the next long poll. The read after that goes to the owner that
-            // was found.
-            let (nodes, stream) = (self.nodes.clone(), stream.to_owned());
-            let epoch = nodes.owner(&stream, partition).map_or(0, |owner| owner.epoch);
-            tokio::spawn(async move {
-                let is_newer =
-                    |known: &KnownStream| known.owner(partition).is_some_and(|it| it.epoch > epoch);
-                nodes.search(&stream, is_newer).await
-            });
-        }
-        Ok(Fetched::Batches(outcome))
+    ) -> BoxFuture<'a, Result<Fetched, ClientError>> {
+        Box::pin(async move {
+            let guarantee = if self.stale.is_some() { Guarantee::Stale } else { guarantee };
+            let bytes_max = u32::try_from(bytes_max).unwrap_or(u32::MAX);
+            let until = Instant::now() + wait;
+            let make = |partition| {
+                // A retry waits only for the remaining time.
+                let left = until.saturating_duration_since(Instant::now());
+                let wait_ms = u32::try_from(left.as_millis()).unwrap_or(u32::MAX);
+                let request = ReadRequest { partition, from, bytes_max, wait_ms };
+                Outgoing::V14(RequestV14::Read { request, guarantee })
+            };
+            let (answer, payload) = match self.ask_replica(stream, partition, make, wait).await? {
+                (Reply::Data(Response::Read(answer)), payload) => (answer, payload),
+                (Reply::Bounds(bounds), _) => return Ok(Fetched::OtherEpoch(bounds)),
+                _ => return Err(unexpected("a read answer")),
+            };
+            let outcome = ReadOutcome {
+                batches: ReceivedBatch::cut_encoded(
+                    &answer.batches,
+                    &payload.formats,
+                    payload.bytes,
+                )?,
+                next_offset: answer.next_offset,
+                watermarks: answer.watermarks,
+                metadata_age: Duration::from_millis(answer.metadata_age_ms),
+            };
+            let is_idle = outcome.batches.is_empty() && !wait.is_zero();
+            if is_idle && outcome.metadata_age > OUT_OF_TOUCH_AFTER {
+                // The lookup runs during the next long poll. The read after that goes to the owner
+                // that was found.
+                let (nodes, stream) = (self.nodes.clone(), stream.to_owned());
+                let epoch = nodes.owner(&stream, partition).map_or(0, |owner| owner.epoch);
+                tokio::spawn(async move {
+                    let is_newer = |known: &KnownStream| {
+                        known.owner(partition).is_some_and(|it| it.epoch > epoch)
+                    };
+                    nodes.search(&stream, is_newer).await
+                });
+            }
+            Ok(Fetched::Batches(outcome))
+        })
     }
 
     /// Returns a partition's watermarks. The committed end covers every record that was
@@ -357,15 +366,33 @@ impl DataClient {
         stream: &str,
         partition: u32,
     ) -> Result<Watermarks, ClientError> {
-        let make = |partition| Outgoing::V14(RequestV14::Bounds { partition, is_stale: true });
-        Ok(bounds_of(self.ask(stream, partition, make, Duration::ZERO).await?.0)?.watermarks)
+        self.unconfirmed_watermarks_boxed(stream, partition).await
+    }
+
+    #[inline(never)]
+    fn unconfirmed_watermarks_boxed<'a>(
+        &'a self,
+        stream: &'a str,
+        partition: u32,
+    ) -> BoxFuture<'a, Result<Watermarks, ClientError>> {
+        Box::pin(async move {
+            let make = |partition| Outgoing::V14(RequestV14::Bounds { partition, is_stale: true });
+            Ok(bounds_of(self.ask(stream, partition, make, Duration::ZERO).await?.0)?.watermarks)
+        })
     }
 
     /// Like [`watermarks`](Self::watermarks), with the log's epochs.
-    pub(crate) async fn bounds(&self, stream: &str, partition: u32) -> Result<Bounds, ClientError> {
-        let is_stale = self.stale.is_some();
-        let make = |partition| Outgoing::V14(RequestV14::Bounds { partition, is_stale });
-        bounds_of(self.ask_replica(stream, partition, make, Duration::ZERO).await?.0)
+    #[inline(never)]
+    pub(crate) fn bounds<'a>(
+        &'a self,
+        stream: &'a str,
+        partition: u32,
+    ) -> BoxFuture<'a, Result<Bounds, ClientError>> {
+        Box::pin(async move {
+            let is_stale = self.stale.is_some();
+            let make = |partition| Outgoing::V14(RequestV14::Bounds { partition, is_stale });
+            bounds_of(self.ask_replica(stream, partition, make, Duration::ZERO).await?.0)
+        })
     }
 
     /// Returns the offset of the first record appended at or after `time_us`, or the committed end
@@ -469,13 +496,16 @@ impl DataClient {
     }
 
     /// Returns whether one lookup finds the stream. It does not wait for a new stream to appear.
-    pub(super) async fn has_stream(&self, stream: &str) -> bool {
-        self.stream_id(stream).is_some()
-            || self
-                .nodes
-                .search(stream, |_known| true)
-                .await
-                .is_ok_and(|_| self.nodes.knows(stream))
+    #[inline(never)]
+    pub(super) fn has_stream<'a>(&'a self, stream: &'a str) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            self.stream_id(stream).is_some()
+                || self
+                    .nodes
+                    .search(stream, |_known| true)
+                    .await
+                    .is_ok_and(|_| self.nodes.knows(stream))
+        })
     }
 
     /// Looks up a stream's partitions. Without a voter, they end at the last one that is served.
@@ -506,22 +536,27 @@ impl DataClient {
     }
 
     /// Like [`consume`](Self::consume), on behalf of a broker's session if there is one.
-    pub(super) async fn consume_in(
-        &self,
+    #[inline(never)]
+    pub(super) fn consume_in<'a>(
+        &'a self,
         session: Option<u64>,
-        stream: &str,
+        stream: &'a str,
         partition: u32,
-        call: &ConsumerCall,
+        call: &'a ConsumerCall,
         wait: Duration,
-    ) -> Result<(ConsumerResponse, Bytes), ClientError> {
-        let make = |partition| match (session, ConsumerRequest { partition, call }) {
-            (Some(session), request) => Outgoing::V14(RequestV14::InSession { session, request }),
-            (None, request) => Outgoing::Consumer(request),
-        };
-        match self.ask(stream, partition, make, wait).await? {
-            (Reply::Consumer(response), payload) => Ok((response, payload.bytes)),
-            _ => Err(unexpected("the result of a consumer's call")),
-        }
+    ) -> BoxFuture<'a, Result<(ConsumerResponse, Bytes), ClientError>> {
+        Box::pin(async move {
+            let make = |partition| match (session, ConsumerRequest { partition, call }) {
+                (Some(session), request) => {
+                    Outgoing::V14(RequestV14::InSession { session, request })
+                }
+                (None, request) => Outgoing::Consumer(request),
+            };
+            match self.ask(stream, partition, make, wait).await? {
+                (Reply::Consumer(response), payload) => Ok((response, payload.bytes)),
+                _ => Err(unexpected("the result of a consumer's call")),
+            }
+        })
     }
 
     fn call<'c>(
@@ -613,7 +648,7 @@ impl PendingAppend {
     pub async fn acknowledged(mut self) -> Result<Appended, ClientError> {
         match self.answer().await {
             Ok(appended) => Ok(appended),
-            Err(error) => Box::pin(self.retry(error)).await,
+            Err(error) => self.retry(error).await,
         }
     }
 
@@ -629,41 +664,45 @@ impl PendingAppend {
         self.submitted.unknown()
     }
 
-    async fn retry(self, mut last: ClientError) -> Result<Appended, ClientError> {
-        let mut unknown = self.unknown();
-        drop(self.submitted);
-        let PendingAppend { client, stream, partition, batch, options, .. } = self;
-        let call = client.call(&stream, partition, options.repeat(), Duration::ZERO, self.started);
-        let mut call = Call { failed_epoch: self.failed_epoch, ..call };
-        // Once an attempt may have succeeded, a later refusal does not prove that the batch is
-        // absent.
-        let mut unknown_outcome = self.unknown;
-        loop {
-            if retry::may_have_executed(&last) {
-                unknown_outcome = Some(unknown);
-            }
-            // A batch that may already be in the log is no longer a first try.
-            let is_first_try = options.is_first_try && unknown_outcome.is_none();
-            let options = AppendOptions { is_first_try, ..options };
-            let again = async {
-                call.recover(last).await?;
-                let make = |key| append_request(key, &batch, options);
-                call.send(make, payload_of(&batch)).await
-            };
-            let submitted = match again.await {
-                Ok(submitted) => submitted,
-                Err(ClientError::Data(error @ DataError::AlreadyAppended { .. })) => {
-                    return Err(error.into());
+    #[inline(never)]
+    fn retry(self, mut last: ClientError) -> BoxFuture<'static, Result<Appended, ClientError>> {
+        Box::pin(async move {
+            let mut unknown = self.unknown();
+            drop(self.submitted);
+            let PendingAppend { client, stream, partition, batch, options, .. } = self;
+            let call =
+                client.call(&stream, partition, options.repeat(), Duration::ZERO, self.started);
+            let mut call = Call { failed_epoch: self.failed_epoch, ..call };
+            // Once an attempt may have succeeded, a later refusal does not prove that the batch is
+            // absent.
+            let mut unknown_outcome = self.unknown;
+            loop {
+                if retry::may_have_executed(&last) {
+                    unknown_outcome = Some(unknown);
                 }
-                Err(error) if retry::may_have_executed(&error) => return Err(error),
-                Err(error) => return Err(unknown_outcome.unwrap_or(error)),
-            };
-            unknown = submitted.unknown();
-            last = match acknowledgement(call.answer(submitted).await) {
-                Ok(appended) => return Ok(appended),
-                Err(error) => error,
-            };
-        }
+                // A batch that may already be in the log is no longer a first try.
+                let is_first_try = options.is_first_try && unknown_outcome.is_none();
+                let options = AppendOptions { is_first_try, ..options };
+                let again = async {
+                    call.recover(last).await?;
+                    let make = |key| append_request(key, &batch, options);
+                    call.send(make, payload_of(&batch)).await
+                };
+                let submitted = match again.await {
+                    Ok(submitted) => submitted,
+                    Err(ClientError::Data(error @ DataError::AlreadyAppended { .. })) => {
+                        return Err(error.into());
+                    }
+                    Err(error) if retry::may_have_executed(&error) => return Err(error),
+                    Err(error) => return Err(unknown_outcome.unwrap_or(error)),
+                };
+                unknown = submitted.unknown();
+                last = match acknowledgement(call.answer(submitted).await) {
+                    Ok(appended) => return Ok(appended),
+                    Err(error) => error,
+                };
+            }
+        })
     }
 }
 

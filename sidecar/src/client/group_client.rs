@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use palisade_sidecar_metadata::state::{GROUPS_SUFFIX, StreamRole};
 use palisade_sidecar_metadata::wire::consumers::{
     ConsumerCall, ConsumerResponse, GroupCall, GroupPosition, LIST_MAX, StoredOffset,
@@ -200,35 +201,38 @@ impl GroupClient {
     }
 
     /// Checks the highest partition, and creates the stream for the positions if there is none.
-    async fn prepare(&self, highest: Option<u32>) -> Result<(), ClientError> {
-        self.check_log().await?;
-        let is_missing =
-            |count: Option<u32>| count.zip(highest).filter(|(count, index)| index >= count);
-        if is_missing(self.client.partitions(&self.stream).await?).is_some() {
-            // The stream may have grown.
-            let count = self.client.owners(&self.stream).await?.partitions;
-            if let Some((partitions, partition)) =
-                is_missing(Some(count).filter(|count| *count > 0))
-            {
-                return Err(ClientError::UnknownPartition {
-                    stream: self.stream.clone(),
-                    partition,
-                    partitions,
-                });
+    #[inline(never)]
+    fn prepare(&self, highest: Option<u32>) -> BoxFuture<'_, Result<(), ClientError>> {
+        Box::pin(async move {
+            self.check_log().await?;
+            let is_missing =
+                |count: Option<u32>| count.zip(highest).filter(|(count, index)| index >= count);
+            if is_missing(self.client.partitions(&self.stream).await?).is_some() {
+                // The stream may have grown.
+                let count = self.client.owners(&self.stream).await?.partitions;
+                if let Some((partitions, partition)) =
+                    is_missing(Some(count).filter(|count| *count > 0))
+                {
+                    return Err(ClientError::UnknownPartition {
+                        stream: self.stream.clone(),
+                        partition,
+                        partitions,
+                    });
+                }
             }
-        }
-        if !self.client.has_stream(&self.storage).await {
-            let partition = highest.unwrap_or(0);
-            let created = self
-                .client
-                .consume(&self.stream, partition, &ConsumerCall::CreateGroups, Duration::ZERO)
-                .await;
-            // The stream may exist although the first lookup has missed it.
-            if created.is_err() && self.client.known_stream_id(&self.storage).await.is_err() {
-                return created.map(drop);
+            if !self.client.has_stream(&self.storage).await {
+                let partition = highest.unwrap_or(0);
+                let created = self
+                    .client
+                    .consume(&self.stream, partition, &ConsumerCall::CreateGroups, Duration::ZERO)
+                    .await;
+                // The stream may exist although the first lookup has missed it.
+                if created.is_err() && self.client.known_stream_id(&self.storage).await.is_err() {
+                    return created.map(drop);
+                }
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     async fn call(&self, call: GroupCall) -> Result<ConsumerResponse, ClientError> {

@@ -5,6 +5,10 @@
 //! consumes a queue, and [`GroupClient`] stores how far a log has been read. All run on tokio,
 //! bound the requests in flight, and retry only when that is safe.
 
+// An `async fn` is compiled again in every crate that awaits it, so reads, lookups and retries
+// return a boxed future from a non-generic `#[inline(never)]` function. An append that succeeds at
+// its first attempt must not pay for that allocation.
+
 mod activity;
 mod batching;
 mod call;

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use palisade_engine::id::{PartitionId, PartitionIndex, StreamId};
 use palisade_sidecar_metadata::security::Credentials;
@@ -178,13 +179,11 @@ impl Nodes {
         if let Some(connection) = shared.current(|connection| connection.is_open()) {
             return Ok(connection);
         }
-        let connection = Box::pin(self.open(&shared, (address, shard), connection_number)).await?;
+        let connection = self.open(&shared, (address, shard), connection_number).await?;
         lock(&self.connections).entry(address.to_owned()).or_default().shards = connection.shards();
         match self.connecting(address, key, connection_number) {
             (right, _) if right == shard => Ok(connection),
-            (right, shared) => {
-                Box::pin(self.open(&shared, (address, right), connection_number)).await
-            }
+            (right, shared) => self.open(&shared, (address, right), connection_number).await,
         }
     }
 
@@ -205,27 +204,36 @@ impl Nodes {
         (shard, node.by_number.entry((shard, connection_number)).or_default().clone())
     }
 
-    async fn open(
-        &self,
-        shared: &Connecting,
-        shard: (&str, u32),
+    #[inline(never)]
+    fn open<'a>(
+        &'a self,
+        shared: &'a Connecting,
+        shard: (&'a str, u32),
         connection_number: u32,
-    ) -> Result<Arc<Connection>, ClientError> {
-        let config = &self.config;
-        let opening = async {
-            let limits = Limits {
-                requests_max: config.in_flight_max,
-                bytes_max: config.in_flight_bytes_max,
-            };
-            let hello = Hello::of_client(&config.name, config.cluster);
-            // A client that only tails partitions may have no connection except its first long-poll
-            // connection.
-            let listed = (connection_number <= 1).then(|| self.listed.clone());
-            Connection::open(shard, (hello, &self.credentials), limits, config.connect_wait, listed)
+    ) -> BoxFuture<'a, Result<Arc<Connection>, ClientError>> {
+        Box::pin(async move {
+            let config = &self.config;
+            let opening = async {
+                let limits = Limits {
+                    requests_max: config.in_flight_max,
+                    bytes_max: config.in_flight_bytes_max,
+                };
+                let hello = Hello::of_client(&config.name, config.cluster);
+                // A client that only tails partitions may have no connection except its first
+                // long-poll connection.
+                let listed = (connection_number <= 1).then(|| self.listed.clone());
+                Connection::open(
+                    shard,
+                    (hello, &self.credentials),
+                    limits,
+                    config.connect_wait,
+                    listed,
+                )
                 .await
                 .map(Arc::new)
-        };
-        shared.join(Duration::ZERO, |connection| connection.is_open(), opening).await
+            };
+            shared.join(Duration::ZERO, |connection| connection.is_open(), opening).await
+        })
     }
 
     /// Queries nodes for a stream's owners until one answers from the metadata, `is_enough` holds,
@@ -302,26 +310,29 @@ impl Nodes {
     }
 
     /// Asks the node at `address` for the owners of a stream's partitions, without caching them.
-    pub(super) async fn ask_owners(
-        &self,
-        address: &str,
-        stream: &str,
-    ) -> Result<StreamOwners, ClientError> {
-        // This key belongs to the first shard.
-        let connection = self.connection(address, PartitionKey { stream: 0, index: 0 }).await?;
-        let request = Outgoing::Data(Request::Owners { stream: stream.to_owned() });
-        let submitted = connection.submit(&request, (Bytes::new(), 0), None).await;
-        let mut submitted = submitted.ok_or_else(closed)?;
-        match timeout(self.config.connect_wait, submitted.answer()).await {
-            Ok(Ok((Reply::Data(Response::Owners(owners)), _))) => Ok(owners),
-            Ok(Ok((Reply::Data(Response::Failed(DataError::UnknownStream { .. })), _))) => {
-                Err(ClientError::UnknownStream { stream: stream.to_owned() })
+    #[inline(never)]
+    pub(super) fn ask_owners<'a>(
+        &'a self,
+        address: &'a str,
+        stream: &'a str,
+    ) -> BoxFuture<'a, Result<StreamOwners, ClientError>> {
+        Box::pin(async move {
+            // This key belongs to the first shard.
+            let connection = self.connection(address, PartitionKey { stream: 0, index: 0 }).await?;
+            let request = Outgoing::Data(Request::Owners { stream: stream.to_owned() });
+            let submitted = connection.submit(&request, (Bytes::new(), 0), None).await;
+            let mut submitted = submitted.ok_or_else(closed)?;
+            match timeout(self.config.connect_wait, submitted.answer()).await {
+                Ok(Ok((Reply::Data(Response::Owners(owners)), _))) => Ok(owners),
+                Ok(Ok((Reply::Data(Response::Failed(DataError::UnknownStream { .. })), _))) => {
+                    Err(ClientError::UnknownStream { stream: stream.to_owned() })
+                }
+                Ok(Ok((Reply::Data(Response::Failed(error)), _))) => Err(error.into()),
+                Ok(Ok(_)) => Err(WireError::Unexpected { expected: "owners" }.into()),
+                Ok(Err(error)) => Err(error),
+                Err(_elapsed) => Err(submitted.unknown()),
             }
-            Ok(Ok((Reply::Data(Response::Failed(error)), _))) => Err(error.into()),
-            Ok(Ok(_)) => Err(WireError::Unexpected { expected: "owners" }.into()),
-            Ok(Err(error)) => Err(error),
-            Err(_elapsed) => Err(submitted.unknown()),
-        }
+        })
     }
 
     /// Caches an answer and returns whether `is_enough` now holds.

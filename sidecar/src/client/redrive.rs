@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use palisade_engine::id::StreamId;
 use palisade_engine::queue::{ORIGIN_HEADER, ORIGIN_ID_HEADER, Receipt, Settlement, revived};
 use palisade_engine::{PartitionName, Record, RecordBatchBuilder};
@@ -19,29 +20,32 @@ use super::queue_record::QueueRecord;
 const READ_BYTES: usize = 1 << 20;
 const RECEIVE_RECORDS: u32 = 256;
 
-pub(super) async fn run(queue: &QueueClient) -> Result<u64, ClientError> {
-    let id = StreamId(queue.client.known_stream_id(&queue.queue).await?).to_string();
-    let (read_ends, with_dead, batches) = Default::default();
-    let mut redrive = Redrive { queue, id, read_ends, with_dead, batches, count: 0 };
-    let from_stream = match redrive.ask_partitions().await? {
-        None => Ok(()),
-        Some(name) => match queue.client.is_queue(&name).await {
-            Ok(true) => redrive.drain_queue(&name).await,
-            Ok(false) => redrive.read_log(&name).await,
-            // The stream was deleted with its records. Newer ones are still in the queue.
-            Err(ClientError::UnknownStream { .. }) => Ok(()),
-            Err(error) => Err(error),
-        },
-    };
-    for partition in redrive.read_ends.keys() {
-        let ConsumerResponse::Redriven { records } =
-            queue.call(*partition, QueueCall::Redrive).await?
-        else {
-            return Err(unexpected("a count"));
+#[inline(never)]
+pub(super) fn run(queue: &QueueClient) -> BoxFuture<'_, Result<u64, ClientError>> {
+    Box::pin(async move {
+        let id = StreamId(queue.client.known_stream_id(&queue.queue).await?).to_string();
+        let (read_ends, with_dead, batches) = Default::default();
+        let mut redrive = Redrive { queue, id, read_ends, with_dead, batches, count: 0 };
+        let from_stream = match redrive.ask_partitions().await? {
+            None => Ok(()),
+            Some(name) => match queue.client.is_queue(&name).await {
+                Ok(true) => redrive.drain_queue(&name).await,
+                Ok(false) => redrive.read_log(&name).await,
+                // The stream was deleted with its records. Newer ones are still in the queue.
+                Err(ClientError::UnknownStream { .. }) => Ok(()),
+                Err(error) => Err(error),
+            },
         };
-        redrive.count += records;
-    }
-    from_stream.map(|()| redrive.count)
+        for partition in redrive.read_ends.keys() {
+            let ConsumerResponse::Redriven { records } =
+                queue.call(*partition, QueueCall::Redrive).await?
+            else {
+                return Err(unexpected("a count"));
+            };
+            redrive.count += records;
+        }
+        from_stream.map(|()| redrive.count)
+    })
 }
 
 struct Redrive<'a> {

@@ -1,8 +1,12 @@
 //! [`MetadataRole`], the handle through which the rest of the process uses a voter.
+//!
+//! An `async fn` is compiled in every crate that awaits it. Each public one therefore reaches
+//! openraft only through a boxed future from an `#[inline(never)]` function.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use palisade_sidecar_metadata::security::Security;
 use palisade_sidecar_metadata::state::{
     AnyProposal, Command, Configuration, Creation, DIRECTORIES_LAYOUT, DirectoryCommand,
@@ -272,8 +276,15 @@ impl MetadataRole {
     ///
     /// Returns [`StartError::Raft`] if this voter has stopped.
     pub async fn begin_snapshot(&self) -> Result<(), StartError> {
-        let begun = self.voter.node.raft().trigger().snapshot().await;
-        begun.map_err(|source| StartError::Raft { source: Box::new(source) })
+        self.begin_snapshot_boxed().await
+    }
+
+    #[inline(never)]
+    fn begin_snapshot_boxed(&self) -> BoxFuture<'_, Result<(), StartError>> {
+        Box::pin(async move {
+            let begun = self.voter.node.raft().trigger().snapshot().await;
+            begun.map_err(|source| StartError::Raft { source: Box::new(source) })
+        })
     }
 
     /// Returns the number of changes that this process has committed as the leader, without

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use openraft::ServerState;
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::state::{
@@ -154,48 +155,51 @@ impl VoterContext {
     }
 
     /// Sends a request to the leader, and retries across leader changes until the deadline.
-    pub(crate) async fn submit(&self, asked: LeaderRequest, deadline: Duration) -> Answer {
-        let until = Instant::now() + deadline.min(DEADLINE_MAX);
-        let unknown = Answer::Unknown { operation_id: asked.operation() };
-        let (mut contacts, mut metrics) = (self.contacts.changed(), self.node.metrics());
-        let mut may_be_in_log = false;
-        loop {
-            let route = self.route();
-            let refusal = match &route {
-                Route::Here | Route::To { .. } => {
-                    match self.submit_once(&route, &asked, until).await {
-                        Attempt::Answered(answer)
-                            if may_be_in_log && !asked.is_conclusive(&answer) =>
-                        {
-                            return unknown;
+    #[inline(never)]
+    pub(crate) fn submit(&self, asked: LeaderRequest, deadline: Duration) -> BoxFuture<'_, Answer> {
+        Box::pin(async move {
+            let until = Instant::now() + deadline.min(DEADLINE_MAX);
+            let unknown = Answer::Unknown { operation_id: asked.operation() };
+            let (mut contacts, mut metrics) = (self.contacts.changed(), self.node.metrics());
+            let mut may_be_in_log = false;
+            loop {
+                let route = self.route();
+                let refusal = match &route {
+                    Route::Here | Route::To { .. } => {
+                        match self.submit_once(&route, &asked, until).await {
+                            Attempt::Answered(answer)
+                                if may_be_in_log && !asked.is_conclusive(&answer) =>
+                            {
+                                return unknown;
+                            }
+                            Attempt::Answered(answer) => return answer,
+                            Attempt::NotLeading => {}
+                            Attempt::Lost if !asked.repeats_safely() => return unknown,
+                            Attempt::Lost => may_be_in_log = true,
                         }
-                        Attempt::Answered(answer) => return answer,
-                        Attempt::NotLeading => {}
-                        Attempt::Lost if !asked.repeats_safely() => return unknown,
-                        Attempt::Lost => may_be_in_log = true,
+                        Refusal::NoLeader
                     }
-                    Refusal::NoLeader
+                    Route::NoLeader => Refusal::NoLeader,
+                    Route::NoMajority => Refusal::NoMajority,
+                    Route::KeptOut(refusal) => Refusal::KeptOut { why: refusal.to_string() },
+                    Route::Stopped => Refusal::Stopping,
+                };
+                let is_final = match route {
+                    Route::Stopped | Route::KeptOut(_) => true,
+                    // A voter that has just started has not reached the others yet.
+                    Route::NoMajority => self.lifecycle.uptime() > self.config.timings.voter_silent,
+                    _ => false,
+                };
+                if is_final || Instant::now() >= until {
+                    return if may_be_in_log { unknown } else { self.refuse(refusal) };
                 }
-                Route::NoLeader => Refusal::NoLeader,
-                Route::NoMajority => Refusal::NoMajority,
-                Route::KeptOut(refusal) => Refusal::KeptOut { why: refusal.to_string() },
-                Route::Stopped => Refusal::Stopping,
-            };
-            let is_final = match route {
-                Route::Stopped | Route::KeptOut(_) => true,
-                // A voter that has just started has not reached the others yet.
-                Route::NoMajority => self.lifecycle.uptime() > self.config.timings.voter_silent,
-                _ => false,
-            };
-            if is_final || Instant::now() >= until {
-                return if may_be_in_log { unknown } else { self.refuse(refusal) };
+                tokio::select! {
+                    _ = contacts.changed() => {}
+                    _ = metrics.changed() => {}
+                    () = sleep_until(until.min(Instant::now() + POLL_INTERVAL)) => {}
+                }
             }
-            tokio::select! {
-                _ = contacts.changed() => {}
-                _ = metrics.changed() => {}
-                () = sleep_until(until.min(Instant::now() + POLL_INTERVAL)) => {}
-            }
-        }
+        })
     }
 
     async fn submit_once(&self, route: &Route, asked: &LeaderRequest, until: Instant) -> Attempt {

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::state::{Duty, Refusal};
 use palisade_sidecar_metadata::status::Finding;
@@ -57,25 +58,32 @@ impl MetadataRole {
     ///
     /// Returns [`Refusal::NoMajority`] if the majority is really lost.
     pub async fn drill(&self, lasts: Duration) -> Result<Vec<String>, Refusal> {
-        let voter = &self.voter;
-        let (quorum, _) = voter.observed_quorum();
-        if !quorum.is_held() {
-            return Err(Refusal::NoMajority);
-        }
-        let lasts = lasts.min(DRILL_MAX);
-        let for_ms = millis(lasts);
-        let members = voter.members();
-        let others = members.all().filter(|member| member.id != voter.node.id());
-        let asked = others.map(|member| async {
-            let silent = voter.config.timings.voter_silent;
-            match voter.peers.call(member, Request::Drill { for_ms }, silent).await {
-                Ok(Response::Understood) => None,
-                _ => Some(member.name.clone()),
+        self.drill_boxed(lasts).await
+    }
+
+    #[inline(never)]
+    fn drill_boxed(&self, lasts: Duration) -> BoxFuture<'_, Result<Vec<String>, Refusal>> {
+        Box::pin(async move {
+            let voter = &self.voter;
+            let (quorum, _) = voter.observed_quorum();
+            if !quorum.is_held() {
+                return Err(Refusal::NoMajority);
             }
-        });
-        let missed = futures_util::future::join_all(asked).await;
-        voter.drill.set(lasts);
-        Ok(missed.into_iter().flatten().collect())
+            let lasts = lasts.min(DRILL_MAX);
+            let for_ms = millis(lasts);
+            let members = voter.members();
+            let others = members.all().filter(|member| member.id != voter.node.id());
+            let asked = others.map(|member| async {
+                let silent = voter.config.timings.voter_silent;
+                match voter.peers.call(member, Request::Drill { for_ms }, silent).await {
+                    Ok(Response::Understood) => None,
+                    _ => Some(member.name.clone()),
+                }
+            });
+            let missed = futures_util::future::join_all(asked).await;
+            voter.drill.set(lasts);
+            Ok(missed.into_iter().flatten().collect())
+        })
     }
 
     /// Returns the current metadata in the snapshot file format, as `palisade snapshot save` writes

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use openraft::Vote;
 use palisade_sidecar_metadata::status::{Confirmed, NotLeading};
@@ -17,27 +18,32 @@ use crate::member::membership::members::Quorum;
 use crate::raft::{Request, Response};
 
 impl VoterContext {
-    pub(crate) async fn confirm_leadership(
+    #[inline(never)]
+    pub(crate) fn confirm_leadership(
         &self,
         deadline: Duration,
-    ) -> Result<Confirmed, NotLeading> {
-        let until = Instant::now() + deadline;
-        while let Some(term) = self.elected_term().filter(|_| !self.drill.is_active()) {
-            // A new leader cannot be confirmed until it has committed its barrier.
-            if timeout_at(until, self.leadership.barrier_committed(term)).await.is_err() {
-                break;
+    ) -> BoxFuture<'_, Result<Confirmed, NotLeading>> {
+        Box::pin(async move {
+            let until = Instant::now() + deadline;
+            while let Some(term) = self.elected_term().filter(|_| !self.drill.is_active()) {
+                // A new leader cannot be confirmed until it has committed its barrier.
+                if timeout_at(until, self.leadership.barrier_committed(term)).await.is_err() {
+                    break;
+                }
+                let Some(answer) = self.leader_checks.request() else { break };
+                match timeout_at(until, answer).await {
+                    Ok(Ok(Ok(confirmed))) => return Ok(confirmed),
+                    // Refused connections fail at once, so pause before the next round.
+                    Ok(Ok(Err(Unconfirmed::TooFew))) => {
+                        sleep(self.config.timings.heartbeat / 4).await
+                    }
+                    _ => break,
+                }
             }
-            let Some(answer) = self.leader_checks.request() else { break };
-            match timeout_at(until, answer).await {
-                Ok(Ok(Ok(confirmed))) => return Ok(confirmed),
-                // Refused connections fail at once, so pause before the next round.
-                Ok(Ok(Err(Unconfirmed::TooFew))) => sleep(self.config.timings.heartbeat / 4).await,
-                _ => break,
-            }
-        }
-        let Quorum { live, needed, .. } = self.quorum();
-        let leader = self.likely_leader().filter(|leader| leader != self.name());
-        Err(NotLeading { leader: leader.and_then(|leader| self.hint(&leader)), live, needed })
+            let Quorum { live, needed, .. } = self.quorum();
+            let leader = self.likely_leader().filter(|leader| leader != self.name());
+            Err(NotLeading { leader: leader.and_then(|leader| self.hint(&leader)), live, needed })
+        })
     }
 
     /// Runs one round. A majority that still holds this leader's vote has not elected another

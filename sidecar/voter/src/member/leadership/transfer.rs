@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use openraft::ServerState;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -37,27 +38,30 @@ impl Drop for HeartbeatPause<'_> {
 
 impl VoterContext {
     /// Transfers the leadership to `target`. Returns whether this voter has ceased to lead.
-    pub(crate) async fn hand_over(&self, target: &Member) -> bool {
-        let timings = self.config.timings;
-        let Some(_pause) = HeartbeatPause::begin(self) else { return false };
-        tracing::info!(to = %target.name, "transferring the leadership");
-        match self.peers.call(target, Request::TakeOver, timings.voter_silent).await {
-            Ok(Response::Understood) => {
-                let mut metrics = self.node.metrics();
-                let ceased = metrics.wait_for(|metrics| metrics.state != ServerState::Leader);
-                let within = timings.election_max * TRIES;
-                tokio::select! {
-                    ceased = timeout(within, ceased) => matches!(ceased, Ok(Ok(_))),
-                    // The other voters are being stopped too.
-                    () = self.majority_lost() => false,
+    #[inline(never)]
+    pub(crate) fn hand_over<'a>(&'a self, target: &'a Member) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let timings = self.config.timings;
+            let Some(_pause) = HeartbeatPause::begin(self) else { return false };
+            tracing::info!(to = %target.name, "transferring the leadership");
+            match self.peers.call(target, Request::TakeOver, timings.voter_silent).await {
+                Ok(Response::Understood) => {
+                    let mut metrics = self.node.metrics();
+                    let ceased = metrics.wait_for(|metrics| metrics.state != ServerState::Leader);
+                    let within = timings.election_max * TRIES;
+                    tokio::select! {
+                        ceased = timeout(within, ceased) => matches!(ceased, Ok(Ok(_))),
+                        // The other voters are being stopped too.
+                        () = self.majority_lost() => false,
+                    }
+                }
+                Ok(_) => false,
+                Err(error) => {
+                    tracing::warn!(%error, "cannot transfer the leadership");
+                    false
                 }
             }
-            Ok(_) => false,
-            Err(error) => {
-                tracing::warn!(%error, "cannot transfer the leadership");
-                false
-            }
-        }
+        })
     }
 
     async fn majority_lost(&self) {
