@@ -14,7 +14,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use palisade_engine::ShardIndex;
+use palisade_engine::io::blocking::{BlockingDisk, TokioTransport};
 use palisade_engine::io::disk::Disk;
+use palisade_engine::io::ring::{RingDisk, RingTransport};
 use palisade_engine::io::tls::SecureConnection;
 use palisade_engine::io::transport::{
     Connection, DetachedConnection, Listener, SharedListener, Transport, TransportError,
@@ -56,7 +58,11 @@ pub(crate) async fn open(
     let mut bound = Some(bound);
     for (index, inbox) in (0..).map(ShardIndex).zip(receivers) {
         let main = PortMain { port: port.clone(), index, inbox, bound: bound.take() };
-        cluster.engine.spawn_main(index, main)?;
+        // `spawn_main` would also compile the port for the simulated disk.
+        match cluster.engine.report().is_ring {
+            true => cluster.engine.spawn_main_as::<RingDisk, RingTransport>(index, main)?,
+            false => cluster.engine.spawn_main_as::<BlockingDisk, TokioTransport>(index, main)?,
+        }
     }
     Ok(address.await.or(Err(StartError::NodeStopped))??)
 }
