@@ -7,7 +7,16 @@
 use std::path::Path;
 use std::{fs, io};
 
-const SOURCES: &[&str] = &["src", "../metadata/src", "../src", "../../engine/src"];
+const SOURCES: &[&str] = &[
+    "src",
+    "../metadata/src",
+    "../src",
+    "../../engine/src",
+    "../../engine/format/src",
+    "../../engine/io/src",
+    "../../engine/protocol/src",
+    "../../engine/store/src",
+];
 
 /// Source: FNV-1a, 32 bits.
 const OFFSET_BASIS: u32 = 0x811c_9dc5;
