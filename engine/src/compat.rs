@@ -18,7 +18,7 @@ pub mod format {
     pub use palisade_engine_format::{
         ActiveSegment, BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchError, BatchHeader, BatchKind,
         BatchStamp, BelievedCheckpoint, Chain, Checkpoint, ClosedSegment, Compression, CopyList,
-        Descriptor, DirectoryMode, Doubt, DurableMark, Encoding, EpochStart, FIRST_FRAME_POSITION,
+        Descriptor, DirectoryMode, DurableMark, Encoding, EpochStart, FIRST_FRAME_POSITION,
         FIRST_GROUP_POSITION, FRAME_BYTES_MAX, FRAME_ENTRY_BYTES, FRAME_HEADER_BYTES, Footer,
         FormatError, FrameEntry, FrameHeader, FrameSequence, FullRecords, GENERATION_UNKNOWN,
         GROUP_BYTES_MAX, GROUP_HEADER_BYTES, GroupHeader, HEADERS_BYTES_MAX, Headers,
@@ -27,8 +27,8 @@ pub mod format {
         ProducerEntry, QuarantinedRange, RECORDS_PER_BATCH_MAX, REPLICAS_MAX, Record, RecordBatch,
         RecordBatchBuilder, RecordLayout, Records, ReplicaSet, SLOT_BYTES_MIN, SegmentHeader,
         SegmentPoint, SegmentState, SlotWrite, SlotsError, StoredBatch, StoredRecord,
-        StoredSettings, Structure, believe_slots, decode_copy_list, decode_ledger,
-        encode_copy_list, encode_ledger, place_checkpoint,
+        StoredSettings, Structure, SuspectFlags as Doubt, believe_slots, decode_copy_list,
+        decode_ledger, encode_copy_list, encode_ledger, place_checkpoint,
     };
     pub mod batch {
         pub use palisade_engine_format::batch::{
@@ -37,9 +37,9 @@ pub mod format {
     }
     pub mod checkpoint {
         pub use palisade_engine_format::checkpoint::{
-            ActiveSegment, CHECKPOINT_BYTES_MAX, Checkpoint, ClosedSegment, Doubt, EpochStart,
-            LostEnd, NextSegment, ProducerEntry, QuarantinedRange, SegmentPoint, SegmentState,
-            StoredSettings,
+            ActiveSegment, CHECKPOINT_BYTES_MAX, Checkpoint, ClosedSegment, EpochStart, LostEnd,
+            NextSegment, ProducerEntry, QuarantinedRange, SegmentPoint, SegmentState,
+            StoredSettings, SuspectFlags as Doubt,
         };
     }
     pub mod checkpoint_slots {
@@ -152,6 +152,7 @@ pub mod segment {
 }
 
 pub(crate) mod partition {
+    pub use crate::status::ReplicaFault as CopyFault;
     pub use palisade_engine_format::Watermarks;
     pub use palisade_engine_protocol::{
         AppendOptions, Durability, LeaseState, LeaseTerm, PushPoint, ReplicaLag, Sequences,
@@ -165,7 +166,7 @@ pub(crate) mod partition {
         pub use crate::partition::gate::admission_clock::AdmissionClock;
     }
     pub mod authority {
-        pub use palisade_engine_protocol::{LeaseRule, Ownership, Shut, Standing};
+        pub use palisade_engine_protocol::{GateError as Shut, LeaseRule, Ownership, Standing};
     }
     pub mod epoch_history {
         pub use palisade_engine_format::epoch_history::EpochHistory;
@@ -210,7 +211,9 @@ pub(crate) mod partition {
         pub use palisade_engine_format::watermarks::SharedWatermarks;
     }
     pub mod way {
-        pub use palisade_engine_store::{DIRECT_BYTES_MIN, Situation, Way, choose};
+        pub use palisade_engine_store::{
+            DIRECT_BYTES_MIN, Route as Way, RouteInputs as Situation, choose,
+        };
     }
 }
 

@@ -7,18 +7,20 @@
 //! | [`Engine::partitions`](crate::Engine::partitions) | a [`PartitionStatus`] for each partition |
 //! | [`Engine::report`](crate::Engine::report) | [`OpenReport`]: what recovery found and did |
 //! | [`Engine::close`](crate::Engine::close) | [`CloseReport`]: which partitions closed cleanly |
-//! | [`Engine::failed_copies`](crate::Engine::failed_copies) | [`CopyFault`]: offline replicas |
+//! | [`Engine::failed_copies`](crate::Engine::failed_copies) | [`ReplicaFault`]: offline replicas |
 //! | [`Engine::lagging_replicas`](crate::Engine::lagging_replicas) | [`ReplicaLag`] |
 //!
 //! All of them are plain values. Except for `close`, these calls never wait for a shard.
 
+#[doc(hidden)]
+pub use crate::compat::partition::CopyFault;
 #[doc(inline)]
 pub use crate::handles::{
     CloseReport, EngineMetrics, OpenReport, PackMetrics, PartitionOpened, PartitionStatus,
     ShardMetrics,
 };
 #[doc(inline)]
-pub use crate::partition::CopyFault;
+pub use crate::partition::ReplicaFault;
 #[doc(inline)]
 pub use palisade_engine_protocol::ReplicaLag;
 #[doc(inline)]

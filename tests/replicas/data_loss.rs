@@ -4,7 +4,7 @@ use std::path::Path;
 
 use palisade_engine::Durability;
 use palisade_engine::cluster::{GateEvent, PromiseError, UnknownLog};
-use palisade_engine::status::CopyFault;
+use palisade_engine::status::ReplicaFault;
 use palisade_tests::Cluster;
 use palisade_tests::cluster::PARTITION;
 
@@ -86,11 +86,11 @@ fn replicas_asked_to_truncate_committed_records_halt_until_an_unclean_election()
         // The event is raised immediately, and the halt is persisted soon after.
         cluster.sleep(std::time::Duration::from_secs(1)).await;
     });
-    assert_eq!(cluster.engine(1).failed_copies(), [(PARTITION, CopyFault::Halted)]);
+    assert_eq!(cluster.engine(1).failed_copies(), [(PARTITION, ReplicaFault::Halted)]);
     assert_eq!(cluster.engine(2).failed_copies(), []);
     cluster.kill(0);
     cluster.start(0);
-    assert_eq!(cluster.engine(0).failed_copies(), [(PARTITION, CopyFault::Halted)]);
+    assert_eq!(cluster.engine(0).failed_copies(), [(PARTITION, ReplicaFault::Halted)]);
     let halted = cluster.run(cluster.ask(0, &set));
     assert!(is_unknown(&halted, UnknownLog::Halted), "{halted:?}");
 

@@ -8,7 +8,7 @@ use futures_util::future::join;
 use palisade_engine::cluster::GateEvent;
 use palisade_engine::error::ReadError;
 use palisade_engine::replica::rules::Rules;
-use palisade_engine::status::CopyFault;
+use palisade_engine::status::ReplicaFault;
 use palisade_engine::{
     AppendOptions, Durability, Offset, PartitionSettings, Read, RetentionLimits,
 };
@@ -303,7 +303,7 @@ fn batch_too_large_for_a_follower_is_accepted_once_it_has_more_memory() {
         }
     });
     assert!(refused > LITTLE, "{refused}");
-    assert_eq!(cluster.engine(2).failed_copies(), [(PARTITION, CopyFault::TooLittleMemory)]);
+    assert_eq!(cluster.engine(2).failed_copies(), [(PARTITION, ReplicaFault::TooLittleMemory)]);
     cluster.run(append_all(&cluster.replica(0), 6..10));
     assert_eq!(cluster.replica(2).watermarks().durable, Offset(5));
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use palisade_engine::offline::{KeptError, KeptFile};
-use palisade_engine::status::CopyFault;
+use palisade_engine::status::ReplicaFault;
 use palisade_engine::{Durability, Offset};
 use palisade_tests::Cluster;
 use palisade_tests::cluster::PARTITION;
@@ -212,7 +212,7 @@ fn restarted_idle_replicas_halt_instead_of_truncating_acknowledged_records() {
     });
 
     for node in [0, 1] {
-        assert_eq!(cluster.engine(node).failed_copies(), [(PARTITION, CopyFault::Halted)]);
+        assert_eq!(cluster.engine(node).failed_copies(), [(PARTITION, ReplicaFault::Halted)]);
         assert_eq!(cluster.replica(node).watermarks().log_end, Offset(100));
     }
 }

@@ -5,7 +5,7 @@ use futures_util::future::join_all;
 use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::status::CopyFault;
+use palisade_engine::status::ReplicaFault;
 use palisade_engine::{AppendOptions, Engine, Partition};
 use palisade_tests::world::name;
 use palisade_tests::{Crash, FailureContext, SimulatedWorld, Workload, World, batch, read_log};
@@ -64,7 +64,7 @@ fn fail_once(target: FaultTarget, spared: u64, crash: Option<Crash>) -> bool {
     let refused = world.run(append_until_refused(&partition, &mut tracker, &mut workload));
     if refused.is_some() || partition.stopped().is_some() {
         world.run(assert_stopped(&partition, &tracker));
-        assert_eq!(engine.failed_copies(), [(partition.id(), CopyFault::Stopped)]);
+        assert_eq!(engine.failed_copies(), [(partition.id(), ReplicaFault::Stopped)]);
     }
     let has_failed = refused.is_some() || partition.stopped().is_some();
     world.storage().clear_faults();

@@ -12,7 +12,7 @@ use palisade_engine::error::{AppendError, OpenError};
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::status::CopyFault;
+use palisade_engine::status::ReplicaFault;
 use palisade_engine::{
     AppendOptions, Engine, EngineConfig, Offset, Partition, PartitionId, Read, WallTime, offline,
 };
@@ -240,7 +240,7 @@ fn journal_is_retained_for_an_offline_partition() {
     let engine = world.open();
     assert_eq!(engine.report().set_aside.len(), 1, "{:?}", engine.report());
     let failed = engine.failed_copies();
-    assert!(matches!(failed[..], [(_, CopyFault::SetAside)]), "{failed:?}");
+    assert!(matches!(failed[..], [(_, ReplicaFault::SetAside)]), "{failed:?}");
     world.close(engine);
 
     let engine = world.open();

@@ -190,7 +190,7 @@ pub struct LostEnd {
 
 /// The persistent flags that make a replica suspect, so that other nodes must not rely on it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Doubt {
+pub struct SuspectFlags {
     /// The replica may lack records that it had acknowledged, until an owner has sent them again.
     pub lost_end: Option<LostEnd>,
     /// The replica was asked to truncate committed records, and is offline.
@@ -237,7 +237,7 @@ pub struct Checkpoint {
     /// The frames of the shard's journal that may hold records past the end of the segments.
     pub journal: Option<JournalMark>,
     /// The flags that make this replica suspect.
-    pub doubt: Doubt,
+    pub doubt: SuspectFlags,
     /// The loss generation in which `committed` was learned.
     pub committed_generation: u64,
     /// The boot during which the log is written after this

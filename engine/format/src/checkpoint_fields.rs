@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::batch::Producer;
 use super::checkpoint::{
-    ActiveSegment, Checkpoint, ClosedSegment, Doubt, EpochStart, LostEnd, NextSegment,
-    ProducerEntry, QuarantinedRange, SegmentPoint, SegmentState, StoredSettings,
+    ActiveSegment, Checkpoint, ClosedSegment, EpochStart, LostEnd, NextSegment, ProducerEntry,
+    QuarantinedRange, SegmentPoint, SegmentState, StoredSettings, SuspectFlags,
 };
 use super::descriptor::Descriptor;
 use super::error::FormatError;
@@ -60,7 +60,7 @@ pub(crate) fn encode_checkpoint(checkpoint: &Checkpoint) -> Vec<u8> {
         fields.u64(mark.journal.0);
         fields.u64(mark.from.0);
     }
-    let Doubt { lost_end, is_halted } = checkpoint.doubt;
+    let SuspectFlags { lost_end, is_halted } = checkpoint.doubt;
     fields.u8(u8::from(lost_end.is_some()));
     if let Some(lost) = lost_end {
         fields.u64(lost.end.map_or(UNKNOWN_END, |end| end.0));
@@ -115,7 +115,7 @@ pub(crate) fn decode_checkpoint(
         false => None,
     };
     let (doubt, committed_generation) = match version {
-        1 | 2 => (Doubt::default(), loss_generation),
+        1 | 2 => (SuspectFlags::default(), loss_generation),
         _ => (decode_doubt(fields)?, fields.u64()?),
     };
     let has_boot = version > 3 && decode_flag(fields, "boot")?;
@@ -145,7 +145,7 @@ pub(crate) fn decode_checkpoint(
     })
 }
 
-fn decode_doubt(fields: &mut FieldReader<'_>) -> Result<Doubt, FormatError> {
+fn decode_doubt(fields: &mut FieldReader<'_>) -> Result<SuspectFlags, FormatError> {
     let lost_end = match decode_flag(fields, "lost end")? {
         true => {
             let end = fields.u64()?;
@@ -154,7 +154,7 @@ fn decode_doubt(fields: &mut FieldReader<'_>) -> Result<Doubt, FormatError> {
         }
         false => None,
     };
-    Ok(Doubt { lost_end, is_halted: decode_flag(fields, "halted")? })
+    Ok(SuspectFlags { lost_end, is_halted: decode_flag(fields, "halted")? })
 }
 
 fn decode_flag(fields: &mut FieldReader<'_>, field: &'static str) -> Result<bool, FormatError> {

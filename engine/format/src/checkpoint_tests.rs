@@ -68,7 +68,7 @@ pub(crate) fn checkpoint(sequence: u64) -> Checkpoint {
             retention_age: Some(Duration::from_secs(3600)),
         },
         journal: Some(JournalMark { journal: JournalId(0x77), from: FrameSequence(12) }),
-        doubt: Doubt { lost_end: Some(LostEnd { end: None, term: 6 }), is_halted: true },
+        doubt: SuspectFlags { lost_end: Some(LostEnd { end: None, term: 6 }), is_halted: true },
         committed_generation: 2,
         boot: Some(BootId(0xb007)),
     }
@@ -86,7 +86,7 @@ fn checkpoint_round_trips() {
         active: None,
         next: None,
         journal: None,
-        doubt: Doubt::default(),
+        doubt: SuspectFlags::default(),
         ..checkpoint(10)
     };
 

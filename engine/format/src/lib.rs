@@ -46,8 +46,8 @@ pub use batch::{
     BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchHeader, BatchKind, BatchStamp, Producer,
 };
 pub use checkpoint::{
-    ActiveSegment, Checkpoint, ClosedSegment, Doubt, EpochStart, LostEnd, NextSegment,
-    ProducerEntry, QuarantinedRange, SegmentPoint, SegmentState, StoredSettings,
+    ActiveSegment, Checkpoint, ClosedSegment, EpochStart, LostEnd, NextSegment, ProducerEntry,
+    QuarantinedRange, SegmentPoint, SegmentState, StoredSettings, SuspectFlags,
 };
 pub use checkpoint_fields::{
     PRODUCER_ENTRY_BYTES, decode_producer, decode_settings, encode_producer, encode_settings,

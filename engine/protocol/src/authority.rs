@@ -51,7 +51,7 @@ pub struct Standing {
 
 /// Why the gate rejected an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Shut {
+pub enum GateError {
     /// The replica owns no epoch.
     NotOwner,
     /// The request's epoch is stale: the replica has promised a higher one.
@@ -73,11 +73,11 @@ impl Standing {
     ///
     /// # Errors
     ///
-    /// [`Shut`] if the replica is not the owner, has been fenced, or needs a lease and has none.
-    pub fn admit(self, lease: impl FnOnce() -> LeaseState) -> Result<Epoch, Shut> {
-        let owned = self.owned.ok_or(Shut::NotOwner)?;
+    /// [`GateError`] if the replica is not the owner, has been fenced, or needs a lease and has none.
+    pub fn admit(self, lease: impl FnOnce() -> LeaseState) -> Result<Epoch, GateError> {
+        let owned = self.owned.ok_or(GateError::NotOwner)?;
         if self.promised > owned.epoch {
-            return Err(Shut::Fenced { promised: self.promised });
+            return Err(GateError::Fenced { promised: self.promised });
         }
         check_rule(owned, lease)?;
         Ok(owned.epoch)
@@ -87,15 +87,19 @@ impl Standing {
     ///
     /// # Errors
     ///
-    /// [`Shut`] if the node has lost its authority since admission. The batch is in the local log,
+    /// [`GateError`] if the node has lost its authority since admission. The batch is in the local log,
     /// but its outcome is unknown.
-    pub fn acknowledge(self, epoch: Epoch, lease: impl FnOnce() -> LeaseState) -> Result<(), Shut> {
+    pub fn acknowledge(
+        self,
+        epoch: Epoch,
+        lease: impl FnOnce() -> LeaseState,
+    ) -> Result<(), GateError> {
         let owned = self.owned.filter(|owned| owned.epoch == epoch);
         let Some(owned) = owned else {
-            return Err(Shut::Fenced { promised: self.promised });
+            return Err(GateError::Fenced { promised: self.promised });
         };
         if self.promised > epoch {
-            return Err(Shut::Fenced { promised: self.promised });
+            return Err(GateError::Fenced { promised: self.promised });
         }
         check_rule(owned, lease)
     }
@@ -107,8 +111,8 @@ impl Standing {
     ///
     /// # Errors
     ///
-    /// [`Shut::LeaseExpired`].
-    pub fn read(self, lease: impl FnOnce() -> LeaseState) -> Result<(), Shut> {
+    /// [`GateError::LeaseExpired`].
+    pub fn read(self, lease: impl FnOnce() -> LeaseState) -> Result<(), GateError> {
         match self.owned {
             Some(owned) => check_rule(owned, lease),
             None => Ok(()),
@@ -116,14 +120,14 @@ impl Standing {
     }
 }
 
-fn check_rule(owned: Ownership, lease: impl FnOnce() -> LeaseState) -> Result<(), Shut> {
+fn check_rule(owned: Ownership, lease: impl FnOnce() -> LeaseState) -> Result<(), GateError> {
     if owned.rule == LeaseRule::Unbounded {
         return Ok(());
     }
     match lease() {
         LeaseState::Usable { .. } => Ok(()),
         LeaseState::Expired | LeaseState::ClocksParted => {
-            Err(Shut::LeaseExpired { epoch: owned.epoch })
+            Err(GateError::LeaseExpired { epoch: owned.epoch })
         }
     }
 }
@@ -154,11 +158,11 @@ mod tests {
         assert_eq!(standing.admit(|| USABLE), Ok(epoch(4)));
         assert_eq!(
             standing.admit(|| LeaseState::Expired),
-            Err(Shut::LeaseExpired { epoch: epoch(4) })
+            Err(GateError::LeaseExpired { epoch: epoch(4) })
         );
         assert_eq!(
             standing.read(|| LeaseState::ClocksParted),
-            Err(Shut::LeaseExpired { epoch: epoch(4) })
+            Err(GateError::LeaseExpired { epoch: epoch(4) })
         );
     }
 
@@ -176,14 +180,14 @@ mod tests {
 
         assert_eq!(
             standing.acknowledge(epoch(4), || LeaseState::Expired),
-            Err(Shut::LeaseExpired { epoch: epoch(4) })
+            Err(GateError::LeaseExpired { epoch: epoch(4) })
         );
     }
 
     #[test]
     fn higher_promise_fences_admission_and_acknowledgement() {
         let standing = standing(5, Policy::ServeSettled);
-        let fenced = Shut::Fenced { promised: epoch(5) };
+        let fenced = GateError::Fenced { promised: epoch(5) };
 
         assert_eq!(standing.admit(|| USABLE), Err(fenced));
         assert_eq!(standing.acknowledge(epoch(4), || USABLE), Err(fenced));
@@ -193,10 +197,10 @@ mod tests {
     fn replica_without_an_epoch_only_serves_reads() {
         let standing = Standing { promised: epoch(4), owned: None };
 
-        assert_eq!(standing.admit(|| USABLE), Err(Shut::NotOwner));
+        assert_eq!(standing.admit(|| USABLE), Err(GateError::NotOwner));
         assert_eq!(
             standing.acknowledge(epoch(4), || USABLE),
-            Err(Shut::Fenced { promised: epoch(4) })
+            Err(GateError::Fenced { promised: epoch(4) })
         );
         assert_eq!(standing.read(|| LeaseState::Expired), Ok(()));
     }

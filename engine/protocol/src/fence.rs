@@ -4,7 +4,7 @@
 //! records the promise here.
 
 use palisade_engine_format::id::Epoch;
-use palisade_engine_format::{Descriptor, Doubt};
+use palisade_engine_format::{Descriptor, SuspectFlags};
 
 use crate::message::{Body, Unable};
 use crate::push_order::{PushOrder, PushPoint};
@@ -20,7 +20,7 @@ pub struct Fence {
     /// The loss generation in which the committed offset was learned.
     committed_generation: u64,
     /// The flags that tell other replicas not to rely on this log.
-    suspect_flags: Doubt,
+    suspect_flags: SuspectFlags,
     pushes: PushOrder,
 }
 
@@ -30,7 +30,7 @@ impl Fence {
         descriptor: Option<Descriptor>,
         loss_generation: u64,
         committed_generation: u64,
-        suspect_flags: Doubt,
+        suspect_flags: SuspectFlags,
     ) -> Fence {
         Fence {
             promised,
@@ -58,14 +58,18 @@ impl Fence {
         self.committed_generation
     }
 
-    pub fn suspect_flags(&self) -> Doubt {
+    pub fn suspect_flags(&self) -> SuspectFlags {
         self.suspect_flags
     }
 
     /// The suspect flags that remain after a promise in `loss_generation`. A higher generation
     /// clears them, because an operator has chosen the log that continues.
-    pub fn suspect_flags_in(&self, loss_generation: u64) -> Doubt {
-        if loss_generation > self.loss_generation { Doubt::default() } else { self.suspect_flags }
+    pub fn suspect_flags_in(&self, loss_generation: u64) -> SuspectFlags {
+        if loss_generation > self.loss_generation {
+            SuspectFlags::default()
+        } else {
+            self.suspect_flags
+        }
     }
 
     /// Returns whether the sets that precede the promised term can be sealed without one member.
@@ -164,7 +168,7 @@ mod tests {
     }
 
     fn promised(term: u32) -> Fence {
-        Fence::new(epoch(term), None, 0, 0, Doubt::default())
+        Fence::new(epoch(term), None, 0, 0, SuspectFlags::default())
     }
 
     #[test]

@@ -31,7 +31,7 @@ mod reconciliation;
 pub mod seal;
 mod sequencer;
 
-pub use authority::{LeaseRule, Ownership, Shut, Standing};
+pub use authority::{GateError, LeaseRule, Ownership, Standing};
 pub use ballot::{BallotError, SelfElection, next_ballot, sets_to_seal};
 pub use fence::Fence;
 pub use lag_meter::ReplicaLag;

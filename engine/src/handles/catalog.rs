@@ -13,7 +13,7 @@ use palisade_engine_format::id::{
 };
 use palisade_engine_store::SetAside;
 
-use crate::partition::CopyFault;
+use crate::partition::ReplicaFault;
 use crate::shard::{CreateError, PartitionRecord};
 
 /// The open partitions of one engine.
@@ -210,11 +210,11 @@ impl Catalog {
     }
 
     /// Lists the offline replicas, each with its fault.
-    pub(super) fn failed(&self) -> Vec<(PartitionId, CopyFault)> {
+    pub(super) fn failed(&self) -> Vec<(PartitionId, ReplicaFault)> {
         let offline = self.offline.iter().filter(|(id, _)| !self.missing.contains(id));
-        let offline = offline.map(|(id, _)| (*id, CopyFault::SetAside));
+        let offline = offline.map(|(id, _)| (*id, ReplicaFault::SetAside));
         let open = self.records().filter_map(|record| Some((record.id, record.status.fault()?)));
-        let missing = self.missing().iter().map(|id| (*id, CopyFault::Missing));
+        let missing = self.missing().iter().map(|id| (*id, ReplicaFault::Missing));
         offline.chain(missing).chain(open).collect()
     }
 

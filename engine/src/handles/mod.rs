@@ -51,7 +51,7 @@ use self::catalog::Catalog;
 use self::partition::MAILBOX_RETRY_AFTER;
 use self::shard_task::EnvironmentType;
 use self::shards::ShardHandle;
-use crate::partition::{CopyFault, GateState};
+use crate::partition::{GateState, ReplicaFault};
 use crate::shard::{PartitionRecord, Request, Sent, ShardCounters, Task};
 
 pub use crate::shard::{CloseError, CreateError, PartitionOpened};
@@ -251,7 +251,7 @@ impl Engine {
     /// Lists the offline replicas with their faults, including those that are missing or could not
     /// be opened.
     #[must_use]
-    pub fn failed_copies(&self) -> Vec<(PartitionId, CopyFault)> {
+    pub fn failed_copies(&self) -> Vec<(PartitionId, ReplicaFault)> {
         self.shared.catalog(|catalog| catalog.failed())
     }
 

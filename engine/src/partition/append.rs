@@ -16,7 +16,7 @@ use palisade_engine_format::{
     Watermarks,
 };
 use palisade_engine_io::disk::{Disk, DiskError};
-use palisade_engine_protocol::{AppendTerms, Durability, Shut};
+use palisade_engine_protocol::{AppendTerms, Durability, GateError};
 use palisade_engine_store::{
     AppendBatch, LIMIT_RETRY_AFTER, LogListener, NoSpace, Reserved, Space, batch_bytes_fitting,
     buffer_bytes_min,
@@ -222,9 +222,9 @@ impl PartitionLog {
     pub(crate) fn check_gate(&self, state: &LogState) -> Result<Epoch, AppendError> {
         let lease = || self.context.gate.lease.state_at(self.context.admission_clock.now());
         let admitted = self.standing(state).admit(lease).map_err(|shut| match shut {
-            Shut::NotOwner => AppendError::NotOwner,
-            Shut::Fenced { promised } => AppendError::Fenced { promised },
-            Shut::LeaseExpired { epoch } => AppendError::LeaseExpired { epoch },
+            GateError::NotOwner => AppendError::NotOwner,
+            GateError::Fenced { promised } => AppendError::Fenced { promised },
+            GateError::LeaseExpired { epoch } => AppendError::LeaseExpired { epoch },
         });
         // An elected owner serves only once its marker is committed (`PROTOCOL.md` 10).
         match state.role.reconciliation().is_some()
@@ -427,10 +427,10 @@ impl PartitionLog {
     fn cached_gate_check<'a>(
         &'a self,
         state: &LogState,
-    ) -> impl FnMut(Epoch) -> Result<(), Shut> + use<'a> {
+    ) -> impl FnMut(Epoch) -> Result<(), GateError> + use<'a> {
         let standing = self.standing(state);
         let context = &self.context;
-        let mut cached: Option<(Epoch, Result<(), Shut>)> = None;
+        let mut cached: Option<(Epoch, Result<(), GateError>)> = None;
         move |epoch| match cached {
             Some((cached_epoch, verdict)) if cached_epoch == epoch => verdict,
             _ => {
@@ -448,7 +448,7 @@ impl PartitionLog {
     fn send_ack(
         &self,
         ack: PendingAck,
-        check_gate: &mut impl FnMut(Epoch) -> Result<(), Shut>,
+        check_gate: &mut impl FnMut(Epoch) -> Result<(), GateError>,
         promised: Epoch,
     ) {
         self.sub_appends_in_flight(1);
@@ -545,9 +545,9 @@ fn unknown(ack: &PendingAck, reason: UnknownReason) -> AppendError {
     AppendError::Unknown { base_offset: Some(ack.appended.base_offset), reason }
 }
 
-fn reason(shut: Shut, promised: Epoch) -> UnknownReason {
+fn reason(shut: GateError, promised: Epoch) -> UnknownReason {
     match shut {
-        Shut::LeaseExpired { .. } => UnknownReason::LeaseExpired,
-        Shut::NotOwner | Shut::Fenced { .. } => UnknownReason::EpochEnded { promised },
+        GateError::LeaseExpired { .. } => UnknownReason::LeaseExpired,
+        GateError::NotOwner | GateError::Fenced { .. } => UnknownReason::EpochEnded { promised },
     }
 }

@@ -11,7 +11,7 @@ use futures_util::future::{Either, select};
 use palisade_engine_format::entries::{Entries, Reset};
 use palisade_engine_format::id::{Epoch, NodeId, Offset, StorageId};
 use palisade_engine_format::rules::Rule;
-use palisade_engine_format::{Descriptor, Doubt, LogPoint, Member, Policy};
+use palisade_engine_format::{Descriptor, LogPoint, Member, Policy, SuspectFlags};
 use palisade_engine_protocol::seal::Answer;
 use palisade_engine_protocol::{Append, Body, LeaseRule, SelfElection, Unable, next_ballot};
 use palisade_engine_store::ChangeError;
@@ -119,7 +119,7 @@ impl PartitionLog {
 
     fn check_electable(&self) -> Result<(), SelfElectError> {
         self.stored.lifecycle.check_open()?;
-        if self.state.borrow().fence.suspect_flags() != Doubt::default() {
+        if self.state.borrow().fence.suspect_flags() != SuspectFlags::default() {
             return Err(SelfElectError::LogUnknown);
         }
         Ok(())

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use palisade_engine_format::id::{Epoch, NodeId, Offset};
 use palisade_engine_format::{Descriptor, Member, Policy, ReplicaSet};
 use palisade_engine_io::disk::{DiskError, DiskOperation};
-use palisade_engine_protocol::{LeaseRule, Ownership, Shut};
+use palisade_engine_protocol::{GateError, LeaseRule, Ownership};
 use palisade_engine_store::{ChangeError, OpenLogError, PartitionSettings, ReadError};
 
 use super::api::append::{AppendError, UnknownReason};
@@ -125,9 +125,9 @@ impl PartitionLog {
         let lease = || self.context.gate.lease.state_at(self.context.clock.now());
         match self.standing(state).admit(lease) {
             Ok(_) => Ok(()),
-            Err(Shut::NotOwner) => Err(ChangeError::NotOwner),
-            Err(Shut::Fenced { promised }) => Err(ChangeError::Fenced { promised }),
-            Err(Shut::LeaseExpired { .. }) => Err(ChangeError::LeaseExpired),
+            Err(GateError::NotOwner) => Err(ChangeError::NotOwner),
+            Err(GateError::Fenced { promised }) => Err(ChangeError::Fenced { promised }),
+            Err(GateError::LeaseExpired { .. }) => Err(ChangeError::LeaseExpired),
         }
     }
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures_util::future::{Either, select};
 use palisade_engine_format::id::{Epoch, Offset};
 use palisade_engine_format::rules::Rule;
-use palisade_engine_format::{Doubt, Policy, StoredBatch, WallTime, Watermarks};
+use palisade_engine_format::{Policy, StoredBatch, SuspectFlags, WallTime, Watermarks};
 use palisade_engine_protocol::ConfirmationRound;
 use palisade_engine_store::{LIMIT_RETRY_AFTER, MapSource, PayloadCheck, ReadError, StoredRead};
 use tokio::sync::oneshot;
@@ -337,7 +337,7 @@ impl PartitionLog {
         });
         is_sole
             && state.role.owned().is_none()
-            && fence.suspect_flags() == Doubt::default()
+            && fence.suspect_flags() == SuspectFlags::default()
             && watermarks.committed == watermarks.log_end
     }
 

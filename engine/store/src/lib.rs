@@ -119,4 +119,4 @@ pub use write::group_commit::{
 };
 pub use write::in_flight::{GroupNumber, InFlight};
 pub use write::push::Space;
-pub use write::route::{DIRECT_BYTES_MIN, Situation, Way, choose};
+pub use write::route::{DIRECT_BYTES_MIN, Route, RouteInputs, choose};

@@ -4,7 +4,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use palisade_engine_format::id::{Epoch, Offset};
-use palisade_engine_format::{Descriptor, Doubt, EpochStart, LogPoint, ProducerEntry, Watermarks};
+use palisade_engine_format::{
+    Descriptor, EpochStart, LogPoint, ProducerEntry, SuspectFlags, Watermarks,
+};
 use palisade_engine_io::disk::DiskError;
 
 use crate::log::lifecycle::NoSpace;
@@ -52,7 +54,7 @@ pub struct LogSummary {
     pub descriptor: Option<Descriptor>,
     pub loss_generation: u64,
     pub committed_generation: u64,
-    pub suspect_flags: Doubt,
+    pub suspect_flags: SuspectFlags,
     pub epochs: Vec<EpochStart>,
     pub producers: Vec<ProducerEntry>,
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use palisade_engine::cluster::{PromiseError, UnknownLog};
 use palisade_engine::id::Position;
-use palisade_engine::partition::CopyFault;
+use palisade_engine::partition::ReplicaFault;
 use palisade_engine::replica::rules::Rules;
 use palisade_tests::Cluster;
 
@@ -112,7 +112,7 @@ fn replica_without_all_of_a_pack_or_segment_abstains_until_it_is_repaired() {
         }
 
         assert_eq!(abstention(&cluster), Some(UnknownLog::FilesLost), "variant {variant}");
-        assert_eq!(cluster.engine(1).failed_copies()[0].1, CopyFault::FilesLost);
+        assert_eq!(cluster.engine(1).failed_copies()[0].1, ReplicaFault::FilesLost);
         check_repair(&cluster);
     }
 }
@@ -127,7 +127,7 @@ fn replica_stops_when_its_open_segment_is_deleted_and_is_repaired_after_a_restar
     cluster.storage(1).move_away(&file, Path::new("/gone")).unwrap();
     cluster.run(cluster.sleep(Duration::from_secs(6)));
 
-    assert_eq!(cluster.engine(1).failed_copies()[0].1, CopyFault::Stopped);
+    assert_eq!(cluster.engine(1).failed_copies()[0].1, ReplicaFault::Stopped);
     cluster.kill(1);
     cluster.start(1);
     assert_eq!(abstention(&cluster), Some(UnknownLog::EndLost));

@@ -14,7 +14,7 @@ use super::truncation_watch::TruncationWatches;
 /// elected owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum CopyFault {
+pub enum ReplicaFault {
     /// The engine could not open the partition; see [`SetAside`](palisade_engine_store::SetAside).
     SetAside,
     /// The replica's files are missing.
@@ -212,20 +212,20 @@ impl SharedStatus {
     }
 
     /// Returns why the replica is offline, or `None` if it is healthy.
-    pub(crate) fn fault(&self) -> Option<CopyFault> {
+    pub(crate) fn fault(&self) -> Option<ReplicaFault> {
         if self.stopped().is_some() {
-            return Some(CopyFault::Stopped);
+            return Some(ReplicaFault::Stopped);
         }
         if self.halted.load(Ordering::Acquire) {
-            return Some(CopyFault::Halted);
+            return Some(ReplicaFault::Halted);
         }
         if self.has_lost_files.load(Ordering::Acquire) {
-            return Some(CopyFault::FilesLost);
+            return Some(ReplicaFault::FilesLost);
         }
         if self.lacks_memory.load(Ordering::Acquire) {
-            return Some(CopyFault::TooLittleMemory);
+            return Some(ReplicaFault::TooLittleMemory);
         }
-        self.is_disk_full().then_some(CopyFault::DiskFull)
+        self.is_disk_full().then_some(ReplicaFault::DiskFull)
     }
 
     pub(crate) fn stopped(&self) -> Option<&Arc<DiskError>> {

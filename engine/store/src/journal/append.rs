@@ -14,7 +14,7 @@ use crate::log::StoredLog;
 use crate::log::state::StoredState;
 use crate::segment_set::open_segment::WritableSegment;
 use crate::write::group_commit::{GatheredBytes, GroupsInFlight};
-use crate::write::route::{DIRECT_BYTES_MIN, Situation, Way, choose};
+use crate::write::route::{DIRECT_BYTES_MIN, Route, RouteInputs, choose};
 
 /// The largest batch that skips the write buffer. A few larger ones make a direct group.
 const UNBUFFERED_BYTES_MAX: usize = 4 << 10;
@@ -29,7 +29,7 @@ pub(super) enum FillOutcome {
 
 impl StoredLog {
     /// The inputs of the write route for a group of `bytes`.
-    pub(crate) fn route_inputs(&self, state: &StoredState, bytes: usize) -> Situation {
+    pub(crate) fn route_inputs(&self, state: &StoredState, bytes: usize) -> RouteInputs {
         let store = &self.store;
         let journal = store.journal.borrow();
         let has_journaled = state.journaled.has_journal_only();
@@ -41,7 +41,7 @@ impl StoredLog {
         // With many partitions these lookups miss the CPU cache, and cannot change the route.
         let is_alone = !has_journaled && !is_crowded;
         let is_unjournaled = bytes == 0 || bytes >= DIRECT_BYTES_MIN;
-        Situation {
+        RouteInputs {
             gathered: GatheredBytes(bytes),
             in_flight: GroupsInFlight(state.in_flight.writing()),
             has_journaled,
@@ -72,7 +72,7 @@ impl StoredLog {
             && !state.journaled.is_write_back_due()
             && !state.journaled.is_in_open_frame(&store.journal.borrow().frames)
             && !store.is_closing()
-            && choose(self.route_inputs(state, batch_bytes)) == Way::Journal
+            && choose(self.route_inputs(state, batch_bytes)) == Route::Journal
             && store.make_room_in_frame(batch_bytes)
     }
 
@@ -161,7 +161,7 @@ impl StoredLog {
         // queued, and the partitions queued since then must not take it away.
         let is_routed_here = |state: &StoredState| {
             let inputs = self.route_inputs(state, state.buffer.bytes());
-            choose(Situation { has_journal: true, ..inputs }) == Way::Journal
+            choose(RouteInputs { has_journal: true, ..inputs }) == Route::Journal
         };
         while let Some(bytes) = state.buffer.oldest_bytes()
             && self.lifecycle.is_running()

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use palisade_engine_format::id::{Epoch, Offset};
-use palisade_engine_format::{Checkpoint, Descriptor, Doubt};
+use palisade_engine_format::{Checkpoint, Descriptor, SuspectFlags};
 use palisade_engine_io::disk::{Disk, DiskError};
 
 use crate::files::streams::{create_partition_directory, partition_directory};
@@ -85,7 +85,7 @@ fn first_checkpoint(spec: &PartitionSpec, sequence: u64) -> Checkpoint {
         next: None,
         settings: spec.settings.bounded().to_stored(),
         journal: None,
-        doubt: Doubt::default(),
+        doubt: SuspectFlags::default(),
         committed_generation: 0,
         boot: None,
     }

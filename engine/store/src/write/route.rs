@@ -13,7 +13,7 @@ pub const DIRECT_BYTES_MIN: usize = 32 << 10;
 
 /// The inputs of the write route: the state of a partition and its shard.
 #[derive(Clone, Copy, Debug)]
-pub struct Situation {
+pub struct RouteInputs {
     /// The size of the partition's write buffer.
     pub gathered: GatheredBytes,
     /// The partition's groups in flight to its segments.
@@ -33,19 +33,20 @@ pub struct Situation {
     pub is_expecting: bool,
 }
 
-impl Situation {
+impl RouteInputs {
     /// Returns whether the shard lacks a journal that this group would use. A segment without
     /// zero-fill does not count, because it is temporary.
     #[must_use]
     pub fn wants_journal(self) -> bool {
         !self.has_journal
-            && choose(Situation { has_journal: true, is_allocated: false, ..self }) == Way::Journal
+            && choose(RouteInputs { has_journal: true, is_allocated: false, ..self })
+                == Route::Journal
     }
 }
 
 /// What to do with the write buffer at the end of a loop iteration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Way {
+pub enum Route {
     /// Write the group to the partition's segment now.
     Direct,
     /// Put the group into the journal's next frame.
@@ -67,13 +68,13 @@ pub enum Way {
 /// Markers, and groups after a marker that is not durable, never use the journal: recovery could
 /// not tell where their epoch began.
 #[must_use]
-pub fn choose(situation: Situation) -> Way {
+pub fn choose(situation: RouteInputs) -> Route {
     let direct = || match decide(situation.gathered, situation.in_flight) {
-        GroupDecision::Submit => Way::Direct,
-        GroupDecision::Gather => Way::Gather,
+        GroupDecision::Submit => Route::Direct,
+        GroupDecision::Gather => Route::Gather,
     };
     if situation.gathered.0 == 0 {
-        return Way::Gather;
+        return Route::Gather;
     }
     if situation.must_be_direct {
         return direct();
@@ -81,11 +82,11 @@ pub fn choose(situation: Situation) -> Way {
     let is_shared = situation.has_journaled || situation.is_crowded;
     let is_alone = !is_shared && situation.in_flight.0 == 0;
     if situation.is_expecting && is_alone && situation.gathered.0 < GROUP_BYTES_TARGET {
-        return Way::Expect;
+        return Route::Expect;
     }
     let is_small = situation.gathered.0 < DIRECT_BYTES_MIN;
     if is_small && (is_shared || situation.is_allocated) && situation.has_journal {
-        return Way::Journal;
+        return Route::Journal;
     }
     direct()
 }
@@ -94,7 +95,7 @@ pub fn choose(situation: Situation) -> Way {
 mod tests {
     use super::*;
 
-    const LONE: Situation = Situation {
+    const LONE: RouteInputs = RouteInputs {
         gathered: GatheredBytes(200),
         in_flight: GroupsInFlight(0),
         has_journaled: false,
@@ -105,72 +106,75 @@ mod tests {
         is_expecting: false,
     };
 
-    const CROWDED: Situation = Situation { is_crowded: true, ..LONE };
+    const CROWDED: RouteInputs = RouteInputs { is_crowded: true, ..LONE };
 
     #[test]
     fn lone_small_group_goes_to_its_segment() {
-        assert_eq!(choose(LONE), Way::Direct);
+        assert_eq!(choose(LONE), Route::Direct);
     }
 
     #[test]
     fn small_group_stays_out_of_a_segment_that_is_only_allocated() {
-        let allocated = Situation { is_allocated: true, ..LONE };
-        assert_eq!(choose(allocated), Way::Journal);
-        assert!(!Situation { has_journal: false, ..allocated }.wants_journal());
+        let allocated = RouteInputs { is_allocated: true, ..LONE };
+        assert_eq!(choose(allocated), Route::Journal);
+        assert!(!RouteInputs { has_journal: false, ..allocated }.wants_journal());
         assert_eq!(
-            choose(Situation { gathered: GatheredBytes(DIRECT_BYTES_MIN), ..allocated }),
-            Way::Direct
+            choose(RouteInputs { gathered: GatheredBytes(DIRECT_BYTES_MIN), ..allocated }),
+            Route::Direct
         );
     }
 
     #[test]
     fn lone_partition_buffers_during_its_write() {
-        assert_eq!(choose(Situation { in_flight: GroupsInFlight(1), ..LONE }), Way::Gather);
+        assert_eq!(choose(RouteInputs { in_flight: GroupsInFlight(1), ..LONE }), Route::Gather);
     }
 
     #[test]
     fn small_group_lingers_for_returning_callers() {
-        let expecting = Situation { is_expecting: true, ..LONE };
-        assert_eq!(choose(expecting), Way::Expect);
-        assert_eq!(choose(Situation { must_be_direct: true, ..expecting }), Way::Direct);
-        let large = Situation { gathered: GatheredBytes(GROUP_BYTES_TARGET), ..expecting };
-        assert_eq!(choose(large), Way::Direct);
+        let expecting = RouteInputs { is_expecting: true, ..LONE };
+        assert_eq!(choose(expecting), Route::Expect);
+        assert_eq!(choose(RouteInputs { must_be_direct: true, ..expecting }), Route::Direct);
+        let large = RouteInputs { gathered: GatheredBytes(GROUP_BYTES_TARGET), ..expecting };
+        assert_eq!(choose(large), Route::Direct);
         // The completion of the write in flight triggers the next decision.
-        assert_eq!(choose(Situation { in_flight: GroupsInFlight(1), ..expecting }), Way::Gather);
+        assert_eq!(
+            choose(RouteInputs { in_flight: GroupsInFlight(1), ..expecting }),
+            Route::Gather
+        );
         // Other partitions of the shard have a write to share.
-        assert_eq!(choose(Situation { is_crowded: true, ..expecting }), Way::Journal);
+        assert_eq!(choose(RouteInputs { is_crowded: true, ..expecting }), Route::Journal);
     }
 
     #[test]
     fn small_groups_of_several_partitions_share_a_write() {
-        assert_eq!(choose(CROWDED), Way::Journal);
-        assert_eq!(choose(Situation { in_flight: GroupsInFlight(1), ..CROWDED }), Way::Journal);
+        assert_eq!(choose(CROWDED), Route::Journal);
+        assert_eq!(choose(RouteInputs { in_flight: GroupsInFlight(1), ..CROWDED }), Route::Journal);
     }
 
     #[test]
     fn partition_with_groups_in_the_journal_stays_there() {
-        assert_eq!(choose(Situation { has_journaled: true, ..LONE }), Way::Journal);
+        assert_eq!(choose(RouteInputs { has_journaled: true, ..LONE }), Route::Journal);
     }
 
     #[test]
     fn large_group_goes_to_its_segment() {
-        let large = Situation { gathered: GatheredBytes(DIRECT_BYTES_MIN), ..CROWDED };
-        assert_eq!(choose(large), Way::Direct);
-        assert_eq!(choose(Situation { has_journaled: true, ..large }), Way::Direct);
+        let large = RouteInputs { gathered: GatheredBytes(DIRECT_BYTES_MIN), ..CROWDED };
+        assert_eq!(choose(large), Route::Direct);
+        assert_eq!(choose(RouteInputs { has_journaled: true, ..large }), Route::Direct);
     }
 
     #[test]
     fn without_a_journal_every_group_goes_to_its_segment() {
-        assert_eq!(choose(Situation { has_journal: false, ..CROWDED }), Way::Direct);
+        assert_eq!(choose(RouteInputs { has_journal: false, ..CROWDED }), Route::Direct);
     }
 
     #[test]
     fn markers_and_drains_go_to_the_segment() {
-        assert_eq!(choose(Situation { must_be_direct: true, ..CROWDED }), Way::Direct);
+        assert_eq!(choose(RouteInputs { must_be_direct: true, ..CROWDED }), Route::Direct);
     }
 
     #[test]
     fn empty_buffer_takes_no_route() {
-        assert_eq!(choose(Situation { gathered: GatheredBytes(0), ..CROWDED }), Way::Gather);
+        assert_eq!(choose(RouteInputs { gathered: GatheredBytes(0), ..CROWDED }), Route::Gather);
     }
 }

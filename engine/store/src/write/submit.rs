@@ -9,7 +9,7 @@ use palisade_engine_io::disk::{DiskFile, WriteMode};
 
 use super::group::{GroupEnd, GroupKind, GroupWrite};
 use super::group_commit::{GROUPS_IN_FLIGHT_MAX, GroupToWrite, write_mode};
-use super::route::{DIRECT_BYTES_MIN, Way, choose};
+use super::route::{DIRECT_BYTES_MIN, Route, choose};
 use super::work::WriteWork;
 use crate::listener::{Demand, StoreEvent};
 use crate::log::StoredLog;
@@ -66,26 +66,26 @@ impl StoredLog {
         let route = choose(route_inputs);
         let has_journal_only = state.journaled.has_journal_only();
         state.journaled.end_write_back_if_done(&self.store.journal.borrow().frames);
-        let wants_write_back = self.wants_write_back(state, demand) || route == Way::Direct;
+        let wants_write_back = self.wants_write_back(state, demand) || route == Route::Direct;
         if has_journal_only && wants_write_back && state.in_flight.writing() < GROUPS_IN_FLIGHT_MAX
         {
             let is_awaited =
-                self.lifecycle.is_paused() || demand.has_waiting || route == Way::Direct;
+                self.lifecycle.is_paused() || demand.has_waiting || route == Route::Direct;
             return self.frame_write_back(state, is_awaited);
         }
         match route {
-            Way::Direct if self.is_sync_behind(state) => None,
-            Way::Direct if !has_journal_only => self.frame_buffered(state, demand),
-            Way::Journal => {
+            Route::Direct if self.is_sync_behind(state) => None,
+            Route::Direct if !has_journal_only => self.frame_buffered(state, demand),
+            Route::Journal => {
                 self.wait_for_frame(state);
                 None
             }
-            Way::Expect => {
+            Route::Expect => {
                 state.linger.note_iteration();
                 self.store.run_queue.linger(self);
                 None
             }
-            Way::Direct | Way::Gather => None,
+            Route::Direct | Route::Gather => None,
         }
     }
 
