@@ -96,3 +96,9 @@ fn read_continues_in_a_replaced_segment() {
     const SEED: u64 = 310_005_072;
     Run::new(SEED, Machine::simulated(SEED), false).complete();
 }
+
+#[test]
+fn search_by_time_is_not_refused_below_the_limits() {
+    const SEED: u64 = 310_008_234;
+    Run::new(SEED, Machine::simulated(SEED), false).complete();
+}

@@ -34,7 +34,7 @@ pub(crate) const INDEX_READ_BYTES: usize = 1 << 20;
 
 /// How often one read evicts cached data to get memory. The first chunk may only reveal how large
 /// its group is.
-const EVICTION_ATTEMPTS_MAX: usize = 3;
+pub(super) const EVICTION_ATTEMPTS_MAX: usize = 3;
 
 /// An open segment to read from, and the end of its readable part.
 pub(crate) struct SegmentSource {
@@ -396,30 +396,33 @@ impl StoredLog {
             };
             let (SegmentLocation::Closed { closed: ClosedSegment { segment, .. }, .. }
             | SegmentLocation::Written { segment, .. }) = holder;
-            let opened = self.open_located(holder, offset, reach).await;
-            // A repair or an erasure may have replaced the file while it was being opened.
-            let segments = &self.state.borrow().segments;
-            if opened.is_ok() || segments.durable_parts().any(|it| it.segment == segment) {
-                return opened;
+            let is_in_log =
+                || self.state.borrow().segments.durable_parts().any(|it| it.segment == segment);
+            match self.open_located(holder, offset, reach).await {
+                Ok(Some(source)) => return Ok(source),
+                Err(error) if is_in_log() => return Err(error),
+                // The segment was closed, or a repair or an erasure has replaced its file.
+                Ok(None) | Err(_) => {}
             }
         }
     }
 
+    /// Returns `None` if an open segment was closed while its file was being opened.
     async fn open_located(
         &self,
         holder: SegmentLocation,
         offset: Offset,
         reach: ReadBound,
-    ) -> Result<SegmentSource, ReadError> {
+    ) -> Result<Option<SegmentSource>, ReadError> {
         match holder {
             SegmentLocation::Closed { closed, pin } => {
                 let open = self.open_closed(closed, offset, pin).await?;
                 let readable_end = self.readable_end(reach);
-                Ok(closed_source(&open, offset, readable_end))
+                Ok(Some(closed_source(&open, offset, readable_end)))
             }
             SegmentLocation::Written { source: Some(source), .. } => {
                 self.files.read_segments.close_idle();
-                Ok(source)
+                Ok(Some(source))
             }
             SegmentLocation::Written { source: None, segment, pin } => {
                 // The log is idle, so this incarnation has not opened the file yet.
@@ -428,9 +431,7 @@ impl StoredLog {
                 let state = self.state.borrow();
                 let written = state.segments.find_written(segment);
                 let end = self.readable_end(reach);
-                let source =
-                    written.map(|written| written_source(written, reader, offset, end, pin));
-                source.ok_or(ReadError::Busy { retry_after: LIMIT_RETRY_AFTER })
+                Ok(written.map(|written| written_source(written, reader, offset, end, pin)))
             }
         }
     }

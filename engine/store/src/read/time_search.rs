@@ -5,11 +5,11 @@ use std::rc::Rc;
 use palisade_engine_format::id::Offset;
 use palisade_engine_format::{ClosedSegment, WallTime};
 
-use super::disk_read::{INDEX_READ_BYTES, SegmentSource};
+use super::disk_read::{EVICTION_ATTEMPTS_MAX, INDEX_READ_BYTES, SegmentSource};
 use super::read_queue::ReadPriority;
 use crate::error::ReadError;
 use crate::log::StoredLog;
-use crate::segment::SegmentCursor;
+use crate::segment::{SegmentCursor, SegmentReadError};
 
 impl StoredLog {
     /// Returns the offset of the first record appended at or after `time`.
@@ -80,8 +80,15 @@ impl StoredLog {
         let before = self.look_up(source, |index| index.locate_time(time));
         let before = before.map(SegmentCursor::from);
         let cursor = before.filter(|before| before.offset > source.cursor.offset);
-        let found =
-            source.reader.offset_at(time, cursor.unwrap_or(source.cursor), source.end).await;
+        let search = || source.reader.offset_at(time, cursor.unwrap_or(source.cursor), source.end);
+        let mut found = search().await;
+        for _ in 0..EVICTION_ATTEMPTS_MAX {
+            let Err(SegmentReadError::ArenaFull { bytes }) = found else { break };
+            // The caches give their memory back only when something needs it.
+            drop(self.store.memory.allocate(bytes));
+            found = search().await;
+        }
+        self.store.defragment_arena();
         found.map_err(|error| self.read_failed(error))
     }
 }
