@@ -25,7 +25,7 @@ pub struct FileBudget {
 
 /// One partition's slot in the budget, released on drop.
 #[derive(Debug)]
-pub struct FilePermit(());
+pub(crate) struct FilePermit(());
 
 impl FileBudget {
     pub fn for_shards(shards: usize) -> FileBudget {

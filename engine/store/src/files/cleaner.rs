@@ -17,7 +17,7 @@ const FREE_BYTES_MIN: u64 = 1 << 30;
 
 /// A shard's queue of files to delete.
 #[derive(Debug)]
-pub struct FileCleaner {
+pub(crate) struct FileCleaner {
     disk: AnyDisk,
     runtime: Rc<dyn Runtime>,
     is_started: Cell<bool>,

@@ -8,7 +8,7 @@ use palisade_engine_io::disk::{DirectoryEntry, Disk, DiskError};
 
 /// The names and lengths of a directory's files.
 #[derive(Debug)]
-pub struct Listing(BTreeMap<String, u64>);
+pub(crate) struct Listing(BTreeMap<String, u64>);
 
 impl Listing {
     pub(crate) fn of(entries: Vec<DirectoryEntry>) -> Listing {

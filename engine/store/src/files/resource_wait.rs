@@ -27,11 +27,11 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// When one operation began to wait for a file descriptor.
 #[derive(Debug, Default)]
-pub struct DescriptorWait(Option<Duration>);
+pub(crate) struct DescriptorWait(Option<Duration>);
 
 /// Whether a shard is opening, running or closing, and since when it has lacked file descriptors.
 #[derive(Debug, Default)]
-pub struct ResourceWaits {
+pub(crate) struct ResourceWaits {
     has_opened: Cell<bool>,
     closing_since: Cell<Option<Duration>>,
     shortage_since: Cell<Option<Duration>>,

@@ -20,7 +20,7 @@ const INDIVIDUAL_SYNCS_MAX: usize = 8;
 
 /// A shard's syncs of new files.
 #[derive(Debug)]
-pub struct SharedSyncs {
+pub(crate) struct SharedSyncs {
     disk: AnyDisk,
     alone: Gauge,
     /// The files waiting for a shared sync, including the sync in flight.

@@ -20,7 +20,7 @@ const UNFINISHED: &str = "new";
 
 /// The highest batched promise of each partition.
 #[derive(Debug, Default)]
-pub struct FoundPromises(RefCell<BTreeMap<PartitionId, LedgerEntry>>);
+pub(crate) struct FoundPromises(RefCell<BTreeMap<PartitionId, LedgerEntry>>);
 
 impl FoundPromises {
     fn note(&self, entry: LedgerEntry) {

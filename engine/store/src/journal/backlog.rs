@@ -34,7 +34,7 @@ struct JournalOnly {
 
 /// The oldest journal-only entries, which become one group of a segment.
 #[derive(Clone, Copy, Debug)]
-pub struct WriteBackPlan {
+pub(crate) struct WriteBackPlan {
     pub(crate) newest: EntryId,
     /// The entry after them.
     next: Option<EntryId>,
@@ -43,7 +43,7 @@ pub struct WriteBackPlan {
 
 /// The journaled entries of one partition.
 #[derive(Debug, Default)]
-pub struct JournalBacklog {
+pub(crate) struct JournalBacklog {
     journal_only: Option<JournalOnly>,
     /// For each write-back in flight, its end and the frame of its oldest entry.
     writing_back: VecDeque<(Offset, FrameHold)>,

@@ -24,7 +24,7 @@ const BYTES_PER_RUN: u64 = 2 << 10;
 
 /// One bulk file, and the frames in it.
 #[derive(Debug)]
-pub struct BulkFile<F> {
+pub(crate) struct BulkFile<F> {
     pub(crate) file: F,
     number: u64,
     /// The positions that are allocated for frames.
@@ -55,7 +55,7 @@ impl<F> BulkFile<F> {
 
 /// The bulk files of one journal.
 #[derive(Debug)]
-pub struct BulkFiles<F> {
+pub(crate) struct BulkFiles<F> {
     /// The positions for frames in each file. `None` if the journal uses no bulk files.
     space: Option<Range<Position>>,
     /// The file that takes frames, and the one after it.

@@ -13,7 +13,7 @@ use palisade_engine_format::id::{Epoch, Offset};
 
 /// The number of an entry. Later entries have higher numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct EntryId(NonZeroU64);
+pub(crate) struct EntryId(NonZeroU64);
 
 impl EntryId {
     pub(super) const FIRST: EntryId = EntryId(NonZeroU64::MIN);
@@ -25,7 +25,7 @@ impl EntryId {
 
 /// The place of an entry's batches in their partition's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct EntrySpan {
+pub(crate) struct EntrySpan {
     pub(crate) base_offset: Offset,
     pub(crate) next_offset: Offset,
     /// The epoch of the last batch.
@@ -34,7 +34,7 @@ pub struct EntrySpan {
 
 /// One entry. `O` is its owner.
 #[derive(Debug)]
-pub struct Entry<O> {
+pub(crate) struct Entry<O> {
     /// `None` once the write-back of the entry has started.
     pub(super) owner: Option<O>,
     pub(super) previous: Option<EntryId>,

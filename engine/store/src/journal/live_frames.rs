@@ -42,7 +42,7 @@ struct DurableEnd {
 
 /// The live frames of one journal. `O` is the owner of an entry.
 #[derive(Debug)]
-pub struct LiveFrames<O> {
+pub(crate) struct LiveFrames<O> {
     pub(super) open: OpenFrame,
     open_hold: FrameHold,
     sealed: VecDeque<SealedFrame>,

@@ -9,7 +9,7 @@ use palisade_engine_format::id::Position;
 
 /// How far the frames have gone round the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Lap {
+pub(crate) struct Lap {
     count: u64,
     position: u64,
 }

@@ -63,7 +63,7 @@ enum JournalFile<F> {
 }
 
 /// A sealed frame with its position in the file, ready to be written.
-pub struct FrameWrite<F> {
+pub(crate) struct FrameWrite<F> {
     pub(crate) file: F,
     pub(crate) bytes: SharedExtent,
     pub(crate) position: Position,
@@ -72,7 +72,7 @@ pub struct FrameWrite<F> {
 
 /// The journal of one shard. `O` is the owner of an entry.
 #[derive(Debug)]
-pub struct Journal<O> {
+pub(crate) struct Journal<O> {
     id: JournalId,
     file_bytes: u64,
     memory_bytes_max: usize,

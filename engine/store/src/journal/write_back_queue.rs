@@ -24,7 +24,7 @@ const WRITES_PER_SYNC: usize = 64;
 const UNSYNCED_MAX: usize = 192;
 
 /// A shard's write-back queue.
-pub struct WriteBack {
+pub(crate) struct WriteBack {
     writing: Cell<usize>,
     /// The number of writes that have completed since the last fsync began.
     ended: Cell<usize>,
@@ -35,7 +35,7 @@ pub struct WriteBack {
 }
 
 /// Written groups that share one fsync, each with its file.
-pub struct SyncBatch {
+pub(crate) struct SyncBatch {
     files: Vec<AnyFile>,
     groups: Vec<Written>,
 }

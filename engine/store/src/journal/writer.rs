@@ -13,7 +13,7 @@ use crate::write::linger::Linger;
 
 /// The journal of one shard. Its lists are reused, so that a frame allocates nothing in steady
 /// state.
-pub struct JournalWriter {
+pub(crate) struct JournalWriter {
     journal: RefCell<Journal<Weak<StoredLog>>>,
     linger: Cell<Linger>,
     /// The leaders with an entry in the open frame. They can send it once the frame is sealed.

@@ -16,7 +16,7 @@ use crate::table::row_writer::RowWriter;
 
 /// The per-partition state of the store that lives across awaits. Only the store uses its fields.
 #[derive(Debug)]
-pub struct StoreFiles {
+pub(crate) struct StoreFiles {
     pub(crate) checkpoints: Mutex<RowWriter>,
     /// These three are allocated on first use, because a packed partition never needs them.
     pub(crate) read_segments: LazyCell<Box<ReadSegments>>,

@@ -9,7 +9,7 @@ use crate::journal::EntrySpan;
 
 /// `start <= durable <= end` always holds.
 #[derive(Debug)]
-pub struct Offsets {
+pub(crate) struct Offsets {
     end: Cell<LogPoint>,
     durable: Cell<LogPoint>,
     start: Cell<Offset>,

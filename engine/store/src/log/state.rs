@@ -25,7 +25,7 @@ use crate::write::linger::Linger;
 
 /// Why a segment is being created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Purpose {
+pub(crate) enum Purpose {
     /// For current or future appends.
     Appends,
     /// For the marker of an epoch that is being activated, which may use the disk reserve.
@@ -34,7 +34,7 @@ pub enum Purpose {
 
 /// An empty segment that is too small for its first group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ShortSegment {
+pub(crate) struct ShortSegment {
     pub(crate) segment: SegmentId,
     pub(crate) allocated_end: Position,
     pub(crate) needed_end: Position,

@@ -46,7 +46,7 @@ impl Job {
 }
 
 /// The storage that the partitions of one shard share.
-pub struct SharedStore {
+pub(crate) struct SharedStore {
     pub(crate) table: Rc<Table>,
     pub(crate) reader: PackReader,
     pub(super) space: WriteSpace,

@@ -20,7 +20,7 @@ const RUN_BYTES_TARGET: u32 = 64 << 10;
 
 /// The identity of a pack that is about to be written.
 #[derive(Clone, Debug)]
-pub struct NewPack {
+pub(crate) struct NewPack {
     pub(crate) id: PackId,
     pub(crate) sequence: u64,
     pub(crate) path: PathBuf,

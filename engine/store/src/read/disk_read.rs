@@ -56,14 +56,14 @@ pub(crate) enum SegmentLocation {
 /// Whether one step of a read may wait for the disk. Steps wait until the read has a batch; later
 /// steps use only data that was already read ahead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Blocking {
+pub(crate) enum Blocking {
     MayWait,
     ReadyOnly,
 }
 
 /// The watermark that bounds a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReadBound {
+pub(crate) enum ReadBound {
     /// Up to the high watermark, for clients.
     Committed,
     /// Up to the durable end, for other replicas.
@@ -72,7 +72,7 @@ pub enum ReadBound {
 
 /// One step of a read, within one segment.
 #[derive(Clone, Copy, Debug)]
-pub struct ReadStep {
+pub(crate) struct ReadStep {
     pub(crate) from: Offset,
     pub(crate) bytes_max: usize,
     pub(crate) payloads: PayloadCheck,

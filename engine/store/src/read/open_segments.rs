@@ -14,7 +14,7 @@ use crate::segment::{SegmentReader, SparseIndex};
 
 /// A closed segment with its index.
 #[derive(Debug)]
-pub struct OpenSegment {
+pub(crate) struct OpenSegment {
     pub(crate) pin: SegmentPin,
     pub(crate) closed: ClosedSegment,
     pub(crate) reader: SegmentReader<AnyDisk>,
@@ -23,7 +23,7 @@ pub struct OpenSegment {
 
 /// One partition's open segments, most recently used last.
 #[derive(Debug)]
-pub struct ReadSegments {
+pub(crate) struct ReadSegments {
     open: RefCell<Vec<std::rc::Rc<OpenSegment>>>,
     /// The sequential readers.
     pub(crate) scans: Scans,

@@ -38,7 +38,7 @@ enum ChunkState {
 
 /// The buffer of a chunk. It counts against the budget while the chunk is in flight or ready.
 #[derive(Debug)]
-pub struct ChunkSlot {
+pub(crate) struct ChunkSlot {
     state: RefCell<ChunkState>,
     /// The read's priority, which rises when a reader waits for it.
     priority: Rc<Cell<ReadPriority>>,
@@ -88,7 +88,7 @@ impl Drop for ChunkSlot {
 
 /// A read-ahead chunk of a segment.
 #[derive(Debug)]
-pub struct ReadAheadChunk {
+pub(crate) struct ReadAheadChunk {
     pub(crate) segment: SegmentId,
     pub(crate) positions: Range<Position>,
     pub(crate) slot: Rc<ChunkSlot>,
@@ -106,7 +106,7 @@ fn bytes_of(positions: &Range<Position>) -> usize {
 
 /// A shard's read-ahead budget and eviction queue.
 #[derive(Debug)]
-pub struct ReadAhead {
+pub(crate) struct ReadAhead {
     bytes_max: usize,
     bytes: Rc<Cell<usize>>,
     /// The chunks that have been read, oldest first.
@@ -223,7 +223,7 @@ impl ReadAhead {
 }
 
 /// The file and the resources for reading a chunk.
-pub struct ChunkSource {
+pub(crate) struct ChunkSource {
     pub(crate) file: AnyFile,
     pub(crate) arena: Arena,
     pub(crate) runtime: Rc<dyn Runtime>,

@@ -18,7 +18,7 @@ const RECENT_APPEND_WINDOW: Duration = Duration::from_millis(50);
 
 /// The priority of a disk read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReadPriority {
+pub(crate) enum ReadPriority {
     /// A reader is waiting for the data.
     Demand,
     /// Read-ahead or other background work.
@@ -27,7 +27,7 @@ pub enum ReadPriority {
 
 /// The limits on disk reads in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ReadQueueLimits {
+pub(crate) struct ReadQueueLimits {
     pub(crate) reads_max: usize,
     pub(crate) bytes_max: usize,
     pub(crate) bytes_during_appends_max: usize,
@@ -83,7 +83,7 @@ struct ReadQueueState {
 }
 
 /// One shard's disk read queue.
-pub struct ReadQueue {
+pub(crate) struct ReadQueue {
     limits: ReadQueueLimits,
     clock: Arc<dyn Clock>,
     /// When the last group was submitted, on CLOCK_BOOTTIME.
@@ -94,7 +94,7 @@ pub struct ReadQueue {
 }
 
 /// A permit for one disk read in flight, released on drop.
-pub struct ReadPermit {
+pub(crate) struct ReadPermit {
     read_queue: Rc<ReadQueue>,
     bytes: usize,
 }

@@ -11,7 +11,7 @@ use crate::segment::SegmentCursor;
 
 /// One sequential reader, inferred from the offsets of its reads.
 #[derive(Debug)]
-pub struct Scan {
+pub(crate) struct Scan {
     /// The offset at which its next read is expected.
     pub(crate) next_offset: Offset,
     pub(crate) segment: SegmentId,
@@ -70,7 +70,7 @@ impl Scan {
 
 /// The scans of one partition.
 #[derive(Debug, Default)]
-pub struct Scans {
+pub(crate) struct Scans {
     scans: RefCell<Vec<Scan>>,
 }
 

@@ -47,7 +47,7 @@ impl CachedGroup {
 
 /// One partition's cached groups, oldest first.
 #[derive(Debug, Default)]
-pub struct TailCache {
+pub(crate) struct TailCache {
     /// The point before the first group.
     start: LogPoint,
     groups: VecDeque<CachedGroup>,
@@ -55,7 +55,7 @@ pub struct TailCache {
 
 /// The result of a tail cache read.
 #[derive(Debug, Default)]
-pub struct CachedRead {
+pub(crate) struct CachedRead {
     pub(crate) batches: Vec<StoredBatch>,
     pub(crate) bytes: usize,
 }

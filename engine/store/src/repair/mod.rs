@@ -5,3 +5,4 @@ pub(crate) mod rebuild_segment;
 pub(crate) mod schedule;
 pub(crate) mod scrub;
 pub(crate) mod state;
+pub(crate) mod verified_reader;

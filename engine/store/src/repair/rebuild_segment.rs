@@ -12,23 +12,18 @@ use palisade_engine_format::id::{BLOCK_BYTES, NodeId, Offset, SegmentId};
 use palisade_engine_format::{
     BATCH_BYTES_MAX, Chain, ClosedSegment, GROUP_HEADER_BYTES, SegmentHeader, StoredBatch,
 };
-use palisade_engine_io::AnyDisk;
 use palisade_engine_io::disk::{Disk, DiskError, OpenMode};
 
+use super::verified_reader::{Verified, VerifiedReader};
 use crate::error::ChangeError;
 use crate::journal::backlog::WRITE_BACK_BYTES;
 use crate::log::StoredLog;
-use crate::read::read_queue::ReadPriority;
-use crate::read::segment_pin::SegmentPin;
-use crate::segment::{
-    PayloadCheck, SegmentCursor, SegmentEnd, SegmentRead, SegmentReadError, SegmentReader, Sharing,
-    chunk_bytes_for, segment_path,
-};
+use crate::segment::{SegmentReadError, Sharing};
 use crate::segment_set::closed_writer::ClosedWriter;
 
 /// Why a segment was not repaired.
 #[derive(Debug, thiserror::Error)]
-pub enum RepairError {
+pub(crate) enum RepairError {
     /// The segment has left the log, or the log has closed.
     #[error("the segment is no longer part of the log")]
     Gone,
@@ -65,13 +60,9 @@ pub struct Restored {
 }
 
 /// The progress of a rebuild through a damaged segment.
-struct Rebuild {
+struct Rebuild<'a> {
     old: ClosedSegment,
-    /// `None` if the segment is packed, or its whole file is missing.
-    reader: Option<SegmentReader<AnyDisk>>,
-    _pin: SegmentPin,
-    cursor: SegmentCursor,
-    end: SegmentEnd,
+    reader: VerifiedReader<'a>,
     /// The quarantined ranges. They are fetched even if they now read without error.
     quarantined: Vec<Range<Offset>>,
     /// The next offset to copy.
@@ -81,10 +72,16 @@ struct Rebuild {
     restored: Restored,
 }
 
-/// The result of reading the local file.
-enum LocalRead {
-    Batches(Vec<StoredBatch>),
-    LostUntil(Offset),
+impl Rebuild<'_> {
+    /// Reads the next intact batches from the old segment, or finds where the damage ends.
+    async fn read_local(&mut self) -> Result<Verified, RepairError> {
+        let (next, end) = (self.next, self.old.end_offset);
+        if let Some(known) = self.quarantined.iter().find(|range| range.contains(&next)) {
+            return Ok(Verified::Lost { until: known.end.min(end), cause: None });
+        }
+        let holes = self.quarantined.iter().map(|range| range.start).filter(|start| *start > next);
+        self.reader.read(next..holes.min().unwrap_or(end), Sharing::Copy).await
+    }
 }
 
 impl StoredLog {
@@ -98,7 +95,7 @@ impl StoredLog {
         fetch: Option<Fetch<'_>>,
     ) -> Result<(ClosedSegment, Restored), RepairError> {
         let (mut rebuild, before) = self.begin_rebuild(old).await?;
-        let has_records = rebuild.next < rebuild.end.offset;
+        let has_records = rebuild.next < old.end_offset;
         if !has_records && old.base_offset < old.end_offset {
             // An empty file could not stand for the offsets that were trimmed.
             return Err(RepairError::Gone);
@@ -130,7 +127,7 @@ impl StoredLog {
                 }
                 group.extend_from_slice(batch.bytes());
             }
-            if rebuild.next >= rebuild.end.offset {
+            if rebuild.next >= old.end_offset {
                 break;
             }
             batches = self.take_next(&mut rebuild, fetch).await?;
@@ -148,8 +145,11 @@ impl StoredLog {
     }
 
     /// Opens the damaged file. Also returns the chain value at the end of the previous segment.
-    async fn begin_rebuild(&self, old: &ClosedSegment) -> Result<(Rebuild, Chain), RepairError> {
-        let (pin, before, next, quarantined) = {
+    async fn begin_rebuild(
+        &self,
+        old: &ClosedSegment,
+    ) -> Result<(Rebuild<'_>, Chain), RepairError> {
+        let (before, next, quarantined) = {
             let state = self.state.borrow();
             let index = state.segments.closed().iter().position(|closed| closed == old);
             let index = index.ok_or(RepairError::Gone)?;
@@ -159,22 +159,12 @@ impl StoredLog {
                 state.segments.quarantined().iter().filter(|range| range.segment == old.segment);
             let quarantined = of_this.map(|range| range.offsets.clone()).collect();
             let next = old.base_offset.max(self.offsets.start());
-            let pin = self.files.read_segments.pin(old.segment);
-            (pin, earlier.unwrap_or_default(), next, quarantined)
-        };
-        let path = segment_path(&self.directory, old.segment);
-        let open = async || self.store.disk.open(&path, OpenMode::Read).await;
-        let reader = match self.store.with_file_descriptor(open).await {
-            Ok(file) => Some(SegmentReader::new(self.store.disk.clone(), file, old.segment)),
-            Err(error) if error.is_missing() => None,
-            Err(error) => return Err(error.into()),
+
+            (earlier.unwrap_or_default(), next, quarantined)
         };
         let rebuild = Rebuild {
             old: *old,
-            reader,
-            _pin: pin,
-            cursor: SegmentCursor::first(old.base_offset),
-            end: SegmentEnd { position: old.end_position, offset: old.end_offset },
+            reader: VerifiedReader::open(self, *old).await?,
             quarantined,
             next,
             is_first: true,
@@ -186,15 +176,15 @@ impl StoredLog {
     /// Returns the next batches, at least one, from the local file or from another replica.
     async fn take_next(
         self: &Rc<Self>,
-        rebuild: &mut Rebuild,
+        rebuild: &mut Rebuild<'_>,
         fetch: Option<Fetch<'_>>,
     ) -> Result<Vec<StoredBatch>, RepairError> {
         if self.lifecycle.is_closed() {
             return Err(RepairError::Gone);
         }
-        let batches = match self.read_local(rebuild).await? {
-            LocalRead::Batches(batches) => batches,
-            LocalRead::LostUntil(until) => {
+        let batches = match rebuild.read_local().await? {
+            Verified::Batches { batches, .. } => batches,
+            Verified::Lost { until, .. } => {
                 let offsets = rebuild.next..until;
                 let Some(fetch) = fetch else {
                     self.report_damage(rebuild.old.segment);
@@ -219,76 +209,6 @@ impl StoredLog {
         rebuild.next = expected;
         self.store.throttle_catch_up(batches.iter().map(|batch| batch.bytes().len()).sum()).await;
         Ok(batches)
-    }
-
-    /// Reads the next intact batches from the old file, or finds where the damage ends.
-    async fn read_local(&self, rebuild: &mut Rebuild) -> Result<LocalRead, RepairError> {
-        let known = rebuild.quarantined.iter().find(|range| range.contains(&rebuild.next));
-        if let Some(known) = known {
-            return Ok(LocalRead::LostUntil(known.end.min(rebuild.end.offset)));
-        }
-        let behind = rebuild.quarantined.iter().map(|range| range.start);
-        let until = behind.filter(|start| *start > rebuild.next).min();
-        if rebuild.old.is_packed() {
-            let offsets = rebuild.next..until.unwrap_or(rebuild.end.offset);
-            return self.read_local_packed(&rebuild.old, offsets).await;
-        }
-        let Some(reader) = &rebuild.reader else {
-            return Ok(LocalRead::LostUntil(rebuild.end.offset));
-        };
-        let read = SegmentRead {
-            from: rebuild.next,
-            cursor: rebuild.cursor,
-            end: SegmentEnd { offset: until.unwrap_or(rebuild.end.offset), ..rebuild.end },
-            bytes_max: WRITE_BACK_BYTES,
-            markers: false,
-            payloads: PayloadCheck::Now,
-            sharing: Sharing::Copy,
-        };
-        loop {
-            let permit = self
-                .store
-                .read_queue
-                .acquire(chunk_bytes_for(&read), ReadPriority::Background)
-                .await;
-            let answer = reader.read(read).await;
-            drop(permit);
-            return match answer {
-                Ok(answer) if !answer.batches.is_empty() => {
-                    rebuild.cursor = answer.cursor;
-                    Ok(LocalRead::Batches(answer.batches))
-                }
-                Err(SegmentReadError::ArenaFull { bytes })
-                    if self.store.disk.arena().could_lend(bytes) =>
-                {
-                    self.store.memory.wait_for_memory().await;
-                    continue;
-                }
-                Err(SegmentReadError::Corrupt { offsets, .. }) if offsets.end > rebuild.next => {
-                    Ok(LocalRead::LostUntil(offsets.end))
-                }
-                Err(error @ SegmentReadError::NewerVersion { .. }) => Err(error.into()),
-                // The records are missing from the file, or the device cannot read them.
-                Ok(_) | Err(_) => Ok(LocalRead::LostUntil(read.end.offset)),
-            };
-        }
-    }
-
-    async fn read_local_packed(
-        &self,
-        old: &ClosedSegment,
-        offsets: Range<Offset>,
-    ) -> Result<LocalRead, RepairError> {
-        let Range { start, end } = offsets;
-        match self.read_packed(old, offsets, WRITE_BACK_BYTES, ReadPriority::Background).await {
-            Ok(batches) => Ok(LocalRead::Batches(batches)),
-            Err(_) if !self.has_packed(old, start) => Err(RepairError::Trimmed),
-            Err(SegmentReadError::Corrupt { offsets, .. }) => Ok(LocalRead::LostUntil(offsets.end)),
-            Err(SegmentReadError::Disk(error)) if !error.is_out_of_files() => {
-                Ok(LocalRead::LostUntil(end))
-            }
-            Err(error) => Err(error.into()),
-        }
     }
 }
 

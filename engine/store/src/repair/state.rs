@@ -14,7 +14,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// The repair state of one partition.
 #[derive(Debug, Default)]
-pub struct Repairs {
+pub(crate) struct Repairs {
     /// Segments in which a read or a scrub found damage, in addition to those that the checkpoint
     /// quarantines.
     found: RefCell<BTreeSet<SegmentId>>,

@@ -10,14 +10,14 @@ const PREALLOCATIONS_MAX: usize = 4;
 
 /// Allocated disk space that holds no records yet.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Preallocated {
+pub(crate) struct Preallocated {
     pub(crate) active_bytes: u64,
     pub(crate) next_bytes: u64,
 }
 
 /// The preallocations of one shard.
 #[derive(Debug)]
-pub struct SegmentAllocator {
+pub(crate) struct SegmentAllocator {
     permits: Semaphore,
     bytes_in_flight: Cell<u64>,
     /// The sum of the shares of all partitions.
@@ -26,7 +26,7 @@ pub struct SegmentAllocator {
 
 /// Counts a file that is being preallocated, until it is dropped.
 #[derive(Debug)]
-pub struct Allocating<'a> {
+pub(crate) struct Allocating<'a> {
     total: &'a Cell<u64>,
     bytes: u64,
 }

@@ -17,7 +17,7 @@ const SHRUNK_SEGMENT_BYTES_MIN: u64 = 64 << 10;
 
 /// The log's requirements for its next segment.
 #[derive(Clone, Copy, Debug)]
-pub struct SegmentPlan {
+pub(crate) struct SegmentPlan {
     /// The preferred size.
     pub(crate) planned_bytes: u64,
     /// The smallest size that holds the queued batches.

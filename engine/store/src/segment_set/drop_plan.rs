@@ -10,7 +10,7 @@ use palisade_engine_format::{
 
 /// A part of the log to drop.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum DropPlan {
+pub(crate) enum DropPlan {
     /// Drop everything below the offset.
     Trim(Offset),
     /// Drop everything from the offset on. All of it is in closed segments.
@@ -108,7 +108,7 @@ fn holds(segments: &[ClosedSegment], range: &QuarantinedRange) -> bool {
 
 /// A rebuilt segment that replaces a damaged one with the same records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Replacement {
+pub(crate) struct Replacement {
     pub(crate) old: SegmentId,
     pub(crate) new: ClosedSegment,
 }

@@ -5,14 +5,13 @@ use std::rc::Rc;
 
 use palisade_engine_format::id::SegmentId;
 use palisade_engine_format::{ClosedSegment, IndexEntry};
-use palisade_engine_io::disk::Disk;
 use palisade_engine_io::{AnyDisk, AnyFile};
 
 use crate::log::StoredLog;
-use crate::read::read_queue::ReadPriority;
+use crate::repair::verified_reader::read_in_background;
 use crate::segment::{
     PayloadCheck, SegmentCursor, SegmentEnd, SegmentRead, SegmentReadError, SegmentReader, Sharing,
-    SparseIndex, chunk_bytes_for,
+    SparseIndex,
 };
 use crate::write::buffer::GROUP_BUFFER_BYTES_MAX;
 
@@ -103,22 +102,7 @@ impl StoredLog {
             sharing: Sharing::Lend,
         };
         while read.from < unindexed.end_offset && !self.store.is_closing() {
-            let permit = self
-                .store
-                .read_queue
-                .acquire(chunk_bytes_for(&read), ReadPriority::Background)
-                .await;
-            let answer = reader.read(read).await;
-            drop(permit);
-            let answer = match answer {
-                Err(SegmentReadError::ArenaFull { bytes })
-                    if self.store.disk.arena().could_lend(bytes) =>
-                {
-                    self.store.memory.wait_for_memory().await;
-                    continue;
-                }
-                answer => answer?,
-            };
+            let answer = read_in_background(&self.store, reader, read).await?;
             let Some(first) = answer.batches.first() else { break };
             let SegmentCursor { position, offset } = read.cursor;
             if read.from == offset {

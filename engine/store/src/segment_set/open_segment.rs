@@ -15,7 +15,7 @@ const CLOSED_NEXT_BYTES_MAX: u64 = 1 << 20;
 
 /// An open segment: the active one, or a full one that is being closed.
 #[derive(Debug)]
-pub struct WritableSegment {
+pub(crate) struct WritableSegment {
     /// `None` until the log needs the file open.
     pub(crate) file: Option<AnyFile>,
     pub(crate) writer: SegmentWriter,
@@ -114,7 +114,7 @@ impl WritableSegment {
 
 /// The preallocated next segment.
 #[derive(Debug)]
-pub struct PreallocatedSegment {
+pub(crate) struct PreallocatedSegment {
     /// `None` until the log needs the file open.
     pub(crate) file: Option<AnyFile>,
     pub(crate) checkpoint_entry: NextSegment,

@@ -7,7 +7,7 @@ use palisade_engine_format::id::SegmentId;
 
 /// A file in the recycling pool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RecycledFile {
+pub(crate) struct RecycledFile {
     /// The segment that the file used to hold.
     pub(crate) former: SegmentId,
     pub(crate) bytes: u64,
@@ -15,7 +15,7 @@ pub struct RecycledFile {
 
 /// One partition's recycling pool.
 #[derive(Debug, Default)]
-pub struct RecycledFiles {
+pub(crate) struct RecycledFiles {
     /// The segments that this incarnation created. Only their files may be recycled.
     created: RefCell<BTreeSet<SegmentId>>,
     files: RefCell<Vec<RecycledFile>>,

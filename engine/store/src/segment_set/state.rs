@@ -31,7 +31,7 @@ enum Allocation {
 
 /// The progress of a packed log towards a segment file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Promotion {
+pub(crate) enum Promotion {
     None,
     /// The log is hot.
     Wanted,

@@ -15,7 +15,7 @@ use crate::write::buffer::GROUP_BUFFER_BYTES_MAX;
 
 /// The size of the truncated group, or 0, of each segment file that was measured, by its end.
 #[derive(Debug, Default)]
-pub struct TruncatedGroups(BTreeMap<(SegmentId, Offset), u64>);
+pub(crate) struct TruncatedGroups(BTreeMap<(SegmentId, Offset), u64>);
 
 impl TruncatedGroups {
     /// Returns the size of a segment without its truncated group, as far as that is known.

@@ -20,7 +20,7 @@ enum State {
 
 /// Writes one partition's row, and tracks its sequence number. The default is for a new partition.
 #[derive(Debug, Default)]
-pub struct RowWriter {
+pub(crate) struct RowWriter {
     /// The sequence number of the last checkpoint written.
     sequence: u64,
     /// The committed offset in that checkpoint.

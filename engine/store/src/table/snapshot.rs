@@ -14,7 +14,7 @@ use crate::segment_set::drop_plan::{DropPlan, Replacement};
 
 /// Changes that a checkpoint records before they are applied in memory.
 #[derive(Clone, Debug, Default)]
-pub struct CheckpointIntent {
+pub(crate) struct CheckpointIntent {
     /// A promise that takes effect once the checkpoint is durable.
     pub(crate) promise: Option<(Epoch, Descriptor)>,
     /// Marks the log as closed cleanly.

@@ -17,7 +17,7 @@ const OPEN_END: Offset = Offset(u64::MAX);
 
 /// One partition's checkpoint.
 #[derive(Debug)]
-pub struct Row {
+pub(crate) struct Row {
     encoded: Box<[u8]>,
     /// Its packed segments, each with the offsets that are part of the log.
     packed: Box<[(SegmentId, Range<Offset>)]>,
@@ -45,7 +45,7 @@ impl Row {
 
 /// One change to a table.
 #[derive(Debug)]
-pub enum TableChange {
+pub(crate) enum TableChange {
     Row(PartitionId, Row),
     Deleted(PartitionId),
     /// A replica without a row, and the highest loss generation that it may have promised.
@@ -71,7 +71,7 @@ impl TableChange {
 
 /// The packed segments that durable rows name. Garbage collection trusts nothing else.
 #[derive(Debug)]
-pub struct LiveSegments(HashMap<SegmentId, Range<Offset>>);
+pub(crate) struct LiveSegments(HashMap<SegmentId, Range<Offset>>);
 
 impl LiveSegments {
     /// Returns whether a run of `pack` is still needed.
@@ -93,7 +93,7 @@ impl LiveSegments {
 
 /// The rows and packs of one table.
 #[derive(Debug)]
-pub struct TableState {
+pub(crate) struct TableState {
     directory: ShardDirectory,
     rows: BTreeMap<PartitionId, Row>,
     /// Deleted partitions whose ids must not be chosen again.

@@ -26,7 +26,7 @@ struct Outcome {
 }
 
 /// The table of one shard. Its files are created with the first commit.
-pub struct Table {
+pub(crate) struct Table {
     io: FileIo,
     directory: ShardDirectory,
     /// What is durable. A change is applied after its commit.

@@ -24,7 +24,7 @@ const _: () = assert!(GROUP_BUFFER_BYTES_MIN.is_multiple_of(BLOCK_BYTES));
 
 /// A group that is being filled, or is full and waiting to be submitted.
 #[derive(Debug)]
-pub struct BufferedGroup {
+pub(crate) struct BufferedGroup {
     pub(crate) extent: Extent,
     /// The bytes used by the group header and the batches.
     pub(crate) filled_bytes: usize,
@@ -38,7 +38,7 @@ pub struct BufferedGroup {
 
 /// One partition's unsubmitted groups, oldest first. Only the last group accepts more batches.
 #[derive(Debug, Default)]
-pub struct WriteBuffer {
+pub(crate) struct WriteBuffer {
     groups: VecDeque<BufferedGroup>,
     bytes: usize,
     /// The size of the last group. The next extent is twice that, so idle partitions hold little

@@ -11,7 +11,7 @@ use palisade_engine_io::disk::WriteMode;
 use super::in_flight::GroupNumber;
 
 /// A framed group, ready to be written to its segment.
-pub struct GroupWrite {
+pub(crate) struct GroupWrite {
     pub(crate) file: AnyFile,
     pub(crate) extent: SharedExtent,
     pub(crate) position: Position,
@@ -21,7 +21,7 @@ pub struct GroupWrite {
 
 /// How a group is written, and how the shard accounts for it while it is in flight.
 #[derive(Clone, Copy, Debug)]
-pub struct GroupKind {
+pub(crate) struct GroupKind {
     pub(crate) mode: WriteMode,
     pub(crate) is_small: bool,
     pub(crate) was_journaled: bool,
@@ -34,7 +34,7 @@ pub struct GroupKind {
 
 /// The state of the log once a group and all earlier ones are durable.
 #[derive(Clone, Copy, Debug)]
-pub struct GroupEnd {
+pub(crate) struct GroupEnd {
     pub(crate) segment: SegmentId,
     pub(crate) after: SegmentPoint,
     pub(crate) epoch: Epoch,

@@ -18,7 +18,7 @@ const LINGER_CALLERS_MIN: usize = 4;
 /// The linger state: how many appends the last completion acknowledged, and how long to wait for
 /// their callers.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Linger {
+pub(crate) struct Linger {
     acknowledged: usize,
     until: Duration,
     iterations: u32,

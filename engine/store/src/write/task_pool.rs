@@ -38,7 +38,7 @@ impl<W> WriteTask<W> {
 }
 
 /// One shard's idle write tasks.
-pub struct TaskPool<W> {
+pub(crate) struct TaskPool<W> {
     idle: RefCell<Vec<Rc<WriteTask<W>>>>,
 }
 

@@ -10,7 +10,7 @@ use crate::journal::write_back_queue::SyncBatch;
 use crate::log::StoredLog;
 
 /// One disk operation, and the partition that receives its completion.
-pub enum WriteWork {
+pub(crate) enum WriteWork {
     Group { log: Rc<StoredLog>, write: GroupWrite },
     Sync { log: Rc<StoredLog>, file: AnyFile },
     Frame(FrameWrite<AnyFile>),
