@@ -1,0 +1,152 @@
+//! The smallest log that can drive a store: it has one replica, and appends one batch at a time.
+
+use std::cell::{Cell, RefCell};
+use std::rc::{Rc, Weak};
+
+use palisade_engine_format::id::{Epoch, NodeId, Offset, StorageId};
+use palisade_engine_format::{
+    BatchStamp, Descriptor, EpochStart, LogPoint, Member, Policy, RecordBatch, ReplicaSet,
+    WallTime, Watermarks,
+};
+use palisade_engine_store::{
+    AppendBatch, Demand, LogListener, LogSummary, OpenedLog, PayloadCheck, StoreEvent, StoredLog,
+};
+
+pub(crate) struct Log {
+    stored: Rc<StoredLog>,
+    summary: RefCell<LogSummary>,
+    is_waiting: Cell<bool>,
+}
+
+impl LogListener for Log {
+    fn demand(&self) -> Demand {
+        let (committed, has_waiting) = (self.watermarks().committed, self.is_waiting.get());
+        Demand { committed, has_waiting, awaits_durable: true, ..Demand::default() }
+    }
+
+    fn summary(&self, promise: Option<(Epoch, Descriptor)>) -> LogSummary {
+        let summary = self.summary.borrow().clone();
+        match promise {
+            Some((promise, term)) => LogSummary { promise, descriptor: Some(term), ..summary },
+            None => summary,
+        }
+    }
+
+    fn notify(self: Rc<Self>, event: StoreEvent<'_>) {
+        let summary = &mut *self.summary.borrow_mut();
+        match event {
+            StoreEvent::Durable(point) => {
+                summary.watermarks.make_durable(point.end);
+                summary.watermarks.commit(point.end);
+            }
+            StoreEvent::Promised(epoch, descriptor) => {
+                (summary.promise, summary.descriptor) = (epoch, Some(descriptor.clone()));
+            }
+            StoreEvent::Failed(_) | StoreEvent::RepairDue => panic!("{event:?}"),
+            _ => {}
+        }
+    }
+}
+
+impl Log {
+    pub(crate) fn attach(OpenedLog { stored, mut summary, .. }: OpenedLog) -> Rc<Log> {
+        summary.watermarks.committed = summary.watermarks.durable;
+        let log = Rc::new(Log { stored, summary: summary.into(), is_waiting: Cell::new(false) });
+        log.stored.attach(Rc::downgrade(&log) as Weak<dyn LogListener>);
+        log
+    }
+
+    pub(crate) fn watermarks(&self) -> Watermarks {
+        self.summary.borrow().watermarks
+    }
+
+    pub(crate) fn promise(&self) -> Epoch {
+        self.summary.borrow().promise
+    }
+
+    /// Starts an idle log in a new epoch.
+    async fn start(&self) {
+        let _changing = self.stored.changing.lock().await;
+        let (term, node) = (self.promise().term() + 1, NodeId::STANDALONE);
+        let members = vec![Member { node, storage: StorageId(1) }];
+        let descriptor = Descriptor {
+            term,
+            set: ReplicaSet { members, ack_quorum: 1 },
+            seal_sets: Vec::new(),
+            policy: Policy::ServeSettled,
+            loss_generation: 0,
+            successors: Vec::new(),
+        };
+        let (epoch, start) = (Epoch::named(term, node), self.watermarks().log_end);
+        self.stored.begin_start(Some((epoch, descriptor.clone()))).await.expect("the log starts");
+        let space = self.stored.reserve_marker(&descriptor).await.expect("the disk has space");
+        self.summary.borrow_mut().epochs.push(EpochStart { epoch, start });
+        self.stored.push_marker(space, &descriptor, &self.stamp());
+        self.stored.finish_start();
+    }
+
+    fn stamp(&self) -> BatchStamp {
+        let (base_offset, epoch) = (self.watermarks().log_end, self.promise());
+        BatchStamp { base_offset, epoch, append_time: WallTime(1), ..BatchStamp::default() }
+    }
+
+    /// Resolves once the record is durable.
+    pub(crate) async fn append(&self, record: &[u8]) {
+        let stored = &self.stored;
+        if !stored.lifecycle.is_running() {
+            self.start().await;
+        }
+        let batch = AppendBatch::CallerOwned(RecordBatch::single(record).expect("it fits"));
+        while !stored.has_space(batch.bytes()) {
+            self.is_waiting.set(true);
+            stored.want_space(batch.bytes());
+            stored.schedule_submit();
+            stored.progress.notified().await;
+        }
+        self.is_waiting.set(false);
+        let (space, stamp) = (stored.reserve(&batch).expect("memory is free"), self.stamp());
+        self.summary.borrow_mut().watermarks.admit(1);
+        stored.push(space, batch, &stamp);
+        while self.watermarks().durable <= stamp.base_offset {
+            stored.progress.notified().await;
+        }
+    }
+
+    pub(crate) async fn trim(&self, to: Offset) {
+        let _changing = self.stored.changing.lock().await;
+        let dropped = self.stored.persist_trim(to).await.expect("the trim succeeds");
+        self.summary.borrow_mut().watermarks.trim(to);
+        self.stored.free(dropped).await;
+    }
+
+    /// Truncates the log within its last epoch.
+    pub(crate) async fn truncate(&self, to: Offset) {
+        let _changing = self.stored.changing.lock().await;
+        self.stored.roll_locked().await.expect("the log rolls");
+        let end = LogPoint::new(self.promise(), to);
+        let dropped = self.stored.persist_truncation(end, false, &[]).await.expect("it succeeds");
+        self.summary.borrow_mut().watermarks.truncate(to);
+        self.stored.free(dropped).await;
+    }
+
+    pub(crate) async fn close(&self) {
+        let _changing = self.stored.changing.lock().await;
+        let _paused = self.stored.pause();
+        self.stored.drain_for_drop().await.expect("the log drains");
+        self.stored.mark_closed();
+        self.stored.close_files().await;
+        self.stored.persist_close().await.expect("the log closes");
+    }
+
+    pub(crate) async fn records(&self) -> Vec<Vec<u8>> {
+        let (mut from, mut records) = (self.watermarks().log_start, Vec::new());
+        while from < self.watermarks().committed {
+            let read = self.stored.read_from_disk(from, 1 << 20, PayloadCheck::Now).await;
+            let read = read.expect("the log is readable");
+            assert!(read.next_offset > from, "a read at {from} finds nothing");
+            records.extend(read.batches.iter().flatten().map(|(_, record)| record.to_vec()));
+            from = read.next_offset;
+        }
+        records
+    }
+}
