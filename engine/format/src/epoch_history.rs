@@ -51,6 +51,7 @@ impl EpochHistory {
     /// # Panics
     ///
     /// If the epoch is below the last one, or starts before it.
+    #[inline]
     pub fn begin(&mut self, epoch: Epoch, start: Offset) {
         if let Some(last) = self.last {
             if last.epoch == epoch {
@@ -128,6 +129,7 @@ impl EpochHistory {
 
     /// The newest epoch.
     #[must_use]
+    #[inline]
     pub fn last(&self) -> Option<EpochStart> {
         self.last
     }

@@ -9,6 +9,7 @@
 
 pub mod batch;
 pub mod checkpoint;
+#[doc(hidden)]
 mod checkpoint_fields;
 pub mod checkpoint_slots;
 mod compression;
@@ -17,10 +18,12 @@ pub mod descriptor;
 mod encoding;
 #[cfg(test)]
 mod encoding_tests;
+#[doc(hidden)]
 pub mod entries;
 mod envelope;
 pub mod epoch_history;
 pub mod error;
+#[doc(hidden)]
 pub mod fields;
 pub mod footer;
 pub mod group;
@@ -28,6 +31,7 @@ pub mod id;
 pub mod identity;
 pub mod journal;
 pub mod ledger;
+#[doc(hidden)]
 pub mod pack;
 mod packed_segment;
 mod point;
@@ -38,6 +42,7 @@ mod record_batch_builder;
 pub mod rules;
 pub mod segment_header;
 pub mod stored_batch;
+#[doc(hidden)]
 pub mod table;
 mod time;
 pub mod watermarks;

@@ -24,6 +24,7 @@ pub struct PackedSegment {
     pub last_pack: u64,
 }
 
+#[doc(hidden)]
 impl PackedSegment {
     pub fn empty(segment: SegmentId, base_offset: Offset) -> PackedSegment {
         PackedSegment {

@@ -254,6 +254,7 @@ pub struct PayloadSummary {
     pub timestamp_max: WallTime,
 }
 
+#[doc(hidden)]
 impl PayloadSummary {
     /// Validates an already encoded payload.
     pub fn check(

@@ -237,6 +237,7 @@ pub struct RecordPlace {
     position: usize,
 }
 
+#[doc(hidden)]
 impl OwnedRecords {
     pub fn new(batch: StoredBatch) -> Result<OwnedRecords, BatchError> {
         batch.owner()?;

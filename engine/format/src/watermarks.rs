@@ -41,6 +41,7 @@ impl Watermarks {
     /// # Panics
     ///
     /// If the offset overflows.
+    #[inline]
     pub fn admit(&mut self, records: u64) {
         self.log_end = self.log_end.checked_add(records).expect("an offset past 2^64");
         *self = self.checked();
@@ -51,6 +52,7 @@ impl Watermarks {
     /// # Panics
     ///
     /// If `end` is above the log end.
+    #[inline]
     pub fn make_durable(&mut self, end: Offset) {
         self.durable = self.durable.max(end);
         *self = self.checked();
@@ -61,6 +63,7 @@ impl Watermarks {
     /// # Panics
     ///
     /// If `end` is above `durable`.
+    #[inline]
     pub fn commit(&mut self, end: Offset) {
         self.committed = self.committed.max(end);
         *self = self.checked();
@@ -96,6 +99,7 @@ impl Watermarks {
         *self = self.checked();
     }
 
+    #[inline]
     fn checked(self) -> Watermarks {
         assert!(self.log_start <= self.committed, "log start above committed: {self:?}");
         assert!(self.committed <= self.durable, "committed above durable: {self:?}");
@@ -116,6 +120,7 @@ pub struct SharedWatermarks {
 impl SharedWatermarks {
     /// Publishes new values, highest first. Readers load them lowest first, and so see them in
     /// order.
+    #[inline]
     pub fn publish(&self, watermarks: Watermarks) {
         self.log_end.store(watermarks.log_end.0, Ordering::Release);
         self.durable.store(watermarks.durable.0, Ordering::Release);

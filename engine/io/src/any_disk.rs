@@ -29,6 +29,7 @@ impl AnyDisk {
 impl disk::Disk for AnyDisk {
     type File = AnyFile;
 
+    #[inline]
     fn arena(&self) -> &Arena {
         self.0.arena()
     }
@@ -131,6 +132,7 @@ trait DynDisk: Any + Debug {
 }
 
 impl<D: disk::Disk> DynDisk for D {
+    #[inline]
     fn arena(&self) -> &Arena {
         disk::Disk::arena(self)
     }

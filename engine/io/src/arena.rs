@@ -87,6 +87,7 @@ impl Arena {
 
     /// Returns the arena's size.
     #[must_use]
+    #[inline]
     pub fn capacity_bytes(&self) -> usize {
         self.region.length_bytes()
     }
@@ -147,11 +148,13 @@ pub struct Extent {
 impl Extent {
     /// Returns the bytes.
     #[must_use]
+    #[inline]
     pub fn as_slice(&self) -> &[u8] {
         self.hold.bytes(0..self.length)
     }
 
     /// Returns the bytes for writing. A new extent is initialised, but its content is unspecified.
+    #[inline]
     pub fn as_mut_slice(&mut self) -> &mut [u8] {
         self.hold.bytes_mut(0..self.length)
     }
@@ -212,6 +215,7 @@ pub struct SharedExtent {
 impl SharedExtent {
     /// Returns the bytes.
     #[must_use]
+    #[inline]
     pub fn as_slice(&self) -> &[u8] {
         self.hold.bytes(self.range.clone())
     }

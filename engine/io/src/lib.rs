@@ -13,6 +13,7 @@ mod byte_stream;
 pub mod clock;
 #[doc(hidden)]
 pub mod conformance;
+#[doc(hidden)]
 pub mod cores;
 pub mod disk;
 mod disk_calls;
@@ -26,11 +27,15 @@ mod frame;
 mod in_flight;
 mod interrupts;
 #[expect(unsafe_code, reason = "a memory map of an immutable file")]
+#[doc(hidden)]
 mod map;
+#[doc(hidden)]
 pub mod memory_limit;
+#[doc(hidden)]
 pub mod prefetch;
 #[doc(hidden)]
 pub mod probe;
+#[doc(hidden)]
 mod regular;
 #[expect(unsafe_code, reason = "operations whose buffers the kernel uses until they complete")]
 #[doc(hidden)]
@@ -46,6 +51,7 @@ mod system_clock;
 mod tasks;
 pub mod tls;
 pub mod transport;
+#[doc(hidden)]
 pub mod zeros;
 
 pub use any_disk::AnyDisk;

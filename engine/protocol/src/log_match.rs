@@ -47,6 +47,7 @@ impl<'a> Points<'a> {
 
     /// The point after the last entry.
     #[must_use]
+    #[inline]
     pub fn last(&self) -> LogPoint {
         let epoch = self.epochs.last().map_or(Epoch::NONE, |last| last.epoch);
         LogPoint::new(epoch, self.log_end)

@@ -78,6 +78,7 @@ impl Sequencer {
     }
 
     /// The points of the log, for log matching.
+    #[inline]
     pub fn points(&self) -> Points<'_> {
         Points::new(&self.epochs, self.watermarks.log_start, self.watermarks.log_end)
     }
@@ -197,6 +198,7 @@ impl Sequencer {
     }
 
     /// Records that the log is durable on this node up to `point`.
+    #[inline]
     pub fn mark_durable(&mut self, point: LogPoint) {
         assert!(point.epoch <= self.points().last().epoch, "a durable entry is in the log");
         self.watermarks.make_durable(point.end);
@@ -205,6 +207,7 @@ impl Sequencer {
 
     /// Advances the committed offset (the high watermark) to `point`. An earlier point changes
     /// nothing.
+    #[inline]
     pub fn commit(&mut self, point: LogPoint) {
         assert!(point.epoch <= self.durable_epoch, "a committed entry is durable");
         self.watermarks.commit(point.end);

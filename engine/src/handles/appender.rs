@@ -101,6 +101,7 @@ impl Appender {
             return Err(AppendError::EmptyBatch);
         }
         let cost_bytes = batch.bytes().clamp(COST_BYTES_MIN, COST_BYTES_MAX);
+        #[expect(clippy::missing_panics_doc, reason = "the cost was clamped")]
         let cost_bytes = u32::try_from(cost_bytes).expect("it was clamped");
         self.wait_for_at_most(self.window_bytes.saturating_sub(u64::from(cost_bytes))).await?;
         let (shard, mut batch) = (&self.partition.shard, AppendBatch::CallerOwned(batch));

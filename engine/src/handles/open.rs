@@ -219,7 +219,7 @@ async fn prepare_directory(
     let io = FileIo::new(&environment.disk, &environment.runtime, None);
     let seed = config.seed.unwrap_or_else(system_seed) ^ environment.clock.wall().0;
     let (directory, random) = (&config.data_directory, fastrand::Rng::with_seed(seed));
-    let resharded = Box::pin(reshard(&io, directory, config.shards, shard_of, random)).await;
+    let resharded = reshard(&io, directory, config.shards, shard_of, random).await;
     resharded.map_err(OpenLogError::from)?;
     Ok(identity)
 }

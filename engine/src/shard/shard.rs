@@ -193,7 +193,7 @@ impl Shard {
         opened.empty_streams = found.empty_streams;
         opened.is_import_postponed = found.is_import_postponed;
         opened.replica_lists = replica_lists(&store.disk, &store.directory).await?;
-        Box::pin(store.open_packs()).await?;
+        store.open_packs().await?;
         store.end_opening(shard.setup.file_budget);
         Ok((shard, opened))
     }

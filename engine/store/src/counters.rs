@@ -10,10 +10,12 @@ pub struct Counter(AtomicU64);
 impl Counter {
     /// Adds `amount`. With a single writer, a load and a store suffice and avoid a locked
     /// instruction.
+    #[inline]
     pub fn add(&self, amount: u64) {
         self.set(self.get().wrapping_add(amount));
     }
 
+    #[inline]
     pub fn set(&self, value: u64) {
         self.0.store(value, Ordering::Relaxed);
     }
@@ -24,6 +26,7 @@ impl Counter {
         }
     }
 
+    #[inline]
     pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }

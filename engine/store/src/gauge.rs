@@ -19,6 +19,7 @@ impl Gauge {
         self.0.set(self.0.get() + count);
     }
 
+    #[inline]
     pub fn subtract(&self, count: usize) {
         self.0.set(self.0.get().checked_sub(count).expect("only counted operations end"));
     }

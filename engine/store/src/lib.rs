@@ -12,6 +12,9 @@
 //! | drop records | `roll_locked`, `persist_{trim, truncation, reset}`, then `free` |
 //! | end | `drain_for_drop`, `mark_closed`, `close_files`, `persist_close`, `delete_files` |
 //!
+//! The larger workflows return boxed futures, because the body of an `async fn` is compiled again
+//! in each crate that awaits it.
+//!
 //! This crate is a part of `palisade-engine`, and has no stable API of its own.
 #![forbid(unsafe_code)]
 #![allow(

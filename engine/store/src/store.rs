@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use atomic_waker::AtomicWaker;
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{JournalId, SegmentId};
 use palisade_engine_format::rules::Rules;
 use palisade_engine_io::AnyDisk;
@@ -201,15 +202,17 @@ impl Store {
     }
 
     /// Closes the shared files, after all logs. The journal stays unless all of them `are_clean`.
-    pub async fn close(&self, are_clean: bool) {
-        self.shared.close().await;
-        self.cleaner.finished().await;
-        if are_clean {
-            self.remove_journal().await;
-        } else if self.counters.stopped.get() > 0 {
-            // The background task that records the failure may not have run yet.
-            self.note_failure().await;
-        }
+    pub fn close(&self, are_clean: bool) -> LocalBoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.shared.close().await;
+            self.cleaner.finished().await;
+            if are_clean {
+                self.remove_journal().await;
+            } else if self.counters.stopped.get() > 0 {
+                // The background task that records the failure may not have run yet.
+                self.note_failure().await;
+            }
+        })
     }
 
     /// Returns a new segment id of 64 random bits.

@@ -142,7 +142,7 @@ async fn copy_live_records(
         let path = log.directory.as_path().into();
         return Err(ChangeError::DiskFull { path, available_bytes, needed_bytes }.into());
     }
-    match Box::pin(log.rewrite_segment(segment.segment, None)).await {
+    match log.rewrite_segment(segment.segment, None).await {
         Ok(_) | Err(RepairError::Gone) => Ok(()),
         Err(error) => Err(error),
     }

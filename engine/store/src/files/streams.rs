@@ -6,6 +6,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{PartitionId, PartitionIndex, StreamId};
 use palisade_engine_io::AnyDisk;
 use palisade_engine_io::disk::{Disk, DiskError, DiskOperation};
@@ -50,39 +51,42 @@ pub struct PartitionDirectory {
 
 /// Lists the streams of a data directory, ignoring unrelated names. Returns `None` if it has never
 /// had a stream.
-pub async fn list_streams(
-    disk: &AnyDisk,
-    data_directory: &Path,
-) -> Result<Option<Layout>, DiskError> {
-    let root = data_directory.join(STREAMS);
-    let entries = match disk.list(&root).await {
-        Err(error) if error.is_missing() => {
-            let beside = disk.list(data_directory).await?;
-            let is_link = beside.iter().any(|entry| entry.name == STREAMS && !entry.is_directory);
-            return if is_link { Err(broken_link(&root, &error.source)) } else { Ok(None) };
-        }
-        entries => entries?,
-    };
-    let mut layout = Layout::default();
-    for entry in entries {
-        let Some(id) = stream_of(&entry.name) else { continue };
-        let (path, is_link) = (root.join(&entry.name), !entry.is_directory);
-        match list_stream(disk, id, &path).await {
-            Ok(stream) if is_link && stream.partitions.len() + stream.tombstones.len() == 0 => {
-                layout.broken_links.push(empty_link(&path));
+pub fn list_streams<'a>(
+    disk: &'a AnyDisk,
+    data_directory: &'a Path,
+) -> LocalBoxFuture<'a, Result<Option<Layout>, DiskError>> {
+    Box::pin(async move {
+        let root = data_directory.join(STREAMS);
+        let entries = match disk.list(&root).await {
+            Err(error) if error.is_missing() => {
+                let beside = disk.list(data_directory).await?;
+                let is_link =
+                    beside.iter().any(|entry| entry.name == STREAMS && !entry.is_directory);
+                return if is_link { Err(broken_link(&root, &error.source)) } else { Ok(None) };
             }
-            Ok(stream) => layout.streams.push(stream),
-            // A plain file holds no stream.
-            Err(error) if error.source.kind() == io::ErrorKind::NotADirectory => {}
-            Err(error) if is_link && !error.is_out_of_files() => {
-                layout.broken_links.push(broken_link(&path, &error.source));
+            entries => entries?,
+        };
+        let mut layout = Layout::default();
+        for entry in entries {
+            let Some(id) = stream_of(&entry.name) else { continue };
+            let (path, is_link) = (root.join(&entry.name), !entry.is_directory);
+            match list_stream(disk, id, &path).await {
+                Ok(stream) if is_link && stream.partitions.len() + stream.tombstones.len() == 0 => {
+                    layout.broken_links.push(empty_link(&path));
+                }
+                Ok(stream) => layout.streams.push(stream),
+                // A plain file holds no stream.
+                Err(error) if error.source.kind() == io::ErrorKind::NotADirectory => {}
+                Err(error) if is_link && !error.is_out_of_files() => {
+                    layout.broken_links.push(broken_link(&path, &error.source));
+                }
+                // Another shard removed the directory because it had no partitions.
+                Err(error) if error.is_missing() => {}
+                Err(error) => return Err(error),
             }
-            // Another shard removed the directory because it had no partitions.
-            Err(error) if error.is_missing() => {}
-            Err(error) => return Err(error),
         }
-    }
-    Ok(Some(layout))
+        Ok(Some(layout))
+    })
 }
 
 async fn list_stream(
@@ -201,39 +205,41 @@ pub(crate) async fn empty_tombstone(disk: &AnyDisk, path: &Path) -> Result<(), D
 
 /// Removes a stream's directory and its tombstones, unless it has a partition's directory. The
 /// caller ensures that the engine has no partition of the stream, not even a missing one.
-pub async fn remove_stream(
-    disk: &AnyDisk,
-    data_directory: &Path,
+pub fn remove_stream<'a>(
+    disk: &'a AnyDisk,
+    data_directory: &'a Path,
     stream: StreamId,
-) -> Result<(), DiskError> {
-    let path = stream_directory(data_directory, stream);
-    let found = match list_stream(disk, stream, &path).await {
-        Err(error) if error.is_missing() => return Ok(()),
-        found => found?,
-    };
-    if !found.partitions.is_empty() {
-        return Ok(());
-    }
-    for tombstone in &found.tombstones {
-        empty_tombstone(disk, &tombstone.path).await?;
-    }
-    match disk.remove_directory(&path).await {
-        // Remove only the link. If its target were emptied first, a crash would leave a link that
-        // looks broken.
-        Err(error) if error.source.kind() == io::ErrorKind::NotADirectory => {
-            return unless_missing(disk.remove(&path).await);
+) -> LocalBoxFuture<'a, Result<(), DiskError>> {
+    Box::pin(async move {
+        let path = stream_directory(data_directory, stream);
+        let found = match list_stream(disk, stream, &path).await {
+            Err(error) if error.is_missing() => return Ok(()),
+            found => found?,
+        };
+        if !found.partitions.is_empty() {
+            return Ok(());
         }
-        Err(error) if error.source.kind() == io::ErrorKind::DirectoryNotEmpty => {}
-        removed => return unless_missing(removed),
-    }
-    for tombstone in &found.tombstones {
-        unless_missing(disk.remove_directory(&tombstone.path).await)?;
-    }
-    match disk.remove_directory(&path).await {
-        // The directory holds unrelated files, or a partition that was just created.
-        Err(error) if error.source.kind() == io::ErrorKind::DirectoryNotEmpty => Ok(()),
-        removed => unless_missing(removed),
-    }
+        for tombstone in &found.tombstones {
+            empty_tombstone(disk, &tombstone.path).await?;
+        }
+        match disk.remove_directory(&path).await {
+            // Remove only the link. If its target were emptied first, a crash would leave a link that
+            // looks broken.
+            Err(error) if error.source.kind() == io::ErrorKind::NotADirectory => {
+                return unless_missing(disk.remove(&path).await);
+            }
+            Err(error) if error.source.kind() == io::ErrorKind::DirectoryNotEmpty => {}
+            removed => return unless_missing(removed),
+        }
+        for tombstone in &found.tombstones {
+            unless_missing(disk.remove_directory(&tombstone.path).await)?;
+        }
+        match disk.remove_directory(&path).await {
+            // The directory holds unrelated files, or a partition that was just created.
+            Err(error) if error.source.kind() == io::ErrorKind::DirectoryNotEmpty => Ok(()),
+            removed => unless_missing(removed),
+        }
+    })
 }
 
 /// Ignores a "not found" error. Shards share a stream's directory, so another shard may have

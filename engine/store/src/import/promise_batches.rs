@@ -5,6 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::PartitionId;
 use palisade_engine_format::{Checkpoint, LedgerEntry, decode_ledger};
 use palisade_engine_io::disk::{Disk, DiskFile, OpenMode};
@@ -60,24 +61,26 @@ impl Store {
 
     /// Reads the promise batches of earlier incarnations. Returns their paths, which can be deleted
     /// once all partitions have opened.
-    pub async fn read_promise_batches(&self) -> Result<Vec<PathBuf>, OpenLogError> {
-        let directory = self.directory.join(PROMISES);
-        let entries = match self.disk.list(&directory).await {
-            Err(error) if error.is_missing() => return Ok(Vec::new()),
-            entries => entries?,
-        };
-        let paths: Vec<_> = entries.iter().map(|entry| directory.join(&entry.name)).collect();
-        let has_extension = |path: &&PathBuf, expected| {
-            path.extension().is_some_and(|extension| extension == expected)
-        };
-        let unfinished = paths.iter().filter(|path| has_extension(path, UNFINISHED));
-        self.remove_imported_files(&unfinished.cloned().collect::<Vec<_>>()).await;
-        let whole: Vec<_> =
-            paths.iter().filter(|path| has_extension(path, EXTENSION)).cloned().collect();
-        for path in &whole {
-            self.read_promise_batch(path).await?;
-        }
-        Ok(whole)
+    pub fn read_promise_batches(&self) -> LocalBoxFuture<'_, Result<Vec<PathBuf>, OpenLogError>> {
+        Box::pin(async move {
+            let directory = self.directory.join(PROMISES);
+            let entries = match self.disk.list(&directory).await {
+                Err(error) if error.is_missing() => return Ok(Vec::new()),
+                entries => entries?,
+            };
+            let paths: Vec<_> = entries.iter().map(|entry| directory.join(&entry.name)).collect();
+            let has_extension = |path: &&PathBuf, expected| {
+                path.extension().is_some_and(|extension| extension == expected)
+            };
+            let unfinished = paths.iter().filter(|path| has_extension(path, UNFINISHED));
+            self.remove_imported_files(&unfinished.cloned().collect::<Vec<_>>()).await;
+            let whole: Vec<_> =
+                paths.iter().filter(|path| has_extension(path, EXTENSION)).cloned().collect();
+            for path in &whole {
+                self.read_promise_batch(path).await?;
+            }
+            Ok(whole)
+        })
     }
 
     async fn read_promise_batch(&self, path: &Path) -> Result<(), OpenLogError> {

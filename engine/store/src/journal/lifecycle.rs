@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{LocalBoxFuture, join_all};
 use palisade_engine_format::JournalHeader;
 use palisade_engine_format::id::JournalId;
 use palisade_engine_io::AnyFile;
@@ -123,22 +123,28 @@ impl Store {
 
     /// Deletes the intact journals of earlier incarnations, and moves damaged ones to `set-aside/`
     /// for inspection.
-    pub async fn remove_old_journals(&self, damaged: &[JournalId], whole: &[JournalId]) {
-        let (disk, directory) = (&self.disk, &self.directory);
-        for journal in whole {
-            if let Err(error) = remove_journal(disk, directory, *journal).await {
-                tracing::warn!(%error, "cannot delete an old journal; the next open will retry");
-            }
-        }
-        for journal in damaged {
-            match set_journal_aside(disk, directory, *journal, SET_ASIDE).await {
-                Ok(path) => tracing::error!(path = %path.display(),
-                    "a damaged journal was set aside"),
-                Err(error) => {
-                    tracing::warn!(%error,
-                        "cannot set aside a damaged journal; the next open will retry");
+    pub fn remove_old_journals<'a>(
+        &'a self,
+        damaged: &'a [JournalId],
+        whole: &'a [JournalId],
+    ) -> LocalBoxFuture<'a, ()> {
+        Box::pin(async move {
+            let (disk, directory) = (&self.disk, &self.directory);
+            for journal in whole {
+                if let Err(error) = remove_journal(disk, directory, *journal).await {
+                    tracing::warn!(%error, "cannot delete an old journal; the next open will retry");
                 }
             }
-        }
+            for journal in damaged {
+                match set_journal_aside(disk, directory, *journal, SET_ASIDE).await {
+                    Ok(path) => tracing::error!(path = %path.display(),
+                    "a damaged journal was set aside"),
+                    Err(error) => {
+                        tracing::warn!(%error,
+                        "cannot set aside a damaged journal; the next open will retry");
+                    }
+                }
+            }
+        })
     }
 }

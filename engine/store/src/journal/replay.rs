@@ -4,6 +4,7 @@
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{JournalId, Offset, PartitionId, Position};
 use palisade_engine_format::{BatchHeader, Checkpoint, FrameSequence};
 use palisade_engine_io::AnyDisk;
@@ -199,41 +200,49 @@ fn take_batches<'a>(tail: &mut ReplayedTail<'a>, mut batches: &'a [u8]) {
 /// # Errors
 ///
 /// [`ReplayError`]: the journal's content is unknown, so no partition that needs it may be opened.
-pub async fn replay(
-    disk: &AnyDisk,
-    runtime: &dyn Runtime,
-    directory: &Path,
+pub fn replay<'a>(
+    disk: &'a AnyDisk,
+    runtime: &'a dyn Runtime,
+    directory: &'a Path,
     journal: JournalId,
-) -> Result<Replay, ReplayError> {
-    let path = journal_path(directory, journal);
-    let mut scanned = match disk.open(&path, OpenMode::Read).await {
-        Ok(file) => scan(disk, runtime, file, journal, Position::ZERO).await?,
-        Err(error) if error.is_missing() => {
-            let was_created = has_marker(disk, directory, journal).await?;
-            return Ok(Replay { journal, path, files: Vec::new(), classified: None, was_created });
-        }
-        Err(error) => return Err(error.into()),
-    };
-    let mut files = vec![path.clone()];
-    for number in list_bulk_files(disk, directory, journal).await? {
-        let (bulk_path, start) = (bulk_path(&path, number), bulk_start(number));
-        let mut bulk = match disk.open(&bulk_path, OpenMode::Read).await {
-            Ok(file) => {
-                files.push(bulk_path);
-                scan(disk, runtime, file, journal, start).await?
-            }
+) -> LocalBoxFuture<'a, Result<Replay, ReplayError>> {
+    Box::pin(async move {
+        let path = journal_path(directory, journal);
+        let mut scanned = match disk.open(&path, OpenMode::Read).await {
+            Ok(file) => scan(disk, runtime, file, journal, Position::ZERO).await?,
             Err(error) if error.is_missing() => {
-                ScannedJournal { missing: Some(start..start), ..ScannedJournal::default() }
+                let was_created = has_marker(disk, directory, journal).await?;
+                return Ok(Replay {
+                    journal,
+                    path,
+                    files: Vec::new(),
+                    classified: None,
+                    was_created,
+                });
             }
             Err(error) => return Err(error.into()),
         };
-        // Without its marker, the file was being created or removed.
-        if bulk.missing.is_some() && !is_marked(disk, &path, number).await? {
-            bulk.missing = None;
+        let mut files = vec![path.clone()];
+        for number in list_bulk_files(disk, directory, journal).await? {
+            let (bulk_path, start) = (bulk_path(&path, number), bulk_start(number));
+            let mut bulk = match disk.open(&bulk_path, OpenMode::Read).await {
+                Ok(file) => {
+                    files.push(bulk_path);
+                    scan(disk, runtime, file, journal, start).await?
+                }
+                Err(error) if error.is_missing() => {
+                    ScannedJournal { missing: Some(start..start), ..ScannedJournal::default() }
+                }
+                Err(error) => return Err(error.into()),
+            };
+            // Without its marker, the file was being created or removed.
+            if bulk.missing.is_some() && !is_marked(disk, &path, number).await? {
+                bulk.missing = None;
+            }
+            scanned.add_bulk_file(bulk);
         }
-        scanned.add_bulk_file(bulk);
-    }
-    Ok(Replay { journal, path, files, classified: Some(classify(scanned)), was_created: true })
+        Ok(Replay { journal, path, files, classified: Some(classify(scanned)), was_created: true })
+    })
 }
 
 #[cfg(test)]

@@ -24,6 +24,7 @@ const WRITES_PER_SYNC: usize = 64;
 const UNSYNCED_MAX: usize = 192;
 
 /// A shard's write-back queue.
+#[derive(Default)]
 pub(crate) struct WriteBack {
     writing: Cell<usize>,
     /// The number of writes that have completed since the last fsync began.
@@ -35,6 +36,7 @@ pub(crate) struct WriteBack {
 }
 
 /// Written groups that share one fsync, each with its file.
+#[derive(Default)]
 pub(crate) struct SyncBatch {
     files: Vec<AnyFile>,
     groups: Vec<Written>,
@@ -44,24 +46,6 @@ struct Written {
     log: Weak<StoredLog>,
     number: GroupNumber,
     kind: GroupKind,
-}
-
-impl Default for SyncBatch {
-    fn default() -> Self {
-        SyncBatch { files: Vec::new(), groups: Vec::new() }
-    }
-}
-
-impl Default for WriteBack {
-    fn default() -> Self {
-        WriteBack {
-            writing: Cell::new(0),
-            ended: Cell::new(0),
-            written: RefCell::default(),
-            is_syncing: Cell::new(false),
-            spare: Cell::default(),
-        }
-    }
 }
 
 impl WriteBack {

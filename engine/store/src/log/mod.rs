@@ -16,6 +16,7 @@ use std::path::PathBuf;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::epoch_history::EpochHistory;
 use palisade_engine_format::id::{Epoch, Offset, PartitionId, PartitionName};
 use palisade_engine_format::{Checkpoint, LogPoint, WallTime, Watermarks};
@@ -221,10 +222,12 @@ impl StoredLog {
     }
 
     /// Brings the sizes that [`retained_start`](Self::retained_start) uses up to date.
-    pub async fn measure_if_size_limited(&self) {
-        if self.settings.get().retention.bytes_max.is_some() {
-            TruncatedGroups::measure(self).await;
-        }
+    pub fn measure_if_size_limited(&self) -> LocalBoxFuture<'_, ()> {
+        Box::pin(async move {
+            if self.settings.get().retention.bytes_max.is_some() {
+                TruncatedGroups::measure(self).await;
+            }
+        })
     }
 }
 

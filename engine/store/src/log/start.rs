@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::Descriptor;
 use palisade_engine_format::id::Epoch;
 use palisade_engine_io::disk::DiskError;
@@ -20,31 +21,33 @@ pub(crate) const DISK_SPACE_RETRY_AFTER: Duration = Duration::from_secs(1);
 impl StoredLog {
     /// Opens or creates the active segment unless the log is running. One checkpoint then makes
     /// the promise and the unclean flag durable. The caller holds `changing`.
-    pub async fn begin_start(
+    pub fn begin_start(
         self: &Rc<Self>,
         promise: Option<(Epoch, Descriptor)>,
-    ) -> Result<(), DiskError> {
-        let is_starting = self.lifecycle.begin_start();
-        if is_starting {
-            // A standalone log activates its epoch on the first append, and can trim without one,
-            // so its marker may not use the reserve.
-            let purpose = match promise.is_some() && !self.store.is_standalone() {
-                true => Purpose::Marker,
-                false => Purpose::Appends,
-            };
-            // Boxed, because thousands of partitions activate epochs at once, and most are running.
-            Box::pin(self.open_store(purpose)).await?;
-        } else if promise.is_none() {
-            return Ok(());
-        }
-        let written = self
-            .write_checkpoint(CheckpointIntent { promise, ..CheckpointIntent::default() })
-            .await;
-        if written.is_err() && is_starting && self.state.borrow().segments.next().is_none() {
-            let left_over = self.state.borrow_mut().segments.demote_empty_active();
-            assert!(left_over.is_none(), "there was no next segment");
-        }
-        written
+    ) -> LocalBoxFuture<'_, Result<(), DiskError>> {
+        Box::pin(async move {
+            let is_starting = self.lifecycle.begin_start();
+            if is_starting {
+                // A standalone log activates its epoch on the first append, and can trim without one,
+                // so its marker may not use the reserve.
+                let purpose = match promise.is_some() && !self.store.is_standalone() {
+                    true => Purpose::Marker,
+                    false => Purpose::Appends,
+                };
+                // Boxed, because thousands of partitions activate epochs at once, and most are running.
+                Box::pin(self.open_store(purpose)).await?;
+            } else if promise.is_none() {
+                return Ok(());
+            }
+            let written = self
+                .write_checkpoint(CheckpointIntent { promise, ..CheckpointIntent::default() })
+                .await;
+            if written.is_err() && is_starting && self.state.borrow().segments.next().is_none() {
+                let left_over = self.state.borrow_mut().segments.demote_empty_active();
+                assert!(left_over.is_none(), "there was no next segment");
+            }
+            written
+        })
     }
 
     /// Lets the log accept entries.
@@ -56,28 +59,30 @@ impl StoredLog {
 
     /// Handles a failed start, and fails the queued appends. After a lack of descriptors or disk
     /// space the log returns to idle; any other error stops it.
-    pub async fn fail_start(self: &Rc<Self>, error: DiskError) {
-        if self.store.is_shortage(&error) {
-            self.release_files();
-            self.fail_for_descriptors(error);
-            // Back off, because a follower with a backlog would start again at once.
-            self.store.runtime.sleep(DESCRIPTOR_RETRY_AFTER).await;
+    pub fn fail_start(self: &Rc<Self>, error: DiskError) -> LocalBoxFuture<'_, ()> {
+        Box::pin(async move {
+            if self.store.is_shortage(&error) {
+                self.release_files();
+                self.fail_for_descriptors(error);
+                // Back off, because a follower with a backlog would start again at once.
+                self.store.runtime.sleep(DESCRIPTOR_RETRY_AFTER).await;
+                self.lifecycle.abort_start();
+                return;
+            }
+            if !error.is_full() {
+                self.stop(std::sync::Arc::new(error));
+                return;
+            }
+            let no_space = self.space_for_next().await;
             self.lifecycle.abort_start();
-            return;
-        }
-        if !error.is_full() {
-            self.stop(std::sync::Arc::new(error));
-            return;
-        }
-        let no_space = self.space_for_next().await;
-        self.lifecycle.abort_start();
-        self.reject_for_disk_full(no_space);
-        let log = self.clone();
-        self.store.runtime.spawn(Box::pin(async move {
-            log.store.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
-            log.clear_disk_full();
-            log.resume();
-        }));
+            self.reject_for_disk_full(no_space);
+            let log = self.clone();
+            self.store.runtime.spawn(Box::pin(async move {
+                log.store.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
+                log.clear_disk_full();
+                log.resume();
+            }));
+        })
     }
 
     /// Rejects appends for a while, because less than `needed_bytes` of the disk are free.

@@ -7,6 +7,7 @@ use std::cell::RefCell;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{self, StreamExt};
 use palisade_engine_format::pack::PackId;
 use palisade_engine_format::rules::StorageRule;
@@ -150,10 +151,12 @@ impl Store {
     }
 
     /// Does the work on packs that an open waits for, once the partitions are open.
-    pub async fn open_packs(&self) -> Result<(), SharedError> {
-        audit_shared_files(self).await?;
-        self.merge_tiny_packs().await;
-        Ok(())
+    pub fn open_packs(&self) -> LocalBoxFuture<'_, Result<(), SharedError>> {
+        Box::pin(async move {
+            audit_shared_files(self).await?;
+            self.merge_tiny_packs().await;
+            Ok(())
+        })
     }
 
     /// Runs a merge that is due and takes no time. A process that appends once and exits adds a

@@ -11,6 +11,7 @@ use std::path::Path;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{self, StreamExt};
 use palisade_engine_format::id::{Offset, Position, SegmentId};
 use palisade_engine_format::pack::{Run, RunKey};
@@ -75,57 +76,59 @@ impl PackedRead {
 
     /// Reads record batches and verifies their checksums. An error about records that no pack has
     /// names `directory`.
-    pub async fn read(
-        &self,
-        reader: &PackReader,
-        packs: &[Rc<Pack>],
-        directory: &Path,
-    ) -> Result<Vec<StoredBatch>, SegmentReadError> {
-        let Range { start: from, end } = self.offsets;
-        let Found { runs, failure } = self.find(reader, packs, WallTime::UNKNOWN).await;
-        let first = runs.first().map_or(end, |(_, run)| run.base_offset.min(end));
-        if first > from {
-            return Err(gap_error(failure, directory, from..first));
-        }
-        let read = async |(pack, run): (&Pack, Run)| {
-            let Range { start, end } = run.positions();
-            (pack.path.clone(), run, reader.bytes(pack, start.0..end.0).await)
-        };
-        let mut loaded = stream::iter(runs).map(read).buffered(READS_AT_ONCE);
-        let (mut batches, mut taken_bytes) = (Vec::new(), 0);
-        while let Some((path, run, bytes)) = loaded.next().await {
-            let bytes = match bytes {
-                Ok(bytes) => Bytes::from(bytes),
-                Err(_) if !batches.is_empty() => break,
-                Err(error) => {
-                    return Err(gap_error(
-                        Some(error.into()),
-                        &path,
-                        from..run.next_offset.min(end),
-                    ));
-                }
-            };
-            let parts = run_parts(&run, &bytes);
-            for part in parts.filter(|it| it.offsets.end > from && !it.offsets.is_empty()) {
-                let is_full = taken_bytes + part.range.len() > self.bytes_max;
-                let is_last = is_full || part.header.is_none() || part.offsets.start >= end;
-                if is_last && taken_bytes > 0 {
-                    return Ok(batches);
-                }
-                let Some(header) = part.header else {
-                    let offsets = part.offsets.start..part.offsets.end.min(end);
-                    let positions = part.positions(&run);
-                    return Err(SegmentReadError::Corrupt { path, positions, offsets });
-                };
-                taken_bytes += part.range.len();
-                batches.push(StoredBatch::from_checked(bytes.slice(part.range), header));
+    pub fn read<'a>(
+        &'a self,
+        reader: &'a PackReader,
+        packs: &'a [Rc<Pack>],
+        directory: &'a Path,
+    ) -> LocalBoxFuture<'a, Result<Vec<StoredBatch>, SegmentReadError>> {
+        Box::pin(async move {
+            let Range { start: from, end } = self.offsets;
+            let Found { runs, failure } = self.find(reader, packs, WallTime::UNKNOWN).await;
+            let first = runs.first().map_or(end, |(_, run)| run.base_offset.min(end));
+            if first > from {
+                return Err(gap_error(failure, directory, from..first));
             }
-        }
-        match batches.is_empty() {
-            // Only an index that contradicts itself gets here.
-            true => Err(gap_error(None, directory, from..end)),
-            false => Ok(batches),
-        }
+            let read = async |(pack, run): (&Pack, Run)| {
+                let Range { start, end } = run.positions();
+                (pack.path.clone(), run, reader.bytes(pack, start.0..end.0).await)
+            };
+            let mut loaded = stream::iter(runs).map(read).buffered(READS_AT_ONCE);
+            let (mut batches, mut taken_bytes) = (Vec::new(), 0);
+            while let Some((path, run, bytes)) = loaded.next().await {
+                let bytes = match bytes {
+                    Ok(bytes) => Bytes::from(bytes),
+                    Err(_) if !batches.is_empty() => break,
+                    Err(error) => {
+                        return Err(gap_error(
+                            Some(error.into()),
+                            &path,
+                            from..run.next_offset.min(end),
+                        ));
+                    }
+                };
+                let parts = run_parts(&run, &bytes);
+                for part in parts.filter(|it| it.offsets.end > from && !it.offsets.is_empty()) {
+                    let is_full = taken_bytes + part.range.len() > self.bytes_max;
+                    let is_last = is_full || part.header.is_none() || part.offsets.start >= end;
+                    if is_last && taken_bytes > 0 {
+                        return Ok(batches);
+                    }
+                    let Some(header) = part.header else {
+                        let offsets = part.offsets.start..part.offsets.end.min(end);
+                        let positions = part.positions(&run);
+                        return Err(SegmentReadError::Corrupt { path, positions, offsets });
+                    };
+                    taken_bytes += part.range.len();
+                    batches.push(StoredBatch::from_checked(bytes.slice(part.range), header));
+                }
+            }
+            match batches.is_empty() {
+                // Only an index that contradicts itself gets here.
+                true => Err(gap_error(None, directory, from..end)),
+                false => Ok(batches),
+            }
+        })
     }
 
     /// Returns the size of the batches, from the indexes and the last run. Unreadable batches do not

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::entries::EntryChunk;
 use palisade_engine_format::id::{Offset, SegmentId};
 use palisade_engine_format::{ClosedSegment, IndexEntry, LogPoint, StoredBatch};
@@ -137,67 +138,69 @@ impl StoredLog {
     }
 
     /// Reads batches from the segments, and continues in the tail cache if the read reaches it.
-    pub async fn read_from_disk(
+    pub fn read_from_disk(
         self: &Rc<Self>,
         from: Offset,
         bytes_max: usize,
         payloads: PayloadCheck,
-    ) -> Result<StoredRead, ReadError> {
-        let mut batches: Vec<StoredBatch> = Vec::new();
-        let mut unchecked = 0;
-        let truncations = self.offsets.truncations();
-        let (blocking, reach) = (Blocking::MayWait, ReadBound::Committed);
-        let mut step = ReadStep { from, bytes_max, payloads, blocking, reach, truncations };
-        loop {
-            if self.has_raced(&step) {
+    ) -> LocalBoxFuture<'_, Result<StoredRead, ReadError>> {
+        Box::pin(async move {
+            let mut batches: Vec<StoredBatch> = Vec::new();
+            let mut unchecked = 0;
+            let truncations = self.offsets.truncations();
+            let (blocking, reach) = (Blocking::MayWait, ReadBound::Committed);
+            let mut step = ReadStep { from, bytes_max, payloads, blocking, reach, truncations };
+            loop {
+                if self.has_raced(&step) {
+                    return Err(self.race_error(from));
+                }
+                let committed = self.readable_end(reach);
+                if step.from >= committed {
+                    break;
+                }
+                let in_memory = self.read_cached(step.from..committed, step.bytes_max);
+                let has_cached = in_memory.is_some();
+                let (found, after) = match in_memory {
+                    Some(found) => {
+                        let after = found.last().map_or(step.from, StoredBatch::next_offset);
+                        (found, after)
+                    }
+                    None => match self.read_segment(step).await {
+                        Ok(Some(answer)) => {
+                            unchecked += answer.batches.len();
+                            (answer.batches, answer.next_offset)
+                        }
+                        Ok(None) => break,
+                        Err(_) if !batches.is_empty() => break,
+                        // A concurrent truncation or trim may have deleted the file.
+                        Err(_) if self.has_raced(&step) => return Err(self.race_error(from)),
+                        Err(error) => return Err(error),
+                    },
+                };
+                let bytes = bytes_of(&found);
+                let is_over = !batches.is_empty() && bytes > step.bytes_max;
+                if is_over || (after == step.from && found.is_empty()) {
+                    break;
+                }
+                if !found.is_empty() {
+                    step.blocking = Blocking::ReadyOnly;
+                }
+                batches.extend(found);
+                step.from = after;
+                step.bytes_max = step.bytes_max.saturating_sub(bytes);
+                if step.bytes_max == 0 || has_cached {
+                    break;
+                }
+            }
+            // Submit the read-ahead before a caller on this thread starts verifying checksums. Source:
+            // `docs/STORAGE.md#shard-scheduling`.
+            self.store.runtime.busy_turn().await;
+            if self.offsets.truncations() != truncations {
                 return Err(self.race_error(from));
             }
-            let committed = self.readable_end(reach);
-            if step.from >= committed {
-                break;
-            }
-            let in_memory = self.read_cached(step.from..committed, step.bytes_max);
-            let has_cached = in_memory.is_some();
-            let (found, after) = match in_memory {
-                Some(found) => {
-                    let after = found.last().map_or(step.from, StoredBatch::next_offset);
-                    (found, after)
-                }
-                None => match self.read_segment(step).await {
-                    Ok(Some(answer)) => {
-                        unchecked += answer.batches.len();
-                        (answer.batches, answer.next_offset)
-                    }
-                    Ok(None) => break,
-                    Err(_) if !batches.is_empty() => break,
-                    // A concurrent truncation or trim may have deleted the file.
-                    Err(_) if self.has_raced(&step) => return Err(self.race_error(from)),
-                    Err(error) => return Err(error),
-                },
-            };
-            let bytes = bytes_of(&found);
-            let is_over = !batches.is_empty() && bytes > step.bytes_max;
-            if is_over || (after == step.from && found.is_empty()) {
-                break;
-            }
-            if !found.is_empty() {
-                step.blocking = Blocking::ReadyOnly;
-            }
-            batches.extend(found);
-            step.from = after;
-            step.bytes_max = step.bytes_max.saturating_sub(bytes);
-            if step.bytes_max == 0 || has_cached {
-                break;
-            }
-        }
-        // Submit the read-ahead before a caller on this thread starts verifying checksums. Source:
-        // `docs/STORAGE.md#shard-scheduling`.
-        self.store.runtime.busy_turn().await;
-        if self.offsets.truncations() != truncations {
-            return Err(self.race_error(from));
-        }
-        let unchecked = if payloads == PayloadCheck::Later { unchecked } else { 0 };
-        Ok(StoredRead { batches, next_offset: step.from, unchecked })
+            let unchecked = if payloads == PayloadCheck::Later { unchecked } else { 0 };
+            Ok(StoredRead { batches, next_offset: step.from, unchecked })
+        })
     }
 
     /// Returns whether the log was truncated, or trimmed past `step`, since the read began.
@@ -223,28 +226,30 @@ impl StoredLog {
 
     /// Reads batches from a segment for another replica. Includes uncommitted batches, and verifies
     /// every checksum.
-    pub async fn read_for_replica(
+    pub fn read_for_replica(
         self: &Rc<Self>,
         from: Offset,
         bytes_max: usize,
-    ) -> Result<Vec<StoredBatch>, ReadError> {
-        let truncations = self.offsets.truncations();
-        let (payloads, blocking, reach) =
-            (PayloadCheck::Later, Blocking::MayWait, ReadBound::Durable);
-        let step = ReadStep { from, bytes_max, payloads, blocking, reach, truncations };
-        let mut answer = self.read_segment(step).await?;
-        let is_whole = |found: &SegmentReadAnswer| {
-            found.batches.iter().all(|batch| batch.check_payload().is_ok())
-        };
-        if !answer.as_ref().is_none_or(is_whole) {
-            // Read from the disk again, to confirm and locate the damage.
-            let step = ReadStep { payloads: PayloadCheck::Now, ..step };
-            answer = self.read_segment(step).await?;
-        }
-        if self.offsets.truncations() != truncations {
-            return Err(ReadError::Busy { retry_after: LIMIT_RETRY_AFTER });
-        }
-        Ok(answer.map(|found| found.batches).unwrap_or_default())
+    ) -> LocalBoxFuture<'_, Result<Vec<StoredBatch>, ReadError>> {
+        Box::pin(async move {
+            let truncations = self.offsets.truncations();
+            let (payloads, blocking, reach) =
+                (PayloadCheck::Later, Blocking::MayWait, ReadBound::Durable);
+            let step = ReadStep { from, bytes_max, payloads, blocking, reach, truncations };
+            let mut answer = self.read_segment(step).await?;
+            let is_whole = |found: &SegmentReadAnswer| {
+                found.batches.iter().all(|batch| batch.check_payload().is_ok())
+            };
+            if !answer.as_ref().is_none_or(is_whole) {
+                // Read from the disk again, to confirm and locate the damage.
+                let step = ReadStep { payloads: PayloadCheck::Now, ..step };
+                answer = self.read_segment(step).await?;
+            }
+            if self.offsets.truncations() != truncations {
+                return Err(ReadError::Busy { retry_after: LIMIT_RETRY_AFTER });
+            }
+            Ok(answer.map(|found| found.batches).unwrap_or_default())
+        })
     }
 
     /// Reads from one segment. Returns `None` if a non-blocking step would have to wait for the

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::Offset;
 use palisade_engine_format::{ClosedSegment, WallTime};
 
@@ -13,55 +14,62 @@ use crate::segment::{SegmentCursor, SegmentReadError};
 
 impl StoredLog {
     /// Returns the offset of the first record appended at or after `time`.
-    pub async fn offset_at(self: &Rc<Self>, time: WallTime) -> Result<Offset, ReadError> {
-        let mut offset = {
-            let state = self.state.borrow();
-            let is_before = |closed: &ClosedSegment| closed.last_time < time;
-            let skipped = state.segments.closed().iter().rev().find(|closed| is_before(closed));
-            let start = skipped.map_or(Offset::ZERO, |closed| closed.end_offset);
-            start.max(self.offsets.start())
-        };
-        loop {
-            {
+    pub fn offset_at(
+        self: &Rc<Self>,
+        time: WallTime,
+    ) -> LocalBoxFuture<'_, Result<Offset, ReadError>> {
+        Box::pin(async move {
+            let mut offset = {
                 let state = self.state.borrow();
-                let committed = self.demand().committed;
-                // A trim may have passed this offset during the last disk read.
-                offset = offset.max(self.offsets.start());
-                if offset >= committed {
-                    return Ok(committed);
+                let is_before = |closed: &ClosedSegment| closed.last_time < time;
+                let skipped = state.segments.closed().iter().rev().find(|closed| is_before(closed));
+                let start = skipped.map_or(Offset::ZERO, |closed| closed.end_offset);
+                start.max(self.offsets.start())
+            };
+            loop {
+                {
+                    let state = self.state.borrow();
+                    let committed = self.demand().committed;
+                    // A trim may have passed this offset during the last disk read.
+                    offset = offset.max(self.offsets.start());
+                    if offset >= committed {
+                        return Ok(committed);
+                    }
+                    // Journal-only batches are in the tail cache but in no segment.
+                    let cache = state.cache(&self.store, self.offsets.end());
+                    if cache.start().is_some_and(|start| start <= offset) {
+                        let found = cache.find_time(offset, time);
+                        return Ok(
+                            found.map_or(committed, |found| found.max(offset).min(committed))
+                        );
+                    }
                 }
-                // Journal-only batches are in the tail cache but in no segment.
-                let cache = state.cache(&self.store, self.offsets.end());
-                if cache.start().is_some_and(|start| start <= offset) {
-                    let found = cache.find_time(offset, time);
-                    return Ok(found.map_or(committed, |found| found.max(offset).min(committed)));
-                }
-            }
-            let packed = self.state.borrow().segments.packed_at(offset);
-            if let Some(segment) = packed {
-                match Box::pin(self.find_packed_time(&segment, offset, time)).await {
-                    Ok(Some(found)) => return Ok(self.clamp_found(found.max(offset))),
-                    Ok(None) => offset = segment.end_offset,
-                    Err(ReadError::BelowLogStart { .. }) => {}
-                    Err(error) => return Err(error),
-                }
-                continue;
-            }
-            let source = match self.source_of(offset).await {
-                Ok(source) => source,
-                Err(ReadError::Corrupt { offsets, .. }) if offsets.end > offset => {
-                    offset = offsets.end;
+                let packed = self.state.borrow().segments.packed_at(offset);
+                if let Some(segment) = packed {
+                    match Box::pin(self.find_packed_time(&segment, offset, time)).await {
+                        Ok(Some(found)) => return Ok(self.clamp_found(found.max(offset))),
+                        Ok(None) => offset = segment.end_offset,
+                        Err(ReadError::BelowLogStart { .. }) => {}
+                        Err(error) => return Err(error),
+                    }
                     continue;
                 }
-                Err(_) if offset < self.offsets.start() => continue,
-                Err(error) => return Err(error),
-            };
-            match self.find_time(&source, time).await? {
-                // The search may have started at a group below the log start.
-                Some(found) => return Ok(self.clamp_found(found.max(offset))),
-                None => offset = source.end.offset.max(Offset(offset.0 + 1)),
+                let source = match self.source_of(offset).await {
+                    Ok(source) => source,
+                    Err(ReadError::Corrupt { offsets, .. }) if offsets.end > offset => {
+                        offset = offsets.end;
+                        continue;
+                    }
+                    Err(_) if offset < self.offsets.start() => continue,
+                    Err(error) => return Err(error),
+                };
+                match self.find_time(&source, time).await? {
+                    // The search may have started at a group below the log start.
+                    Some(found) => return Ok(self.clamp_found(found.max(offset))),
+                    None => offset = source.end.offset.max(Offset(offset.0 + 1)),
+                }
             }
-        }
+        })
     }
 
     fn clamp_found(&self, found: Offset) -> Offset {

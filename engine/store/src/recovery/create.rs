@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{Epoch, Offset};
 use palisade_engine_format::{Checkpoint, Descriptor, SuspectFlags};
 use palisade_engine_io::disk::{Disk, DiskError};
@@ -14,21 +15,23 @@ use crate::table::row_writer::RowWriter;
 
 impl StoredLog {
     /// Durably creates a partition, optionally with its first promise.
-    pub async fn create(
+    pub fn create(
         store: Rc<Store>,
         spec: PartitionSpec,
         promise: Option<(Epoch, Descriptor)>,
-    ) -> Result<OpenedLog, DiskError> {
-        let mut writer = RowWriter::default();
-        let mut checkpoint = first_checkpoint(&spec, writer.next_sequence());
-        if let Some((epoch, descriptor)) = promise {
-            checkpoint.loss_generation = descriptor.loss_generation;
-            checkpoint.promise = epoch;
-            checkpoint.descriptor = Some(descriptor);
-        }
-        let directory = partition_directory(&store.directory, &spec.id);
-        writer.write(&store, &checkpoint).await?;
-        Ok(StoredLog::from_checkpoint(store, directory, false, checkpoint, writer))
+    ) -> LocalBoxFuture<'static, Result<OpenedLog, DiskError>> {
+        Box::pin(async move {
+            let mut writer = RowWriter::default();
+            let mut checkpoint = first_checkpoint(&spec, writer.next_sequence());
+            if let Some((epoch, descriptor)) = promise {
+                checkpoint.loss_generation = descriptor.loss_generation;
+                checkpoint.promise = epoch;
+                checkpoint.descriptor = Some(descriptor);
+            }
+            let directory = partition_directory(&store.directory, &spec.id);
+            writer.write(&store, &checkpoint).await?;
+            Ok(StoredLog::from_checkpoint(store, directory, false, checkpoint, writer))
+        })
     }
 
     /// Durably creates the partition's directory, for its first segment file.

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use palisade_engine_format::id::{PartitionId, PartitionIndex, StreamId};
 use palisade_engine_format::{Checkpoint, IDENTITY};
@@ -59,6 +60,9 @@ pub struct FoundStreams {
     pub had_streams: bool,
 }
 
+/// A log, what its recovery did, and the files that were set aside.
+type Opened = (OpenedLog, Option<Recovery>, Vec<SetAside>);
+
 /// Finds the partitions of a data directory that match `is_ours`, and reads their checkpoints.
 ///
 /// A directory with neither checkpoint nor segment is an interrupted creation, and is skipped. A
@@ -69,29 +73,31 @@ pub struct FoundStreams {
 /// Fails before any partition is changed if a newer release wrote a checkpoint. A standalone engine
 /// also fails on a stream's broken symbolic link, because it cannot know which names the link
 /// hides.
-pub async fn find_partitions(
-    store: &Rc<Store>,
-    is_ours: &dyn Fn(&PartitionId) -> bool,
-) -> Result<FoundStreams, OpenLogError> {
-    let mut found = find_directories(store, &is_ours).await?;
-    store.open_table(&mut found).await?;
-    Box::pin(store.import(&mut found, is_ours)).await?;
-    found.partitions.retain_mut(|partition| {
-        let Some(loss_generation) = partition.check_missing() else { return true };
-        found.missing.insert(partition.id, loss_generation);
-        // An offline partition keeps its name, so that no empty one takes its place.
-        store.is_standalone()
-    });
-    let mut unsynced: Vec<_> =
-        found.partitions.iter_mut().filter(|it| !it.directory.is_synced).collect();
-    if unsynced.len() >= SYNCED_TOGETHER_MIN {
-        sync_together(store, &mut unsynced).await;
-    }
-    if store.shared.table.exists() {
-        store.publish_packs();
-        store.maintain_shared_store();
-    }
-    Ok(found)
+pub fn find_partitions<'a>(
+    store: &'a Rc<Store>,
+    is_ours: &'a dyn Fn(&PartitionId) -> bool,
+) -> LocalBoxFuture<'a, Result<FoundStreams, OpenLogError>> {
+    Box::pin(async move {
+        let mut found = find_directories(store, &is_ours).await?;
+        store.open_table(&mut found).await?;
+        Box::pin(store.import(&mut found, is_ours)).await?;
+        found.partitions.retain_mut(|partition| {
+            let Some(loss_generation) = partition.check_missing() else { return true };
+            found.missing.insert(partition.id, loss_generation);
+            // An offline partition keeps its name, so that no empty one takes its place.
+            store.is_standalone()
+        });
+        let mut unsynced: Vec<_> =
+            found.partitions.iter_mut().filter(|it| !it.directory.is_synced).collect();
+        if unsynced.len() >= SYNCED_TOGETHER_MIN {
+            sync_together(store, &mut unsynced).await;
+        }
+        if store.shared.table.exists() {
+            store.publish_packs();
+            store.maintain_shared_store();
+        }
+        Ok(found)
+    })
 }
 
 async fn find_directories(
@@ -253,37 +259,46 @@ async fn sync_together(store: &Store, found: &mut [&mut FoundPartition]) {
 
 impl StoredLog {
     /// Opens a partition, and recovers it unless it was closed cleanly.
-    pub async fn open(
+    pub fn open(
         store: Rc<Store>,
         found: FoundPartition,
-    ) -> Result<(OpenedLog, Option<Recovery>, Vec<SetAside>), OpenLogError> {
-        let is_only_a_row = found.is_only_a_row();
-        let FoundPartition { id, directory, checkpoint, recovery } = found;
-        let (mut writer, mut checkpoint) = checkpoint?;
-        if checkpoint.partition != id {
-            return Err(OpenLogError::set_aside(&directory.path, SetAsideReason::UnknownFile));
-        }
-        let is_raised = store.found_promises.raise_promise(&mut checkpoint);
-        let closed_files: Vec<_> =
-            checkpoint.closed.iter().filter(|it| !it.is_packed()).copied().collect();
-        let (checkpoint, scanned, set_aside) = if is_only_a_row && !is_raised {
-            (checkpoint, None, Vec::new())
-        } else {
-            let name = name_of(&checkpoint);
-            // Boxed, because most of 100,000 partitions do not need this future.
-            let opened =
-                Box::pin(open_files(&store, &directory, checkpoint, &mut writer, is_raised));
-            opened.await.map_err(|error| error.of(name))?
-        };
-        if let Err(error) = checkpoint.check_end() {
-            let reason = SetAsideReason::Inconsistent(error);
-            return Err(OpenLogError::set_aside(&directory.path, reason).of(name_of(&checkpoint)));
-        }
-        let has_directory = directory.exists();
-        let log =
-            StoredLog::from_checkpoint(store, directory.path, has_directory, checkpoint, writer);
-        audit_segments(&log.stored, &closed_files, &Listing::of(directory.entries));
-        Ok((log, recovery.or(scanned), set_aside))
+    ) -> LocalBoxFuture<'static, Result<Opened, OpenLogError>> {
+        Box::pin(async move {
+            let is_only_a_row = found.is_only_a_row();
+            let FoundPartition { id, directory, checkpoint, recovery } = found;
+            let (mut writer, mut checkpoint) = checkpoint?;
+            if checkpoint.partition != id {
+                return Err(OpenLogError::set_aside(&directory.path, SetAsideReason::UnknownFile));
+            }
+            let is_raised = store.found_promises.raise_promise(&mut checkpoint);
+            let closed_files: Vec<_> =
+                checkpoint.closed.iter().filter(|it| !it.is_packed()).copied().collect();
+            let (checkpoint, scanned, set_aside) = if is_only_a_row && !is_raised {
+                (checkpoint, None, Vec::new())
+            } else {
+                let name = name_of(&checkpoint);
+                // Boxed, because most of 100,000 partitions do not need this future.
+                let opened =
+                    Box::pin(open_files(&store, &directory, checkpoint, &mut writer, is_raised));
+                opened.await.map_err(|error| error.of(name))?
+            };
+            if let Err(error) = checkpoint.check_end() {
+                let reason = SetAsideReason::Inconsistent(error);
+                return Err(
+                    OpenLogError::set_aside(&directory.path, reason).of(name_of(&checkpoint))
+                );
+            }
+            let has_directory = directory.exists();
+            let log = StoredLog::from_checkpoint(
+                store,
+                directory.path,
+                has_directory,
+                checkpoint,
+                writer,
+            );
+            audit_segments(&log.stored, &closed_files, &Listing::of(directory.entries));
+            Ok((log, recovery.or(scanned), set_aside))
+        })
     }
 }
 

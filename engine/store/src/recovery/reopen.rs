@@ -5,6 +5,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::Checkpoint;
 use palisade_engine_io::disk::DiskError;
 
@@ -23,34 +24,36 @@ impl StoredLog {
     /// Recovers a new log from the files of this closed or stopped one, and passes it to `attach`.
     /// After an error, the new log must be dropped, and this one is as usable as before. After a
     /// success, this one is closed and never touches the files again.
-    pub async fn reopen(
-        self: &Rc<Self>,
-        attach: &mut dyn FnMut(OpenedLog),
-    ) -> Result<(), OpenLogError> {
-        assert!(self.has_ended(), "only a log that has ended is reopened");
-        // Wakes any task that is creating a file. It sees that the log has ended and removes the
-        // file.
-        self.progress.notify_waiters();
-        let _files = self.files.repairs.lock_files().await;
-        let _changing = self.changing.lock().await;
-        self.wait_for_rolls().await;
-        self.finish_draining().await?;
-        let _flush = self.store.shared.lock_flush().await;
-        let mut checkpoints = self.files.checkpoints.lock().await;
-        self.release_recycled().await;
-        self.wait_for_frames().await;
-        let recovered = self.recover_successor(&mut checkpoints, attach).await;
-        for fault in self.store.forget_replays().await {
-            tracing::warn!(path = %fault.path.display(), positions = ?fault.positions,
+    pub fn reopen<'a>(
+        self: &'a Rc<Self>,
+        attach: &'a mut dyn FnMut(OpenedLog),
+    ) -> LocalBoxFuture<'a, Result<(), OpenLogError>> {
+        Box::pin(async move {
+            assert!(self.has_ended(), "only a log that has ended is reopened");
+            // Wakes any task that is creating a file. It sees that the log has ended and removes the
+            // file.
+            self.progress.notify_waiters();
+            let _files = self.files.repairs.lock_files().await;
+            let _changing = self.changing.lock().await;
+            self.wait_for_rolls().await;
+            self.finish_draining().await?;
+            let _flush = self.store.shared.lock_flush().await;
+            let mut checkpoints = self.files.checkpoints.lock().await;
+            self.release_recycled().await;
+            self.wait_for_frames().await;
+            let recovered = self.recover_successor(&mut checkpoints, attach).await;
+            for fault in self.store.forget_replays().await {
+                tracing::warn!(path = %fault.path.display(), positions = ?fault.positions,
                 "{}", fault.kind);
-        }
-        recovered?;
-        // Close this log without a write, so that changes still queued for it do nothing.
-        self.lifecycle.close();
-        self.files.abandon();
-        self.files.close_readers();
-        self.release_files();
-        Ok(())
+            }
+            recovered?;
+            // Close this log without a write, so that changes still queued for it do nothing.
+            self.lifecycle.close();
+            self.files.abandon();
+            self.files.close_readers();
+            self.release_files();
+            Ok(())
+        })
     }
 
     /// Waits until a closed log's entries are packed, which a full disk may have prevented at its

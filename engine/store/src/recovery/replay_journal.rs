@@ -7,6 +7,7 @@ use std::cell::RefCell;
 use std::path::Path;
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{BLOCK_BYTES, JournalId, Offset, PartitionId};
 use palisade_engine_format::producers::Producers;
 use palisade_engine_format::{
@@ -113,48 +114,54 @@ impl Store {
     }
 
     /// Returns the journals that offline partitions may need when they are next opened.
-    pub async fn needed_journals(
-        &self,
-        journals: &[JournalId],
-        refused: &[(PartitionId, SetAside)],
-        missing: &[PartitionId],
-    ) -> Result<Vec<JournalId>, ReplayError> {
-        let mut needed = Vec::new();
-        for partition in missing {
-            // Without a row, the files that come back could name any journal.
-            let Some(row) = self.row_of(partition) else { return Ok(journals.to_vec()) };
-            needed.extend(row.journal.map(|mark| mark.journal));
-        }
-        let mut without_checkpoint = Vec::new();
-        for (partition, SetAside { path, .. }) in refused {
-            if let Some(row) = self.row_of(partition) {
+    pub fn needed_journals<'a>(
+        &'a self,
+        journals: &'a [JournalId],
+        refused: &'a [(PartitionId, SetAside)],
+        missing: &'a [PartitionId],
+    ) -> LocalBoxFuture<'a, Result<Vec<JournalId>, ReplayError>> {
+        Box::pin(async move {
+            let mut needed = Vec::new();
+            for partition in missing {
+                // Without a row, the files that come back could name any journal.
+                let Some(row) = self.row_of(partition) else { return Ok(journals.to_vec()) };
                 needed.extend(row.journal.map(|mark| mark.journal));
-                continue;
             }
-            match decode_checkpoint_file(path, self.disk.read_file(&path.join(CHECKPOINT)).await) {
-                Ok(checkpoint) => needed.extend(checkpoint.journal.map(|mark| mark.journal)),
-                Err(OpenLogError::SetAside(SetAside {
-                    reason: SetAsideReason::BadCheckpoint(_),
-                    ..
-                })) => without_checkpoint.push(partition),
-                // The checkpoint may be readable next time, and could name any journal.
-                Err(_) => return Ok(journals.to_vec()),
+            let mut without_checkpoint = Vec::new();
+            for (partition, SetAside { path, .. }) in refused {
+                if let Some(row) = self.row_of(partition) {
+                    needed.extend(row.journal.map(|mark| mark.journal));
+                    continue;
+                }
+                match decode_checkpoint_file(
+                    path,
+                    self.disk.read_file(&path.join(CHECKPOINT)).await,
+                ) {
+                    Ok(checkpoint) => needed.extend(checkpoint.journal.map(|mark| mark.journal)),
+                    Err(OpenLogError::SetAside(SetAside {
+                        reason: SetAsideReason::BadCheckpoint(_),
+                        ..
+                    })) => without_checkpoint.push(partition),
+                    // The checkpoint may be readable next time, and could name any journal.
+                    Err(_) => return Ok(journals.to_vec()),
+                }
             }
-        }
-        if without_checkpoint.is_empty() {
-            return Ok(needed);
-        }
-        for journal in journals {
-            if needed.contains(journal) {
-                continue;
+            if without_checkpoint.is_empty() {
+                return Ok(needed);
             }
-            // Not cached, because a journal's contents may be as large as the shard's memory.
-            let read = replay(&self.disk, self.runtime.as_ref(), &self.directory, *journal).await?;
-            if without_checkpoint.iter().any(|partition| read.may_hold(partition)) {
-                needed.push(*journal);
+            for journal in journals {
+                if needed.contains(journal) {
+                    continue;
+                }
+                // Not cached, because a journal's contents may be as large as the shard's memory.
+                let read =
+                    replay(&self.disk, self.runtime.as_ref(), &self.directory, *journal).await?;
+                if without_checkpoint.iter().any(|partition| read.may_hold(partition)) {
+                    needed.push(*journal);
+                }
             }
-        }
-        Ok(needed)
+            Ok(needed)
+        })
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{Offset, SegmentId};
 use palisade_engine_format::{ClosedSegment, SegmentState};
 use palisade_engine_io::disk::Disk;
@@ -68,23 +69,29 @@ impl StoredLog {
     }
 
     /// Rebuilds a damaged segment, and returns the records that `fetch` has supplied for it.
-    pub async fn repair(self: &Rc<Self>, segment: SegmentId, fetch: Fetch<'_>) -> Option<Restored> {
-        let restored = self.rewrite_segment(segment, Some(fetch)).await;
-        let now = self.store.clock.now().boottime;
-        let is_done = matches!(restored, Ok(_) | Err(RepairError::Gone | RepairError::Intact));
-        if is_done {
-            self.files.repairs.succeed(segment, now);
-        } else if self.files.repairs.fail(now)
-            && let Err(error) = &restored
-        {
-            tracing::warn!(partition = %self.id, %segment, %error,
+    pub fn repair<'a>(
+        self: &'a Rc<Self>,
+        segment: SegmentId,
+        fetch: Fetch<'a>,
+    ) -> LocalBoxFuture<'a, Option<Restored>> {
+        Box::pin(async move {
+            let restored = self.rewrite_segment(segment, Some(fetch)).await;
+            let now = self.store.clock.now().boottime;
+            let is_done = matches!(restored, Ok(_) | Err(RepairError::Gone | RepairError::Intact));
+            if is_done {
+                self.files.repairs.succeed(segment, now);
+            } else if self.files.repairs.fail(now)
+                && let Err(error) = &restored
+            {
+                tracing::warn!(partition = %self.id, %segment, %error,
                 "cannot repair a damaged segment yet; retrying");
-        }
-        self.publish_damage();
-        let restored = restored.ok()?;
-        self.store.counters.repaired_segments.add(1);
-        self.store.counters.repaired_records.add(restored.records);
-        Some(restored)
+            }
+            self.publish_damage();
+            let restored = restored.ok()?;
+            self.store.counters.repaired_segments.add(1);
+            self.store.counters.repaired_records.add(restored.records);
+            Some(restored)
+        })
     }
 
     /// Copies the closed segment that contains `offset` to a file of its own, if it is packed. A
@@ -95,7 +102,7 @@ impl StoredLog {
             segments.packed_at(offset).filter(|packed| segments.closed().contains(packed))
         };
         let Some(packed) = packed else { return Ok(()) };
-        match Box::pin(self.rewrite_segment(packed.segment, None)).await {
+        match self.rewrite_segment(packed.segment, None).await {
             Err(RepairError::Read(error)) => Err(segment_read_error(error)),
             Err(RepairError::Disk(error)) => Err(ReadError::Disk(error.into())),
             Err(RepairError::Change(_) | RepairError::Trimmed) => {
@@ -107,29 +114,32 @@ impl StoredLog {
 
     /// Replaces a segment by a new file with its untrimmed records. With `fetch`, it does so only
     /// if the segment is damaged; without, only if it is intact.
-    pub(crate) async fn rewrite_segment(
-        self: &Rc<Self>,
+    pub(crate) fn rewrite_segment<'a>(
+        self: &'a Rc<Self>,
         segment: SegmentId,
-        fetch: Option<Fetch<'_>>,
-    ) -> Result<Restored, RepairError> {
-        let _files = self.files.repairs.lock_files().await;
-        let old = self.close_damaged(segment).await?.ok_or(RepairError::Gone)?;
-        let new = self.store.new_segment_id();
-        // Until it is complete, the file has a name that the next open deletes.
-        let unfinished = recycled_path(&self.directory, new);
-        let put = async {
-            let (closed, restored) = self.rebuild_segment(&old, new, &unfinished, fetch).await?;
-            self.swap_in_segment(&old, closed, &unfinished).await?;
-            Ok(restored)
-        };
-        let put = put.await;
-        if put.is_err()
-            && let Err(error) = self.store.disk.remove(&unfinished).await
-            && !error.is_missing()
-        {
-            tracing::warn!(%error, "cannot delete an unfinished segment; the next open will retry");
-        }
-        put
+        fetch: Option<Fetch<'a>>,
+    ) -> LocalBoxFuture<'a, Result<Restored, RepairError>> {
+        Box::pin(async move {
+            let _files = self.files.repairs.lock_files().await;
+            let old = self.close_damaged(segment).await?.ok_or(RepairError::Gone)?;
+            let new = self.store.new_segment_id();
+            // Until it is complete, the file has a name that the next open deletes.
+            let unfinished = recycled_path(&self.directory, new);
+            let put = async {
+                let (closed, restored) =
+                    self.rebuild_segment(&old, new, &unfinished, fetch).await?;
+                self.swap_in_segment(&old, closed, &unfinished).await?;
+                Ok(restored)
+            };
+            let put = put.await;
+            if put.is_err()
+                && let Err(error) = self.store.disk.remove(&unfinished).await
+                && !error.is_missing()
+            {
+                tracing::warn!(%error, "cannot delete an unfinished segment; the next open will retry");
+            }
+            put
+        })
     }
 
     /// Returns the damaged segment, after rolling it if it is still open. Returns `None` if it is

@@ -7,6 +7,7 @@
 use std::future::Future;
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{BLOCK_BYTES, Offset};
 use palisade_engine_io::AnyFile;
 use palisade_engine_io::disk::{Disk, DiskError, OpenMode};
@@ -222,34 +223,37 @@ impl StoredLog {
         }));
     }
 
-    pub async fn roll_locked(self: &Rc<Self>) -> Result<Offset, ChangeError> {
-        let _paused = self.pause();
-        self.drain_for_drop().await?;
-        let is_packed = self.state.borrow().segments.packed().is_some_and(|it| !it.is_empty());
-        let open = {
-            let state = self.state.borrow();
-            let log_end = self.offsets.end();
-            let active = state.segments.active().filter(|active| active.writer.point().group > 0);
-            if active.is_none() && !is_packed {
-                return Ok(log_end);
+    pub fn roll_locked(self: &Rc<Self>) -> LocalBoxFuture<'_, Result<Offset, ChangeError>> {
+        Box::pin(async move {
+            let _paused = self.pause();
+            self.drain_for_drop().await?;
+            let is_packed = self.state.borrow().segments.packed().is_some_and(|it| !it.is_empty());
+            let open = {
+                let state = self.state.borrow();
+                let log_end = self.offsets.end();
+                let active =
+                    state.segments.active().filter(|active| active.writer.point().group > 0);
+                if active.is_none() && !is_packed {
+                    return Ok(log_end);
+                }
+                active.map(|active| (active.file.clone(), active.writer.footer()))
+            };
+            if let Some((Some(file), footer)) = open
+                && let Err(error) = self.write_footer(&file, &footer).await
+            {
+                return Err(self.failed(error).await);
             }
-            active.map(|active| (active.file.clone(), active.writer.footer()))
-        };
-        if let Some((Some(file), footer)) = open
-            && let Err(error) = self.write_footer(&file, &footer).await
-        {
-            return Err(self.failed(error).await);
-        }
-        let log_end = {
-            let mut state = self.state.borrow_mut();
-            if state.segments.close_packed().is_none() {
-                state.segments.close_active();
-            }
-            self.lifecycle.make_idle();
-            self.offsets.end()
-        };
-        self.checkpoint_change(CheckpointIntent::default()).await?;
-        Ok(log_end)
+            let log_end = {
+                let mut state = self.state.borrow_mut();
+                if state.segments.close_packed().is_none() {
+                    state.segments.close_active();
+                }
+                self.lifecycle.make_idle();
+                self.offsets.end()
+            };
+            self.checkpoint_change(CheckpointIntent::default()).await?;
+            Ok(log_end)
+        })
     }
 
     /// Waits until no task is preallocating or closing a segment. A stopped log's drain does not

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{BLOCK_BYTES, Offset, PartitionName, Position, StreamId};
 use palisade_engine_format::{ClosedSegment, LogPoint};
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile, OpenMode, WriteMode};
@@ -77,35 +78,40 @@ impl StoredLog {
     /// Saves the records from `from` on.
     ///
     /// The caller holds `changing`, and all records are in closed segments.
-    pub async fn save_dropped_records(self: &Rc<Self>, from: Offset) -> Result<(), ChangeError> {
-        let (offsets, last) =
-            (from.max(self.offsets.start())..self.offsets.end(), self.offsets.durable());
-        if offsets.is_empty() {
-            return Ok(());
-        }
-        let name = file_name(&self.name, self.id.stream, offsets.start, last);
-        let path = self.store.directory.join(SET_ASIDE).join(name);
-        let (partition, Range { start, end }) = (&self.name, offsets.clone());
-        let error = match Box::pin(self.copy_records(offsets, &path)).await {
-            Ok(()) => {
-                tracing::error!(%partition, %start, %end, path = %path.display(),
-                    "an unclean election is dropping records that may have been acknowledged; \
-                     they are saved in set-aside/, and `palisade log kept` prints them");
+    pub fn save_dropped_records(
+        self: &Rc<Self>,
+        from: Offset,
+    ) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
+        Box::pin(async move {
+            let (offsets, last) =
+                (from.max(self.offsets.start())..self.offsets.end(), self.offsets.durable());
+            if offsets.is_empty() {
                 return Ok(());
             }
-            Err(SaveError::Read(ReadError::Closed)) => return Err(ChangeError::Closed),
-            Err(error) => error,
-        };
-        tracing::error!(%partition, %start, %end, %error,
+            let name = file_name(&self.name, self.id.stream, offsets.start, last);
+            let path = self.store.directory.join(SET_ASIDE).join(name);
+            let (partition, Range { start, end }) = (&self.name, offsets.clone());
+            let error = match Box::pin(self.copy_records(offsets, &path)).await {
+                Ok(()) => {
+                    tracing::error!(%partition, %start, %end, path = %path.display(),
+                    "an unclean election is dropping records that may have been acknowledged; \
+                     they are saved in set-aside/, and `palisade log kept` prints them");
+                    return Ok(());
+                }
+                Err(SaveError::Read(ReadError::Closed)) => return Err(ChangeError::Closed),
+                Err(error) => error,
+            };
+            tracing::error!(%partition, %start, %end, %error,
             "cannot save records to set-aside/; until that succeeds, the replica keeps its log \
              and follows no owner");
-        self.store.runtime.sleep(FAILURE_PAUSE).await;
-        Err(match error {
-            SaveError::NoSpace(NoSpace { path, available_bytes, needed_bytes }) => {
-                ChangeError::DiskFull { path, available_bytes, needed_bytes }
-            }
-            SaveError::Disk(error) => self.failed(error).await,
-            SaveError::Read(_) => ChangeError::Busy { retry_after: LIMIT_RETRY_AFTER },
+            self.store.runtime.sleep(FAILURE_PAUSE).await;
+            Err(match error {
+                SaveError::NoSpace(NoSpace { path, available_bytes, needed_bytes }) => {
+                    ChangeError::DiskFull { path, available_bytes, needed_bytes }
+                }
+                SaveError::Disk(error) => self.failed(error).await,
+                SaveError::Read(_) => ChangeError::Busy { retry_after: LIMIT_RETRY_AFTER },
+            })
         })
     }
 

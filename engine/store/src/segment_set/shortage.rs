@@ -4,6 +4,7 @@
 use std::io;
 use std::sync::Arc;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_io::disk::{DiskError, DiskOperation};
 
 use crate::listener::StoreEvent;
@@ -30,9 +31,11 @@ impl StoredLog {
     }
 
     /// Closes the files of a closed log, and removes those that it kept for reuse.
-    pub async fn close_files(&self) {
-        self.release_files();
-        self.release_recycled().await;
+    pub fn close_files(&self) -> LocalBoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.release_files();
+            self.release_recycled().await;
+        })
     }
 
     /// Fails every request that is waiting for work that timed out without a descriptor. The work

@@ -4,6 +4,7 @@
 //! A truncation closes the segment that holds the new end, so the bytes after that end can never be
 //! read again. The next append starts a new segment.
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::entries::Reset;
 use palisade_engine_format::id::{BLOCK_BYTES, Epoch, Offset, SegmentId};
 use palisade_engine_format::{ClosedSegment, GroupHeader, LogPoint, ProducerEntry, SegmentState};
@@ -35,21 +36,23 @@ impl StoredLog {
 
     /// Makes `end` the durable end of a drained and rolled log, which becomes idle. The markers at
     /// that offset are dropped, unless log matching has chosen the point.
-    pub async fn persist_truncation(
-        &self,
+    pub fn persist_truncation<'a>(
+        &'a self,
         end: LogPoint,
         is_matched: bool,
-        producers: &[ProducerEntry],
-    ) -> Result<Dropped, ChangeError> {
-        let (to, last) = (end.end, is_matched.then_some(end));
-        let unused = self.state.borrow_mut().segments.demote_empty_active();
-        let kept = self.find_truncated_segment(to).await?;
-        let plan = DropPlan::Truncate { to, kept, at: last, producers: producers.to_vec() };
-        self.persist_plan(&plan).await?;
-        let mut dropped = self.drop_suffix(&plan, self.offsets.start(), end);
-        kept.iter().for_each(|kept| self.files.read_segments.forget(kept.segment));
-        dropped.extend(unused);
-        Ok(Dropped(dropped))
+        producers: &'a [ProducerEntry],
+    ) -> LocalBoxFuture<'a, Result<Dropped, ChangeError>> {
+        Box::pin(async move {
+            let (to, last) = (end.end, is_matched.then_some(end));
+            let unused = self.state.borrow_mut().segments.demote_empty_active();
+            let kept = self.find_truncated_segment(to).await?;
+            let plan = DropPlan::Truncate { to, kept, at: last, producers: producers.to_vec() };
+            self.persist_plan(&plan).await?;
+            let mut dropped = self.drop_suffix(&plan, self.offsets.start(), end);
+            kept.iter().for_each(|kept| self.files.read_segments.forget(kept.segment));
+            dropped.extend(unused);
+            Ok(Dropped(dropped))
+        })
     }
 
     /// Durably drops all of a drained and rolled log, which then continues at `reset`.
@@ -85,10 +88,12 @@ impl StoredLog {
     }
 
     /// Frees the disk space of dropped data. The caller has applied the change to the sequencer.
-    pub async fn free(&self, dropped: Dropped) {
-        self.publish_segments();
-        self.remove_segments(&dropped.0).await;
-        self.note_drop();
+    pub fn free(&self, dropped: Dropped) -> LocalBoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.publish_segments();
+            self.remove_segments(&dropped.0).await;
+            self.note_drop();
+        })
     }
 
     /// Has the bytes of dropped records erased from the files that stay.
@@ -98,27 +103,34 @@ impl StoredLog {
     }
 
     /// Frees the space that was allocated for future appends to an empty log.
-    pub async fn free_preallocated(&self) -> Result<(), ChangeError> {
-        // The preallocated segment is not needed either. It is deleted once a checkpoint no longer
-        // names it.
-        let preallocated = self.state.borrow_mut().segments.take_next();
-        if let Err(error) = self.checkpoint_change(CheckpointIntent::default()).await {
-            self.state.borrow_mut().segments.set_next(preallocated);
-            return Err(error);
-        }
-        if let Some(next) = preallocated {
-            let segment = next.checkpoint_entry.segment;
-            drop(next);
-            let removed =
-                remove_or_set_aside(&self.store, &self.directory, self.id, segment, Removal::Now);
-            if let Err(error) = removed.await {
-                tracing::warn!(%error,
-                    "cannot delete a preallocated segment; the next open will retry");
+    pub fn free_preallocated(&self) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
+        Box::pin(async move {
+            // The preallocated segment is not needed either. It is deleted once a checkpoint no longer
+            // names it.
+            let preallocated = self.state.borrow_mut().segments.take_next();
+            if let Err(error) = self.checkpoint_change(CheckpointIntent::default()).await {
+                self.state.borrow_mut().segments.set_next(preallocated);
+                return Err(error);
             }
-        }
-        self.release_recycled().await;
-        self.files.close_readers();
-        Ok(())
+            if let Some(next) = preallocated {
+                let segment = next.checkpoint_entry.segment;
+                drop(next);
+                let removed = remove_or_set_aside(
+                    &self.store,
+                    &self.directory,
+                    self.id,
+                    segment,
+                    Removal::Now,
+                );
+                if let Err(error) = removed.await {
+                    tracing::warn!(%error,
+                    "cannot delete a preallocated segment; the next open will retry");
+                }
+            }
+            self.release_recycled().await;
+            self.files.close_readers();
+            Ok(())
+        })
     }
 
     /// Recycles or deletes the files of segments that no durable checkpoint names any more. A file

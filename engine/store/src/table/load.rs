@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::PathBuf;
 
-use futures_util::future::join;
+use futures_util::future::{LocalBoxFuture, join};
 use palisade_engine_format::id::{BLOCK_BYTES, PartitionId};
 use palisade_engine_format::pack::PackEntry;
 use palisade_engine_format::table::{Commit, TableEntry, TableVersion};
@@ -52,38 +52,42 @@ impl StoredTable {
 }
 
 /// Reads the table in `directory`. Returns `None` if the shard has never had one.
-pub async fn load_table(
-    io: &FileIo,
-    directory: &ShardDirectory,
-) -> Result<Option<StoredTable>, SharedError> {
-    let paths = directory.table_paths();
-    let copies = match join(io.disk.read_file(&paths[0]), io.disk.read_file(&paths[1])).await {
-        (Err(error), _) | (_, Err(error)) if error.is_out_of_files() => return Err(error.into()),
-        (Err(one), Err(other)) if one.is_missing() && other.is_missing() => {
-            if directory.is_unused(io).await? {
-                return Ok(None);
+pub fn load_table<'a>(
+    io: &'a FileIo,
+    directory: &'a ShardDirectory,
+) -> LocalBoxFuture<'a, Result<Option<StoredTable>, SharedError>> {
+    Box::pin(async move {
+        let paths = directory.table_paths();
+        let copies = match join(io.disk.read_file(&paths[0]), io.disk.read_file(&paths[1])).await {
+            (Err(error), _) | (_, Err(error)) if error.is_out_of_files() => {
+                return Err(error.into());
             }
-            let text = "both copies of the table are missing; restore them";
-            let source = std::io::Error::new(std::io::ErrorKind::NotFound, text);
-            return Err(DiskError::new(DiskOperation::Open, &paths[0], None, source).into());
+            (Err(one), Err(other)) if one.is_missing() && other.is_missing() => {
+                if directory.is_unused(io).await? {
+                    return Ok(None);
+                }
+                let text = "both copies of the table are missing; restore them";
+                let source = std::io::Error::new(std::io::ErrorKind::NotFound, text);
+                return Err(DiskError::new(DiskOperation::Open, &paths[0], None, source).into());
+            }
+            (Err(one), Err(other)) => return Err(if one.is_missing() { other } else { one }.into()),
+            (one, other) => [one, other].map(|copy| {
+                copy.inspect_err(|error| tracing::warn!(%error, "cannot read one copy of a table"))
+                    .unwrap_or_default()
+            }),
+        };
+        let place = (directory.shard, directory.shards);
+        let table = decode([&copies[0], &copies[1]], place, &paths).map_err(|(at, source)| {
+            SharedError::invalid(&paths[0], at as u64..(at + BLOCK_BYTES) as u64, source)
+        })?;
+        if let Some(mark) = EndMark::list(io, directory).await?.into_iter().max() {
+            let positions = table.end_bytes as u64..mark.position.0.max(table.end_bytes as u64);
+            table
+                .check_end(mark)
+                .map_err(|source| SharedError::invalid(&paths[0], positions, source))?;
         }
-        (Err(one), Err(other)) => return Err(if one.is_missing() { other } else { one }.into()),
-        (one, other) => [one, other].map(|copy| {
-            copy.inspect_err(|error| tracing::warn!(%error, "cannot read one copy of a table"))
-                .unwrap_or_default()
-        }),
-    };
-    let place = (directory.shard, directory.shards);
-    let table = decode([&copies[0], &copies[1]], place, &paths).map_err(|(at, source)| {
-        SharedError::invalid(&paths[0], at as u64..(at + BLOCK_BYTES) as u64, source)
-    })?;
-    if let Some(mark) = EndMark::list(io, directory).await?.into_iter().max() {
-        let positions = table.end_bytes as u64..mark.position.0.max(table.end_bytes as u64);
-        table
-            .check_end(mark)
-            .map_err(|source| SharedError::invalid(&paths[0], positions, source))?;
-    }
-    Ok(Some(table))
+        Ok(Some(table))
+    })
 }
 
 /// The position and the cause of a decoding error.

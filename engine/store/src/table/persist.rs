@@ -2,6 +2,7 @@
 //!
 //! These methods are the boundary. Their callers do not know which file holds the state.
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::Descriptor;
 use palisade_engine_format::id::{Epoch, PartitionId};
 use palisade_engine_io::disk::{Disk, DiskError};
@@ -80,19 +81,21 @@ impl StoredLog {
     }
 
     /// Removes the data of a closed log, once no background task changes its files.
-    pub async fn delete_files(&self) -> Result<(), ChangeError> {
-        // Wakes any task that is creating a file. It sees that the log is closed and removes the
-        // file.
-        self.progress.notify_waiters();
-        let _files = self.files.repairs.lock_files().await;
-        let _changing = self.changing.lock().await;
-        self.wait_for_rolls().await;
-        // A full disk may have kept the log from draining.
-        self.state.borrow_mut().journaled.abandon(&mut self.store.journal.borrow_mut().frames);
-        if let Err(error) = self.delete_row_and_directory().await {
-            return Err(self.failed(error).await);
-        }
-        Ok(())
+    pub fn delete_files(&self) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
+        Box::pin(async move {
+            // Wakes any task that is creating a file. It sees that the log is closed and removes the
+            // file.
+            self.progress.notify_waiters();
+            let _files = self.files.repairs.lock_files().await;
+            let _changing = self.changing.lock().await;
+            self.wait_for_rolls().await;
+            // A full disk may have kept the log from draining.
+            self.state.borrow_mut().journaled.abandon(&mut self.store.journal.borrow_mut().frames);
+            if let Err(error) = self.delete_row_and_directory().await {
+                return Err(self.failed(error).await);
+            }
+            Ok(())
+        })
     }
 
     async fn delete_row_and_directory(&self) -> Result<(), DiskError> {

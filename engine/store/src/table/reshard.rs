@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::PackedSegment;
 use palisade_engine_format::id::PartitionId;
 use palisade_engine_format::pack::{PackEntry, PackId};
@@ -27,59 +28,61 @@ use crate::pack::writer::NewPack;
 const TABLE_BYTES_MIN: u64 = 32 << 10;
 
 /// Makes the layout of `shared/`, if there is one, match `shards`. No shard may be running.
-pub async fn reshard(
-    io: &FileIo,
-    data_directory: &Path,
+pub fn reshard<'a>(
+    io: &'a FileIo,
+    data_directory: &'a Path,
     shards: usize,
     shard_of: fn(&PartitionId, usize) -> usize,
     mut random: fastrand::Rng,
-) -> Result<(), SharedError> {
-    let Some(old) = Layout::find(io, data_directory).await? else { return Ok(()) };
-    remove_others(io, data_directory, old).await?;
-    let new = Layout { generation: old.generation + 1, ..Layout::first(shards) };
-    if old.shards == new.shards {
-        return Ok(());
-    }
-    tracing::info!(
-        from = old.shards,
-        to = new.shards,
-        "the number of shards has changed: copying all packs"
-    );
-    let mut tables = Vec::new();
-    for shard in 0..old.shards {
-        let directory = old.shard(data_directory, shard);
-        tables.extend(load_table(io, &directory).await?.map(|table| (directory, table)));
-    }
-    let needed_bytes = needed_bytes(io, &tables, shards).await?;
-    let available_bytes = io.disk.space(data_directory).await?.available_bytes;
-    let no_space = || {
-        let text = format!(
-            "changing from {from} to {shards} shards copies the packs, which takes at least \
+) -> LocalBoxFuture<'a, Result<(), SharedError>> {
+    Box::pin(async move {
+        let Some(old) = Layout::find(io, data_directory).await? else { return Ok(()) };
+        remove_others(io, data_directory, old).await?;
+        let new = Layout { generation: old.generation + 1, ..Layout::first(shards) };
+        if old.shards == new.shards {
+            return Ok(());
+        }
+        tracing::info!(
+            from = old.shards,
+            to = new.shards,
+            "the number of shards has changed: copying all packs"
+        );
+        let mut tables = Vec::new();
+        for shard in 0..old.shards {
+            let directory = old.shard(data_directory, shard);
+            tables.extend(load_table(io, &directory).await?.map(|table| (directory, table)));
+        }
+        let needed_bytes = needed_bytes(io, &tables, shards).await?;
+        let available_bytes = io.disk.space(data_directory).await?.available_bytes;
+        let no_space = || {
+            let text = format!(
+                "changing from {from} to {shards} shards copies the packs, which takes at least \
              {needed_bytes} bytes, and {available_bytes} are free; the directory still opens with \
              {from}",
-            from = old.shards
-        );
-        let source = std::io::Error::new(std::io::ErrorKind::StorageFull, text);
-        DiskError::new(DiskOperation::Write, data_directory, None, source).into()
-    };
-    if needed_bytes > available_bytes {
-        return Err(no_space());
-    }
-    renumber_packs(&mut tables);
-    let path = new.path(data_directory);
-    let unfinished = path.with_added_extension(UNFINISHED);
-    io.disk.create_directory(&unfinished).await?;
-    for shard in 0..new.shards {
-        let is_ours = |id: &PartitionId| shard_of(id, shards) == shard as usize;
-        let directory = new.shard_in(&unfinished, shard);
-        if let Err(error) = build_shard(io, &tables, directory, &is_ours, &mut random).await {
-            remove_others(io, data_directory, old).await?;
-            let is_full = matches!(&error, SharedError::Disk(error) if error.is_full());
-            return Err(if is_full { no_space() } else { error });
+                from = old.shards
+            );
+            let source = std::io::Error::new(std::io::ErrorKind::StorageFull, text);
+            DiskError::new(DiskOperation::Write, data_directory, None, source).into()
+        };
+        if needed_bytes > available_bytes {
+            return Err(no_space());
         }
-    }
-    io.disk.rename(&unfinished, &path).await?;
-    Ok(remove_others(io, data_directory, new).await?)
+        renumber_packs(&mut tables);
+        let path = new.path(data_directory);
+        let unfinished = path.with_added_extension(UNFINISHED);
+        io.disk.create_directory(&unfinished).await?;
+        for shard in 0..new.shards {
+            let is_ours = |id: &PartitionId| shard_of(id, shards) == shard as usize;
+            let directory = new.shard_in(&unfinished, shard);
+            if let Err(error) = build_shard(io, &tables, directory, &is_ours, &mut random).await {
+                remove_others(io, data_directory, old).await?;
+                let is_full = matches!(&error, SharedError::Disk(error) if error.is_full());
+                return Err(if is_full { no_space() } else { error });
+            }
+        }
+        io.disk.rename(&unfinished, &path).await?;
+        Ok(remove_others(io, data_directory, new).await?)
+    })
 }
 
 /// Estimates the size of the new layout: its tables, and the live runs.

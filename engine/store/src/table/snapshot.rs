@@ -1,5 +1,6 @@
 //! Builds a checkpoint from a partition's current state and writes it.
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::Epoch;
 use palisade_engine_format::{Checkpoint, Descriptor, Watermarks};
 use palisade_engine_io::disk::{Disk, DiskError, DiskOperation};
@@ -30,8 +31,13 @@ pub(crate) struct CheckpointIntent {
 impl StoredLog {
     /// Writes a durable checkpoint. Checkpoints are written one at a time, and each takes its
     /// snapshot after it gets the lock, so it includes every change made before the call.
-    pub(crate) async fn write_checkpoint(&self, intent: CheckpointIntent) -> Result<(), DiskError> {
-        self.write_locked(&mut *self.files.checkpoints.lock().await, intent).await
+    pub(crate) fn write_checkpoint(
+        &self,
+        intent: CheckpointIntent,
+    ) -> LocalBoxFuture<'_, Result<(), DiskError>> {
+        Box::pin(async move {
+            self.write_locked(&mut *self.files.checkpoints.lock().await, intent).await
+        })
     }
 
     /// Writes the row if it lacks runs of a pack.
@@ -84,14 +90,16 @@ impl StoredLog {
 
     /// Writes a checkpoint for a requested change. Any error except a lack of disk space or file
     /// descriptors stops the log.
-    pub(crate) async fn checkpoint_change(
+    pub(crate) fn checkpoint_change(
         &self,
         intent: CheckpointIntent,
-    ) -> Result<(), ChangeError> {
-        match self.write_checkpoint(intent).await {
-            Ok(()) => Ok(()),
-            Err(error) => Err(self.failed(error).await),
-        }
+    ) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
+        Box::pin(async move {
+            match self.write_checkpoint(intent).await {
+                Ok(()) => Ok(()),
+                Err(error) => Err(self.failed(error).await),
+            }
+        })
     }
 
     /// Converts an I/O error into a [`ChangeError`]. Stops the log unless the error is a lack of

@@ -75,6 +75,7 @@ pub enum AppendBatch {
 }
 
 impl AppendBatch {
+    #[inline]
     pub fn summary(&self) -> &PayloadSummary {
         match self {
             AppendBatch::CallerOwned(batch) => batch.summary(),
@@ -82,15 +83,18 @@ impl AppendBatch {
         }
     }
 
+    #[inline]
     pub fn records(&self) -> u32 {
         self.summary().records
     }
 
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.records() == 0
     }
 
     /// The batch's size in the log, including its header.
+    #[inline]
     pub fn bytes(&self) -> usize {
         match self {
             AppendBatch::CallerOwned(batch) => batch.bytes(),
@@ -99,6 +103,7 @@ impl AppendBatch {
     }
 
     /// Returns whether the batch becomes a group without being copied.
+    #[inline]
     pub fn is_in_place(&self) -> bool {
         match self {
             AppendBatch::CallerOwned(_) => false,
@@ -118,6 +123,7 @@ impl AppendBatch {
 }
 
 impl ReservedBatch {
+    #[inline]
     pub(crate) fn records(&self) -> u32 {
         self.summary.records
     }
