@@ -41,7 +41,7 @@ pub enum Received {
     Refused(Epoch),
     /// The follower must be asked again to begin the epoch.
     Retry,
-    /// The follower is offline until it reconnects.
+    /// The follower has gone offline.
     Offline,
 }
 
@@ -224,7 +224,9 @@ impl Leader {
             return Received::Ignored;
         };
         match *body {
-            Body::Begun { last, has_lost_end, .. } if replica.stage == Stage::Beginning => {
+            Body::Begun { last, has_lost_end, .. }
+                if matches!(replica.stage, Stage::Beginning | Stage::Offline) =>
+            {
                 if has_lost_end {
                     // Forget its progress, so that it counts for nothing beyond the current
                     // committed point, which it is sent next.
@@ -246,7 +248,7 @@ impl Leader {
                 replica.stage = Stage::Unreachable;
                 return Received::Retry;
             }
-            Body::Unable(Unable::Offline) => {
+            Body::Unable(Unable::Offline) if replica.stage != Stage::Offline => {
                 replica.stage = Stage::Offline;
                 return Received::Offline;
             }

@@ -11,7 +11,7 @@ use palisade_engine_format::id::{Epoch, NodeId, Offset, StorageId};
 use palisade_engine_format::{LogPoint, Member};
 use palisade_engine_io::tls::{MemberError, PeerIdentity, Tls};
 use palisade_engine_protocol::{
-    Begin, Body, CopyStatus, Leader, LogStart, Message, Progress, Received, ReplicaProgress,
+    Begin, Body, CopyStatus, Leader, LogStart, Message, Progress, Received, ReplicaProgress, Stage,
     sets_to_seal,
 };
 use tokio::sync::futures::OwnedNotified;
@@ -31,6 +31,9 @@ const SEND_BYTES: usize = 512 << 10;
 
 /// The retry delay for a replica that could not start the epoch.
 const BEGIN_RETRY_AFTER: Duration = Duration::from_millis(50);
+
+/// How often an offline replica is asked whether it has been reopened.
+const OFFLINE_RETRY_AFTER: Duration = Duration::from_secs(5);
 
 /// How long the ack quorum must be unreachable before the owner reports it, so that a brief
 /// disconnect causes no failover.
@@ -208,6 +211,8 @@ impl PartitionLog {
             }
             Received::Retry => self.retry_begin_later(node),
             Received::Offline => {
+                let task = watch_offline(Rc::downgrade(self), self.context.clone(), epoch, from);
+                self.context.runtime.spawn(Box::pin(task));
                 let node = self.context.gate.name_of(node);
                 tracing::warn!(partition = %self.id, node, "a replica is offline");
             }
@@ -397,6 +402,26 @@ async fn watch_lost_quorum(log: Weak<PartitionLog>, context: Rc<LogContext>, epo
             log.status.set_lost_quorum(epoch);
             context.gate.events.post(GateEvent::CutOff { partition: log.id, epoch });
         }
+    }
+}
+
+/// Asks an offline replica to begin the epoch until it does. Its node reopens it without a new
+/// connection.
+async fn watch_offline(
+    log: Weak<PartitionLog>,
+    context: Rc<LogContext>,
+    epoch: Epoch,
+    member: Member,
+) {
+    loop {
+        context.runtime.sleep(OFFLINE_RETRY_AFTER).await;
+        let Some(log) = log.upgrade() else { return };
+        let mut state = log.state.borrow_mut();
+        let replica = state.role.leader_in(epoch).and_then(|leader| leader.replica(member));
+        if replica.is_none_or(|replica| replica.stage != Stage::Offline) {
+            return;
+        }
+        context.connection(member.node).send(log.begin_message(&state));
     }
 }
 

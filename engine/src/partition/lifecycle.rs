@@ -224,6 +224,7 @@ impl PartitionLog {
             state.sequencer.stop_at_durable();
 
             self.status.stop(&error);
+            self.status.set_repairable(error.is_missing() && state.fence.can_abstain());
             if !self.context.is_standalone() {
                 let (partition, reason) = (self.id, error.to_string());
                 let epoch = state.role.owned().map_or(state.fence.promised(), |owned| owned.epoch);

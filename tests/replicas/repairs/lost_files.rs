@@ -127,11 +127,29 @@ fn replica_stops_when_its_open_segment_is_deleted_and_is_repaired_after_a_restar
     cluster.storage(1).move_away(&file, Path::new("/gone")).unwrap();
     cluster.run(cluster.sleep(Duration::from_secs(6)));
 
-    assert_eq!(cluster.engine(1).failed_copies()[0].1, ReplicaFault::Stopped);
+    assert_eq!(cluster.engine(1).failed_copies()[0].1, ReplicaFault::FilesLost);
     cluster.kill(1);
     cluster.start(1);
     assert_eq!(abstention(&cluster), Some(UnknownLog::EndLost));
     check_repair(&cluster);
+}
+
+#[test]
+fn replica_that_is_reopened_without_its_open_segment_catches_up_in_the_same_epoch() {
+    let cluster = Cluster::new(6, 3);
+    fill(&cluster);
+    let file = files_with(&cluster, "streams", "record 59").remove(0);
+    cluster.storage(1).move_away(&file, Path::new("/gone")).unwrap();
+
+    cluster.run(async {
+        cluster.sleep(Duration::from_secs(6)).await;
+        let (id, _) = cluster.engine(1).failed_copies()[0];
+        cluster.engine(1).reopen_partition(id).await.unwrap();
+        cluster.sleep(Duration::from_secs(15)).await;
+        check_log(&cluster, 1, 0..RECORDS).await;
+    });
+
+    assert_eq!(abstention(&cluster), None);
 }
 
 #[test]

@@ -30,7 +30,8 @@ pub enum ReplicaFault {
     /// The disk is full. The replica accepts appends again once there is space.
     DiskFull,
     /// A file with some of the replica's records is missing or too short. The replica follows its
-    /// owner, and fetches the records from the other replicas.
+    /// owner, and fetches the records from the other replicas. If it was appending to that file, it
+    /// has [stopped](crate::Partition::stopped), and must be reopened first.
     FilesLost,
 }
 
@@ -63,6 +64,7 @@ pub(crate) struct SharedStatus {
     halted: AtomicBool,
     lacks_memory: AtomicBool,
     has_lost_files: AtomicBool,
+    is_repairable: AtomicBool,
     stopped: OnceLock<Arc<DiskError>>,
 }
 
@@ -142,6 +144,11 @@ impl SharedStatus {
         self.has_lost_files.store(has_lost_files, Ordering::Release);
     }
 
+    /// Sets whether the log has stopped for a lost file whose records other replicas have.
+    pub(crate) fn set_repairable(&self, is_repairable: bool) {
+        self.is_repairable.store(is_repairable, Ordering::Release);
+    }
+
     pub(crate) fn set_disk_full(&self, is_full: bool) {
         self.disk_full.store(is_full, Ordering::Release);
     }
@@ -214,7 +221,12 @@ impl SharedStatus {
     /// Returns why the replica is offline, or `None` if it is healthy.
     pub(crate) fn fault(&self) -> Option<ReplicaFault> {
         if self.stopped().is_some() {
-            return Some(ReplicaFault::Stopped);
+            let is_repairable = self.is_repairable.load(Ordering::Acquire);
+            return Some(if is_repairable {
+                ReplicaFault::FilesLost
+            } else {
+                ReplicaFault::Stopped
+            });
         }
         if self.halted.load(Ordering::Acquire) {
             return Some(ReplicaFault::Halted);

@@ -5,7 +5,6 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use palisade_engine_format::{ClosedSegment, StoredBatch};
-use palisade_engine_io::disk::Disk;
 
 use super::rebuild_segment::RepairError;
 use super::verified_reader::{Verified, VerifiedReader};

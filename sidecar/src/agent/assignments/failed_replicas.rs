@@ -1,9 +1,11 @@
 //! Reports offline replicas to the leader, so that the cluster does not rely on them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use palisade_engine::PartitionId;
 use palisade_engine::engine::Engine;
-use palisade_engine::partition::CopyFault as EngineFault;
+use palisade_engine::status::ReplicaFault;
 use palisade_sidecar_metadata::state::CopyFault;
 use palisade_sidecar_metadata::wire::session::{FailedCopy, FromNode, PartitionKey};
 use tokio::sync::mpsc;
@@ -19,10 +21,11 @@ pub(crate) async fn run(
     engine: Engine,
     outbox: mpsc::Sender<FromNode>,
 ) {
-    let mut reported = None;
+    let (mut reported, mut attempted) = (None, BTreeSet::new());
     loop {
-        let mut failed: Vec<FailedCopy> =
-            engine.failed_copies().into_iter().map(wire_fault).collect();
+        let faults = engine.failed_copies();
+        reopen_for_repair(&engine, &faults, &mut attempted);
+        let mut failed: Vec<FailedCopy> = faults.into_iter().map(wire_fault).collect();
         // If the disk was too full for the promise, the log never tried to write, so the engine
         // reports no fault.
         let disk_full = assignments.disk_full_partitions();
@@ -41,13 +44,34 @@ pub(crate) async fn run(
     }
 }
 
-fn wire_fault((id, fault): (palisade_engine::id::PartitionId, EngineFault)) -> FailedCopy {
+/// Reopens each replica that a lost file has stopped, once. It then fetches the records again.
+fn reopen_for_repair(
+    engine: &Engine,
+    faults: &[(PartitionId, ReplicaFault)],
+    attempted: &mut BTreeSet<PartitionId>,
+) {
+    let has_stopped =
+        |id: &PartitionId| engine.partition(id).is_some_and(|it| it.stopped().is_some());
+    let lost = faults.iter().filter(|(_, fault)| *fault == ReplicaFault::FilesLost);
+    let stopped: BTreeSet<_> = lost.map(|(id, _)| *id).filter(has_stopped).collect();
+    for &partition in stopped.difference(attempted) {
+        let engine = engine.clone();
+        tokio::spawn(async move {
+            if let Err(error) = engine.reopen_partition(partition).await {
+                tracing::error!(%partition, %error, "cannot reopen a replica that has lost a file");
+            }
+        });
+    }
+    *attempted = stopped;
+}
+
+fn wire_fault((id, fault): (PartitionId, ReplicaFault)) -> FailedCopy {
     let fault = match fault {
-        EngineFault::SetAside => CopyFault::SetAside,
-        EngineFault::Missing | EngineFault::FilesLost => CopyFault::Missing,
-        EngineFault::Halted => CopyFault::Halted,
-        EngineFault::TooLittleMemory => CopyFault::TooLittleMemory,
-        EngineFault::DiskFull => CopyFault::DiskFull,
+        ReplicaFault::SetAside => CopyFault::SetAside,
+        ReplicaFault::Missing | ReplicaFault::FilesLost => CopyFault::Missing,
+        ReplicaFault::Halted => CopyFault::Halted,
+        ReplicaFault::TooLittleMemory => CopyFault::TooLittleMemory,
+        ReplicaFault::DiskFull => CopyFault::DiskFull,
         // Any other fault also means that the replica has stopped.
         _ => CopyFault::Stopped,
     };
