@@ -259,12 +259,13 @@ impl fmt::Display for PartitionId {
 /// # Examples
 ///
 /// ```
+/// # use palisade_engine_format::id as palisade_engine;
 /// use palisade_engine::PartitionName;
 ///
 /// let name: PartitionName = "orders/3".parse()?;
 /// assert_eq!((name.stream.as_str(), name.index.0), ("orders", 3));
 /// assert!("orders".parse::<PartitionName>().is_err());
-/// # Ok::<(), palisade_engine::error::NameError>(())
+/// # Ok::<(), palisade_engine::NameError>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PartitionName {

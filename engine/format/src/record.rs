@@ -33,6 +33,7 @@ const HEADER_PREFIX_BYTES: usize = 4;
 /// # Examples
 ///
 /// ```
+/// # use palisade_engine_format as palisade_engine;
 /// use palisade_engine::{Record, RecordBatch, WallTime};
 ///
 /// let mut builder = RecordBatch::builder();

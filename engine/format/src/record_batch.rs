@@ -24,6 +24,7 @@ pub const RECORD_PREFIX_BYTES: usize = 4;
 /// # Examples
 ///
 /// ```
+/// # use palisade_engine_format as palisade_engine;
 /// use palisade_engine::RecordBatch;
 ///
 /// let mut builder = RecordBatch::builder();

@@ -191,6 +191,7 @@ impl fmt::Display for StorageFinding {
 /// logs these findings but still opens the directory.
 ///
 /// ```
+/// # mod palisade_engine { pub use palisade_engine_io as io; }
 /// for finding in palisade_engine::io::probe_storage(".".as_ref())? {
 ///     println!("the directory {finding}; {}", finding.advice());
 /// }

@@ -73,7 +73,8 @@ impl Standing {
     ///
     /// # Errors
     ///
-    /// [`GateError`] if the replica is not the owner, has been fenced, or needs a lease and has none.
+    /// [`GateError`] if the replica is not the owner, has been fenced, or needs a lease and has
+    /// none.
     pub fn admit(self, lease: impl FnOnce() -> LeaseState) -> Result<Epoch, GateError> {
         let owned = self.owned.ok_or(GateError::NotOwner)?;
         if self.promised > owned.epoch {
@@ -87,8 +88,8 @@ impl Standing {
     ///
     /// # Errors
     ///
-    /// [`GateError`] if the node has lost its authority since admission. The batch is in the local log,
-    /// but its outcome is unknown.
+    /// [`GateError`] if the node has lost its authority since admission. The batch is in the local
+    /// log, but its outcome is unknown.
     pub fn acknowledge(
         self,
         epoch: Epoch,

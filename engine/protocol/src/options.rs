@@ -17,7 +17,7 @@ pub enum Durability {
     ///
     /// When the device falls behind, the acknowledgement is delayed. Keep a bounded number of
     /// appends in flight, so that this backpressure slows you down instead of ending in
-    /// [`AppendError::Busy`].
+    /// `AppendError::Busy`.
     Accepted,
     /// The batch is fsynced on this node and survives a power cut.
     ///
@@ -40,24 +40,24 @@ pub struct AppendOptions {
     /// How durable the batch must be before the append is acknowledged.
     pub durability: Durability,
     /// Appends only if the batch's first record gets exactly this offset; otherwise the append
-    /// fails with [`AppendError::OffsetMismatch`]. Use it for optimistic concurrency control.
+    /// fails with `AppendError::OffsetMismatch`. Use it for optimistic concurrency control.
     pub expected_offset: Option<Offset>,
     /// A timestamp of the caller's choice, stored with the batch and raised to the highest one of
     /// its records. `offset_at_timestamp` searches it;
-    /// retention uses [`Appended::append_time`] instead.
+    /// retention uses `Appended::append_time` instead.
     pub client_time: WallTime,
     /// The producer id, epoch and sequence number, by which the log detects a duplicate batch. They
     /// are stored with the batch.
     ///
     /// In each producer epoch, sequence numbers start at 0, and at most
-    /// [`BATCHES_KEPT`](palisade_engine_format::producers::BATCHES_KEPT) batches may be unacknowledged. A
-    /// restarted producer uses a higher epoch.
+    /// [`BATCHES_KEPT`](palisade_engine_format::producers::BATCHES_KEPT) batches may be
+    /// unacknowledged. A restarted producer uses a higher epoch.
     pub producer: Producer,
     /// Set this when the batch has never been sent before.
     ///
-    /// It matters for a producer's first batch: a log that has [evicted
-    /// producers](AppendError::ProducerForgotten) cannot tell a new producer from an evicted one
-    /// that retries, and rejects the batch unless this is set.
+    /// It matters for a producer's first batch: a log that has evicted producers cannot tell a new
+    /// producer from an evicted one that retries.
+    /// It rejects the batch unless this is set.
     pub is_first_try: bool,
 }
 

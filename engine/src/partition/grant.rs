@@ -126,7 +126,8 @@ impl PartitionLog {
     }
 
     fn promised(&self, state: &LogState) -> Promised {
-        // Such a replica still knows where its log ends, so it votes if no election works without it.
+        // Such a replica still knows where its log ends, so it votes if no election works without
+        // it.
         let has_lost_files = self.stored.has_loss() && state.fence.can_abstain();
         Promised {
             partition: self.id,

@@ -158,12 +158,12 @@ pub enum ReadError {
     /// lease is renewed, or find the new owner.
     #[error("this node's lease has expired")]
     LeaseExpired,
-    /// This node is not the owner. The read was fenced or asked for [`Freshness::Latest`], or the
+    /// This node is not the owner. The read was fenced or asked for `Freshness::Latest`, or the
     /// node lost ownership while the read was waiting for records. Send the read to the current
     /// owner.
     #[error("this node is not the partition's owner")]
     NotOwner,
-    /// A [`Freshness::Latest`] read timed out before an ack quorum confirmed that this node is
+    /// A `Freshness::Latest` read timed out before an ack quorum confirmed that this node is
     /// still the owner. Retry after `retry_after`.
     #[error(
         "too few replicas confirmed that this node owns the partition; try again in {retry_after:?}"

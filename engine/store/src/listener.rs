@@ -11,7 +11,7 @@ use palisade_engine_io::disk::DiskError;
 
 use crate::log::lifecycle::NoSpace;
 
-/// The log that a [`StoredLog`] belongs to.
+/// The log that a `StoredLog` belongs to.
 ///
 /// The store calls it synchronously, so the log must not hold a mutable borrow of its own state
 /// while it calls a method of the store that changes anything.
@@ -82,7 +82,7 @@ pub enum StoreEvent<'a> {
     Failed(&'a Arc<DiskError>),
     /// A read has found new damage.
     RepairDue,
-    /// More entries are in the tail cache. See [`StoredLog::set_replicating`].
+    /// More entries are in the tail cache. See `StoredLog::set_replicating`.
     Cached,
     /// The log has new entries, which have not changed its segments yet.
     Grown,

@@ -77,7 +77,7 @@ pub enum AppendError {
     /// The batch has no records.
     #[error("the batch has no records")]
     EmptyBatch,
-    /// The log does not end at [`expected_offset`](AppendOptions::expected_offset).
+    /// The log does not end at [`expected_offset`](crate::AppendOptions::expected_offset).
     #[error("expected to append at offset {expected}, but the log ends at {log_end}")]
     OffsetMismatch {
         /// The offset that the caller expected.
@@ -126,7 +126,7 @@ pub enum AppendError {
     /// [`producers_max`](palisade_engine_store::ShardLimits::producers_max) have appended.
     ///
     /// This attempt was not appended, but an earlier one may have been. If the batch was never sent
-    /// before, set [`is_first_try`](AppendOptions::is_first_try).
+    /// before, set [`is_first_try`](crate::AppendOptions::is_first_try).
     #[error(
         "the log has evicted producers that appended below offset {below}, so this batch may be a \
          duplicate"
@@ -173,8 +173,8 @@ pub enum AppendError {
     #[error("the partition is closed")]
     Closed,
     /// The append was interrupted while it was in flight, so the batch may or may not be in the
-    /// log. Read the log to find out, or retry with the same [`producer`](AppendOptions::producer)
-    /// sequence.
+    /// log. Read the log to find out, or retry with the same
+    /// [`producer`](crate::AppendOptions::producer) sequence.
     #[error("it is unknown whether the batch was appended: {reason}")]
     Unknown {
         /// The offset assigned to the batch, if it was assigned one.

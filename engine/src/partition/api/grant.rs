@@ -55,7 +55,8 @@ pub struct GrantOutcome {
     /// Whether this incarnation already owned the epoch, so that nothing changed.
     pub repeated: bool,
     /// Whether the epoch's marker is durable on an ack quorum, so that the node serves the
-    /// partition. If not, a [`GateEvent`](crate::partition::gate::events::GateEvent) reports when it is.
+    /// partition. If not, a [`GateEvent`](crate::partition::gate::events::GateEvent) reports when
+    /// it is.
     pub ready: bool,
 }
 

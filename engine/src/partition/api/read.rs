@@ -118,8 +118,8 @@ pub struct ReadAnswer {
     /// Whole batches. The first may start below the requested offset.
     ///
     /// They are zero-copy slices of the log's memory until readers pin
-    /// [`ShardLimits::lent_percent_max`](palisade_engine_store::ShardLimits::lent_percent_max) of it.
-    /// Beyond that, they are copies.
+    /// [`ShardLimits::lent_percent_max`](palisade_engine_store::ShardLimits::lent_percent_max) of
+    /// it. Beyond that, they are copies.
     pub batches: Vec<StoredBatch>,
     /// The offset for the next read.
     pub next_offset: Offset,

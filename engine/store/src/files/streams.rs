@@ -223,8 +223,8 @@ pub fn remove_stream<'a>(
             empty_tombstone(disk, &tombstone.path).await?;
         }
         match disk.remove_directory(&path).await {
-            // Remove only the link. If its target were emptied first, a crash would leave a link that
-            // looks broken.
+            // Remove only the link. If its target were emptied first, a crash would leave a link
+            // that looks broken.
             Err(error) if error.source.kind() == io::ErrorKind::NotADirectory => {
                 return unless_missing(disk.remove(&path).await);
             }

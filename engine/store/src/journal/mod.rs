@@ -2,8 +2,8 @@
 //! one sequential write.
 //!
 //! The file is circular and zero-filled in advance. A frame is live until every entry in it is
-//! durable in its segment, and then its space is reused. `append`, `submit` and `write_back` are the
-//! workflows. The files below them know the owner of an entry only as the type parameter `O`.
+//! durable in its segment, and then its space is reused. `append`, `submit` and `write_back` are
+//! the workflows. The files below them know the owner of an entry only as the type parameter `O`.
 
 pub(crate) mod append;
 pub(crate) mod backlog;

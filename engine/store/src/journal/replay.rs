@@ -82,7 +82,7 @@ impl Replay {
         DamagedRange { path: bulk_path(&self.path, number), positions }
     }
 
-    /// Like [`tail_of`](Self::tail_of). The end is also in doubt if it is below the durable end in
+    /// Like `tail_of`. The end is also in doubt if it is below the durable end in
     /// `row`: frames that were zeroed, or deleted with their bulk file, leave no other trace.
     pub fn tail_of_row(
         &self,

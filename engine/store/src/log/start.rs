@@ -28,13 +28,14 @@ impl StoredLog {
         Box::pin(async move {
             let is_starting = self.lifecycle.begin_start();
             if is_starting {
-                // A standalone log activates its epoch on the first append, and can trim without one,
-                // so its marker may not use the reserve.
+                // A standalone log activates its epoch on the first append, and can trim without
+                // one, so its marker may not use the reserve.
                 let purpose = match promise.is_some() && !self.store.is_standalone() {
                     true => Purpose::Marker,
                     false => Purpose::Appends,
                 };
-                // Boxed, because thousands of partitions activate epochs at once, and most are running.
+                // Boxed, because thousands of partitions activate epochs at once, and most are
+                // running.
                 Box::pin(self.open_store(purpose)).await?;
             } else if promise.is_none() {
                 return Ok(());

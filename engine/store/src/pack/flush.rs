@@ -247,8 +247,8 @@ impl StoredLog {
         self.progress.notify_waiters();
     }
 
-    /// Waits until the journal can take `bytes` more from a packed log. Fails if that needs a flush,
-    /// and the last flush has failed.
+    /// Waits until the journal can take `bytes` more from a packed log. Fails if that needs a
+    /// flush, and the last flush has failed.
     pub(crate) async fn wait_for_journal_space(&self, bytes: usize) -> Result<(), DiskError> {
         let store = &self.store;
         let is_full = || {

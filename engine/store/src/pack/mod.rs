@@ -38,12 +38,13 @@ pub struct Pack {
     is_covered: Cell<bool>,
     /// A rewrite could not read the pack, so it is left as it is.
     is_damaged: Cell<bool>,
-    /// The length to which the file had shrunk when its partitions were last told, 0 if it was gone.
+    /// The length to which the file had shrunk when its partitions were last told, 0 if it was
+    /// gone.
     pub(crate) reported_bytes: Cell<Option<u64>>,
     /// The bytes that a rewrite would have freed at the last collection.
     pub(crate) garbage_bytes: Cell<u64>,
-    /// The estimated bytes of dropped records that a rewrite had to keep, because their batches also
-    /// have live ones.
+    /// The estimated bytes of dropped records that a rewrite had to keep, because their batches
+    /// also have live ones.
     pub(crate) inseparable_bytes: Cell<u64>,
 }
 

@@ -197,7 +197,8 @@ impl StoredLog {
         self.demote_locked().await
     }
 
-    /// Closes the active segment, and removes the files without records. The caller holds `changing`.
+    /// Closes the active segment, and removes the files without records. The caller holds
+    /// `changing`.
     pub(crate) async fn demote_locked(self: &Rc<Self>) -> Result<(), ChangeError> {
         if self.has_ended() || self.lifecycle.is_starting() {
             return Ok(());

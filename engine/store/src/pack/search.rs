@@ -131,8 +131,8 @@ impl PackedRead {
         })
     }
 
-    /// Returns the size of the batches, from the indexes and the last run. Unreadable batches do not
-    /// count.
+    /// Returns the size of the batches, from the indexes and the last run. Unreadable batches do
+    /// not count.
     pub(crate) async fn stored_bytes(mut self, reader: &PackReader, packs: &[Rc<Pack>]) -> u64 {
         let (end, mut total) = (self.offsets.end, 0);
         while !self.offsets.is_empty() {

@@ -192,8 +192,8 @@ impl StoredLog {
                     break;
                 }
             }
-            // Submit the read-ahead before a caller on this thread starts verifying checksums. Source:
-            // `docs/STORAGE.md#shard-scheduling`.
+            // Submit the read-ahead before a caller on this thread starts verifying checksums.
+            // Source: `docs/STORAGE.md#shard-scheduling`.
             self.store.runtime.busy_turn().await;
             if self.offsets.truncations() != truncations {
                 return Err(self.race_error(from));
@@ -459,7 +459,8 @@ impl StoredLog {
     }
 
     /// Finds the segment file that contains `offset`. Returns `None` if the offset is packed, or if
-    /// a trim or truncation has dropped it, which can happen at any await after the caller chose it.
+    /// a trim or truncation has dropped it, which can happen at any await after the caller chose
+    /// it.
     pub(super) fn locate_segment(
         &self,
         state: &StoredState,

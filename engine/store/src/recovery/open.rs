@@ -316,7 +316,8 @@ async fn open_files(
     found.sync(store, !writer.has_row()).await.map_err(failed)?;
     found.remove_recycled(store).await.map_err(failed)?;
     let is_whole = match found.is_whole(&checkpoint) {
-        // An empty file takes its place. Recovery reports the lost tail, and the owner sends it again.
+        // An empty file takes its place. Recovery reports the lost tail, and the owner sends it
+        // again.
         Err(missing) if checkpoint.descriptor.as_ref().is_some_and(|it| it.set.ack_quorum > 1) => {
             let create = async || store.disk.open(&missing.path, OpenMode::CreateNew).await;
             store.with_file_descriptor(create).await.map(|_| false)

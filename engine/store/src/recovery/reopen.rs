@@ -30,8 +30,8 @@ impl StoredLog {
     ) -> LocalBoxFuture<'a, Result<(), OpenLogError>> {
         Box::pin(async move {
             assert!(self.has_ended(), "only a log that has ended is reopened");
-            // Wakes any task that is creating a file. It sees that the log has ended and removes the
-            // file.
+            // Wakes any task that is creating a file. It sees that the log has ended and removes
+            // the file.
             self.progress.notify_waiters();
             let _files = self.files.repairs.lock_files().await;
             let _changing = self.changing.lock().await;

@@ -29,8 +29,8 @@ impl StoredLog {
         }
     }
 
-    /// Records that a file with records of a segment is missing or too short. The watchdog starts the
-    /// repair, because the shard may still be opening.
+    /// Records that a file with records of a segment is missing or too short. The watchdog starts
+    /// the repair, because the shard may still be opening.
     pub(crate) fn report_loss(&self, segment: SegmentId) {
         self.files.repairs.report_loss(segment);
         self.note_damage(segment);

@@ -105,8 +105,8 @@ impl StoredLog {
     /// Frees the space that was allocated for future appends to an empty log.
     pub fn free_preallocated(&self) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
         Box::pin(async move {
-            // The preallocated segment is not needed either. It is deleted once a checkpoint no longer
-            // names it.
+            // The preallocated segment is not needed either. It is deleted once a checkpoint no
+            // longer names it.
             let preallocated = self.state.borrow_mut().segments.take_next();
             if let Err(error) = self.checkpoint_change(CheckpointIntent::default()).await {
                 self.state.borrow_mut().segments.set_next(preallocated);

@@ -83,8 +83,8 @@ impl StoredLog {
     /// Removes the data of a closed log, once no background task changes its files.
     pub fn delete_files(&self) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
         Box::pin(async move {
-            // Wakes any task that is creating a file. It sees that the log is closed and removes the
-            // file.
+            // Wakes any task that is creating a file. It sees that the log is closed and removes
+            // the file.
             self.progress.notify_waiters();
             let _files = self.files.repairs.lock_files().await;
             let _changing = self.changing.lock().await;

@@ -109,8 +109,8 @@ impl Table {
         result.as_ref().copied().map_err(DiskError::duplicate)
     }
 
-    /// Commits on its own task, so that a cancelled caller does not interrupt it. If this were inlined,
-    /// the task would be compiled once for each caller.
+    /// Commits on its own task, so that a cancelled caller does not interrupt it. If this were
+    /// inlined, the task would be compiled once for each caller.
     #[inline(never)]
     fn start_committing(self: &Rc<Self>) {
         self.io.runtime.spawn(Box::pin(self.clone().commit_queued()));
@@ -180,8 +180,8 @@ impl Table {
         appended
     }
 
-    /// Writes the table again if a copy has been deleted or truncated. `earlier` may be outdated; it only
-    /// saves holding up the commits for a listing.
+    /// Writes the table again if a copy has been deleted or truncated. `earlier` may be outdated;
+    /// it only saves holding up the commits for a listing.
     pub(crate) async fn restore_lost_copies(&self, earlier: &Listing) -> Result<(), DiskError> {
         let mut files = self.files.lock().await;
         let Some(end) = files.as_ref().map(TableFiles::end) else { return Ok(()) };
