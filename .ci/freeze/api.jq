@@ -1,32 +1,46 @@
 # Turns the rustdoc JSON of a library into Rust source that compiles only while the library keeps
-# that API. $libraries holds the JSON of both libraries; $name is the crate to describe.
+# that API. $libraries holds the JSON of both libraries and their inner crates;
+# $name is the crate to describe.
 
 def kind: .inner | keys[0];
 def is_open: any(.attrs[]; . == "non_exhaustive");
 def commas: join(", ");
 def angled: if length == 0 then "" else "<\(commas)>" end;
 
-# Every public path below a module, as {path, id}.
-def exports($crate; $prefix):
-  $crate.index[.inner.module.items[] | tostring] // empty
-  | (if kind == "use" then .inner.use else . end) as {$name, $id, $is_glob}
-  | if $is_glob then error("a glob export in \($prefix)") else . end
-  # The fuzzer's entry points are not part of the API.
-  | select(kind != "impl" and $name != "fuzzing")
-  | {path: "\($prefix)::\($name)", id: ($id | tostring)},
-    ($crate.index[$id | tostring] // empty | select(kind == "module") | exports($crate; "\($prefix)::\($name)"));
 def crate_name: .index[.root | tostring].name;
-def all_exports: . as $crate | crate_name as $root | .index[.root | tostring] | exports($crate; $root);
 
-($libraries[] | select(crate_name == $name)) as $crate
-| def item: $crate.index[tostring];
+# Where an item is defined, which may be a private module.
+def origin($id): .paths[$id | tostring] // empty | "\(.kind) \(.path | join("::"))";
 
-  # From where an item is defined, which may be a private module, to a public path of it. The
-  # engine's own paths win over the sidecar's re-exports.
-  ([$libraries | reverse[] | . as $library | all_exports | {key: ($library.paths[.id].path // empty | join("::")), value: .path}]
+($libraries | INDEX(crate_name)) as $crates
+| ([$libraries[] | . as $crate | .index | keys[] as $id
+    | {key: ($crate | origin($id)), value: {crate: ($crate | crate_name), $id}}] | from_entries) as $defined
+
+# Every public path below the module {crate, id}, as {path, crate, id}.
+| def exports($prefix):
+    .crate as $name | $crates[$name] as $crate
+    | $crate.index[$crate.index[.id].inner.module.items // [] | .[] | tostring] // empty
+    | select(kind != "impl")
+    | (if kind == "use" then .inner.use else . end) as $item
+    # The fuzzer's entry points are not part of the API.
+    | select($item.name != "fuzzing")
+    | ($item.id | tostring) as $id
+    | "\($prefix)::\($item.name)" as $path
+    | if $crate.index[$id] then {crate: $name, $id}
+      else $defined[$crate | origin($id)] // error("no JSON describes \($path)") end
+    | if $item.is_glob then exports($prefix) else . + {$path}, exports($path) end;
+  def all_exports($name): {crate: $name, id: ($crates[$name].root | tostring)} | exports($name);
+
+  # From where an item is defined to a public path of it. The engine's own paths win over the
+  # sidecar's re-exports.
+  ([all_exports("palisade_sidecar", "palisade_engine")
+    | {key: ($crates[.crate].paths[.id].path // empty | join("::")), value: .path}]
    | from_entries) as $public
 
-| def short: sub("^palisade_engine::"; "e::") | sub("^palisade_sidecar::"; "s::");
+| ($libraries[] | select(crate_name | startswith($name))) as $crate
+| def item: $crate.index[tostring];
+
+  def short: sub("^palisade_engine::"; "e::") | sub("^palisade_sidecar::"; "s::");
   def path_of_id:
     ($crate.paths[tostring].path // error("unnamed")) as $path
     | $public[$path | join("::")] // (
@@ -137,9 +151,10 @@ def all_exports: . as $crate | crate_name as $root | .index[.root | tostring] | 
               + " { \(if [.sig.output | awaited] == [] then "unreachable!()" else "std::future::pending()" end) }" end
         | "    \(.)\n"] | add) + "}";
 
-  [$crate | all_exports] | sort_by(.path)
-| (.[] | "use \(.path | short) as _;"),
-  (unique_by(.id) | sort_by(.path)[] | (.path | short) as $path | .id | item // empty
+  [all_exports($name)] | sort_by(.path)
+| (select($crate | crate_name == $name) | .[] | "use \(.path | short) as _;"),
+  (map(select(.crate == ($crate | crate_name)))
+   | unique_by(.id) | sort_by(.path)[] | (.path | short) as $path | .id | item // empty
    | [if kind == "struct" or kind == "enum" then shape($path), implementations
       elif kind == "trait" then contract($path)
       elif kind == "function" then try call($path; "Self"; []; []) catch empty
