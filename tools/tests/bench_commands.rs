@@ -87,11 +87,12 @@ fn every_durability_and_several_partitions_shards_and_threads_work() {
 #[test]
 fn open_loop_does_not_exceed_its_rate() {
     let scratch = scratch();
+    let began = std::time::Instant::now();
 
     let value = results(scratch.path(), &["append", "--rate", "1k", "--depth", "64"]);
 
-    // This allows for 300 ms at 1,000 records per second, plus records left over from the warm-up.
-    assert!(number(&value, "records") <= 400.0, "{value}");
+    // A busy machine ends the run late, so only the life of the process bounds its length.
+    assert!(number(&value, "records") <= 1_000.0 * began.elapsed().as_secs_f64() + 1.0, "{value}");
     assert_rates(&value);
 }
 
