@@ -98,7 +98,9 @@ fn read_continues_in_a_replaced_segment() {
 }
 
 #[test]
-fn search_by_time_is_not_refused_below_the_limits() {
-    const SEED: u64 = 310_008_234;
-    Run::new(SEED, Machine::simulated(SEED), false).complete();
+fn search_by_time_gets_memory_for_a_large_group() {
+    for seed in [310_008_234, 330_006_749] {
+        let _context = FailureContext::new(format!("seed {seed}"));
+        Run::new(seed, Machine::simulated(seed), false).complete();
+    }
 }

@@ -35,7 +35,7 @@ pub(crate) const INDEX_READ_BYTES: usize = 1 << 20;
 
 /// How often one read evicts cached data to get memory. The first chunk may only reveal how large
 /// its group is.
-pub(super) const EVICTION_ATTEMPTS_MAX: usize = 3;
+const EVICTION_ATTEMPTS_MAX: usize = 3;
 
 /// An open segment to read from, and the end of its readable part.
 pub(crate) struct SegmentSource {

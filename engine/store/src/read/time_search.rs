@@ -5,12 +5,16 @@ use std::rc::Rc;
 use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::Offset;
 use palisade_engine_format::{ClosedSegment, WallTime};
+use palisade_engine_io::disk::Disk;
 
-use super::disk_read::{EVICTION_ATTEMPTS_MAX, INDEX_READ_BYTES, SegmentSource};
+use super::disk_read::{INDEX_READ_BYTES, SegmentSource};
 use super::read_queue::ReadPriority;
 use crate::error::ReadError;
 use crate::log::StoredLog;
 use crate::segment::{SegmentCursor, SegmentReadError};
+
+/// How often a search tries to get memory for a large group, about a millisecond apart.
+const MEMORY_ATTEMPTS_MAX: usize = 200;
 
 impl StoredLog {
     /// Returns the offset of the first record appended at or after `time`.
@@ -82,21 +86,30 @@ impl StoredLog {
         source: &SegmentSource,
         time: WallTime,
     ) -> Result<Option<Offset>, ReadError> {
-        let read_queue = &self.store.read_queue;
-        let _permit = read_queue.acquire(INDEX_READ_BYTES, ReadPriority::Demand).await;
         // Append times never decrease, so the last index entry before `time` precedes the target.
         let before = self.look_up(source, |index| index.locate_time(time));
         let before = before.map(SegmentCursor::from);
         let cursor = before.filter(|before| before.offset > source.cursor.offset);
-        let search = || source.reader.offset_at(time, cursor.unwrap_or(source.cursor), source.end);
-        let mut found = search().await;
-        for _ in 0..EVICTION_ATTEMPTS_MAX {
-            let Err(SegmentReadError::ArenaFull { bytes }) = found else { break };
+        let (store, mut attempts) = (&self.store, 1);
+        loop {
+            let permit = store.read_queue.acquire(INDEX_READ_BYTES, ReadPriority::Demand).await;
+            let found =
+                source.reader.offset_at(time, cursor.unwrap_or(source.cursor), source.end).await;
+            drop(permit);
+            let bytes = match found {
+                Err(SegmentReadError::ArenaFull { bytes })
+                    if attempts < MEMORY_ATTEMPTS_MAX && store.disk.arena().could_lend(bytes) =>
+                {
+                    bytes
+                }
+                found => return found.map_err(|error| self.read_failed(error)),
+            };
             // The caches give their memory back only when something needs it.
-            drop(self.store.memory.allocate(bytes));
-            found = search().await;
+            if store.memory.allocate(bytes).is_none() {
+                store.defragment_arena();
+                store.memory.wait_for_memory().await;
+            }
+            attempts += 1;
         }
-        self.store.defragment_arena();
-        found.map_err(|error| self.read_failed(error))
     }
 }
