@@ -73,8 +73,9 @@ pub(super) struct Log {
     deletions: Deletions,
     /// The offset of a `start_at` that may have taken effect.
     pending_start: Option<Offset>,
-    /// A segment expires by its newest record, even if that was truncated at this time.
-    truncated_at: WallTime,
+    /// The time of the last append. A segment expires by its newest entry, even if that was
+    /// truncated, or is the marker before a refused batch.
+    written_at: WallTime,
     /// The handle, once the log has been checked since it was last opened.
     partition: Option<Partition>,
 }
@@ -91,7 +92,7 @@ impl Log {
             model: Model::default(),
             deletions: Deletions::default(),
             pending_start: None,
-            truncated_at: WallTime::UNKNOWN,
+            written_at: WallTime::UNKNOWN,
             partition: None,
         }
     }
@@ -228,6 +229,7 @@ impl Log {
         let expected_offset =
             Some(Offset(self.model.expected_end())).filter(|_| self.random.bool());
         let (number, bytes) = (self.model.submit(drawn.digests.clone()), drawn.batch.bytes());
+        self.written_at = engine.clock().wall();
         self.deletions.append(self.model.expected_end(), bytes, engine.clock().wall());
         self.largest_bytes = self.largest_bytes.max(bytes);
         cx.budget.add_append(bytes);
@@ -321,7 +323,7 @@ impl Log {
         to: Offset,
     ) -> Option<()> {
         self.model.submit_truncation(to.0);
-        self.truncated_at = engine.clock().wall();
+
         let end = match log.truncate(to).await {
             Err(ChangeError::OutOfRange { .. }) if to < log.watermarks().log_start => None,
             answer => cx.accept(answer),
@@ -368,7 +370,7 @@ impl Log {
         self.model.acknowledge_trim(start.0);
         if let Some((last, age_max)) = batches.last().zip(limits.age_max)
             && is_clock_trusted
-            && u128::from(now.0.saturating_sub(last.append_time().max(self.truncated_at).0))
+            && u128::from(now.0.saturating_sub(last.append_time().max(self.written_at).0))
                 > 2 * age_max.as_micros()
         {
             assert_eq!(start, last.next_offset(), "{} keeps expired records", self.name);
