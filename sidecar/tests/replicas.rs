@@ -239,6 +239,30 @@ async fn offline_replica_is_not_counted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn owner_whose_open_segment_is_deleted_is_repaired_without_a_restart() {
+    let cluster = Cluster::formed(3).await;
+    cluster.create_replicated("copies", 1, Policy::ServeSettled, (3, 2)).await;
+    let (client, voter) = (cluster.client(), cluster.voters.live().next().unwrap());
+    let mut acknowledged = Acknowledged::default();
+    acknowledged.append(&client, "copies", 10).await;
+    let owner = owned(voter, "copies").await.1.owner().unwrap();
+    let position = node_index(&voter.view(), owner);
+    let engine = cluster.nodes[position].engine().unwrap();
+    let before = engine.partition(&engine.partitions()[0].id).unwrap();
+
+    for segment in segments(&cluster.node_directory(position)) {
+        std::fs::remove_file(segment).unwrap();
+    }
+
+    until("the replica is reopened", || before.is_closed()).await;
+    acknowledged.append(&client, "copies", 10).await;
+    until("it has all records", || engine.partitions()[0].watermarks.committed.0 >= 20).await;
+    assert_eq!(engine.failed_copies(), []);
+    acknowledged.check(&client, "copies").await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn graceful_stop_releases_partitions_without_waiting_for_the_lease() {
     let lease = TIMEOUT * 2;
     let cluster = Cluster::formed_with(3, Timings { lease, ..timings() }).await;

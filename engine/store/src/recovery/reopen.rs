@@ -2,18 +2,20 @@
 //! a killed process: the new log is recovered from the files, and never appends to a segment whose
 //! write may have failed.
 
+use std::io::ErrorKind;
 use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::Checkpoint;
-use palisade_engine_io::disk::DiskError;
+use palisade_engine_io::disk::{Disk, DiskError, OpenMode};
 
 use super::error::OpenLogError;
 use super::open::find_partition;
 use crate::listener::LogSummary;
 use crate::log::state::StoredState;
 use crate::log::{OpenedLog, StoredLog};
+use crate::segment::segment_path;
 use crate::table::row_writer::RowWriter;
 use crate::table::snapshot::CheckpointIntent;
 
@@ -85,6 +87,7 @@ impl StoredLog {
         checkpoints: &mut RowWriter,
         attach: &mut dyn FnMut(OpenedLog),
     ) -> Result<(), OpenLogError> {
+        self.replace_lost_segment().await?;
         let mut found = find_partition(&self.store, self.id, &self.directory).await?;
         if let Some(checkpoint) = found.checkpoint_mut() {
             self.amend(checkpoint, self.summary(None)?);
@@ -110,6 +113,21 @@ impl StoredLog {
         }
         tracing::info!(partition = %self.id, %log_end, "the partition was reopened");
         Ok(())
+    }
+
+    /// Puts an empty file in the place of a deleted segment that has stopped the log, if other
+    /// replicas have its records. Without its only file, the whole replica would count as missing.
+    async fn replace_lost_segment(&self) -> Result<(), DiskError> {
+        let active = self.state.borrow().segments.active().map(|it| it.writer.segment());
+        let Some(path) = active.map(|it| segment_path(&self.directory, it)) else { return Ok(()) };
+        let is_lost = self.lifecycle.stopped().is_some_and(|it| it.is_missing() && it.path == path);
+        if !is_lost || self.summary(None)?.descriptor.is_none_or(|it| it.set.ack_quorum == 1) {
+            return Ok(());
+        }
+        match self.store.disk.open(&path, OpenMode::CreateNew).await {
+            Err(error) if error.source.kind() != ErrorKind::AlreadyExists => Err(error),
+            _ => Ok(()),
+        }
     }
 
     /// Updates the checkpoint from disk with state that only the old log has in memory.
