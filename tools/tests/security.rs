@@ -6,3 +6,4 @@ mod clients;
 mod members;
 mod pki;
 mod secured;
+mod slow_handshakes;

@@ -82,6 +82,14 @@ impl Network {
         }
     }
 
+    /// Returns the address at which the processes can reach the test.
+    pub fn own_host(&self) -> Ipv4Addr {
+        match self.kind {
+            Kind::Bridge(_) => address_of(100),
+            Kind::Loopback { .. } => Ipv4Addr::LOCALHOST,
+        }
+    }
+
     /// Builds a command that runs `program` on a host and is killed when the test exits.
     pub fn command_at(&self, place: &str, program: &str) -> Command {
         let mut command = match &self.kind {

@@ -10,9 +10,10 @@ use palisade_sidecar_metadata::net::handshakes::{PendingHandshake, PendingHandsh
 use palisade_sidecar_metadata::net::refusals::log_refusal;
 use palisade_sidecar_metadata::net::stream::Stream;
 use palisade_sidecar_metadata::rare_warning::RareWarning;
-use palisade_sidecar_metadata::wire::hello::SESSION_MAGIC;
+use palisade_sidecar_metadata::wire::connector::HANDSHAKE_TIMEOUT;
+use palisade_sidecar_metadata::wire::hello::{self, SESSION_MAGIC};
 use palisade_sidecar_metadata::wire::port::{Port, http_refusal, send_and_drain};
-use palisade_sidecar_metadata::wire::{WIRE_VERSION, data, frame, hello};
+use palisade_sidecar_metadata::wire::{WIRE_VERSION, data, frame};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
@@ -75,7 +76,7 @@ async fn serve(
     handshake: PendingHandshake,
     slots: &Semaphore,
 ) -> Result<(), FrameError> {
-    let accepting = timeout(HELLO_TIMEOUT, Stream::accept(socket, voter.security.tls()));
+    let accepting = timeout(HANDSHAKE_TIMEOUT, Stream::accept(socket, voter.security.tls()));
     let Ok(accepted) = accepting.await else { return Ok(()) };
     let mut stream = accepted.inspect_err(|error| log_refusal(from, error))?;
     let mut magic = [0; 8];
