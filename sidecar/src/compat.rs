@@ -29,14 +29,14 @@ pub mod session {
 
 pub mod state {
     pub use palisade_sidecar_metadata::state::{
-        Adopted, AlterStream, Command, ConfigEntry, Configuration, CopiesTold, CopyFault,
-        CreateStream, Creation, DecodeError, Deposed, Descriptor, DirectoryCommand,
-        DirectoryHistory, Done, Duty, ElectOwner, Election, Epoch, FIRST_EVIDENCE, FailedCopies,
-        FailedCopy, GROUPS_SUFFIX, GrantView, GrowStream, HISTORY_MAX, KAFKA_GROUPS_STREAM, Kept,
-        KeptBecause, LABEL_BYTES_MAX, LabelChange, LogPoint, Moved, NODES_MAX, Node, NodeId,
-        OPERATIONS_MAX, Operation, OperationId, Outcome, PARTITIONS_MAX, Partition, PartitionId,
-        Policy, Progress, Proposal, QueueConfig, REPLICAS_MAX, Reason, RecordOwner, Recovery,
-        Refusal, RegisterNode, ReplicaSet, SETTINGS, STATE_VERSION, STREAM_PARTITIONS_MAX,
+        Adopted, AlterStream, Command, ConfigEntry, Configuration, CopiesTold, CreateStream,
+        Creation, DecodeError, Deposed, Descriptor, DirectoryCommand, DirectoryHistory, Done, Duty,
+        ElectOwner, Election, Epoch, FIRST_EVIDENCE, FailedCopies, FailedCopy, GROUPS_SUFFIX,
+        GrantView, GrowStream, HISTORY_MAX, KAFKA_GROUPS_STREAM, Kept, KeptBecause,
+        LABEL_BYTES_MAX, LabelChange, LogPoint, Moved, NODES_MAX, Node, NodeId, OPERATIONS_MAX,
+        Operation, OperationId, Outcome, PARTITIONS_MAX, Partition, PartitionId, Policy, Progress,
+        Proposal, QueueConfig, REPLICAS_MAX, Reason, RecordOwner, Recovery, Refusal, RegisterNode,
+        ReplicaFault as CopyFault, ReplicaSet, SETTINGS, STATE_VERSION, STREAM_PARTITIONS_MAX,
         STREAMS_MAX, Setting, Stage, Stamp, StorageId, Stream, StreamKind, StreamSettings,
         TOMBSTONES_MAX, UserCommand, VOTERS_MAX, View, Won, Work,
     };

@@ -11,8 +11,8 @@
 
 #[doc(inline)]
 pub use palisade_sidecar_metadata::state::{
-    CopyFault, Duty, FailedCopies, FailedCopy, GROUPS_SUFFIX, KAFKA_GROUPS_STREAM, Kept,
-    KeptBecause, LABEL_BYTES_MAX, OperationId, Policy, Progress, QueueConfig, Reason, Refusal,
+    Duty, FailedCopies, FailedCopy, GROUPS_SUFFIX, KAFKA_GROUPS_STREAM, Kept, KeptBecause,
+    LABEL_BYTES_MAX, OperationId, Policy, Progress, QueueConfig, Reason, Refusal, ReplicaFault,
     Stage, StreamKind,
 };
 #[doc(inline)]
@@ -33,3 +33,6 @@ pub use palisade_sidecar_metadata::wire::{
 };
 #[doc(inline)]
 pub use palisade_sidecar_voter::member::{ReplicaState, ReplicaStatus};
+
+#[doc(hidden)]
+pub use crate::compat::state::CopyFault;

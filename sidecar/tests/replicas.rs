@@ -5,17 +5,19 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::harness::cluster::{Cluster, append, append_retrying, read_all};
-use crate::harness::{TIMEOUT, admit, timings, until};
 use palisade_engine::engine::ShardIndex;
 use palisade_sidecar::admin::can_stop;
 use palisade_sidecar::client::DataClient;
 use palisade_sidecar::role::{MetadataRole, Timings};
 use palisade_sidecar::state::{
-    AlterStream, Command, CopyFault, Duty, Kept, KeptBecause, NodeId, Partition, PartitionId,
-    Policy, Reason, Refusal, View,
+    AlterStream, Command, Duty, Kept, KeptBecause, NodeId, Partition, PartitionId, Policy, Reason,
+    Refusal, View,
 };
+use palisade_sidecar::types::ReplicaFault;
 use tokio::time::Instant;
+
+use crate::harness::cluster::{Cluster, append, append_retrying, read_all};
+use crate::harness::{TIMEOUT, admit, timings, until};
 
 /// Acknowledged records by offset.
 #[derive(Default)]
@@ -218,7 +220,7 @@ async fn offline_replica_is_not_counted() {
         .await;
     let failed = voter.quorum_status().failed_copies.first.remove(0);
     assert_eq!((&*failed.partition, &failed.node), ("copies/0", &offline));
-    assert_eq!(failed.fault, CopyFault::SetAside);
+    assert_eq!(failed.fault, ReplicaFault::SetAside);
     let refused = may_stop(&healthy).unwrap_err();
     assert!(matches!(refused, Refusal::StopsPartitions { .. }), "{refused}");
     may_stop(&offline).unwrap();
@@ -233,7 +235,7 @@ async fn offline_replica_is_not_counted() {
     acknowledged.check(&client, "copies").await;
     let keeper = owned(&voter, "copies").await.1.owner().unwrap();
     let kept = voter.view().kept_by(voter.view().node(keeper).unwrap());
-    let because = KeptBecause::CopyFailed { copy: offline, fault: CopyFault::SetAside };
+    let because = KeptBecause::CopyFailed { copy: offline, fault: ReplicaFault::SetAside };
     assert_eq!(kept, [Kept { partition: "copies/0".to_owned(), reason: because }]);
     cluster.stop().await;
 }

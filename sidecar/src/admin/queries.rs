@@ -216,7 +216,7 @@ pub(super) fn no_metadata() -> Response {
 
 #[cfg(test)]
 mod tests {
-    use palisade_sidecar_metadata::state::{CopyFault, Kept, KeptBecause};
+    use palisade_sidecar_metadata::state::{Kept, KeptBecause, ReplicaFault};
 
     /// No test runs the page's script, so this checks that its wording matches the command line's.
     #[test]
@@ -224,12 +224,12 @@ mod tests {
         let page = include_str!("page.html");
         assert!(page.contains("showFailed(s.failed_copies)"));
         for fault in [
-            CopyFault::SetAside,
-            CopyFault::Missing,
-            CopyFault::Stopped,
-            CopyFault::Halted,
-            CopyFault::TooLittleMemory,
-            CopyFault::DiskFull,
+            ReplicaFault::SetAside,
+            ReplicaFault::Missing,
+            ReplicaFault::Stopped,
+            ReplicaFault::Halted,
+            ReplicaFault::TooLittleMemory,
+            ReplicaFault::DiskFull,
         ] {
             let word = serde_json::to_value(fault).unwrap();
             let entry = format!("'{}': '{fault}'", word.as_str().unwrap());

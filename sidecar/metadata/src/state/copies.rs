@@ -20,7 +20,7 @@ const LISTED_MAX: usize = 16;
 /// The reason why a replica is offline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum CopyFault {
+pub enum ReplicaFault {
     /// The replica could not be opened when its node started.
     SetAside,
     /// The replica's files are gone.
@@ -35,23 +35,25 @@ pub enum CopyFault {
     DiskFull,
 }
 
-impl CopyFault {
+impl ReplicaFault {
     /// Returns whether the replica can still make promises, and so counts in an election.
     #[must_use]
     pub fn may_promise(self) -> bool {
-        matches!(self, CopyFault::TooLittleMemory | CopyFault::DiskFull)
+        matches!(self, ReplicaFault::TooLittleMemory | ReplicaFault::DiskFull)
     }
 }
 
-impl fmt::Display for CopyFault {
+impl fmt::Display for ReplicaFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            CopyFault::SetAside => "could not be opened when its node started",
-            CopyFault::Missing => "is missing: its files are gone",
-            CopyFault::Stopped => "has stopped: its device failed",
-            CopyFault::Halted => "has halted: it was asked to truncate committed records",
-            CopyFault::TooLittleMemory => "has stopped replicating: its node has too little memory",
-            CopyFault::DiskFull => "rejects appends: its disk is full",
+            ReplicaFault::SetAside => "could not be opened when its node started",
+            ReplicaFault::Missing => "is missing: its files are gone",
+            ReplicaFault::Stopped => "has stopped: its device failed",
+            ReplicaFault::Halted => "has halted: it was asked to truncate committed records",
+            ReplicaFault::TooLittleMemory => {
+                "has stopped replicating: its node has too little memory"
+            }
+            ReplicaFault::DiskFull => "rejects appends: its disk is full",
         })
     }
 }
@@ -64,7 +66,7 @@ pub struct CopiesTold {
     /// The reporting incarnation.
     pub incarnation: u64,
     /// Replicas that have failed.
-    pub failed: Vec<(PartitionId, CopyFault)>,
+    pub failed: Vec<(PartitionId, ReplicaFault)>,
     /// Previously failed replicas that have recovered or been removed.
     pub well: Vec<PartitionId>,
 }
@@ -77,7 +79,7 @@ pub struct FailedCopy {
     /// The node that holds the replica.
     pub node: String,
     /// The cause.
-    pub fault: CopyFault,
+    pub fault: ReplicaFault,
 }
 
 impl fmt::Display for FailedCopy {
@@ -117,7 +119,7 @@ pub enum KeptBecause {
         /// The node that holds the replica.
         copy: String,
         /// The replica's fault.
-        fault: CopyFault,
+        fault: ReplicaFault,
     },
     /// Another replica's node is down, or has not opened its replicas yet.
     NodeAway {
@@ -160,9 +162,9 @@ impl View {
     /// Returns why a replica is offline: the node's current incarnation reported a fault, or the
     /// node's storage id differs from the one in the replica set.
     #[must_use]
-    pub fn copy_fault(&self, node: NodeId, partition: PartitionId) -> Option<CopyFault> {
+    pub fn copy_fault(&self, node: NodeId, partition: PartitionId) -> Option<ReplicaFault> {
         if self.is_replaced(node, partition) {
-            return Some(CopyFault::Missing);
+            return Some(ReplicaFault::Missing);
         }
         let fault = *self.failed_copies.get(&(node, partition))?;
         self.node(node).is_some_and(|node| node.opened == node.incarnation).then_some(fault)
@@ -248,7 +250,7 @@ impl View {
     }
 
     /// Returns all offline replicas, ordered by node.
-    pub fn failed_copies(&self) -> impl Iterator<Item = (NodeId, PartitionId, CopyFault)> + '_ {
+    pub fn failed_copies(&self) -> impl Iterator<Item = (NodeId, PartitionId, ReplicaFault)> + '_ {
         self.failed_copies.iter().map(|((node, partition), fault)| (*node, *partition, *fault))
     }
 

@@ -6,9 +6,9 @@ use super::{LabelChange, LabelTarget};
 
 use super::apply_tests::{Log, create, register};
 use super::{
-    AnyProposal, Command, CopyFault, CreateStream, DirectoryCommand, DirectoryHistory, Done, Duty,
-    Epoch, Moved, NodeId, OperationId, Outcome, PartitionId, Proposal, Refusal, RegisterNode,
-    StorageId, View, Won,
+    AnyProposal, Command, CreateStream, DirectoryCommand, DirectoryHistory, Done, Duty, Epoch,
+    Moved, NodeId, OperationId, Outcome, PartitionId, Proposal, Refusal, RegisterNode,
+    ReplicaFault, StorageId, View, Won,
 };
 
 const N1: NodeId = NodeId(1);
@@ -132,7 +132,7 @@ fn sole_replica_waits_for_its_directory_or_for_an_operator() {
 
     let waiting = log.view.partition(id).unwrap().clone();
     assert_eq!(waiting.owner(), None);
-    assert_eq!(log.view.copy_fault(N1, id), Some(CopyFault::Missing));
+    assert_eq!(log.view.copy_fault(N1, id), Some(ReplicaFault::Missing));
     let change =
         Command::ChangeReplicas { partition: id, expected_epoch: None, replicas: vec![N1] };
     assert!(matches!(log.refused(change), Refusal::TooFewNodes { .. }));

@@ -54,7 +54,7 @@ pub use command::{
 #[doc(hidden)]
 pub use configuration::Configuration;
 pub use configuration::StreamChange;
-pub use copies::{CopiesTold, CopyFault, FailedCopies, FailedCopy, Kept, KeptBecause};
+pub use copies::{CopiesTold, FailedCopies, FailedCopy, Kept, KeptBecause, ReplicaFault};
 // Exported for the simulator, which runs the real state machine.
 #[doc(hidden)]
 pub use directories::DirectoryCommand;

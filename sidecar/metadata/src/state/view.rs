@@ -13,7 +13,7 @@ use super::codec::{
     self, CONFIGURATION_LAYOUT, DIRECTORIES_LAYOUT, DecodeError, LABELS_LAYOUT, QUEUES_LAYOUT,
     STATE_VERSION, USERS_LAYOUT,
 };
-use super::copies::CopyFault;
+use super::copies::ReplicaFault;
 use super::directories::Directories;
 use super::id::{Epoch, NodeId, OperationId, PartitionId, StorageId};
 use super::labels::{Labelled, Labels};
@@ -56,7 +56,7 @@ pub struct View {
     /// The recoveries, each of which started a lineage.
     pub(super) recoveries: Vec<Recovery>,
     /// The offline replicas.
-    pub(super) failed_copies: SharedMap<(NodeId, PartitionId), CopyFault>,
+    pub(super) failed_copies: SharedMap<(NodeId, PartitionId), ReplicaFault>,
     /// Stored after the fields of layout 2; see [`View::encode`].
     #[serde(skip)]
     pub(super) directories: Directories,

@@ -8,7 +8,7 @@ pub mod health;
 
 use serde::{Deserialize, Serialize};
 
-use crate::state::CopyFault;
+use crate::state::ReplicaFault;
 pub use crate::state::position::MetadataPoint;
 use crate::status::{NodeLoad, QuorumStatus};
 
@@ -118,7 +118,7 @@ pub struct FailedCopy {
     /// The partition.
     pub partition: PartitionKey,
     /// The cause.
-    pub fault: CopyFault,
+    pub fault: ReplicaFault,
 }
 
 /// The caught-up followers of a partition's owner.

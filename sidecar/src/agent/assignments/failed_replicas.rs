@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use palisade_engine::PartitionId;
 use palisade_engine::engine::Engine;
-use palisade_engine::status::ReplicaFault;
-use palisade_sidecar_metadata::state::CopyFault;
+use palisade_engine::status::ReplicaFault as EngineFault;
+use palisade_sidecar_metadata::state::ReplicaFault;
 use palisade_sidecar_metadata::wire::session::{FailedCopy, FromNode, PartitionKey};
 use tokio::sync::mpsc;
 
@@ -32,7 +32,7 @@ pub(crate) async fn run(
         let disk_full =
             disk_full.into_iter().filter(|id| failed.iter().all(|it| it.partition != *id));
         let disk_full: Vec<_> = disk_full.collect();
-        let fault = CopyFault::DiskFull;
+        let fault = ReplicaFault::DiskFull;
         failed.extend(disk_full.into_iter().map(|partition| FailedCopy { partition, fault }));
         if reported.as_ref() != Some(&failed) {
             if outbox.send(FromNode::Failed(failed.clone())).await.is_err() {
@@ -47,12 +47,12 @@ pub(crate) async fn run(
 /// Reopens each replica that a lost file has stopped, once. It then fetches the records again.
 fn reopen_for_repair(
     engine: &Engine,
-    faults: &[(PartitionId, ReplicaFault)],
+    faults: &[(PartitionId, EngineFault)],
     attempted: &mut BTreeSet<PartitionId>,
 ) {
     let has_stopped =
         |id: &PartitionId| engine.partition(id).is_some_and(|it| it.stopped().is_some());
-    let lost = faults.iter().filter(|(_, fault)| *fault == ReplicaFault::FilesLost);
+    let lost = faults.iter().filter(|(_, fault)| *fault == EngineFault::FilesLost);
     let stopped: BTreeSet<_> = lost.map(|(id, _)| *id).filter(has_stopped).collect();
     for &partition in stopped.difference(attempted) {
         let engine = engine.clone();
@@ -65,15 +65,15 @@ fn reopen_for_repair(
     *attempted = stopped;
 }
 
-fn wire_fault((id, fault): (PartitionId, ReplicaFault)) -> FailedCopy {
+fn wire_fault((id, fault): (PartitionId, EngineFault)) -> FailedCopy {
     let fault = match fault {
-        ReplicaFault::SetAside => CopyFault::SetAside,
-        ReplicaFault::Missing | ReplicaFault::FilesLost => CopyFault::Missing,
-        ReplicaFault::Halted => CopyFault::Halted,
-        ReplicaFault::TooLittleMemory => CopyFault::TooLittleMemory,
-        ReplicaFault::DiskFull => CopyFault::DiskFull,
+        EngineFault::SetAside => ReplicaFault::SetAside,
+        EngineFault::Missing | EngineFault::FilesLost => ReplicaFault::Missing,
+        EngineFault::Halted => ReplicaFault::Halted,
+        EngineFault::TooLittleMemory => ReplicaFault::TooLittleMemory,
+        EngineFault::DiskFull => ReplicaFault::DiskFull,
         // Any other fault also means that the replica has stopped.
-        _ => CopyFault::Stopped,
+        _ => ReplicaFault::Stopped,
     };
     FailedCopy { partition: PartitionKey { stream: id.stream.0, index: id.index.0 }, fault }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use palisade_sidecar_metadata::state::{CopiesTold, CopyFault, NodeId, PartitionId, View};
+use palisade_sidecar_metadata::state::{CopiesTold, NodeId, PartitionId, ReplicaFault, View};
 
 use super::lease_table::Run;
 
@@ -18,14 +18,14 @@ pub(crate) struct ReplicaHealth {
 #[derive(Debug)]
 struct NodeReport {
     incarnation: u64,
-    failed: BTreeMap<PartitionId, CopyFault>,
+    failed: BTreeMap<PartitionId, ReplicaFault>,
     /// Whether the metadata may still differ from this report.
     is_pending: bool,
 }
 
 impl ReplicaHealth {
     /// Records the complete list of failed replicas of one node incarnation.
-    pub(crate) fn record(&mut self, run: Run, failed: BTreeMap<PartitionId, CopyFault>) {
+    pub(crate) fn record(&mut self, run: Run, failed: BTreeMap<PartitionId, ReplicaFault>) {
         let report = NodeReport { incarnation: run.incarnation, failed, is_pending: true };
         self.reports.insert(NodeId(run.node), report);
     }
@@ -132,7 +132,7 @@ mod tests {
         assert!(!view.serves(node, well), "its replicas are not open yet");
         let mut health = ReplicaHealth::default();
 
-        let stopped = CopyFault::Stopped;
+        let stopped = ReplicaFault::Stopped;
         health.record(run, BTreeMap::from([(faulty, stopped), (deleted, stopped)]));
         let report = health.pending_changes(&view);
         assert_eq!(report[0].failed, [(faulty, stopped)]);

@@ -9,7 +9,7 @@ use std::path::Path;
 
 use futures_util::FutureExt as _;
 use openraft::{Entry, EntryPayload, LogId, Vote};
-use palisade_sidecar_metadata::state::{self, CopyFault, View};
+use palisade_sidecar_metadata::state::{self, ReplicaFault, View};
 use palisade_sidecar_metadata::wire::session::health;
 use palisade_sidecar_metadata::wire::{
     self, consumers, data, directory, discovery, encoded, hello, routes, session, users,
@@ -194,6 +194,6 @@ fn a_log_of_version_2_leads_from_one_snapshot_to_the_next() {
     assert_eq!(meta.last_membership.membership().get_node(&1).unwrap().name, "v1");
     assert_eq!((view.lineage, view.recoveries().count(), view.nodes().count()), (2, 1, 4));
     let faults: Vec<_> = view.failed_copies().map(|(_, _, fault)| fault).collect();
-    assert_eq!(faults, [CopyFault::DiskFull]);
+    assert_eq!(faults, [ReplicaFault::DiskFull]);
     assert_eq!(View::decode(&view.encode()).unwrap(), expected);
 }

@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use palisade_engine::replica::seal::Answer;
 use palisade_sidecar_metadata::state::{
-    Adopted, CopyFault, Duty, ElectOwner, Epoch, LogPoint, Moved, NodeId, Partition, PartitionId,
-    Policy, Reason, StorageId, View, Won,
+    Adopted, Duty, ElectOwner, Epoch, LogPoint, Moved, NodeId, Partition, PartitionId, Policy,
+    Reason, ReplicaFault, StorageId, View, Won,
 };
 
 use self::pending_owners::PendingOwners;
@@ -548,7 +548,7 @@ impl Elector {
                 let live = |other: NodeId| {
                     other != node.id
                         && input.is_live(&self.sessions, other)
-                        && input.view.copy_fault(other, id).is_none_or(CopyFault::may_promise)
+                        && input.view.copy_fault(other, id).is_none_or(ReplicaFault::may_promise)
                 };
                 if !self.has_heard(partition, node.id, input)
                     || !partition.can_go_on(live, is_lost)

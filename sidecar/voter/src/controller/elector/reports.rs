@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::collections::btree_map::{BTreeMap, Entry};
 
 use palisade_sidecar_metadata::state::{
-    CopyFault, ElectOwner, Epoch, NodeId, PartitionId, Reason, Won,
+    ElectOwner, Epoch, NodeId, PartitionId, Reason, ReplicaFault, Won,
 };
 
 use super::{Decisions, Elector, ElectorInput, propose};
@@ -101,7 +101,7 @@ impl Elector {
                 other != owner
                     && !is_isolated(other)
                     && input.is_live(sessions, other)
-                    && input.view.copy_fault(other, *id).is_none_or(CopyFault::may_promise)
+                    && input.view.copy_fault(other, *id).is_none_or(ReplicaFault::may_promise)
             };
             if partition.can_go_on(live, true) && propose(proposed, *id, *epoch, input) {
                 let run = Run { node: owner.0, incarnation: partition.incarnation };

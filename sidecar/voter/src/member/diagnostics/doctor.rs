@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use palisade_sidecar_metadata::state::{CopyFault, FailedCopies};
+use palisade_sidecar_metadata::state::{FailedCopies, ReplicaFault};
 use palisade_sidecar_metadata::status::{Finding, PolicyShape};
 
 /// Wall clocks that differ by more than this make logs and retention hard to interpret.
@@ -93,7 +93,7 @@ pub(crate) fn check_failed_replicas(failed: &FailedCopies) -> Option<Finding> {
         more => format!(" and {more} more"),
     };
     let what = format!("a replica is offline: {first}{more}");
-    let advice = match failed.first.iter().find(|copy| copy.fault == CopyFault::Halted) {
+    let advice = match failed.first.iter().find(|copy| copy.fault == ReplicaFault::Halted) {
         Some(halted) => format!(
             "the halted replica of {0} on {1} may be the only one with some acknowledged \
              records: stop {1} and read them with `palisade log read DIR {0}` before you replace \
@@ -338,7 +338,7 @@ mod tests {
         let first = vec![palisade_sidecar_metadata::state::FailedCopy {
             partition,
             node,
-            fault: CopyFault::Halted,
+            fault: ReplicaFault::Halted,
         }];
 
         let found = check_failed_replicas(&FailedCopies { count: 1, first }).unwrap();
