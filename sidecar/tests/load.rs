@@ -3,50 +3,24 @@
 
 use std::time::Duration;
 
-use crate::harness::{TIMEOUT, Voters, create, until};
+use palisade_cluster::VoterThreads;
 use palisade_sidecar::agent::SimulatedNode;
-use palisade_sidecar::role::{Answer, Timings, VoterConfig};
-use palisade_sidecar::voter::Voter;
-use tokio::runtime::Runtime;
+use palisade_sidecar::role::{Answer, Timings};
 use tokio::sync::watch;
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, block_in_place};
 use tokio::time::Instant;
+
+use crate::harness::{TIMEOUT, Voters, create, until};
 
 const NODES: usize = 60;
 const STREAMS: usize = 20;
 const PARTITIONS: u32 = 500;
 
-/// A voter on its own runtime, so that it can be killed like a process.
-struct Process {
-    runtime: Runtime,
-    voter: Voter,
-}
-
-impl Process {
-    async fn start(config: VoterConfig) -> Process {
-        let mut builder = tokio::runtime::Builder::new_multi_thread();
-        let runtime = builder.worker_threads(2).enable_all().build().unwrap();
-        let voter = runtime.spawn(Voter::start(config)).await.unwrap().unwrap();
-        Process { runtime, voter }
-    }
-
-    /// Kills the voter at an arbitrary point: there is no leadership transfer, and its connections
-    /// break.
-    fn crash(self) {
-        self.runtime.shutdown_background();
-    }
-
-    async fn stop(self) {
-        self.runtime.spawn(self.voter.stop()).await.unwrap();
-        self.runtime.shutdown_background();
-    }
-}
-
-fn leading(voters: &[Option<Process>]) -> Option<usize> {
-    voters.iter().position(|process| {
-        process.as_ref().is_some_and(|process| {
-            let majority = process.voter.role().quorum_status().majority;
-            majority.held && majority.leader.as_deref() == Some(process.voter.role().name())
+fn leading(voters: &[Option<VoterThreads>]) -> Option<usize> {
+    voters.iter().position(|member| {
+        member.as_ref().is_some_and(|member| {
+            let majority = member.voter.role().quorum_status().majority;
+            majority.held && majority.leader.as_deref() == Some(member.voter.role().name())
         })
     })
 }
@@ -60,7 +34,7 @@ async fn snapshots_creates_and_a_leader_that_dies_cost_no_lease() {
     for config in &group.configs {
         let mut config = config.clone();
         config.timings = timings;
-        voters.push(Some(Process::start(config).await));
+        voters.push(Some(block_in_place(|| VoterThreads::start(config)).unwrap()));
     }
     let sidecars: Vec<String> = group.configs.iter().map(|c| c.listen.to_string()).collect();
     let (stop, stopping) = watch::channel(false);
@@ -70,8 +44,8 @@ async fn snapshots_creates_and_a_leader_that_dies_cost_no_lease() {
         let node = SimulatedNode { name, incarnation: 1, sidecars, timings };
         nodes.spawn(node.run(stopping.clone()));
     }
-    let sessions = |voters: &[Option<Process>]| -> usize {
-        let sessions = |process: &Process| process.voter.sessions().status().sessions;
+    let sessions = |voters: &[Option<VoterThreads>]| -> usize {
+        let sessions = |member: &VoterThreads| member.voter.sessions().status().sessions;
         voters.iter().flatten().map(sessions).max().unwrap()
     };
     until("all nodes have a session", || sessions(&voters) == NODES).await;
@@ -85,12 +59,12 @@ async fn snapshots_creates_and_a_leader_that_dies_cost_no_lease() {
             assert!(matches!(answer, Answer::Admitted { .. }), "s{number}: {answer:?}");
         }
     });
-    for process in voters.iter().flatten() {
-        process.voter.role().begin_snapshot().await.unwrap();
+    for member in voters.iter().flatten() {
+        member.voter.role().begin_snapshot().await.unwrap();
     }
     let view = || voters[stays].as_ref().unwrap().voter.role().view();
     until("stream creation has started", || view().partition_count() > 0).await;
-    voters[leader].take().unwrap().crash();
+    block_in_place(|| voters[leader].take().unwrap().crash());
     until("another leads", || leading(&voters).is_some_and(|next| next != leader)).await;
     let changed = Instant::now();
     until("all nodes have a session with the new leader", || sessions(&voters) == NODES).await;
@@ -98,8 +72,8 @@ async fn snapshots_creates_and_a_leader_that_dies_cost_no_lease() {
     until("two leases have passed", || changed.elapsed() > timings.lease * 2).await;
 
     let total = u64::from(PARTITIONS) * STREAMS as u64;
-    for process in voters.iter().flatten() {
-        let role = process.voter.role();
+    for member in voters.iter().flatten() {
+        let role = member.voter.role();
         until("all has been applied", || role.view().partition_count() == total).await;
     }
     stop.send_replace(true);
@@ -110,7 +84,7 @@ async fn snapshots_creates_and_a_leader_that_dies_cost_no_lease() {
         slowest = slowest.max(account.renewals.into_iter().max().unwrap());
     }
     eprintln!("the slowest renewal took {slowest:?}");
-    for process in voters.into_iter().flatten() {
-        process.stop().await;
+    for member in voters.into_iter().flatten() {
+        block_in_place(|| member.stop());
     }
 }

@@ -3,12 +3,14 @@
 
 use std::time::Duration;
 
-use crate::harness::{TIMEOUT, TWO_SECONDS, Voters, admit, create, free_address, register, until};
+use palisade_cluster::free_address;
 use palisade_sidecar::role::{
     Answer, MetadataRole, Timings, VoterChange, VoterConfig, VoterRequest,
 };
 use palisade_sidecar::state::{OperationId, Refusal, VOTERS_MAX};
 use tokio::time::Instant;
+
+use crate::harness::{TIMEOUT, TWO_SECONDS, Voters, admit, create, register, until};
 
 async fn change(voter: &MetadataRole, change: VoterChange) -> Answer {
     let request = VoterRequest { operation: OperationId::random(), change, dry_run: false };
@@ -40,8 +42,8 @@ async fn start_waiting(voters: &mut Voters, name: &str) -> usize {
     let config = VoterConfig {
         name: name.into(),
         data_directory: voters.directory.path().join(format!("{name}-{}", voters.configs.len())),
-        listen: free_address(),
-        admin_listen: free_address(),
+        listen: free_address().unwrap(),
+        admin_listen: free_address().unwrap(),
         peers: Vec::new(),
         ..voters.configs[0].clone()
     };

@@ -3,15 +3,14 @@
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use palisade_cluster::{Process, free_address};
 use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::Clock;
-
-use crate::harness::free_address;
 
 #[expect(dead_code, reason = "the test calls `run` instead of `main`")]
 #[path = "../examples/replicated_broker.rs"]
@@ -21,14 +20,6 @@ mod example;
 const ARGUMENTS_VARIABLE: &str = "PALISADE_TEST_BROKER";
 const TEST: &str = "replicated_broker::acknowledged_records_survive_the_owner_being_killed";
 const TIMEOUT: Duration = Duration::from_secs(120);
-
-struct Broker(Child);
-
-impl Drop for Broker {
-    fn drop(&mut self) {
-        self.0.kill().and_then(|()| self.0.wait()).unwrap();
-    }
-}
 
 /// Follows redirections, and tries the brokers in turn after an error.
 struct Client<'a> {
@@ -91,8 +82,9 @@ fn acknowledged_records_survive_the_owner_being_killed() {
         return tokio::runtime::Runtime::new().unwrap().block_on(example::run(&arguments)).unwrap();
     }
     let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let (names, addresses) = (["a", "b", "c"], [(); 3].map(|()| free_address().to_string()));
-    let voters = names.map(|name| format!("{name}={}", free_address())).join(",");
+    let (names, addresses) =
+        (["a", "b", "c"], [(); 3].map(|()| free_address().unwrap().to_string()));
+    let voters = names.map(|name| format!("{name}={}", free_address().unwrap())).join(",");
     let start = |(name, address): (&str, &String)| {
         let arguments =
             format!("{name}\n{}\n{address}\n{voters}", directory.path().join(name).display());
@@ -101,7 +93,7 @@ fn acknowledged_records_survive_the_owner_being_killed() {
             .args(["--exact", TEST, "--nocapture"])
             .env(ARGUMENTS_VARIABLE, arguments)
             .stdout(Stdio::null());
-        (address.clone(), Broker(command.spawn().unwrap()))
+        (address.clone(), Process::spawn(name, &mut command).unwrap())
     };
     let mut brokers: BTreeMap<_, _> = names.into_iter().zip(&addresses).map(start).collect();
     let client = || Client { addresses: &addresses, address: addresses[0].clone(), socket: None };

@@ -3,9 +3,8 @@
 
 use std::time::Duration;
 
-use crate::harness::{TIMEOUT, Voters, admit, create, until};
 use palisade_sidecar::role::{Answer, SESSION_MAGIC};
-use palisade_sidecar::session::{SessionServer, SessionStatus};
+use palisade_sidecar::session::SessionStatus;
 use palisade_sidecar::state::{Command, Duty, Refusal};
 use palisade_sidecar::wire::frame::{MESSAGE_BYTES_MAX, receive, send};
 use palisade_sidecar::wire::hello::{Hello, HelloAnswer, HelloRefusal, Lane};
@@ -17,25 +16,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
-/// Voters, each with its session server.
-struct Cluster {
-    voters: Voters,
-    servers: Vec<Option<SessionServer>>,
-}
+use crate::harness::cluster::Cluster;
+use crate::harness::{TIMEOUT, admit, create, until};
 
 impl Cluster {
-    async fn formed() -> Cluster {
-        let voters = Voters::formed(3).await;
-        let servers =
-            voters.live().map(|voter| Some(SessionServer::start(voter.clone()))).collect();
-        Cluster { voters, servers }
-    }
-
-    async fn stop_voter(&mut self, position: usize) {
-        self.servers[position].take().unwrap().stop().await;
-        self.voters.stop(position).await;
-    }
-
     fn status(&self, position: usize) -> SessionStatus {
         self.servers[position].as_ref().unwrap().status()
     }
@@ -150,7 +134,7 @@ async fn follow(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lease_is_renewed_only_while_a_majority_confirms_the_leader() {
-    let mut cluster = Cluster::formed().await;
+    let mut cluster = Cluster::formed(0).await;
     let node = FakeNode { name: "n1", incarnation: 1 };
     let (_control, registered, leader) = cluster.register(&node).await;
     let mut lane = node.lease_lane(&cluster.address(leader), &registered).await;
@@ -172,7 +156,7 @@ async fn a_lease_is_renewed_only_while_a_majority_confirms_the_leader() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_voter_that_follows_names_the_leader() {
-    let cluster = Cluster::formed().await;
+    let cluster = Cluster::formed(0).await;
     let leader = cluster.leader().await;
     let follower = (leader + 1) % 3;
     let node = FakeNode { name: "n1", incarnation: 1 };
@@ -185,7 +169,7 @@ async fn a_voter_that_follows_names_the_leader() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn grants_are_pushed_in_full_then_as_deltas_and_a_new_incarnation_gets_new_epochs() {
-    let cluster = Cluster::formed().await;
+    let cluster = Cluster::formed(0).await;
     let node = FakeNode { name: "n1", incarnation: 1 };
     let (mut lane, _, leader) = cluster.register(&node).await;
     let mut held = Vec::new();
@@ -220,7 +204,7 @@ async fn grants_are_pushed_in_full_then_as_deltas_and_a_new_incarnation_gets_new
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn silent_node_is_gone_only_after_its_lease_and_its_incarnation_never_returns() {
-    let cluster = Cluster::formed().await;
+    let cluster = Cluster::formed(0).await;
     let node = FakeNode { name: "n1", incarnation: 1 };
     let (_control, registered, leader) = cluster.register(&node).await;
     let mut lane = node.lease_lane(&cluster.address(leader), &registered).await;
@@ -246,7 +230,7 @@ async fn silent_node_is_gone_only_after_its_lease_and_its_incarnation_never_retu
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_renewing_node_is_never_declared_gone_and_keeps_its_lease_over_a_new_leader() {
-    let mut cluster = Cluster::formed().await;
+    let mut cluster = Cluster::formed(0).await;
     let node = FakeNode { name: "n1", incarnation: 1 };
     let (_control, registered, leader) = cluster.register(&node).await;
     let mut lane = node.lease_lane(&cluster.address(leader), &registered).await;
@@ -271,7 +255,7 @@ async fn a_renewing_node_is_never_declared_gone_and_keeps_its_lease_over_a_new_l
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_waits_to_be_admitted_under_manual_admission() {
-    let cluster = Cluster::formed().await;
+    let cluster = Cluster::formed(0).await;
     let leader = cluster.leader().await;
     let voter = cluster.voters.voter(leader);
     let (key, value) = ("admission".to_owned(), "manual".to_owned());
@@ -303,7 +287,7 @@ async fn node_waits_to_be_admitted_under_manual_admission() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn any_voter_answers_owner_lookups_and_survives_bad_input() {
-    let mut cluster = Cluster::formed().await;
+    let mut cluster = Cluster::formed(0).await;
     let node = FakeNode { name: "n1", incarnation: 1 };
     let (_control, _, leader) = cluster.register(&node).await;
     admit(cluster.voters.voter(leader), create("orders", 2)).await;
@@ -340,7 +324,7 @@ async fn any_voter_answers_owner_lookups_and_survives_bad_input() {
 // M3: the metadata was restored from an old backup, or belongs to another cluster.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_that_the_metadata_does_not_know_are_an_alarm_and_are_kept() {
-    let cluster = Cluster::formed().await;
+    let cluster = Cluster::formed(0).await;
     let node = FakeNode { name: "n1", incarnation: 1 };
     let (mut lane, _, leader) = cluster.register(&node).await;
     let voter = cluster.voters.voter(leader);

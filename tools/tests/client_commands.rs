@@ -5,52 +5,34 @@ mod keyed_records;
 mod running_clients;
 
 use std::io::{BufRead, BufReader, Write};
-use std::net::{SocketAddr, TcpListener};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
+use palisade_cluster::Members;
 use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::{Clock, ClockReading};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+
+use crate::harness::program;
 
 /// The timeout for any step, generous enough for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The processes of one cluster. Dropping it kills them.
 struct Cluster {
-    processes: Vec<(Vec<String>, Child)>,
-    admin: String,
+    members: Members,
     _scratch: tempfile::TempDir,
 }
 
 impl Cluster {
     fn start() -> Cluster {
         let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-        let addresses = free_addresses(10);
-        let peers: Vec<String> =
-            (0..3).map(|voter| format!("v{}={}", voter + 1, addresses[voter])).collect();
-        let sidecars: Vec<String> = addresses[..3].iter().map(ToString::to_string).collect();
-        let (peers, sidecars) = (peers.join(","), sidecars.join(","));
-        let mut processes = Vec::new();
-        for process in 0..5 {
-            let (listen, admin) = (addresses[process], addresses[process + 5]);
-            let (role, name, cluster) = match process {
-                0..3 => ("sidecar", format!("v{}", process + 1), ["--peers", peers.as_str()]),
-                _ => ("node", format!("n{}", process - 2), ["--sidecars", sidecars.as_str()]),
-            };
-            let directory = scratch.path().join(&name).display().to_string();
-            let (listen, admin) = (listen.to_string(), admin.to_string());
-            let mut arguments = vec![role, "run", "--name", &name, "--data-dir", &directory];
-            arguments.extend(["--listen", &listen, "--admin-listen", &admin]);
-            arguments.extend(cluster);
-            let arguments: Vec<String> = arguments.into_iter().map(str::to_owned).collect();
-            processes.push((arguments.clone(), start(&arguments)));
-        }
-        let admin = addresses[5..8].iter().map(|address| format!("http://{address}"));
-        let admin = admin.collect::<Vec<_>>().join(",");
-        let cluster = Cluster { processes, admin, _scratch: scratch };
+        let mut members = Members::on_loopback(scratch.path(), 3, 2).unwrap();
+        members.set_environment("PALISADE_PROFILE", "fast");
+        members.iter_mut().for_each(|member| member.start(program()).unwrap());
+        let cluster = Cluster { members, _scratch: scratch };
         cluster.until_nodes_are_registered();
         cluster
     }
@@ -71,8 +53,8 @@ impl Cluster {
     }
 
     fn command(&self, arguments: &[&str]) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_palisade"));
-        command.args(arguments).env("PALISADE_ADMIN", &self.admin);
+        let mut command = program();
+        command.args(arguments).env("PALISADE_ADMIN", self.members.admin_urls().join(","));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command
     }
@@ -112,36 +94,9 @@ impl Cluster {
     }
 }
 
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for (_, process) in &mut self.processes {
-            // The process may have exited already.
-            drop(process.kill());
-            drop(process.wait());
-        }
-    }
-}
-
 /// Returns whether [`TIMEOUT`] has passed since `started`.
 fn is_over(started: ClockReading) -> bool {
     SystemClock.now().elapsed_for_holder(started) > TIMEOUT
-}
-
-fn start(arguments: &[String]) -> Child {
-    Command::new(env!("CARGO_BIN_EXE_palisade"))
-        .args(arguments)
-        .env("PALISADE_PROFILE", "fast")
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-        .unwrap()
-}
-
-/// Finds free addresses. All stay bound until the last is found, so none is returned twice.
-fn free_addresses(count: usize) -> Vec<SocketAddr> {
-    let held: Vec<_> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-    held.iter().map(|listener| listener.local_addr().unwrap()).collect()
 }
 
 fn lines(count: u32) -> Vec<u8> {
@@ -299,17 +254,16 @@ fn interrupt(cluster: &Cluster) {
 /// A record sent while the owners are down is appended exactly once when they return.
 fn outlive_both_nodes(cluster: &mut Cluster) {
     let before = cluster.consume(&["--partition", "1"]);
-    for (_, process) in &mut cluster.processes[3..] {
-        process.kill().unwrap();
-        process.wait().unwrap();
+    for member in cluster.members.nodes_mut() {
+        member.process.kill().unwrap();
     }
-    let node = cluster.node_address(0);
+    let node = cluster.members.nodes()[0].listen.to_string();
     let arguments =
         ["produce", "orders", "--partition", "1", "--deadline", "60s", "--nodes", &node];
     let mut producing = cluster.command(&arguments).spawn().unwrap();
     producing.stdin.take().unwrap().write_all(b"late\n").unwrap();
-    for (arguments, process) in &mut cluster.processes[3..] {
-        *process = start(arguments);
+    for member in cluster.members.nodes_mut() {
+        member.start(program()).unwrap();
     }
     let output = producing.wait_with_output().unwrap();
 
@@ -335,11 +289,10 @@ fn lose_an_owner_mid_stream(cluster: &mut Cluster) {
     while count(cluster) < before + 4 {
         assert!(!is_over(started), "nothing is appended");
     }
-    let (arguments, process) = &mut cluster.processes[4];
-    process.kill().unwrap();
-    process.wait().unwrap();
+    let member = &mut cluster.members[4];
+    member.process.kill().unwrap();
     let output = producing.wait_with_output().unwrap();
-    *process = start(arguments);
+    member.start(program()).unwrap();
     feeding.join().unwrap();
 
     let told: Value = serde_json::from_slice(&output.stdout).unwrap();
@@ -357,11 +310,10 @@ fn lose_an_owner_mid_stream(cluster: &mut Cluster) {
 /// it.
 fn run_without_voters(cluster: &mut Cluster) {
     let before = cluster.consume(&["--partition", "0"]);
-    for (_, process) in &mut cluster.processes[..3] {
-        process.kill().unwrap();
-        process.wait().unwrap();
+    for member in &mut cluster.members[..3] {
+        member.process.kill().unwrap();
     }
-    let nodes = format!("{},{}", cluster.node_address(0), cluster.node_address(1));
+    let nodes = cluster.members.data_addresses().join(",");
 
     cluster.produce(&["--nodes", &nodes, "--partition", "0"], b"alone\n");
     let after = cluster.consume(&["--nodes", &nodes, "--partition", "0"]);
@@ -372,13 +324,4 @@ fn run_without_voters(cluster: &mut Cluster) {
     let printed = String::from_utf8_lossy(&all.stderr);
     assert_eq!(all.status.code(), Some(4), "there may be more partitions: {printed}");
     assert!(all.stdout.windows(6).any(|line| line == b"alone\n"), "{printed}");
-}
-
-impl Cluster {
-    /// Returns the data address of a node.
-    fn node_address(&self, place: usize) -> String {
-        let arguments = &self.processes[3 + place].0;
-        let listen = arguments.iter().position(|argument| argument == "--listen").unwrap();
-        arguments[listen + 1].clone()
-    }
 }

@@ -243,7 +243,7 @@ fn processes_print_their_addresses_and_stop_gracefully_on_sigterm() {
     assert_eq!((node.code(), voter.code()), (Some(0), Some(0)));
     for name in ["v1", "n1"] {
         let printed =
-            std::fs::read_to_string(cluster.directory(name).with_extension("said")).unwrap();
+            std::fs::read_to_string(cluster.directory(name).with_extension("log")).unwrap();
         assert!(
             printed.contains(&cluster.address(name)) && printed.contains(&cluster.admin(name)),
             "{printed}"

@@ -3,7 +3,9 @@
 use std::fs::File;
 use std::io::Write;
 use std::path::PathBuf;
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output, Stdio};
+
+use palisade_cluster::Process;
 
 use crate::harness::Cluster;
 
@@ -11,7 +13,7 @@ const BINARY: &str = env!("CARGO_BIN_EXE_palisade");
 
 /// A process on one of the cluster's hosts. Dropping it kills it.
 pub(crate) struct Launched {
-    child: Child,
+    process: Process,
     log: PathBuf,
 }
 
@@ -23,13 +25,13 @@ impl Launched {
         arguments: &str,
         open_files: u32,
     ) -> Launched {
-        let log = cluster.directory(name).with_extension("said");
+        let log = cluster.directory(name).with_extension("log");
         let file = File::options().create(true).append(true).open(&log).unwrap();
         let mut command = cluster.network.command_at(name, "prlimit");
         command.args([&format!("--nofile={open_files}"), BINARY]).args(arguments.split(' '));
         command.args(["--name", name, "--data-dir"]).arg(cluster.directory(name));
         command.stdin(Stdio::null()).stdout(file.try_clone().unwrap()).stderr(file);
-        Launched { child: command.spawn().unwrap(), log }
+        Launched { process: Process::spawn(name, &mut command).unwrap(), log }
     }
 
     /// Runs a node that uses the voter `v1`.
@@ -40,19 +42,11 @@ impl Launched {
     }
 
     pub(crate) fn open_files(&self) -> usize {
-        std::fs::read_dir(format!("/proc/{}/fd", self.child.id())).unwrap().count()
+        self.process.open_files().unwrap()
     }
 
     pub(crate) fn log(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap()
-    }
-}
-
-impl Drop for Launched {
-    fn drop(&mut self) {
-        // The process may have exited already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

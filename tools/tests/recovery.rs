@@ -1,113 +1,69 @@
 //! M1 with real processes: the disks of two of three voters are destroyed. The test uses only the
 //! command line, as an operator would.
 
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
+use palisade_cluster::{Members, free_address};
 use serde_json::Value;
 
-/// The timeout for any step, generous enough for a busy machine.
-const TIMEOUT: Duration = Duration::from_secs(60);
+use crate::harness::{TIMEOUT, program};
 
 struct Voters {
+    members: Members,
     directory: tempfile::TempDir,
-    host: String,
-    running: Vec<(String, Child)>,
-}
-
-impl Drop for Voters {
-    fn drop(&mut self) {
-        for (_, child) in &mut self.running {
-            // The process may have exited already.
-            let _ = child.kill();
-            let _ = child.wait();
-        }
-    }
 }
 
 impl Voters {
-    /// Uses a loopback address of its own, so that no other connection can take one of its ports.
+    /// Plans three voters, without starting them.
     fn new() -> Voters {
         let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-        let [low, high, ..] = std::process::id().to_le_bytes();
-        let host = format!("127.{}.{low}.1", 1 + high % 250);
-        drop(TcpListener::bind((host.as_str(), 7101)).unwrap());
-        Voters { directory, host, running: Vec::new() }
+        let mut members = Members::on_loopback(directory.path(), 3, 0).unwrap();
+        members.set_environment("PALISADE_PROFILE", "fast");
+        members.set_peers(&[]);
+        Voters { members, directory }
+    }
+
+    fn peers(&self) -> String {
+        let peers = self.members.iter().map(|voter| format!("{}={}", voter.name, voter.listen));
+        peers.collect::<Vec<_>>().join(",")
     }
 
     fn path(&self, directory: &str) -> PathBuf {
         self.directory.path().join(directory)
     }
 
-    fn address(&self, port: u16) -> String {
-        format!("{}:{port}", self.host)
-    }
-
     /// Starts voter `v<number>` on the given directory.
-    fn start(&mut self, number: u16, directory: &str, join_flags: &[&str]) {
-        let name = format!("v{number}");
-        let child = Command::new(env!("CARGO_BIN_EXE_palisade"))
-            .args(["sidecar", "run", "--profile", "fast", "--name", &name])
-            .arg("--data-dir")
-            .arg(self.path(directory))
-            .args(["--listen", &self.address(7100 + number)])
-            .args(["--admin-listen", &self.address(7200 + number)])
-            .args(join_flags)
-            .stdout(Stdio::null())
-            .spawn()
-            .unwrap();
-        self.running.push((name, child));
+    fn start(&mut self, number: usize, directory: &str, join_flags: &[&str]) {
+        let (directory, voter) = (self.path(directory), &mut self.members[number - 1]);
+        (voter.directory, voter.flags) = (directory, join_flags.iter().map(Into::into).collect());
+        voter.start(program()).unwrap();
     }
 
     /// Kills a voter, as a power cut would.
     fn kill(&mut self, name: &str) {
-        let place = self.running.iter().position(|(running, _)| running == name).unwrap();
-        let (_, mut child) = self.running.remove(place);
-        child.kill().unwrap();
-        child.wait().unwrap();
+        self.members.named_mut(name).unwrap().process.kill().unwrap();
     }
 
-    /// Checks that the voter that was started last exits with an error.
+    /// Checks that a voter exits with an error.
     fn expect_to_fail(&mut self, name: &str, why: &str) {
-        let began = Instant::now();
-        let (last, child) = self.running.last_mut().unwrap();
-        assert_eq!(last, name);
-        let status = loop {
-            match child.try_wait().unwrap() {
-                Some(status) => break status,
-                None => std::thread::sleep(Duration::from_millis(20)),
-            }
-            assert!(began.elapsed() < TIMEOUT, "{name} still runs: {why}");
-        };
+        let status = self.members.named_mut(name).unwrap().process.wait().expect(why);
         assert!(!status.success(), "{why}");
-        self.running.pop();
-    }
-
-    fn peers(&self) -> String {
-        let peer = |number: u16| format!("v{number}={}", self.address(7100 + number));
-        [1, 2, 3].map(peer).join(",")
     }
 
     /// Runs a command against these voters, and returns its exit code and JSON output.
-    fn ask(&self, voters: &[u16], arguments: &[&str]) -> (i32, Value) {
-        let urls = voters.iter().map(|number| format!("http://{}", self.address(7200 + number)));
+    fn ask(&self, voters: &[usize], arguments: &[&str]) -> (i32, Value) {
+        let urls = voters.iter().map(|number| self.members[number - 1].admin_url());
         let urls: Vec<_> = urls.collect();
-        run(Command::new(env!("CARGO_BIN_EXE_palisade"))
-            .env("PALISADE_ADMIN", urls.join(","))
-            .arg("--json")
-            .args(arguments))
+        run(program().env("PALISADE_ADMIN", urls.join(",")).arg("--json").args(arguments))
     }
 
     fn recover(&self, command: &str, directory: &Path, more: &[&str]) -> (i32, Value) {
-        run(Command::new(env!("CARGO_BIN_EXE_palisade"))
-            .args(["--json", "recover", command, "--data-dir"])
-            .arg(directory)
-            .args(more))
+        run(program().args(["--json", "recover", command, "--data-dir"]).arg(directory).args(more))
     }
 
-    fn until(&self, voter: u16, what: &str, condition: impl Fn(&Value) -> bool) {
+    fn until(&self, voter: usize, what: &str, condition: impl Fn(&Value) -> bool) {
         let began = Instant::now();
         loop {
             let (code, status) = self.ask(&[voter], &["status"]);
@@ -155,8 +111,8 @@ fn expect_no_rivals(voters: &Voters) {
 
     let file = voters.path("metadata.snapshot");
     assert_eq!(voters.ask(&[1], &["snapshot", "save", file.to_str().unwrap()]).0, 0);
-    let listen = voters.address(7109);
-    let (code, refusal) = run(Command::new(env!("CARGO_BIN_EXE_palisade"))
+    let listen = free_address().unwrap().to_string();
+    let (code, refusal) = run(program()
         .args(["--json", "snapshot", "restore", "--name", "v9", "--listen", &listen, "--data-dir"])
         .args([voters.path("v9"), file]));
     assert_eq!(code, 3, "{refusal}");
@@ -214,7 +170,7 @@ fn last_of_three_voters_continues_in_a_new_lineage() {
     assert_eq!(voters.recover("probe", &voters.path("v3"), &[]).0, 3, "it has no metadata");
     std::fs::remove_dir_all(voters.path("v2")).unwrap();
     voters.start(2, "v2", &["--join"]);
-    let address = voters.address(7102);
+    let address = voters.members[1].listen.to_string();
     let began = Instant::now();
     while voters.ask(&[1], &["voter", "add", "v2", &address]).0 != 0 {
         assert!(began.elapsed() < TIMEOUT, "v2 was not added");

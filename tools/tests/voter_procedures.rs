@@ -1,19 +1,16 @@
 //! Tests operator procedures on real voter processes: restore, clone, move, replace and upgrade,
 //! and running with a long round trip.
 
-mod group;
-mod link;
-
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
-use std::process::Command;
 use std::time::Duration;
 
+use palisade_cluster::Role;
 use serde_json::json;
 
 use crate::harness::TIMEOUT;
-use group::Group;
-use link::Fault;
+use crate::harness::group::Group;
+use crate::harness::link::Fault;
 
 /// Sends one HTTP request with these headers. Returns the whole response, or an empty string if the
 /// connection is refused.
@@ -316,10 +313,9 @@ fn admin_api_refuses_cross_origin_requests_and_serves_scripts() {
     let voter = group.address(1);
     let peers = format!("v1={voter}");
     group.start_as(1, "v1", &["--peers", &peers]);
-    let mut node = Command::new(env!("CARGO_BIN_EXE_palisade"));
-    node.args(["node", "run", "--name", "n1", "--sidecars", &voter, "--shards", "1", "--unpinned"]);
-    node.args(["--advertise-admin", "n1.invalid"]);
-    group.spawn(2, node);
+    let mut node = group.member(2, Role::Node, "n1");
+    node.add_flags(&["--sidecars", &voter, "--shards", "1", "--unpinned"]);
+    group.spawn(2, node, &["--advertise-admin", "n1.invalid"]);
     group.until_held(&[1], 1);
     group.until("the node answers", || !get(&group, 2, "/").is_empty());
     let change = r#"{"change":{"set_config":{"key":"owners.return","value":"61s"}}}"#;

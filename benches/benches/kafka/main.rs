@@ -48,7 +48,7 @@ impl<'a> Topic<'a> {
         let (client, stream, first) = (cluster.client.clone(), name.clone(), batch_of(1, 1).into());
         let once = AppendWork { count: 1, window: 1 };
         cluster.run(async move { cluster::append(&client, (&stream, 1), &first, once).await });
-        let owned = cluster.nodes.iter().zip(brokers).find_map(|(node, broker)| {
+        let owned = cluster.members.nodes.iter().zip(brokers).find_map(|(node, broker)| {
             block_on(node.routes().wait_for(|table| table.stream(&name).is_some()))?;
             let partition = node.engine()?.stream_partitions(&name).pop()?;
             partition.epoch().map(|_| (partition, broker.address()))
@@ -119,8 +119,8 @@ fn compare(table: &mut RatioTable, cluster: &Cluster) {
         config.listen.set_port(0);
         cluster.voter_runtime.block_on(Broker::start(node, config)).expect("the broker starts")
     };
-    let brokers: Vec<_> = cluster.nodes.iter().map(start).collect();
-    let _placed = Placed::off_the_shards(&cluster.nodes[0].engine().expect("it is open"));
+    let brokers: Vec<_> = cluster.members.nodes.iter().map(start).collect();
+    let _placed = Placed::off_the_shards(&cluster.members.nodes[0].engine().expect("it is open"));
     for records in [16_u16, 256] {
         let replicas = if brokers.len() == 1 { "one replica" } else { "three replicas" };
         let comparison = |verb: &str| Comparison {

@@ -1,10 +1,10 @@
 //! Runs three voters on loopback, each with its own runtime as if it were a process, plus simulated
 //! nodes.
 
-use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 use std::time::Duration;
 
+use palisade_cluster::{Members, VoterThreads};
 use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::{Clock, ClockReading};
 use palisade_sidecar::agent::{LeaseAccount, SimulatedNode};
@@ -27,15 +27,7 @@ pub(crate) struct Cluster {
 
 struct VoterSlot {
     config: VoterConfig,
-    running: Option<(Runtime, Voter)>,
-}
-
-/// Returns free loopback ports below the ephemeral range, so that a restarted voter finds its port
-/// free.
-fn free_addresses() -> impl Iterator<Item = SocketAddr> {
-    let first = 10_000 + u16::try_from(std::process::id() % 20_000).expect("below 20,000");
-    let addresses = (first..u16::MAX).map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
-    addresses.filter(|address| TcpListener::bind(address).is_ok())
+    running: Option<VoterThreads>,
 }
 
 pub(crate) fn threads(count: usize) -> Runtime {
@@ -78,25 +70,9 @@ pub(crate) fn admitted(answers: &[Answer]) -> u64 {
 impl Cluster {
     /// Starts three voters below `directory` and waits for their first leader.
     pub(crate) fn start(directory: &Path, timings: Timings) -> Cluster {
-        let mut free = free_addresses();
-        let mut next = || free.next().expect("a free port");
-        let addresses: Vec<(SocketAddr, SocketAddr)> =
-            (0..VOTERS).map(|_| (next(), next())).collect();
-        let name = |index: usize| format!("v{}", index + 1);
-        let peers: Vec<(String, String)> =
-            (0..VOTERS).map(|index| (name(index), addresses[index].0.to_string())).collect();
-        let slots = (0..VOTERS).map(|index| VoterSlot {
-            config: VoterConfig {
-                name: name(index),
-                data_directory: directory.join(name(index)),
-                listen: addresses[index].0,
-                admin_listen: addresses[index].1,
-                peers: peers.clone(),
-                failure_domain: String::new(),
-                timings,
-            },
-            running: None,
-        });
+        let members = Members::on_loopback(directory, VOTERS, 0).expect("free ports");
+        let slots =
+            members.iter().map(|it| VoterSlot { config: it.voter_config(timings), running: None });
         let mut cluster = Cluster { slots: slots.collect(), timings };
         (0..VOTERS).for_each(|index| cluster.start_voter(index));
         cluster.leader();
@@ -104,39 +80,25 @@ impl Cluster {
     }
 
     pub(crate) fn start_voter(&mut self, index: usize) {
-        let runtime = threads(2);
-        let started = runtime.block_on(Voter::start(self.slots[index].config.clone()));
-        self.slots[index].running = Some((runtime, started.expect("a voter starts")));
+        let slot = &mut self.slots[index];
+        slot.running = Some(VoterThreads::start(slot.config.clone()).expect("a voter starts"));
     }
 
-    /// Stops a voter as a crash would: there is no leadership transfer, and its connections break.
     pub(crate) fn crash(&mut self, index: usize) {
-        let (runtime, voter) = self.slots[index].running.take().expect("a running voter");
-        runtime.shutdown_timeout(Duration::from_secs(5));
-        drop(voter);
-    }
-
-    /// Stops a voter gracefully.
-    pub(crate) fn stop(&mut self, index: usize) {
-        let (runtime, voter) = self.slots[index].running.take().expect("a running voter");
-        runtime.block_on(voter.stop());
+        self.slots[index].running.take().expect("a running voter").crash();
     }
 
     pub(crate) fn stop_all(&mut self) {
-        for index in 0..VOTERS {
-            if self.slots[index].running.is_some() {
-                self.stop(index);
-            }
-        }
+        self.slots.iter_mut().filter_map(|slot| slot.running.take()).for_each(VoterThreads::stop);
     }
 
     /// Runs a future on a voter's runtime.
     pub(crate) fn run<T>(&self, index: usize, work: impl Future<Output = T>) -> T {
-        self.slots[index].running.as_ref().expect("a running voter").0.block_on(work)
+        self.slots[index].running.as_ref().expect("a running voter").runtime.block_on(work)
     }
 
     pub(crate) fn voter(&self, index: usize) -> &Voter {
-        &self.slots[index].running.as_ref().expect("a running voter").1
+        &self.slots[index].running.as_ref().expect("a running voter").voter
     }
 
     pub(crate) fn role(&self, index: usize) -> MetadataRole {

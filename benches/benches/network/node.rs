@@ -25,13 +25,13 @@ impl Node {
     }
 
     pub(crate) fn of(cluster: Cluster) -> Node {
-        let agent = &cluster.nodes[0];
+        let agent = &cluster.members.nodes[0];
         let address = agent.data_address().expect("the node listens").to_string();
         Node { engine: agent.engine().expect("the engine is open"), address, cluster }
     }
 
     pub(crate) fn agent(&self) -> &NodeAgent {
-        &self.cluster.nodes[0]
+        &self.cluster.members.nodes[0]
     }
 
     /// Creates a stream, and returns its partitions once they have taken an append.

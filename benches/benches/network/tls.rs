@@ -39,7 +39,7 @@ pub(crate) fn secured_node(directory: &Path) -> Node {
     let mut rights = Rights::default();
     (rights.produce, rights.consume) = (vec!["tls".to_owned()], vec!["tls".to_owned()]);
     let request = UserRequest::new(UserChange::Create(User::new("app", rights, None)));
-    let access = cluster.nodes[0].access();
+    let access = cluster.members.nodes[0].access();
     cluster.voter_runtime.block_on(async {
         let answer = cluster.admin.change_user(&request, Duration::from_mins(1)).await;
         assert!(matches!(answer, Ok(AdminAnswer::Admitted { .. })), "{answer:?}");
@@ -47,7 +47,7 @@ pub(crate) fn secured_node(directory: &Path) -> Node {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     });
-    let address = cluster.nodes[0].data_address().expect("the node listens").to_string();
+    let address = cluster.members.nodes[0].data_address().expect("the node listens").to_string();
     let credentials = Credentials::new(tls_of(Holder::User("app")));
     cluster.client =
         DataClient::with_credentials(DataClientConfig::new(vec![address]), credentials);

@@ -62,7 +62,7 @@ fn rate(cluster: &Cluster, count: u64, work: impl Future<Output = ()> + Send + '
 
 /// Deletes the records of a log, as a queue does itself.
 fn trim(cluster: &Cluster, stream: &str) {
-    let engines = cluster.nodes.iter().filter_map(NodeAgent::engine);
+    let engines = cluster.members.nodes.iter().filter_map(NodeAgent::engine);
     let partitions = engines.flat_map(|engine| engine.stream_partitions(stream));
     for partition in partitions.filter(|partition| partition.epoch().is_some()) {
         let trimming = partition.trim(partition.watermarks().committed);
@@ -153,7 +153,7 @@ fn compare_commits(table: &mut RatioTable, cluster: &Cluster) {
     table.alternate(comparison, commits, || {
         rate(cluster, count, log.clone().produce(small.clone(), count, SMALL_WINDOW))
     });
-    let engine = cluster.nodes[0].engine().expect("the engine is open");
+    let engine = cluster.members.nodes[0].engine().expect("the engine is open");
     let state = engine.stream_partitions("read.__groups").remove(0);
     table.alone(at_most("10,000 groups: the log of their state", "MiB", 4.0), || {
         commits();

@@ -2,13 +2,13 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::net::{SocketAddr, TcpListener};
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::path::Path;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
+use palisade_benches::built_program;
 use palisade_benches::stopwatch::Stopwatch;
+use palisade_cluster::{Member, Members};
 use palisade_sidecar::admin::{
     AdminAnswer, AdminChange, AdminClient, ChangeRequest, CreateStreamRequest,
 };
@@ -17,7 +17,6 @@ use palisade_sidecar::client::{
     AppendOptions, DataClient, DataClientConfig, ProducerClient, RecordBatch,
 };
 use palisade_sidecar::state::{Duty, Policy};
-use rustix::process::{Pid, Signal, kill_process};
 
 pub(crate) const STREAM: &str = "bench";
 /// The timeout for any step of the benchmark.
@@ -33,45 +32,9 @@ pub(crate) enum Failure {
     Stopped,
 }
 
-struct Process {
-    arguments: Vec<String>,
-    listen: String,
-    admin: String,
-    child: Option<Child>,
-}
-
-impl Process {
-    fn start(&mut self) {
-        let program = std::env::current_exe().expect("a path of this bench");
-        let directory =
-            program.parent().and_then(Path::parent).expect("below the target directory");
-        let program = directory.join("palisade");
-        let log = std::env::var("PALISADE_LOG").unwrap_or_else(|_unset| "error".to_owned());
-        let mut command = Command::new(&program);
-        command.args(&self.arguments).env("PALISADE_LOG", log).stdin(Stdio::null());
-        let child = command.stdout(Stdio::null()).spawn();
-        self.child = Some(child.unwrap_or_else(|error| {
-            panic!("{}: {error}; build it with --workspace --bins", program.display())
-        }));
-    }
-
-    fn end(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            child.kill().expect("a child of this bench");
-            child.wait().expect("a child of this bench");
-        }
-    }
-
-    fn signal(&self, signal: Signal) {
-        let child = self.child.as_ref().expect("a running process");
-        kill_process(Pid::from_child(child), signal).expect("a child of this bench");
-    }
-}
-
 /// The cluster. Dropping it kills the processes.
 pub(crate) struct Processes {
-    voters: Vec<Process>,
-    nodes: Vec<Process>,
+    members: Members,
     admin: AdminClient,
     client: DataClient,
     /// One producer per partition. With hundreds of producers, a partition would evict some and
@@ -79,39 +42,9 @@ pub(crate) struct Processes {
     producers: RefCell<BTreeMap<u32, ProducerClient>>,
 }
 
-impl Drop for Processes {
-    fn drop(&mut self) {
-        self.nodes.iter_mut().chain(&mut self.voters).for_each(Process::end);
-    }
-}
-
-/// Returns free loopback ports below the ephemeral range, so that a restarted process finds its
-/// port free.
-fn free_ports(count: usize) -> Vec<String> {
-    let first = 10_000 + u16::try_from(std::process::id() % 20_000).expect("below 20,000");
-    let addresses = (first..u16::MAX).map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
-    let free = addresses.filter(|address| TcpListener::bind(address).is_ok());
-    free.take(count).map(|address| address.to_string()).collect()
-}
-
-fn process(role: &str, index: usize, ports: &[String], cluster: [&str; 2], at: &Path) -> Process {
-    let name = format!("{}{}", &role[..1], index + 1);
-    let (listen, admin) = (ports[0].clone(), ports[1].clone());
-    let directory: PathBuf = at.join(&name);
-    let mut arguments = vec![role.to_owned(), "run".to_owned()];
-    for (flag, value) in [
-        ("--name", name.as_str()),
-        ("--listen", &listen),
-        ("--admin-listen", &admin),
-        ("--data-dir", &directory.display().to_string()),
-        (cluster[0], cluster[1]),
-    ] {
-        arguments.extend([flag.to_owned(), value.to_owned()]);
-    }
-    if role == "node" {
-        arguments.extend(["--shards", "1", "--unpinned"].map(str::to_owned));
-    }
-    Process { arguments, listen, admin: format!("http://{admin}"), child: None }
+fn start(member: &mut Member) {
+    member.log_path = None;
+    member.start(built_program("palisade")).expect("`benches/goals` builds it");
 }
 
 impl Processes {
@@ -123,24 +56,16 @@ impl Processes {
     }
 
     pub(crate) async fn start_empty(directory: &Path) -> Processes {
-        let ports = free_ports(12);
-        let ports: Vec<&[String]> = ports.chunks(2).collect();
-        let peers: Vec<String> =
-            (0..3).map(|index| format!("s{}={}", index + 1, ports[index][0])).collect();
-        let sidecars: Vec<&str> = (0..3).map(|index| ports[index][0].as_str()).collect();
-        let (peers, sidecars) = (peers.join(","), sidecars.join(","));
-        let voter = |index| process("sidecar", index, ports[index], ["--peers", &peers], directory);
-        let node =
-            |index| process("node", index, ports[index + 3], ["--sidecars", &sidecars], directory);
-        let (voters, nodes): (Vec<_>, Vec<_>) =
-            ((0..3).map(voter).collect(), (0..3).map(node).collect());
-        let admin =
-            AdminClient::new(voters.iter().map(|voter: &Process| voter.admin.clone()).collect());
-        let addresses = nodes.iter().map(|node: &Process| node.listen.clone()).collect();
+        let mut members = Members::on_loopback(directory, 3, 3).expect("free ports");
+        members.add_node_flags(&["--shards", "1", "--unpinned"]);
+        if std::env::var_os("PALISADE_LOG").is_none() {
+            members.set_environment("PALISADE_LOG", "error");
+        }
+        members.iter_mut().for_each(start);
+        let (admin, addresses) = (AdminClient::new(members.admin_urls()), members.data_addresses());
         let config = DataClientConfig { deadline: TIMEOUT, ..DataClientConfig::new(addresses) };
         let (client, producers) = (DataClient::new(config), RefCell::default());
-        let mut cluster = Processes { voters, nodes, admin, client, producers };
-        cluster.voters.iter_mut().chain(&mut cluster.nodes).for_each(Process::start);
+        let cluster = Processes { members, admin, client, producers };
         cluster.until("every node serves", |nodes| nodes.len() == 3).await;
         cluster
     }
@@ -166,8 +91,8 @@ impl Processes {
         let clock = Stopwatch::start();
         loop {
             let look = Stopwatch::start();
-            let asked = self.nodes.iter().map(|node| async {
-                let client = AdminClient::new(vec![node.admin.clone()]);
+            let asked = self.members.nodes().iter().map(|node| async {
+                let client = AdminClient::new(vec![node.admin_url()]);
                 client.node(TIMEOUT).await.ok().filter(|node| node.is_serving)
             });
             let nodes: Vec<NodeStatus> = join_all(asked).await.into_iter().flatten().collect();
@@ -245,13 +170,11 @@ impl Processes {
             .map(|owner| owner.index)
             .collect();
         let watched = owned.iter().step_by(owned.len().div_ceil(WATCHED));
-        let index =
-            self.nodes.iter().position(|node| node.listen == address).expect("a node of ours");
-
+        let node = self.members.listening_at(&address).expect("a node of ours");
         let clock = Stopwatch::start();
         match failure {
-            Failure::Killed => self.nodes[index].end(),
-            Failure::Stopped => self.nodes[index].signal(Signal::STOP),
+            Failure::Killed => node.process.kill().expect("the node runs"),
+            Failure::Stopped => node.process.set_paused(true).expect("the node runs"),
         }
         let appends = watched.map(|partition| async {
             self.append(*partition).await;
@@ -259,9 +182,10 @@ impl Processes {
         });
         let gaps = join_all(appends).await;
 
+        let node = self.members.listening_at(&address).expect("a node of ours");
         match failure {
-            Failure::Killed => self.nodes[index].start(),
-            Failure::Stopped => self.nodes[index].signal(Signal::CONT),
+            Failure::Killed => start(node),
+            Failure::Stopped => node.process.set_paused(false).expect("the node runs"),
         }
         (gaps, owned.len())
     }

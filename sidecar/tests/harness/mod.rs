@@ -5,11 +5,10 @@
 pub mod cluster;
 pub mod losing_proxy;
 
-use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use palisade_cluster::Members;
 use palisade_sidecar::role::{Answer, MetadataRole, Timings, VoterConfig};
 use palisade_sidecar::state::{
     Command, CreateStream, Policy, RegisterNode, StorageId, StreamKind, StreamSettings,
@@ -43,21 +42,8 @@ impl Voters {
     /// Reserves addresses and directories; starts nothing.
     pub fn new(count: usize) -> Voters {
         let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-        let addresses: Vec<SocketAddr> = (0..count * 2).map(|_| free_address()).collect();
-        let name = |position: usize| format!("v{}", position + 1);
-        let peers: Vec<_> =
-            (0..count).map(|position| (name(position), addresses[position].to_string())).collect();
-        let configs = (0..count)
-            .map(|position| VoterConfig {
-                name: name(position),
-                data_directory: directory.path().join(name(position)),
-                listen: addresses[position],
-                admin_listen: addresses[count + position],
-                peers: peers.clone(),
-                failure_domain: String::new(),
-                timings: timings(),
-            })
-            .collect();
+        let members = Members::on_loopback(directory.path(), count, 0).unwrap();
+        let configs = members.iter().map(|member| member.voter_config(timings())).collect();
         Voters { directory, configs, running: (0..count).map(|_| None).collect() }
     }
 
@@ -117,20 +103,6 @@ impl Voters {
 
     pub fn path(&self, position: usize) -> PathBuf {
         self.configs[position].data_directory.clone()
-    }
-}
-
-/// Finds a free loopback port below the ephemeral range. Otherwise an outgoing connection could
-/// take a stopped voter's port before it restarts.
-pub fn free_address() -> SocketAddr {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    loop {
-        let number = std::process::id() * 64 + NEXT.fetch_add(1, Ordering::Relaxed);
-        let port = u16::try_from(10_000 + number % 20_000).unwrap();
-        let address = SocketAddr::from(([127, 0, 0, 1], port));
-        if std::net::TcpListener::bind(address).is_ok() {
-            return address;
-        }
     }
 }
 

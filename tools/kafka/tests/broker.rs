@@ -2,16 +2,16 @@
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};
-use std::net::TcpListener;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
+use palisade_cluster::{Process, private_host};
 use palisade_sidecar::client::{DataClient, DataClientConfig};
 use tempfile::TempDir;
 
 use crate::client::Client;
 
 pub(crate) struct Broker {
-    child: Child,
+    process: Process,
     command: Command,
     pub(crate) address: String,
     pub(crate) admin: String,
@@ -27,9 +27,8 @@ impl Broker {
     /// Starts on the data directory `data` in `directory`.
     pub(crate) fn start_in(directory: TempDir, flags: &[&str]) -> Broker {
         // These ports must be free again after a restart, so they get an address of their own.
-        let host = format!("127.{}.{}.1", fastrand::u8(1..), fastrand::u8(..));
-        let listeners = [(); 3].map(|()| TcpListener::bind((host.as_str(), 0)).unwrap());
-        let [voter, data_address, admin] = listeners.map(|it| it.local_addr().unwrap().to_string());
+        let host = private_host();
+        let [voter, data_address, admin] = [7101, 7102, 7103].map(|port| format!("{host}:{port}"));
         let mut command = Command::new(env!("CARGO_BIN_EXE_palisade-kafka"));
         command.env_clear().args(["--json", "--unpinned", "--ends-with-parent"]).args(flags);
         command.arg("--data-dir").arg(directory.path().join("data")).args([
@@ -44,8 +43,8 @@ impl Broker {
             command.args([flag, "127.0.0.1:0"]);
         }
         command.stdout(Stdio::piped()).stderr(File::create(directory.path().join("log")).unwrap());
-        let (child, address) = spawn(&mut command);
-        Broker { child, command, address, admin, data_address, directory }
+        let (process, address) = spawn(&mut command);
+        Broker { process, command, address, admin, data_address, directory }
     }
 
     pub(crate) fn connect(&self) -> Client {
@@ -57,8 +56,8 @@ impl Broker {
     }
 
     pub(crate) fn kill_and_restart(&mut self) {
-        self.child.kill().and_then(|()| self.child.wait()).unwrap();
-        (self.child, self.address) = spawn(&mut self.command);
+        self.process.kill().unwrap();
+        (self.process, self.address) = spawn(&mut self.command);
     }
 
     pub(crate) fn log(&self) -> String {
@@ -67,25 +66,25 @@ impl Broker {
 
     /// Returns the most memory that the process has had resident.
     pub(crate) fn peak_mebibytes(&self) -> u64 {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();
-        let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
-        peak.unwrap().trim().parse::<u64>().unwrap() >> 10
+        self.process.memory_bytes("VmHWM").unwrap() >> 20
     }
 }
 
-fn spawn(command: &mut Command) -> (Child, String) {
-    let mut child = command.spawn().unwrap();
-    let lines = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
+fn spawn(command: &mut Command) -> (Process, String) {
+    let mut process = Process::spawn("the broker", command).unwrap();
+    let lines = BufReader::new(process.take_stdout().unwrap()).lines().map(Result::unwrap);
     let mut events = lines.map(|line| serde_json::from_str::<serde_json::Value>(&line).unwrap());
     let serving = events.find(|event| event["event"] != "started").unwrap();
     let address = serving["kafka_listen"].as_str().unwrap_or_else(|| panic!("{serving}"));
-    (child, address.to_owned())
+    (process, address.to_owned())
 }
 
 /// A panic in one of the broker's tasks would only close a connection, so this looks for one.
 impl Drop for Broker {
     fn drop(&mut self) {
-        self.child.kill().and_then(|()| self.child.wait()).unwrap();
+        if self.process.is_started() {
+            self.process.kill().unwrap();
+        }
         let log = self.log();
         eprint!("{log}");
         assert!(std::thread::panicking() || !log.contains("panicked"));

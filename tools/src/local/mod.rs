@@ -1,34 +1,25 @@
-//! What `quickstart` and `torture` need for a cluster on this machine: a directory, ports and child
-//! processes.
+//! What `quickstart` and `torture` need for a cluster on this machine: a directory, and the command
+//! that starts its members.
 
-mod child_process;
 mod scratch;
 
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::os::unix::process::CommandExt as _;
+use std::process::Command;
 
-use anyhow::{Context, ensure};
-pub(crate) use child_process::ChildProcess;
+use anyhow::Context;
 pub(crate) use scratch::Scratch;
 
-/// Picks free loopback ports below the ephemeral range, so that an outgoing connection cannot take
-/// the port of a stopped voter or node.
-pub(crate) fn free_addresses(count: usize) -> anyhow::Result<Vec<SocketAddr>> {
-    const FIRST: u16 = 20_000;
-    const LAST: u16 = 32_000;
-    const TRIES_MAX: usize = 1000;
-    let mut taken: Vec<TcpListener> = Vec::new();
-    for _ in 0..TRIES_MAX {
-        if taken.len() == count {
-            break;
-        }
-        match TcpListener::bind((Ipv4Addr::LOCALHOST, fastrand::u16(FIRST..LAST))) {
-            Err(error) if error.kind() == std::io::ErrorKind::AddrInUse => {}
-            bound => taken.push(bound.context("binding a loopback port")?),
+/// Returns a command for this program, without arguments.
+pub(crate) fn own_command() -> anyhow::Result<Command> {
+    let program = std::env::current_exe().context("finding the path of this program")?;
+    let mut command = Command::new(program);
+    // Do not pass on settings that are meant for other Palisade processes.
+    for (name, _) in std::env::vars_os() {
+        if name.to_string_lossy().starts_with("PALISADE_") && name != "PALISADE_LOG" {
+            command.env_remove(name);
         }
     }
-    ensure!(taken.len() == count, "cannot find {count} free loopback ports from {FIRST} to {LAST}");
-    taken
-        .iter()
-        .map(|listener| listener.local_addr().context("asking for a loopback port"))
-        .collect()
+    // Ctrl-C should reach only this process, which then stops its children.
+    command.process_group(0);
+    Ok(command)
 }

@@ -11,6 +11,7 @@ use palisade_sidecar::client::{AppendOptions, DataClient, ProducerClient, Record
 use super::cluster::Cluster;
 use super::input::Input;
 use super::load::AckHistory;
+use crate::local::own_command;
 
 /// How an owner fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +43,7 @@ pub(super) async fn fail_owner(
     let first = owners.iter().find(|owner| owner.index == 0).context("partition 0 has no owner")?;
     let same_node = owners.iter().filter(|owner| owner.address == first.address);
     let partitions: Vec<u32> = same_node.map(|owner| owner.index).collect();
-    let node = cluster.node_at(&first.address)?;
+    let node = cluster.members.listening_at(&first.address)?;
     let name = node.name.clone();
 
     let failed = SystemClock.now();
@@ -86,9 +87,9 @@ pub(super) async fn bring_back(
     failure: Failure,
     history: &mut AckHistory,
 ) -> anyhow::Result<()> {
-    let node = cluster.node(&failed.node)?;
+    let node = cluster.members.named_mut(&failed.node)?;
     match failure {
-        Failure::Closed => node.start()?,
+        Failure::Closed => node.start(own_command()?)?,
         Failure::Silent => node.process.set_paused(false)?,
     }
     cluster.wait_for_replicas(&failed.node, stream, &history.ends()).await

@@ -13,7 +13,6 @@ mod cluster;
 mod failures;
 mod input;
 mod load;
-mod node_process;
 mod queue;
 mod raw_device;
 pub(crate) mod report;

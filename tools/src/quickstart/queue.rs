@@ -49,7 +49,8 @@ pub(super) async fn lose_owner(
     let in_flight = queue.receive(IN_FLIGHT, RECEIVE_WAIT).await.context("receiving jobs")?.len();
 
     let owners = client.owners(QUEUE).await.context("looking up the queue's owner")?.owners;
-    let node = cluster.node_at(&owners.first().context("the queue has no owner")?.address)?;
+    let node =
+        cluster.members.listening_at(&owners.first().context("the queue has no owner")?.address)?;
     let killed = SystemClock.now();
     node.process.kill()?;
     let rest = finish(&mut queue, JOBS).await?;

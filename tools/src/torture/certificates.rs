@@ -1,9 +1,9 @@
 //! The authority, the members' certificates and the clients' user of a run with `--tls`.
 
 use std::path::PathBuf;
-use std::process::Command;
 
 use anyhow::Context;
+use palisade_cluster::Member;
 use palisade_process::certificates::{Certified, Holder, now};
 use palisade_sidecar::security::{Credentials, Rights, Tls, TlsFiles, TlsMode, Token, User};
 
@@ -43,15 +43,11 @@ impl Certificates {
         })
     }
 
-    pub(super) fn add_flags(&self, command: &mut Command, member: &str) {
+    pub(super) fn add_flags(&self, member: &mut Member) {
         let [[ca, _], [certificate, key]] =
-            [AUTHORITY, member].map(|it| paths(&self.directory, it));
-        command
-            .arg("--tls-ca")
-            .arg(ca)
-            .arg("--tls-cert")
-            .arg(certificate)
-            .arg("--tls-key")
-            .arg(key);
+            [AUTHORITY, &member.name].map(|it| paths(&self.directory, it));
+        for (flag, path) in [("--tls-ca", ca), ("--tls-cert", certificate), ("--tls-key", key)] {
+            member.flags.extend([flag.into(), path.into()]);
+        }
     }
 }

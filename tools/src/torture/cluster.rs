@@ -2,13 +2,12 @@
 //! directory.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::net::SocketAddr;
 use std::os::unix::process::CommandExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
+use palisade_cluster::{Member, Members};
 use palisade_sidecar::admin::{AdminAnswer, AdminClient, CanStop, UserRequest};
 use palisade_sidecar::client::{DataClient, DataClientConfig};
 use palisade_sidecar::security::UserChange;
@@ -17,8 +16,8 @@ use super::certificates::Certificates;
 use super::clients::QUEUE;
 use super::network::PrivateNetwork;
 use super::until;
-use crate::cli::{Io, TortureArgs};
-use crate::local::{ChildProcess, free_addresses};
+use crate::cli::TortureArgs;
+use crate::local::own_command;
 
 /// The indexes of the processes.
 pub(super) const VOTERS: [usize; 3] = [0, 1, 2];
@@ -29,20 +28,11 @@ const TIMINGS: &str = "lease=2s,node-silent=1s,election-min=250ms,election-max=4
 
 pub(super) const ADMIN_DEADLINE: Duration = Duration::from_secs(2);
 
-pub(super) struct Member {
-    pub(super) name: String,
-    pub(super) directory: PathBuf,
-    pub(super) process: ChildProcess,
-    listen: SocketAddr,
-    admin: SocketAddr,
-}
-
 pub(super) struct Cluster {
-    pub(super) members: Vec<Member>,
+    pub(super) members: Members,
     pub(super) admin: AdminClient,
     network: Option<PrivateNetwork>,
     certificates: Option<Certificates>,
-    io: Io,
 }
 
 impl Cluster {
@@ -51,53 +41,33 @@ impl Cluster {
         args: &TortureArgs,
         network: Option<PrivateNetwork>,
     ) -> anyhow::Result<Cluster> {
-        let member = |(name, addresses): (&str, &[SocketAddr])| Member {
-            name: name.to_owned(),
-            directory: directory.join(name),
-            process: ChildProcess::new(name),
-            listen: addresses[0],
-            admin: addresses[1],
-        };
-        let (names, addresses) = (["v1", "v2", "v3", "n1", "n2", "n3"], free_addresses(12)?);
-        let members: Vec<_> = names.into_iter().zip(addresses.chunks(2)).map(member).collect();
+        let mut members = Members::on_loopback(directory, VOTERS.len(), NODES.len())?;
+        let names: Vec<_> = members.iter().map(|member| member.name.as_str()).collect();
         let certificates =
             args.tls.then(|| Certificates::create(directory.join("tls"), &names)).transpose()?;
+        members.add_node_flags(&["--shards", "1", "--unpinned", "--io", args.io.word()]);
+        for member in members.iter_mut() {
+            member.add_flags(&["--profile", "fast", "--timings", TIMINGS]);
+            if let Some(certificates) = &certificates {
+                certificates.add_flags(member);
+            }
+        }
         let admin = AdminClient::with_credentials(
-            VOTERS.map(|it| format!("http://{}", members[it].admin)).into(),
+            members.admin_urls(),
             certificates.as_ref().map(|it| it.operator.clone()).unwrap_or_default(),
         );
-        let mut cluster = Cluster { members, admin, network, certificates, io: args.io };
+        let mut cluster = Cluster { members, admin, network, certificates };
         VOTERS.into_iter().chain(NODES).try_for_each(|index| cluster.restart(index))?;
         Ok(cluster)
     }
 
     /// Starts a process that is not running.
     pub(super) fn restart(&mut self, index: usize) -> anyhow::Result<()> {
-        let voters = VOTERS.map(|voter| &self.members[voter]);
-        let peers = voters.map(|it| format!("{}={}", it.name, it.listen)).join(",");
-        let sidecars = voters.map(|it| it.listen.to_string()).join(",");
-        let (mut command, member) = (ChildProcess::command()?, &mut self.members[index]);
-        match VOTERS.contains(&index) {
-            true => command.args(["sidecar", "run", "--peers", &peers]),
-            false => command
-                .args(["node", "run", "--sidecars", &sidecars, "--shards", "1", "--unpinned"])
-                .args(["--io", self.io.word()]),
-        };
-        let path = member.directory.with_extension("log");
-        let log = File::options().create(true).append(true).open(&path);
-        command
-            .args(["--ends-with-parent", "--profile", "fast", "--timings", TIMINGS])
-            .args(["--name", &member.name, "--listen", &member.listen.to_string()])
-            .args(["--admin-listen", &member.admin.to_string(), "--data-dir"])
-            .arg(&member.directory)
-            .stderr(log.with_context(|| format!("opening {}", path.display()))?);
-        if let Some(certificates) = &self.certificates {
-            certificates.add_flags(&mut command, &member.name);
-        }
+        let mut command = own_command()?;
         if self.network.is_some() {
             command.gid(PrivateNetwork::group_of(index));
         }
-        member.process.start(command)
+        self.members[index].start(command)
     }
 
     pub(super) fn can_cut(&self) -> bool {
@@ -114,7 +84,7 @@ impl Cluster {
 
     pub(super) fn new_client(&self) -> DataClient {
         DataClient::with_credentials(
-            DataClientConfig::new(NODES.map(|it| self.members[it].listen.to_string()).into()),
+            DataClientConfig::new(self.members.data_addresses()),
             self.certificates.as_ref().map(|it| it.client.clone()).unwrap_or_default(),
         )
     }
@@ -172,7 +142,7 @@ impl Cluster {
 
     /// Fails unless the cluster could lose any one process.
     pub(super) async fn check_redundant(&self) -> anyhow::Result<()> {
-        for Member { name, .. } in &self.members {
+        for Member { name, .. } in self.members.iter() {
             if let CanStop::No(refusal) = self.admin.can_stop(name, ADMIN_DEADLINE).await? {
                 bail!("the cluster could not lose {name}: {refusal:?}");
             }

@@ -100,7 +100,7 @@ fn network_benchmark_deletes_its_stream_from_a_running_cluster() {
     cluster.run_until_done(&["stream", "create", "orders", "--replicas", "2"]);
     let flags = [
         "--admin",
-        &cluster.admin,
+        &cluster.members.admin_urls().join(","),
         "--replicas",
         "2",
         "--runtime",

@@ -13,35 +13,38 @@
 
 #![allow(unreachable_pub, reason = "the harness is used only by these tests")]
 
+pub mod group;
 pub mod history;
 mod http;
+pub mod link;
 mod network;
 pub mod partitions;
 pub mod pinned;
-mod process;
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::process::{ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use palisade_cluster::{Member, Members};
 use serde_json::Value;
 
 pub use http::Answer;
 pub use network::Network;
-use process::{Process, Role};
 
 /// The timeout for any condition, generous enough for a busy machine.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 /// The time within which a process must respond when there is no majority.
 pub const TWO_SECONDS: Duration = Duration::from_secs(2);
 
+/// How much of a process's output a failed test prints.
+const OUTPUT_TAIL_BYTES: usize = 4000;
+
 /// Voters `v1`, `v2` .. and nodes `n1`, `n2` .., running or not. Dropping it kills them.
 pub struct Cluster {
     // Fields are dropped in this order: the processes, then their network, then their files.
-    processes: BTreeMap<String, Process>,
+    members: Members,
     pub network: Network,
     _scratch: tempfile::TempDir,
     /// Whether `admission` has been set to `open`.
@@ -64,23 +67,14 @@ impl Cluster {
     pub fn new(voters: usize, nodes: usize) -> Cluster {
         let mut network = Network::new();
         let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-        let mut processes = BTreeMap::new();
-        let names = (1..=voters).map(|number| (Role::Voter, format!("v{number}")));
-        let names = names.chain((1..=nodes).map(|number| (Role::Node, format!("n{number}"))));
-        for (role, name) in names {
-            let addresses = network.add(&name, 2);
-            let directory = scratch.path().join(&name);
-            processes.insert(name, Process::new(role, directory, addresses[0], addresses[1]));
-        }
-        let mut cluster =
-            Cluster { processes, network, _scratch: scratch, is_open: Cell::new(false) };
-        let peers: Vec<(String, String)> = cluster
-            .processes
-            .iter()
-            .filter(|(_, process)| process.role == Role::Voter)
-            .map(|(name, process)| (name.clone(), process.listen.to_string()))
-            .collect();
-        cluster.set_peers(&peers);
+        let members = Members::new(scratch.path(), voters, nodes, |name| Ok(network.add(name)));
+        let mut cluster = Cluster {
+            members: members.unwrap(),
+            network,
+            _scratch: scratch,
+            is_open: Cell::new(false),
+        };
+        cluster.members.add_node_flags(&["--shards", "1"]);
         // These timings are short enough for tests, and long enough for a shared machine.
         cluster.set_environment("PALISADE_PROFILE", "fast");
         let slower = "lease=2s,node-silent=1s,election-min=250ms,election-max=400ms";
@@ -99,30 +93,36 @@ impl Cluster {
 
     /// Sets the voters' names and addresses for processes that start from now on.
     pub fn set_peers(&mut self, peers: &[(String, String)]) {
-        self.processes.values_mut().for_each(|process| process.set_peers(peers));
+        self.members.set_peers(peers);
     }
 
     /// Sets a variable for processes that start from now on.
     pub fn set_environment(&mut self, name: &str, value: &str) {
-        for process in self.processes.values_mut() {
-            process.environment.insert(name.to_owned(), value.to_owned());
-        }
+        self.members.set_environment(name, value);
     }
 
     /// Adds a flag for the next start of one process. It replaces the value of an earlier call.
     pub fn add_flag(&mut self, name: &str, flag: &str, value: &str) {
-        let process = self.processes.get_mut(name).unwrap();
-        match process.flags.iter().position(|it| it == flag) {
-            Some(at) => process.flags[at + 1] = value.to_owned(),
-            None => process.flags.extend([flag.to_owned(), value.to_owned()]),
+        let member = self.member_mut(name);
+        match member.flags.iter().position(|it| it == flag) {
+            Some(at) => member.flags[at + 1] = value.into(),
+            None => member.add_flags(&[flag, value]),
         }
+    }
+
+    fn member(&self, name: &str) -> &Member {
+        self.members.named(name).unwrap()
+    }
+
+    fn member_mut(&mut self, name: &str) -> &mut Member {
+        self.members.named_mut(name).unwrap()
     }
 
     /// Starts a process, without waiting for it to respond.
     pub fn start(&mut self, name: &str) {
         let binary = env!("CARGO_BIN_EXE_palisade");
         let command = self.network.command_at(name, binary);
-        self.processes.get_mut(name).unwrap().start(name, command);
+        self.member_mut(name).start(command).unwrap();
     }
 
     /// Starts every process that is not running.
@@ -136,37 +136,37 @@ impl Cluster {
 
     /// Kills a process with SIGKILL.
     pub fn kill(&mut self, name: &str) {
-        self.processes.get_mut(name).unwrap().kill();
+        self.member_mut(name).process.kill().unwrap();
     }
 
     /// Sends SIGTERM to a process and waits for it to exit.
     pub fn terminate(&mut self, name: &str) -> ExitStatus {
-        self.processes.get_mut(name).unwrap().terminate(name)
+        self.member_mut(name).process.terminate().unwrap()
     }
 
     /// Waits until a process exits by itself. Returns its status and the end of its output.
     pub fn until_ended(&mut self, name: &str) -> (ExitStatus, String) {
-        let process = self.processes.get_mut(name).unwrap();
-        (process.until_ended(name), process.output_tail())
+        let member = self.member_mut(name);
+        (member.process.wait().unwrap(), output_tail(member))
     }
 
     /// Pauses a process with SIGSTOP. Its connections stay open.
     pub fn pause(&self, name: &str) {
-        self.processes[name].signal(rustix::process::Signal::STOP);
+        self.member(name).process.set_paused(true).unwrap();
     }
 
     /// Resumes a paused process.
     pub fn resume(&self, name: &str) {
-        self.processes[name].signal(rustix::process::Signal::CONT);
+        self.member(name).process.set_paused(false).unwrap();
     }
 
     pub fn is_running(&self, name: &str) -> bool {
-        self.processes[name].is_started()
+        self.member(name).process.is_started()
     }
 
     /// Returns the names of all processes, running or not.
     pub fn names(&self) -> Vec<String> {
-        self.processes.keys().cloned().collect()
+        self.members.nodes().iter().chain(self.members.voters()).map(|it| it.name.clone()).collect()
     }
 
     /// Returns the names of the running processes.
@@ -176,42 +176,39 @@ impl Cluster {
 
     /// Returns the data directory of a process.
     pub fn directory(&self, name: &str) -> PathBuf {
-        self.processes[name].directory.clone()
+        self.member(name).directory.clone()
     }
 
     /// Returns the most memory that a running process has had resident.
     pub fn peak_mebibytes(&self, name: &str) -> u64 {
-        let status = format!("/proc/{}/status", self.processes[name].id());
-        let status = std::fs::read_to_string(status).unwrap();
-        let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
-        peak.unwrap().trim().parse::<u64>().unwrap() >> 10
+        self.member(name).process.memory_bytes("VmHWM").unwrap() >> 20
     }
 
     /// Returns everything that a process has printed.
     pub fn output(&self, name: &str) -> String {
-        std::fs::read_to_string(self.processes[name].output_path()).unwrap()
+        self.member(name).log().unwrap()
     }
 
     /// Returns the `--listen` address of a process.
     pub fn address(&self, name: &str) -> String {
-        self.processes[name].listen.to_string()
+        self.member(name).listen.to_string()
     }
 
     /// Returns the admin URL of a process.
     pub fn admin(&self, name: &str) -> String {
-        format!("http://{}", self.processes[name].admin)
+        self.member(name).admin_url()
     }
 
     pub fn get(&self, name: &str, path: &str) -> Answer {
-        http::ask(self.processes[name].admin, "GET", path, None)
+        http::ask(self.member(name).admin, "GET", path, None)
     }
 
     pub fn post(&self, name: &str, path: &str, body: &Value) -> Answer {
-        http::ask(self.processes[name].admin, "POST", path, Some(body))
+        http::ask(self.member(name).admin, "POST", path, Some(body))
     }
 
     pub fn delete(&self, name: &str, path: &str) -> Answer {
-        http::ask(self.processes[name].admin, "DELETE", path, None)
+        http::ask(self.member(name).admin, "DELETE", path, None)
     }
 
     /// Returns the body of `GET /v1/status`, or null if there is no response.
@@ -229,7 +226,7 @@ impl Cluster {
     pub fn palisade(&self, asked: &[&str], arguments: &[&str]) -> Finished {
         let admin: Vec<String> = asked.iter().map(|name| self.admin(name)).collect();
         let started = Instant::now();
-        let output = std::process::Command::new(env!("CARGO_BIN_EXE_palisade"))
+        let output = program()
             .args(arguments)
             .arg("--json")
             .env("PALISADE_ADMIN", admin.join(","))
@@ -324,11 +321,21 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            for (name, process) in &self.processes {
-                eprintln!("== the end of the output of {name}\n{}", process.output_tail());
+            for member in self.members.iter() {
+                eprintln!("== the end of the output of {}\n{}", member.name, output_tail(member));
             }
         }
     }
+}
+
+fn output_tail(member: &Member) -> String {
+    let log = member.log().unwrap_or_else(|error| format!("{error:#}"));
+    log[log.floor_char_boundary(log.len().saturating_sub(OUTPUT_TAIL_BYTES))..].to_owned()
+}
+
+/// Returns a command for `palisade`, without arguments.
+pub fn program() -> Command {
+    Command::new(env!("CARGO_BIN_EXE_palisade"))
 }
 
 /// Returns whether io_uring with `O_DIRECT` is available. If not, reports `what` as skipped.

@@ -7,12 +7,13 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use palisade_cluster::free_address;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 /// The directory with each namespace's hosts file. Source: ip-netns(8).
@@ -68,17 +69,16 @@ impl Network {
         false
     }
 
-    /// Adds a host for one process, and returns `ports` free addresses on it.
-    pub fn add(&mut self, place: &str, ports: u8) -> Vec<SocketAddr> {
+    /// Adds a host for one process, and returns two free addresses on it.
+    pub fn add(&mut self, place: &str) -> [SocketAddr; 2] {
         let number = u8::try_from(self.places.len() + 1).unwrap();
         self.places.insert(place.to_owned(), number);
         match &self.kind {
             Kind::Bridge(bridge) => {
                 bridge.add(place, number);
-                let address = |port| SocketAddr::from((address_of(number), 7000 + u16::from(port)));
-                (1..=ports).map(address).collect()
+                [7001, 7002].map(|port| SocketAddr::from((address_of(number), port)))
             }
-            Kind::Loopback { .. } => (0..ports).map(|_| free_address()).collect(),
+            Kind::Loopback { .. } => [(); 2].map(|()| free_address().unwrap()),
         }
     }
 
@@ -291,18 +291,4 @@ fn run(program: &str, arguments: &[&str]) -> Result<(), String> {
     }
     let printed = String::from_utf8_lossy(&output.stderr);
     Err(format!("{program} {}: {}", arguments.join(" "), printed.trim()))
-}
-
-/// Finds a free loopback port below the ephemeral range, so that an outgoing connection cannot take
-/// the port of a stopped process.
-fn free_address() -> SocketAddr {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    loop {
-        let number = std::process::id() * 64 + NEXT.fetch_add(1, Ordering::Relaxed);
-        let port = u16::try_from(10_000 + number % 20_000).unwrap();
-        let address = SocketAddr::from(([127, 0, 0, 1], port));
-        if TcpListener::bind(address).is_ok() {
-            return address;
-        }
-    }
 }

@@ -62,7 +62,7 @@ fn is_found(cluster: &Cluster, code: &str) -> bool {
 }
 
 fn has_logged(cluster: &Cluster, name: &str, words: &str) -> bool {
-    let printed = std::fs::read(cluster.directory(name).with_extension("said")).unwrap();
+    let printed = std::fs::read(cluster.directory(name).with_extension("log")).unwrap();
     String::from_utf8_lossy(&printed).contains(words)
 }
 

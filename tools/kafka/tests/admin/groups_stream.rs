@@ -1,18 +1,17 @@
 //! The stream of the group coordinators: what it refuses, and how it recovers from old damage.
 
-use std::net::TcpListener;
 use std::time::Duration;
 
+use palisade_cluster::InProcess;
 use palisade_engine::{AppendOptions, OwnershipEvent, RecordBatch};
 use palisade_kafka::BrokerConfig;
 use palisade_kafka::protocol::{ErrorCode, HeartbeatRequest};
 use palisade_sidecar::admin::{
     AdminAnswer, AdminChange, AdminClient, ChangeRequest, CreateQueueRequest, CreateStreamRequest,
 };
-use palisade_sidecar::agent::{NodeAgent, NodeConfig};
-use palisade_sidecar::role::{Timings, VoterConfig};
+use palisade_sidecar::agent::NodeConfig;
+use palisade_sidecar::security::Security;
 use palisade_sidecar::types::{KAFKA_GROUPS_STREAM, QueueConfig};
-use palisade_sidecar::voter::Voter;
 use tokio::time::{sleep, timeout};
 
 use crate::broker::Broker;
@@ -55,23 +54,11 @@ async fn records_retention_and_dead_letters_are_refused() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn coordinators_discard_foreign_records_and_report_other_failures() {
     let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let host = format!("127.{}.{}.1", fastrand::u8(1..), fastrand::u8(..));
-    let listen = TcpListener::bind((host, 0)).unwrap().local_addr().unwrap();
-    let voter = Voter::start(VoterConfig {
-        name: "v1".to_owned(),
-        data_directory: directory.path().join("v1"),
-        listen,
-        admin_listen: "127.0.0.1:0".parse().unwrap(),
-        peers: vec![("v1".to_owned(), listen.to_string())],
-        failure_domain: String::new(),
-        timings: Timings::default(),
-    });
-    let voter = voter.await.unwrap();
-    let config = NodeConfig::new("n1", directory.path().join("n1"), vec![listen.to_string()]);
-    let node = NodeAgent::start(NodeConfig { pin_shards: false, ..config }).await.unwrap();
-    node.ready(TIMEOUT).await.unwrap();
-    let (engine, admin) =
-        (node.engine().unwrap(), AdminClient::new(vec![voter.admin_address().to_string()]));
+    let unpin = |config: &mut NodeConfig| config.pin_shards = false;
+    let cluster =
+        InProcess::start(directory.path(), 1, unpin, |_| Security::default()).await.unwrap();
+    let (node, admin) = (&cluster.nodes[0], AdminClient::new(cluster.admin_urls()));
+    let engine = node.engine().unwrap();
     let name = KAFKA_GROUPS_STREAM.to_owned();
     let stream = CreateStreamRequest { name, partitions: 8, ..Default::default() };
     admin.create_stream(&stream, TIMEOUT).await.unwrap();
@@ -92,7 +79,7 @@ async fn coordinators_discard_foreign_records_and_report_other_failures() {
 
     let mut config = BrokerConfig::default();
     config.listen.set_port(0);
-    let broker = palisade_kafka::Broker::start(&node, config).await.unwrap();
+    let broker = palisade_kafka::Broker::start(node, config).await.unwrap();
 
     timeout(TIMEOUT, until_failed_coordinators(&admin, 1)).await.unwrap();
     logs[0].alter(unlimited).await.unwrap();
@@ -101,8 +88,7 @@ async fn coordinators_discard_foreign_records_and_report_other_failures() {
     let response = Client::connect(&broker.address().to_string()).call(&heartbeat);
     assert_eq!(response.error_code, ErrorCode::UNKNOWN_MEMBER_ID);
     drop(broker);
-    node.stop().await.unwrap();
-    voter.stop().await;
+    cluster.stop().await.unwrap();
 }
 
 async fn until_failed_coordinators(admin: &AdminClient, count: usize) {

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
+use palisade_cluster::InProcess;
+use palisade_sidecar::NodeConfig;
 use palisade_sidecar::admin::{AdminAnswer, AdminClient, CreateStreamRequest};
 use palisade_sidecar::client::{AppendOptions, DataClient, DataClientConfig, RecordBatch};
-use palisade_sidecar::security::Credentials;
-use palisade_sidecar::{NodeAgent, NodeConfig, Timings, Voter, VoterConfig};
+use palisade_sidecar::security::{Credentials, Security};
 use tokio::runtime::Runtime;
 
 use crate::bench::args::{ClusterArgs, CommonArgs};
@@ -26,7 +27,7 @@ pub(super) struct Cluster {
     addresses: Vec<String>,
     admin: AdminClient,
     credentials: Credentials,
-    local: Option<(Voter, Vec<NodeAgent>)>,
+    local: Option<InProcess>,
     is_remote: bool,
     runtime: Runtime,
 }
@@ -47,8 +48,7 @@ impl Cluster {
             .is_empty()
             .then(|| runtime.block_on(start_local(args, common, scratch)))
             .transpose()?;
-        let urls =
-            local.as_ref().map(|(voter, _)| vec![format!("http://{}", voter.admin_address())]);
+        let urls = local.as_ref().map(InProcess::admin_urls);
         let credentials =
             if local.is_some() { Credentials::default() } else { args.credentials.load()? };
         let urls = urls.unwrap_or_else(|| args.admin.clone());
@@ -104,11 +104,8 @@ impl Cluster {
 
     /// Stops a local cluster, and returns the disk space of its nodes.
     pub(super) fn close(mut self, scratch: &Scratch) -> anyhow::Result<Option<u64>> {
-        let Some((voter, nodes)) = self.local.take() else { return Ok(None) };
-        for node in &nodes {
-            self.runtime.block_on(node.stop())?;
-        }
-        self.runtime.block_on(voter.stop());
+        let Some(local) = self.local.take() else { return Ok(None) };
+        self.runtime.block_on(local.stop())?;
         scratch.used_bytes("nodes").map(Some)
     }
 }
@@ -131,31 +128,14 @@ async fn start_local(
     args: &ClusterArgs,
     common: &CommonArgs,
     scratch: &Scratch,
-) -> anyhow::Result<(Voter, Vec<NodeAgent>)> {
-    // A voter's address must be known before it starts.
-    let listen = std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?;
-    let voter = Voter::start(VoterConfig {
-        name: "v1".to_owned(),
-        data_directory: scratch.join("voter"),
-        listen,
-        admin_listen: "127.0.0.1:0".parse()?,
-        peers: vec![("v1".to_owned(), listen.to_string())],
-        failure_domain: String::new(),
-        timings: Timings::default(),
-    });
-    let (voter, mut nodes) = (voter.await.context("starting a voter")?, Vec::new());
-    for name in (1..=args.replicas).map(|number| format!("n{number}")) {
-        let config = NodeConfig {
-            shards: common.shards.into(),
-            // Several nodes would all choose the same cores.
-            pin_shards: args.replicas == 1,
-            io: common.io.into(),
-            arena_bytes: usize::try_from(common.arena).context("--arena")?,
-            ..NodeConfig::new(&name, scratch.join("nodes").join(&name), vec![listen.to_string()])
-        };
-        let node = NodeAgent::start(config).await.with_context(|| format!("starting {name}"))?;
-        node.ready(TIMEOUT).await.with_context(|| format!("starting {name}"))?;
-        nodes.push(node);
-    }
-    Ok((voter, nodes))
+) -> anyhow::Result<InProcess> {
+    let arena_bytes = usize::try_from(common.arena).context("--arena")?;
+    let configure = |config: &mut NodeConfig| {
+        config.data_directory = scratch.join("nodes").join(&config.name);
+        config.shards = common.shards.into();
+        config.io = common.io.into();
+        config.arena_bytes = arena_bytes;
+    };
+    let directory = scratch.join("voter");
+    InProcess::start(&directory, args.replicas.into(), configure, |_| Security::default()).await
 }

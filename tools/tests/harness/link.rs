@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// What the proxy does to the frames that it forwards to the voter.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) enum Fault {
+pub enum Fault {
     #[default]
     None,
     /// Delays each request. A connection has one request in flight at a time, so this is the
@@ -22,14 +22,14 @@ pub(super) enum Fault {
     Version6,
 }
 
-pub(super) struct Link {
-    pub(super) address: String,
+pub struct Link {
+    pub address: String,
     fault: Arc<Mutex<Fault>>,
     is_over: Arc<AtomicBool>,
 }
 
 impl Link {
-    pub(super) fn before(voter: String) -> Link {
+    pub fn before(voter: String) -> Link {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let link = Link { address, fault: Arc::default(), is_over: Arc::default() };
@@ -44,7 +44,7 @@ impl Link {
         link
     }
 
-    pub(super) fn set(&self, fault: Fault) {
+    pub fn set(&self, fault: Fault) {
         *self.fault.lock().unwrap() = fault;
     }
 }
