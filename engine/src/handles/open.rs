@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::Identity;
 use palisade_engine_format::id::{JournalId, PartitionId, StorageId, StreamId};
 use palisade_engine_format::rules::{Rule, StorageRule};
@@ -210,18 +211,20 @@ impl Engine {
 }
 
 /// Checks or writes the directory's identity, and divides its tables among this engine's shards.
-async fn prepare_directory(
-    environment: &ShardEnvironment,
-    config: &EngineConfig,
+fn prepare_directory<'a>(
+    environment: &'a ShardEnvironment,
+    config: &'a EngineConfig,
     storage: StorageId,
-) -> Result<Identity, OpenError> {
-    let identity = claim(&environment.disk, config, storage).await?;
-    let io = FileIo::new(&environment.disk, &environment.runtime, None);
-    let seed = config.seed.unwrap_or_else(system_seed) ^ environment.clock.wall().0;
-    let (directory, random) = (&config.data_directory, fastrand::Rng::with_seed(seed));
-    let resharded = reshard(&io, directory, config.shards, shard_of, random).await;
-    resharded.map_err(OpenLogError::from)?;
-    Ok(identity)
+) -> LocalBoxFuture<'a, Result<Identity, OpenError>> {
+    Box::pin(async move {
+        let identity = claim(&environment.disk, config, storage).await?;
+        let io = FileIo::new(&environment.disk, &environment.runtime, None);
+        let seed = config.seed.unwrap_or_else(system_seed) ^ environment.clock.wall().0;
+        let (directory, random) = (&config.data_directory, fastrand::Rng::with_seed(seed));
+        let resharded = reshard(&io, directory, config.shards, shard_of, random).await;
+        resharded.map_err(OpenLogError::from)?;
+        Ok(identity)
+    })
 }
 
 /// Returns how many partitions each shard opens concurrently if the process may have `files_max`

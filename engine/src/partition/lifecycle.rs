@@ -6,6 +6,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{Epoch, NodeId, Offset};
 use palisade_engine_format::{Descriptor, Member, Policy, ReplicaSet};
 use palisade_engine_io::disk::{DiskError, DiskOperation};
@@ -64,36 +65,39 @@ impl PartitionLog {
 
     /// Starts the store and makes the promise durable. Then activates the epoch, if one is given,
     /// and buffers its marker. The caller holds `changing`.
-    pub(crate) async fn begin_changes(
+    pub(crate) fn begin_changes(
         self: &Rc<Self>,
         activation: Option<Activation>,
-    ) -> Result<(), DiskError> {
-        let promise = activation.as_ref().map(|it| (it.epoch, it.descriptor.clone()));
-        self.stored.begin_start(promise).await?;
-        // Reserve the marker's space first, so that no await separates the activation from its
-        // marker.
-        let marker = match activation {
-            Some(it) => Some((self.stored.reserve_marker(&it.descriptor).await?, it)),
-            None => None,
-        };
-        if self.stored.lifecycle.is_stopped() {
-            // The log stopped during the wait for memory. A stopped replica cannot promise, so it
-            // must not become the owner.
-            return Ok(());
-        }
-        if let Some((space, Activation { epoch, descriptor, rule })) = marker {
-            let mut state = self.state.borrow_mut();
-            assert!(epoch >= state.fence.promised(), "a stale epoch is never activated");
-            let is_sole = is_sole(&self.context, state.fence.descriptor());
-            state.role.own(Ownership { epoch, rule }, is_sole);
-            let (now, is_replicated) = (self.context.clock.wall(), !self.context.is_standalone());
-            let stamp = state.sequencer.assign_marker(epoch, now, is_replicated);
-            drop(state);
-            self.stored.push_marker(space, &descriptor, &stamp);
-        }
-        self.publish(&self.state.borrow());
-        self.stored.finish_start();
-        Ok(())
+    ) -> LocalBoxFuture<'_, Result<(), DiskError>> {
+        Box::pin(async move {
+            let promise = activation.as_ref().map(|it| (it.epoch, it.descriptor.clone()));
+            self.stored.begin_start(promise).await?;
+            // Reserve the marker's space first, so that no await separates the activation from its
+            // marker.
+            let marker = match activation {
+                Some(it) => Some((self.stored.reserve_marker(&it.descriptor).await?, it)),
+                None => None,
+            };
+            if self.stored.lifecycle.is_stopped() {
+                // The log stopped during the wait for memory. A stopped replica cannot promise, so it
+                // must not become the owner.
+                return Ok(());
+            }
+            if let Some((space, Activation { epoch, descriptor, rule })) = marker {
+                let mut state = self.state.borrow_mut();
+                assert!(epoch >= state.fence.promised(), "a stale epoch is never activated");
+                let is_sole = is_sole(&self.context, state.fence.descriptor());
+                state.role.own(Ownership { epoch, rule }, is_sole);
+                let (now, is_replicated) =
+                    (self.context.clock.wall(), !self.context.is_standalone());
+                let stamp = state.sequencer.assign_marker(epoch, now, is_replicated);
+                drop(state);
+                self.stored.push_marker(space, &descriptor, &stamp);
+            }
+            self.publish(&self.state.borrow());
+            self.stored.finish_start();
+            Ok(())
+        })
     }
 
     /// Returns the grant that a standalone engine gives itself. It always uses a new term, so no
@@ -170,31 +174,33 @@ impl PartitionLog {
 
     /// Drains and closes the log, and marks its checkpoint clean. If the checkpoint write fails,
     /// the call can be repeated.
-    pub(crate) async fn close(self: &Rc<Self>) -> Result<Offset, ChangeError> {
-        let _changing = self.stored.changing.lock().await;
-        if self.stored.is_closed_cleanly() {
-            return Err(ChangeError::Closed);
-        }
-        let _paused = self.stored.pause();
-        self.reject_queued(&AppendError::Closed);
-        let drained = self.stored.drain_for_drop().await;
-        if let Err(error @ ChangeError::TooFewFiles { .. }) = drained {
-            // The log stays open, because only a running log writes the batches it has admitted.
-            self.stored.lifecycle.set_deleting(false);
-            return Err(error);
-        }
-        self.stored.mark_closed();
-        let log_end = self.state.borrow().sequencer.watermarks().log_end;
-        self.step_down(&StepDown::Closed);
-        self.status.set_closed();
-        self.reject_queued(&AppendError::Closed);
+    pub(crate) fn close(self: &Rc<Self>) -> LocalBoxFuture<'_, Result<Offset, ChangeError>> {
+        Box::pin(async move {
+            let _changing = self.stored.changing.lock().await;
+            if self.stored.is_closed_cleanly() {
+                return Err(ChangeError::Closed);
+            }
+            let _paused = self.stored.pause();
+            self.reject_queued(&AppendError::Closed);
+            let drained = self.stored.drain_for_drop().await;
+            if let Err(error @ ChangeError::TooFewFiles { .. }) = drained {
+                // The log stays open, because only a running log writes the batches it has admitted.
+                self.stored.lifecycle.set_deleting(false);
+                return Err(error);
+            }
+            self.stored.mark_closed();
+            let log_end = self.state.borrow().sequencer.watermarks().log_end;
+            self.step_down(&StepDown::Closed);
+            self.status.set_closed();
+            self.reject_queued(&AppendError::Closed);
 
-        self.tail_moved.notify_waiters();
-        // This comes before the last write, which needs a file descriptor.
-        self.stored.close_files().await;
-        drained?;
-        self.stored.persist_close().await?;
-        Ok(log_end)
+            self.tail_moved.notify_waiters();
+            // This comes before the last write, which needs a file descriptor.
+            self.stored.close_files().await;
+            drained?;
+            self.stored.persist_close().await?;
+            Ok(log_end)
+        })
     }
 
     /// Closes the log and deletes its files. The deletion takes effect when the directory is

@@ -8,7 +8,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-use futures_util::future::select;
+use futures_util::future::{LocalBoxFuture, select};
 use palisade_engine_format::id::{Epoch, Offset};
 use palisade_engine_format::{LogPoint, Member, WallTime};
 use palisade_engine_protocol::{Body, Leader, LeaseState, Stage, Unable};
@@ -74,32 +74,36 @@ impl PartitionLog {
 
     /// Applies retention: rolls the active segment if its first record has expired, then trims the
     /// expired closed segments. Returns the new log start.
-    pub(crate) async fn apply_retention(self: &Rc<Self>) -> Result<Offset, ChangeError> {
-        let (limits, start) = {
+    pub(crate) fn apply_retention(
+        self: &Rc<Self>,
+    ) -> LocalBoxFuture<'_, Result<Offset, ChangeError>> {
+        Box::pin(async move {
+            let (limits, start) = {
+                let _permit = self.context.retention.acquire().await;
+                let _changing = self.stored.changing.lock().await;
+                self.check_change(&self.state.borrow())?;
+                self.roll_expired().await?;
+                let now = self.context.retention_time();
+                let state = self.state.borrow();
+                match self.stored.retained_start(now) {
+                    Some(start) => (self.stored.settings.get().retention, start),
+                    None => return Ok(state.sequencer.watermarks().log_start),
+                }
+            };
+            self.confirm_limits(limits).await?;
             let _permit = self.context.retention.acquire().await;
-            let _changing = self.stored.changing.lock().await;
-            self.check_change(&self.state.borrow())?;
-            self.roll_expired().await?;
+            // The first measurement after a restart takes long, so it must not hold up a promise.
+            self.stored.measure_if_size_limited().await;
+            let changing = self.stored.changing.lock().await;
+            self.stored.measure_if_size_limited().await;
+            // The log or its settings may have changed meanwhile.
             let now = self.context.retention_time();
-            let state = self.state.borrow();
-            match self.stored.retained_start(now) {
-                Some(start) => (self.stored.settings.get().retention, start),
-                None => return Ok(state.sequencer.watermarks().log_start),
+            let expired = self.stored.retained_start(now);
+            match expired {
+                Some(expired) => self.trim_locked(expired.min(start), changing).await,
+                None => Ok(self.state.borrow().sequencer.watermarks().log_start),
             }
-        };
-        self.confirm_limits(limits).await?;
-        let _permit = self.context.retention.acquire().await;
-        // The first measurement after a restart takes long, so it must not hold up a promise.
-        self.stored.measure_if_size_limited().await;
-        let changing = self.stored.changing.lock().await;
-        self.stored.measure_if_size_limited().await;
-        // The log or its settings may have changed meanwhile.
-        let now = self.context.retention_time();
-        let expired = self.stored.retained_start(now);
-        match expired {
-            Some(expired) => self.trim_locked(expired.min(start), changing).await,
-            None => Ok(self.state.borrow().sequencer.watermarks().log_start),
-        }
+        })
     }
 
     /// Waits until the coordinator has confirmed that `limits` were still in force at the time of

@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::entries::Reset;
 use palisade_engine_format::id::{Epoch, Offset};
 use palisade_engine_format::producers::{BATCHES_KEPT, Producers};
@@ -195,35 +196,37 @@ impl PartitionLog {
     /// Truncates the log to a point that it contains, to match the owner of `epoch` or to become
     /// that owner (`PROTOCOL.md` 12 and 16). Does nothing if the log has changed since it was
     /// matched.
-    pub(crate) async fn truncate_to_point(
+    pub(crate) fn truncate_to_point(
         self: &Rc<Self>,
         epoch: Epoch,
         TruncationRequest { last, at }: TruncationRequest,
-    ) -> Result<(), ChangeError> {
-        let _changing = self.stored.changing.lock().await;
-        if self.state.borrow().sequencer.points().last() != last {
-            return Ok(());
-        }
-        self.check_truncation_by(epoch, at)?;
-        let _paused = self.stored.pause();
-        self.stored.drain_for_drop().await?;
-        self.check_truncation_by(epoch, at)?;
-        let log_end = self.state.borrow().sequencer.watermarks().log_end;
-        tracing::info!(partition = %self.id, %at, %log_end, %epoch,
+    ) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
+        Box::pin(async move {
+            let _changing = self.stored.changing.lock().await;
+            if self.state.borrow().sequencer.points().last() != last {
+                return Ok(());
+            }
+            self.check_truncation_by(epoch, at)?;
+            let _paused = self.stored.pause();
+            self.stored.drain_for_drop().await?;
+            self.check_truncation_by(epoch, at)?;
+            let log_end = self.state.borrow().sequencer.watermarks().log_end;
+            tracing::info!(partition = %self.id, %at, %log_end, %epoch,
             "truncating the log to match the elected owner");
-        if at.end == log_end {
-            // Only markers are dropped.
-            self.state.borrow_mut().sequencer.truncate_epochs(at.end, Some(at));
-            self.stored.set_last_epoch(at.epoch);
-            self.stored.restart_cache();
-            return self.stored.persist_state().await;
-        }
-        self.stored.roll_locked().await?;
-        self.save_dropped_records(at.end).await?;
+            if at.end == log_end {
+                // Only markers are dropped.
+                self.state.borrow_mut().sequencer.truncate_epochs(at.end, Some(at));
+                self.stored.set_last_epoch(at.epoch);
+                self.stored.restart_cache();
+                return self.stored.persist_state().await;
+            }
+            self.stored.roll_locked().await?;
+            self.save_dropped_records(at.end).await?;
 
-        // Uncommitted batches never evict entries from the producer table, so no search is needed.
-        let producers = self.state.borrow().sequencer.producers().entries_below(at.end);
-        self.drop_suffix(at.end, Some(at), &producers).await
+            // Uncommitted batches never evict entries from the producer table, so no search is needed.
+            let producers = self.state.borrow().sequencer.producers().entries_below(at.end);
+            self.drop_suffix(at.end, Some(at), &producers).await
+        })
     }
 
     /// Rejects a truncation requested in a stale epoch. Halts the replica if the truncation would
@@ -284,21 +287,26 @@ impl PartitionLog {
 
     /// Drops all records and restarts the log at `reset`. The caller holds `changing` and has
     /// drained the log.
-    pub(crate) async fn reset_log(self: &Rc<Self>, reset: Reset) -> Result<(), ChangeError> {
-        let to = reset.to;
-        self.stored.roll_locked().await?;
-        self.save_dropped_records(Offset::ZERO).await?;
-        let producers =
-            Producers::from_entries(&reset.producers, self.context.limits.producers_max);
-        let dropped = self.stored.persist_reset(reset).await?;
-        {
-            let mut state = self.state.borrow_mut();
-            state.sequencer.reset(to, producers);
+    pub(crate) fn reset_log(
+        self: &Rc<Self>,
+        reset: Reset,
+    ) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
+        Box::pin(async move {
+            let to = reset.to;
+            self.stored.roll_locked().await?;
+            self.save_dropped_records(Offset::ZERO).await?;
+            let producers =
+                Producers::from_entries(&reset.producers, self.context.limits.producers_max);
+            let dropped = self.stored.persist_reset(reset).await?;
+            {
+                let mut state = self.state.borrow_mut();
+                state.sequencer.reset(to, producers);
 
-            self.publish(&state);
-        }
-        self.stored.free(dropped).await;
-        Ok(())
+                self.publish(&state);
+            }
+            self.stored.free(dropped).await;
+            Ok(())
+        })
     }
 
     /// Saves the records from `from` on, if this log has not been matched since an unclean

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{BLOCK_BYTES, PartitionId, StreamId};
 use palisade_engine_io::disk::DiskError;
 use palisade_engine_store::{
@@ -93,38 +94,40 @@ impl Shard {
     }
 
     /// Durably creates a partition, or returns the existing one.
-    pub(super) async fn create(
+    pub(super) fn create(
         &self,
         spec: PartitionSpec,
         initial: InitialState,
-    ) -> Result<Arc<PartitionRecord>, CreateError> {
-        let id = spec.id;
-        if let Some(record) = self.record(&id) {
-            return Ok(record);
-        }
-        let _creator = self.creators.acquire().await.expect("the semaphore is never closed");
-        let _claim = self.claims.claim(id).await;
-        if let Some(record) = self.record(&id) {
-            return Ok(record);
-        }
-        if self.offline.borrow().contains(&id) {
-            return Err(CreateError::SetAside { id });
-        }
-        if self.missing.borrow().get(&id).is_some_and(|lost| !initial.may_replace(*lost)) {
-            return Err(CreateError::Missing { id });
-        }
-        if self.is_closing.get() {
-            return Err(CreateError::Closed);
-        }
-        // Each claim is a creation that may still succeed, this one included.
-        if self.slots.borrow().len() + self.claims.count() > PARTITIONS_MAX {
-            return Err(CreateError::TooManyPartitions { partitions_max: PARTITIONS_MAX });
-        }
-        let promise = initial.promise().map(|first| (first.epoch, first.descriptor));
-        let created = StoredLog::create(self.context.store.clone(), spec, promise).await;
-        let log = created.map_err(|error| CreateError::of_disk(Arc::new(error)))?;
-        self.missing.borrow_mut().remove(&id);
-        Ok(self.add(PartitionLog::new(self.context.clone(), log)))
+    ) -> LocalBoxFuture<'_, Result<Arc<PartitionRecord>, CreateError>> {
+        Box::pin(async move {
+            let id = spec.id;
+            if let Some(record) = self.record(&id) {
+                return Ok(record);
+            }
+            let _creator = self.creators.acquire().await.expect("the semaphore is never closed");
+            let _claim = self.claims.claim(id).await;
+            if let Some(record) = self.record(&id) {
+                return Ok(record);
+            }
+            if self.offline.borrow().contains(&id) {
+                return Err(CreateError::SetAside { id });
+            }
+            if self.missing.borrow().get(&id).is_some_and(|lost| !initial.may_replace(*lost)) {
+                return Err(CreateError::Missing { id });
+            }
+            if self.is_closing.get() {
+                return Err(CreateError::Closed);
+            }
+            // Each claim is a creation that may still succeed, this one included.
+            if self.slots.borrow().len() + self.claims.count() > PARTITIONS_MAX {
+                return Err(CreateError::TooManyPartitions { partitions_max: PARTITIONS_MAX });
+            }
+            let promise = initial.promise().map(|first| (first.epoch, first.descriptor));
+            let created = StoredLog::create(self.context.store.clone(), spec, promise).await;
+            let log = created.map_err(|error| CreateError::of_disk(Arc::new(error)))?;
+            self.missing.borrow_mut().remove(&id);
+            Ok(self.add(PartitionLog::new(self.context.clone(), log)))
+        })
     }
 
     /// Deletes a partition that is open or missing.

@@ -4,6 +4,7 @@
 use std::io;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use rustix::io::Errno;
 use rustix::time::{
     Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create,
@@ -25,18 +26,20 @@ pub(super) struct Retries(u32);
 
 impl Retries {
     /// Backs off before the next retry, or returns `error` if it is permanent or the retries are
-    /// used up.
+    /// used up. It is boxed, so that the timer does not enlarge the future of every write.
     #[cold]
-    pub(super) async fn pause_after(&mut self, error: io::Error) -> io::Result<()> {
-        let is_transient = matches!(Errno::from_io_error(&error), Some(Errno::AGAIN | Errno::INTR));
-        if !is_transient || self.0 == RETRIES_MAX {
-            return Err(error);
-        }
-        let pause = Duration::from_millis(1 << self.0);
-        self.0 += 1;
-        // Boxed, so that the timer does not enlarge the future of every write.
-        Box::pin(tokio::time::sleep(pause)).await;
-        Ok(())
+    pub(super) fn pause_after(&mut self, error: io::Error) -> LocalBoxFuture<'_, io::Result<()>> {
+        Box::pin(async move {
+            let is_transient =
+                matches!(Errno::from_io_error(&error), Some(Errno::AGAIN | Errno::INTR));
+            if !is_transient || self.0 == RETRIES_MAX {
+                return Err(error);
+            }
+            let pause = Duration::from_millis(1 << self.0);
+            self.0 += 1;
+            tokio::time::sleep(pause).await;
+            Ok(())
+        })
     }
 }
 

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{BLOCK_BYTES, Position};
 use palisade_engine_io::arena::Extent;
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile, OpenMode, WriteMode};
@@ -87,55 +88,70 @@ impl FileIo {
         }
     }
 
-    pub(crate) async fn open(&self, path: &Path, mode: OpenMode) -> Result<AnyFile, DiskError> {
-        self.with_descriptor(async || self.disk.open(path, mode).await).await
+    pub(crate) fn open<'a>(
+        &'a self,
+        path: &'a Path,
+        mode: OpenMode,
+    ) -> LocalBoxFuture<'a, Result<AnyFile, DiskError>> {
+        Box::pin(
+            async move { self.with_descriptor(async || self.disk.open(path, mode).await).await },
+        )
     }
 
-    pub(crate) async fn sync_directory(&self, path: &Path) -> Result<(), DiskError> {
-        self.with_descriptor(async || self.disk.sync_directory(path).await).await
+    pub(crate) fn sync_directory<'a>(
+        &'a self,
+        path: &'a Path,
+    ) -> LocalBoxFuture<'a, Result<(), DiskError>> {
+        Box::pin(async move {
+            self.with_descriptor(async || self.disk.sync_directory(path).await).await
+        })
     }
 
     /// Writes `bytes` at the block-aligned `position`, padded with zeros. Does not sync.
-    pub(crate) async fn write(
-        &self,
-        file: &AnyFile,
+    pub(crate) fn write<'a>(
+        &'a self,
+        file: &'a AnyFile,
         mut position: Position,
-        mut bytes: &[u8],
-    ) -> Result<(), DiskError> {
-        while !bytes.is_empty() {
-            let mut extent = self.buffer(bytes.len()).await;
-            let (chunk, rest) = bytes.split_at(extent.len().min(bytes.len()));
-            let (filled, padding) = extent.as_mut_slice().split_at_mut(chunk.len());
-            filled.copy_from_slice(chunk);
-            padding.fill(0);
-            file.write(extent.freeze(), position, WriteMode::Written).await?;
-            (position, bytes) = (position.plus(chunk.len() as u64), rest);
-        }
-        Ok(())
+        mut bytes: &'a [u8],
+    ) -> LocalBoxFuture<'a, Result<(), DiskError>> {
+        Box::pin(async move {
+            while !bytes.is_empty() {
+                let mut extent = self.buffer(bytes.len()).await;
+                let (chunk, rest) = bytes.split_at(extent.len().min(bytes.len()));
+                let (filled, padding) = extent.as_mut_slice().split_at_mut(chunk.len());
+                filled.copy_from_slice(chunk);
+                padding.fill(0);
+                file.write(extent.freeze(), position, WriteMode::Written).await?;
+                (position, bytes) = (position.plus(chunk.len() as u64), rest);
+            }
+            Ok(())
+        })
     }
 
     /// Appends the bytes in `positions` to `target`. Appends fewer only if the file ends first.
-    pub(crate) async fn read(
-        &self,
-        file: &AnyFile,
+    pub(crate) fn read<'a>(
+        &'a self,
+        file: &'a AnyFile,
         positions: Range<u64>,
-        target: &mut Vec<u8>,
-    ) -> Result<(), DiskError> {
-        let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX / 2);
-        let mut next = positions.start;
-        while next < positions.end {
-            let start = next - next % BLOCK_BYTES as u64;
-            let buffer = self.buffer(size(positions.end - start)).await;
-            let asked_bytes = buffer.len();
-            let chunk = file.read(buffer, Position(start)).await?;
-            let wanted = size(next - start)..size(positions.end - start).min(chunk.len());
-            target.extend_from_slice(chunk.as_slice().get(wanted).unwrap_or_default());
-            if chunk.len() < asked_bytes {
-                break;
+        target: &'a mut Vec<u8>,
+    ) -> LocalBoxFuture<'a, Result<(), DiskError>> {
+        Box::pin(async move {
+            let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX / 2);
+            let mut next = positions.start;
+            while next < positions.end {
+                let start = next - next % BLOCK_BYTES as u64;
+                let buffer = self.buffer(size(positions.end - start)).await;
+                let asked_bytes = buffer.len();
+                let chunk = file.read(buffer, Position(start)).await?;
+                let wanted = size(next - start)..size(positions.end - start).min(chunk.len());
+                target.extend_from_slice(chunk.as_slice().get(wanted).unwrap_or_default());
+                if chunk.len() < asked_bytes {
+                    break;
+                }
+                next = start + asked_bytes as u64;
             }
-            next = start + asked_bytes as u64;
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     /// Removes a file. A missing one is no error.
@@ -147,13 +163,19 @@ impl FileIo {
     }
 
     /// Lists the names in a directory, sorted. Returns `None` if it does not exist.
-    pub(crate) async fn list(&self, directory: &Path) -> Result<Option<Vec<String>>, DiskError> {
-        let entries = match self.with_descriptor(async || self.disk.list(directory).await).await {
-            Err(error) if error.is_missing() => return Ok(None),
-            entries => entries?,
-        };
-        let mut names: Vec<_> = entries.into_iter().map(|entry| entry.name).collect();
-        names.sort_unstable();
-        Ok(Some(names))
+    pub(crate) fn list<'a>(
+        &'a self,
+        directory: &'a Path,
+    ) -> LocalBoxFuture<'a, Result<Option<Vec<String>>, DiskError>> {
+        Box::pin(async move {
+            let entries = match self.with_descriptor(async || self.disk.list(directory).await).await
+            {
+                Err(error) if error.is_missing() => return Ok(None),
+                entries => entries?,
+            };
+            let mut names: Vec<_> = entries.into_iter().map(|entry| entry.name).collect();
+            names.sort_unstable();
+            Ok(Some(names))
+        })
     }
 }

@@ -7,6 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{BLOCK_BYTES, Position};
 use palisade_engine_format::pack::PackId;
 use palisade_engine_format::{IDENTITY, Identity};
@@ -52,9 +53,14 @@ impl Layout {
     }
 
     /// Finds the current layout, if there is one.
-    pub async fn find(io: &FileIo, data_directory: &Path) -> Result<Option<Layout>, DiskError> {
-        let names = io.list(&data_directory.join(SHARED)).await?.unwrap_or_default();
-        Ok(names.iter().filter_map(|name| Layout::parse(name)).max())
+    pub fn find<'a>(
+        io: &'a FileIo,
+        data_directory: &'a Path,
+    ) -> LocalBoxFuture<'a, Result<Option<Layout>, DiskError>> {
+        Box::pin(async move {
+            let names = io.list(&data_directory.join(SHARED)).await?.unwrap_or_default();
+            Ok(names.iter().filter_map(|name| Layout::parse(name)).max())
+        })
     }
 
     pub(crate) fn path(self, data_directory: &Path) -> PathBuf {
@@ -126,10 +132,15 @@ impl ShardDirectory {
     }
 
     /// Durably creates the directory, and locks out the releases that would ignore it.
-    pub(crate) async fn create(&self, io: &FileIo) -> Result<(), DiskError> {
-        let syncs = self.creation.lock().await;
-        syncs.check()?;
-        syncs.note(self.create_with_parents(io).await)
+    pub(crate) fn create<'a>(
+        &'a self,
+        io: &'a FileIo,
+    ) -> LocalBoxFuture<'a, Result<(), DiskError>> {
+        Box::pin(async move {
+            let syncs = self.creation.lock().await;
+            syncs.check()?;
+            syncs.note(self.create_with_parents(io).await)
+        })
     }
 
     async fn create_with_parents(&self, io: &FileIo) -> Result<(), DiskError> {

@@ -8,6 +8,7 @@
 use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile};
 use palisade_engine_io::{AnyDisk, AnyFile};
 use tokio::sync::Mutex;
@@ -76,23 +77,25 @@ impl SharedSyncs {
 
     /// Waits for a shared sync that starts after this call, and runs it if no other task has.
     /// Returns whether it succeeded.
-    async fn join_shared_sync(&self, file: &Path) -> bool {
-        let own = self.joined.get() + 1;
-        self.joined.set(own);
-        self.waiting.borrow_mut().push(file.to_owned());
-        let _running = self.running.lock().await;
-        let (until, is_synced) = self.last.get();
-        if own <= until {
-            return is_synced;
-        }
-        // The files stay listed until the sync ends, so that the next caller covers them if this
-        // one is cancelled.
-        let files = self.waiting.borrow().clone();
-        let (count, until) = (files.len(), self.joined.get());
-        let is_synced = !self.has_failed.get() && self.sync_all(files).await;
-        self.waiting.borrow_mut().drain(..count);
-        self.last.set((until, is_synced));
-        is_synced
+    fn join_shared_sync<'a>(&'a self, file: &'a Path) -> LocalBoxFuture<'a, bool> {
+        Box::pin(async move {
+            let own = self.joined.get() + 1;
+            self.joined.set(own);
+            self.waiting.borrow_mut().push(file.to_owned());
+            let _running = self.running.lock().await;
+            let (until, is_synced) = self.last.get();
+            if own <= until {
+                return is_synced;
+            }
+            // The files stay listed until the sync ends, so that the next caller covers them if this
+            // one is cancelled.
+            let files = self.waiting.borrow().clone();
+            let (count, until) = (files.len(), self.joined.get());
+            let is_synced = !self.has_failed.get() && self.sync_all(files).await;
+            self.waiting.borrow_mut().drain(..count);
+            self.last.set((until, is_synced));
+            is_synced
+        })
     }
 
     async fn sync_all(&self, files: Vec<PathBuf>) -> bool {

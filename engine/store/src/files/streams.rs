@@ -181,26 +181,31 @@ pub(crate) async fn delete_partition_directory(
 
 /// Deletes the files in a tombstone. A tombstone that is a symbolic link is replaced by a
 /// directory, because its target may be reused.
-pub(crate) async fn empty_tombstone(disk: &AnyDisk, path: &Path) -> Result<(), DiskError> {
-    let entries = match disk.list(path).await {
-        Err(error) if error.is_missing() => Vec::new(),
-        entries => entries?,
-    };
-    for entry in &entries {
-        unless_missing(disk.remove(&path.join(&entry.name)).await)?;
-    }
-    if !entries.is_empty() {
-        // The file system frees the space only once the unlinks are durable.
-        unless_missing(disk.sync_directory(path).await)?;
-    }
-    match disk.remove(path).await {
-        Ok(()) => {
-            disk.create_directory(path).await?;
-            disk.sync_directory(parent_of(path)).await
+pub(crate) fn empty_tombstone<'a>(
+    disk: &'a AnyDisk,
+    path: &'a Path,
+) -> LocalBoxFuture<'a, Result<(), DiskError>> {
+    Box::pin(async move {
+        let entries = match disk.list(path).await {
+            Err(error) if error.is_missing() => Vec::new(),
+            entries => entries?,
+        };
+        for entry in &entries {
+            unless_missing(disk.remove(&path.join(&entry.name)).await)?;
         }
-        Err(error) if error.source.kind() == io::ErrorKind::IsADirectory => Ok(()),
-        failed => unless_missing(failed),
-    }
+        if !entries.is_empty() {
+            // The file system frees the space only once the unlinks are durable.
+            unless_missing(disk.sync_directory(path).await)?;
+        }
+        match disk.remove(path).await {
+            Ok(()) => {
+                disk.create_directory(path).await?;
+                disk.sync_directory(parent_of(path)).await
+            }
+            Err(error) if error.source.kind() == io::ErrorKind::IsADirectory => Ok(()),
+            failed => unless_missing(failed),
+        }
+    })
 }
 
 /// Removes a stream's directory and its tombstones, unless it has a partition's directory. The

@@ -2,6 +2,8 @@
 
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
+
 use super::StoredLog;
 use crate::error::ChangeError;
 use crate::limits::LIMIT_RETRY_AFTER;
@@ -34,26 +36,28 @@ impl StoredLog {
     /// A standalone log gives up if that work runs out of file descriptors. A log under a
     /// coordinator keeps waiting, because an election may depend on the drain and has its own
     /// timeouts. So does a closing engine, whose other partitions release descriptors.
-    pub async fn drain(self: &Rc<Self>) -> Result<(), ChangeError> {
-        self.files.take_shortage();
-        loop {
-            let progress = self.progress.notified();
-            self.submit();
-            {
-                let state = self.state.borrow();
-                if let Some(error) = self.lifecycle.stopped() {
-                    return Err(ChangeError::Stopped { error: error.clone() });
+    pub fn drain(self: &Rc<Self>) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
+        Box::pin(async move {
+            self.files.take_shortage();
+            loop {
+                let progress = self.progress.notified();
+                self.submit();
+                {
+                    let state = self.state.borrow();
+                    if let Some(error) = self.lifecycle.stopped() {
+                        return Err(ChangeError::Stopped { error: error.clone() });
+                    }
+                    if state.is_drained(&self.store) {
+                        return Ok(());
+                    }
                 }
-                if state.is_drained(&self.store) {
-                    return Ok(());
+                let gives_up = self.store.is_standalone() && !self.store.is_closing();
+                if let Some(error) = self.files.take_shortage().filter(|_| gives_up) {
+                    return Err(ChangeError::TooFewFiles { error });
                 }
+                progress.await;
             }
-            let gives_up = self.store.is_standalone() && !self.store.is_closing();
-            if let Some(error) = self.files.take_shortage().filter(|_| gives_up) {
-                return Err(ChangeError::TooFewFiles { error });
-            }
-            progress.await;
-        }
+        })
     }
 
     /// Drains the log, and waits until the journal holds none of its entries. A change that drops

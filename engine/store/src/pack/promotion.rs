@@ -5,6 +5,7 @@
 
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::GROUP_HEADER_BYTES;
 use palisade_engine_io::disk::{Disk, DiskError, OpenMode};
 
@@ -199,44 +200,48 @@ impl StoredLog {
 
     /// Closes the active segment, and removes the files without records. The caller holds
     /// `changing`.
-    pub(crate) async fn demote_locked(self: &Rc<Self>) -> Result<(), ChangeError> {
-        if self.has_ended() || self.lifecycle.is_starting() {
-            return Ok(());
-        }
-        let _paused = self.pause();
-        self.roll_locked().await?;
-        self.lifecycle.make_idle();
-        if let Err(error) = self.give_up_files().await {
-            return Err(self.failed(error).await);
-        }
-        self.release_recycled().await;
-        Ok(())
+    pub(crate) fn demote_locked(self: &Rc<Self>) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
+        Box::pin(async move {
+            if self.has_ended() || self.lifecycle.is_starting() {
+                return Ok(());
+            }
+            let _paused = self.pause();
+            self.roll_locked().await?;
+            self.lifecycle.make_idle();
+            if let Err(error) = self.give_up_files().await {
+                return Err(self.failed(error).await);
+            }
+            self.release_recycled().await;
+            Ok(())
+        })
     }
 
     /// Closes the active segment of a log that is not running, and removes its unused files.
-    async fn give_up_files(&self) -> Result<(), DiskError> {
-        let footer = {
-            let state = self.state.borrow();
-            let segments = &state.segments;
-            if segments.active().is_none() && segments.next().is_none() {
-                drop(state);
-                self.release_files();
-                return Ok(());
+    fn give_up_files(&self) -> LocalBoxFuture<'_, Result<(), DiskError>> {
+        Box::pin(async move {
+            let footer = {
+                let state = self.state.borrow();
+                let segments = &state.segments;
+                if segments.active().is_none() && segments.next().is_none() {
+                    drop(state);
+                    self.release_files();
+                    return Ok(());
+                }
+                let used = segments.active().filter(|active| active.writer.point().group > 0);
+                used.map(|active| active.writer.footer())
+            };
+            if let Some(footer) = footer {
+                let path = segment_path(&self.directory, footer.segment);
+                let open = async || self.store.disk.open(&path, OpenMode::Write).await;
+                self.write_footer(&self.store.with_file_descriptor(open).await?, &footer).await?;
+                self.state.borrow_mut().segments.close_active();
             }
-            let used = segments.active().filter(|active| active.writer.point().group > 0);
-            used.map(|active| active.writer.footer())
-        };
-        if let Some(footer) = footer {
-            let path = segment_path(&self.directory, footer.segment);
-            let open = async || self.store.disk.open(&path, OpenMode::Write).await;
-            self.write_footer(&self.store.with_file_descriptor(open).await?, &footer).await?;
-            self.state.borrow_mut().segments.close_active();
-        }
-        let unused = self.state.borrow_mut().segments.take_unused();
-        self.release_files();
-        self.write_checkpoint(CheckpointIntent::default()).await?;
-        self.remove_segment_files(&unused).await;
-        Ok(())
+            let unused = self.state.borrow_mut().segments.take_unused();
+            self.release_files();
+            self.write_checkpoint(CheckpointIntent::default()).await?;
+            self.remove_segment_files(&unused).await;
+            Ok(())
+        })
     }
 }
 

@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::FormatError;
 use palisade_engine_format::id::BLOCK_BYTES;
 use palisade_engine_format::pack::{PackId, PackSummary, Run, decode_index_block};
@@ -61,10 +62,16 @@ impl PackReader {
     }
 
     /// Reads a byte range. The result is shorter if the file was truncated.
-    pub(super) async fn bytes(&self, pack: &Pack, range: Range<u64>) -> Result<Vec<u8>, DiskError> {
-        let mut bytes = Vec::new();
-        self.io.read(&self.file(pack).await?, range, &mut bytes).await?;
-        Ok(bytes)
+    pub(super) fn bytes<'a>(
+        &'a self,
+        pack: &'a Pack,
+        range: Range<u64>,
+    ) -> LocalBoxFuture<'a, Result<Vec<u8>, DiskError>> {
+        Box::pin(async move {
+            let mut bytes = Vec::new();
+            self.io.read(&self.file(pack).await?, range, &mut bytes).await?;
+            Ok(bytes)
+        })
     }
 
     /// Decodes the bytes at `range` of the index, from the second copy if necessary.
@@ -117,9 +124,15 @@ impl PackReader {
         Ok(runs)
     }
 
-    async fn index_block(&self, pack: &Pack, number: u64) -> Result<Vec<Run>, SharedError> {
-        let decode = |bytes: &[u8]| decode_index_block(bytes, &pack.entry, number);
-        self.decode_either(pack, block_range(pack, number..number + 1), decode).await
+    fn index_block<'a>(
+        &'a self,
+        pack: &'a Pack,
+        number: u64,
+    ) -> LocalBoxFuture<'a, Result<Vec<Run>, SharedError>> {
+        Box::pin(async move {
+            let decode = |bytes: &[u8]| decode_index_block(bytes, &pack.entry, number);
+            self.decode_either(pack, block_range(pack, number..number + 1), decode).await
+        })
     }
 
     /// Returns the first byte range of the index that is valid in only one copy. Reads never

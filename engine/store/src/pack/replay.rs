@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{Offset, Position};
 use palisade_engine_format::pack::Run;
 use palisade_engine_format::{BatchHeader, PackedSegment};
@@ -58,60 +59,64 @@ impl PackedTail {
 /// header that was read.
 ///
 /// An I/O error fails the replay. The error may be transient, but a recorded loss is permanent.
-pub async fn replay_packs(
-    reader: &PackReader,
-    packs: &[Rc<Pack>],
-    tails: &mut [PackedTail],
-    note: &mut dyn FnMut(usize, &BatchHeader),
-) -> Result<(), SharedError> {
-    let indexes: HashMap<_, _> = tails.iter().map(|tail| tail.segment.segment).zip(0..).collect();
-    let saved: Vec<_> = tails.iter().map(|tail| tail.segment.last_pack).collect();
-    let Some(oldest) = saved.iter().min() else { return Ok(()) };
-    for pack in packs.iter().filter(|pack| !pack.is_covered() && pack.entry.sequence > *oldest) {
-        let is_new = |index: &usize| saved[*index] < pack.entry.sequence;
-        let mut runs = Vec::new();
-        let keep = |run: Run| {
-            runs.extend(indexes.get(&run.segment).copied().filter(is_new).map(|it| (it, run)));
-        };
-        let listed = reader.for_each_run(pack, keep).await;
-        let mut cursor = RunCursor::default();
-        for (index, run) in runs {
-            let tail = &mut tails[index];
-            if run.base_offset < tail.segment.end_offset {
-                tracing::error!(path = %pack.path.display(), ?run, "a run overlaps earlier records");
-                let (path, positions) = (pack.path.clone(), run.positions());
-                tail.doubt.get_or_insert(DamagedRange { path, positions });
-                continue;
-            }
-            tail.extend(pack, &run);
-            if !run.has_state && !tail.reads_every_run {
-                continue;
-            }
-            let bytes = match cursor.read(reader, pack, &run).await {
-                Err(error) if !error.is_missing() => return Err(error.into()),
-                read => read.unwrap_or_default(),
+pub fn replay_packs<'a>(
+    reader: &'a PackReader,
+    packs: &'a [Rc<Pack>],
+    tails: &'a mut [PackedTail],
+    note: &'a mut dyn FnMut(usize, &BatchHeader),
+) -> LocalBoxFuture<'a, Result<(), SharedError>> {
+    Box::pin(async move {
+        let indexes: HashMap<_, _> =
+            tails.iter().map(|tail| tail.segment.segment).zip(0..).collect();
+        let saved: Vec<_> = tails.iter().map(|tail| tail.segment.last_pack).collect();
+        let Some(oldest) = saved.iter().min() else { return Ok(()) };
+        for pack in packs.iter().filter(|pack| !pack.is_covered() && pack.entry.sequence > *oldest)
+        {
+            let is_new = |index: &usize| saved[*index] < pack.entry.sequence;
+            let mut runs = Vec::new();
+            let keep = |run: Run| {
+                runs.extend(indexes.get(&run.segment).copied().filter(is_new).map(|it| (it, run)));
             };
-            for part in run_parts(&run, bytes) {
-                match &part.header {
-                    Some(header) => note(index, header),
-                    None => {
-                        let (path, positions) = (pack.path.clone(), part.positions(&run));
-                        tail.lose(part.offsets, DamagedRange { path, positions });
+            let listed = reader.for_each_run(pack, keep).await;
+            let mut cursor = RunCursor::default();
+            for (index, run) in runs {
+                let tail = &mut tails[index];
+                if run.base_offset < tail.segment.end_offset {
+                    tracing::error!(path = %pack.path.display(), ?run, "a run overlaps earlier records");
+                    let (path, positions) = (pack.path.clone(), run.positions());
+                    tail.doubt.get_or_insert(DamagedRange { path, positions });
+                    continue;
+                }
+                tail.extend(pack, &run);
+                if !run.has_state && !tail.reads_every_run {
+                    continue;
+                }
+                let bytes = match cursor.read(reader, pack, &run).await {
+                    Err(error) if !error.is_missing() => return Err(error.into()),
+                    read => read.unwrap_or_default(),
+                };
+                for part in run_parts(&run, bytes) {
+                    match &part.header {
+                        Some(header) => note(index, header),
+                        None => {
+                            let (path, positions) = (pack.path.clone(), part.positions(&run));
+                            tail.lose(part.offsets, DamagedRange { path, positions });
+                        }
                     }
                 }
             }
-        }
-        match listed {
-            Err(SharedError::Disk(error)) if !error.is_missing() => return Err(error.into()),
-            Err(error) if error.is_inconclusive() => return Err(error),
-            Err(error) => {
-                tracing::error!(%error, "cannot read the index of a pack; its records are lost");
-                for index in (0..tails.len()).filter(is_new) {
-                    tails[index].doubt.get_or_insert_with(|| error.place());
+            match listed {
+                Err(SharedError::Disk(error)) if !error.is_missing() => return Err(error.into()),
+                Err(error) if error.is_inconclusive() => return Err(error),
+                Err(error) => {
+                    tracing::error!(%error, "cannot read the index of a pack; its records are lost");
+                    for index in (0..tails.len()).filter(is_new) {
+                        tails[index].doubt.get_or_insert_with(|| error.place());
+                    }
                 }
+                Ok(()) => {}
             }
-            Ok(()) => {}
         }
-    }
-    Ok(())
+        Ok(())
+    })
 }

@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::pack::{PackEntry, Run};
 use palisade_engine_format::{FormatError, Structure};
 
@@ -44,22 +45,27 @@ struct Plan {
     bytes: u64,
 }
 
-impl Rewrite<'_> {
+impl<'a> Rewrite<'a> {
     /// Leaves no file unless it returns a pack.
-    pub(crate) async fn run(self, reader: &PackReader) -> Result<Rewritten, SharedError> {
-        let plan = self.plan(reader).await?;
-        if plan.order.is_empty() {
-            return Ok(Rewritten::Nothing);
-        }
-        let io = &reader.io;
-        let writer = PackWriter::create(io, &self.output, plan.stretches, plan.bytes).await?;
-        let copied = self.copy(reader, &plan, writer).await;
-        if !matches!(copied, Ok(Rewritten::Pack(_)))
-            && let Err(error) = io.remove(&self.output.path).await
-        {
-            tracing::warn!(%error, "cannot delete an unfinished pack; the next open will retry");
-        }
-        copied
+    pub(crate) fn run(
+        self,
+        reader: &'a PackReader,
+    ) -> LocalBoxFuture<'a, Result<Rewritten, SharedError>> {
+        Box::pin(async move {
+            let plan = self.plan(reader).await?;
+            if plan.order.is_empty() {
+                return Ok(Rewritten::Nothing);
+            }
+            let io = &reader.io;
+            let writer = PackWriter::create(io, &self.output, plan.stretches, plan.bytes).await?;
+            let copied = self.copy(reader, &plan, writer).await;
+            if !matches!(copied, Ok(Rewritten::Pack(_)))
+                && let Err(error) = io.remove(&self.output.path).await
+            {
+                tracing::warn!(%error, "cannot delete an unfinished pack; the next open will retry");
+            }
+            copied
+        })
     }
 
     async fn plan(&self, reader: &PackReader) -> Result<Plan, SharedError> {

@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::path::PathBuf;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{Position, SegmentId};
 use palisade_engine_format::pack::{
     PackEntry, PackId, PackSummary, RUNS_PER_BLOCK, Run, encode_index_block, index_bytes_max,
@@ -165,40 +166,45 @@ impl<'a> PackWriter<'a> {
     }
 
     /// Writes the index, and makes the file and its name durable. The pack must have a run.
-    pub(crate) async fn finish(self, is_covered: bool) -> Result<PackEntry, DiskError> {
-        let PackWriter { io, pack, file, runs, data_start, pending, written_end, .. } = self;
-        io.write(&file, written_end, &pending).await?;
-        let mut index = PackSummary::of(&runs).encode(pack.id);
-        let (summary_bytes, mut pacer) = (index.len() as u64, Pacer::new(io.runtime.as_ref()));
-        for (number, block) in (0..).zip(runs.chunks(RUNS_PER_BLOCK)) {
-            encode_index_block(&mut index, pack.id, number, block);
-            pacer.step(block.len() / 8).await;
-        }
-        assert!(index.len() as u64 <= data_start.0, "the index fits in its reserved space");
-        let times = runs.iter().map(|run| run.last_time);
-        let (first, last) = times.clone().min().zip(times.max()).expect("a pack has a run");
-        let entry = PackEntry {
-            id: pack.id,
-            sequence: pack.sequence,
-            runs: runs.len() as u64,
-            summary_bytes,
-            data: data_start..written_end.plus(pending.len() as u64),
-            times: first..=last,
-            is_covered,
-            has_frames: self.has_frames,
-        };
-        for position in entry.index_copies() {
-            io.write(&file, position, &index).await?;
-        }
-        file.sync().await?;
-        let is_synced = io.disk.failed_syncs().check_since(self.failed_syncs, &pack.path);
-        if entry.has_frames && is_synced.is_ok() {
-            // While a bulk file has its journal header, a shorter length would count as damage.
-            file.set_length(entry.index_copies()[1].0 + index.len() as u64).await?;
-        }
-        drop(file);
-        io.sync_directory(pack.path.parent().expect("a pack is in a directory")).await?;
-        io.disk.failed_syncs().check_since(self.failed_syncs, &pack.path)?;
-        Ok(entry)
+    pub(crate) fn finish(
+        self,
+        is_covered: bool,
+    ) -> LocalBoxFuture<'a, Result<PackEntry, DiskError>> {
+        Box::pin(async move {
+            let PackWriter { io, pack, file, runs, data_start, pending, written_end, .. } = self;
+            io.write(&file, written_end, &pending).await?;
+            let mut index = PackSummary::of(&runs).encode(pack.id);
+            let (summary_bytes, mut pacer) = (index.len() as u64, Pacer::new(io.runtime.as_ref()));
+            for (number, block) in (0..).zip(runs.chunks(RUNS_PER_BLOCK)) {
+                encode_index_block(&mut index, pack.id, number, block);
+                pacer.step(block.len() / 8).await;
+            }
+            assert!(index.len() as u64 <= data_start.0, "the index fits in its reserved space");
+            let times = runs.iter().map(|run| run.last_time);
+            let (first, last) = times.clone().min().zip(times.max()).expect("a pack has a run");
+            let entry = PackEntry {
+                id: pack.id,
+                sequence: pack.sequence,
+                runs: runs.len() as u64,
+                summary_bytes,
+                data: data_start..written_end.plus(pending.len() as u64),
+                times: first..=last,
+                is_covered,
+                has_frames: self.has_frames,
+            };
+            for position in entry.index_copies() {
+                io.write(&file, position, &index).await?;
+            }
+            file.sync().await?;
+            let is_synced = io.disk.failed_syncs().check_since(self.failed_syncs, &pack.path);
+            if entry.has_frames && is_synced.is_ok() {
+                // While a bulk file has its journal header, a shorter length would count as damage.
+                file.set_length(entry.index_copies()[1].0 + index.len() as u64).await?;
+            }
+            drop(file);
+            io.sync_directory(pack.path.parent().expect("a pack is in a directory")).await?;
+            io.disk.failed_syncs().check_since(self.failed_syncs, &pack.path)?;
+            Ok(entry)
+        })
     }
 }

@@ -35,25 +35,27 @@ impl StoredLog {
     }
 
     /// Durably creates the partition's directory, for its first segment file.
-    pub(crate) async fn create_directory(&self) -> Result<(), DiskError> {
-        if self.files.has_directory() {
-            return Ok(());
-        }
-        let (store, syncs) = (&self.store, &self.store.parent_syncs);
-        syncs.check()?;
-        create_partition_directory(&store.disk, &store.directory, &self.id).await?;
-        // From the inside out: an entry is durable only if all its parent entries are.
-        for above in self.directory.ancestors().skip(1).take(3) {
-            let sync = async || store.disk.sync_directory(above).await;
-            if let Err(error) = syncs.note(store.with_file_descriptor(sync).await) {
-                if !error.is_out_of_files() {
-                    self.remove_new_directories().await;
-                }
-                return Err(error);
+    pub(crate) fn create_directory(&self) -> LocalBoxFuture<'_, Result<(), DiskError>> {
+        Box::pin(async move {
+            if self.files.has_directory() {
+                return Ok(());
             }
-        }
-        self.files.note_directory();
-        Ok(())
+            let (store, syncs) = (&self.store, &self.store.parent_syncs);
+            syncs.check()?;
+            create_partition_directory(&store.disk, &store.directory, &self.id).await?;
+            // From the inside out: an entry is durable only if all its parent entries are.
+            for above in self.directory.ancestors().skip(1).take(3) {
+                let sync = async || store.disk.sync_directory(above).await;
+                if let Err(error) = syncs.note(store.with_file_descriptor(sync).await) {
+                    if !error.is_out_of_files() {
+                        self.remove_new_directories().await;
+                    }
+                    return Err(error);
+                }
+            }
+            self.files.note_directory();
+            Ok(())
+        })
     }
 
     /// Removes the empty directories whose entries a failed fsync may have lost. The next process

@@ -179,40 +179,43 @@ pub(crate) async fn find_partition(
     })?)
 }
 
-async fn inspect_directories(
-    store: &Store,
-    directories: &[PartitionDirectory],
-) -> Result<Vec<FoundPartition>, OpenLogError> {
-    let paths: Vec<_> = directories.iter().map(|directory| directory.path.clone()).collect();
-    let inspection =
-        async || require_descriptors(store.disk.look_into(paths.clone(), CHECKPOINT).await?);
-    let inspections = store.with_file_descriptor(inspection).await?;
-    let mut found = Vec::with_capacity(inspections.len());
-    for (directory, DirectoryLook { entries, content }) in directories.iter().zip(inspections) {
-        let PartitionDirectory { id, path, is_link } = directory;
-        let entries = match entries {
-            Ok(entries) => entries,
-            Err(error) => {
-                found.push(FoundPartition::unreadable(*id, path, error));
+fn inspect_directories<'a>(
+    store: &'a Store,
+    directories: &'a [PartitionDirectory],
+) -> LocalBoxFuture<'a, Result<Vec<FoundPartition>, OpenLogError>> {
+    Box::pin(async move {
+        let paths: Vec<_> = directories.iter().map(|directory| directory.path.clone()).collect();
+        let inspection =
+            async || require_descriptors(store.disk.look_into(paths.clone(), CHECKPOINT).await?);
+        let inspections = store.with_file_descriptor(inspection).await?;
+        let mut found = Vec::with_capacity(inspections.len());
+        for (directory, DirectoryLook { entries, content }) in directories.iter().zip(inspections) {
+            let PartitionDirectory { id, path, is_link } = directory;
+            let entries = match entries {
+                Ok(entries) => entries,
+                Err(error) => {
+                    found.push(FoundPartition::unreadable(*id, path, error));
+                    continue;
+                }
+            };
+            let is_partition =
+                |name: &str| name == CHECKPOINT || segment_id_of_name(name).is_some();
+            if !entries.iter().any(|entry| is_partition(&entry.name)) {
+                // The engine creates no symbolic links, so this is not an interrupted creation.
+                if *is_link {
+                    found.push(FoundPartition::unreadable(*id, path, empty_link(path)));
+                }
                 continue;
             }
-        };
-        let is_partition = |name: &str| name == CHECKPOINT || segment_id_of_name(name).is_some();
-        if !entries.iter().any(|entry| is_partition(&entry.name)) {
-            // The engine creates no symbolic links, so this is not an interrupted creation.
-            if *is_link {
-                found.push(FoundPartition::unreadable(*id, path, empty_link(path)));
+            let checkpoint =
+                decode_checkpoint_file(path, content).map(|it| (RowWriter::of_file(&it), it));
+            if let Err(newer @ OpenLogError::Newer { .. }) = checkpoint {
+                return Err(newer);
             }
-            continue;
+            found.push(FoundPartition::in_directory(*id, path, entries, checkpoint));
         }
-        let checkpoint =
-            decode_checkpoint_file(path, content).map(|it| (RowWriter::of_file(&it), it));
-        if let Err(newer @ OpenLogError::Newer { .. }) = checkpoint {
-            return Err(newer);
-        }
-        found.push(FoundPartition::in_directory(*id, path, entries, checkpoint));
-    }
-    Ok(found)
+        Ok(found)
+    })
 }
 
 /// Fails if any inspection ran out of file descriptors, because that says nothing about its

@@ -74,22 +74,27 @@ enum Content {
 
 impl Store {
     /// Returns the contents of an earlier incarnation's journal, reading it on first use.
-    pub(super) async fn replay(&self, journal: JournalId) -> Result<Rc<Replay>, ReplayError> {
-        let mut held = self.replays.lock().await;
-        if let Some(replay) = held.get(&journal) {
-            return Ok(replay.clone());
-        }
-        let mut wait = DescriptorWait::default();
-        let read = loop {
-            match self.read_journal(journal).await {
-                Err(ReplayError::Disk(error))
-                    if error.is_out_of_files()
-                        && self.wait_for_descriptors(&error, &mut wait).await => {}
-                read => break Rc::new(read?),
+    pub(super) fn replay(
+        &self,
+        journal: JournalId,
+    ) -> LocalBoxFuture<'_, Result<Rc<Replay>, ReplayError>> {
+        Box::pin(async move {
+            let mut held = self.replays.lock().await;
+            if let Some(replay) = held.get(&journal) {
+                return Ok(replay.clone());
             }
-        };
-        held.insert(journal, read.clone());
-        Ok(read)
+            let mut wait = DescriptorWait::default();
+            let read = loop {
+                match self.read_journal(journal).await {
+                    Err(ReplayError::Disk(error))
+                        if error.is_out_of_files()
+                            && self.wait_for_descriptors(&error, &mut wait).await => {}
+                    read => break Rc::new(read?),
+                }
+            };
+            held.insert(journal, read.clone());
+            Ok(read)
+        })
     }
 
     /// Reads a journal. If its last frame is torn, waits for any write still in flight and reads it

@@ -11,6 +11,7 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{Offset, SegmentId};
 use palisade_engine_format::pack::Run;
 use palisade_engine_format::{ClosedSegment, SegmentState};
@@ -100,39 +101,41 @@ async fn audit_journal(store: &Rc<Store>) -> Result<(), SharedError> {
 }
 
 /// Checks the table and the packs. An open calls this before the shard answers anything.
-pub(crate) async fn audit_shared_files(store: &Store) -> Result<(), SharedError> {
-    let table = &store.shared.table;
-    if !table.exists() {
-        return Ok(());
-    }
-    let before: Vec<_> = table.state().packs().iter().map(Rc::downgrade).collect();
-    let listing = Listing::read(&store.disk, &table.directory().path).await?;
-    match table.restore_lost_copies(&listing).await {
-        // No promise and no new segment can become durable any more.
-        Err(error) if error.is_missing() => {
-            let error = lost(&table.directory().path);
-            store.members.all().iter().for_each(|log| log.stop(error.clone()));
+pub(crate) fn audit_shared_files(store: &Store) -> LocalBoxFuture<'_, Result<(), SharedError>> {
+    Box::pin(async move {
+        let table = &store.shared.table;
+        if !table.exists() {
             return Ok(());
         }
-        restored => restored?,
-    }
-    let length_of = |pack: &Pack| listing.length_bytes(&pack.path).unwrap_or(0);
-    let has_shrunk = |pack: &Rc<Pack>| {
-        length_of(pack) < pack.reported_bytes.get().unwrap_or(pack.entry.data.end.0)
-            && table.state().packs().iter().any(|named| Rc::ptr_eq(named, pack))
-    };
-    let shrunk: Vec<_> = before.iter().filter_map(Weak::upgrade).filter(has_shrunk).collect();
-    if shrunk.is_empty() {
-        return Ok(());
-    }
-    for pack in &shrunk {
-        tracing::error!(path = %pack.path.display(), "a pack is missing or too short");
-        pack.reported_bytes.set(Some(length_of(pack)));
-        // A repair would otherwise find the records intact, through the open file.
-        store.shared.reader.close(pack.entry.id);
-    }
-    let reported = report_incomplete_segments(store).await;
-    reported.inspect_err(|_| shrunk.iter().for_each(|pack| pack.reported_bytes.set(None)))
+        let before: Vec<_> = table.state().packs().iter().map(Rc::downgrade).collect();
+        let listing = Listing::read(&store.disk, &table.directory().path).await?;
+        match table.restore_lost_copies(&listing).await {
+            // No promise and no new segment can become durable any more.
+            Err(error) if error.is_missing() => {
+                let error = lost(&table.directory().path);
+                store.members.all().iter().for_each(|log| log.stop(error.clone()));
+                return Ok(());
+            }
+            restored => restored?,
+        }
+        let length_of = |pack: &Pack| listing.length_bytes(&pack.path).unwrap_or(0);
+        let has_shrunk = |pack: &Rc<Pack>| {
+            length_of(pack) < pack.reported_bytes.get().unwrap_or(pack.entry.data.end.0)
+                && table.state().packs().iter().any(|named| Rc::ptr_eq(named, pack))
+        };
+        let shrunk: Vec<_> = before.iter().filter_map(Weak::upgrade).filter(has_shrunk).collect();
+        if shrunk.is_empty() {
+            return Ok(());
+        }
+        for pack in &shrunk {
+            tracing::error!(path = %pack.path.display(), "a pack is missing or too short");
+            pack.reported_bytes.set(Some(length_of(pack)));
+            // A repair would otherwise find the records intact, through the open file.
+            store.shared.reader.close(pack.entry.id);
+        }
+        let reported = report_incomplete_segments(store).await;
+        reported.inspect_err(|_| shrunk.iter().for_each(|pack| pack.reported_bytes.set(None)))
+    })
 }
 
 /// The offsets of a segment that have not been trimmed.

@@ -3,6 +3,7 @@
 
 use std::ops::Range;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::Offset;
 use palisade_engine_format::{ClosedSegment, StoredBatch};
 use palisade_engine_io::AnyDisk;
@@ -66,58 +67,67 @@ impl<'a> VerifiedReader<'a> {
 
     /// Reads the start of `offsets`, which follow those of the last call. An error says nothing
     /// about the records.
-    pub(super) async fn read(
+    pub(super) fn read(
         &mut self,
         offsets: Range<Offset>,
         sharing: Sharing,
-    ) -> Result<Verified, RepairError> {
-        let (log, Range { start, end }) = (self.log, offsets.clone());
-        let read = match &mut self.place {
-            Place::MissingFile => Ok((Vec::new(), 0)),
-            Place::File { reader, cursor, .. } => {
-                let read = SegmentRead {
-                    from: start,
-                    cursor: *cursor,
-                    end: SegmentEnd { position: self.segment.end_position, offset: end },
-                    bytes_max: WRITE_BACK_BYTES,
-                    markers: false,
-                    payloads: PayloadCheck::Now,
-                    sharing,
-                };
-                read_in_background(&log.store, reader, read).await.map(|answer| {
-                    *cursor = answer.cursor;
-                    (answer.batches, cursor.position.0 - read.cursor.position.0)
-                })
-            }
-            Place::Packs => {
-                match log
-                    .read_packed(&self.segment, offsets, WRITE_BACK_BYTES, ReadPriority::Background)
-                    .await
-                {
-                    Err(_) if !log.has_packed(&self.segment, start) => {
-                        return Err(RepairError::Trimmed);
-                    }
-                    read => read.map(|batches| {
-                        let bytes = bytes_of(&batches) as u64;
-                        (batches, bytes)
-                    }),
+    ) -> LocalBoxFuture<'_, Result<Verified, RepairError>> {
+        Box::pin(async move {
+            let (log, Range { start, end }) = (self.log, offsets.clone());
+            let read = match &mut self.place {
+                Place::MissingFile => Ok((Vec::new(), 0)),
+                Place::File { reader, cursor, .. } => {
+                    let read = SegmentRead {
+                        from: start,
+                        cursor: *cursor,
+                        end: SegmentEnd { position: self.segment.end_position, offset: end },
+                        bytes_max: WRITE_BACK_BYTES,
+                        markers: false,
+                        payloads: PayloadCheck::Now,
+                        sharing,
+                    };
+                    read_in_background(&log.store, reader, read).await.map(|answer| {
+                        *cursor = answer.cursor;
+                        (answer.batches, cursor.position.0 - read.cursor.position.0)
+                    })
                 }
-            }
-        };
-        let error = match read {
-            Ok((batches, _)) if batches.is_empty() => {
-                return Ok(Verified::Lost { until: end, cause: None });
-            }
-            Ok((batches, device_bytes)) => return Ok(Verified::Batches { batches, device_bytes }),
-            Err(error) => error,
-        };
-        let until = match &error {
-            SegmentReadError::Corrupt { offsets, .. } if offsets.end > start => offsets.end,
-            SegmentReadError::Corrupt { .. } => end,
-            SegmentReadError::Disk(error) if !error.is_out_of_files() => end,
-            _ => return Err(error.into()),
-        };
-        Ok(Verified::Lost { until, cause: Some(error) })
+                Place::Packs => {
+                    match log
+                        .read_packed(
+                            &self.segment,
+                            offsets,
+                            WRITE_BACK_BYTES,
+                            ReadPriority::Background,
+                        )
+                        .await
+                    {
+                        Err(_) if !log.has_packed(&self.segment, start) => {
+                            return Err(RepairError::Trimmed);
+                        }
+                        read => read.map(|batches| {
+                            let bytes = bytes_of(&batches) as u64;
+                            (batches, bytes)
+                        }),
+                    }
+                }
+            };
+            let error = match read {
+                Ok((batches, _)) if batches.is_empty() => {
+                    return Ok(Verified::Lost { until: end, cause: None });
+                }
+                Ok((batches, device_bytes)) => {
+                    return Ok(Verified::Batches { batches, device_bytes });
+                }
+                Err(error) => error,
+            };
+            let until = match &error {
+                SegmentReadError::Corrupt { offsets, .. } if offsets.end > start => offsets.end,
+                SegmentReadError::Corrupt { .. } => end,
+                SegmentReadError::Disk(error) if !error.is_out_of_files() => end,
+                _ => return Err(error.into()),
+            };
+            Ok(Verified::Lost { until, cause: Some(error) })
+        })
     }
 }
 

@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{BLOCK_BYTES, Position, SegmentId};
 use palisade_engine_format::{FIRST_GROUP_POSITION, NextSegment, SegmentHeader};
 use palisade_engine_io::AnyFile;
@@ -102,39 +103,41 @@ impl StoredLog {
     }
 
     /// Creates a segment file of the planned size. No checkpoint names it yet.
-    pub(crate) async fn preallocate_segment(
+    pub(crate) fn preallocate_segment(
         &self,
         purpose: Purpose,
-    ) -> Result<PreallocatedSegment, DiskError> {
-        let mut wait = DescriptorWait::default();
-        loop {
-            let segment = self.store.new_segment_id();
-            match self.create_segment_file(segment, purpose).await {
-                Ok((file, file_bytes)) => {
-                    self.files.recycled.record_created(segment);
-                    let checkpoint_entry = NextSegment { segment, file_bytes };
-                    return Ok(PreallocatedSegment::new(Some(file), checkpoint_entry));
-                }
-                Err(MakeError::Disk(error))
-                    if error.source.kind() == std::io::ErrorKind::AlreadyExists =>
-                {
-                    tracing::warn!(partition = %self.id, %segment,
+    ) -> LocalBoxFuture<'_, Result<PreallocatedSegment, DiskError>> {
+        Box::pin(async move {
+            let mut wait = DescriptorWait::default();
+            loop {
+                let segment = self.store.new_segment_id();
+                match self.create_segment_file(segment, purpose).await {
+                    Ok((file, file_bytes)) => {
+                        self.files.recycled.record_created(segment);
+                        let checkpoint_entry = NextSegment { segment, file_bytes };
+                        return Ok(PreallocatedSegment::new(Some(file), checkpoint_entry));
+                    }
+                    Err(MakeError::Disk(error))
+                        if error.source.kind() == std::io::ErrorKind::AlreadyExists =>
+                    {
+                        tracing::warn!(partition = %self.id, %segment,
                         "the new segment id is in use; choosing another");
-                }
-                Err(MakeError::Disk(error)) if error.is_full() => {
-                    if self.store.release_recycled().await == 0 {
-                        return Err(error);
                     }
-                }
-                Err(MakeError::Disk(error)) if error.is_out_of_files() => {
-                    if !self.store.wait_for_descriptors(&error, &mut wait).await {
-                        return Err(error);
+                    Err(MakeError::Disk(error)) if error.is_full() => {
+                        if self.store.release_recycled().await == 0 {
+                            return Err(error);
+                        }
                     }
+                    Err(MakeError::Disk(error)) if error.is_out_of_files() => {
+                        if !self.store.wait_for_descriptors(&error, &mut wait).await {
+                            return Err(error);
+                        }
+                    }
+                    Err(MakeError::Disk(error)) => return Err(error),
+                    Err(_) => self.store.memory.wait_for_memory().await,
                 }
-                Err(MakeError::Disk(error)) => return Err(error),
-                Err(_) => self.store.memory.wait_for_memory().await,
             }
-        }
+        })
     }
 
     /// Returns the zero-fill throttle for a file of `file_bytes`: after each chunk it pauses as

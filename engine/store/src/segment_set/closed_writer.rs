@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{BLOCK_BYTES, Offset, Position};
 use palisade_engine_format::{
     Chain, ClosedSegment, DurableMark, Footer, NextSegment, QuarantinedRange, SegmentHeader,
@@ -66,33 +67,35 @@ impl<'a> ClosedWriter<'a> {
 
     /// Writes the footer and fsyncs the file; the caller fsyncs the directory. If the segment has a
     /// successor, `last_chain` is the value that the successor is chained to.
-    pub(crate) async fn close(
+    pub(crate) fn close(
         self,
         last_chain: Option<Chain>,
-    ) -> Result<(ClosedSegment, Vec<QuarantinedRange>), DiskError> {
-        let footer = self.writer.footer();
-        let footer = Footer { last_chain: last_chain.unwrap_or(footer.last_chain), ..footer };
-        loop {
-            let sync = async |file: &AnyFile| self.store.syncs.sync_file(file).await;
-            match close_segment(&self.store.disk, &self.file, &footer, sync).await {
-                Ok(()) => break,
-                Err(CloseSegmentError::Disk(error)) => return Err(error),
-                Err(_) => self.store.runtime.sleep(RETRY_AFTER).await,
+    ) -> LocalBoxFuture<'a, Result<(ClosedSegment, Vec<QuarantinedRange>), DiskError>> {
+        Box::pin(async move {
+            let footer = self.writer.footer();
+            let footer = Footer { last_chain: last_chain.unwrap_or(footer.last_chain), ..footer };
+            loop {
+                let sync = async |file: &AnyFile| self.store.syncs.sync_file(file).await;
+                match close_segment(&self.store.disk, &self.file, &footer, sync).await {
+                    Ok(()) => break,
+                    Err(CloseSegmentError::Disk(error)) => return Err(error),
+                    Err(_) => self.store.runtime.sleep(RETRY_AFTER).await,
+                }
             }
-        }
-        let closed = ClosedSegment {
-            segment: footer.segment,
-            base_offset: footer.base_offset,
-            end_offset: footer.end_offset,
-            end_position: footer.end_position,
-            last_chain: footer.last_chain,
-            first_time: footer.first_time,
-            last_time: footer.last_time,
-            state: match self.quarantined.is_empty() {
-                true => SegmentState::Healthy,
-                false => SegmentState::Quarantined,
-            },
-        };
-        Ok((closed, self.quarantined))
+            let closed = ClosedSegment {
+                segment: footer.segment,
+                base_offset: footer.base_offset,
+                end_offset: footer.end_offset,
+                end_position: footer.end_position,
+                last_chain: footer.last_chain,
+                first_time: footer.first_time,
+                last_time: footer.last_time,
+                state: match self.quarantined.is_empty() {
+                    true => SegmentState::Healthy,
+                    false => SegmentState::Quarantined,
+                },
+            };
+            Ok((closed, self.quarantined))
+        })
     }
 }

@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{BLOCK_BYTES, PartitionId, Position, SegmentId};
 use palisade_engine_format::{FormatError, SegmentHeader};
 use palisade_engine_io::arena::Extent;
@@ -27,34 +28,37 @@ pub(crate) enum Removal {
 
 /// Deletes a segment file that no checkpoint names. If its header is invalid or foreign, moves it
 /// to `set-aside/` instead (scenario L24 in `docs/TESTING.md`).
-pub(crate) async fn remove_or_set_aside(
-    store: &Store,
-    directory: &Path,
+pub(crate) fn remove_or_set_aside<'a>(
+    store: &'a Store,
+    directory: &'a Path,
     partition: PartitionId,
     segment: SegmentId,
     removal: Removal,
-) -> Result<Option<SetAside>, DiskError> {
-    let disk = &store.disk;
-    let path = segment_path(directory, segment);
-    let head = match read_head(store, &path).await {
-        Err(error) if error.is_missing() => return Ok(None),
-        head => head?,
-    };
-    let Some(reason) = reason_to_keep(head.as_slice(), partition, segment) else {
-        match removal {
-            Removal::Now => disk.remove(&path).await?,
-            Removal::Later => store.cleaner.remove(path).await?,
-        }
-        return Ok(None);
-    };
-    let aside = store.directory.join(SET_ASIDE);
-    disk.create_directory(&aside).await?;
-    let kept = aside.join(format!("{}-{}-{segment}.segment", partition.stream, partition.index));
-    disk.rename(&path, &kept).await?;
-    store.with_file_descriptor(async || disk.sync_directory(&aside).await).await?;
-    tracing::error!(from = %path.display(), to = %kept.display(), ?reason,
+) -> LocalBoxFuture<'a, Result<Option<SetAside>, DiskError>> {
+    Box::pin(async move {
+        let disk = &store.disk;
+        let path = segment_path(directory, segment);
+        let head = match read_head(store, &path).await {
+            Err(error) if error.is_missing() => return Ok(None),
+            head => head?,
+        };
+        let Some(reason) = reason_to_keep(head.as_slice(), partition, segment) else {
+            match removal {
+                Removal::Now => disk.remove(&path).await?,
+                Removal::Later => store.cleaner.remove(path).await?,
+            }
+            return Ok(None);
+        };
+        let aside = store.directory.join(SET_ASIDE);
+        disk.create_directory(&aside).await?;
+        let kept =
+            aside.join(format!("{}-{}-{segment}.segment", partition.stream, partition.index));
+        disk.rename(&path, &kept).await?;
+        store.with_file_descriptor(async || disk.sync_directory(&aside).await).await?;
+        tracing::error!(from = %path.display(), to = %kept.display(), ?reason,
         "an orphaned segment file was set aside");
-    Ok(Some(SetAside { path: kept, partition: None, reason }))
+        Ok(Some(SetAside { path: kept, partition: None, reason }))
+    })
 }
 
 async fn read_head(store: &Store, path: &Path) -> Result<Extent, DiskError> {

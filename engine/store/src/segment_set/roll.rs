@@ -314,23 +314,25 @@ impl StoredLog {
 
     /// Writes a segment's footer and fsyncs the file. On a full disk the footer is skipped: it is
     /// only a cache, and is rebuilt on demand.
-    pub(crate) async fn write_footer(
-        &self,
-        file: &AnyFile,
-        footer: &palisade_engine_format::Footer,
-    ) -> Result<(), DiskError> {
-        loop {
-            let sync = async |file: &AnyFile| self.store.syncs.sync_file(file).await;
-            match close_segment(&self.store.disk, file, footer, sync).await {
-                Ok(()) => return Ok(()),
-                Err(CloseSegmentError::Disk(error)) if error.is_full() => {
-                    tracing::warn!(partition = %self.id, %error,
+    pub(crate) fn write_footer<'a>(
+        &'a self,
+        file: &'a AnyFile,
+        footer: &'a palisade_engine_format::Footer,
+    ) -> LocalBoxFuture<'a, Result<(), DiskError>> {
+        Box::pin(async move {
+            loop {
+                let sync = async |file: &AnyFile| self.store.syncs.sync_file(file).await;
+                match close_segment(&self.store.disk, file, footer, sync).await {
+                    Ok(()) => return Ok(()),
+                    Err(CloseSegmentError::Disk(error)) if error.is_full() => {
+                        tracing::warn!(partition = %self.id, %error,
                         "the disk is full; closing a segment without its footer");
-                    return Ok(());
+                        return Ok(());
+                    }
+                    Err(CloseSegmentError::Disk(error)) => return Err(error),
+                    Err(_) => self.store.memory.wait_for_memory().await,
                 }
-                Err(CloseSegmentError::Disk(error)) => return Err(error),
-                Err(_) => self.store.memory.wait_for_memory().await,
             }
-        }
+        })
     }
 }

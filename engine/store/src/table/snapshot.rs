@@ -58,34 +58,36 @@ impl StoredLog {
         }
     }
 
-    async fn write_locked(
-        &self,
-        writer: &mut RowWriter,
+    fn write_locked<'a>(
+        &'a self,
+        writer: &'a mut RowWriter,
         intent: CheckpointIntent,
-    ) -> Result<(), DiskError> {
-        let promise = intent.promise.clone();
-        let summary = match self.summary(promise.clone()) {
-            // A background task can outlive a log that was deleted or reopened.
-            Err(_) if writer.is_retired() => return Ok(()),
-            summary => summary?,
-        };
-        let checkpoint = self.snapshot(summary, writer.next_sequence(), intent);
-        self.files.begin_checkpoint();
-        let was_unsaved = self.files.take_unsaved();
-        let written = writer.write(&self.store, &checkpoint).await;
-        if written.is_err() && was_unsaved {
-            self.files.mark_unsaved();
-        }
-        written?;
-        self.files.end_checkpoint(&checkpoint);
-        // Apply the promise before releasing the lock, or the next checkpoint would record a lower
-        // one.
-        if let Some((epoch, descriptor)) = promise {
-            self.notify(StoreEvent::Promised(epoch, &descriptor));
-        }
-        self.state.borrow_mut().segments.mark_next_checkpointed(checkpoint.next);
-        self.publish_segments();
-        Ok(())
+    ) -> LocalBoxFuture<'a, Result<(), DiskError>> {
+        Box::pin(async move {
+            let promise = intent.promise.clone();
+            let summary = match self.summary(promise.clone()) {
+                // A background task can outlive a log that was deleted or reopened.
+                Err(_) if writer.is_retired() => return Ok(()),
+                summary => summary?,
+            };
+            let checkpoint = self.snapshot(summary, writer.next_sequence(), intent);
+            self.files.begin_checkpoint();
+            let was_unsaved = self.files.take_unsaved();
+            let written = writer.write(&self.store, &checkpoint).await;
+            if written.is_err() && was_unsaved {
+                self.files.mark_unsaved();
+            }
+            written?;
+            self.files.end_checkpoint(&checkpoint);
+            // Apply the promise before releasing the lock, or the next checkpoint would record a lower
+            // one.
+            if let Some((epoch, descriptor)) = promise {
+                self.notify(StoreEvent::Promised(epoch, &descriptor));
+            }
+            self.state.borrow_mut().segments.mark_next_checkpointed(checkpoint.next);
+            self.publish_segments();
+            Ok(())
+        })
     }
 
     /// Writes a checkpoint for a requested change. Any error except a lack of disk space or file

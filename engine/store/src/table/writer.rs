@@ -7,6 +7,7 @@ use std::cell::{Cell, OnceCell, Ref, RefCell, RefMut};
 use std::path::PathBuf;
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::table::TableVersion;
 use palisade_engine_io::disk::{DiskError, DiskFile, OpenMode};
 use tokio::sync::{Mutex, Notify};
@@ -136,14 +137,16 @@ impl Table {
         }
     }
 
-    async fn mark_end(&self, files: Option<&TableFiles>) {
-        let Some(end) = files.map(TableFiles::end) else { return };
-        match end.write(&self.io, &self.directory, self.end_mark.take()).await {
-            Ok(()) => self.end_mark.set(Some(end)),
-            Err(error) => {
-                tracing::warn!(%error, "cannot mark the end of a table; the next commit will")
+    fn mark_end<'a>(&'a self, files: Option<&'a TableFiles>) -> LocalBoxFuture<'a, ()> {
+        Box::pin(async move {
+            let Some(end) = files.map(TableFiles::end) else { return };
+            match end.write(&self.io, &self.directory, self.end_mark.take()).await {
+                Ok(()) => self.end_mark.set(Some(end)),
+                Err(error) => {
+                    tracing::warn!(%error, "cannot mark the end of a table; the next commit will")
+                }
             }
-        }
+        })
     }
 
     async fn append(
@@ -208,18 +211,23 @@ impl Table {
 
     /// Writes a snapshot. On a full disk it takes the space of one old copy, or no trim could ever
     /// be committed.
-    async fn replace_making_room(&self, files: &mut Option<TableFiles>) -> Result<(), DiskError> {
-        let error = match self.replace(files).await {
-            Err(error) if error.is_full() => error,
-            replaced => return replaced,
-        };
-        let Some(spare) = self.room().await? else { return Err(error) };
-        self.sync_found().await?;
-        self.spare_copy.set(None);
-        self.io.remove(&spare).await?;
-        // The file system frees the space only once the unlink is durable.
-        self.io.sync_directory(&self.directory.path).await?;
-        self.replace(files).await
+    fn replace_making_room<'a>(
+        &'a self,
+        files: &'a mut Option<TableFiles>,
+    ) -> LocalBoxFuture<'a, Result<(), DiskError>> {
+        Box::pin(async move {
+            let error = match self.replace(files).await {
+                Err(error) if error.is_full() => error,
+                replaced => return replaced,
+            };
+            let Some(spare) = self.room().await? else { return Err(error) };
+            self.sync_found().await?;
+            self.spare_copy.set(None);
+            self.io.remove(&spare).await?;
+            // The file system frees the space only once the unlink is durable.
+            self.io.sync_directory(&self.directory.path).await?;
+            self.replace(files).await
+        })
     }
 
     /// Returns the spare copy, if a snapshot fits in its space.
@@ -233,21 +241,27 @@ impl Table {
         Ok((length_bytes >= TableFiles::needed_bytes(&self.state())).then_some(path))
     }
 
-    async fn replace(&self, files: &mut Option<TableFiles>) -> Result<(), DiskError> {
-        if !self.exists() {
-            self.directory.create(&self.io).await?;
-        }
-        let old = self.version.get();
-        let version = TableVersion { generation: old.generation + 1, ..old };
-        let prepared = TableFiles::prepare(&self.io, &self.directory, version, &self.state).await?;
-        self.version.set(version);
-        self.spare_copy.set(None);
-        *files = None;
-        let installed = prepared.install(&self.io, &self.directory).await?;
-        self.spare_copy.set(Some(1));
-        self.directory.mark_used(&self.io).await?;
-        *files = Some(installed);
-        Ok(())
+    fn replace<'a>(
+        &'a self,
+        files: &'a mut Option<TableFiles>,
+    ) -> LocalBoxFuture<'a, Result<(), DiskError>> {
+        Box::pin(async move {
+            if !self.exists() {
+                self.directory.create(&self.io).await?;
+            }
+            let old = self.version.get();
+            let version = TableVersion { generation: old.generation + 1, ..old };
+            let prepared =
+                TableFiles::prepare(&self.io, &self.directory, version, &self.state).await?;
+            self.version.set(version);
+            self.spare_copy.set(None);
+            *files = None;
+            let installed = prepared.install(&self.io, &self.directory).await?;
+            self.spare_copy.set(Some(1));
+            self.directory.mark_used(&self.io).await?;
+            *files = Some(installed);
+            Ok(())
+        })
     }
 
     /// Makes the files of an earlier incarnation durable, for want of space for a snapshot.
