@@ -2,6 +2,7 @@
 //!
 //! A failed call is never retried, and no fallback weakens a call's guarantee.
 
+use std::any::Any;
 use std::ffi::OsStr;
 use std::io::{self, IoSlice, Read};
 use std::os::fd::OwnedFd;
@@ -37,6 +38,8 @@ pub(crate) struct DiskCalls {
     permits: Arc<Semaphore>,
 }
 
+type BoxedCall = Box<dyn FnOnce(&Path) -> io::Result<Box<dyn Any + Send>> + Send>;
+
 impl DiskCalls {
     /// Creates a runner that allows `calls_max` concurrent calls. Further calls wait.
     pub(crate) fn new(
@@ -61,6 +64,19 @@ impl DiskCalls {
         position: Option<Position>,
         call: impl FnOnce(&Path) -> io::Result<R> + Send + 'static,
     ) -> Result<R, DiskError> {
+        let call = Box::new(|path: &Path| Ok(Box::new(call(path)?) as Box<dyn Any + Send>));
+        let answer = self.run_boxed(operation, path, position, call).await?;
+        Ok(*answer.downcast().expect("the call has returned this type"))
+    }
+
+    /// Not generic, because tokio compiles a task's whole life cycle for each type of call.
+    async fn run_boxed(
+        &self,
+        operation: DiskOperation,
+        path: &Path,
+        position: Option<Position>,
+        call: BoxedCall,
+    ) -> Result<Box<dyn Any + Send>, DiskError> {
         let permit =
             Arc::clone(&self.permits).acquire_owned().await.expect("the semaphore is never closed");
         let ticket = self.in_flight.ticket();

@@ -4,6 +4,8 @@ use std::future::Future;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use futures_util::future::LocalBoxFuture;
+
 use super::clock::Clock;
 use super::disk::Disk;
 use super::failed_syncs::FailedSyncs;
@@ -31,6 +33,10 @@ pub trait ShardMain {
     fn run<D: Disk, T: Transport>(self, environment: Environment<D, T>)
     -> impl Future<Output = ()>;
 }
+
+/// A [`ShardMain`] without its type, so that each runtime is compiled only once.
+pub(crate) type BoxedMain<'a, D, T> =
+    Box<dyn FnOnce(Environment<D, T>) -> LocalBoxFuture<'a, ()> + 'a>;
 
 /// The inputs from which a thread builds its [`Environment`].
 #[derive(Clone, Debug)]

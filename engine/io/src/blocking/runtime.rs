@@ -9,7 +9,7 @@ use tokio::task::LocalSet;
 use super::disk::BlockingDisk;
 use super::transport::TokioTransport;
 use crate::arena::Arena;
-use crate::environment::{Environment, ShardMain, StartError, ThreadOptions};
+use crate::environment::{BoxedMain, Environment, ShardMain, StartError, ThreadOptions};
 use crate::in_flight::InFlight;
 use crate::runtime::{LocalFuture, Runtime, Turn, yield_core};
 use crate::tasks::Tasks;
@@ -59,6 +59,13 @@ impl BlockingRuntime {
     ///
     /// [`StartError`]: `main` never ran.
     pub fn run<M: ShardMain>(options: ThreadOptions, main: M) -> Result<(), StartError> {
+        BlockingRuntime::run_boxed(options, Box::new(|environment| Box::pin(main.run(environment))))
+    }
+
+    fn run_boxed(
+        options: ThreadOptions,
+        main: BoxedMain<'_, BlockingDisk, TokioTransport>,
+    ) -> Result<(), StartError> {
         let arena = Arena::map(options.arena_bytes)
             .map_err(|source| StartError::Arena { bytes: options.arena_bytes, source })?;
         let tokio = tokio::runtime::Builder::new_current_thread()
@@ -77,7 +84,7 @@ impl BlockingRuntime {
                 runtime: Rc::new(BlockingRuntime { tasks: tasks.clone() }),
                 clock: options.clock,
             };
-            local.block_on(&tokio, tasks.run(main.run(environment)));
+            local.block_on(&tokio, tasks.run(main(environment)));
         }));
         local.block_on(&tokio, async {
             tasks.stop().await;

@@ -17,7 +17,7 @@ use super::operation::{RingTurn, begin_timer, cancel_all};
 use super::retries::resubmitter;
 use super::transport::RingTransport;
 use crate::arena::Arena;
-use crate::environment::{Environment, ShardMain, StartError, ThreadOptions};
+use crate::environment::{BoxedMain, Environment, ShardMain, StartError, ThreadOptions};
 use crate::in_flight::InFlight;
 use crate::runtime::{LocalFuture, Runtime, Turn, yield_core};
 use crate::tasks::Tasks;
@@ -86,6 +86,18 @@ impl RingRuntime {
         caching: Caching,
         main: M,
     ) -> Result<(), StartError> {
+        RingRuntime::run_boxed(
+            options,
+            caching,
+            Box::new(|environment| Box::pin(main.run(environment))),
+        )
+    }
+
+    fn run_boxed(
+        options: ThreadOptions,
+        caching: Caching,
+        main: BoxedMain<'_, RingDisk, RingTransport>,
+    ) -> Result<(), StartError> {
         let arena = Arena::map(options.arena_bytes)
             .map_err(|source| StartError::Arena { bytes: options.arena_bytes, source })?;
         let ring = start_ring().map_err(|source| StartError::Ring { source })?;
@@ -110,7 +122,7 @@ impl RingRuntime {
                     runtime: Rc::new(runtime),
                     clock: options.clock,
                 };
-                tasks.run(main.run(environment)).await;
+                tasks.run(main(environment)).await;
             });
         }));
         let is_quiet = ring.block_on(async {
