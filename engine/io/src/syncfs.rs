@@ -4,7 +4,7 @@
 //! descriptor opened later misses it if another program has already seen it. This module therefore
 //! keeps a descriptor open from before the first write. Source: syncfs(2).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{HashMap, HashSet};
 use std::fs::File;
 use std::io;
 use std::os::linux::fs::MetadataExt as _;
@@ -24,7 +24,7 @@ type Witness = Arc<Mutex<Option<File>>>;
 /// The file systems that one disk writes to, by device number. Every call blocks.
 #[derive(Debug, Default)]
 pub(crate) struct FileSystemSyncs {
-    witnesses: Mutex<BTreeMap<u64, Witness>>,
+    witnesses: Mutex<HashMap<u64, Witness>>,
 }
 
 impl FileSystemSyncs {
@@ -38,7 +38,7 @@ impl FileSystemSyncs {
     ///
     /// Fails with [`io::ErrorKind::Unsupported`] where only a sync of each file proves durability.
     pub(crate) fn sync(&self, files: &[PathBuf]) -> io::Result<()> {
-        let mut synced = BTreeSet::new();
+        let mut synced = HashSet::new();
         for path in files {
             let device = std::fs::metadata(path)?.st_dev();
             if !synced.insert(device) {

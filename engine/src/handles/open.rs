@@ -1,7 +1,7 @@
 //! Opens an engine: locks the data directory, checks its identity, starts the shards, and waits
 //! until all of them have recovered.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
@@ -479,7 +479,7 @@ impl Plan {
     ) {
         if !journals.is_empty() || !imported.is_empty() {
             let faults = report.journal_faults.iter().filter(|fault| fault.kind.is_damage());
-            let kept: BTreeSet<_> = faults.map(|fault| fault.journal).collect();
+            let kept: HashSet<_> = faults.map(|fault| fault.journal).collect();
             let (damaged, whole) = journals.into_iter().partition(|id| kept.contains(id));
             let retire = Request::RemoveOldJournals { damaged, whole, imported };
             // If the shard has already ended, the next open removes these files.

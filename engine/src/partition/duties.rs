@@ -10,7 +10,7 @@
 //! They are rate-limited per shard, so with many partitions each is saved less often.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ const SAVED_PER_ROUND_MAX: usize = 16;
 struct Schedule {
     /// Each partition's committed offset in the last round, and the number of rounds it has been
     /// unsaved.
-    unsaved: BTreeMap<PartitionId, (Offset, u32)>,
+    unsaved: HashMap<PartitionId, (Offset, u32)>,
 }
 
 impl Schedule {

@@ -4,7 +4,7 @@
 //! It applies requests at the instants that `storage` chooses, and knows nothing of tasks or time.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::path::Path;
 use std::rc::Rc;
@@ -59,7 +59,7 @@ pub(super) struct DiskState {
     names: DirectoryTree,
     files: BTreeMap<Inode, FileContent>,
     /// Open files: the process and the inode.
-    handles: BTreeMap<u64, (u64, Inode)>,
+    handles: HashMap<u64, (u64, Inode)>,
     submitted: BTreeMap<u64, Submitted>,
     /// Counts the power cuts.
     pub(super) boot: BootId,
@@ -89,7 +89,7 @@ impl DiskState {
             closed: Rc::default(),
             names: DirectoryTree::new(),
             files: BTreeMap::new(),
-            handles: BTreeMap::new(),
+            handles: HashMap::new(),
             submitted: BTreeMap::new(),
             boot: BootId(0),
             process: 1,

@@ -3,7 +3,7 @@
 //! It moves frames in order between the two ends of a link. The connection API is in `transport`.
 
 use std::cell::{RefCell, RefMut};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 use std::ops::Range;
 use std::rc::Rc;
@@ -140,11 +140,11 @@ pub(super) struct NetworkState {
     pub(super) random: Rng,
     pub(super) links: BTreeMap<u64, Link>,
     pub(super) listeners: BTreeMap<SocketAddr, Listening>,
-    delays: BTreeMap<(IpAddr, IpAddr), Range<Duration>>,
-    blocked: BTreeSet<(IpAddr, IpAddr)>,
-    down: BTreeSet<IpAddr>,
+    delays: HashMap<(IpAddr, IpAddr), Range<Duration>>,
+    blocked: HashSet<(IpAddr, IpAddr)>,
+    down: HashSet<IpAddr>,
     /// The process that runs on each host, by number.
-    processes: BTreeMap<IpAddr, u64>,
+    processes: HashMap<IpAddr, u64>,
     free_port: u16,
     last_id: u64,
     waiting_for_change: Vec<Waker>,
@@ -207,10 +207,10 @@ impl SimulatedNetwork {
             random,
             links: BTreeMap::new(),
             listeners: BTreeMap::new(),
-            delays: BTreeMap::new(),
-            blocked: BTreeSet::new(),
-            down: BTreeSet::new(),
-            processes: BTreeMap::new(),
+            delays: HashMap::new(),
+            blocked: HashSet::new(),
+            down: HashSet::new(),
+            processes: HashMap::new(),
             free_port: FIRST_FREE_PORT,
             last_id: 0,
             waiting_for_change: Vec::new(),

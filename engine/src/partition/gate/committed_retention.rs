@@ -1,13 +1,13 @@
 //! The retention limits that the coordinator has committed. They are never stored, because they may
 //! change while the node is down.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use palisade_engine_format::id::PartitionId;
 use palisade_engine_store::RetentionLimits;
 
-type Limits = BTreeMap<PartitionId, RetentionLimits>;
+type Limits = HashMap<PartitionId, RetentionLimits>;
 
 /// Shared by the coordinator's threads and every shard. It holds `None` unless the coordinator
 /// confirms limits.

@@ -1,6 +1,6 @@
 //! The files of a directory at one moment, for finding those that are missing or too short.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::path::Path;
 
 use palisade_engine_io::AnyDisk;
@@ -8,7 +8,7 @@ use palisade_engine_io::disk::{DirectoryEntry, Disk, DiskError};
 
 /// The names and lengths of a directory's files.
 #[derive(Debug)]
-pub(crate) struct Listing(BTreeMap<String, u64>);
+pub(crate) struct Listing(HashMap<String, u64>);
 
 impl Listing {
     pub(crate) fn of(entries: Vec<DirectoryEntry>) -> Listing {

@@ -2,7 +2,7 @@
 //! which their checkpoints may lack.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
 use futures_util::future::LocalBoxFuture;
@@ -21,7 +21,7 @@ const UNFINISHED: &str = "new";
 
 /// The highest batched promise of each partition.
 #[derive(Debug, Default)]
-pub(crate) struct FoundPromises(RefCell<BTreeMap<PartitionId, LedgerEntry>>);
+pub(crate) struct FoundPromises(RefCell<HashMap<PartitionId, LedgerEntry>>);
 
 impl FoundPromises {
     fn note(&self, entry: LedgerEntry) {

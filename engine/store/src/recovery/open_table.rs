@@ -1,7 +1,7 @@
 //! Opens a shard's table: recovers its packed partitions, and matches its rows with the partition
 //! directories.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use palisade_engine_format::id::{PartitionId, StreamId};
 use palisade_engine_format::{Checkpoint, PackedSegment};
@@ -22,7 +22,7 @@ impl Store {
         let shared = &self.shared;
         let (io, directory) = (&shared.reader.io, shared.table.directory());
         if let Some(table) = load_table(io, directory).await? {
-            let named: BTreeSet<_> = table.packs.iter().map(|pack| pack.id).collect();
+            let named: HashSet<_> = table.packs.iter().map(|pack| pack.id).collect();
             for pack in directory.list_packs(io).await?.iter().filter(|it| !named.contains(it)) {
                 shared.add_orphan(directory.pack_path(*pack));
             }

@@ -3,7 +3,7 @@
 //! The new layout is built beside the old one, and one rename makes it current. A crash before the
 //! rename leaves the old layout in use, and the next open starts again.
 
-use std::collections::BTreeSet;
+use std::collections::HashSet;
 use std::path::Path;
 use std::rc::Rc;
 
@@ -142,7 +142,7 @@ async fn build_shard(
         lost.for_each(|(id, generation)| state.apply(TableChange::Lost(*id, *generation)));
     }
     let (reader, live) = (PackReader::new(io.clone()), state.live_segments());
-    let mut kept = BTreeSet::new();
+    let mut kept = HashSet::new();
     for (from, entry) in old.iter().flat_map(|(at, it)| it.packs.iter().map(move |pack| (at, pack)))
     {
         let inputs = [Rc::new(Pack::new(from, entry.clone()))];
