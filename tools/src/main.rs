@@ -20,6 +20,7 @@ use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::CommandFactory;
+use futures_util::future::{FutureExt, LocalBoxFuture};
 
 use cli::{Cli, Command, LogCommand, NodeCommand, SidecarCommand};
 use outcome::Outcome;
@@ -42,36 +43,40 @@ fn main() -> ExitCode {
 fn run(cli: Cli) -> anyhow::Result<Outcome> {
     let json = cli.json;
     match cli.command {
-        Command::Quickstart(args) => multi_threaded()?.block_on(quickstart::run(&args, json)),
+        Command::Quickstart(args) => {
+            multi_threaded()?.block_on(quickstart::run(&args, json).boxed_local())
+        }
         Command::Torture(args) => torture::run(&args, json),
         Command::Bench(command) => bench::run(&command, json),
-        Command::Log(command) => single_threaded()?.block_on(run_log(&command, json)),
+        Command::Log(command) => run_here(run_log(&command, json).boxed_local()),
         Command::Sidecar(SidecarCommand::Run(args)) => run_detached(sidecar::run(*args, json)),
         Command::Node(NodeCommand::Run(args)) => run_detached(node::run(*args, json)),
-        Command::Status(args) => single_threaded()?.block_on(admin::status(&args, json)),
+        Command::Status(args) => run_here(admin::status(&args, json).boxed_local()),
         Command::Node(NodeCommand::Admin(command)) => {
-            single_threaded()?.block_on(admin::node(&command, json))
+            run_here(admin::node(&command, json).boxed_local())
         }
-        Command::Partition(command) => {
-            single_threaded()?.block_on(admin::partition(&command, json))
-        }
-        Command::Rebalance(args) => single_threaded()?.block_on(admin::rebalance(&args, json)),
-        Command::Stream(command) => single_threaded()?.block_on(admin::stream(&command, json)),
-        Command::Config(command) => single_threaded()?.block_on(admin::config(&command, json)),
-        Command::Voter(command) => single_threaded()?.block_on(admin::voter(&command, json)),
+        Command::Partition(command) => run_here(admin::partition(&command, json).boxed_local()),
+        Command::Rebalance(args) => run_here(admin::rebalance(&args, json).boxed_local()),
+        Command::Stream(command) => run_here(admin::stream(&command, json).boxed_local()),
+        Command::Config(command) => run_here(admin::config(&command, json).boxed_local()),
+        Command::Voter(command) => run_here(admin::voter(&command, json).boxed_local()),
         Command::Cert(command) => cert::run(&command, json),
-        Command::User(command) => single_threaded()?.block_on(admin::user(&command, json)),
-        Command::CanStop(args) => single_threaded()?.block_on(admin::can_stop(&args, json)),
-        Command::Explain(args) => single_threaded()?.block_on(admin::explain(&args, json)),
-        Command::Doctor(args) => single_threaded()?.block_on(admin::doctor(&args, json)),
-        Command::Recover(command) => multi_threaded()?.block_on(recover::recover(&command, json)),
-        Command::Snapshot(command) => multi_threaded()?.block_on(recover::snapshot(&command, json)),
-        Command::Drill(command) => single_threaded()?.block_on(admin::drill(&command, json)),
-        Command::Produce(args) => run_detached(async move { client::produce(&args, json).await }),
-        Command::Consume(args) => run_detached(async move { client::consume(&args, json).await }),
-        Command::Group(command) => run_detached(async move { client::group(&command, json).await }),
-        Command::Queue(command) => run_detached(async move { client::queue(&command, json).await }),
-        Command::Op(command) => single_threaded()?.block_on(admin::op(&command, json)),
+        Command::User(command) => run_here(admin::user(&command, json).boxed_local()),
+        Command::CanStop(args) => run_here(admin::can_stop(&args, json).boxed_local()),
+        Command::Explain(args) => run_here(admin::explain(&args, json).boxed_local()),
+        Command::Doctor(args) => run_here(admin::doctor(&args, json).boxed_local()),
+        Command::Recover(command) => {
+            multi_threaded()?.block_on(recover::recover(&command, json).boxed_local())
+        }
+        Command::Snapshot(command) => {
+            multi_threaded()?.block_on(recover::snapshot(&command, json).boxed_local())
+        }
+        Command::Drill(command) => run_here(admin::drill(&command, json).boxed_local()),
+        Command::Produce(args) => run_detached(client::produce(&args, json)),
+        Command::Consume(args) => run_detached(client::consume(&args, json)),
+        Command::Group(command) => run_detached(client::group(&command, json)),
+        Command::Queue(command) => run_detached(client::queue(&command, json)),
+        Command::Op(command) => run_here(admin::op(&command, json).boxed_local()),
         Command::WriteManuals { share } => manuals::write(Cli::command(), &share),
     }
 }
@@ -88,8 +93,11 @@ async fn run_log(command: &LogCommand, json: bool) -> anyhow::Result<Outcome> {
     }
 }
 
-fn single_threaded() -> anyhow::Result<tokio::runtime::Runtime> {
-    tokio::runtime::Builder::new_current_thread().enable_all().build().context("starting a runtime")
+/// Runs a command on this thread. It is boxed, because tokio compiles its event loops for each type
+/// of future.
+fn run_here(command: LocalBoxFuture<'_, anyhow::Result<Outcome>>) -> anyhow::Result<Outcome> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.context("starting a runtime")?.block_on(command)
 }
 
 /// The commands that inject faults on purpose are quieter than the others.

@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use palisade_sidecar_metadata::net::stream::Stream;
 use palisade_sidecar_metadata::security::Credentials;
 use palisade_sidecar_metadata::wire::consumers::{ConsumerCall, ConsumerRequest};
@@ -182,9 +183,9 @@ impl Connection {
         // The extra slot is for the liveness probe.
         let (outgoing, queue) = mpsc::channel(limits.requests_max.max(1) + 1);
         let mut tasks = JoinSet::new();
-        tasks.spawn(write_requests(writer, queue, table.clone()));
-        tasks.spawn(read_answers(FrameReader::new(reader), table.clone(), listed));
-        tasks.spawn(watch_for_silence(outgoing.clone(), table.clone()));
+        tasks.spawn(write_requests(writer, queue, table.clone()).boxed());
+        tasks.spawn(read_answers(FrameReader::new(reader), table.clone(), listed).boxed());
+        tasks.spawn(watch_for_silence(outgoing.clone(), table.clone()).boxed());
         Ok(Connection {
             address: address.into(),
             shards,

@@ -1,6 +1,7 @@
 //! Starts the async runtime and the log of a process.
 
 use std::io::IsTerminal;
+use std::pin::Pin;
 
 use anyhow::Context;
 use palisade_sidecar::security::AUDIT_TARGET;
@@ -13,7 +14,8 @@ pub fn run_detached(
     process: impl Future<Output = anyhow::Result<Outcome>>,
 ) -> anyhow::Result<Outcome> {
     let runtime = multi_threaded()?;
-    let outcome = runtime.block_on(process);
+    // tokio compiles its event loops for each type of future.
+    let outcome = runtime.block_on(Box::pin(process) as Pin<Box<dyn Future<Output = _>>>);
     runtime.shutdown_background();
     outcome
 }

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use palisade_engine::queue::Queue;
 use palisade_engine::{OwnershipEvent, Partition, PartitionId, PartitionName, RecordLayout};
 use palisade_sidecar_metadata::rare_warning::RareWarning;
@@ -141,7 +142,10 @@ impl ConsumerHost {
                 {
                     let Some(partition) = engine.partition(&id) else { continue };
                     let (host, context) = (self.clone(), context.clone());
-                    running.insert(id, tasks.spawn(Hosting { host, context, partition }.run()));
+                    running.insert(
+                        id,
+                        tasks.spawn(Hosting { host, context, partition }.run().boxed()),
+                    );
                 }
                 OwnershipEvent::Lost { partition: id, .. } => {
                     let Some(task) = running.remove(&id) else { continue };
@@ -149,7 +153,7 @@ impl ConsumerHost {
                     let hosted =
                         self.hosted.write().unwrap_or_else(PoisonError::into_inner).remove(&id);
                     self.forget_measured(&id);
-                    tasks.spawn(close(hosted));
+                    tasks.spawn(close(hosted).boxed());
                 }
                 _ => {}
             }

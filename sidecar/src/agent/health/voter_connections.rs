@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::Clock;
 use palisade_sidecar_metadata::net::stream::Stream;
@@ -23,7 +24,8 @@ use tokio::task::{AbortHandle, JoinSet};
 use super::Health;
 use super::cluster_clock::BootedAt;
 use crate::agent::context::NodeContext;
-use crate::agent::session::connect::{self, ConnectError};
+use crate::agent::session::connect;
+use crate::agent::session::connect::ConnectError;
 use crate::agent::session::lookup::hello_of;
 use crate::agent::session::quorum_view::QuorumView;
 
@@ -65,12 +67,9 @@ impl VoterConnections {
             self.connections.entry(address.clone()).or_insert_with(|| {
                 let (name, named) = watch::channel(String::new());
                 (
-                    self.tasks.spawn(keep_reporting(
-                        context.clone(),
-                        health.clone(),
-                        address,
-                        name,
-                    )),
+                    self.tasks.spawn(
+                        keep_reporting(context.clone(), health.clone(), address, name).boxed(),
+                    ),
                     named,
                 )
             });

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use palisade_engine::engine::Engine;
 use palisade_engine::io::clock::ClockReading;
 use palisade_sidecar_metadata::net::backoff::Backoff;
@@ -230,16 +231,18 @@ async fn serve(
     let (outbox, outgoing) = mpsc::channel(REPORTS_MAX);
     let mut writer_task = JoinSet::new();
     let stamps = session.supports_stamps.then(|| control.context.directory().history().stamps());
-    let writer_abort = writer_task.spawn(write_messages(writer, outgoing, stamps));
+    let writer_abort = writer_task.spawn(write_messages(writer, outgoing, stamps).boxed());
     // Receiving is not cancel safe, so it has its own task. Only this task outlives the session.
     let mut reader_task = JoinSet::new();
-    reader_task.spawn(read_messages(reader, sender));
+    reader_task.spawn(read_messages(reader, sender).boxed());
     let mut tasks = JoinSet::new();
     spawn_session_tasks(control, &engine, &outbox, &mut tasks);
     let (pushes, mut queued_pushes) = mpsc::channel(PUSHES_MAX);
     let push_queue = pushes.clone();
     let (over, is_over) = watch::channel(false);
-    tasks.spawn(abort_writer_when_over(control.context.clone(), writer_abort, is_over.clone()));
+    tasks.spawn(
+        abort_writer_when_over(control.context.clone(), writer_abort, is_over.clone()).boxed(),
+    );
     let dispatching = async {
         let dispatch = dispatch(control, &engine, &mut messages, pushes, &outbox, &mut tasks);
         let outcome = tokio::select! {
@@ -299,27 +302,20 @@ fn spawn_session_tasks(
     tasks: &mut JoinSet<()>,
 ) {
     let ControlSession { context, assignments, .. } = control;
-    tasks.spawn(reports::run(assignments.clone(), engine.clone(), outbox.clone()));
-    tasks.spawn(deleted_streams::run(
-        context.clone(),
-        assignments.clone(),
-        engine.clone(),
-        outbox.clone(),
-    ));
-    tasks.spawn(stray_replicas::run(context.clone(), engine.clone(), outbox.clone()));
-    tasks.spawn(failed_replicas::run(
-        context.clone(),
-        assignments.clone(),
-        engine.clone(),
-        outbox.clone(),
-    ));
-    tasks.spawn(learners::run(
-        context.clone(),
-        assignments.clone(),
-        engine.clone(),
-        outbox.clone(),
-    ));
-    tasks.spawn(watchdog::run(context.clone(), engine.clone(), outbox.clone()));
+    tasks.spawn(reports::run(assignments.clone(), engine.clone(), outbox.clone()).boxed());
+    tasks.spawn(
+        deleted_streams::run(context.clone(), assignments.clone(), engine.clone(), outbox.clone())
+            .boxed(),
+    );
+    tasks.spawn(stray_replicas::run(context.clone(), engine.clone(), outbox.clone()).boxed());
+    tasks.spawn(
+        failed_replicas::run(context.clone(), assignments.clone(), engine.clone(), outbox.clone())
+            .boxed(),
+    );
+    tasks.spawn(
+        learners::run(context.clone(), assignments.clone(), engine.clone(), outbox.clone()).boxed(),
+    );
+    tasks.spawn(watchdog::run(context.clone(), engine.clone(), outbox.clone()).boxed());
 }
 
 /// Dispatches each message from the voter to its handler, without waiting for the handler.
@@ -344,24 +340,25 @@ async fn dispatch(
             FromVoter::Promise(terms) => {
                 for terms in by_shard(engine, terms, |term| term.partition) {
                     let (in_flight, outbox) = (in_flight.clone(), outbox.clone());
-                    tasks.spawn(promises::answer(engine.clone(), terms, in_flight, outbox));
+                    tasks.spawn(promises::answer(engine.clone(), terms, in_flight, outbox).boxed());
                 }
             }
             FromVoter::Peers(peers) => control.peers.update(peers),
             FromVoter::Describe(partitions) => {
                 for partitions in by_shard(engine, partitions, |partition| *partition) {
-                    tasks.spawn(promises::describe(engine.clone(), partitions, outbox.clone()));
+                    tasks.spawn(
+                        promises::describe(engine.clone(), partitions, outbox.clone()).boxed(),
+                    );
                 }
             }
             FromVoter::Remove(terms) => {
-                tasks.spawn(stray_replicas::remove(engine.clone(), terms));
+                tasks.spawn(stray_replicas::remove(engine.clone(), terms).boxed());
             }
             FromVoter::Deleted(streams) => {
-                tasks.spawn(deleted_streams::delete(
-                    control.assignments.clone(),
-                    engine.clone(),
-                    streams,
-                ));
+                tasks.spawn(
+                    deleted_streams::delete(control.assignments.clone(), engine.clone(), streams)
+                        .boxed(),
+                );
             }
             FromVoter::NotLeading(not_leading) => {
                 return Ok(SessionEnd::NotLeading(not_leading.leader));

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use palisade_sidecar_metadata::net::descriptors::Descriptors;
 use palisade_sidecar_metadata::net::handshakes::{PendingHandshake, PendingHandshakes};
 use palisade_sidecar_metadata::net::refusals::log_refusal;
@@ -218,7 +219,7 @@ async fn answer_to(voter: &Arc<VoterContext>, caller: &Caller, request: Request)
             Response::Propose(voter.change_voters_here(request, deadline).await)
         }
         Request::TakeOver => {
-            tokio::spawn(transfer::take_over(Arc::clone(voter)));
+            tokio::spawn(transfer::take_over(Arc::clone(voter)).boxed());
             Response::Understood
         }
         Request::Drill { for_ms } => {

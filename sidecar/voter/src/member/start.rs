@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use openraft::{Config, SnapshotPolicy};
 use palisade_sidecar_metadata::millis::millis;
@@ -161,17 +162,17 @@ fn spawn_tasks(
     forms: bool,
 ) {
     let mut tasks = JoinSet::new();
-    tasks.spawn(listener::run_listener(Arc::clone(voter), listener));
-    tasks.spawn(proposer::run_proposer(Arc::clone(voter), batches));
-    tasks.spawn(leader_check::run_leader_checks(Arc::clone(voter), rounds));
-    tasks.spawn(pre_vote::run_elections(Arc::clone(voter)));
-    tasks.spawn(duties::run_leader_duties(Arc::clone(voter)));
-    tasks.spawn(duties::run_stale_leader_guard(Arc::clone(voter)));
-    tasks.spawn(duties::run_joining(Arc::clone(voter)));
-    tasks.spawn(duties::run_rate_sampler(Arc::clone(voter)));
-    tasks.spawn(pings::run_pings(Arc::clone(voter)));
-    tasks.spawn(change::run_promotion(Arc::clone(voter)));
-    tasks.spawn(divergence::run_digests(Arc::clone(voter)));
+    tasks.spawn(listener::run_listener(Arc::clone(voter), listener).boxed());
+    tasks.spawn(proposer::run_proposer(Arc::clone(voter), batches).boxed());
+    tasks.spawn(leader_check::run_leader_checks(Arc::clone(voter), rounds).boxed());
+    tasks.spawn(pre_vote::run_elections(Arc::clone(voter)).boxed());
+    tasks.spawn(duties::run_leader_duties(Arc::clone(voter)).boxed());
+    tasks.spawn(duties::run_stale_leader_guard(Arc::clone(voter)).boxed());
+    tasks.spawn(duties::run_joining(Arc::clone(voter)).boxed());
+    tasks.spawn(duties::run_rate_sampler(Arc::clone(voter)).boxed());
+    tasks.spawn(pings::run_pings(Arc::clone(voter)).boxed());
+    tasks.spawn(change::run_promotion(Arc::clone(voter)).boxed());
+    tasks.spawn(divergence::run_digests(Arc::clone(voter)).boxed());
     if let Some(reason) = voter.directory.halt_reason() {
         tracing::error!(
             reason,
@@ -179,9 +180,9 @@ fn spawn_tasks(
         );
     }
     if forms {
-        tasks.spawn(duties::run_formation(Arc::clone(voter)));
+        tasks.spawn(duties::run_formation(Arc::clone(voter)).boxed());
     }
-    tokio::spawn(supervise(Arc::clone(voter), tasks));
+    tokio::spawn(supervise(Arc::clone(voter), tasks).boxed());
 }
 
 /// Waits for a stop request or a failure of the Raft core, then shuts the voter down.

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use palisade_sidecar_metadata::net::descriptors::Descriptors;
 use palisade_sidecar_metadata::net::handshakes::{PendingHandshake, PendingHandshakes};
 use palisade_sidecar_metadata::net::refusals::log_refusal;
@@ -161,7 +162,7 @@ async fn on_side_runtime(
     lane: impl Future<Output = Result<(), WireError>> + Send + 'static,
 ) -> Result<(), WireError> {
     let mut task = JoinSet::new();
-    task.spawn_on(lane, &context.side);
+    task.spawn_on(lane.boxed(), &context.side);
     match task.join_next().await {
         Some(Err(error)) => Err(WireError::Io(std::io::Error::other(error))),
         Some(Ok(outcome)) => outcome,

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use futures_util::FutureExt;
 use palisade_sidecar_metadata::net::stream::Stream;
 use palisade_sidecar_metadata::state::{Duty, Epoch, LogPoint, Node, NodeId, StorageId, View};
 use palisade_sidecar_metadata::wire::WireError;
@@ -23,7 +24,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, watch};
 
 use super::convert::{frame_of, id_of, reported_terms_of};
-use super::registration::{self, Applicant};
+use super::registration;
+use super::registration::Applicant;
 use super::server::SessionContext;
 use crate::controller::{EpochEvent, GrantSet, Promise, Reading, Run, chunk_grants};
 
@@ -94,7 +96,7 @@ async fn run_session(
     // Receiving is not cancel safe, so it runs in its own task. The task ends with the connection
     // or when this function returns.
     let mut listening = tokio::task::JoinSet::new();
-    listening.spawn(listen(reader, sender));
+    listening.spawn(listen(reader, sender).boxed());
     let reports = async {
         while let Some(message) = messages.recv().await {
             match message? {

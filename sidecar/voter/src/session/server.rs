@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use palisade_sidecar_metadata::state::{Command, Duty, NodeId, PartitionId, View};
 use palisade_sidecar_metadata::status::{
     Confirmed, DataLoad, NodeLoad, NotLeading as RoleNotLeading,
@@ -177,11 +178,14 @@ impl SessionServer {
         });
         let (stop, stopped) = watch::channel(false);
         let mut tasks = JoinSet::new();
-        tasks.spawn(accept::run(context.clone(), connections, stopped.clone()));
-        tasks.spawn(watch_leases(context.clone(), stopped.clone()));
-        tasks.spawn_on(election_driver::run(context.clone(), stopped.clone()), side.handle());
-        tasks.spawn_on(stamps::commit(context.clone(), stopped.clone()), side.handle());
-        tasks.spawn_on(notify_changes(context.clone(), stopped), side.handle());
+        tasks.spawn(accept::run(context.clone(), connections, stopped.clone()).boxed());
+        tasks.spawn(watch_leases(context.clone(), stopped.clone()).boxed());
+        tasks.spawn_on(
+            election_driver::run(context.clone(), stopped.clone()).boxed(),
+            side.handle(),
+        );
+        tasks.spawn_on(stamps::commit(context.clone(), stopped.clone()).boxed(), side.handle());
+        tasks.spawn_on(notify_changes(context.clone(), stopped).boxed(), side.handle());
         SessionServer { context, stop, tasks, side }
     }
 

@@ -7,6 +7,7 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -41,7 +42,7 @@ pub(crate) async fn run_pings(voter: Arc<VoterContext>) {
             let Some(member) = wanted(&member.name) else { continue };
             if !running.contains_key(&member.name) {
                 voter.contacts.add(&member.name);
-                let task = pings.spawn(ping_member(Arc::clone(&voter), member.clone()));
+                let task = pings.spawn(ping_member(Arc::clone(&voter), member.clone()).boxed());
                 running.insert(member.name.clone(), (member.clone(), task));
             }
         }
