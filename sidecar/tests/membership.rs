@@ -310,7 +310,20 @@ async fn returning_voter_follows_a_leader_that_joined_in_its_absence() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn voter_past_the_limit_is_refused() {
-    let mut voters = Voters::formed_with(VOTERS_MAX.try_into().unwrap(), Timings::default()).await;
+    // At the default timings, the pings among so many unoptimised voters need a core of their own.
+    let seconds = Duration::from_secs;
+    let timings = Timings {
+        heartbeat: Duration::from_millis(500),
+        election_min: seconds(2),
+        election_max: seconds(4),
+        ping: seconds(2),
+        voter_silent: seconds(10),
+        lease: seconds(40),
+        renew: seconds(4),
+        node_silent: seconds(12),
+        ..Timings::default()
+    };
+    let mut voters = Voters::formed_with(VOTERS_MAX.try_into().unwrap(), timings).await;
     let extra = start_waiting(&mut voters, "extra").await;
 
     let refusal = refused(voters.voter(0), add(&voters, extra)).await;
