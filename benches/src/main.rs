@@ -1,7 +1,9 @@
 //! Prints the results of the last `cargo bench --workspace` as a Markdown table.
 //!
 //! It reads `target/palisade-benches/*.jsonl`, or the directory given as an argument. `--goals`
-//! omits the rows without a goal.
+//! omits the rows without a goal. `--manual` prints one section for each benchmark, without goals.
+
+mod manual;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -14,9 +16,8 @@ const ORDER: [&str; 7] = ["append", "growing", "partitions", "packs", "read", "g
 
 fn main() -> anyhow::Result<()> {
     let mut arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
-    let given = arguments.len();
-    arguments.retain(|argument| argument != "--goals");
-    let goals_only = arguments.len() < given;
+    let mut take = |flag: &str| arguments.extract_if(.., |argument| argument == flag).count() > 0;
+    let (goals_only, is_manual) = (take("--goals"), take("--manual"));
     let directory = arguments.pop().map_or_else(default_directory, PathBuf::from);
     let entries = std::fs::read_dir(&directory)
         .with_context(|| format!("{}: run `cargo bench --workspace` first", directory.display()))?;
@@ -26,11 +27,11 @@ fn main() -> anyhow::Result<()> {
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "jsonl"));
     paths.sort_by_key(|path| sort_key(path));
 
-    let (mut machine, mut figures, mut notes) = (None, Vec::new(), Vec::new());
+    let (mut machines, mut figures, mut notes) = (Vec::new(), Vec::new(), Vec::new());
     for path in &paths {
         for line in load(path).with_context(|| path.display().to_string())? {
             match line {
-                Line::Machine(found) => machine = Some(found),
+                Line::Machine(found) => machines.push(found),
                 Line::Figure(figure) => figures.push(figure),
                 Line::Note(note) => notes.push(note),
             }
@@ -39,7 +40,10 @@ fn main() -> anyhow::Result<()> {
     if goals_only {
         figures.retain(|figure: &Figure| figure.goal.is_some());
     }
-    if let Some(machine) = machine {
+    if is_manual {
+        return manual::print(&machines, &figures);
+    }
+    if let Some(machine) = machines.last() {
         println!("```text\n{machine}\n```\n");
     }
     write_table(&figures, &mut std::io::stdout())?;
