@@ -39,7 +39,8 @@ struct Case {
     durability: Durability,
     arena_bytes: usize,
     /// More than four times the bytes appended to a partition. The next segment is preallocated and
-    /// zero-filled once a segment is a quarter full, which must not happen while counting.
+    /// zero-filled once a segment is a quarter full, which allocates. With small batches, the
+    /// padding of small groups can still fill that quarter.
     segment_bytes: u64,
     /// Whether each batch is written into a reservation.
     reserves: bool,
@@ -158,14 +159,18 @@ fn counted(case: Case) -> Option<Vec<u64>> {
     Some(windows)
 }
 
-/// Checks that most windows have no allocation. Background work causes some: the watchdog ten times
+/// Checks that many windows have no allocation. Background work causes some: the watchdog ten times
 /// a second, each chunk of a preallocated segment, and lists that are still growing.
 fn assert_none(case: Case) {
     let Some(windows) = counted(case) else { return };
     let mut sorted = windows.clone();
     sorted.sort_unstable();
     let window = case.window;
-    assert_eq!(sorted[WINDOWS / 2], 0, "allocations in each {window} appends: {windows:?}");
+    // On a busy machine, background work can touch most of the long windows. But each of them spans
+    // a whole write, so an allocation for each append or each write would be in all of them.
+    let spans_a_write = window >= case.depth && case.durability == Durability::Committed;
+    let clean_min = if spans_a_write { WINDOWS / 10 } else { WINDOWS / 2 };
+    assert_eq!(sorted[clean_min], 0, "allocations in each {window} appends: {windows:?}");
 }
 
 #[test]
