@@ -1,15 +1,7 @@
 //! Formatting helpers that several commands share.
 
-use std::fmt::Display;
-
 use palisade_engine::Record;
 use serde_json::{Value, json};
-
-/// Formats a count with its noun: `1 stream`, `2 streams`.
-pub(crate) fn counted<N: Display + PartialEq + From<u8>>(count: N, one: &str) -> String {
-    let ending = if count == N::from(1) { "" } else { "s" };
-    format!("{count} {one}{ending}")
-}
 
 pub(crate) fn escape_html(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
@@ -48,13 +40,6 @@ fn set_bytes(object: &mut Value, name: &str, bytes: &[u8]) {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_one_is_singular() {
-        let said = [0_u64, 1, 2].map(|count| counted(count, "stream"));
-
-        assert_eq!(said, ["0 streams", "1 stream", "2 streams"]);
-    }
 
     #[test]
     fn binary_records_keep_their_bytes() {

@@ -1,7 +1,8 @@
-//! Parses sizes, counts, durations and points in time.
+//! Parses sizes, counts, durations and points in time, and formats counts.
 //!
 //! An ambiguous value is refused with a message that names both meanings.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use chrono::{DateTime, FixedOffset, NaiveDate};
@@ -119,9 +120,22 @@ fn parse_unix_time_us(seconds: &str) -> Result<u64, String> {
     Ok(since.as_secs() * 1_000_000 + u64::from(since.subsec_micros()))
 }
 
+/// Formats a count with its noun: `1 stream`, `2 streams`.
+pub fn counted<N: Display + PartialEq + From<u8>>(count: N, one: &str) -> String {
+    let ending = if count == N::from(1) { "" } else { "s" };
+    format!("{count} {one}{ending}")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_one_is_singular() {
+        let said = [0_u64, 1, 2].map(|count| counted(count, "stream"));
+
+        assert_eq!(said, ["0 streams", "1 stream", "2 streams"]);
+    }
 
     #[test]
     fn sizes_grow_by_1024_unless_the_unit_is_decimal() {

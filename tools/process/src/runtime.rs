@@ -5,28 +5,38 @@ use std::pin::Pin;
 
 use anyhow::Context;
 use palisade_sidecar::security::AUDIT_TARGET;
+use tokio::runtime::{Builder, Runtime};
 use tracing_subscriber::EnvFilter;
 
 use crate::outcome::Outcome;
 
-/// Runs a long-lived command. Tasks that are still running when it returns are abandoned.
-pub fn run_detached(
-    process: impl Future<Output = anyhow::Result<Outcome>>,
-) -> anyhow::Result<Outcome> {
-    let runtime = multi_threaded()?;
-    // tokio compiles its event loops for each type of future.
-    let outcome = runtime.block_on(Box::pin(process) as Pin<Box<dyn Future<Output = _>>>);
-    runtime.shutdown_background();
-    outcome
+/// A running command. It is boxed, because tokio compiles its event loops for each type of future.
+type Command<'a> = Pin<Box<dyn Future<Output = anyhow::Result<Outcome>> + 'a>>;
+
+/// Runs a command on this thread.
+pub fn run_here(command: impl Future<Output = anyhow::Result<Outcome>>) -> anyhow::Result<Outcome> {
+    run(&mut Builder::new_current_thread(), Box::pin(command), drop)
 }
 
-/// Creates a runtime with two worker threads.
-pub fn multi_threaded() -> anyhow::Result<tokio::runtime::Runtime> {
-    tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-        .context("starting a runtime")
+/// Runs a command with worker threads, and waits for its blocking tasks.
+pub fn run_threaded(
+    command: impl Future<Output = anyhow::Result<Outcome>>,
+) -> anyhow::Result<Outcome> {
+    run(&mut Builder::new_multi_thread(), Box::pin(command), drop)
+}
+
+/// Runs a long-lived command. Tasks that are still running when it returns are abandoned.
+pub fn run_detached(
+    command: impl Future<Output = anyhow::Result<Outcome>>,
+) -> anyhow::Result<Outcome> {
+    run(&mut Builder::new_multi_thread(), Box::pin(command), Runtime::shutdown_background)
+}
+
+fn run(builder: &mut Builder, command: Command<'_>, stop: fn(Runtime)) -> anyhow::Result<Outcome> {
+    let runtime = builder.worker_threads(2).enable_all().build().context("starting a runtime")?;
+    let outcome = runtime.block_on(command);
+    stop(runtime);
+    outcome
 }
 
 /// Sends log events to standard error. `PALISADE_LOG` overrides the filter `default`.

@@ -1,12 +1,12 @@
 //! `palisade bench append` and `palisade bench partitions`: measures acknowledged appends,
 //! optionally compared with a raw ring or with a single partition.
 
+use palisade_cli::bench::{AppendArgs, CommonArgs, PartitionsArgs, RawArgs, WriteArgs};
 use palisade_engine::format::GROUP_HEADER_BYTES;
 use palisade_engine::{Engine, Partition, RecordBatch};
 use palisade_raw_ring::Host;
 
 use super::appender::Appender;
-use super::args::{AppendArgs, CommonArgs, PartitionsArgs, RawArgs, WriteArgs};
 use super::meter::{Measured, Meter, Round};
 use super::pace::Pace;
 use super::raw::{RawRound, RawSide};

@@ -1,8 +1,8 @@
 //! Validates the arguments before a benchmark, and the results after it.
 
 use anyhow::{anyhow, bail};
+use palisade_cli::bench::CommonArgs;
 
-use super::args::CommonArgs;
 use super::meter::Measured;
 use crate::outcome::UsageError;
 

@@ -10,7 +10,6 @@
 
 mod append;
 mod appender;
-pub(crate) mod args;
 mod calls;
 mod check;
 mod html;
@@ -29,11 +28,11 @@ mod usage;
 use std::fs::File;
 
 use anyhow::Context;
+use palisade_cli::bench::{BenchCommand, CommonArgs};
 use palisade_engine::RecordBatch;
 use palisade_raw_ring::fill_with_noise;
 
 use crate::outcome::{Outcome, UsageError};
-use args::{BenchCommand, CommonArgs};
 use meter::Meter;
 use report::Report;
 

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use palisade_cli::bench::AckLevel;
 use palisade_engine::id::BLOCK_BYTES;
 use palisade_raw_ring::{DEPTH_MAX, RawFile, RawOperation, RawRing, RawWork};
 
-use super::args::AckLevel;
 use super::meter::{Meter, Round, per_second};
 use super::recorder::Sample;
 

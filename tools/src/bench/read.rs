@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use futures_executor::block_on;
 use futures_util::{StreamExt, TryStreamExt};
+use palisade_cli::bench::{CommonArgs, ReadArgs};
 use palisade_engine::{AppendError, AppendOptions, Engine, Partition, RecordBatch};
 use palisade_raw_ring::Host;
 
-use super::args::{CommonArgs, ReadArgs};
 use super::meter::{Meter, Round};
 use super::raw::{RawRound, RawSide};
 use super::recorder::Recorder;

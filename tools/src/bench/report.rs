@@ -1,9 +1,9 @@
 //! The final report of a benchmark, as text or as JSON with stable keys.
 
+use palisade_cli::bench::CommonArgs;
 use palisade_raw_ring::Host;
 use serde::Serialize;
 
-use super::args::CommonArgs;
 use super::meter::{Measured, quantile_us};
 use super::raw::{RawRound, RawSide};
 use super::recorder::Sample;

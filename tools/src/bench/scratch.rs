@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use futures_executor::block_on;
 use futures_util::future::join_all;
+use palisade_cli::bench::CommonArgs;
 use palisade_engine::engine::{CreateError, OpenError, ShardMetrics};
 use palisade_engine::id::{Offset, PartitionId, PartitionIndex, PartitionName, StreamId};
 use palisade_engine::io::disk::DiskSpace;
@@ -14,7 +15,6 @@ use palisade_engine::partition::{AppendOptions, PartitionSettings, PartitionSpec
 use palisade_engine::{Engine, Partition};
 use palisade_raw_ring::stopwatch::{Stopwatch, pause};
 
-use super::args::CommonArgs;
 use super::make_batch;
 use crate::outcome::Refusal;
 

@@ -2,10 +2,10 @@
 
 use anyhow::Context as _;
 use futures_executor::block_on;
+use palisade_cli::bench::TailArgs;
 use palisade_engine::partition::Read;
 use palisade_raw_ring::Host;
 
-use super::args::TailArgs;
 use super::meter::{Meter, Round, Stop};
 use super::read::{cold_reads, fill, scanner};
 use super::recorder::Recorder;

@@ -7,6 +7,7 @@ use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use anyhow::Context;
+use palisade_cli::ProduceArgs;
 use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::Clock;
 use palisade_raw_ring::stopwatch::Stopwatch;
@@ -17,7 +18,6 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::sync::mpsc::Sender;
 
 use super::framing::Framing;
-use crate::cli::ProduceArgs;
 
 /// A batch is sent once it reaches this size, even if it has fewer than `--batch` records.
 const BATCH_BYTES_TARGET: usize = 256 << 10;

@@ -8,6 +8,9 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use futures_util::future::join_all;
+use palisade_cli::ConsumeArgs;
+use palisade_cli::Start;
+use palisade_process::quantities::counted;
 use palisade_sidecar::client::{
     ClientError, DataClient, DataError, PartitionReader, ReadOutcome, Watermarks,
 };
@@ -16,12 +19,9 @@ use tokio::time::{Instant, sleep};
 
 use super::framing::Framing;
 use super::positions::Positions;
-use super::start::Start;
 use super::{GROWTH_PAUSE, UNREACHABLE_PAUSE, is_transient};
-use crate::cli::ConsumeArgs;
 use crate::kafka_batch::{Shown, for_each_record};
 use crate::outcome::{Outcome, Refusal};
-use crate::output::counted;
 
 /// The maximum size of one read.
 const READ_BYTES: usize = 1 << 20;

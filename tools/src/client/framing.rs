@@ -2,7 +2,7 @@
 
 use std::io::{self, BufRead, Write};
 
-use crate::input::{RECORD_BYTES_MAX, read_line};
+use crate::lines::{RECORD_BYTES_MAX, read_line};
 
 /// How records are delimited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

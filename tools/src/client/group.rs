@@ -7,15 +7,15 @@ use anyhow::{Context, bail};
 use comfy_table::Table;
 use comfy_table::presets::UTF8_FULL_CONDENSED;
 use futures_util::future::try_join_all;
+use palisade_cli::{ClientArgs, GroupArgs, GroupCommand, GroupListArgs, GroupResetArgs};
+use palisade_process::quantities::counted;
 use palisade_sidecar::admin::AdminClient;
 use palisade_sidecar::client::{ClientError, DataClient, DataError, GroupClient, GroupPosition};
 use palisade_sidecar::types::GROUPS_SUFFIX;
 use serde::Serialize;
 
 use super::{classify, connect};
-use crate::cli::{ClientArgs, GroupArgs, GroupCommand, GroupListArgs, GroupResetArgs};
 use crate::outcome::{Outcome, UsageError};
-use crate::output::counted;
 
 /// A group's progress in the partitions in which it has a position.
 #[derive(Debug, Serialize)]
@@ -157,7 +157,7 @@ async fn streams(chosen: Option<&str>, args: &ClientArgs) -> anyhow::Result<Vec<
     let all = admin.streams(args.deadline).await;
     let all =
         all.map_err(
-            |error| if error.is_denied() { crate::admin::classify(error) } else { error.into() },
+            |error| if error.is_denied() { palisade_admin::classify(error) } else { error.into() },
         );
     let all = all.context("cannot list the streams, so name one with --stream")?;
     let names: std::collections::BTreeSet<_> =

@@ -7,7 +7,6 @@ mod group;
 mod positions;
 mod produce;
 mod queue;
-mod start;
 mod work;
 
 use std::time::Duration;
@@ -24,11 +23,10 @@ pub(crate) use consume::run as consume;
 pub(crate) use group::run as group;
 pub(crate) use produce::run as produce;
 pub(crate) use queue::run as queue;
-pub(crate) use start::Start;
 
-use crate::cli::{ClientArgs, ProduceArgs};
 use crate::outcome::{AnsweredRefusal, Refusal};
-use crate::output::counted;
+use palisade_cli::{ClientArgs, ProduceArgs};
+use palisade_process::quantities::counted;
 
 /// The pause before unreachable nodes are tried again.
 const UNREACHABLE_PAUSE: Duration = Duration::from_millis(100);
@@ -80,7 +78,7 @@ async fn listed_nodes(admin: &AdminClient, deadline: Duration) -> anyhow::Result
                 let wanted = nodes.into_iter().filter(|node| are_all_gone || !node.gone);
                 return Ok(wanted.map(|node| node.data_address).collect());
             }
-            Err(error) if error.is_denied() => return Err(crate::admin::classify(error)),
+            Err(error) if error.is_denied() => return Err(palisade_admin::classify(error)),
             Ok(_) | Err(AdminError::Unreachable { .. } | AdminError::Refused { .. })
                 if may_wait =>
             {

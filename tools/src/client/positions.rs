@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::future::try_join_all;
+use palisade_cli::Start;
 use palisade_sidecar::client::{ClientError, DataClient, GroupClient, GroupMember};
 use tokio::sync::Mutex;
-
-use super::start::Start;
 
 /// One consumer's hold on the partitions of a group. Without a group it stores nothing.
 #[derive(Clone, Debug)]

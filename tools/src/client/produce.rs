@@ -12,6 +12,8 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use futures_util::stream::{self, StreamExt};
+use palisade_cli::{ProduceArgs, ProducerName};
+use palisade_process::quantities::counted;
 use palisade_sidecar::client::{
     Appended, ClientError, DataClient, DataError, ProducerClient, RecordBatch,
 };
@@ -22,9 +24,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::GROWTH_PAUSE;
 use super::batcher::{BatchQueue, Batcher};
-use crate::cli::{ProduceArgs, ProducerName};
 use crate::outcome::{Outcome, Refusal};
-use crate::output::counted;
 use crate::signals::StopSignals;
 
 /// The maximum number of batches queued for one writer, in addition to those in flight.

@@ -4,13 +4,14 @@ use std::io::{BufWriter, Write, stdout};
 use std::time::Duration;
 
 use anyhow::Context;
+use palisade_cli::{QueueArgs, QueueCommand, QueueReceiveArgs, QueueSettleArgs};
+use palisade_process::quantities::counted;
 use palisade_sidecar::client::{QueueClient, QueueStatus, Receipt, Settlement};
 use serde_json::json;
 
 use super::classify;
-use crate::cli::{QueueArgs, QueueCommand, QueueReceiveArgs, QueueSettleArgs};
 use crate::outcome::{AnsweredRefusal, Outcome};
-use crate::output::{counted, record_to_json};
+use crate::output::record_to_json;
 
 pub(crate) async fn run(command: &QueueCommand, json: bool) -> anyhow::Result<Outcome> {
     match command {

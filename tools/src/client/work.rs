@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use palisade_cli::QueueWorkArgs;
 use palisade_sidecar::client::{ClientError, DataError, QueueClient, QueueRecord, Settlement};
 use palisade_sidecar::types::QueueConfig;
 use serde::Serialize;
@@ -17,7 +18,6 @@ use tokio::time::{Instant, sleep};
 use self::command::RunningCommand;
 use self::consumer::Consumer;
 use super::{UNREACHABLE_PAUSE, classify, is_transient};
-use crate::cli::QueueWorkArgs;
 use crate::outcome::Outcome;
 use crate::signals::StopSignals;
 

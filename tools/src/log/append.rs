@@ -4,16 +4,16 @@
 use std::io::{BufReader, Read, Write};
 
 use anyhow::{Context, anyhow};
+use palisade_cli::LogAppendArgs;
 use palisade_engine::engine::CreateError;
 use palisade_engine::id::Offset;
 use palisade_engine::{AppendError, AppendOptions, Partition, RecordBatch};
+use palisade_process::quantities::counted;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::sync::oneshot;
 
-use crate::cli::LogAppendArgs;
-use crate::input::read_line;
+use crate::lines::read_line;
 use crate::outcome::{Outcome, Refusal, UnknownOutcome};
-use crate::output::counted;
 use crate::signals::StopSignals;
 
 /// A batch is sent once it reaches this size, even if it has fewer than `--batch` records.

@@ -3,10 +3,10 @@
 use std::io::Write;
 
 use anyhow::{Context, anyhow};
+use palisade_cli::{Io, LogDeleteArgs};
 use palisade_engine::offline;
 
 use super::{close_engine, offline_error, open_standalone, parse_name};
-use crate::cli::{Io, LogDeleteArgs};
 use crate::outcome::{Outcome, Refusal};
 
 pub(crate) async fn run(args: &LogDeleteArgs, json: bool) -> anyhow::Result<Outcome> {

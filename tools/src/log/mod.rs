@@ -12,12 +12,12 @@ use std::io::{self, BufWriter, StdoutLock, Write};
 use std::path::Path;
 
 use anyhow::{Context, anyhow};
+use palisade_cli::Io;
 use palisade_engine::Engine;
 use palisade_engine::engine::EngineBuilder;
 use palisade_engine::id::PartitionName;
 use palisade_engine::offline::{self, OfflineError};
 
-use crate::cli::Io;
 use crate::outcome::{Refusal, UsageError, is_refusal};
 
 /// Opens a directory as a standalone engine. This runs crash recovery if needed.

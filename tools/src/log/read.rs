@@ -4,11 +4,11 @@ use std::io::{BufWriter, Write};
 use std::ops::ControlFlow;
 use std::sync::mpsc;
 
+use palisade_cli::LogReadArgs;
+use palisade_cli::Start;
 use palisade_engine::id::Offset;
 use palisade_engine::offline;
 
-use crate::cli::LogReadArgs;
-use crate::client::Start;
 use crate::kafka_batch::{Shown, for_each_record};
 use crate::outcome::{Outcome, UsageError};
 

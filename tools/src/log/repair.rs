@@ -2,6 +2,7 @@
 
 use std::io::{self, Write};
 
+use palisade_cli::{Io, LogRepairArgs};
 use palisade_engine::engine::{Coordinator, IoChoice, JournalFault, OpenReport, PartitionOpened};
 use palisade_engine::format::DirectoryMode;
 use palisade_engine::offline;
@@ -9,7 +10,6 @@ use palisade_engine::partition::{LostRecords, Recovery, SetAside};
 use serde_json::{Value, json};
 
 use super::{builder_of, close_engine, offline_error, open_engine, open_standalone};
-use crate::cli::{Io, LogRepairArgs};
 use crate::outcome::Outcome;
 
 pub(crate) async fn run(args: &LogRepairArgs, json: bool) -> anyhow::Result<Outcome> {

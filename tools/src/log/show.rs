@@ -4,11 +4,11 @@ use std::io::Write;
 
 use comfy_table::Table;
 use comfy_table::presets::UTF8_FULL_CONDENSED;
+use palisade_cli::LogDirectoryArgs;
 use palisade_engine::format::{Checkpoint, DirectoryMode};
 use palisade_engine::offline::{self, PartitionContents};
 use serde_json::{Value, json};
 
-use crate::cli::LogDirectoryArgs;
 use crate::outcome::Outcome;
 
 pub(crate) fn run(args: &LogDirectoryArgs, json: bool) -> anyhow::Result<Outcome> {

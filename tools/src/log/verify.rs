@@ -3,12 +3,12 @@
 
 use std::io::{self, Write};
 
+use palisade_cli::LogDirectoryArgs;
 use palisade_engine::offline::{self, Fault, PartitionReport, VerifyReport};
+use palisade_process::quantities::counted;
 use serde_json::{Value, json};
 
-use crate::cli::LogDirectoryArgs;
 use crate::outcome::Outcome;
-use crate::output::counted;
 use crate::quickstart::report::grouped;
 
 pub(crate) fn run(args: &LogDirectoryArgs, json: bool) -> anyhow::Result<Outcome> {

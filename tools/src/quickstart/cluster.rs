@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
+use palisade_cli::Io;
 use palisade_cluster::{Member, Members};
 use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::Clock;
@@ -14,7 +15,6 @@ use palisade_sidecar::client::{DataClient, DataClientConfig};
 use palisade_sidecar::role::Timings;
 use palisade_sidecar::voter::Voter;
 
-use crate::cli::Io;
 use crate::local::own_command;
 
 const VOTERS: usize = 3;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 
-use crate::input::read_line;
+use crate::lines::read_line;
 
 /// How many records the default input is repeated to.
 pub(crate) const RECORDS_DEFAULT: usize = 1_000_000;

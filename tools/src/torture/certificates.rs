@@ -3,11 +3,10 @@
 use std::path::PathBuf;
 
 use anyhow::Context;
+use palisade_admin::cert::{AUTHORITY, VALID_FOR_MAX, paths, save};
 use palisade_cluster::Member;
 use palisade_process::certificates::{Certified, Holder, now};
 use palisade_sidecar::security::{Credentials, Rights, Tls, TlsFiles, TlsMode, Token, User};
-
-use crate::cert::{AUTHORITY, VALID_FOR_MAX, paths, save};
 
 /// The member as which the run itself administers the cluster.
 const OPERATOR: &str = "operator";

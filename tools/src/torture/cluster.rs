@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
+use palisade_cli::TortureArgs;
 use palisade_cluster::{Member, Members};
 use palisade_sidecar::admin::{AdminAnswer, AdminClient, CanStop, UserRequest};
 use palisade_sidecar::client::{DataClient, DataClientConfig};
@@ -16,7 +17,6 @@ use super::certificates::Certificates;
 use super::clients::QUEUE;
 use super::network::PrivateNetwork;
 use super::until;
-use crate::cli::TortureArgs;
 use crate::local::own_command;
 
 /// The indexes of the processes.

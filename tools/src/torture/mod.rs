@@ -16,6 +16,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context;
+use palisade_cli::TortureArgs;
 use palisade_sidecar::client::Durability;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
@@ -26,7 +27,6 @@ use self::faults::{Fault, Injector};
 use self::network::PrivateNetwork;
 use self::timeline::Timeline;
 use self::verdict::Verdict;
-use crate::cli::TortureArgs;
 use crate::local::Scratch;
 use crate::outcome::Outcome;
 use crate::signals::StopSignals;

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use palisade_process::quantities::counted;
 use palisade_workload::log_history::LogFault;
 use palisade_workload::queue_history::QueueRule;
 use serde::Serialize;
 
 use super::faults::Fault;
-use crate::output::counted;
 
 const VIOLATIONS_LISTED_MAX: usize = 20;
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
+use palisade_cli::bench::{ClusterArgs, CommonArgs};
 use palisade_cluster::InProcess;
 use palisade_sidecar::NodeConfig;
 use palisade_sidecar::admin::{AdminAnswer, AdminClient, CreateStreamRequest};
@@ -11,7 +12,6 @@ use palisade_sidecar::client::{AppendOptions, DataClient, DataClientConfig, Reco
 use palisade_sidecar::security::{Credentials, Security};
 use tokio::runtime::Runtime;
 
-use crate::bench::args::{ClusterArgs, CommonArgs};
 use crate::bench::scratch::{Scratch, settings_of};
 use crate::outcome::Refusal;
 

@@ -6,6 +6,7 @@ use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
+use palisade_cli::bench::ConsumeArgs;
 use palisade_engine::Offset;
 use palisade_raw_ring::Host;
 use palisade_raw_ring::stopwatch::Stopwatch;
@@ -13,7 +14,6 @@ use palisade_sidecar::client::DataClient;
 
 use super::cluster::Cluster;
 use super::run_on_this_thread;
-use crate::bench::args::ConsumeArgs;
 use crate::bench::meter::{Measured, Meter, Round, Stop};
 use crate::bench::raw::RawRound;
 use crate::bench::recorder::Recorder;

@@ -1,6 +1,7 @@
 //! `palisade bench produce`: the workload of `bench append`, through the network.
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use palisade_cli::bench::ProduceArgs;
 use palisade_engine::format::GROUP_HEADER_BYTES;
 use palisade_raw_ring::Host;
 use palisade_raw_ring::stopwatch::Stopwatch;
@@ -9,7 +10,6 @@ use palisade_sidecar::client::{AppendOptions, RecordBatch};
 use super::cluster::Cluster;
 use super::run_on_this_thread;
 use crate::bench::append::{pace_of, share_of};
-use crate::bench::args::ProduceArgs;
 use crate::bench::meter::{Meter, Round, Stop};
 use crate::bench::raw::RawSide;
 use crate::bench::recorder::Recorder;

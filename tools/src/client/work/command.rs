@@ -8,12 +8,11 @@ use std::os::unix::fs::FileExt;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitStatus};
 
+use palisade_cli::QueueWorkArgs;
 use palisade_sidecar::client::QueueRecord;
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::task::{JoinHandle, spawn_blocking};
-
-use crate::cli::QueueWorkArgs;
 
 /// A command in a process group of its own, which a Ctrl-C in the terminal does not reach. If this
 /// is dropped while the command runs, the group gets SIGTERM.

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use palisade_cli::QueueArgs;
 use palisade_sidecar::client::{
     ClientError, DataError, QueueClient, QueueRecord, Receipt, Settlement,
 };
 use palisade_sidecar::wire::hello::HelloRefusal;
 use tokio::time::{Instant, sleep};
 
-use crate::cli::QueueArgs;
 use crate::client::queue::connect;
 
 /// The pause before each attempt to connect again.

@@ -1,0 +1,101 @@
+//! `palisade node`: lists nodes, and admits, drains or retires them.
+
+use std::io::{Write as _, stdout};
+
+use comfy_table::Table;
+use comfy_table::presets::UTF8_FULL_CONDENSED;
+use palisade_cli::{AdminArgs, NodeAdminCommand, NodeDutyArgs, NodeShowArgs};
+use palisade_process::outcome::Outcome;
+use palisade_sidecar::admin::{AdminChange, NodeEntry};
+use palisade_sidecar::state::Duty;
+
+use super::status_page::kept;
+use super::{api_name, classify, not_found, show, submit_and_print};
+
+pub(crate) async fn run(command: &NodeAdminCommand, json: bool) -> anyhow::Result<Outcome> {
+    match command {
+        NodeAdminCommand::List(args) => list(args, json).await,
+        NodeAdminCommand::Show(args) => show_one(args, json).await,
+        NodeAdminCommand::Admit(args) => set_duty(args, Duty::Serving, json).await,
+        NodeAdminCommand::Drain(args) => {
+            let duty = if args.replicas { Duty::Emptying } else { Duty::Drained };
+            set_duty(&args.node, duty, json).await
+        }
+        NodeAdminCommand::Retire(args) => set_duty(args, Duty::Retired, json).await,
+    }
+}
+
+async fn list(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {
+    let nodes = args.client()?.nodes(args.deadline).await.map_err(classify)?;
+    show(&nodes, json, |nodes| table(nodes))
+}
+
+async fn show_one(args: &NodeShowArgs, json: bool) -> anyhow::Result<Outcome> {
+    let nodes = args.admin.client()?.nodes(args.admin.deadline).await.map_err(classify)?;
+    let node = nodes.into_iter().find(|node| node.name == args.name);
+    let node = node.ok_or_else(|| not_found("node", &args.name))?;
+    show(&node, json, |node| table(std::slice::from_ref(node)))
+}
+
+async fn set_duty(args: &NodeDutyArgs, duty: Duty, json: bool) -> anyhow::Result<Outcome> {
+    let (node, expected_version) = (args.name.clone(), args.expected_version);
+    let change = AdminChange::SetDuty { node, duty, expected_version };
+    let outcome = submit_and_print(change, &args.change, json).await?;
+    if outcome == Outcome::Done && !json && !args.change.dry_run {
+        writeln!(stdout(), "  {}", describe_duty(&args.name, duty))?;
+    }
+    Ok(outcome)
+}
+
+/// Describes the effect of the node's new duty, and how to follow its progress.
+fn describe_duty(node: &str, duty: Duty) -> String {
+    let watch = format!("`palisade node show {node}` shows how many are left");
+    match duty {
+        Duty::Serving => {
+            format!(
+                "{node} is in service; `palisade rebalance` gives it a share of existing partitions"
+            )
+        }
+        Duty::Drained => {
+            format!("{node} is handing over the partitions it owns and keeps its replicas; {watch}")
+        }
+        Duty::Emptying => format!("the replicas of {node} are moving to other nodes; {watch}"),
+        Duty::Retired => format!("{node} is retired and can be stopped"),
+        Duty::Waiting => format!("{node} is waiting for `palisade node admit {node}`"),
+    }
+}
+
+fn table(nodes: &[NodeEntry]) -> String {
+    let mut table = Table::new();
+    table.load_preset(UTF8_FULL_CONDENSED);
+    table.set_header([
+        "node",
+        "rack",
+        "duty",
+        "session",
+        "owns",
+        "replicas",
+        "version",
+        "address",
+        "admin address",
+    ]);
+    for node in nodes {
+        let session = match (node.gone, node.silent) {
+            (true, _) => "gone",
+            (false, true) => "silent",
+            (false, false) => "live",
+        };
+        table.add_row([
+            node.name.clone(),
+            node.rack.clone(),
+            api_name(&node.duty),
+            session.to_owned(),
+            node.partitions_owned.to_string(),
+            node.replicas.to_string(),
+            node.version.to_string(),
+            node.data_address.clone(),
+            node.admin_address.clone(),
+        ]);
+    }
+    format!("{table}\n{}", kept(nodes))
+}

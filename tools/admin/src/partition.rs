@@ -1,0 +1,111 @@
+//! `palisade partition`: shows and changes owners and replicas, and shows the election history.
+
+use comfy_table::Table;
+use comfy_table::presets::UTF8_FULL_CONDENSED;
+use palisade_cli::{PartitionCommand, PartitionListArgs, PartitionShowArgs};
+use palisade_process::outcome::Outcome;
+use palisade_sidecar::admin::{AdminChange, PartitionHealth};
+use palisade_sidecar::role::ReplicaState;
+use palisade_sidecar::state::{FIRST_EVIDENCE, HISTORY_MAX};
+
+use super::{api_name, classify, not_found, show, submit_and_print};
+
+pub(crate) async fn run(command: &PartitionCommand, json: bool) -> anyhow::Result<Outcome> {
+    let (change, args) = match command {
+        PartitionCommand::List(args) => return list(args, json).await,
+        PartitionCommand::Show(args) => {
+            return show(&find(args).await?, json, |found| table(std::slice::from_ref(found)));
+        }
+        PartitionCommand::History(args) => {
+            return show(&find(args).await?.entry.history, json, |history| {
+                table_of_elections(history)
+            });
+        }
+        PartitionCommand::Move(args) => {
+            let (partition, to) = (args.partition.clone(), args.to.clone());
+            let expected_epoch = args.expected_epoch.clone();
+            (AdminChange::MovePartition { partition, to, expected_epoch }, &args.change)
+        }
+        PartitionCommand::Replicas(args) => {
+            let (partition, replicas) = (args.partition.clone(), args.nodes.clone());
+            let expected_epoch = args.expected_epoch.clone();
+            (AdminChange::ChangeReplicas { partition, replicas, expected_epoch }, &args.change)
+        }
+        PartitionCommand::Recover(args) => {
+            let (partition, replica) = (args.partition.clone(), args.from.clone());
+            let expected_epoch = args.expected_epoch.clone();
+            (AdminChange::AcceptLoss { partition, replica, expected_epoch }, &args.change)
+        }
+    };
+    submit_and_print(change, args, json).await
+}
+
+async fn list(args: &PartitionListArgs, json: bool) -> anyhow::Result<Outcome> {
+    let client = args.admin.client()?;
+    let partitions =
+        client.partition_health(args.stream.as_deref(), None, args.admin.deadline).await;
+    show(&partitions.map_err(classify)?, json, |partitions| table(partitions))
+}
+
+async fn find(args: &PartitionShowArgs) -> anyhow::Result<PartitionHealth> {
+    let missing = || not_found("partition", &args.partition);
+    let (stream, index) = args.partition.rsplit_once('/').ok_or_else(missing)?;
+    let index = index.parse().map_err(|_not_a_number: std::num::ParseIntError| missing())?;
+    let client = args.admin.client()?;
+    let found = client.partition_health(Some(stream), Some(index), args.admin.deadline).await;
+    found.map_err(classify)?.pop().ok_or_else(missing)
+}
+
+fn table(partitions: &[PartitionHealth]) -> String {
+    let mut table = Table::new();
+    table.load_preset(UTF8_FULL_CONDENSED);
+    table.set_header([
+        "partition",
+        "owner",
+        "epoch",
+        "replicas",
+        "ack quorum",
+        "losses",
+        "not in sync",
+    ]);
+    for PartitionHealth { entry: partition, replica_states, .. } in partitions {
+        let faulty = replica_states.iter().filter(|it| it.state != ReplicaState::InSync);
+        let faulty: Vec<_> = faulty.map(ToString::to_string).collect();
+        let faulty = match (replica_states.is_empty(), faulty.is_empty()) {
+            (true, _) => "unknown".to_owned(),
+            (false, true) => "none".to_owned(),
+            (false, false) => faulty.join(", "),
+        };
+        table.add_row([
+            partition.name.clone(),
+            partition.owner.clone().unwrap_or_else(|| "(electing)".to_owned()),
+            partition.epoch.clone(),
+            partition.replicas.join(", "),
+            partition.ack_quorum.to_string(),
+            partition.loss_generation.to_string(),
+            faulty,
+        ]);
+    }
+    format!("{table}\n")
+}
+
+fn table_of_elections(history: &[palisade_sidecar::admin::ElectionEntry]) -> String {
+    let mut table = Table::new();
+    table.load_preset(UTF8_FULL_CONDENSED);
+    table.set_header(["index", "epoch", "owner", "reason", "evidence"]);
+    for election in history {
+        table.add_row([
+            election.index.to_string(),
+            election.epoch.clone(),
+            election.owner.clone().unwrap_or_else(|| "(electing)".to_owned()),
+            api_name(&election.reason),
+            election.evidence.clone(),
+        ]);
+    }
+    if history.len() >= HISTORY_MAX && history[0].evidence != FIRST_EVIDENCE {
+        return format!(
+            "{table}\nOlder entries were dropped. Unclean elections are always kept.\n"
+        );
+    }
+    format!("{table}\n")
+}

@@ -1,0 +1,184 @@
+//! `palisade rebalance`: reads the current placement, plans the moves, and executes them a few
+//! partitions at a time.
+
+mod mover;
+mod plan;
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use comfy_table::Table;
+use comfy_table::presets::UTF8_FULL_CONDENSED;
+use futures_util::{StreamExt, stream};
+use palisade_cli::RebalanceArgs;
+use palisade_process::outcome::{AnsweredRefusal, Outcome};
+use palisade_process::quantities::counted;
+use palisade_sidecar::admin::{AdminClient, AdminError, PartitionEntry};
+use palisade_sidecar::state::Duty;
+use serde::Serialize;
+
+use super::{classify, show};
+use mover::{MoveError, Mover};
+use plan::{Move, Node, Partition, Plan, Share};
+
+/// The output of the command.
+#[derive(Debug, Serialize)]
+struct Report {
+    /// `done`, or `failed` if any move is not done.
+    outcome: &'static str,
+    dry_run: bool,
+    moves: Vec<MoveReport>,
+    /// The load of each node before and after the planned moves.
+    nodes: Vec<Share>,
+    skipped: Vec<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct MoveReport {
+    #[serde(flatten)]
+    change: Move,
+    state: State,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum State {
+    /// The move was not started, because this is a dry run or an earlier move got stuck.
+    Planned,
+    Done,
+    Failed,
+}
+
+pub(crate) async fn run(args: &RebalanceArgs, json: bool) -> anyhow::Result<Outcome> {
+    let (admin, deadline) = (args.admin.client()?, args.admin.deadline);
+    let Plan { moves, nodes, skipped } = make_plan(&admin, deadline).await.map_err(classify)?;
+    let planned = |change| MoveReport { change, state: State::Planned, error: None };
+    let moves = moves.into_iter().map(planned).collect();
+    let mut report = Report { outcome: "done", dry_run: args.dry_run, moves, nodes, skipped };
+    if !args.dry_run && !report.moves.is_empty() {
+        let mover = Mover::new(admin, deadline, args.move_within);
+        execute(&mover, &mut report.moves, args, json).await;
+        let failed = report.moves.iter().find_map(|one| Some((&one.change, one.error.as_ref()?)));
+        if let Some((change, error)) = failed {
+            if !mover.has_changed() {
+                let message = format!("nothing was moved: {}: {error}", change.partition);
+                return Err(AnsweredRefusal::new("nothing_moved", &message).into());
+            }
+            report.outcome = "failed";
+        }
+    }
+    show(&report, json, text_of)?;
+    Ok(if report.outcome == "done" { Outcome::Done } else { Outcome::Failed })
+}
+
+async fn make_plan(admin: &AdminClient, deadline: Duration) -> Result<Plan, AdminError> {
+    let nodes = admin.nodes(deadline).await?;
+    let nodes = nodes.into_iter().filter(|node| node.duty != Duty::Retired).map(|node| Node {
+        is_live: !node.gone && !node.silent,
+        is_serving: node.duty == Duty::Serving,
+        name: node.name,
+        rack: node.rack,
+    });
+    let mut partitions = Vec::new();
+    for stream in admin.streams(deadline).await? {
+        let mut entries = admin.partitions(Some(&stream.name), deadline).await?;
+        // The API truncates the partition list of a very large stream, so fetch the rest one by
+        // one.
+        for index in (0u32..).take(stream.partitions).skip(entries.len()) {
+            entries.extend(admin.partition(&stream.name, index, deadline).await?);
+        }
+        partitions.extend(entries.into_iter().map(|entry| partition_of(&stream.name, entry)));
+    }
+    Ok(plan::plan(&nodes.collect::<Vec<_>>(), &partitions))
+}
+
+fn partition_of(stream: &str, entry: PartitionEntry) -> Partition {
+    let is_changing = !entry.joining.is_empty();
+    let replicas = if is_changing { entry.joining } else { entry.replicas };
+    let (stream, index, owner) = (stream.to_owned(), entry.index, entry.owner);
+    Partition { stream, index, replicas, owner, is_changing }
+}
+
+/// Runs the moves in order, `--parallel` at a time, and records the result of each.
+async fn execute(mover: &Mover, moves: &mut [MoveReport], args: &RebalanceArgs, json: bool) {
+    let (all, started, ended) = (moves.len(), &Cell::new(0), &Cell::new(0));
+    let is_stuck = &Cell::new(false);
+    stream::iter(moves)
+        .for_each_concurrent(usize::from(args.parallel), |one| async move {
+            if is_stuck.get() {
+                return;
+            }
+            started.set(started.get() + 1);
+            let moved = mover.execute(&one.change).await;
+            is_stuck.set(is_stuck.get() || matches!(moved, Err(MoveError::Stuck(_))));
+            (one.state, one.error) = match moved {
+                Ok(()) => (State::Done, None),
+                Err(MoveError::Refused(why) | MoveError::Stuck(why)) => (State::Failed, Some(why)),
+            };
+            ended.set(ended.get() + 1);
+            if !json {
+                eprintln!("[{}/{all}] {}", ended.get(), line_of(one));
+            }
+            if started.get() < all && !is_stuck.get() {
+                tokio::time::sleep(args.pause).await;
+            }
+        })
+        .await;
+}
+
+fn line_of(report: &MoveReport) -> String {
+    let change = &report.change;
+    let mut parts = Vec::new();
+    if change.replicas != change.replicas_before {
+        let (before, after) = (change.replicas_before.join(","), change.replicas.join(","));
+        parts.push(format!("replicas {before} -> {after}"));
+    }
+    if change.owner != change.owner_before {
+        parts.push(format!("owner {} -> {}", change.owner_before, change.owner));
+    }
+    parts.extend(report.error.iter().map(|error| format!("FAILED: {error}")));
+    format!("{}: {}", change.partition, parts.join("; "))
+}
+
+fn text_of(report: &Report) -> String {
+    let mut lines: Vec<String> = Vec::new();
+    let all = counted(report.moves.len(), "partition");
+    let done = report.moves.iter().filter(|one| one.state == State::Done).count();
+    if report.dry_run {
+        lines.extend(report.moves.iter().map(line_of));
+    }
+    if report.dry_run || done == report.moves.len() {
+        lines.push(table_of(&report.nodes));
+    }
+    lines.push(match report.moves.len() {
+        0 => "nothing to move".to_owned(),
+        _ if report.dry_run => format!("would move {all}; nothing was changed"),
+        planned if planned == done => format!("moved {all}"),
+        _ => format!("moved {done} of {all}; run the command again for the rest"),
+    });
+    if let Some(first) = report.skipped.first() {
+        lines.push(format!(
+            "skipped {} with no owner, a replica that is down or a change in progress, such as \
+             {first}",
+            counted(report.skipped.len(), "partition")
+        ));
+    }
+    lines.join("\n") + "\n"
+}
+
+fn table_of(nodes: &[Share]) -> String {
+    let change = |before: usize, after: usize| match before == after {
+        true => before.to_string(),
+        false => format!("{before} -> {after}"),
+    };
+    let mut table = Table::new();
+    table.load_preset(UTF8_FULL_CONDENSED);
+    table.set_header(["node", "replicas", "owns"]);
+    for node in nodes {
+        let replicas = change(node.replicas_before, node.replicas);
+        table.add_row([node.name.clone(), replicas, change(node.owns_before, node.owns)]);
+    }
+    table.to_string()
+}

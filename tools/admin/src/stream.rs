@@ -1,0 +1,217 @@
+//! `palisade stream`: creates, shows, changes and deletes streams.
+
+use std::io::{Write as _, stdout};
+
+use anyhow::Context;
+use comfy_table::Table;
+use comfy_table::presets::UTF8_FULL_CONDENSED;
+use palisade_cli::{
+    AdminArgs, StreamCommand, StreamCreateArgs, StreamDeleteArgs, StreamGrowArgs, StreamSetArgs,
+    StreamShowArgs,
+};
+use palisade_process::outcome::{Outcome, UsageError};
+use palisade_process::quantities::counted;
+use palisade_sidecar::admin::{
+    AdminChange, CreateQueueRequest, CreateStreamRequest, PartitionEntry, StreamEntry,
+};
+use palisade_sidecar::state::{OperationId, QueueConfig, StreamKind};
+use serde::de::IntoDeserializer;
+use serde::de::value::{Error as ValueError, StrDeserializer};
+use serde::{Deserialize, Serialize};
+
+use super::{api_name, classify, not_found, print_answer, show, submit_and_print};
+
+pub(crate) async fn run(command: &StreamCommand, json: bool) -> anyhow::Result<Outcome> {
+    match command {
+        StreamCommand::Create(args) => create(args, json).await,
+        StreamCommand::List(args) => list(args, json).await,
+        StreamCommand::Show(args) => show_one(args, json).await,
+        StreamCommand::Set(args) => set(args, json).await,
+        StreamCommand::Grow(args) => grow(args, json).await,
+        StreamCommand::Delete(args) => delete(args, json).await,
+    }
+}
+
+async fn create(args: &StreamCreateArgs, json: bool) -> anyhow::Result<Outcome> {
+    let request = CreateStreamRequest {
+        name: args.name.clone(),
+        kind: word("kind", &args.kind)?,
+        partitions: args.partitions,
+        replicas: args.replicas,
+        ack_quorum: args.ack_quorum,
+        policy: word("policy", &args.policy)?,
+        segment_bytes: args.segment_bytes.unwrap_or(0),
+        retention_bytes: args.retention_bytes.unwrap_or(0),
+        retention_ms: args.retention_ms.unwrap_or(0),
+        ..CreateStreamRequest::default()
+    };
+    let has_queue_flags = args.visibility.or(args.retry_backoff).is_some()
+        || args.max_deliveries.is_some()
+        || args.dead_letter.is_some();
+    match request.kind {
+        StreamKind::Queue => create_queue(request, args, json).await,
+        StreamKind::Log if has_queue_flags => {
+            let text = "--visibility, --max-deliveries, --retry-backoff and --dead-letter need \
+                        --kind queue";
+            Err(UsageError(text.to_owned()).into())
+        }
+        StreamKind::Log => {
+            submit_and_print(AdminChange::CreateStream(request), &args.change, json).await
+        }
+    }
+}
+
+async fn create_queue(
+    stream: CreateStreamRequest,
+    args: &StreamCreateArgs,
+    json: bool,
+) -> anyhow::Result<Outcome> {
+    let millis = |time: std::time::Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+    let mut config = QueueConfig::default();
+    config.visibility_ms = args.visibility.map_or(config.visibility_ms, millis);
+    config.max_deliveries = args.max_deliveries.unwrap_or(config.max_deliveries);
+    config.retry_backoff_ms = args.retry_backoff.map_or(config.retry_backoff_ms, millis);
+    config.dead_letter.clone_from(&args.dead_letter);
+    let (change, admin) = (&args.change, &args.change.admin);
+    let operation_id = change.operation_id.map(OperationId);
+    let stream = CreateStreamRequest { dry_run: change.dry_run, operation_id, ..stream };
+    let answer = admin
+        .client()?
+        .create_queue(&CreateQueueRequest::new(stream, config), admin.deadline)
+        .await;
+    print_answer(&answer.map_err(classify)?, json)
+}
+
+async fn list(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {
+    let streams = args.client()?.streams(args.deadline).await.map_err(classify)?;
+    show(&streams, json, |streams| {
+        let mut table = Table::new();
+        table.load_preset(UTF8_FULL_CONDENSED);
+        table.set_header([
+            "stream",
+            "partitions",
+            "replicas",
+            "ack quorum",
+            "policy",
+            "version",
+            "kind",
+        ]);
+        for stream in streams {
+            table.add_row([
+                stream.name.clone(),
+                stream.partitions.to_string(),
+                stream.replicas.to_string(),
+                stream.ack_quorum.to_string(),
+                api_name(&stream.policy),
+                stream.version.to_string(),
+                api_name(&stream.kind),
+            ]);
+        }
+        format!("{table}\n")
+    })
+}
+
+/// A stream with its partitions.
+#[derive(Debug, Serialize)]
+struct StreamDetails {
+    #[serde(flatten)]
+    stream: StreamEntry,
+    owners: Vec<PartitionEntry>,
+}
+
+async fn show_one(args: &StreamShowArgs, json: bool) -> anyhow::Result<Outcome> {
+    let client = args.admin.client()?;
+    let deadline = args.admin.deadline / 2;
+    let stream = client.stream(&args.name, deadline).await.map_err(classify)?;
+    let stream = stream.ok_or_else(|| not_found("stream", &args.name))?;
+    let owners = client.partitions(Some(&args.name), deadline).await.map_err(classify)?;
+    show(&StreamDetails { stream, owners }, json, text_of)
+}
+
+fn text_of(details: &StreamDetails) -> String {
+    let stream = &details.stream;
+    let bytes = |bytes, none: &str| match bytes {
+        0 => none.to_owned(),
+        bytes => format!("{bytes} bytes"),
+    };
+    let age = match stream.retention_ms {
+        0 => "any age".to_owned(),
+        ms => format!("{ms} ms"),
+    };
+    let lines = [
+        format!("stream {} ({}), version {}", stream.name, api_name(&stream.kind), stream.version),
+        format!("  uuid        {}", stream.uuid),
+        format!("  partitions  {}", stream.partitions),
+        format!("  replicas    {}, acknowledged by {}", stream.replicas, stream.ack_quorum),
+        format!("  policy      {}", api_name(&stream.policy)),
+        format!("  segments    {}", bytes(stream.segment_bytes, "of the default size")),
+        format!("  keeps       {}, {age}", bytes(stream.retention_bytes, "any size")),
+    ];
+    let mut table = Table::new();
+    table.load_preset(UTF8_FULL_CONDENSED);
+    table.set_header(["partition", "owner", "epoch", "replicas"]);
+    for partition in &details.owners {
+        let owner = match (&partition.owner, partition.owner_gone) {
+            (Some(owner), true) => format!("{owner} (gone)"),
+            (Some(owner), false) => owner.clone(),
+            (None, _) => "none".to_owned(),
+        };
+        table.add_row([&partition.name, &owner, &partition.epoch, &partition.replicas.join(", ")]);
+    }
+    let more = match stream.partitions.saturating_sub(details.owners.len()) {
+        0 => String::new(),
+        more => format!("and {more} more: `palisade partition show {}/NUMBER`\n", stream.name),
+    };
+    format!("{}\n{table}\n{more}", lines.join("\n"))
+}
+
+async fn set(args: &StreamSetArgs, json: bool) -> anyhow::Result<Outcome> {
+    let change = AdminChange::AlterStream {
+        name: args.name.clone(),
+        expected_version: args.expected_version,
+        policy: args.policy.as_deref().map(|policy| word("policy", policy)).transpose()?,
+        segment_bytes: args.segment_bytes,
+        retention_bytes: args.retention_bytes,
+        retention_ms: args.retention_ms,
+    };
+    submit_and_print(change, &args.change, json).await
+}
+
+async fn grow(args: &StreamGrowArgs, json: bool) -> anyhow::Result<Outcome> {
+    // The previous count is only used in the warning. If it cannot be read, the change itself
+    // reports the error.
+    let admin = &args.change.admin;
+    let before = admin.client()?.stream(&args.name, admin.deadline / 4).await.ok().flatten();
+    let before = before.map(|stream| stream.partitions);
+    let change = AdminChange::GrowStream {
+        name: args.name.clone(),
+        partitions: args.partitions,
+        expected_version: args.expected_version,
+    };
+    let outcome = submit_and_print(change, &args.change, json).await?;
+    if outcome == Outcome::Done && before != Some(args.partitions as usize) {
+        let before = before.map_or_else(|| "FORMER_COUNT".to_owned(), |count| count.to_string());
+        if !json {
+            let has = if args.change.dry_run { "would have" } else { "now has" };
+            writeln!(stdout(), "  {} {has} {}", args.name, counted(args.partitions, "partition"))?;
+        }
+        eprintln!(
+            "warning: most keys now hash to a different partition. A key's new records are not \
+             ordered after its old ones, and input that is resent with the same --producer is \
+             appended twice. `palisade produce --partitions {before}` keeps the previous mapping."
+        );
+    }
+    Ok(outcome)
+}
+
+async fn delete(args: &StreamDeleteArgs, json: bool) -> anyhow::Result<Outcome> {
+    let (name, expected_version) = (args.name.clone(), args.expected_version);
+    submit_and_print(AdminChange::DeleteStream { name, expected_version }, &args.change, json).await
+}
+
+/// Parses the value of a flag by the name that the admin API uses for it.
+fn word<'de, T: Deserialize<'de>>(flag: &str, text: &'de str) -> anyhow::Result<T> {
+    let deserializer: StrDeserializer<'de, ValueError> = text.into_deserializer();
+    let word = T::deserialize(deserializer);
+    word.map_err(|error| UsageError(format!("--{flag} {text}: {error}"))).context("palisade stream")
+}

@@ -1,0 +1,137 @@
+//! The arguments of `palisade stream`.
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use palisade_process::quantities::{parse_bytes, parse_duration, parse_millis, parse_seconds};
+
+use super::{AdminArgs, ChangeArgs};
+
+#[derive(Debug, Subcommand)]
+pub enum StreamCommand {
+    /// Create a stream, a named set of partitions like a Kafka topic.
+    Create(StreamCreateArgs),
+    /// List the streams.
+    List(AdminArgs),
+    /// Show the settings of a stream and the owners of its partitions.
+    Show(StreamShowArgs),
+    /// Change the policy, segment size or retention of a stream.
+    Set(StreamSetArgs),
+    /// Add partitions to a stream. This cannot be undone, and most keys will hash to a different
+    /// partition.
+    Grow(StreamGrowArgs),
+    /// Delete a stream.
+    Delete(StreamDeleteArgs),
+}
+
+#[derive(Debug, Args)]
+pub struct StreamCreateArgs {
+    /// The name of the stream.
+    pub name: String,
+    /// The number of partitions, which limits how parallel the stream can be.
+    #[arg(long, default_value_t = 1)]
+    pub partitions: u32,
+    /// The number of replicas of each partition.
+    #[arg(long, default_value_t = 1)]
+    pub replicas: u8,
+    /// How many replicas must sync a batch before it is acknowledged [default: a majority].
+    #[arg(long)]
+    pub ack_quorum: Option<u8>,
+    /// What the stream does while the voters have no majority.
+    ///
+    /// `fail-closed`: each owner stops serving when its lease expires.
+    ///
+    /// `serve-settled`: the current owners keep serving, but a failed owner is not replaced.
+    ///
+    /// `self-elect`: the current owners keep serving, and the replicas elect a successor if an
+    /// owner fails.
+    #[arg(long, default_value = "serve-settled")]
+    pub policy: String,
+    /// `log`: every reader reads all records. `queue`: each record goes to one consumer.
+    #[arg(long, default_value = "log")]
+    pub kind: String,
+    /// For a queue: how long a received record stays locked [default: 30s].
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    pub visibility: Option<Duration>,
+    /// For a queue: after this many deliveries a record is dead [default: 5].
+    #[arg(long, value_name = "N")]
+    pub max_deliveries: Option<u32>,
+    /// For a queue: the pause before the first retry, which doubles for each later one [default:
+    /// 1s].
+    #[arg(long, value_name = "TIME", value_parser = parse_seconds)]
+    pub retry_backoff: Option<Duration>,
+    /// For a queue: the stream that receives dead records [default: they stay in the queue].
+    #[arg(long, value_name = "STREAM")]
+    pub dead_letter: Option<String>,
+    /// How much data each partition keeps, for example `10G` [default: no limit].
+    #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
+    pub retention_bytes: Option<u64>,
+    /// How long to keep a record after it is appended, for example `7d`. A number without a unit is
+    /// in milliseconds [default: no limit].
+    #[arg(long, value_name = "TIME", value_parser = parse_millis)]
+    pub retention_ms: Option<u64>,
+    /// The maximum size of a segment file [default: the engine's default].
+    #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
+    pub segment_bytes: Option<u64>,
+    #[command(flatten)]
+    pub change: ChangeArgs,
+}
+
+#[derive(Debug, Args)]
+pub struct StreamShowArgs {
+    /// The name of the stream.
+    pub name: String,
+    #[command(flatten)]
+    pub admin: AdminArgs,
+}
+
+#[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("settings").required(true).multiple(true))]
+pub struct StreamSetArgs {
+    /// The name of the stream.
+    pub name: String,
+    /// What the stream does while the voters have no majority: `fail-closed`, `serve-settled` or
+    /// `self-elect` (see `stream create --help`).
+    #[arg(long, group = "settings")]
+    pub policy: Option<String>,
+    /// How much data each partition keeps, for example `10G`. 0 means no limit.
+    #[arg(long, value_name = "SIZE", value_parser = parse_bytes, group = "settings")]
+    pub retention_bytes: Option<u64>,
+    /// How long to keep a record, for example `7d`. A number without a unit is in milliseconds, and
+    /// 0 means no limit.
+    #[arg(long, value_name = "TIME", value_parser = parse_millis, group = "settings")]
+    pub retention_ms: Option<u64>,
+    /// The maximum size of new segment files. 0 selects the engine's default.
+    #[arg(long, value_name = "SIZE", value_parser = parse_bytes, group = "settings")]
+    pub segment_bytes: Option<u64>,
+    /// Refuse the change unless the stream still has this version (see `stream show`).
+    #[arg(long, value_name = "N")]
+    pub expected_version: Option<u64>,
+    #[command(flatten)]
+    pub change: ChangeArgs,
+}
+
+#[derive(Debug, Args)]
+pub struct StreamGrowArgs {
+    /// The name of the stream.
+    pub name: String,
+    /// The new total number of partitions.
+    #[arg(long)]
+    pub partitions: u32,
+    /// Refuse the change unless the stream still has this version (see `stream show`).
+    #[arg(long, value_name = "N")]
+    pub expected_version: Option<u64>,
+    #[command(flatten)]
+    pub change: ChangeArgs,
+}
+
+#[derive(Debug, Args)]
+pub struct StreamDeleteArgs {
+    /// The name of the stream.
+    pub name: String,
+    /// Refuse the change unless the stream still has this version (see `stream show`).
+    #[arg(long, value_name = "N")]
+    pub expected_version: Option<u64>,
+    #[command(flatten)]
+    pub change: ChangeArgs,
+}
