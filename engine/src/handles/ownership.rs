@@ -1,9 +1,10 @@
 //! Events for gaining and losing the ownership of partitions.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
 use palisade_engine_format::id::{Epoch, PartitionId};
+use palisade_engine_format::order::CollectTree as _;
 
 use super::Engine;
 use crate::partition::OwnershipInbox;
@@ -36,7 +37,7 @@ pub enum OwnershipEvent {
 #[derive(Debug)]
 pub struct OwnershipEvents {
     inbox: Arc<OwnershipInbox>,
-    gained: BTreeMap<PartitionId, Epoch>,
+    gained: HashMap<PartitionId, Epoch>,
     ready: VecDeque<OwnershipEvent>,
 }
 
@@ -48,11 +49,11 @@ impl Engine {
         let served = || {
             self.shared.catalog(|catalog| {
                 let records = catalog.records();
-                records.filter_map(|it| Some((it.id, Some(it.status.served()?)))).collect()
+                records.filter_map(|it| Some((it.id, Some(it.status.served()?)))).collect_tree()
             })
         };
         let inbox = self.shared.gate.ownership.subscribe(served);
-        OwnershipEvents { inbox, gained: BTreeMap::new(), ready: VecDeque::new() }
+        OwnershipEvents { inbox, gained: HashMap::new(), ready: VecDeque::new() }
     }
 }
 

@@ -1,7 +1,6 @@
 //! Fans promise and term requests out to the shards, with one message for each shard, and returns
 //! the results in request order.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use palisade_engine_format::id::PartitionId;
@@ -24,6 +23,22 @@ impl<Q> Default for ShardRequests<Q> {
     }
 }
 
+/// Groups items by the shard of their partition, and leaves out the shards that have none.
+fn split<T>(
+    items: Vec<T>,
+    shards: usize,
+    id: fn(&T) -> &PartitionId,
+) -> Vec<(usize, ShardRequests<T>)> {
+    let mut by_shard: Vec<_> = (0..shards).map(|shard| (shard, ShardRequests::default())).collect();
+    for (index, item) in items.into_iter().enumerate() {
+        let (_, requests) = &mut by_shard[shard_of(id(&item), shards)];
+        requests.indexes.push(index);
+        requests.items.push(item);
+    }
+    by_shard.retain(|(_, requests)| !requests.items.is_empty());
+    by_shard
+}
+
 impl EngineShared {
     pub(super) async fn promise(
         &self,
@@ -34,13 +49,7 @@ impl EngineShared {
         if self.config.coordinator.is_none() {
             return requests.iter().map(|_| Err(PromiseError::Standalone)).collect();
         }
-        let mut by_shard: BTreeMap<usize, ShardRequests<PromiseRequest>> = BTreeMap::new();
-        for (index, request) in requests.into_iter().enumerate() {
-            let shard =
-                by_shard.entry(shard_of(&request.partition, self.shards.len())).or_default();
-            shard.indexes.push(index);
-            shard.items.push(request);
-        }
+        let by_shard = split(requests, self.shards.len(), |request| &request.partition);
         let mut waiting = Vec::new();
         for (shard, ShardRequests { indexes, items: requests }) in by_shard {
             let (reply, answer) = oneshot::channel();
@@ -63,12 +72,7 @@ impl EngineShared {
 
     pub(super) async fn terms(&self, partitions: Vec<PartitionId>) -> Vec<Option<HeldTerm>> {
         let mut answers = vec![None; partitions.len()];
-        let mut by_shard: BTreeMap<usize, ShardRequests<PartitionId>> = BTreeMap::new();
-        for (index, id) in partitions.into_iter().enumerate() {
-            let shard = by_shard.entry(shard_of(&id, self.shards.len())).or_default();
-            shard.indexes.push(index);
-            shard.items.push(id);
-        }
+        let by_shard = split(partitions, self.shards.len(), |id| id);
         let mut waiting = Vec::new();
         for (shard, ShardRequests { indexes, items: partitions }) in by_shard {
             let (reply, answer) = oneshot::channel();

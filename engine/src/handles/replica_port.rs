@@ -4,7 +4,6 @@
 //! This file contains no protocol rules. It holds a weak reference to the engine, so a connection
 //! does not keep the engine open.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::rc::Rc;
@@ -178,14 +177,14 @@ impl ReplicaPort {
             return;
         };
         let mut beginning = Vec::new();
-        let mut by_shard: BTreeMap<usize, Vec<Message>> = BTreeMap::new();
+        let mut by_shard: Vec<Vec<Message>> = engine.shards.iter().map(|_| Vec::new()).collect();
         for message in messages {
             let Message { partition, epoch, body } = message;
             match body {
                 Body::Begin(begin) => beginning.push(promise_request(partition, epoch, *begin)),
                 body => {
                     let shard = shard_of(&partition, engine.shards.len());
-                    by_shard.entry(shard).or_default().push(Message { partition, epoch, body });
+                    by_shard[shard].push(Message { partition, epoch, body });
                 }
             }
         }
@@ -197,7 +196,10 @@ impl ReplicaPort {
                 outbox.clone(),
             )));
         }
-        for (shard, messages) in by_shard {
+        for (shard, messages) in by_shard.into_iter().enumerate() {
+            if messages.is_empty() {
+                continue;
+            }
             let mut request = Request::Replicate { messages, outbox: outbox.clone() };
             while let Err(refused) = engine.shards[shard].offer(request) {
                 request = refused;

@@ -69,6 +69,7 @@ use std::path::Path;
 ///
 /// Returns an [`OfflineError`] if `directory` is not a data directory, is in use, or cannot be
 /// read.
+#[inline]
 pub fn inspect(directory: &Path) -> Result<DirectoryContents, OfflineError> {
     task::run(directory, contents::Inspect)
 }
@@ -80,6 +81,7 @@ pub fn inspect(directory: &Path) -> Result<DirectoryContents, OfflineError> {
 ///
 /// Returns an [`OfflineError`] if `directory` is not a data directory, is in use, or cannot be
 /// read.
+#[inline]
 pub fn shard_count(directory: &Path) -> Result<Option<usize>, OfflineError> {
     task::run(directory, tables::CountShards)
 }

@@ -55,8 +55,8 @@ pub fn read(
 
 type Visit = Box<dyn FnMut(&StoredBatch) -> ControlFlow<()> + Send>;
 
-/// Not generic, so that the read task and the disks are compiled once, in this crate.
-#[inline(never)]
+/// Not generic, so that all calls in a crate share one read task.
+#[inline]
 fn read_boxed(
     directory: &Path,
     name: &PartitionName,

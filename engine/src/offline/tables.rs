@@ -1,7 +1,7 @@
 //! The tables and packs of a data directory. After a crash it runs the same replay as recovery to
 //! find where the packed segments end, but writes nothing.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -35,9 +35,9 @@ pub(super) struct Tables {
     reader: PackReader,
     shards: Vec<ShardPacks>,
     /// For each partition with a row, its index in `shards`.
-    shard_of: BTreeMap<PartitionId, usize>,
+    shard_of: HashMap<PartitionId, usize>,
     /// The unreadable packs that may have held a partition's last records.
-    doubts: BTreeMap<PartitionId, DamagedRange>,
+    doubts: HashMap<PartitionId, DamagedRange>,
     /// The directories that a deletion has not removed yet.
     pub(super) deleted: Vec<PathBuf>,
     /// The replicas that the tables list as lost.

@@ -188,6 +188,8 @@ pub(super) trait Task {
 
 /// Locks the directory against engines and runs the task on a separate thread, because the caller's
 /// runtime may forbid blocking.
+///
+/// Its callers are `#[inline]`, so that only a program that uses a task compiles it.
 pub(super) fn run<T>(directory: &Path, task: T) -> Result<T::Output, OfflineError>
 where
     T: Task + Send + 'static,

@@ -1,11 +1,12 @@
 //! Scans all log data in a data directory and reports every fault.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use palisade_engine_format::id::{JournalId, Offset, PartitionName, Position, SegmentId};
+use palisade_engine_format::order::{CollectTree as _, IndirectSort as _};
 use palisade_engine_format::{
     ActiveSegment, BelievedCheckpoint, Chain, Checkpoint, ClosedSegment, DurableMark,
     FIRST_GROUP_POSITION, JournalMark, PackedSegment, SegmentPoint,
@@ -81,6 +82,7 @@ impl VerifyReport {
 ///
 /// Returns an [`OfflineError`] if the scan could not be completed. Faults in the log, including
 /// unreadable ranges, are not errors: they are listed in the report.
+#[inline]
 pub fn verify(
     directory: &Path,
     only: Option<&PartitionName>,
@@ -110,7 +112,7 @@ impl Task for Verify {
         let mut report = VerifyReport::default();
         let checkpoints = chosen.iter().filter_map(|partition| partition.checkpoint.as_ref().ok());
         let marks = checkpoints.filter_map(|believed| journal_of(&believed.checkpoint));
-        let needed: BTreeSet<_> = marks.map(|mark| mark.journal).collect();
+        let needed: BTreeSet<_> = marks.map(|mark| mark.journal).collect_tree();
         let mut journals = BTreeMap::new();
         for journal in needed {
             match replay(&disk, runtime.as_ref(), directory, journal).await {
@@ -177,9 +179,9 @@ async fn missing_copies(
         }
         Err(ReplicaListError::Disk(error)) => return Err(error.into()),
     };
-    let ids: BTreeSet<_> = listed.keys().chain(&tables.lost).collect();
+    let ids: BTreeSet<_> = listed.keys().chain(&tables.lost).collect_tree();
     let places = ids.into_iter().map(|id| partition_directory(directory, id));
-    let found: BTreeSet<_> = found.iter().map(|found| &found.path).collect();
+    let found: HashSet<_> = found.iter().map(|found| &found.path).collect();
     let missing = places.filter(|path| !found.contains(path) && !tables.deleted.contains(path));
     Ok(missing.map(|path| gone(path, FaultKind::Missing)).collect())
 }
@@ -403,7 +405,7 @@ impl PartitionVerifier<'_> {
     }
 
     async fn unknown_files(&mut self, checkpoint: &Checkpoint) -> Result<(), OfflineError> {
-        let known: BTreeSet<SegmentId> = checkpoint
+        let known: HashSet<SegmentId> = checkpoint
             .closed
             .iter()
             .map(|closed| closed.segment)
@@ -416,7 +418,7 @@ impl PartitionVerifier<'_> {
             }
             entries => entries?,
         };
-        entries.sort_by(|one, other| one.name.cmp(&other.name));
+        entries.sort_indirect_by(|one, other| one.name.cmp(&other.name));
         for entry in entries {
             let is_ours = entry.name == palisade_engine_store::CHECKPOINT
                 || is_recycled_name(&entry.name)

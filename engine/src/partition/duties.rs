@@ -15,6 +15,7 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use palisade_engine_format::id::{Offset, PartitionId};
+use palisade_engine_format::order::IndirectSort as _;
 
 use super::context::LogContext;
 use super::log::PartitionLog;
@@ -48,7 +49,7 @@ impl Schedule {
             }
             self.unsaved.insert(id, (committed, rounds));
         }
-        due.sort_unstable();
+        due.sort_indirect();
         due.truncate(SAVED_PER_ROUND_MAX);
         for (_, id) in &due {
             self.unsaved.remove(id);

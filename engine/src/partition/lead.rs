@@ -8,6 +8,7 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use palisade_engine_format::id::{Epoch, NodeId, Offset, StorageId};
+use palisade_engine_format::order::CollectTree as _;
 use palisade_engine_format::{LogPoint, Member};
 use palisade_engine_io::tls::{MemberError, PeerIdentity, Tls};
 use palisade_engine_protocol::{
@@ -77,7 +78,7 @@ impl PartitionLog {
             // happen.
             self.status.set_lost_quorum(epoch);
             let members = leader.unreached().into_iter().chain(leader.log_start().unheard());
-            let nodes = members.map(|it| it.node).filter(|node| *node != own.node).collect();
+            let nodes = members.map(|it| it.node).filter(|node| *node != own.node).collect_tree();
             state.role.lead(leader);
             nodes
         };

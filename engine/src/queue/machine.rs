@@ -4,12 +4,13 @@
 //! `cursor` to `scanned` lies the backlog, which is only counted; its delayed records already have
 //! runs. Nothing is known about the log after `scanned`.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::ops::Range;
 use std::time::Duration;
 
 use palisade_engine_format::WallTime;
 use palisade_engine_format::id::{Offset, StreamId};
+use palisade_engine_format::order::IndirectSort as _;
 
 use super::lock_note::HeldLock;
 use super::progress::Progress;
@@ -143,7 +144,7 @@ impl Machine {
         let mut machine =
             Machine { progress: progress?, unchecked_start: Some(0), ..Machine::new(settings?, 0) };
         let (mut last_end, Progress { cursor, scanned, .. }) = (0, machine.progress);
-        let locks: BTreeMap<_, _> = locks.map(|held| (held.start, held)).collect();
+        let locks: HashMap<_, _> = locks.map(|held| (held.start, held)).collect();
         for (start, mut run) in runs {
             let is_ordered = last_end <= start && start < run.end && run.end <= scanned;
             if !is_ordered || (start..run.end).contains(&cursor) {
@@ -484,7 +485,7 @@ impl Machine {
         let runs =
             self.runs.from(0).map(|(start, run)| (run.copy.unwrap_or(start), start..run.end));
         let mut old: Vec<_> = runs.filter(|(location, _)| *location < end).collect();
-        old.sort_by_key(|(location, _)| *location);
+        old.sort_indirect_by_key(|(location, _)| *location);
         old
     }
 

@@ -4,7 +4,7 @@
 //! prefix of them once the log that they keep is twice as large as their copies. So the copies
 //! never cost more than they free, and the remaining log is at most twice as large as its runs.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
 
 use super::machine::Machine;
@@ -41,9 +41,9 @@ pub(super) struct Survey {
 /// Measured ranges of offsets. Each is stored under its start, with its end and its size.
 #[derive(Debug, Default)]
 struct Sizes {
-    runs: BTreeMap<u64, (u64, usize)>,
+    runs: HashMap<u64, (u64, usize)>,
     /// A batch counts for the range in which it ends.
-    log: BTreeMap<u64, (u64, usize)>,
+    log: HashMap<u64, (u64, usize)>,
 }
 
 impl Survey {

@@ -15,6 +15,7 @@ use std::task::Poll;
 use futures_util::future::{Either, select};
 use futures_util::stream::{self, StreamExt};
 use palisade_engine_format::id::{JournalId, Offset, PartitionId, StreamId};
+use palisade_engine_format::order::IndirectSort as _;
 use palisade_engine_format::{DirectoryMode, Identity};
 use palisade_engine_store::{
     ChangeError, FileBudget, FileIo, FoundPartition, JournalFault, Layout, OpenLogError,
@@ -218,7 +219,7 @@ impl Shard {
 
         let opens = stream::iter(with_files).map(open).buffer_unordered(self.setup.opened_at_once);
         logs.extend(opens.collect::<Vec<_>>().await);
-        logs.sort_by_key(|(id, _)| *id);
+        logs.sort_indirect_by_key(|(id, _)| *id);
         for (id, log) in logs {
             match log {
                 Ok((log, recovery, set_aside)) => {
@@ -362,7 +363,7 @@ impl Shard {
         }
         self.context.connections.close();
         self.context.store.close(report.unclean.is_empty()).await;
-        report.unclean.sort();
+        report.unclean.sort_indirect();
         for reply in self.setup.mailbox.take_closers() {
             drop(reply.send(Ok(report.clone())));
         }

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use palisade_engine_format::order::IndirectSort as _;
 use palisade_sidecar_metadata::wire::session::{MetadataPoint, PartitionOwner, StreamOwners};
 
 /// The maximum number of streams in the cache, which is cleared at this limit.
@@ -57,7 +58,7 @@ impl KnownStream {
     /// Returns the cached owners in the form of an answer.
     pub(super) fn owners(&self) -> StreamOwners {
         let mut owners: Vec<_> = self.owners.values().cloned().collect();
-        owners.sort_by_key(|owner| owner.index);
+        owners.sort_indirect_by_key(|owner| owner.index);
         StreamOwners { stream: self.stream, at: self.at, partitions: self.partitions, owners }
     }
 }

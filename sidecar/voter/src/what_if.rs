@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
+use palisade_engine_format::order::IndirectSort as _;
 use palisade_sidecar_metadata::state::{
     NodeId, Partition, PartitionId, Policy, Refusal, View, name,
 };
@@ -124,7 +125,7 @@ fn explain_by(
         partitions: fates.remove(&stream.uuid).unwrap_or_default(),
     });
     let mut streams: Vec<_> = streams.collect();
-    streams.sort_by(|a, b| a.stream.cmp(&b.stream));
+    streams.sort_indirect_by(|a, b| a.stream.cmp(&b.stream));
     let seen = MajorityView {
         held: majority_held,
         live,

@@ -9,6 +9,7 @@ use std::io;
 use std::path::{Component, Path};
 
 use fastrand::Rng;
+use palisade_engine_format::order::CollectTree as _;
 
 use super::file_content::PowerLoss;
 
@@ -61,7 +62,7 @@ pub(super) struct DirectoryTree {
 impl DirectoryTree {
     pub(super) fn new() -> DirectoryTree {
         DirectoryTree {
-            directories: BTreeMap::from([(ROOT, Directory::default())]),
+            directories: std::iter::once((ROOT, Directory::default())).collect_tree(),
             changes: Vec::new(),
             last_inode: ROOT,
         }
@@ -228,15 +229,17 @@ impl DirectoryTree {
         for directory in self.directories.values_mut() {
             directory.durable.retain(|_, (_, entry)| entry.is_some());
             let names = directory.durable.iter();
-            directory.current =
-                names.filter_map(|(name, (_, entry))| Some((name.clone(), (*entry)?))).collect();
+            directory.current = names
+                .filter_map(|(name, (_, entry))| Some((name.clone(), (*entry)?)))
+                .collect_tree();
         }
     }
 
     /// Returns every inode that a durable or unsynced entry still references, and drops all other
     /// directories.
     pub(super) fn collect(&mut self) -> BTreeSet<Inode> {
-        let mut live = BTreeSet::from([ROOT]);
+        let mut live = BTreeSet::new();
+        live.insert(ROOT);
         for entry_change in self.changes.iter().flat_map(|change| &change.entry_changes) {
             live.insert(entry_change.directory);
             live.extend(entry_change.entry.map(|entry| entry.inode));
@@ -281,7 +284,8 @@ impl DirectoryTree {
                 None => directory.current.remove(&entry_change.name),
             };
         }
-        let unsynced = entry_changes.iter().map(|entry_change| entry_change.directory).collect();
+        let unsynced =
+            entry_changes.iter().map(|entry_change| entry_change.directory).collect_tree();
         self.changes.push(Change { number, entry_changes, unsynced, has_failed_sync: false });
     }
 

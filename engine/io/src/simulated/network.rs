@@ -139,7 +139,7 @@ pub(super) struct Listening {
 pub(super) struct NetworkState {
     pub(super) random: Rng,
     pub(super) links: BTreeMap<u64, Link>,
-    pub(super) listeners: BTreeMap<SocketAddr, Listening>,
+    pub(super) listeners: HashMap<SocketAddr, Listening>,
     delays: HashMap<(IpAddr, IpAddr), Range<Duration>>,
     blocked: HashSet<(IpAddr, IpAddr)>,
     down: HashSet<IpAddr>,
@@ -206,7 +206,7 @@ impl SimulatedNetwork {
         let state = NetworkState {
             random,
             links: BTreeMap::new(),
-            listeners: BTreeMap::new(),
+            listeners: HashMap::new(),
             delays: HashMap::new(),
             blocked: HashSet::new(),
             down: HashSet::new(),

@@ -11,6 +11,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use palisade_engine_format::id::{BootId, Position};
+use palisade_engine_format::order::IndirectSort as _;
 
 use super::disk::SimulatedDisk;
 use super::disk_state::DiskState;
@@ -202,7 +203,7 @@ impl SimulatedStorage {
                 if entry.is_directory { visit.push(path) } else { files.push(path) }
             }
         }
-        files.sort();
+        files.sort_indirect();
         files
     }
 

@@ -3,7 +3,7 @@
 //! The queue is bounded by coalescing: each partition keeps only its newest epoch event, halt alarm
 //! and repair.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -144,7 +144,7 @@ impl GateEvent {
 type Key = (PartitionId, Kind);
 
 /// The class of an event, for coalescing.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Kind {
     Epoch,
     Alarm,
@@ -171,7 +171,7 @@ pub(crate) struct EventQueue {
 #[derive(Debug, Default)]
 struct Waiting {
     order: VecDeque<Key>,
-    events: BTreeMap<Key, GateEvent>,
+    events: HashMap<Key, GateEvent>,
     is_closed: bool,
 }
 

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use palisade_engine_format::JournalHeader;
 use palisade_engine_format::id::JournalId;
+use palisade_engine_format::order::CollectTree as _;
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile, OpenMode};
 use palisade_engine_io::runtime::Runtime;
 use palisade_engine_io::{AnyDisk, AnyFile};
@@ -40,7 +41,7 @@ pub(super) async fn list_bulk_files(
 ) -> Result<BTreeSet<u64>, DiskError> {
     let (names, digits) = (names(disk, directory).await?, journal.to_string());
     let files = names.iter().filter_map(|name| split_name(name));
-    Ok(files.filter(|(of, _)| *of == digits).map(|(_, number)| number).collect())
+    Ok(files.filter(|(of, _)| *of == digits).map(|(_, number)| number).collect_tree())
 }
 
 /// Returns whether a bulk file was completely created, and its removal has not begun.

@@ -3,7 +3,7 @@
 //! An incomplete frame is corrupt if a later header shows that it had been durable. Otherwise it
 //! was being written at the time of the crash, and neither it nor any later frame was acknowledged.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 
 use palisade_engine_format::id::{BLOCK_BYTES, PartitionId, Position};
@@ -24,7 +24,7 @@ pub(super) struct LostFrame {
 #[derive(Debug, Default)]
 pub(super) struct ClassifiedJournal {
     /// Each partition's batches, in order.
-    pub(super) parts: BTreeMap<PartitionId, Vec<Part>>,
+    pub(super) parts: HashMap<PartitionId, Vec<Part>>,
     /// The lost frames, in order.
     pub(super) lost: Vec<LostFrame>,
     pub(super) faults: Vec<(Range<Position>, JournalFaultKind)>,
@@ -36,7 +36,7 @@ pub(super) struct ClassifiedJournal {
 pub(super) struct TornTail {
     /// The partitions whose batches are dropped with that frame and later ones, or `None` if they
     /// are unknown.
-    partitions: Option<BTreeSet<PartitionId>>,
+    partitions: Option<HashSet<PartitionId>>,
 }
 
 impl TornTail {

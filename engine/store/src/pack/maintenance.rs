@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{self, StreamExt};
+use palisade_engine_format::order::IndirectSort as _;
 use palisade_engine_format::pack::PackId;
 use palisade_engine_format::rules::StorageRule;
 use palisade_engine_io::disk::{Disk, DiskError};
@@ -269,7 +270,7 @@ impl Store {
         }
         self.publish_packs();
         let mut pressure = Pressure::None;
-        sparse.sort_by_key(|(usage, _)| usage.live_bytes);
+        sparse.sort_indirect_by_key(|(usage, _)| usage.live_bytes);
         for (usage, pack) in sparse.into_iter().take_while(|_| !self.is_closing()) {
             // Stopping just above the reserve would have appends rejected again at once.
             pressure = match shared.space.pressure() {

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use palisade_engine_format::id::{PartitionId, StreamId};
+use palisade_engine_format::order::CollectTree as _;
 use palisade_engine_format::{Checkpoint, PackedSegment};
 use palisade_engine_io::disk::DiskError;
 
@@ -55,7 +56,7 @@ impl Store {
         shared.table.restore(state, Some(version), spare_copy);
 
         let mut directories: BTreeMap<_, _> =
-            found.partitions.drain(..).map(|it| (it.id, it)).collect();
+            found.partitions.drain(..).map(|it| (it.id, it)).collect_tree();
         let mut kept = Vec::new();
         found.partitions.reserve_exact(rows.len() + directories.len());
         for row in rows {

@@ -3,7 +3,7 @@
 //! A segment that was truncated inside a group still ends after that group, and its checkpoint does
 //! not say so. Retention therefore looks at each closed file once before it deletes by size.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use palisade_engine_format::id::{BLOCK_BYTES, Offset, Position, SegmentId};
 use palisade_engine_format::{ClosedSegment, GroupHeader};
@@ -15,7 +15,7 @@ use crate::write::buffer::GROUP_BUFFER_BYTES_MAX;
 
 /// The size of the truncated group, or 0, of each segment file that was measured, by its end.
 #[derive(Debug, Default)]
-pub(crate) struct TruncatedGroups(BTreeMap<(SegmentId, Offset), u64>);
+pub(crate) struct TruncatedGroups(HashMap<(SegmentId, Offset), u64>);
 
 impl TruncatedGroups {
     /// Returns the size of a segment without its truncated group, as far as that is known.
@@ -31,7 +31,7 @@ impl TruncatedGroups {
     /// call. The first segment is skipped, because only the size of later ones lets it expire.
     pub(crate) async fn measure(log: &StoredLog) {
         let closed = log.state.borrow().segments.closed().to_vec();
-        let mut measured = BTreeMap::new();
+        let mut measured = HashMap::new();
         for segment in closed.iter().skip(1).filter(|it| !it.is_packed()) {
             let known = log.state.borrow().truncated.get(segment);
             let bytes = match known {

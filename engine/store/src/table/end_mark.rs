@@ -6,6 +6,7 @@
 use std::path::PathBuf;
 
 use palisade_engine_format::id::Position;
+use palisade_engine_format::order::IndirectSort as _;
 use palisade_engine_io::disk::{Disk, DiskError, OpenMode};
 
 use crate::files::file_io::FileIo;
@@ -51,7 +52,7 @@ impl EndMark {
     ) -> Result<(), DiskError> {
         if last.is_none() {
             let mut found = EndMark::list(io, directory).await?;
-            found.sort_unstable();
+            found.sort_indirect();
             last = found.pop();
             for older in found {
                 io.remove(&older.path(directory)).await?;

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 
 use futures_util::future::{LocalBoxFuture, join};
 use palisade_engine_format::id::{BLOCK_BYTES, PartitionId};
+use palisade_engine_format::order::IndirectSort as _;
 use palisade_engine_format::pack::PackEntry;
 use palisade_engine_format::table::{Commit, TableEntry, TableVersion};
 use palisade_engine_format::{Checkpoint, FormatError, Structure};
@@ -162,7 +163,7 @@ fn decode(
         }
     }
     let Content { rows, deleted, lost, mut packs } = content;
-    packs.sort_by_key(|pack| pack.sequence);
+    packs.sort_indirect_by_key(|pack| pack.sequence);
     let damaged_copy = damaged.map(|copy: usize| paths[copy].clone());
     let spare_copy = is_complete.iter().position(|it| *it).map(|complete| 1 - complete);
     let rows = decode_rows(rows).map_err(|error| (0, error))?;

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use palisade_engine_format::order::IndirectSort as _;
 use serde::{Deserialize, Serialize};
 
 use crate::wire::consumers::QueueCounts;
@@ -96,11 +97,11 @@ impl Consumers {
     /// Keeps the entries that need the most attention, and puts them first.
     #[doc(hidden)]
     pub fn worst(mut self) -> Consumers {
-        self.queues.sort_by_key(|QueueSummary { partitions_counted, counts, .. }| {
+        self.queues.sort_indirect_by_key(|QueueSummary { partitions_counted, counts, .. }| {
             (*partitions_counted > 0, Reverse(counts.ready.saturating_add(counts.dead)))
         });
         self.queues.truncate(LISTED_MAX);
-        self.groups.sort_by_key(|group| Reverse(group.lag));
+        self.groups.sort_indirect_by_key(|group| Reverse(group.lag));
         self.groups.truncate(LISTED_MAX);
         self
     }

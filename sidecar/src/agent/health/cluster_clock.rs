@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::{Clock, ClockReading, WallTime};
+use palisade_engine_format::order::IndirectSort as _;
 use palisade_sidecar_metadata::wire::session::health::CLOCKS_AGREE_WITHIN;
 use rustix::time::{ClockId, clock_gettime};
 
@@ -67,7 +68,7 @@ impl ClusterClock {
         answers.retain(|_, (_, at)| now.saturating_sub(*at) <= ANSWER_VALID_FOR);
         answers.insert(voter.to_owned(), (reported, now));
         let mut all: Vec<_> = answers.values().map(|(reported, _)| *reported).collect();
-        all.sort_unstable();
+        all.sort_indirect();
         // A correct local clock is more precise than an answer that has crossed the network.
         let is_right = all.iter().any(|reported| reported.agrees_with(own));
         self.trust(if is_right { own } else { all[all.len() / 2] });

@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use openraft::SnapshotMeta;
+use palisade_engine_format::order::IndirectSort as _;
 use palisade_sidecar_metadata::state::{DecodeError, View};
 
 use super::directory::replace_file;
@@ -169,6 +170,6 @@ fn list(directory: &Path) -> Result<Vec<PathBuf>, SnapshotError> {
             paths.push(path);
         }
     }
-    paths.sort();
+    paths.sort_indirect();
     Ok(paths)
 }

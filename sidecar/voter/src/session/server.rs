@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use palisade_engine_format::order::IndirectSort as _;
 use palisade_sidecar_metadata::state::{Command, Duty, NodeId, PartitionId, View};
 use palisade_sidecar_metadata::status::{
     Confirmed, DataLoad, NodeLoad, NotLeading as RoleNotLeading,
@@ -225,7 +226,7 @@ impl SessionObserver {
         };
         let counters = &self.context.counters;
         let mut nodes: Vec<_> = lock(&self.context.health).values().cloned().collect();
-        nodes.sort_by_key(|health| health.node);
+        nodes.sort_indirect_by_key(|health| health.node);
         SessionStatus {
             is_leading,
             sessions,

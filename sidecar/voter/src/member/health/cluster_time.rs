@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use palisade_engine_format::order::IndirectSort as _;
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::wire::session::health::CLOCKS_AGREE_WITHIN;
 
@@ -25,7 +26,7 @@ pub(super) fn by_all<'n>(
 
 /// Returns the median of the largest group of agreeing clocks, if it has at least `needed` members.
 fn agreed(mut clocks: Vec<u64>, needed: usize) -> Option<u64> {
-    clocks.sort_unstable();
+    clocks.sort_indirect();
     let group_from = |first: usize| {
         let rest = &clocks[first..];
         &rest[..rest.partition_point(|clock| clock - rest[0] <= millis(CLOCKS_AGREE_WITHIN))]

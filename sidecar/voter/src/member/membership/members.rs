@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::{LogId, StoredMembership};
+use palisade_engine_format::order::IndirectSort as _;
 
 use crate::raft::{Member, RaftId, VoterNode};
 
@@ -91,7 +92,7 @@ impl Members {
     /// Returns the members that vote in either set, sorted by name.
     pub(crate) fn voters(&self) -> Vec<&Member> {
         let mut voters: Vec<_> = self.all().filter(|member| self.is_voter(member.id)).collect();
-        voters.sort_by(|a, b| a.name.cmp(&b.name));
+        voters.sort_indirect_by(|a, b| a.name.cmp(&b.name));
         voters
     }
 
@@ -131,7 +132,7 @@ impl Members {
         let counted = self.sets.iter().map(|set| {
             let names = set.iter().filter_map(|id| self.by_id(*id)).map(|m| m.name.clone());
             let mut names: Vec<String> = names.collect();
-            names.sort();
+            names.sort_indirect();
             let needed = names.len() / 2 + 1;
             let (live, missing): (Vec<_>, Vec<_>) = names.into_iter().partition(|n| is_live(n));
             Quorum { live: live.len(), needed, missing }
