@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
-use palisade_engine_format::order::IndirectSort as _;
+use palisade_engine_format::order::{CollectTree as _, IndirectSort as _};
 use palisade_sidecar_metadata::state::{
     NodeId, Partition, PartitionId, Policy, Refusal, View, name,
 };
@@ -112,7 +112,7 @@ fn explain_by(
     let needed = quorum.majority.needed;
     let majority_held = live >= needed;
     let nodes_lost: BTreeSet<NodeId> =
-        view.nodes().filter(|node| is_lost(&node.name)).map(|node| node.id).collect();
+        view.nodes().filter(|node| is_lost(&node.name)).map(|node| node.id).collect_tree();
     let mut fates: BTreeMap<uuid::Uuid, BTreeMap<Fate, u32>> = BTreeMap::new();
     for (id, stream, partition) in view.partitions() {
         let serves = |node| is_sound(id, partition, node) && !nodes_lost.contains(&node);

@@ -3,6 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 
+use palisade_engine_format::order::CollectTree as _;
+
 use super::id::NodeId;
 use super::node::Duty;
 use super::view::View;
@@ -43,8 +45,11 @@ pub(crate) struct Candidate<'r> {
 pub(crate) fn place(partitions: u32, replicas: u8, candidates: &[Candidate]) -> Vec<Vec<NodeId>> {
     let owners =
         spread(partitions, candidates.iter().map(|eligible| (eligible.node, eligible.owned)));
-    let places: BTreeMap<NodeId, usize> =
-        candidates.iter().enumerate().map(|(place, eligible)| (eligible.node, place)).collect();
+    let places: BTreeMap<NodeId, usize> = candidates
+        .iter()
+        .enumerate()
+        .map(|(place, eligible)| (eligible.node, place))
+        .collect_tree();
     let mut load: Vec<u32> = candidates.iter().map(|eligible| eligible.replicas).collect();
     let mut sets = Vec::with_capacity(owners.len());
     for (number, owner) in (0u64..).zip(owners) {

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use palisade_engine_format::order::IndirectSort as _;
+use palisade_engine_format::order::{CollectTree as _, IndirectSort as _};
 use serde::{Deserialize, Serialize};
 
 use crate::wire::consumers::QueueCounts;
@@ -84,7 +84,8 @@ impl Consumers {
     /// Adds those of the named queues that are missing, so that an outage does not hide them.
     #[doc(hidden)]
     pub fn with_uncounted<'a>(mut self, names: impl Iterator<Item = &'a str>) -> Consumers {
-        let counted: BTreeSet<_> = self.queues.iter().map(|queue| queue.name.clone()).collect();
+        let counted: BTreeSet<_> =
+            self.queues.iter().map(|queue| queue.name.clone()).collect_tree();
         let uncounted = |name: &str| QueueSummary {
             name: name.to_owned(),
             partitions_counted: 0,

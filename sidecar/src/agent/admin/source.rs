@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use palisade_engine::engine::PartitionStatus;
 use palisade_engine::partition::LeaseState;
+use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::security::Access;
 use palisade_sidecar_metadata::state::{Duty, Refusal, View};
 use palisade_sidecar_metadata::status::node::NodeStatus;
@@ -184,7 +185,7 @@ impl NodeAdmin {
         let closed: HashSet<_> = {
             let inbox = self.node.assignments.inbox();
             let closed = inbox.held().filter(|grant| grant.policy == Policy::FailClosed);
-            closed.map(|grant| partition_id(grant.partition)).collect()
+            closed.map(|grant| partition_id(grant.partition)).collect_tree()
         };
         able.iter().any(|partition| !closed.contains(&partition.id))
     }
@@ -194,7 +195,8 @@ impl NodeAdmin {
     fn cut_off(&self) -> Option<String> {
         let mut cut_off = self.node.context.engine()?.partitions();
         cut_off.retain(|partition| partition.is_cut_off);
-        let streams: BTreeSet<_> = cut_off.iter().map(|it| it.name.stream.to_string()).collect();
+        let streams: BTreeSet<_> =
+            cut_off.iter().map(|it| it.name.stream.to_string()).collect_tree();
         let names = Vec::from_iter(streams);
         (!names.is_empty()).then(|| {
             let partitions = partitions_of(cut_off.len() as u64, &names, names.len() as u64);

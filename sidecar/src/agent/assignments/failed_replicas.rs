@@ -6,6 +6,7 @@ use std::sync::Arc;
 use palisade_engine::PartitionId;
 use palisade_engine::engine::Engine;
 use palisade_engine::status::ReplicaFault as EngineFault;
+use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::state::ReplicaFault;
 use palisade_sidecar_metadata::wire::session::{FailedCopy, FromNode, PartitionKey};
 use tokio::sync::mpsc;
@@ -53,7 +54,7 @@ fn reopen_for_repair(
     let has_stopped =
         |id: &PartitionId| engine.partition(id).is_some_and(|it| it.stopped().is_some());
     let lost = faults.iter().filter(|(_, fault)| *fault == EngineFault::FilesLost);
-    let stopped: BTreeSet<_> = lost.map(|(id, _)| *id).filter(has_stopped).collect();
+    let stopped: BTreeSet<_> = lost.map(|(id, _)| *id).filter(has_stopped).collect_tree();
     for &partition in stopped.difference(attempted) {
         let engine = engine.clone();
         tokio::spawn(async move {

@@ -9,6 +9,7 @@ use palisade_engine::engine::{Engine, Gate};
 use palisade_engine::format::Member;
 use palisade_engine::id::{Epoch, NodeId, StorageId};
 use palisade_engine::partition::GrantError;
+use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::wire::session::{CopiesReport, FromNode, GrantFrame, PartitionKey};
 use tokio::sync::mpsc;
 
@@ -31,7 +32,7 @@ pub(crate) async fn run(
         let changing: BTreeMap<PartitionKey, GrantFrame> = {
             let inbox = assignments.inbox();
             let changing = inbox.held().filter(|grant| !grant.joining.is_empty());
-            changing.map(|grant| (grant.partition, grant.clone())).collect()
+            changing.map(|grant| (grant.partition, grant.clone())).collect_tree()
         };
         for (partition, epoch) in &watched {
             // The change was withdrawn, or the epoch has ended and the call has no effect.
@@ -51,7 +52,8 @@ pub(crate) async fn run(
                 }
             }
         }
-        watched = changing.into_iter().map(|(partition, grant)| (partition, grant.epoch)).collect();
+        watched =
+            changing.into_iter().map(|(partition, grant)| (partition, grant.epoch)).collect_tree();
         if !reports.is_empty() && outbox.send(FromNode::Copies(reports)).await.is_err() {
             return;
         }

@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex, Weak};
 use palisade_engine::Offset;
 use palisade_engine::groups::{GroupError, Groups, Joined, Position};
 use palisade_engine::keyed::StateError;
+use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::state::GROUPS_SUFFIX;
 use palisade_sidecar_metadata::status::{Consumers, GroupSummary};
 use palisade_sidecar_metadata::wire::consumers::{LIST_MAX, StoredOffset};
@@ -44,7 +45,7 @@ impl GroupService {
         group: &str,
         partitions: Vec<u32>,
     ) -> Result<Joined, DataError> {
-        self.refresh(partitions.iter().copied().collect()).await?;
+        self.refresh(partitions.iter().copied().collect_tree()).await?;
         self.follow_growth().await.map_err(state_failed)?;
         let groups = self.groups.against(self.stream.view(partitions.iter().copied()));
         groups.join(group, partitions).await.map_err(group_failed)
@@ -61,7 +62,7 @@ impl GroupService {
     }
 
     pub(crate) async fn reset(&self, group: &str, offsets: &[(u32, u64)]) -> Result<(), DataError> {
-        self.refresh(offsets.iter().map(|(partition, _)| *partition).collect()).await?;
+        self.refresh(offsets.iter().map(|(partition, _)| *partition).collect_tree()).await?;
         let (groups, offsets) = self.checked(offsets).await?;
         groups.reset(group, offsets).await.map_err(group_failed)
     }
@@ -222,7 +223,7 @@ impl GroupService {
 }
 
 fn partitions_of(positions: &[Position]) -> BTreeSet<u32> {
-    positions.iter().map(|position| position.partition).collect()
+    positions.iter().map(|position| position.partition).collect_tree()
 }
 
 /// Serves the groups until they fail, and returns the reason.

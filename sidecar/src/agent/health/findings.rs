@@ -7,6 +7,7 @@ use palisade_engine::Engine;
 use palisade_engine::io::clock::Clock;
 use palisade_engine::io::probe::probe_storage;
 use palisade_engine::partition::LeaseState;
+use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::status::Finding;
 use palisade_sidecar_metadata::wire::session::health::CLOCKS_AGREE_WITHIN;
@@ -55,7 +56,7 @@ impl Findings {
         for finding in found.iter().filter(|finding| !self.logged.contains(&finding.code)) {
             tracing::warn!(code = finding.code, "{}; {}", finding.what, finding.advice);
         }
-        self.logged = found.iter().map(|finding| finding.code.clone()).collect();
+        self.logged = found.iter().map(|finding| finding.code.clone()).collect_tree();
         // The engine has logged these when it opened.
         found.extend_from_slice(health.storage_findings());
         found

@@ -19,6 +19,7 @@ use std::time::Duration;
 use palisade_engine::engine::Engine;
 use palisade_engine::io::clock::Clock;
 use palisade_engine::offline::kept_files;
+use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::wire::session::health::HealthReport;
@@ -176,7 +177,7 @@ pub(crate) fn describe(context: &NodeContext, health: &Health, peers: &PeerTable
     let report = health.report();
     let lagging = context.engine().map_or_else(Vec::new, |engine| {
         let names: BTreeMap<_, _> =
-            engine.partitions().into_iter().map(|it| (it.id, it.name)).collect();
+            engine.partitions().into_iter().map(|it| (it.id, it.name)).collect_tree();
         let lags = engine.lagging_replicas().into_iter().map(|(id, lag)| {
             json!({
                 "partition": names.get(&id).map(ToString::to_string),

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use palisade_engine::id::NodeId;
+use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::wire::{decode_as, encode_as};
 
@@ -101,7 +102,10 @@ fn load(path: &Path) -> Peers {
 }
 
 fn names_of(known: &Peers) -> BTreeMap<NodeId, String> {
-    known.values().filter_map(|peer| Some((NodeId::new(peer.node)?, peer.name.clone()))).collect()
+    known
+        .values()
+        .filter_map(|peer| Some((NodeId::new(peer.node)?, peer.name.clone())))
+        .collect_tree()
 }
 
 #[cfg(test)]

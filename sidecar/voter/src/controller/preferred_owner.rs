@@ -1,7 +1,7 @@
 //! Preferred-owner election: returns partitions to their preferred owners, a few at a time, once
 //! those have been online for a while.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use palisade_sidecar_metadata::state::{Duty, ElectOwner, NodeId, PartitionId, Reason};
@@ -19,7 +19,7 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(3600);
 pub(crate) struct PreferredOwners {
     /// The time of each partition's last attempt, and the number of failed attempts in a row. An
     /// attempt fails if the preferred owner lags.
-    tried: BTreeMap<PartitionId, (Reading, u32)>,
+    tried: HashMap<PartitionId, (Reading, u32)>,
     /// When a scan last found no candidate. Scans are rate-limited because there may be very many
     /// partitions.
     idle: Option<Reading>,

@@ -4,7 +4,7 @@
 //! request, the node would soon spend all its time on duplicates, so each wait is twice the
 //! previous one.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use palisade_sidecar_metadata::state::NodeId;
 
@@ -16,7 +16,7 @@ const BACKOFF_MAX: u32 = 16;
 
 /// The retry state of one request that is sent to several nodes.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct RetryTable(BTreeMap<NodeId, LastRequest>);
+pub(crate) struct RetryTable(HashMap<NodeId, LastRequest>);
 
 #[derive(Clone, Copy, Debug)]
 struct LastRequest {

@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use openraft::{Config, SnapshotPolicy};
+use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::state::name::{check_address, check_node_name};
 use palisade_sidecar_metadata::wire::connector::Connector;
@@ -91,7 +92,7 @@ async fn open_and_spawn(
     let peers = Peers::new(
         identity.clone(),
         machine.clone(),
-        config.peers.iter().cloned().collect(),
+        config.peers.iter().cloned().collect_tree(),
         own_address(&config, &options, bound),
         Connector::new(options.security.credentials()),
         config.timings.voter_silent / 2,

@@ -2,7 +2,7 @@
 //!
 //! Trying several addresses is safe, because the handshake verifies the peer's identity.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use serde::{Deserialize, Serialize};
 
@@ -27,13 +27,13 @@ pub(crate) struct Reached {
 pub(super) struct AddressBook {
     /// The addresses from `--peers`, by name.
     configured: BTreeMap<String, String>,
-    reached: BTreeMap<RaftId, Reached>,
-    introductions: BTreeMap<RaftId, Introduction>,
+    reached: HashMap<RaftId, Reached>,
+    introductions: HashMap<RaftId, Introduction>,
 }
 
 impl AddressBook {
     pub(super) fn new(configured: BTreeMap<String, String>) -> AddressBook {
-        AddressBook { configured, reached: BTreeMap::new(), introductions: BTreeMap::new() }
+        AddressBook { configured, reached: HashMap::new(), introductions: HashMap::new() }
     }
 
     /// Returns the addresses to try for a member, most likely first. The list is never empty.

@@ -5,7 +5,7 @@
 //! a backup would break its bookkeeping. The leader hides such a response from openraft, and tells
 //! the follower to halt.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use openraft::Vote;
@@ -21,7 +21,7 @@ pub(crate) struct Followers(Arc<Mutex<Table>>);
 struct Table {
     /// The leader's vote, to which the entries belong.
     vote: Vote<RaftId>,
-    by_id: BTreeMap<RaftId, Follower>,
+    by_id: HashMap<RaftId, Follower>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -43,7 +43,7 @@ impl Followers {
     pub(super) fn note_acknowledged(&self, vote: Vote<RaftId>, id: RaftId, index: u64) {
         let mut table = self.lock();
         if vote > table.vote {
-            *table = Table { vote, by_id: BTreeMap::new() };
+            *table = Table { vote, by_id: HashMap::new() };
         }
         let is_newer = table.by_id.get(&id).is_none_or(|known| known.acknowledged <= index);
         if vote == table.vote && is_newer {

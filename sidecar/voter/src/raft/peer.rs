@@ -1,7 +1,7 @@
 //! Pooled connections to the other voters. Each starts with a handshake and carries one request at
 //! a time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -176,7 +176,7 @@ struct Shared {
     connector: Connector,
     connect_timeout: Duration,
     backoff: Duration,
-    idle: Mutex<BTreeMap<RaftId, Vec<Connection>>>,
+    idle: Mutex<HashMap<RaftId, Vec<Connection>>>,
 }
 
 impl Peers {
@@ -422,7 +422,7 @@ impl Peers {
         }
     }
 
-    fn idle(&self) -> MutexGuard<'_, BTreeMap<RaftId, Vec<Connection>>> {
+    fn idle(&self) -> MutexGuard<'_, HashMap<RaftId, Vec<Connection>>> {
         self.shared.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::state::View;
 use serde::{Deserialize, Serialize};
 
@@ -20,7 +21,7 @@ pub struct Difference {
 #[must_use]
 pub fn differences(first: &View, second: &View) -> Vec<Difference> {
     let (first, second) = (described(first), described(second));
-    let keys: BTreeSet<_> = first.keys().chain(second.keys()).collect();
+    let keys: BTreeSet<_> = first.keys().chain(second.keys()).collect_tree();
     let compared = keys.into_iter().filter_map(|key| {
         let (first, second) = (first.get(key).cloned(), second.get(key).cloned());
         (first != second).then(|| Difference { what: key.clone(), first, second })

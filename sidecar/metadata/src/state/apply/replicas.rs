@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use palisade_engine_format::order::CollectTree as _;
+
 use super::elections::changed;
 use super::streams::allows_self_elect;
 use crate::state::command::Moved;
@@ -181,7 +183,7 @@ impl View {
         let (created_with, chosen, policy) = self
             .stream(partition_id.stream)
             .map_or((1, 1, Policy::ServeSettled), |s| (s.replicas, s.ack_quorum, s.policy));
-        let distinct = replicas.iter().collect::<BTreeSet<_>>().len();
+        let distinct = replicas.iter().collect_tree::<BTreeSet<_>>().len();
         let copies = u8::try_from(distinct).unwrap_or(REPLICAS_MAX);
         // A single-replica stream had no choice of ack quorum, so use the default: a majority.
         let ack_quorum = if created_with == 1 { copies / 2 + 1 } else { chosen };

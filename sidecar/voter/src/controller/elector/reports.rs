@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::collections::btree_map::{BTreeMap, Entry};
 
+use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::state::{
     ElectOwner, Epoch, NodeId, PartitionId, Reason, ReplicaFault, Won,
 };
@@ -124,7 +125,7 @@ impl Elector {
             let Some((partition, owner)) = found.zip(epoch.node()) else { continue };
             let members = partition.descriptor.replica_set.iter().map(|(node, _)| *node);
             let there: BTreeSet<_> =
-                members.filter(|node| input.is_live(&self.sessions, *node)).collect();
+                members.filter(|node| input.is_live(&self.sessions, *node)).collect_tree();
             let explained_by = match there.len().cmp(&partition.descriptor.ack_quorum.into()) {
                 Ordering::Less => continue,
                 Ordering::Equal => there,

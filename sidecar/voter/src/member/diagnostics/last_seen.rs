@@ -1,10 +1,11 @@
 //! Records which nodes have contacted this voter recently. Without a leader there are no sessions,
 //! so this is the only sign that a node is alive. Nodes then try every voter at each renewal.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::state::NodeId;
 use tokio::time::Instant;
 
@@ -12,7 +13,7 @@ use tokio::time::Instant;
 #[derive(Debug, Default)]
 pub(crate) struct LastSeen {
     /// The time of the contact and the node's incarnation.
-    heard: Mutex<BTreeMap<NodeId, (Instant, u64)>>,
+    heard: Mutex<HashMap<NodeId, (Instant, u64)>>,
 }
 
 impl LastSeen {
@@ -24,14 +25,14 @@ impl LastSeen {
     pub(crate) fn within(&self, time: Duration) -> BTreeMap<NodeId, u64> {
         let heard = self.lock();
         let recent = heard.iter().filter(|(_, (at, _))| at.elapsed() <= time);
-        recent.map(|(node, (_, incarnation))| (*node, *incarnation)).collect()
+        recent.map(|(node, (_, incarnation))| (*node, *incarnation)).collect_tree()
     }
 
     pub(crate) fn is_any_after(&self, time: Instant) -> bool {
         self.lock().values().any(|(at, _)| *at > time)
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, (Instant, u64)>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<NodeId, (Instant, u64)>> {
         // Every update leaves the map consistent, so a poisoned lock is safe to use.
         self.heard.lock().unwrap_or_else(PoisonError::into_inner)
     }

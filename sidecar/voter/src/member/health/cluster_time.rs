@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use palisade_engine_format::order::IndirectSort as _;
+use palisade_engine_format::order::{CollectTree as _, IndirectSort as _};
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::wire::session::health::CLOCKS_AGREE_WITHIN;
 
@@ -19,7 +19,7 @@ pub(super) fn by_all<'n>(
     voters: &'n BTreeMap<String, u64>,
     nodes: impl Iterator<Item = (&'n str, Option<u64>)>,
 ) -> Option<u64> {
-    let mut clocks: BTreeMap<_, _> = nodes.collect();
+    let mut clocks: BTreeMap<_, _> = nodes.collect_tree();
     clocks.extend(voters.iter().map(|(name, clock)| (name.as_str(), Some(*clock))));
     agreed(clocks.values().flatten().copied().collect(), clocks.len() / 2 + 1)
 }

@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use palisade_engine_format::order::CollectTree as _;
 use tokio::time::Instant;
 
 pub(crate) use self::board::HealthBoard;
@@ -130,7 +131,7 @@ impl VoterContext {
         };
         let voters = members.voters();
         let clocks = voters.iter().filter_map(|it| Some((it.name.clone(), clock_of(&it.name)?)));
-        let clocks: BTreeMap<_, _> = clocks.collect();
+        let clocks: BTreeMap<_, _> = clocks.collect_tree();
         cluster_time::by_voters(&clocks, voters.len()).or_else(|| self.count_clocks(&clocks, asker))
     }
 

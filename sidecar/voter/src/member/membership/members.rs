@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::{LogId, StoredMembership};
-use palisade_engine_format::order::IndirectSort as _;
+use palisade_engine_format::order::{CollectTree as _, IndirectSort as _};
 
 use crate::raft::{Member, RaftId, VoterNode};
 
@@ -56,18 +56,19 @@ impl Members {
         };
         Members {
             sets: membership.get_joint_config().clone(),
-            by_id: membership.nodes().map(member).collect(),
+            by_id: membership.nodes().map(member).collect_tree(),
             log_id: *stored.log_id(),
         }
     }
 
     /// Returns the initial members. Their ids count from 1 in the order of their names.
     pub(crate) fn founding(peers: &[(String, String)]) -> Members {
-        let sorted: BTreeMap<_, _> = peers.iter().cloned().collect();
+        let sorted: BTreeMap<_, _> = peers.iter().cloned().collect_tree();
         let members = (1..).zip(sorted);
         let by_id: BTreeMap<_, _> =
-            members.map(|(id, (name, address))| (id, Member { id, name, address })).collect();
-        let sets = if by_id.is_empty() { vec![] } else { vec![by_id.keys().copied().collect()] };
+            members.map(|(id, (name, address))| (id, Member { id, name, address })).collect_tree();
+        let sets =
+            if by_id.is_empty() { vec![] } else { vec![by_id.keys().copied().collect_tree()] };
         Members { sets, by_id, log_id: None }
     }
 
@@ -77,7 +78,7 @@ impl Members {
             name: member.name.clone(),
             address: member.address.clone(),
         };
-        self.by_id.iter().map(|(id, member)| (*id, node(member))).collect()
+        self.by_id.iter().map(|(id, member)| (*id, node(member))).collect_tree()
     }
 
     pub(crate) fn log_id(&self) -> Option<LogId<RaftId>> {

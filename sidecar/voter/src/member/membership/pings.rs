@@ -1,7 +1,7 @@
 //! Pings the other members on dedicated connections, so that every voter knows which voters are
 //! live without asking a leader. The set of pinged members follows the membership.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::convert::Infallible;
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ const HANDSHAKE_CHECK_INTERVAL: Duration = Duration::from_secs(3);
 pub(crate) async fn run_pings(voter: Arc<VoterContext>) {
     let mut metrics = voter.node.metrics();
     let mut pings = JoinSet::new();
-    let mut running: BTreeMap<String, (Member, AbortHandle)> = BTreeMap::new();
+    let mut running: HashMap<String, (Member, AbortHandle)> = HashMap::new();
     loop {
         let members = voter.members();
         voter.peers.retain(|id| members.by_id(id).is_some());
