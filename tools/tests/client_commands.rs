@@ -15,7 +15,7 @@ use palisade_engine::io::clock::{Clock, ClockReading};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::harness::program;
+use crate::harness::{program, with_deadline};
 
 /// The timeout for any step, generous enough for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -54,7 +54,9 @@ impl Cluster {
 
     fn command(&self, arguments: &[&str]) -> Command {
         let mut command = program();
-        command.args(arguments).env("PALISADE_ADMIN", self.members.admin_urls().join(","));
+        command
+            .args(with_deadline(arguments.iter().copied()))
+            .env("PALISADE_ADMIN", self.members.admin_urls().join(","));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command
     }

@@ -259,7 +259,7 @@ fn closed_output_pipe_is_not_a_failure() {
     assert_eq!(created.code, 0, "{created:?}");
 
     let mut listing = Command::new(env!("CARGO_BIN_EXE_palisade"))
-        .args(["partition", "list", "--admin", &cluster.admin("v1")])
+        .args(["partition", "list", "--deadline", "20s", "--admin", &cluster.admin("v1")])
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()

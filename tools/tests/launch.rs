@@ -7,7 +7,7 @@ use std::process::{Command, Output, Stdio};
 
 use palisade_cluster::Process;
 
-use crate::harness::Cluster;
+use crate::harness::{Cluster, with_deadline};
 
 const BINARY: &str = env!("CARGO_BIN_EXE_palisade");
 
@@ -77,7 +77,7 @@ pub(crate) fn output_of(mut command: Command, input: &str) -> Output {
 
 /// Runs a command that must succeed, and returns its standard output.
 pub(crate) fn done(cluster: &Cluster, arguments: &str, input: &str) -> String {
-    let output = output_of(command(cluster, arguments), input);
+    let output = output_of(command(cluster, &with_deadline(arguments.split(' ')).join(" ")), input);
     assert_eq!(output.status.code(), Some(0), "{arguments}: {output:?}");
     String::from_utf8(output.stdout).unwrap()
 }

@@ -58,7 +58,7 @@ fn changes_are_refused(cluster: &Cluster, asked: &str) {
         &["config", "set", "canary.interval", "2s"],
     ];
     for change in changes {
-        let answer = cluster.palisade(&[asked], change);
+        let answer = cluster.palisade(&[asked], &[change, &["--deadline", "2s"]].concat());
         assert_eq!((answer.code, &answer.json["reason"]), (3, &json!("no_majority")), "{answer:?}");
         assert_eq!(answer.json["needed"], 2, "{answer:?}");
         assert!(answer.json["retry_after_ms"].as_u64() > Some(0), "{answer:?}");

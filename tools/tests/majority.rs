@@ -92,7 +92,7 @@ fn without_a_majority_every_process_answers_every_call_in_two_seconds() {
         (&json!(1), &json!(["v1", "v2"]))
     );
     assert_eq!(streams(&cluster, "v3"), ["before"], "lists are answered from what is known");
-    let told = cluster.palisade(&["v3"], &["stream", "create", "later"]);
+    let told = cluster.palisade(&["v3"], &["stream", "create", "later", "--deadline", "2s"]);
     assert_eq!((told.code, &told.json["reason"]), (3, &json!("no_majority")), "{told:?}");
 
     cluster.resume("v1");

@@ -8,15 +8,15 @@ use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::harness::Cluster;
 use crate::harness::partitions::{NODES, VOTERS, change, owner, partition};
+use crate::harness::{Cluster, with_deadline};
 
 /// Runs a command with `--json`, and returns its exit code and its lines of output.
 fn run(cluster: &Cluster, arguments: &str, input: &str) -> (i32, Vec<Value>) {
     let nodes = cluster.names().into_iter().filter(|name| name.starts_with('n'));
     let mut child = Command::new(env!("CARGO_BIN_EXE_palisade"))
         .arg("--json")
-        .args(arguments.split(' '))
+        .args(with_deadline(arguments.split(' ')))
         .env("PALISADE_ADMIN", cluster.admin("v1"))
         .env(
             "PALISADE_NODES",

@@ -38,6 +38,18 @@ pub const TIMEOUT: Duration = Duration::from_secs(60);
 /// The time within which a process must respond when there is no majority.
 pub const TWO_SECONDS: Duration = Duration::from_secs(2);
 
+/// Adds a long deadline to an admin command that has none. On a busy machine, a change can outlast
+/// the default deadline, and its outcome is then unknown.
+pub fn with_deadline<'a>(arguments: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
+    let mut arguments: Vec<_> = arguments.into_iter().collect();
+    let is_admin =
+        ["config", "drill", "node", "partition", "stream", "user"].contains(&arguments[0]);
+    if is_admin && !arguments.contains(&"--deadline") {
+        arguments.extend(["--deadline", "20s"]);
+    }
+    arguments
+}
+
 /// How much of a process's output a failed test prints.
 const OUTPUT_TAIL_BYTES: usize = 4000;
 
@@ -227,7 +239,7 @@ impl Cluster {
         let admin: Vec<String> = asked.iter().map(|name| self.admin(name)).collect();
         let started = Instant::now();
         let output = program()
-            .args(arguments)
+            .args(with_deadline(arguments.iter().copied()))
             .arg("--json")
             .env("PALISADE_ADMIN", admin.join(","))
             .stdin(Stdio::null())

@@ -9,7 +9,7 @@ use palisade_sidecar::client::{DataClient, DataClientConfig};
 use palisade_sidecar::security::Token;
 
 use super::pki::Pki;
-use crate::harness::Cluster;
+use crate::harness::{Cluster, with_deadline};
 
 pub(super) struct Secured {
     pub(super) cluster: Cluster,
@@ -73,7 +73,7 @@ impl Secured {
         input: &str,
     ) -> (i32, String) {
         let mut command = Command::new(env!("CARGO_BIN_EXE_palisade"));
-        command.args(arguments.split(' ')).env("PALISADE_ADMIN", self.admin(asked));
+        command.args(with_deadline(arguments.split(' '))).env("PALISADE_ADMIN", self.admin(asked));
         let trust = ["--tls-ca", &self.pki.path("ca.pem")];
         match who {
             As::Plaintext => &mut command,
