@@ -14,6 +14,9 @@ use tokio::sync::Notify;
 pub const CONNECTIONS_MAX: usize = 4_096;
 /// The most connections that have not identified themselves as a client or a node yet.
 const HANDSHAKES_MAX: usize = 1_024;
+/// At the limit, one in this many handshakes is evicted at once. Each eviction scans all of them, so
+/// evicting singly would keep the shard busy during a flood, while clients wait in the backlog.
+const HANDSHAKES_PER_EVICTED: usize = 32;
 /// How long a new connection waits for an evicted one to close.
 const EVICTION_TIMEOUT: Duration = Duration::from_millis(250);
 
@@ -67,13 +70,15 @@ impl DataConnections {
     /// Finds a slot for a connection, if necessary by evicting an idle one. Returns `None` if every
     /// connection is waiting for a response.
     pub(crate) async fn admit(&self, stage: Stage, runtime: &dyn Runtime) -> Option<Arc<Admitted>> {
-        let limit = match stage {
-            Stage::Handshake => &self.handshakes,
-            Stage::Client => &self.clients,
+        let (limit, to_evict) = match stage {
+            Stage::Handshake => {
+                (&self.handshakes, self.handshakes_max().div_ceil(HANDSHAKES_PER_EVICTED))
+            }
+            Stage::Client => (&self.clients, 1),
         };
         let slot = match limit.try_acquire() {
             Some(slot) => Some(slot),
-            None => self.replace_idle(limit, runtime).await,
+            None => self.replace_idle(limit, to_evict, runtime).await,
         };
         let Some(slot) = slot else {
             self.refused.fetch_add(1, Ordering::Relaxed);
@@ -95,16 +100,18 @@ impl DataConnections {
     async fn replace_idle(
         &self,
         limit: &ConnectionLimit<Admitted>,
+        to_evict: usize,
         runtime: &dyn Runtime,
     ) -> Option<Slot> {
-        if limit.evict(1) == 0 {
+        let evicted = limit.evict(to_evict);
+        if evicted == 0 {
             return None;
         }
         let slot = tokio::select! {
             slot = limit.acquire() => slot,
             () = runtime.sleep(EVICTION_TIMEOUT) => return None,
         };
-        self.count_evicted(1);
+        self.count_evicted(evicted);
         Some(slot)
     }
 
@@ -235,6 +242,28 @@ mod tests {
             assert_eq!(evicted, [false, true, true, false]);
             assert!(port.admit(Stage::Client, &runtime).await.is_some());
             assert_eq!(port.evicted(), 3);
+        });
+    }
+
+    #[test]
+    fn one_scan_makes_room_for_several_handshakes() {
+        let handshakes = ConnectionLimit::new(3 * HANDSHAKES_PER_EVICTED);
+        let (runtime, port) =
+            (SimulatedRuntime::new(1), DataConnections { handshakes, ..with_capacity(1) });
+        runtime.block_on(async {
+            let mut open = Vec::new();
+            for _ in 0..port.handshakes_max() {
+                open.push(port.admit(Stage::Handshake, &runtime).await.unwrap());
+            }
+            let closing = async {
+                open[0].evicted().await;
+                open.retain(|it| !it.is_evicted.load(Ordering::Relaxed));
+            };
+
+            let (new, ()) = tokio::join!(port.admit(Stage::Handshake, &runtime), closing);
+
+            assert!(new.is_some());
+            assert_eq!((port.evicted(), open[0].idle_since()), (3, Some(3)));
         });
     }
 
