@@ -153,10 +153,17 @@ fn stale_owner_acknowledges_nothing() {
 // stale push arrives.
 #[test]
 fn stale_push_of_a_deposed_leader_changes_nothing() {
-    let cluster = Cluster::formed(3, 3);
+    let mut cluster = Cluster::new(3, 3);
     if !cluster.network.can_cut_or_skips("pushes from a deposed leader") {
         return;
     }
+    // A push is in flight only if the session lasts until the cut, and the leader until the pause.
+    cluster.set_environment("PALISADE_PROFILE", "default");
+    let timings = "lease=6s,heartbeat=250ms,election-min=1s,election-max=1200ms";
+    cluster.set_environment("PALISADE_TIMINGS", timings);
+    cluster.start_all();
+    cluster.until_held();
+    cluster.until_serving();
     create(&cluster, "orders", 1, "serve-settled");
     let load = Load::start(&cluster, "orders", 1);
     let (deposed, node) = (cluster.until_held(), owner(&cluster, "v1", "orders"));

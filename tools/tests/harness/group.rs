@@ -13,7 +13,8 @@ use super::link::Link;
 use super::{TIMEOUT, program};
 
 /// These timings are short enough for tests, and long enough for a shared machine.
-const TIMINGS: &str = "lease=3s,election-min=250ms,election-max=400ms,voter-silent=1s";
+const TIMINGS: &str = "lease=3s,renew=200ms,heartbeat=100ms,election-min=330ms,\
+                       election-max=430ms,ping=250ms,voter-silent=1s";
 
 /// A set of numbered processes. Process N has the ports 7100 + N and 7200 + N, and the directory
 /// `dN`.

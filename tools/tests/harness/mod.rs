@@ -38,6 +38,11 @@ pub const TIMEOUT: Duration = Duration::from_secs(60);
 /// The time within which a process must respond when there is no majority.
 pub const TWO_SECONDS: Duration = Duration::from_secs(2);
 
+/// A short lease, with heartbeats and pings at their default rates. At the rates of the profile
+/// `fast`, a few unoptimised clusters saturate a core, and then miss their own timeouts.
+const TIMINGS: &str = "lease=2s,renew=200ms,node-silent=1s,heartbeat=100ms,election-min=330ms,\
+                       election-max=430ms,ping=250ms,voter-silent=1s";
+
 /// Adds a long deadline to an admin command that has none. On a busy machine, a change can outlast
 /// the default deadline, and its outcome is then unknown.
 pub fn with_deadline<'a>(arguments: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
@@ -87,10 +92,8 @@ impl Cluster {
             is_open: Cell::new(false),
         };
         cluster.members.add_node_flags(&["--shards", "1"]);
-        // These timings are short enough for tests, and long enough for a shared machine.
         cluster.set_environment("PALISADE_PROFILE", "fast");
-        let slower = "lease=2s,node-silent=1s,election-min=250ms,election-max=400ms";
-        cluster.set_environment("PALISADE_TIMINGS", slower);
+        cluster.set_environment("PALISADE_TIMINGS", TIMINGS);
         cluster
     }
 
@@ -268,7 +271,7 @@ impl Cluster {
         let started = Instant::now();
         while !condition() {
             assert!(started.elapsed() < limit, "not within {limit:?}: {what}");
-            sleep(Duration::from_millis(20));
+            sleep(Duration::from_millis(50));
         }
         started.elapsed()
     }
