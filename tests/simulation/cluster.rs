@@ -17,6 +17,15 @@ fn cluster_under_faults_breaks_no_invariant() {
     }
 }
 
+/// In this seed, a follower truncates its log, packs entries whose times decrease, and is then the
+/// only replica that has them.
+#[test]
+fn packed_records_are_found_although_their_times_decrease() {
+    let outcome = simulate(360_007_774, REPLICATED);
+
+    assert!(outcome.failures.is_empty(), "{:#?}", outcome.failures);
+}
+
 /// Runs seeds until every path has been reached, which takes only a few.
 #[test]
 fn successors_elect_themselves_and_wiped_replicas_are_replaced() {

@@ -36,7 +36,7 @@ pub(super) struct Member {
     segment: SegmentId,
     oldest: EntryId,
     newest: EntryId,
-    /// Once its entries are in the pack: the time of the first batch, and all of them as one run.
+    /// Once its entries are in the pack: their earliest time, and all of them as one run.
     packed: Option<(WallTime, Run)>,
     long_bytes: u32,
 }
@@ -51,7 +51,7 @@ impl Member {
         Member { log, segment, oldest, newest, packed: None, long_bytes: 0 }
     }
 
-    /// The time of the first batch, and all batches as one run.
+    /// The earliest time, and all batches as one run.
     pub(super) fn packed(&self) -> &(WallTime, Run) {
         self.packed.as_ref().expect("the pack has every member")
     }
@@ -69,8 +69,13 @@ impl Member {
         }
         match &mut self.packed {
             None => self.packed = Some((first_time, run)),
-            Some((_, all)) => {
-                *all = Run { base_offset: all.base_offset, bytes: all.bytes + run.bytes, ..run };
+            Some((earliest, all)) => {
+                // Reads select packs by these times, which can decrease after a truncation: a follower
+                // gives a rebuilt marker the latest time that it has seen.
+                *earliest = first_time.min(all.last_time).min(run.last_time).min(*earliest);
+                let last_time = all.last_time.max(run.last_time);
+                let (base_offset, bytes) = (all.base_offset, all.bytes + run.bytes);
+                *all = Run { base_offset, bytes, last_time, ..run };
             }
         }
     }
