@@ -187,7 +187,7 @@ fn work_extends_the_lock_and_settles_by_exit_code() {
 #[test]
 fn bad_input_gets_a_typed_refusal() {
     let cluster = Cluster::formed(1, 1);
-    for stream in ["log", "jobs --kind queue", "other --kind queue"] {
+    for stream in ["log", "jobs --kind queue --visibility 1h", "other --kind queue"] {
         create(&cluster, stream);
     }
     let [own, foreign] = ["jobs", "other"].map(|queue| {
