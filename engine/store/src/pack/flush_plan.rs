@@ -70,8 +70,8 @@ impl Member {
         match &mut self.packed {
             None => self.packed = Some((first_time, run)),
             Some((earliest, all)) => {
-                // Reads select packs by these times, which can decrease after a truncation: a follower
-                // gives a rebuilt marker the latest time that it has seen.
+                // Reads select packs by these times, which can decrease after a truncation: a
+                // follower gives a rebuilt marker the latest time that it has seen.
                 *earliest = first_time.min(all.last_time).min(run.last_time).min(*earliest);
                 let last_time = all.last_time.max(run.last_time);
                 let (base_offset, bytes) = (all.base_offset, all.bytes + run.bytes);

@@ -14,8 +14,8 @@ use tokio::sync::Notify;
 pub const CONNECTIONS_MAX: usize = 4_096;
 /// The most connections that have not identified themselves as a client or a node yet.
 const HANDSHAKES_MAX: usize = 1_024;
-/// At the limit, one in this many handshakes is evicted at once. Each eviction scans all of them, so
-/// evicting singly would keep the shard busy during a flood, while clients wait in the backlog.
+/// At the limit, one in this many handshakes is evicted at once. Each eviction scans all of them,
+/// so single evictions would keep the shard busy during a flood, and clients in the backlog.
 const HANDSHAKES_PER_EVICTED: usize = 32;
 /// How long a new connection waits for an evicted one to close.
 const EVICTION_TIMEOUT: Duration = Duration::from_millis(250);
