@@ -306,6 +306,31 @@ fn group_larger_than_the_arena_fails_with_too_little_memory() {
     assert_eq!(wait(log.read(Read::from(Offset(0)))).unwrap().batches[0].records(), 1);
 }
 
+/// The first two batches pin a part of each half of the arena, and the third needs a whole half.
+#[test]
+fn batches_that_a_reader_keeps_do_not_block_its_next_read() {
+    let directory = scratch();
+    let mut config = config(directory.path(), IoChoice::Auto);
+    config.shards = 1;
+    let (engine, log) = open(config.clone());
+    let content = [vec![1; 3 << 20], vec![2; 1100 << 10], vec![3; 3 << 20]];
+    for record in content.chunks(1) {
+        append(&log, &batch(record));
+    }
+    drop(log);
+    wait(engine.close()).unwrap();
+    let (_engine, log) = open(EngineConfig { arena_bytes: 8 << 20, ..config });
+
+    let mut kept = Vec::new();
+    for offset in 0..3 {
+        let read = Read { bytes_max: 1, ..Read::from(Offset(offset)) };
+        kept.extend(wait(log.read(read)).unwrap().batches);
+    }
+
+    assert!(records(&kept).into_iter().eq((0..).zip(content)));
+    assert_eq!(wait(log.offset_at(kept[2].append_time())).unwrap(), Offset(2));
+}
+
 #[test]
 fn map_outlives_a_trim_and_the_engine() {
     let directory = scratch();

@@ -99,7 +99,7 @@ fn read_continues_in_a_replaced_segment() {
 
 #[test]
 fn search_by_time_gets_memory_for_a_large_group() {
-    for seed in [310_008_234, 330_006_749] {
+    for seed in [310_008_234, 330_006_749, 370_008_633] {
         let _context = FailureContext::new(format!("seed {seed}"));
         Run::new(seed, Machine::simulated(seed), false).complete();
     }

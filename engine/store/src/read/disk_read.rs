@@ -23,6 +23,7 @@ use crate::files::resource_wait::DESCRIPTOR_RETRY_AFTER;
 use crate::limits::LIMIT_RETRY_AFTER;
 use crate::log::StoredLog;
 use crate::log::state::StoredState;
+use crate::segment::chunk::ChunkMemory;
 use crate::segment::{
     PayloadCheck, READ_BYTES_MIN, ScanError, SegmentCursor, SegmentEnd, SegmentRead,
     SegmentReadAnswer, SegmentReadError, SegmentReader, Sharing, SparseIndex, chunk_bytes_for,
@@ -351,7 +352,7 @@ impl StoredLog {
         let first_bytes = chunk_bytes_for(&read).max(self.group_bytes_at(source, read.cursor));
         let _permit = read_queue.acquire(first_bytes, ReadPriority::Demand).await;
         read.sharing = self.store.memory.sharing(first_bytes);
-        let mut answer = source.reader.read_in_chunks(read, first_bytes).await;
+        let mut answer = source.reader.read_in_chunks(read, first_bytes, ChunkMemory::Arena).await;
         for _ in 0..EVICTION_ATTEMPTS_MAX {
             let Err(SegmentReadError::ArenaFull { mut bytes }) = answer else { break };
             // Evict cached data to get memory for this read, or failing that for a single batch.
@@ -362,7 +363,13 @@ impl StoredLog {
             }
             // Take the whole freed block, a power of two. Appends would fragment any remainder
             // during the read.
-            answer = source.reader.read_in_chunks(read, bytes.next_power_of_two()).await;
+            let bytes = bytes.next_power_of_two();
+            answer = source.reader.read_in_chunks(read, bytes, ChunkMemory::Arena).await;
+        }
+        if let Err(SegmentReadError::ArenaFull { bytes }) = answer
+            && self.store.disk.arena().could_lend(bytes)
+        {
+            answer = source.reader.read_in_chunks(read, bytes, ChunkMemory::ArenaOrHeap).await;
         }
         self.store.defragment_arena();
         answer.map_err(|error| self.read_failed(error))

@@ -13,7 +13,7 @@ use crate::error::ReadError;
 use crate::log::StoredLog;
 use crate::segment::{SegmentCursor, SegmentReadError};
 
-/// How often a search tries to get memory for a large group, about a millisecond apart.
+/// How often a search tries to get memory from a full arena, about a millisecond apart.
 const MEMORY_ATTEMPTS_MAX: usize = 200;
 
 impl StoredLog {

@@ -15,6 +15,7 @@ use crate::log::StoredLog;
 use crate::read::disk_read::bytes_of;
 use crate::read::read_queue::ReadPriority;
 use crate::read::segment_pin::SegmentPin;
+use crate::segment::chunk::ChunkMemory;
 use crate::segment::{
     PayloadCheck, SegmentCursor, SegmentEnd, SegmentRead, SegmentReadAnswer, SegmentReadError,
     SegmentReader, Sharing, chunk_bytes_for, segment_path,
@@ -140,7 +141,8 @@ pub(crate) async fn read_in_background(
     loop {
         let permit =
             store.read_queue.acquire(chunk_bytes_for(&read), ReadPriority::Background).await;
-        let answer = reader.read(read).await;
+        let answer =
+            reader.read_in_chunks(read, chunk_bytes_for(&read), ChunkMemory::ArenaOrHeap).await;
         drop(permit);
         match answer {
             Err(SegmentReadError::ArenaFull { bytes }) if store.disk.arena().could_lend(bytes) => {

@@ -3,6 +3,7 @@
 //! This module knows nothing of partitions. The layer above decides what is committed, when to roll
 //! and what to retain. The code is generic over the disk.
 
+pub(crate) mod chunk;
 pub(crate) mod closing;
 #[cfg(test)]
 mod damage_tests;
@@ -17,7 +18,7 @@ mod recycled_tests;
 pub(crate) mod scan;
 pub(crate) mod survey;
 #[cfg(test)]
-mod test_segments;
+pub(crate) mod test_segments;
 #[cfg(test)]
 mod tests;
 pub(crate) mod window;

@@ -13,9 +13,10 @@ use palisade_engine_format::id::{BLOCK_BYTES, Offset, Position, SegmentId};
 use palisade_engine_format::{
     FIRST_GROUP_POSITION, FormatError, IndexEntry, SegmentPoint, StoredBatch, WallTime,
 };
-use palisade_engine_io::arena::{Extent, SharedExtent};
+use palisade_engine_io::arena::SharedExtent;
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile};
 
+use super::chunk::{Chunk, ChunkMemory};
 use super::read_plan::{PlanStop, ReadPlan, ReadPlanner};
 use super::scan::ScanError;
 use super::survey::{SurveyDepth, survey};
@@ -182,7 +183,7 @@ impl<D: Disk> SegmentReader<D> {
     ///
     /// [`SegmentReadError`]: nothing was read.
     pub async fn read(&self, read: SegmentRead) -> Result<SegmentReadAnswer, SegmentReadError> {
-        self.read_in_chunks(read, chunk_bytes_for(&read)).await
+        self.read_in_chunks(read, chunk_bytes_for(&read), ChunkMemory::Arena).await
     }
 
     /// Like [`read`](Self::read), for a caller who knows that the target is within `first_bytes` of
@@ -191,11 +192,15 @@ impl<D: Disk> SegmentReader<D> {
         &self,
         read: SegmentRead,
         first_bytes: usize,
+        memory: ChunkMemory,
     ) -> Result<SegmentReadAnswer, SegmentReadError> {
         let mut cursor = read.cursor;
         let mut chunk_bytes = first_bytes;
         loop {
-            let chunk = self.read_chunk(&read, cursor.position, chunk_bytes).await?;
+            let left = read.end.position.0.saturating_sub(cursor.position.0);
+            let bytes = usize::try_from(left).unwrap_or(usize::MAX).min(chunk_bytes);
+            let (arena, bytes) = (self.disk.arena(), bytes.next_multiple_of(BLOCK_BYTES));
+            let chunk = Chunk::read(arena, &self.file, cursor.position, bytes, memory).await?;
             let planner = ReadPlanner {
                 segment: self.segment,
                 read: &read,
@@ -259,7 +264,8 @@ impl<D: Disk> SegmentReader<D> {
         let mut read =
             SegmentRead { from, cursor, end, bytes_max, markers: false, payloads, sharing };
         loop {
-            match self.read(read).await {
+            match self.read_in_chunks(read, chunk_bytes_for(&read), ChunkMemory::ArenaOrHeap).await
+            {
                 Ok(answer) if answer.batches.is_empty() => return Ok(None),
                 Ok(answer) => {
                     let found = answer.batches.iter().find(|batch| batch.append_time() >= time);
@@ -275,23 +281,6 @@ impl<D: Disk> SegmentReader<D> {
                 Err(error) => return Err(error),
             }
         }
-    }
-
-    async fn read_chunk(
-        &self,
-        read: &SegmentRead,
-        position: Position,
-        chunk_bytes: usize,
-    ) -> Result<Extent, SegmentReadError> {
-        let left = read.end.position.0.saturating_sub(position.0);
-        let bytes = usize::try_from(left).unwrap_or(usize::MAX).min(chunk_bytes);
-        let bytes = bytes.next_multiple_of(BLOCK_BYTES);
-        let arena = self.disk.arena();
-        let extent = arena.allocate(bytes).ok_or(SegmentReadError::ArenaFull { bytes })?;
-        if bytes == 0 {
-            return Ok(extent);
-        }
-        Ok(self.file.read(extent, position).await?)
     }
 
     /// Finds the next valid group after a position where none starts. If that skips records at or
@@ -348,31 +337,32 @@ pub(crate) fn chunk_bytes_for(read: &SegmentRead) -> usize {
 }
 
 /// Returns the planned batches, and first frees the part of the chunk after the last one.
-fn answer_from_trimmed(mut chunk: Extent, plan: ReadPlan, sharing: Sharing) -> SegmentReadAnswer {
+fn answer_from_trimmed(chunk: Chunk, plan: ReadPlan, sharing: Sharing) -> SegmentReadAnswer {
+    let mut extent = match chunk {
+        Chunk::Arena(extent) => extent,
+        Chunk::Heap(bytes) => return copied_answer(&bytes, plan),
+    };
     if let Some((_, last)) = plan.batches.last() {
-        chunk.truncate(last.end);
+        extent.truncate(last.end);
     }
-    answer_from(&chunk.freeze(), plan, sharing)
+    answer_from(&extent.freeze(), plan, sharing)
 }
 
 /// Returns the planned batches as slices of the chunk or as copies, according to `sharing`.
 fn answer_from(chunk: &SharedExtent, plan: ReadPlan, sharing: Sharing) -> SegmentReadAnswer {
-    let ReadPlan { batches, next_offset, cursor, .. } = plan;
-    if batches.is_empty() {
-        return SegmentReadAnswer { batches: Vec::new(), next_offset, cursor };
+    if sharing == Sharing::Copy || plan.batches.is_empty() {
+        return copied_answer(chunk.as_slice(), plan);
     }
-    let batches = match sharing {
-        Sharing::Lend => {
-            chunk.mark_lent();
-            let bytes = chunk.clone().into_bytes();
-            let batch = |(header, range)| StoredBatch::from_checked(bytes.slice(range), header);
-            batches.into_iter().map(batch).collect()
-        }
-        Sharing::Copy => {
-            let copy = |range| Bytes::copy_from_slice(&chunk.as_slice()[range]);
-            let batch = |(header, range)| StoredBatch::from_checked(copy(range), header);
-            batches.into_iter().map(batch).collect()
-        }
-    };
-    SegmentReadAnswer { batches, next_offset, cursor }
+    let ReadPlan { batches, next_offset, cursor, .. } = plan;
+    chunk.mark_lent();
+    let bytes = chunk.clone().into_bytes();
+    let batch = |(header, range)| StoredBatch::from_checked(bytes.slice(range), header);
+    SegmentReadAnswer { batches: batches.into_iter().map(batch).collect(), next_offset, cursor }
+}
+
+fn copied_answer(chunk: &[u8], plan: ReadPlan) -> SegmentReadAnswer {
+    let ReadPlan { batches, next_offset, cursor, .. } = plan;
+    let copy = |range| Bytes::copy_from_slice(&chunk[range]);
+    let batch = |(header, range)| StoredBatch::from_checked(copy(range), header);
+    SegmentReadAnswer { batches: batches.into_iter().map(batch).collect(), next_offset, cursor }
 }

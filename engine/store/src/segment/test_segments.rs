@@ -256,7 +256,7 @@ pub(super) fn stamp(base_offset: Offset, epoch: Epoch) -> BatchStamp {
     BatchStamp { base_offset, epoch, append_time, ..BatchStamp::default() }
 }
 
-fn write_batch(target: &mut [u8], records: u32, stamp: &BatchStamp) -> usize {
+pub(crate) fn write_batch(target: &mut [u8], records: u32, stamp: &BatchStamp) -> usize {
     if records == 0 {
         return BatchHeader::write_marker(target, b"descriptor", stamp);
     }
