@@ -15,6 +15,8 @@ pub(crate) mod replay;
 pub(crate) mod rewrite;
 pub(crate) mod run_parts;
 pub(crate) mod search;
+#[cfg(test)]
+mod search_tests;
 pub(crate) mod shared_store;
 pub(crate) mod write_space;
 pub(crate) mod writer;

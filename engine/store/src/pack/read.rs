@@ -34,18 +34,7 @@ impl StoredLog {
     ) -> Result<Vec<StoredBatch>, SegmentReadError> {
         let (read, packs) = self.plan_packed_read(segment, offsets, bytes_max);
         let _permit = self.store.read_queue.acquire(read.bytes_max.max(1), priority).await;
-        let (reader, directory) = (&self.store.shared.reader, self.packs_path());
-        let answer = read.read(reader, &packs, &directory).await;
-        if !matches!(answer, Err(SegmentReadError::Corrupt { .. })) {
-            return answer;
-        }
-        // Release 0.2.0 could record times for a segment that exclude one of its packs.
-        let read = PackedRead { times: WallTime::UNKNOWN..=WallTime(u64::MAX), ..read };
-        let all = read.candidates(self.store.shared.table.state().packs());
-        match all.len() > packs.len() {
-            true => read.read(reader, &all, &directory).await.or(answer),
-            false => answer,
-        }
+        read.read(&self.store.shared.reader, &packs, &self.packs_path()).await
     }
 
     /// Returns a packed segment that ends at `to`. Retention counts its size, so a size that is too

@@ -3,8 +3,9 @@
 //! The segment's offsets rise from pack to pack. So a search bisects the packs whose times and
 //! filters admit the segment, and then reads the following ones concurrently.
 //!
-//! Release 0.2.0 broke that order when it merged packs after a change of the shard count. A search
-//! therefore asks every pack that could fill a gap before it reports one.
+//! Release 0.2.0 broke that order when it merged packs after a change of the shard count. It could
+//! also end a segment's times before those of one of its packs. A search therefore asks every pack
+//! that could fill a gap before it reports one.
 
 use std::ops::{Range, RangeInclusive};
 use std::path::Path;
@@ -67,11 +68,16 @@ impl PackedRead {
     /// Selects the packs that may hold the segment. Holding them keeps their files.
     pub fn candidates(&self, packs: &[Rc<Pack>]) -> Vec<Rc<Pack>> {
         let may_hold = |pack: &&Rc<Pack>| {
-            pack.entry.times.start() <= self.times.end()
-                && pack.entry.times.end() >= self.times.start()
+            pack.entry.times.end() >= self.times.start()
                 && pack.summary.get().is_none_or(|summary| summary.may_have(self.segment))
         };
         packs.iter().filter(may_hold).cloned().collect()
+    }
+
+    /// Returns whether `pack` begins after the segment's times, so that only a gap justifies
+    /// reading it.
+    fn is_later(&self, pack: &Pack) -> bool {
+        pack.entry.times.start() > self.times.end()
     }
 
     /// Reads record batches and verifies their checksums. An error about records that no pack has
@@ -161,16 +167,34 @@ impl PackedRead {
         packs: &[Rc<Pack>],
         time: WallTime,
     ) -> Result<Option<Offset>, SegmentReadError> {
-        let Found { runs, failure } = self.find(reader, packs, time).await;
-        if let Some(failure) = failure {
-            match gap_error(Some(failure), Path::new(""), self.offsets.clone()) {
-                // Damaged records have no time, and are skipped.
-                SegmentReadError::Corrupt { .. } => {}
-                error => return Err(error),
+        let Range { start, end } = self.offsets;
+        let first = self.first_run(reader, packs, time).await?;
+        let mut found = first.map_or(end, |run| run.base_offset.min(end));
+        // Only a search by offset asks the later packs, so confirm that the run before is too early.
+        while found > start {
+            let before = PackedRead { offsets: Offset(found.0 - 1)..found, ..self.clone() };
+            match before.first_run(reader, packs, WallTime::UNKNOWN).await? {
+                Some(run) if run.base_offset < found && run.last_time >= time => {
+                    found = run.base_offset;
+                }
+                _ => break,
             }
         }
-        let first = runs.first().map(|(_, run)| run.base_offset.max(self.offsets.start));
-        Ok(first.filter(|first| *first < self.offsets.end))
+        Ok(Some(found.max(start)).filter(|found| *found < end))
+    }
+
+    /// The first run that [`find`](Self::find) gives. Damaged records have no time, and are skipped.
+    async fn first_run(
+        &self,
+        reader: &PackReader,
+        packs: &[Rc<Pack>],
+        time: WallTime,
+    ) -> Result<Option<Run>, SegmentReadError> {
+        let Found { runs, failure } = self.find(reader, packs, time).await;
+        match failure.map(|it| gap_error(Some(it), Path::new(""), self.offsets.clone())) {
+            None | Some(SegmentReadError::Corrupt { .. }) => Ok(runs.first().map(|(_, run)| *run)),
+            Some(error) => Err(error),
+        }
     }
 
     /// Finds gapless runs, from the first that ends after the start offset and at or after `time`.
@@ -187,7 +211,9 @@ impl PackedRead {
                 break;
             }
             let times = &pack.entry.times;
-            if *times.end() < time || first.is_some_and(|first| first.last_time < *times.start()) {
+            let is_late =
+                self.is_later(pack) || first.is_some_and(|it| it.last_time < *times.start());
+            if *times.end() < time || (is_late && time != WallTime::UNKNOWN) {
                 continue;
             }
             match self.probe(reader, pack, time).await {
@@ -210,7 +236,8 @@ impl PackedRead {
         packs: &'p [Rc<Pack>],
         time: WallTime,
     ) -> Found<'p> {
-        let mut packs: Vec<&Pack> = packs.iter().map(Rc::as_ref).collect();
+        let mut packs: Vec<&Pack> =
+            packs.iter().map(Rc::as_ref).filter(|pack| !self.is_later(pack)).collect();
         let (mut low, mut high) = (0, packs.len());
         // A pack that cannot be read is no guide. It stays in the list, in case it is needed.
         let mut unreadable = 0;
