@@ -30,7 +30,6 @@ impl Cluster {
     fn start() -> Cluster {
         let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
         let mut members = Members::on_loopback(scratch.path(), 3, 2).unwrap();
-        members.set_environment("PALISADE_PROFILE", "fast");
         members.iter_mut().for_each(|member| member.start(program()).unwrap());
         let cluster = Cluster { members, _scratch: scratch };
         cluster.until_nodes_are_registered();

@@ -230,7 +230,7 @@ fn a_drill_shows_leases_that_have_ended() {
 /// one and a half leases would need more than six seconds.
 fn time_self_election(fail: impl FnOnce(&mut Cluster, &str)) -> Duration {
     let mut cluster = Cluster::new(3, 3);
-    cluster.set_environment("PALISADE_TIMINGS", "lease=4s,renew=500ms,node-silent=1500ms");
+    cluster.change_timings("lease=4s,renew=500ms,node-silent=1500ms");
     cluster.start_all();
     cluster.until_held();
     cluster.until_serving();
@@ -277,8 +277,7 @@ fn a_successor_does_not_wait_out_the_lease_of_a_silent_owner() {
 fn a_new_leader_learns_that_a_fail_closed_owner_has_released_its_partition() {
     const LEASE: Duration = Duration::from_secs(40);
     let mut cluster = Cluster::new(3, 3);
-    let timings = "lease=40s,node-silent=15s,election-min=250ms,election-max=400ms";
-    cluster.set_environment("PALISADE_TIMINGS", timings);
+    cluster.change_timings("lease=40s,node-silent=15s");
     cluster.start_all();
     let leader = cluster.until_held();
     cluster.until_serving();

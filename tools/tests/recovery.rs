@@ -20,7 +20,6 @@ impl Voters {
     fn new() -> Voters {
         let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
         let mut members = Members::on_loopback(directory.path(), 3, 0).unwrap();
-        members.set_environment("PALISADE_PROFILE", "fast");
         members.set_peers(&[]);
         Voters { members, directory }
     }

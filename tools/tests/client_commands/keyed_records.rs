@@ -112,8 +112,8 @@ fn network_benchmark_deletes_its_stream_from_a_running_cluster() {
 
     let output = cluster.run(&[&["bench", "produce"], &flags[..]].concat(), b"");
 
-    let report: Value =
-        serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
+    assert!(output.status.success(), "{output:?}");
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert!(report["records"].as_u64().unwrap() > 0 && report["disk_bytes"].is_null(), "{report}");
     let streams = String::from_utf8(cluster.run(&["stream", "list"], b"").stdout).unwrap();
     assert!(streams.contains("orders") && !streams.contains("bench-"), "{streams}");

@@ -116,6 +116,11 @@ impl Cluster {
         self.members.set_environment(name, value);
     }
 
+    /// Overrides some of the tests' timings for processes that start from now on.
+    pub fn change_timings(&mut self, changes: &str) {
+        self.set_environment("PALISADE_TIMINGS", &format!("{TIMINGS},{changes}"));
+    }
+
     /// Adds a flag for the next start of one process. It replaces the value of an earlier call.
     pub fn add_flag(&mut self, name: &str, flag: &str, value: &str) {
         let member = self.member_mut(name);
