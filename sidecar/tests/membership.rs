@@ -150,6 +150,29 @@ async fn leadership_transfer_reaches_its_target_and_loses_no_change() {
     assert_ne!(voters.leader().await, leader);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leadership_transfer_is_refused_if_its_target_stops_and_another_voter_wins() {
+    let timings = Timings {
+        election_min: Duration::from_millis(1800),
+        election_max: Duration::from_secs(2),
+        lease: Duration::from_secs(8),
+        ..Timings::default()
+    };
+    let mut voters = Voters::formed_with(3, timings).await;
+    let first = voters.leader().await;
+    let (leader, target) = (voters.voter(first).clone(), (first + 1) % 3);
+    let transfer = VoterChange::Transfer { name: voters.configs[target].name.clone() };
+
+    // The target has been asked by then, but cannot stand before the election timeout.
+    let stop = async {
+        tokio::time::sleep(timings.election_max / 8).await;
+        voters.stop(target).await;
+    };
+    let (answer, ()) = tokio::join!(change(&leader, transfer), stop);
+
+    assert!(matches!(answer, Answer::Refused { .. }), "{answer:?}");
+}
+
 // M14
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn voters_are_removed_one_at_a_time_until_the_majority_would_be_in_danger() {

@@ -130,12 +130,8 @@ impl VoterContext {
             return not_begun;
         }
         match self.take(step, until).await {
-            // The transfer is complete, and the new leader has nothing to repeat.
-            Ok(()) if is_handover && matches!(request.change, VoterChange::Transfer { .. }) => {
-                Attempt::Answered(admitted)
-            }
-            // A leader that is being removed transfers its leadership first. The next leader
-            // removes it.
+            // Any voter may win the election, so the next leader decides again: it records the
+            // transfer, passes the leadership on, or removes this voter.
             Ok(()) if is_handover => Attempt::NotLeading,
             Ok(()) => self.propose_here(record, 0, until).await,
             Err(StepError::Refused(reason)) => Attempt::Answered(self.refuse(reason)),
