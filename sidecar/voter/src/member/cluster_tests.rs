@@ -222,7 +222,10 @@ async fn a_removal_that_was_made_and_not_recorded_is_admitted_when_it_is_repeate
     role.propose_as(operation.begun(), begins, TIMEOUT).await;
     let id = role.voter.other_member(&name).unwrap().id;
     let removal = ChangeMembers::RemoveVoters(BTreeSet::from([id]));
+    // Without the lock, the leader's own task would race to leave the joint consensus.
+    let lock = role.voter.roster.begin_change().unwrap();
     role.voter.node.raft().change_membership(removal, false).await.unwrap();
+    drop(lock);
 
     let again = remove(operation).await;
     let of_nobody = remove(OperationId::random()).await;
