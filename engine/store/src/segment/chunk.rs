@@ -31,8 +31,9 @@ impl Chunk {
         memory: ChunkMemory,
     ) -> Result<Chunk, SegmentReadError> {
         let piece_bytes_min = match memory {
-            ChunkMemory::Arena => bytes,
-            ChunkMemory::ArenaOrHeap => READ_BYTES_MIN,
+            // A repair would wait forever to write a group that the arena can never hold.
+            ChunkMemory::ArenaOrHeap if arena.could_lend(bytes) => READ_BYTES_MIN,
+            _ => bytes,
         };
         let mut joined = Vec::new();
         while joined.len() < bytes {
@@ -71,5 +72,24 @@ fn allocate_up_to(
             None if bytes <= bytes_min => return Err(SegmentReadError::ArenaFull { bytes }),
             None => bytes = bytes.next_power_of_two() / 2,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use palisade_engine_io::disk::Disk;
+
+    use super::*;
+    use crate::segment::test_segments::{FILE_BYTES, TestSegment};
+
+    #[test]
+    fn chunk_larger_than_the_arena_is_refused() {
+        let TestSegment { runtime, disk, file, .. } = &TestSegment::new(FILE_BYTES);
+        let (arena, memory) = (disk.arena(), ChunkMemory::ArenaOrHeap);
+        let asked = 2 * arena.capacity_bytes();
+
+        let read = runtime.block_on(Chunk::read(arena, file, Position::ZERO, asked, memory));
+
+        assert!(matches!(read, Err(SegmentReadError::ArenaFull { bytes }) if bytes == asked));
     }
 }
