@@ -173,6 +173,20 @@ async fn leadership_transfer_is_refused_if_its_target_stops_and_another_voter_wi
     assert!(matches!(answer, Answer::Refused { .. }), "{answer:?}");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leadership_transfer_that_outlasts_its_deadline_has_an_unknown_outcome() {
+    let timings = Timings::default();
+    let voters = Voters::formed_with(3, timings).await;
+    let first = voters.leader().await;
+    let change = VoterChange::Transfer { name: voters.configs[(first + 1) % 3].name.clone() };
+    let request = VoterRequest { operation: OperationId::random(), change, dry_run: false };
+
+    // No voter can stand before the election timeout.
+    let answer = voters.voter(first).change_voters(request, timings.election_min / 10).await;
+
+    assert!(matches!(answer, Answer::Unknown { .. }), "{answer:?}");
+}
+
 // M14
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn voters_are_removed_one_at_a_time_until_the_majority_would_be_in_danger() {

@@ -11,7 +11,7 @@ use palisade_sidecar_metadata::state::{
     AnyProposal, CONFIGURATION_LAYOUT, Command, Configuration, Creation, DirectoryCommand,
     OperationId, Outcome, Proposal, QUEUES_LAYOUT, Refusal, USERS_LAYOUT, UserCommand, encode,
 };
-use palisade_sidecar_metadata::status::{Answer, VoterRequest};
+use palisade_sidecar_metadata::status::{Answer, VoterChange, VoterRequest};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
@@ -73,6 +73,13 @@ impl LeaderRequest {
     /// A refusal does not if it came from before the log, or from the current membership.
     fn is_conclusive(&self, answer: &Answer) -> bool {
         match (self, answer) {
+            // Only a leader other than the target refuses a transfer in this way.
+            (
+                LeaderRequest::Voters(VoterRequest {
+                    change: VoterChange::Transfer { .. }, ..
+                }),
+                Answer::Refused { reason: Refusal::VoterUnreachable { .. }, .. },
+            ) => true,
             (LeaderRequest::Voters(_), Answer::Refused { .. }) => false,
             (_, Answer::Refused { retry_after, .. }) => retry_after.is_zero(),
             _ => true,

@@ -130,8 +130,12 @@ impl VoterContext {
             return not_begun;
         }
         match self.take(step, until).await {
-            // Any voter may win the election, so the next leader decides again: it records the
-            // transfer, passes the leadership on, or removes this voter.
+            // Any voter may win the election, so only the next leader knows the outcome. It records
+            // the transfer or passes the leadership on.
+            Ok(()) if is_handover && matches!(request.change, VoterChange::Transfer { .. }) => {
+                Attempt::Lost
+            }
+            // A leader that is being removed leaves the removal to the next leader.
             Ok(()) if is_handover => Attempt::NotLeading,
             Ok(()) => self.propose_here(record, 0, until).await,
             Err(StepError::Refused(reason)) => Attempt::Answered(self.refuse(reason)),
