@@ -31,10 +31,6 @@ struct Group {
 
 impl Group {
     async fn start() -> Group {
-        Group::start_with(Timings::fast()).await
-    }
-
-    async fn start_with(timings: Timings) -> Group {
         static NEXT: AtomicU8 = AtomicU8::new(1);
         let [high, low, ..] = std::process::id().to_le_bytes();
         let host = NEXT.fetch_add(1, Ordering::Relaxed);
@@ -50,7 +46,7 @@ impl Group {
             admin_listen: *listen,
             peers: peers.iter().map(|(name, at)| (name.clone(), at.to_string())).collect(),
             failure_domain: String::new(),
-            timings,
+            timings: Timings::default(),
         };
         let configs: Vec<_> = peers.iter().map(config).collect();
         let running = configs.iter().map(|_| None).collect();
@@ -78,8 +74,13 @@ impl Group {
         let leads = |position: &usize| {
             self.running[*position].as_ref().is_some_and(|role| role.voter.leading_term().is_some())
         };
-        until("a voter leads", || (0..3).any(|position| leads(&position))).await;
-        (0..3).find(leads).unwrap()
+        let mut leader = None;
+        until("a voter leads", || {
+            leader = (0..3).find(leads);
+            leader.is_some()
+        })
+        .await;
+        leader.unwrap()
     }
 
     /// Commits `count` distinct changes and returns the index of the last one.
@@ -112,7 +113,7 @@ impl Group {
     }
 }
 
-async fn until(what: &str, condition: impl Fn() -> bool) {
+async fn until(what: &str, mut condition: impl FnMut() -> bool) {
     let began = Instant::now();
     while !condition() {
         assert!(began.elapsed() < TIMEOUT, "not within {TIMEOUT:?}: {what}");
@@ -169,7 +170,7 @@ async fn a_snapshot_replaces_an_uncommitted_membership_on_a_lagging_voter() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_voter_with_the_shorter_log_leaves_the_election_to_the_other() {
     let timings = Timings::default();
-    let mut group = Group::start_with(timings).await;
+    let mut group = Group::start().await;
     let leader = group.leader().await;
     let mut others = (0..3).filter(|position| *position != leader);
     let (ahead, lagging) = (others.next().unwrap(), others.next().unwrap());
@@ -363,6 +364,6 @@ async fn reconnects_pause_for_a_voter_that_closes_after_the_handshake() {
     }
 
     // Two voters connect, each for its pings and, if it leads, for replication.
-    let heartbeats = began.elapsed().as_millis() / Timings::fast().heartbeat.as_millis();
+    let heartbeats = began.elapsed().as_millis() / Timings::default().heartbeat.as_millis();
     assert!(calls > 0 && calls <= 10 * heartbeats, "{calls} calls in {heartbeats} heartbeats");
 }
