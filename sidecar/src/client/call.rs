@@ -211,7 +211,7 @@ impl Call<'_> {
 
     async fn pause(&self, pause: Duration, last: &ClientError) -> Result<(), ClientError> {
         if Instant::now() + pause >= self.last_attempt_at() {
-            return Err(self.not_served(last));
+            return Err(self.timed_out(last));
         }
         sleep(pause).await;
         Ok(())
@@ -237,7 +237,7 @@ impl Call<'_> {
                 }
             }
             let Ok(searched) = timeout_at(self.last_attempt_at(), self.search()).await else {
-                return Err(self.not_served(last));
+                return Err(self.timed_out(last));
             };
             match searched {
                 Ok(searched) => Ok(Some(searched)),
@@ -279,13 +279,27 @@ impl Call<'_> {
         self.give_up_at() - LAST_ATTEMPT.min(self.nodes.config.deadline / 10)
     }
 
+    fn waited_ms(&self) -> u64 {
+        u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
+    }
+
+    /// Returns the error of a call whose deadline has ended after the error `last`.
+    fn timed_out(&self, last: &ClientError) -> ClientError {
+        match last {
+            // It already names the partition.
+            ClientError::NotServed { last, .. } => {
+                ClientError::NotServed { waited_ms: self.waited_ms(), last: last.clone() }
+            }
+            _ => self.not_served(last),
+        }
+    }
+
     fn not_served(&self, last: &dyn std::fmt::Display) -> ClientError {
-        let waited_ms = self.started.elapsed().as_millis();
         let (stream, partition) = (self.stream, self.partition);
         let owner = self.nodes.owner(stream, partition);
         let at = owner.map_or_else(String::new, |owner| format!(" at {}", owner.address));
         ClientError::NotServed {
-            waited_ms: u64::try_from(waited_ms).unwrap_or(u64::MAX),
+            waited_ms: self.waited_ms(),
             last: format!("{last} ({stream}/{partition}{at})"),
         }
     }
