@@ -215,8 +215,9 @@ impl PartitionLog {
         let header = &entry.header;
         self.state.borrow_mut().sequencer.accept(header);
         if header.kind == BatchKind::Marker && header.stamp.append_time == WallTime::UNKNOWN {
-            // The owner rebuilt this marker without its time. It must not precede the entries before
-            // it. After a truncation it may be too late, which only makes a search start earlier.
+            // The owner rebuilt this marker without its time. It must not precede the entries
+            // before it. After a truncation it may be too late, which only makes a search start
+            // earlier.
             let stamp = BatchStamp {
                 append_time: self.state.borrow().sequencer.last_time(),
                 ..header.stamp

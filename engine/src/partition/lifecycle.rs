@@ -79,8 +79,8 @@ impl PartitionLog {
                 None => None,
             };
             if self.stored.lifecycle.is_stopped() {
-                // The log stopped during the wait for memory. A stopped replica cannot promise, so it
-                // must not become the owner.
+                // The log stopped during the wait for memory. A stopped replica cannot promise, so
+                // it must not become the owner.
                 return Ok(());
             }
             if let Some((space, Activation { epoch, descriptor, rule })) = marker {
@@ -184,7 +184,8 @@ impl PartitionLog {
             self.reject_queued(&AppendError::Closed);
             let drained = self.stored.drain_for_drop().await;
             if let Err(error @ ChangeError::TooFewFiles { .. }) = drained {
-                // The log stays open, because only a running log writes the batches it has admitted.
+                // The log stays open, because only a running log writes the batches it has
+                // admitted.
                 self.stored.lifecycle.set_deleting(false);
                 return Err(error);
             }

@@ -225,7 +225,8 @@ impl PartitionLog {
             self.stored.roll_locked().await?;
             self.save_dropped_records(at.end).await?;
 
-            // Uncommitted batches never evict entries from the producer table, so no search is needed.
+            // Uncommitted batches never evict entries from the producer table, so no search is
+            // needed.
             let producers = self.state.borrow().sequencer.producers().entries_below(at.end);
             self.drop_suffix(at.end, Some(at), &producers).await
         })

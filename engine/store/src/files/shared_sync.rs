@@ -87,8 +87,8 @@ impl SharedSyncs {
             if own <= until {
                 return is_synced;
             }
-            // The files stay listed until the sync ends, so that the next caller covers them if this
-            // one is cancelled.
+            // The files stay listed until the sync ends, so that the next caller covers them if
+            // this one is cancelled.
             let files = self.waiting.borrow().clone();
             let (count, until) = (files.len(), self.joined.get());
             let is_synced = !self.has_failed.get() && self.sync_all(files).await;

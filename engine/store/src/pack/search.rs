@@ -170,7 +170,8 @@ impl PackedRead {
         let Range { start, end } = self.offsets;
         let first = self.first_run(reader, packs, time).await?;
         let mut found = first.map_or(end, |run| run.base_offset.min(end));
-        // Only a search by offset asks the later packs, so confirm that the run before is too early.
+        // Only a search by offset asks the later packs, so confirm that the run before is too
+        // early.
         while found > start {
             let before = PackedRead { offsets: Offset(found.0 - 1)..found, ..self.clone() };
             match before.first_run(reader, packs, WallTime::UNKNOWN).await? {
@@ -183,7 +184,8 @@ impl PackedRead {
         Ok(Some(found.max(start)).filter(|found| *found < end))
     }
 
-    /// The first run that [`find`](Self::find) gives. Damaged records have no time, and are skipped.
+    /// The first run that [`find`](Self::find) gives. Damaged records have no time, and are
+    /// skipped.
     async fn first_run(
         &self,
         reader: &PackReader,

@@ -79,8 +79,8 @@ impl StoredLog {
             }
             written?;
             self.files.end_checkpoint(&checkpoint);
-            // Apply the promise before releasing the lock, or the next checkpoint would record a lower
-            // one.
+            // Apply the promise before releasing the lock, or the next checkpoint would record a
+            // lower one.
             if let Some((epoch, descriptor)) = promise {
                 self.notify(StoreEvent::Promised(epoch, &descriptor));
             }
