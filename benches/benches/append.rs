@@ -90,7 +90,7 @@ fn large_groups(count: u64) -> Case {
 /// syncs in the background to bound the loss in a power cut, and so does the ring.
 fn accepted_groups(count: u64) -> Case {
     let mut case = large_groups(count);
-    case.name = "not synced, 64 KiB groups, as much at risk";
+    case.name = "not synced, 64 KiB groups (the ring syncs every 8 MiB)";
     case.options.durability = Durability::Accepted;
     case.raw.operation = RawOperation::Write;
     case.is_bounded = true;
@@ -100,7 +100,7 @@ fn accepted_groups(count: u64) -> Case {
 /// The same, but compared with a ring that never syncs.
 fn unsynced_groups(count: u64) -> Case {
     let mut case = accepted_groups(count);
-    case.name = "not synced, 64 KiB groups";
+    case.name = "not synced, 64 KiB groups (the ring never syncs)";
     case.is_bounded = false;
     case
 }
@@ -114,7 +114,7 @@ fn reserved(mut case: Case, name: &'static str) -> Case {
 
 fn small_records(count: u64) -> Case {
     Case {
-        name: "durable, 1,000 records of 100 B a batch",
+        name: "durable, batches of 1,000 records of 100 B",
         batch: batch_of(1_000, 100),
         append: AppendWork { count, window: 64 },
         raw: durable(26 * 4096, 16, count),
@@ -130,7 +130,7 @@ fn small_records(count: u64) -> Case {
 
 fn many_singles(count: u64) -> Case {
     Case {
-        name: "durable, single records of 1 KiB, 64 in flight; the ring: one write a record",
+        name: "durable, 1 KiB, 64 writers (the ring writes each record separately)",
         batch: batch_of(1, 1024),
         append: AppendWork { count, window: 64 },
         raw: durable(4096, DEPTH_MAX, count),
@@ -268,7 +268,7 @@ fn compare(table: &mut RatioTable, log: &OpenLog, raw: &mut Raw, case: &Case) {
 /// Measures small appends into the segments that large groups left behind, which may be allocated
 /// but not zero-filled. See docs/STORAGE.md#segment-allocation.
 fn compare_after_large_groups(table: &mut RatioTable, log: &OpenLog, raw: &mut Raw) {
-    let name = "durable, single records of 1 KiB, 64 in flight, behind large groups";
+    let name = "durable, 1 KiB, 64 writers, after large groups";
     let allocated = log.engine.metrics().shards[0].allocated_segments;
     table
         .note(format!("large groups have left {allocated} segments allocated but not zero-filled"));
@@ -331,7 +331,7 @@ fn show_limits(table: &mut RatioTable, log: &OpenLog, raw: &mut Raw) {
     let all =
         durable(usize::try_from(DEPTH_MAX).expect("few") * 1024 + BLOCK_BYTES, 1, scaled(2_048));
     let comparison =
-        limit("limit: 64 records of 1 KiB a write, one at a time", "thousand records/s");
+        limit("limit: a ring with 64 records of 1 KiB per write, at depth 1", "thousand records/s");
     table.alternate(comparison, || run(all, f64::from(DEPTH_MAX) / 1e3), || run(many, 1e-3));
 }
 
@@ -357,8 +357,8 @@ fn compare_over_rolls(table: &mut RatioTable, scratch: &Scratch, raw: &mut Raw) 
     let mut case = large_groups(scaled(8_192));
     case.goal = None;
     for (name, directory, recycled_bytes_max) in [
-        ("the same over rolls: 512 MiB through segments of 64 MiB, made meanwhile", "rolls", 0),
-        ("the same over rolls, in recycled segments", "recycled", 2 * ROLLED_BYTES),
+        ("durable, 512 MiB through new segments of 64 MiB", "rolls", 0),
+        ("durable, 512 MiB through recycled segments", "recycled", 2 * ROLLED_BYTES),
     ] {
         case.name = name;
         let directory = scratch.join(directory);
@@ -426,7 +426,7 @@ fn main() {
         let durable = reserved(large_groups(scaled(2_048)), "durable, 64 KiB groups, reserved");
         compare(&mut table, &log, &mut raw, &durable);
         let unsynced =
-            reserved(unsynced_groups(scaled(2_048)), "not synced, 64 KiB groups, reserved");
+            reserved(unsynced_groups(scaled(2_048)), "not synced, reserved (the ring never syncs)");
         compare(&mut table, &log, &mut raw, &unsynced);
         compare(&mut table, &log, &mut raw, &small_records(scaled(1_024)));
         compare_after_large_groups(&mut table, &log, &mut raw);

@@ -140,9 +140,9 @@ fn print_table(decision: &Decision, leased: &OpenLog, standalone: &OpenLog) {
     let mut table = RatioTable::new("gate", env!("CARGO_TARGET_TMPDIR"));
     table.alternate(
         Comparison {
-            work: "the decision at admission, lease checked".into(),
+            work: "lease check at admission".into(),
             unit: "ns",
-            beside: "a fresh reading of both clocks",
+            beside: "reading both clocks",
             relation: Relation::Difference,
             goal: Some(Goal::AtMost(60.0)),
         },

@@ -103,9 +103,9 @@ fn compare_tail(table: &mut RatioTable, log: &OpenLog) {
     let mut target = vec![0_u8; source.len()];
     for caller in Caller::BOTH {
         let comparison = Comparison {
-            work: format!("tail reads out of the arena, {}", caller.name()),
+            work: format!("tail reads from memory, {}", caller.name()),
             unit: "GB/s",
-            beside: "a plain copy of as much",
+            beside: "memcpy",
             relation: Relation::Ratio,
             goal: Some(Goal::AtLeast(10.0)),
         };
@@ -176,7 +176,7 @@ fn compare_cold(table: &mut RatioTable, log: &OpenLog, raw: &mut RawSegments, wh
     for readers in [1, READERS] {
         for caller in Caller::BOTH {
             let comparison = Comparison {
-                work: format!("cold scan by {readers} readers, {}", caller.name()),
+                work: format!("cold scan, readers: {readers}, {}", caller.name()),
                 unit: "GB/s",
                 beside: "raw ring, 512 KiB x 4",
                 relation: Relation::Ratio,
@@ -215,8 +215,8 @@ fn compare_readers(table: &mut RatioTable, log: &OpenLog, raw: &mut RawSegments)
     let ways = [
         ("by a Reader", false, Verification::Full),
         ("by a Reader, payloads unchecked", false, Verification::HeadersOnly),
-        ("by maps (page cache)", true, Verification::Full),
-        ("by maps (page cache), payloads unchecked", true, Verification::HeadersOnly),
+        ("mapped (page cache)", true, Verification::Full),
+        ("mapped (page cache), payloads unchecked", true, Verification::HeadersOnly),
     ];
     for (way, is_mapped, verification) in ways {
         let comparison = Comparison {
@@ -319,7 +319,7 @@ fn compare_hot(table: &mut RatioTable, log: &OpenLog, whole: ScanWork) {
     };
     let engine = || hot_p99(log, &hot, Some(whole));
     table.alternate(comparison.clone(), || engine().0, || hot_p99(log, &hot, None).0);
-    let work = "what is left of a cold scan beside those appends".into();
+    let work = "cold scan beside those appends".into();
     table.alone(Comparison { work, unit: "GB/s", goal: None, ..comparison }, || engine().1);
 }
 

@@ -114,7 +114,7 @@ fn compare_crash(table: &mut RatioTable, scratch: &Scratch) {
     let mut ring = RawRing::new(READ_BYTES, 4).expect("a ring with 4 MiB of buffers");
     let comparison = Comparison {
         work: format!(
-            "open of {} partitions after a crash, per GiB behind the last checkpoints",
+            "open of {} partitions after a crash, per GiB since the checkpoints",
             scaled(CRASH_PARTITIONS)
         ),
         unit: "s",
@@ -219,7 +219,7 @@ fn compare_clean(table: &mut RatioTable, directory: &Path) {
     );
     table.alternate(
         Comparison {
-            work: "bytes the same open read from the device".into(),
+            work: "bytes that this open reads from the device".into(),
             unit: "MiB",
             beside: "files other than segments and packs",
             relation: Relation::Ratio,

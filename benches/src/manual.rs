@@ -14,15 +14,30 @@ pub(crate) fn print(machines: &[Machine], figures: &[Figure]) -> anyhow::Result<
     println!("```text\n{machine}\n```");
     for section in figures.chunk_by(|one, other| one.bench == other.bench) {
         println!("\n### `{}`\n", section[0].bench);
-        println!("| workload | Palisade | baseline | comparison |\n|---|---|---|---|");
-        section.iter().for_each(print_row);
+        println!("| workload | result | baseline | comparison |\n|---|---|---|---|");
+        let mut previous = "";
+        for figure in section {
+            print_row(&shortened(&figure.work, previous), figure);
+            previous = &figure.work;
+        }
     }
     Ok(())
 }
 
-fn print_row(figure: &Figure) {
-    let Figure { work, unit, beside, .. } = figure;
-    let own = Spread::of(&figure.engine).map(|spread| format!("{spread} {unit}"));
+/// Elides the start of a row's name if only its last part differs from the previous row's.
+fn shortened(work: &str, previous: &str) -> String {
+    match (work.rsplit_once(", "), previous.rsplit_once(", ")) {
+        (Some((start, last)), Some((same, _))) if start == same => format!("… {last}"),
+        _ => work.to_owned(),
+    }
+}
+
+fn print_row(work: &str, figure: &Figure) {
+    let Figure { unit, beside, .. } = figure;
+    let own = Spread::of(&figure.engine).map(|spread| match figure.engine[..] {
+        [only] => format!("{only:.2} {unit}, one sample"),
+        _ => format!("{spread} {unit}"),
+    });
     let baseline = Spread::of(&figure.compared).map(|spread| format!("{beside}: {spread}"));
     let comparison = Spread::of(&figure.relations()).map(|spread| match figure.relation {
         Relation::Ratio => format!("{spread} ×"),

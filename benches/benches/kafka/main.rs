@@ -4,7 +4,7 @@
 //! one partition. Batches have records of 1 KiB, and are acknowledged by a quorum. The baseline is
 //! the same work through the same node's data port. Reads take 1 MiB at a time, from disk.
 //!
-//! Goals: those of the table in `docs/BENCHMARKS.md`.
+//! Goals: stated with each row below.
 
 #![expect(clippy::cast_precision_loss, reason = "rates are only displayed")]
 

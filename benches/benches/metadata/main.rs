@@ -3,7 +3,7 @@
 //! Workload: three voters on loopback with their logs on the device, up to 1,000 simulated nodes,
 //! and 100,000 partitions.
 //!
-//! Goals: those in docs/BENCHMARKS.md, and no lease lost in any run.
+//! Goals: one for each row below, and no lease lost in any run.
 
 mod cluster;
 
@@ -104,7 +104,7 @@ fn fail_over(table: &mut RatioTable, scratch: &Path, name: &str, timings: Timing
 
 /// Measures the slowest response to a change on the only remaining voter.
 fn without_majority(table: &mut RatioTable, scratch: &Path) {
-    let work = "slowest of 20 changes asked of the voter that is left";
+    let work = "slowest of 20 refusals without a majority";
     if !is_wanted(work) {
         return;
     }
@@ -221,7 +221,7 @@ fn full_size(table: &mut RatioTable, scratch: &Path) {
     // This process holds three voters, plus the pushes that one of them sends.
     #[expect(clippy::cast_precision_loss, reason = "the size is only displayed")]
     let bytes = resident_bytes().saturating_sub(resident) as f64 / 3.0 / partitions as f64;
-    let memory = goal(format!("{work}: memory a partition and voter"), "B", Goal::AtMost(1024.0));
+    let memory = goal(format!("{work}: memory per partition and voter"), "B", Goal::AtMost(1024.0));
     table.gathered(memory, vec![bytes], before);
     drop(nodes.stop());
 
@@ -238,7 +238,7 @@ fn full_size(table: &mut RatioTable, scratch: &Path) {
 
     let before = BusyTime::now();
     let mut samples = Vec::new();
-    for _ in 0..rounds().min(3) {
+    for _ in 0..rounds() {
         cluster.stop_all();
         let started = SystemClock.now();
         (0..3).for_each(|index| cluster.start_voter(index));

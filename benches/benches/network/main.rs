@@ -4,7 +4,7 @@
 //! core. The baseline of an append is the same work on the same node's engine, from the client's
 //! thread.
 //!
-//! Goals: those of the table in `docs/BENCHMARKS.md`.
+//! Goals: stated with each row below.
 
 #![expect(clippy::cast_precision_loss, reason = "rates are only displayed")]
 

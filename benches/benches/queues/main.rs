@@ -4,7 +4,7 @@
 //! 100 records of 1 KiB, and have eight consumers that receive 100 records at a time. The plain
 //! stream has the same eight partitions, each with one reader.
 //!
-//! Goals: those of the table in `docs/BENCHMARKS.md`.
+//! Goals: stated with each row below.
 
 #![expect(clippy::cast_precision_loss, reason = "rates are only displayed")]
 

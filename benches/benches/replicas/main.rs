@@ -3,7 +3,7 @@
 //! Workload: first, three engines on one device that replicate one partition. Then three voters and
 //! three nodes as processes, whose owners are killed, paused and asked to hand over.
 //!
-//! Goals: those in docs/BENCHMARKS.md.
+//! Goals: stated with each row below.
 
 mod processes;
 mod trio;
@@ -81,7 +81,7 @@ fn latency(table: &mut RatioTable, trio: &Trio) {
     let comparison = Comparison {
         work: "lone append of 1 KiB, acknowledged by 2 of 3 replicas: p50".into(),
         unit: "us",
-        beside: "synced here",
+        beside: "local sync",
         relation: Relation::Difference,
         goal: Some(Goal::RelationAtMost(100.0)),
     };
@@ -142,7 +142,7 @@ fn leave_behind(trio: &mut Trio) -> ScanWork {
 fn show_limit_of_catching_up(table: &mut RatioTable, scratch: &Path) {
     const BLOCK_BYTES: usize = 512 << 10;
     let comparison = Comparison {
-        work: "limit of a replica that was down: a ring that only writes, durably".into(),
+        work: "limit of a catch-up: a ring that only writes, durably".into(),
         unit: "MB/s",
         beside: "the ring reading it",
         relation: Relation::Ratio,
