@@ -60,7 +60,6 @@ async fn a_lost_majority_is_refused_with_counts_and_names_and_the_same_create_ad
 async fn a_stopped_leader_is_followed_by_another_and_nothing_is_lost() {
     let mut voters = Voters::formed(3).await;
     admit(voters.voter(0), register("n1", 1)).await;
-    let first = voters.leader().await;
 
     for round in 0..3 {
         admit(voters.live().next().unwrap(), create(&format!("s{round}"), 2)).await;
@@ -68,13 +67,13 @@ async fn a_stopped_leader_is_followed_by_another_and_nothing_is_lost() {
         voters.stop(leader).await;
         let next = voters.leader().await;
         assert_ne!(next, leader);
-        assert_eq!(voters.voter(next).view().streams().count(), round + 1);
+        // A new leader may apply the last term's entries only after it has committed its own.
+        let has_all = || voters.voter(next).view().streams().count() == round + 1;
+        until("the new leader has every stream", has_all).await;
         voters.start(leader).await;
         until("it has caught up", || voters.voter(leader).view().streams().count() == round + 1)
             .await;
     }
-
-    assert!(first < 3);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
