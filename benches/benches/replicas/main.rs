@@ -142,7 +142,7 @@ fn leave_behind(trio: &mut Trio) -> ScanWork {
 fn show_limit_of_catching_up(table: &mut RatioTable, scratch: &Path) {
     const BLOCK_BYTES: usize = 512 << 10;
     let comparison = Comparison {
-        work: "limit of a catch-up: a ring that only writes, durably".into(),
+        work: "limit for a replica that catches up: a ring that only writes, durably".into(),
         unit: "MB/s",
         beside: "the ring reading it",
         relation: Relation::Ratio,
