@@ -290,7 +290,3 @@ impl SimulatedStorage {
         });
     }
 }
-
-#[cfg(test)]
-#[path = "storage_tests.rs"]
-mod tests;

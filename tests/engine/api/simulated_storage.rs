@@ -5,16 +5,19 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
+use std::rc::Rc;
+use std::time::Duration;
 
 use futures_util::future::{Either, join, select};
-use palisade_engine_format::id::BLOCK_BYTES;
-
-use super::*;
-use crate::arena::SharedExtent;
-use crate::conformance::check_disk;
-use crate::disk::{Disk, DiskFile, OpenMode, WriteMode};
-use crate::runtime::Runtime;
-use crate::simulated::{SimulatedFile, SimulatedRuntime};
+use palisade_engine_format::id::{BLOCK_BYTES, Position};
+use palisade_engine_io::arena::{Arena, SharedExtent};
+use palisade_engine_io::conformance::check_disk;
+use palisade_engine_io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode, WriteMode};
+use palisade_engine_io::runtime::Runtime;
+use palisade_engine_io::simulated::{
+    Fault, FaultKind, PowerLoss, SimulatedDisk, SimulatedFile, SimulatedRuntime, SimulatedStorage,
+};
 
 const SEEDS: u64 = 200;
 const BLOCK: u64 = BLOCK_BYTES as u64;

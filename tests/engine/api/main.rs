@@ -1,5 +1,5 @@
 //! Tests of the engine's public API, on real disks (each test has its own directory) and on a
-//! simulated one. They form one binary, so that the simulated engine is compiled once.
+//! simulated one.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod append_read;
@@ -10,4 +10,5 @@ mod gate;
 mod promises;
 mod reads;
 mod refusals;
+mod simulated_storage;
 mod support;
