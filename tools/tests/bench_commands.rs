@@ -267,3 +267,83 @@ fn produce_and_consume_measure_a_cluster_that_they_start() {
     assert_eq!(bench(scratch.path(), &["consume", "--read-size", "2m"]).status.code(), Some(2));
     assert_empty(scratch.path());
 }
+
+/// Runs a benchmark without a warm-up, so that it counts every record. Returns the JSON and the
+/// page, or `None` if it needs io_uring and this machine has none.
+fn whole_run(arguments: &str) -> Option<(Value, String)> {
+    let (data, pages) = (scratch(), scratch());
+    let page = pages.path().join("page.html");
+    let output = Command::new(env!("CARGO_BIN_EXE_palisade"))
+        .arg("bench")
+        .args(arguments.split_whitespace())
+        .args(["--ramp", "0", "--quiet", "--json", "--html"])
+        .arg(&page)
+        .current_dir(data.path())
+        .output()
+        .unwrap();
+    assert_empty(data.path());
+    if String::from_utf8_lossy(&output.stdout).contains("the raw ring needs io_uring") {
+        palisade_tests::skipped("no raw ring here: `bench sweep` did not run");
+        return None;
+    }
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
+    Some((serde_json::from_slice(&output.stdout).unwrap(), std::fs::read_to_string(page).unwrap()))
+}
+
+#[test]
+fn sweep_reads_back_every_record_of_every_cell() {
+    let Some((value, page)) = whole_run(
+        "sweep --batch-sizes mix --partitions 1,9 --rounds 2 --runtime 20s --data 4m --threads 2",
+    ) else {
+        return;
+    };
+
+    let cells = value["cells"].as_array().unwrap();
+    let name = |cell: &Value| format!("{} {}", cell["partitions"], cell["skew"].as_str().unwrap());
+    assert_eq!(cells.iter().map(name).collect::<Vec<_>>(), ["1 even", "9 even", "9 zipf"]);
+    for cell in cells {
+        assert_eq!(number(&cell["read"], "records"), number(&cell["append"], "records"), "{cell}");
+        for ratio in [&cell["append"]["raw_ratio"], &cell["read"]["raw_ratio"]] {
+            let spread = ["min", "median", "max"].map(|key| number(ratio, key));
+            assert!(spread[0] > 0.0 && spread.is_sorted(), "{cell}");
+        }
+    }
+    assert_eq!(page.matches("<td style=\"background:").count(), 2 * cells.len());
+}
+
+#[test]
+fn steady_delivers_every_record_beside_a_drain() {
+    let (value, page) = whole_run(
+        "steady --partitions 6 --skew zipf --rate 1m --keep 48m --backlog 4m --runtime 2s \
+         --threads 2 --shards 2",
+    )
+    .unwrap();
+
+    assert_eq!(number(&value, "delivered_records"), number(&value, "records"), "{value}");
+    for key in ["mb_per_s", "drain_mb_per_s", "drain_alone_mb_per_s", "cores_used"] {
+        assert!(number(&value, key) > 0.0, "{key} in {value}");
+    }
+    assert!(number(&value["end_to_end_us"], "p50") > 0.0, "{value}");
+    assert!(page.contains("<svg") && page.contains("end to end p99"));
+}
+
+#[test]
+fn mixed_loads_name_the_flag_that_is_wrong() {
+    let scratch = scratch();
+
+    for (arguments, message) in [
+        (["sweep", "--batch-sizes", "4k,0"], "--batch-sizes"),
+        (["sweep", "--batch-sizes", "4k,1g"], "1024 MiB"),
+        (["sweep", "--partitions", "1,0"], "--partitions"),
+        (["sweep", "--data", "0"], "--data"),
+        (["steady", "--partitions", "0"], "--partitions"),
+        (["steady", "--rate", "0"], "--rate"),
+        (["steady", "--keep", "0"], "--keep"),
+    ] {
+        let output = bench(scratch.path(), &arguments);
+
+        assert_eq!(output.status.code(), Some(2), "{output:?}");
+        assert!(format!("{output:?}").contains(message), "{output:?}");
+    }
+    assert_empty(scratch.path());
+}

@@ -30,6 +30,16 @@ impl DeviceCounter {
     /// Returns the bytes so far, or `None` if the kernel does not count them.
     #[must_use]
     pub fn bytes(&self) -> Option<u64> {
+        self.read_and_written().map(|(read, written)| read + written)
+    }
+
+    /// Like [`bytes`](Self::bytes), but counts only writes.
+    #[must_use]
+    pub fn written_bytes(&self) -> Option<u64> {
+        self.read_and_written().map(|(_, written)| written)
+    }
+
+    fn read_and_written(&self) -> Option<(u64, u64)> {
         match &self.stat {
             Some(stat) => device_bytes(&fs::read_to_string(stat).ok()?),
             None => process_bytes(&fs::read_to_string("/proc/self/io").ok()?),
@@ -44,15 +54,15 @@ impl DeviceCounter {
 }
 
 /// Source: `Documentation/block/stat.rst` of Linux.
-fn device_bytes(stat: &str) -> Option<u64> {
+fn device_bytes(stat: &str) -> Option<(u64, u64)> {
     let sectors = |field| stat.split_whitespace().nth(field)?.parse::<u64>().ok();
-    Some((sectors(2)? + sectors(6)?) * SECTOR_BYTES)
+    Some((sectors(2)? * SECTOR_BYTES, sectors(6)? * SECTOR_BYTES))
 }
 
 /// Source: proc_pid_io(5).
-fn process_bytes(io: &str) -> Option<u64> {
+fn process_bytes(io: &str) -> Option<(u64, u64)> {
     let bytes = |key| io.lines().find_map(|line| line.strip_prefix(key))?.parse::<u64>().ok();
-    Some(bytes("read_bytes: ")? + bytes("write_bytes: ")?)
+    Some((bytes("read_bytes: ")?, bytes("write_bytes: ")?))
 }
 
 /// Returns the disk space of `path` and everything below it, as `du` does. Files that are deleted
@@ -80,11 +90,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_and_writes_are_added() {
-        assert_eq!(device_bytes("  10 0 3 7  20 1 5 9  0 1 2\n"), Some(8 * 512));
+    fn reads_and_writes_are_parsed() {
+        assert_eq!(device_bytes("  10 0 3 7  20 1 5 9  0 1 2\n"), Some((3 * 512, 5 * 512)));
         assert_eq!(device_bytes("10 0 3"), None);
         let io = "rchar: 1\nread_bytes: 20\nwrite_bytes: 300\ncancelled_write_bytes: 4000\n";
-        assert_eq!(process_bytes(io), Some(320));
+        assert_eq!(process_bytes(io), Some((20, 300)));
     }
 
     #[test]

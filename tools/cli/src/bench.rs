@@ -1,5 +1,6 @@
 //! The arguments of `palisade bench`. Flags are named after fio's where fio has an equivalent.
 
+use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -23,6 +24,12 @@ pub enum BenchCommand {
     Produce(ProduceArgs),
     /// Measure reads through the network. With --raw, the comparison is a bare TCP stream.
     Consume(ConsumeArgs),
+    /// Compare appending and reading back with a bare io_uring loop, over batch sizes and partition
+    /// counts.
+    Sweep(SweepArgs),
+    /// Measure producers at a fixed rate, a consumer that tails them, a consumer that drains a
+    /// backlog, and retention, all at once.
+    Steady(SteadyArgs),
 }
 
 /// The flags that every benchmark accepts.
@@ -204,6 +211,112 @@ pub struct TailArgs {
     /// The size of each read.
     #[arg(long, value_name = "BYTES", default_value = "1m", value_parser = parse_bytes)]
     pub read_size: u64,
+}
+
+#[derive(Debug, Args)]
+#[command(
+    mut_arg("runtime", |arg| arg.help("How long each cell appends, over all rounds")),
+    mut_arg("html", |arg| arg.help("Write an HTML page with heat maps")),
+    mut_arg("quiet", |arg| arg.help("Do not print a progress line for each cell"))
+)]
+pub struct SweepArgs {
+    #[command(flatten)]
+    pub common: CommonArgs,
+    /// The bytes of records in a batch. `mix` has sizes from 100 bytes to 1 MiB.
+    #[arg(long, value_name = "BYTES,...", value_delimiter = ',',
+        default_value = "100,4k,16k,128k,1m,mix", value_parser = BatchSize::parse)]
+    pub batch_sizes: Vec<BatchSize>,
+    /// The numbers of partitions.
+    #[arg(long, value_name = "N,...", value_delimiter = ',', default_value = "1,100,1k,10k",
+        value_parser = parse_count)]
+    pub partitions: Vec<u64>,
+    /// How the batches are spread over the partitions.
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "even,zipf")]
+    pub skews: Vec<Skew>,
+    /// The number of rounds in each cell.
+    #[arg(long, value_name = "N", default_value_t = 5,
+        value_parser = clap::value_parser!(u16).range(1..=100))]
+    pub rounds: u16,
+    /// Roughly the most that a cell appends. On a fast disk, its rounds end early.
+    #[arg(long, value_name = "BYTES", default_value = "4g", value_parser = parse_bytes)]
+    pub data: u64,
+}
+
+#[derive(Debug, Args)]
+#[command(mut_arg("runtime", |arg| arg.default_value("30s").help("How long to measure")))]
+pub struct SteadyArgs {
+    #[command(flatten)]
+    pub common: CommonArgs,
+    /// The bytes of records to append per second. Latency is measured from the scheduled start.
+    #[arg(long, value_name = "BYTES", default_value = "20m", value_parser = parse_bytes)]
+    pub rate: u64,
+    /// The bytes of records in a batch. `mix` has sizes from 100 bytes to 1 MiB.
+    #[arg(long, value_name = "BYTES", default_value = "16k", value_parser = BatchSize::parse)]
+    pub batch_size: BatchSize,
+    /// The number of partitions that take appends. The backlog has as many again.
+    #[arg(long, value_name = "N", default_value = "1k", value_parser = parse_count)]
+    pub partitions: u64,
+    /// How the batches are spread over the partitions.
+    #[arg(long, value_enum, default_value = "even")]
+    pub skew: Skew,
+    /// The size of the backlog, which is read again and again. With 0, nothing is drained.
+    #[arg(long, value_name = "BYTES", default_value = "1g", value_parser = parse_bytes)]
+    pub backlog: u64,
+    /// The retention limit, shared equally by the partitions. This much is appended before the run.
+    #[arg(long, value_name = "BYTES", default_value = "512m", value_parser = parse_bytes)]
+    pub keep: u64,
+}
+
+/// The size of a load's batches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BatchSize {
+    /// This many bytes of records, at least one.
+    Bytes(u64),
+    Mix,
+}
+
+impl BatchSize {
+    fn parse(text: &str) -> Result<BatchSize, String> {
+        if text == "mix" {
+            return Ok(BatchSize::Mix);
+        }
+        match parse_bytes(text)? {
+            0 => Err("a batch needs at least one byte".into()),
+            bytes => Ok(BatchSize::Bytes(bytes)),
+        }
+    }
+}
+
+impl fmt::Display for BatchSize {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            BatchSize::Mix => write!(f, "mix"),
+            BatchSize::Bytes(bytes) => match bytes.trailing_zeros() {
+                20.. => write!(f, "{} MiB", bytes >> 20),
+                10.. => write!(f, "{} KiB", bytes >> 10),
+                _ => write!(f, "{bytes} B"),
+            },
+        }
+    }
+}
+
+/// How a load is spread over its partitions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Skew {
+    /// Round-robin.
+    Even,
+    /// The nth partition gets 1/n of the first one's batches.
+    Zipf,
+}
+
+impl Skew {
+    /// The name on the command line.
+    pub fn name(self) -> &'static str {
+        match self {
+            Skew::Even => "even",
+            Skew::Zipf => "zipf",
+        }
+    }
 }
 
 /// The values of `--durability`.

@@ -3,10 +3,11 @@
 
 use palisade_cli::bench::{AppendArgs, CommonArgs, PartitionsArgs, RawArgs, WriteArgs};
 use palisade_engine::format::GROUP_HEADER_BYTES;
-use palisade_engine::{Engine, Partition, RecordBatch};
+use palisade_engine::{Engine, Partition};
 use palisade_raw_ring::Host;
+use palisade_raw_ring::stopwatch::Stopwatch;
 
-use super::appender::Appender;
+use super::appender::{Append, Appender, Batch};
 use super::meter::{Measured, Meter, Round};
 use super::pace::Pace;
 use super::raw::{RawRound, RawSide};
@@ -15,7 +16,7 @@ use super::report::Report;
 use super::scratch::{
     Scratch, Trimmer, allocate_first_segments, close, create, disk_bytes, settings_of, settle,
 };
-use super::{check, finish, make_batch};
+use super::{check, finish};
 use crate::outcome::Outcome;
 
 /// One side of the comparison. Each side has its own engine, so that it inherits no journal,
@@ -38,7 +39,7 @@ impl Target {
 struct Load<'a> {
     common: &'a CommonArgs,
     write: &'a WriteArgs,
-    batch: RecordBatch,
+    batch: Batch,
     recorders: Vec<Recorder>,
     is_comparison: bool,
 }
@@ -62,8 +63,8 @@ fn measure(
     check::common(common)?;
     check::partitions(partitions)?;
     check::rate(write.rate)?;
-    let batch = make_batch(write.batch, common.size)?;
-    let batch_bytes = batch.bytes() + GROUP_HEADER_BYTES;
+    let batch = Batch::new(write.batch, common.size)?;
+    let batch_bytes = batch.records.bytes() + GROUP_HEADER_BYTES;
     let baseline_bytes = if compares_with_one { disk_bytes(1, write.keep) } else { 0 };
     let needed_bytes = disk_bytes(partitions, write.keep).saturating_add(baseline_bytes);
     let scratch = Scratch::new(common, needed_bytes)?;
@@ -127,15 +128,18 @@ impl Load<'_> {
         let work = |index: usize, recorder: &Recorder, stop: &super::meter::Stop| {
             let appender = Appender {
                 partitions: &target.partitions,
-                first: index % target.partitions.len(),
-                step: threads,
-                batch: &self.batch,
-                record_bytes: u64::from(self.batch.records()) * self.common.size,
+                clock: Stopwatch::start(),
                 durability: self.write.durability.into(),
                 depth: share_of(depth, index, threads),
                 pace: pace_of(self.write, index, threads),
             };
-            appender.run(recorder, stop);
+            let mut turn = index;
+            let mut next = |_| {
+                let partition = turn % target.partitions.len();
+                turn = partition + threads;
+                Append { partition, batch: &self.batch }
+            };
+            appender.run(&mut next, recorder, stop);
         };
         let round = self.round(target.side, rounds);
         let housekeeping = || target.trimmer.trim(&target.partitions);

@@ -8,6 +8,7 @@ use palisade_engine::{AppendError, AppendOptions, Appended, Durability, Partitio
 use palisade_raw_ring::stopwatch::Stopwatch;
 
 use super::calls::Calls;
+use super::make_batch;
 use super::meter::Stop;
 use super::pace::Pace;
 use super::recorder::Recorder;
@@ -15,46 +16,68 @@ use super::recorder::Recorder;
 /// The longest wait between two checks of the stop flag.
 pub(super) const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
+/// A batch that is appended repeatedly.
+#[derive(Clone)]
+pub(super) struct Batch {
+    pub(super) records: RecordBatch,
+    /// The bytes of all its records, without framing.
+    pub(super) record_bytes: u64,
+}
+
+impl Batch {
+    pub(super) fn new(records: u64, bytes_each: u64) -> anyhow::Result<Batch> {
+        Ok(Batch { records: make_batch(records, bytes_each)?, record_bytes: records * bytes_each })
+    }
+}
+
+/// A batch, and the index of its partition.
+#[derive(Clone, Copy)]
+pub(super) struct Append<'a> {
+    pub(super) partition: usize,
+    pub(super) batch: &'a Batch,
+}
+
 /// The append workload of one thread.
-pub(crate) struct Appender<'a> {
-    pub(crate) partitions: &'a [Partition],
-    /// The index of the first partition. Each following batch goes `step` partitions further.
-    pub(crate) first: usize,
-    pub(crate) step: usize,
-    pub(crate) batch: &'a RecordBatch,
-    pub(crate) record_bytes: u64,
-    pub(crate) durability: Durability,
-    pub(crate) depth: usize,
-    pub(crate) pace: Option<Pace>,
+pub(super) struct Appender<'a> {
+    pub(super) partitions: &'a [Partition],
+    pub(super) durability: Durability,
+    pub(super) depth: usize,
+    /// The clock of the schedule.
+    pub(super) clock: Stopwatch,
+    pub(super) pace: Option<Pace>,
 }
 
 /// A batch that hit backpressure and will be retried.
-struct Retry {
-    partition: usize,
+struct Retry<'a> {
+    append: Append<'a>,
     started: Duration,
     not_before: Duration,
 }
 
-struct Completion {
-    partition: usize,
+struct Completion<'a> {
+    append: Append<'a>,
     started: Duration,
     result: Result<Appended, AppendError>,
 }
 
-impl Appender<'_> {
+impl<'a> Appender<'a> {
     /// Appends until `stop` is set, then waits for the batches in flight. Latency runs from the
-    /// scheduled start to the acknowledgement, including retries.
-    pub(crate) fn run(&self, recorder: &Recorder, stop: &Stop) {
-        let clock = Stopwatch::start();
+    /// scheduled start to the acknowledgement, including retries. `next` is given that start.
+    pub(super) fn run(
+        &self,
+        next: &mut dyn FnMut(Duration) -> Append<'a>,
+        recorder: &Recorder,
+        stop: &Stop,
+    ) {
+        let clock = self.clock;
         let mut calls = Calls::new();
         let mut retries: VecDeque<Retry> = VecDeque::new();
         let mut begun: u64 = 0;
-        let mut partition = self.first;
         while !stop.is_set() {
             let now = clock.elapsed();
             while retries.front().is_some_and(|retry| retry.not_before <= now) {
-                let Some(Retry { partition, started, .. }) = retries.pop_front() else { break };
-                calls.push(self.append(partition, started));
+                let Some(Retry { append, started, .. }) = retries.pop_front() else { break };
+                calls.push(self.append(append, started));
             }
             let mut wait =
                 retries.front().map_or(STOP_CHECK_INTERVAL, |next| next.not_before - now);
@@ -65,42 +88,45 @@ impl Appender<'_> {
                     wait = wait.min(started - now);
                     break;
                 }
-                calls.push(self.append(partition, started));
-                partition = (partition + self.step) % self.partitions.len();
+                calls.push(self.append(next(started), started));
                 begun += 1;
             }
             let mut answer = calls.wait(wait.min(STOP_CHECK_INTERVAL));
             while let Some(done) = answer {
-                self.record(&done, &clock, &mut retries, recorder);
+                self.record(&done, &mut retries, recorder);
                 answer = calls.poll();
             }
         }
-        self.drain(calls, &clock, recorder);
+        self.drain(calls, recorder);
     }
 
-    async fn append(&self, partition: usize, started: Duration) -> Completion {
+    async fn append(&self, append: Append<'a>, started: Duration) -> Completion<'a> {
         let options = AppendOptions { durability: self.durability, ..AppendOptions::default() };
-        let result = self.partitions[partition].append(self.batch.clone(), options).await;
-        Completion { partition, started, result }
+        let partition = &self.partitions[append.partition];
+        let result = partition.append(append.batch.records.clone(), options).await;
+        Completion { append, started, result }
     }
 
     fn record(
         &self,
-        done: &Completion,
-        clock: &Stopwatch,
-        retries: &mut VecDeque<Retry>,
+        done: &Completion<'a>,
+        retries: &mut VecDeque<Retry<'a>>,
         recorder: &Recorder,
     ) {
-        let now = clock.elapsed();
+        let now = self.clock.elapsed();
         match &done.result {
             Ok(appended) => {
                 let latency = now.saturating_sub(done.started);
-                recorder.record(latency, u64::from(appended.records), self.record_bytes);
+                recorder.record(
+                    latency,
+                    u64::from(appended.records),
+                    done.append.batch.record_bytes,
+                );
             }
             Err(AppendError::Busy { retry_after }) => {
                 recorder.record_busy();
                 retries.push_back(Retry {
-                    partition: done.partition,
+                    append: done.append,
                     started: done.started,
                     not_before: now + *retry_after,
                 });
@@ -111,14 +137,14 @@ impl Appender<'_> {
 
     /// Waits for the batches in flight and counts them. Batches that hit backpressure are not
     /// retried.
-    fn drain<F>(&self, mut calls: Calls<F>, clock: &Stopwatch, recorder: &Recorder)
+    fn drain<F>(&self, mut calls: Calls<F>, recorder: &Recorder)
     where
-        F: Future<Output = Completion>,
+        F: Future<Output = Completion<'a>>,
     {
         let mut abandoned = VecDeque::new();
         while calls.len() > 0 {
             if let Some(done) = calls.wait(STOP_CHECK_INTERVAL) {
-                self.record(&done, clock, &mut abandoned, recorder);
+                self.record(&done, &mut abandoned, recorder);
             }
         }
     }

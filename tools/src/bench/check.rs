@@ -78,6 +78,7 @@ mod tests {
             elapsed: Duration::from_secs(1),
             usage: Usage::default(),
             device_bytes: None,
+            written_bytes: None,
         }
     }
 

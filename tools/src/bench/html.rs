@@ -11,7 +11,6 @@ use plotters::prelude::{
 use plotters::style::BLACK;
 
 use super::meter::Point;
-use super::report::Report;
 use crate::output::escape_html;
 
 const SIZE: (u32, u32) = (960, 360);
@@ -22,24 +21,33 @@ type Line = (String, Vec<(f64, f64)>);
 /// A value to plot: the suffix for its line names, and the function that reads it from a point.
 type Value<'a> = (&'a str, fn(&Point) -> f64);
 
-/// Writes the page.
-pub(crate) fn write(path: &Path, report: &Report, points: &[Point]) -> anyhow::Result<()> {
-    let page = page(report, points)?;
-    std::fs::write(path, page).with_context(|| format!("writing {}", path.display()))
-}
-
-fn page(report: &Report, points: &[Point]) -> anyhow::Result<String> {
-    let throughput = lines(points, &[("", |point| point.mb_per_s)]);
-    let records = lines(points, &[("", |point| point.records_per_s / 1e3)]);
-    let latency = lines(points, &[(" p50", |point| point.p50_us), (" p99", |point| point.p99_us)]);
+/// Writes a page with the lines of `summary`, the HTML of `figures`, and `report` as JSON.
+pub(super) fn write_page(
+    path: &Path,
+    summary: &[String],
+    figures: &str,
+    report: &impl serde::Serialize,
+) -> anyhow::Result<()> {
     let mut page = String::from(
         "<!DOCTYPE html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"/><title>palisade \
          bench</title>\n<style>body{font:15px sans-serif;max-width:60em;margin:2em \
-         auto}svg{max-width:100%;height:auto}</style></head>\n<body><h1>palisade bench</h1>\n",
+         auto}svg{max-width:100%;height:auto}td,th{padding:.5em;text-align:center}\
+         </style></head>\n<body><h1>palisade bench</h1>\n",
     );
-    for line in report.lines() {
-        writeln!(page, "<p>{}</p>", escape_html(&line))?;
+    for line in summary {
+        writeln!(page, "<p>{}</p>", escape_html(line))?;
     }
+    let json = escape_html(&serde_json::to_string_pretty(report)?);
+    writeln!(page, "{figures}<h2>Results</h2>\n<pre>{json}</pre>\n</body></html>")?;
+    std::fs::write(path, page).with_context(|| format!("writing {}", path.display()))
+}
+
+/// Returns the HTML of the plots over time.
+pub(super) fn plots(points: &[Point]) -> anyhow::Result<String> {
+    let throughput = lines(points, &[("", |point| point.mb_per_s)]);
+    let records = lines(points, &[("", |point| point.records_per_s / 1e3)]);
+    let latency = lines(points, &[(" p50", |point| point.p50_us), (" p99", |point| point.p99_us)]);
+    let mut page = String::new();
     for (title, unit, lines) in [
         ("Throughput, MB/s of records", "MB/s", throughput),
         ("Throughput, thousand records/s", "thousand records/s", records),
@@ -48,8 +56,6 @@ fn page(report: &Report, points: &[Point]) -> anyhow::Result<String> {
         let svg = plot(unit, &lines).map_err(|error| anyhow::anyhow!("plotting: {error}"))?;
         writeln!(page, "<h2>{title}</h2>\n{svg}")?;
     }
-    let json = serde_json::to_string_pretty(report)?;
-    writeln!(page, "<h2>Results</h2>\n<pre>{}</pre>\n</body></html>", escape_html(&json))?;
     Ok(page)
 }
 

@@ -23,11 +23,11 @@ pub(crate) struct Stop(AtomicBool);
 
 impl Stop {
     pub(crate) fn is_set(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
+        self.0.load(Ordering::Acquire)
     }
 
-    fn set(&self) {
-        self.0.store(true, Ordering::Relaxed);
+    pub(super) fn set(&self) {
+        self.0.store(true, Ordering::Release);
     }
 }
 
@@ -47,9 +47,15 @@ pub(crate) struct Measured {
     pub(crate) usage: Usage,
     /// The bytes that the device read and wrote, if the kernel counts them.
     pub(crate) device_bytes: Option<u64>,
+    /// The part of them that it wrote.
+    pub(crate) written_bytes: Option<u64>,
 }
 
 impl Measured {
+    pub(crate) fn mb_per_s(&self) -> f64 {
+        per_second(self.sample.record_bytes, self.elapsed) / 1e6
+    }
+
     pub(crate) fn records_per_s(&self) -> f64 {
         per_second(self.sample.records, self.elapsed)
     }
@@ -74,6 +80,7 @@ pub(crate) struct Meter {
     point_length: Duration,
     is_quiet: bool,
     device: DeviceCounter,
+    round_bytes_max: u64,
     pub(crate) points: Vec<Point>,
 }
 
@@ -81,7 +88,33 @@ impl Meter {
     pub(crate) fn new(directory: &Path, runtime: Duration, is_quiet: bool) -> Meter {
         let device = DeviceCounter::of(directory);
         let point_length = (runtime / POINTS).clamp(COLLECT_INTERVAL, PROGRESS_INTERVAL);
-        Meter { clock: Stopwatch::start(), point_length, is_quiet, device, points: Vec::new() }
+        Meter {
+            clock: Stopwatch::start(),
+            point_length,
+            is_quiet,
+            device,
+            round_bytes_max: u64::MAX,
+            points: Vec::new(),
+        }
+    }
+
+    /// Ends each round early after about this many bytes of records. A quarter of them is for the
+    /// warm-up.
+    pub(crate) fn with_round_bytes_max(self, round_bytes_max: u64) -> Meter {
+        Meter { round_bytes_max, ..self }
+    }
+
+    /// Measures work that ends by itself, on this thread.
+    pub(crate) fn time(
+        &self,
+        work: impl FnOnce(&Recorder) -> anyhow::Result<()>,
+    ) -> anyhow::Result<Measured> {
+        let (recorder, mut sample) = (Recorder::new(), Sample::new());
+        let start = Start::now(&self.device);
+        work(&recorder)?;
+        let elapsed = start.clock.elapsed();
+        recorder.move_into(&mut sample);
+        Ok(start.finish(&self.device, sample, elapsed, Usage::now()))
     }
 
     /// Runs `work` on one thread per recorder, and calls `housekeeping` on this thread at every
@@ -94,16 +127,17 @@ impl Meter {
         mut housekeeping: impl FnMut(),
     ) -> Measured {
         let stop = Stop::default();
-        let (mut sample, clock, usage, device_bytes) = std::thread::scope(|scope| {
+        let (mut sample, start, usage) = std::thread::scope(|scope| {
             for (index, recorder) in recorders.iter().enumerate() {
                 let (work, stop) = (&work, &stop);
                 scope.spawn(move || work(index, recorder, stop));
             }
             self.ramp(round, recorders, &mut housekeeping);
-            let (clock, usage, device_bytes) =
-                (Stopwatch::start(), Usage::now(), self.device.bytes());
+            let start = Start::now(&self.device);
+            let (clock, bytes_max) = (start.clock, self.round_bytes_max / 4 * 3);
             let (mut all, mut live, mut plotted) = (Sample::new(), Window::new(), Window::new());
-            while clock.elapsed() < round.length && all.errors == 0 {
+            while clock.elapsed() < round.length && all.errors == 0 && all.record_bytes < bytes_max
+            {
                 pause(COLLECT_INTERVAL.min(round.length.saturating_sub(clock.elapsed())));
                 housekeeping();
                 let mut latest = Sample::new();
@@ -116,20 +150,23 @@ impl Meter {
                 eprintln!("{}", live.line(round.side, self.clock.elapsed()));
             }
             // Read the usage before the threads exit, because their counters disappear with them.
-            let usage = Usage::now().since(usage);
+            let usage = Usage::now();
             stop.set();
-            (all, clock, usage, device_bytes)
+            (all, start, usage)
         });
         // Add the calls that were in flight at the end. Both their time and their records count.
-        let (elapsed, device_bytes) = (clock.elapsed(), self.device.bytes_since(device_bytes));
+        let elapsed = start.clock.elapsed();
         recorders.iter().for_each(|recorder| recorder.move_into(&mut sample));
-        Measured { sample, elapsed, usage, device_bytes }
+        start.finish(&self.device, sample, elapsed, usage)
     }
 
     fn ramp(&self, round: Round, recorders: &[Recorder], housekeeping: &mut impl FnMut()) {
         let clock = Stopwatch::start();
         let mut before = Sample::new();
-        while clock.elapsed() < round.ramp && before.errors == 0 {
+        while clock.elapsed() < round.ramp
+            && before.errors == 0
+            && before.record_bytes < self.round_bytes_max / 4
+        {
             pause(COLLECT_INTERVAL.min(round.ramp.saturating_sub(clock.elapsed())));
             housekeeping();
             recorders.iter().for_each(|recorder| recorder.move_into(&mut before));
@@ -170,6 +207,38 @@ impl Meter {
             p50_us: quantile_us(sample, 0.5),
             p99_us: quantile_us(sample, 0.99),
         });
+    }
+}
+
+/// The counters at the start of a measurement.
+struct Start {
+    usage: Usage,
+    device_bytes: Option<u64>,
+    written_bytes: Option<u64>,
+    clock: Stopwatch,
+}
+
+impl Start {
+    fn now(device: &DeviceCounter) -> Start {
+        let (device_bytes, written_bytes) = (device.bytes(), device.written_bytes());
+        Start { usage: Usage::now(), device_bytes, written_bytes, clock: Stopwatch::start() }
+    }
+
+    fn finish(
+        self,
+        device: &DeviceCounter,
+        sample: Sample,
+        elapsed: Duration,
+        usage: Usage,
+    ) -> Measured {
+        let written = device.written_bytes().zip(self.written_bytes);
+        Measured {
+            sample,
+            elapsed,
+            usage: usage.since(self.usage),
+            device_bytes: device.bytes_since(self.device_bytes),
+            written_bytes: written.and_then(|(now, before)| now.checked_sub(before)),
+        }
     }
 }
 

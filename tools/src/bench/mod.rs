@@ -1,10 +1,10 @@
 //! `palisade bench`: runs a workload on an engine in a scratch directory, and measures it the way
 //! fio does.
 //!
-//! - `args` defines the flags, and `check` validates them.
-//! - `append`, `read` and `tail` are the benchmarks. `scratch` sets up their directory and engine.
+//! - `check` validates the flags, and `scratch` sets up a directory and an engine.
+//! - `append`, `read`, `tail`, `sweep` and `steady` are the benchmarks.
 //! - `network` has `produce` and `consume`, which measure a cluster instead.
-//! - `appender` and `scanner` are the load threads. Each writes its results to a `recorder`.
+//! - `appender`, `scanner` and `consumer` are the load threads. Each fills a `recorder`.
 //! - `meter` runs the threads, and `raw` runs the raw ring for comparison.
 //! - `report` and `html` print the results.
 
@@ -12,6 +12,7 @@ mod append;
 mod appender;
 mod calls;
 mod check;
+mod consumer;
 mod html;
 mod meter;
 mod network;
@@ -22,7 +23,10 @@ mod recorder;
 mod report;
 mod scanner;
 mod scratch;
+mod steady;
+mod sweep;
 mod tail;
+mod traffic;
 mod usage;
 
 use std::fs::File;
@@ -44,6 +48,8 @@ pub(crate) fn run(command: &BenchCommand, json: bool) -> anyhow::Result<Outcome>
         BenchCommand::Partitions(args) => &args.common,
         BenchCommand::Produce(args) => &args.common,
         BenchCommand::Consume(args) => &args.read.common,
+        BenchCommand::Sweep(args) => &args.common,
+        BenchCommand::Steady(args) => &args.common,
     };
     // Check that the page can be written before spending time on the measurement.
     if let Some(path) = &common.html {
@@ -57,6 +63,8 @@ pub(crate) fn run(command: &BenchCommand, json: bool) -> anyhow::Result<Outcome>
         BenchCommand::Partitions(args) => append::run_partitions(args, json),
         BenchCommand::Produce(args) => network::produce::run(args, json),
         BenchCommand::Consume(args) => network::consume::run(args, json),
+        BenchCommand::Sweep(args) => sweep::run(args, json),
+        BenchCommand::Steady(args) => steady::run(args, json),
     }
 }
 
@@ -89,7 +97,7 @@ fn finish(
     json: bool,
 ) -> anyhow::Result<Outcome> {
     if let Some(path) = &common.html {
-        html::write(path, report, &meter.points)?;
+        html::write_page(path, &report.lines(), &html::plots(&meter.points)?, report)?;
     }
     report.print(json)?;
     Ok(Outcome::Done)

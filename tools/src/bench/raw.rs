@@ -98,7 +98,7 @@ impl RawSide {
             bail!("every file is smaller than one operation of the raw ring");
         }
         let ring = RawRing::new(work.bytes, work.depth).context(
-            "--raw needs io_uring, and enough locked memory (ulimit -l) for its buffers",
+            "the raw ring needs io_uring, and enough locked memory (ulimit -l) for its buffers",
         )?;
         let operations_per_s = 0.0;
         let mut side =
@@ -107,6 +107,10 @@ impl RawSide {
         side.run_operations(u64::from(4 * side.work.depth))?;
         side.run_operations(side.count_in(Duration::from_millis(100)))?;
         Ok(side)
+    }
+
+    pub(crate) fn paths(&self) -> Vec<PathBuf> {
+        self.files.iter().map(|file| file.path().to_owned()).collect()
     }
 
     /// Returns the number of operations in flight.

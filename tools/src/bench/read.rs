@@ -20,7 +20,7 @@ use super::{check, finish, make_batch};
 use crate::outcome::{Outcome, UsageError};
 
 /// Batches in flight while the log is filled.
-const FILL_IN_FLIGHT: usize = 32;
+pub(super) const FILL_IN_FLIGHT: usize = 32;
 
 pub(crate) fn run(args: &ReadArgs, json: bool) -> anyhow::Result<Outcome> {
     let common = &args.common;
@@ -100,17 +100,23 @@ pub(crate) fn scanner<'a>(
 
 /// Appends `count` copies of `batch`, waiting for all of them.
 pub(crate) fn fill(partition: &Partition, batch: &RecordBatch, count: u64) -> anyhow::Result<()> {
-    let append = async || loop {
+    let appends = futures_util::stream::iter(0..count).map(|_| append_retrying(partition, batch));
+    let filled = block_on(appends.buffer_unordered(FILL_IN_FLIGHT).try_collect::<Vec<()>>());
+    filled.map(drop).context("filling the log")
+}
+
+/// Appends one of the batches that fill a log.
+pub(super) async fn append_retrying(
+    partition: &Partition,
+    batch: &RecordBatch,
+) -> Result<(), AppendError> {
+    loop {
         match partition.append(batch.clone(), AppendOptions::default()).await {
             // Only these appends are in flight and they will complete, so retry at once.
             Err(AppendError::Busy { .. }) => {}
-            Ok(_) => return Ok(()),
-            Err(error) => return Err(error),
+            result => return result.map(drop),
         }
-    };
-    let appends = futures_util::stream::iter(0..count).map(|_| append());
-    let filled = block_on(appends.buffer_unordered(FILL_IN_FLIGHT).try_collect::<Vec<()>>());
-    filled.map(drop).context("filling the log")
+    }
 }
 
 /// Returns how many reads of this engine have gone to the disk.

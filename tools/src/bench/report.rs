@@ -18,7 +18,7 @@ pub(crate) struct Quantiles {
 }
 
 impl Quantiles {
-    fn of(sample: &Sample) -> Quantiles {
+    pub(super) fn of(sample: &Sample) -> Quantiles {
         let at = |quantile| quantile_us(sample, quantile);
         Quantiles { p50: at(0.5), p99: at(0.99), p999: at(0.999), max: at(1.0) }
     }
@@ -181,10 +181,8 @@ impl Report {
 
     /// Formats the report as text.
     pub(crate) fn lines(&self) -> Vec<String> {
-        let host = &self.host;
-        let mut lines = vec![
-            format!("device: {}; file system: {}", host.device, host.file_system),
-            format!("kernel: {}; {}, {} cores", host.kernel, host.cpu, host.cores),
+        let mut lines = host_lines(&self.host);
+        lines.extend([
             format!(
                 "{}: {:.0} records/s, {:.1} MB/s; {}; {:.2} CPU s/GB, {} context switches, {} \
                  records in {:.1} s",
@@ -198,7 +196,7 @@ impl Report {
                 self.seconds
             ),
             self.disk_line(),
-        ];
+        ]);
         if let (Some(raw), Some(ratio)) = (&self.raw, self.raw_ratio) {
             lines.push(format!(
                 "{}, {} bytes x {}: {:.0} records/s, {:.1} MB/s; {}; ratio {ratio:.2}",
@@ -229,7 +227,7 @@ impl Report {
 }
 
 impl Quantiles {
-    fn to_text(self) -> String {
+    pub(super) fn to_text(self) -> String {
         let Quantiles { p50, p99, p999, max } = self;
         format!("p50 {p50:.0} us, p99 {p99:.0} us, p99.9 {p999:.0} us, max {max:.0} us")
     }
@@ -240,8 +238,21 @@ fn megabytes(records: f64, bytes: u64) -> f64 {
     records * bytes as f64 / 1e6
 }
 
+pub(super) fn host_lines(host: &Host) -> Vec<String> {
+    vec![
+        format!("device: {}; file system: {}", host.device, host.file_system),
+        format!("kernel: {}; {}, {} cores", host.kernel, host.cpu, host.cores),
+    ]
+}
+
+/// Returns the device's bytes for each byte of records.
+#[expect(clippy::cast_precision_loss, reason = "the ratio is only displayed")]
+pub(super) fn per_byte(device_bytes: Option<u64>, record_bytes: u64) -> Option<f64> {
+    Some(device_bytes? as f64 / record_bytes as f64)
+}
+
 /// Returns the median, or 0 if there are no values.
-fn median(values: &[f64]) -> f64 {
+pub(super) fn median(values: &[f64]) -> f64 {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
     match sorted.len() {

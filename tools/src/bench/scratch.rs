@@ -47,7 +47,7 @@ impl Scratch {
         if available < needed {
             return Err(anyhow!(Refusal(format!(
                 "{}: this benchmark needs {} MiB, but only {} MiB are free; use another \
-                 --data-dir, or lower --keep, --data or --partitions",
+                 --data-dir, or lower --keep, --data, --backlog or --partitions",
                 parent.display(),
                 needed >> 20,
                 available >> 20,
@@ -73,6 +73,11 @@ impl Scratch {
         let directory = self.join(name);
         let bytes = palisade_raw_ring::disk_bytes(&directory);
         bytes.with_context(|| format!("measuring {}", directory.display()))
+    }
+
+    pub(crate) fn remove(&self, name: &str) -> anyhow::Result<()> {
+        let path = self.join(name);
+        std::fs::remove_dir_all(&path).with_context(|| format!("removing {}", path.display()))
     }
 
     /// Opens an engine in the directory `name`.
@@ -125,6 +130,12 @@ pub(crate) fn create(
         }
     }
     Ok(partitions)
+}
+
+/// Finds the partitions of a closed engine in the one that has opened its directory again.
+pub(crate) fn find(engine: &Engine, closed: &[Partition]) -> anyhow::Result<Vec<Partition>> {
+    let names = closed.iter().map(Partition::name);
+    names.map(|name| engine.find(name).with_context(|| format!("reopening {name}"))).collect()
 }
 
 async fn create_one(

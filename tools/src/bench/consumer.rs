@@ -1,0 +1,120 @@
+//! Reads many partitions in turn from one thread, as a broker's consumer does.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use palisade_engine::id::Offset;
+use palisade_engine::{Partition, Read, ReadError, StoredBatch, Wait};
+use palisade_raw_ring::stopwatch::Stopwatch;
+
+use super::appender::STOP_CHECK_INTERVAL;
+use super::calls::Calls;
+use super::recorder::Recorder;
+
+/// A consumer and its position in each partition.
+pub(super) struct Consumer<'a> {
+    partitions: &'a [Partition],
+    positions: Vec<Offset>,
+}
+
+/// The result of one read.
+pub(super) struct Delivery<'a> {
+    pub(super) partition: usize,
+    pub(super) batches: &'a [StoredBatch],
+    latency: Duration,
+}
+
+/// Returns the high watermark of each partition.
+pub(super) fn ends_of(partitions: &[Partition]) -> Vec<Offset> {
+    partitions.iter().map(|partition| partition.watermarks().committed).collect()
+}
+
+/// Returns the bytes of a batch's records, without their framing.
+pub(super) fn record_bytes_of(batch: &StoredBatch) -> u64 {
+    batch.iter().map(|(_, record)| record.len() as u64).sum()
+}
+
+impl<'a> Consumer<'a> {
+    pub(super) fn new(partitions: &'a [Partition], positions: Vec<Offset>) -> Consumer<'a> {
+        Consumer { partitions, positions }
+    }
+
+    /// Reads to the end of all partitions with `depth` reads in flight, or until `is_stopped`.
+    pub(super) fn drain(
+        self,
+        depth: u32,
+        recorder: &Recorder,
+        is_stopped: &dyn Fn() -> bool,
+    ) -> anyhow::Result<()> {
+        self.run(Wait::No, usize::try_from(depth)?, &|_| is_stopped(), &|delivery| {
+            let records = delivery.batches.iter().map(|batch| u64::from(batch.records())).sum();
+            let record_bytes = delivery.batches.iter().map(record_bytes_of).sum();
+            recorder.record(delivery.latency, records, record_bytes);
+        })
+    }
+
+    /// Waits for new records on every partition. Returns once `have_appends_ended` and it has
+    /// delivered them all.
+    pub(super) fn tail(
+        self,
+        have_appends_ended: &dyn Fn() -> bool,
+        deliver: &dyn Fn(Delivery),
+    ) -> anyhow::Result<()> {
+        let is_done = |consumer: &Consumer| {
+            have_appends_ended() && (0..consumer.positions.len()).all(|it| consumer.is_at_end(it))
+        };
+        self.run(Wait::Forever, usize::MAX, &is_done, deliver)
+    }
+
+    fn is_at_end(&self, partition: usize) -> bool {
+        self.positions[partition] >= self.partitions[partition].watermarks().committed
+    }
+
+    fn run(
+        mut self,
+        wait: Wait,
+        depth: usize,
+        is_done: &dyn Fn(&Consumer) -> bool,
+        deliver: &dyn Fn(Delivery),
+    ) -> anyhow::Result<()> {
+        let (clock, partitions, mut calls) = (Stopwatch::start(), self.partitions, Calls::new());
+        let mut idle: VecDeque<usize> = (0..partitions.len()).collect();
+        let mut paused_until = Duration::ZERO;
+        while calls.len() + idle.len() > 0 && !is_done(&self) {
+            let now = clock.elapsed();
+            while calls.len() < depth
+                && now >= paused_until
+                && let Some(index) = idle.pop_front()
+            {
+                if wait != Wait::No || !self.is_at_end(index) {
+                    let read = Read { wait, ..Read::from(self.positions[index]) };
+                    calls.push(async move { (index, now, partitions[index].read(read).await) });
+                }
+            }
+            let timeout = match paused_until.saturating_sub(now) {
+                Duration::ZERO if calls.len() > 0 => STOP_CHECK_INTERVAL,
+                rest => rest,
+            };
+            let Some((partition, started, result)) = calls.wait(timeout) else { continue };
+            idle.push_back(partition);
+            if let Err(ReadError::Busy { retry_after }) = result {
+                paused_until = clock.elapsed() + retry_after;
+                continue;
+            }
+            let name = partitions[partition].name();
+            ensure!(
+                !matches!(result, Err(ReadError::BelowLogStart { .. })),
+                "retention has overtaken the consumer of {name}; raise --keep, or lower --rate"
+            );
+            let batches = &result.with_context(|| format!("reading {name}"))?.batches;
+            for batch in batches {
+                let (found, expected) = (batch.base_offset(), self.positions[partition]);
+                ensure!(found == expected, "{name} returned offset {found} instead of {expected}");
+                self.positions[partition] = batch.next_offset();
+            }
+            deliver(Delivery { partition, batches, latency: clock.elapsed() - started });
+        }
+        Ok(())
+    }
+}
