@@ -45,6 +45,34 @@ fn space_falls_below_twice_the_live_bytes() {
     assert_eq!(files_with(&world, "pack").len(), 0);
 }
 
+/// Returns the disk operations that a trim and its collection take, and the number of packs. The
+/// trimmed partition is only in the first packs.
+fn cost_of_a_trim_beside(rounds: u64) -> (u64, u64) {
+    let (world, slow) = (SimulatedWorld::new(7), SlowPartitions::new(8, 8_000));
+    let (engine, partitions) = fill(&world, &slow, 4);
+    world.run(slow.append_rounds(&partitions[1..], rounds));
+    let mut operations = 0;
+    // The first collection also loads the summaries of the packs.
+    for to in [1, 2] {
+        world.runtime().run_for(COLLECTED_WITHIN);
+        let before = world.storage().operations();
+        world.run(slow.trim(&partitions[0], to));
+        world.runtime().run_for(COLLECTED_WITHIN);
+        operations = world.storage().operations() - before;
+    }
+    let metrics = engine.pack_metrics()[0];
+    assert!(metrics.reclaimable_bytes >= 2 * 8_000, "the collection has run: {metrics:?}");
+    (operations, metrics.packs)
+}
+
+#[test]
+fn trim_reads_no_index_of_an_unrelated_pack() {
+    let [(small, few), (large, many)] = [30, 400].map(cost_of_a_trim_beside);
+
+    assert!(many >= few + 30, "{few} and {many} packs");
+    assert!(large <= small + 10, "{small} and {large} operations");
+}
+
 #[test]
 fn truncated_records_do_not_count_towards_the_size_limit() {
     let (world, slow) = (SimulatedWorld::new(4), SlowPartitions::new(1, 1_000));

@@ -138,7 +138,13 @@ impl Store {
             if let Some(ahead) = members.as_slice().get(AHEAD) {
                 StoredLog::prefetch_start(ahead.log.as_ptr());
             }
-            if let Some(log) = member.log.upgrade() {
+            let (log, (_, run)) = (member.log.upgrade(), member.packed());
+            // The collection after a trim or a deletion may have run before this pack existed.
+            if log.as_ref().is_none_or(|it| it.has_ended() || it.offsets.start() > run.base_offset)
+            {
+                self.shared.table.state_mut().note_garbage_in(run.segment);
+            }
+            if let Some(log) = log {
                 log.finish_flush(flush.end, sequence, &member, flush.bytes);
             }
             pacer.step(1).await;
@@ -225,9 +231,6 @@ impl StoredLog {
         state.mark_packed(after, sequence, *first_time, run);
         if self.files.mark_unsaved() {
             shared.unsaved.borrow_mut().push(Rc::downgrade(self));
-        }
-        if self.offsets.start() > run.base_offset {
-            shared.table.state_mut().note_garbage();
         }
         let packed_bytes = state.segments.packed().map_or(0, |packed| packed.bytes);
         if packed_bytes >= self.settings.get().first_segment_bytes && !self.lifecycle.has_ended() {

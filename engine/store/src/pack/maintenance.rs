@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{self, StreamExt};
+use palisade_engine_format::WallTime;
+use palisade_engine_format::id::SegmentId;
 use palisade_engine_format::order::IndirectSort as _;
 use palisade_engine_format::pack::PackId;
 use palisade_engine_format::rules::StorageRule;
@@ -25,6 +27,7 @@ use crate::files::error::SharedError;
 use crate::log::StoredLog;
 use crate::repair::file_audit::{FileAudit, audit_shared_files};
 use crate::store::Store;
+use crate::table::garbage_scope::GarbageScope;
 use crate::table::state::{LiveSegments, TableChange};
 
 /// The interval at which a shard checks for garbage and free space.
@@ -245,16 +248,30 @@ impl Store {
     /// need the least.
     async fn collect_garbage(&self, erases: bool) -> Result<(), SharedError> {
         let shared = &self.shared;
-        if let Err(error) = self.cover().await {
+        // This comes first, so that the cover includes every pack that has these records.
+        let dropped = shared.table.state_mut().replace_garbage_scope(GarbageScope::default());
+        let is_routine = !erases && shared.space.pressure() == Pressure::None;
+        let dropped = dropped.into_latest_first().filter(|_| is_routine);
+        let is_covered = self.cover().await.unwrap_or_else(|error| {
             tracing::warn!(%error, "cannot save the table's rows; the newest packs are kept");
+            false
+        });
+        if !is_covered {
+            shared.table.state_mut().replace_garbage_scope(GarbageScope::Anywhere);
         }
         // A pack that is added later may have segments that these rows lack.
         let (packs, live) = {
             let state = shared.table.state();
             (state.packs().to_vec(), state.live_segments())
         };
-        let mut sparse = Vec::new();
+        let (mut sparse, mut pacer) = (Vec::new(), Pacer::new(self.runtime.as_ref()));
         for pack in packs.into_iter().take_while(|_| !self.is_closing()) {
+            if let Some(dropped) = &dropped
+                && !self.may_hold_any(&pack, dropped).await
+            {
+                pacer.step(1).await;
+                continue;
+            }
             match self.measure_pack(&pack, &live).await {
                 Ok(usage) if !usage.has_live_run => self.replace_packs(vec![pack], None).await?,
                 Ok(usage) if usage.garbage_bytes() > 0 && !pack.is_damaged() => {
@@ -290,6 +307,18 @@ impl Store {
         }
         self.publish_packs();
         Ok(())
+    }
+
+    /// Returns whether `pack` may have a run of one of `segments`, whose last times decrease.
+    async fn may_hold_any(&self, pack: &Pack, segments: &[(SegmentId, WallTime)]) -> bool {
+        let count =
+            segments.partition_point(|(_, last_time)| last_time >= pack.entry.times.start());
+        if count == 0 {
+            return false;
+        }
+        // Without the summary, the index decides.
+        let Ok(summary) = self.shared.reader.summary(pack).await else { return true };
+        segments[..count].iter().any(|(segment, _)| summary.may_have(*segment))
     }
 
     async fn measure_pack(

@@ -3,6 +3,7 @@
 
 pub(crate) mod end_mark;
 pub(crate) mod files;
+pub(crate) mod garbage_scope;
 pub(crate) mod load;
 pub(crate) mod persist;
 pub(crate) mod reshard;

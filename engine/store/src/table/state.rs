@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 use std::rc::Rc;
 
-use palisade_engine_format::Checkpoint;
 use palisade_engine_format::id::{Offset, PartitionId, SegmentId, StreamId};
 use palisade_engine_format::pack::{PackEntry, PackId, Run};
 use palisade_engine_format::table::{ENTRY_BYTES_MAX, TableEntry};
+use palisade_engine_format::{Checkpoint, WallTime};
 
+use super::garbage_scope::{GarbageScope, OPEN_TIME};
 use crate::files::layout::ShardDirectory;
 use crate::pack::Pack;
 
@@ -19,27 +20,42 @@ const OPEN_END: Offset = Offset(u64::MAX);
 #[derive(Debug)]
 pub(crate) struct Row {
     encoded: Box<[u8]>,
-    /// Its packed segments, each with the offsets that are part of the log.
-    packed: Box<[(SegmentId, Range<Offset>)]>,
+    /// In the order of the log.
+    packed: Box<[PackedRange]>,
+}
+
+/// The offsets of a packed segment that are part of the log.
+#[derive(Debug)]
+struct PackedRange {
+    segment: SegmentId,
+    offsets: Range<Offset>,
+    last_time: WallTime,
 }
 
 impl Row {
     pub(crate) fn of(checkpoint: &Checkpoint) -> Row {
+        let range = |segment, base: Offset, end, last_time| PackedRange {
+            segment,
+            offsets: base.max(checkpoint.log_start)..end,
+            last_time,
+        };
         let closed = checkpoint.closed.iter().filter(|closed| closed.is_packed());
-        let closed = closed.map(|it| (it.segment, it.base_offset, it.end_offset));
+        let closed =
+            closed.map(|it| range(it.segment, it.base_offset, it.end_offset, it.last_time));
         let active = checkpoint.active.filter(|active| active.is_packed());
-        let all = closed.chain(active.map(|it| (it.segment, it.base_offset, OPEN_END)));
-        let packed = all.map(|(id, base, end)| (id, base.max(checkpoint.log_start)..end));
-        Row { encoded: checkpoint.encode().into(), packed: packed.collect() }
+        let active = active.map(|it| range(it.segment, it.base_offset, OPEN_END, OPEN_TIME));
+        Row { encoded: checkpoint.encode().into(), packed: closed.chain(active).collect() }
     }
 
-    /// Returns whether this row has packed records that `later` no longer has.
-    fn has_more_than(&self, later: &Row) -> bool {
-        self.packed.len() > later.packed.len()
-            || self.packed.iter().zip(&later.packed).any(|((id, before), (same, after))| {
-                let is_truncated = before.end != OPEN_END && after.end < before.end;
-                id != same || after.start > before.start || is_truncated
+    /// Yields this row's segments that have records which `later` lacks.
+    fn shortened_in(&self, later: &[PackedRange]) -> impl Iterator<Item = &PackedRange> {
+        let mut later = later.iter().peekable();
+        self.packed.iter().filter(move |PackedRange { segment, offsets: before, .. }| {
+            later.next_if(|it| it.segment == *segment).is_none_or(|after| {
+                let is_truncated = before.end != OPEN_END && after.offsets.end < before.end;
+                after.offsets.start > before.start || is_truncated
             })
+        })
     }
 }
 
@@ -104,12 +120,13 @@ pub(crate) struct TableState {
     packs: Vec<Rc<Pack>>,
     /// Whether packed records were dropped since garbage collection last began.
     has_garbage: bool,
+    garbage_scope: GarbageScope,
 }
 
 impl TableState {
     pub(crate) fn new(directory: ShardDirectory) -> TableState {
-        let (rows, deleted, lost, packs) = Default::default();
-        TableState { directory, rows, deleted, lost, packs, has_garbage: false }
+        let (rows, deleted, lost, packs, garbage_scope) = Default::default();
+        TableState { directory, rows, deleted, lost, packs, has_garbage: false, garbage_scope }
     }
 
     pub(crate) fn apply(&mut self, change: TableChange) {
@@ -117,15 +134,14 @@ impl TableState {
             TableChange::Row(partition, row) => {
                 self.deleted.remove(&partition);
                 self.lost.remove(&partition);
-                let before = self.rows.get(&partition);
-                self.has_garbage |= before.is_some_and(|before| before.has_more_than(&row));
+                self.note_shortened(&partition, &row.packed);
                 self.rows.insert(partition, row);
             }
             TableChange::Deleted(partition) => {
                 self.deleted.insert(partition);
                 self.lost.remove(&partition);
-                let before = self.rows.remove(&partition);
-                self.has_garbage |= before.is_some_and(|before| !before.packed.is_empty());
+                self.note_shortened(&partition, &[]);
+                self.rows.remove(&partition);
             }
             TableChange::Lost(partition, generation) => _ = self.lost.insert(partition, generation),
             TableChange::Pack(entry) => {
@@ -137,6 +153,14 @@ impl TableState {
                 let below = self.packs.iter().take_while(|it| it.entry.sequence < sequence_end);
                 below.for_each(|pack| pack.cover());
             }
+        }
+    }
+
+    fn note_shortened(&mut self, partition: &PartitionId, later: &[PackedRange]) {
+        let Some(before) = self.rows.get(partition) else { return };
+        for shortened in before.shortened_in(later) {
+            self.has_garbage = true;
+            self.garbage_scope.add(shortened.segment, shortened.last_time);
         }
     }
 
@@ -171,11 +195,24 @@ impl TableState {
     }
 
     pub(crate) fn live_segments(&self) -> LiveSegments {
-        LiveSegments(self.rows.values().flat_map(|row| row.packed.iter().cloned()).collect())
+        let ranges = self.rows.values().flat_map(|row| &row.packed);
+        LiveSegments(ranges.map(|it| (it.segment, it.offsets.clone())).collect())
     }
 
+    /// Makes a collection of all packs due.
     pub(crate) fn note_garbage(&mut self) {
+        (self.has_garbage, self.garbage_scope) = (true, GarbageScope::Anywhere);
+    }
+
+    /// Makes a collection of one segment's packs due.
+    pub(crate) fn note_garbage_in(&mut self, segment: SegmentId) {
         self.has_garbage = true;
+        self.garbage_scope.add(segment, OPEN_TIME);
+    }
+
+    /// Sets what the next collection visits, and returns what was noted so far.
+    pub(crate) fn replace_garbage_scope(&mut self, garbage_scope: GarbageScope) -> GarbageScope {
+        std::mem::replace(&mut self.garbage_scope, garbage_scope)
     }
 
     /// Returns whether packed records were dropped since the last call.
