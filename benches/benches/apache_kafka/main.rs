@@ -1,0 +1,138 @@
+//! Question: how does Palisade's broker compare with Apache Kafka, driven by the same client?
+//!
+//! Workload: one or three brokers as processes on loopback, with `acks=all`, and batches of 16
+//! records of 1 KiB. Kafka runs once with a sync for each append, and once with its defaults.
+//! `benches/rivals --kafka` fetches Kafka and runs this.
+//!
+//! Goals: against Kafka with syncs, four times the throughput and a quarter of the p99. Against its
+//! defaults, the same throughput for writing and for a cold read.
+
+#![expect(clippy::cast_precision_loss, reason = "rates are only displayed")]
+
+mod brokers;
+mod connection;
+mod consumer;
+mod java;
+mod topic;
+
+use std::fs::File;
+use std::time::Duration;
+
+use brokers::Brokers;
+use java::Java;
+use palisade_benches::figure::{Goal, Relation};
+use palisade_benches::machine::BusyTime;
+use palisade_benches::ratio::{Comparison, RatioTable, is_measuring, is_wanted, rounds, scaled};
+use palisade_benches::scratch::Scratch;
+use palisade_benches::stopwatch::Stopwatch;
+use topic::{RECORD_BYTES, Topic};
+
+/// A round of writing ends after this time, or this many records on all replicas together.
+const WRITE_MS: u64 = 3_000;
+const WRITE_RECORDS_MAX: u64 = 768 << 10;
+
+/// The batches of a round at the fixed rate.
+const PACED_BATCHES: u64 = 600;
+
+/// The records of one run of Kafka's tools.
+const TOOL_RECORDS: u64 = 200_000;
+
+/// A row's name and unit, and its goals against Kafka with syncs and with its defaults.
+type Row = (&'static str, &'static str, [Option<Goal>; 2]);
+
+const EQUAL: Option<Goal> = Some(Goal::RelationAtLeast(1.0));
+const LIGHT_ROWS: [Row; 3] = [
+    ("produce", "MB/s", [Some(Goal::RelationAtLeast(4.0)), EQUAL]),
+    ("cold drain", "MB/s", [None, EQUAL]),
+    ("end-to-end p99 at 4 MB/s", "ms", [Some(Goal::RelationAtMost(0.25)), None]),
+];
+const TOOL_ROWS: [Row; 2] =
+    [("ProducerPerformance", "MB/s", [None; 2]), ("ConsumerPerformance", "MB/s", [None; 2])];
+
+fn sync(brokers: &Brokers) {
+    let directory = File::open(brokers.directory()).expect("the brokers have created it");
+    rustix::fs::syncfs(directory).expect("no fault occurs");
+}
+
+fn light_round(topic: &Topic) -> [f64; 3] {
+    let (starts, clock) = (topic.ends(), Stopwatch::start());
+    let records_max = WRITE_RECORDS_MAX / topic.brokers.addresses().len() as u64;
+    let records = topic.produce(Duration::from_millis(scaled(WRITE_MS)), records_max);
+    // A rate is sustained only if the device keeps up with it.
+    sync(topic.brokers);
+    let megabytes = records as f64 * RECORD_BYTES as f64 / 1e6;
+    let produce = megabytes / clock.elapsed().as_secs_f64();
+
+    topic.brokers.drop_pages();
+    let (ends, clock) = (topic.ends(), Stopwatch::start());
+    assert_eq!(topic.drain(&starts, &ends), records, "every record is read once");
+    let drain = megabytes / clock.elapsed().as_secs_f64();
+
+    let p99 = topic.end_to_end_p99(scaled(PACED_BATCHES));
+    sync(topic.brokers);
+    [produce, drain, p99.as_secs_f64() * 1e3]
+}
+
+fn tool_round(java: &Java, topic: &Topic) -> [f64; 2] {
+    let produce = java.producer_performance(topic, scaled(TOOL_RECORDS));
+    sync(topic.brokers);
+    topic.brokers.drop_pages();
+    let consume = java.consumer_performance(topic, scaled(TOOL_RECORDS));
+    [produce, consume].map(|records_per_s| records_per_s * RECORD_BYTES as f64 / 1e6)
+}
+
+/// Runs the topics in turn, and compares the first with each of the others.
+fn compare<const N: usize>(
+    table: &mut RatioTable,
+    work: &str,
+    rows: [Row; N],
+    topics: &[Topic; 3],
+    round: impl Fn(&Topic) -> [f64; N],
+) {
+    let before = BusyTime::now();
+    let results: Vec<_> = (0..rounds()).map(|_| topics.each_ref().map(&round)).collect();
+    for (row, (name, unit, goals)) in rows.into_iter().enumerate() {
+        let values = |side: usize| results.iter().map(|result| result[side][row]).collect();
+        for (other, beside) in ["Kafka with syncs", "Kafka's defaults"].into_iter().enumerate() {
+            let (work, relation) = (format!("{work}, {name}"), Relation::Ratio);
+            let comparison = Comparison { work, unit, beside, relation, goal: goals[other] };
+            table.gathered_beside(comparison, values(0), values(1 + other), before);
+        }
+    }
+}
+
+fn main() {
+    if !is_measuring() {
+        return;
+    }
+    let Some(java) = Java::from_environment() else {
+        return println!("skipped: `benches/rivals --kafka` runs the comparison with Apache Kafka");
+    };
+    let mut table = RatioTable::new("apache_kafka", env!("CARGO_TARGET_TMPDIR"));
+    for (replicas, name) in [(1, "one replica"), (3, "three replicas")] {
+        for partitions in [100, 1_000] {
+            let work = format!("{name}, {partitions} partitions");
+            if !is_wanted(&work) {
+                continue;
+            }
+            let scratch = Scratch::new(env!("CARGO_TARGET_TMPDIR"));
+            let kafka = Brokers::kafka(&java, scratch.join("kafka"), replicas);
+            let palisade = Brokers::palisade(scratch.join("palisade"), replicas);
+            let topics = [
+                Topic::create(&palisade, "synced", partitions, &[]),
+                Topic::create(&kafka, "synced", partitions, &[("flush.messages", "1")]),
+                Topic::create(&kafka, "default", partitions, &[]),
+            ];
+            // The JVM compiles its hot code during these rounds.
+            for topic in topics.iter().chain(&topics) {
+                light_round(topic);
+            }
+            compare(&mut table, &work, LIGHT_ROWS, &topics, light_round);
+            // The tools' own JVM takes most of a small machine, so one case is enough.
+            if (replicas, partitions) == (1, 100) {
+                compare(&mut table, &work, TOOL_ROWS, &topics, |topic| tool_round(&java, topic));
+            }
+        }
+    }
+    table.finish();
+}
