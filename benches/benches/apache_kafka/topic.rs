@@ -1,5 +1,5 @@
-//! A topic, and the light client's loads on it. The client has a thread for each leader, and sends
-//! ready-made requests, five at a time as the Java producer does.
+//! A topic, and the light client's loads on it. The client has a thread for each connection, and
+//! sends ready-made requests, five at a time as the Java producer does.
 
 use std::net::SocketAddr;
 use std::time::{Duration, UNIX_EPOCH};
@@ -23,6 +23,9 @@ const BATCH_RECORDS: u64 = 16;
 /// At full speed, a request stays just below the Java producer's limit of 1 MiB.
 const REQUEST_BATCHES_MAX: usize = 60;
 const REQUESTS_IN_FLIGHT: usize = 5;
+/// The connections to each leader at full speed. Kafka serves one request of a connection at a
+/// time, so with a single one it could not overlap its syncs.
+const PRODUCERS: usize = 8;
 /// The time between two batches at the fixed rate.
 const PACE: Duration = Duration::from_micros(4_096);
 const FETCH_WAIT_MS: i32 = 500;
@@ -87,6 +90,16 @@ fn send_all<'f>(leader: &Leader, mut frames: impl Iterator<Item = &'f Vec<u8>>) 
     }
 }
 
+/// Runs `work` for each leader and its number, on threads of their own.
+fn in_parallel<T: Send>(leaders: &[Leader], work: impl Fn(usize, &Leader) -> T + Sync) -> Vec<T> {
+    let work = &work;
+    std::thread::scope(|scope| {
+        let spawn = |(number, leader)| scope.spawn(move || work(number, leader));
+        let threads: Vec<_> = leaders.iter().enumerate().map(spawn).collect();
+        threads.into_iter().map(|it| it.join().expect("the client has not failed")).collect()
+    })
+}
+
 impl<'a> Topic<'a> {
     /// Creates a topic with a replica on every broker, and waits until it is served.
     pub(crate) fn create(
@@ -116,16 +129,6 @@ impl<'a> Topic<'a> {
             let leaders = find_leaders(&mut connection, name, partitions)?;
             let topic = Topic { brokers, name, leaders, batch: make_batch() };
             topic.leaders.iter().all(|it| topic.ends_at(it).is_some()).then_some(topic)
-        })
-    }
-
-    /// Runs `work` for each leader and its number, on threads of their own.
-    fn on_leaders<T: Send>(&self, work: impl Fn(usize, &Leader) -> T + Sync) -> Vec<T> {
-        let work = &work;
-        std::thread::scope(|scope| {
-            let spawn = |(number, leader)| scope.spawn(move || work(number, leader));
-            let threads: Vec<_> = self.leaders.iter().enumerate().map(spawn).collect();
-            threads.into_iter().map(|it| it.join().expect("the client has not failed")).collect()
         })
     }
 
@@ -164,7 +167,11 @@ impl<'a> Topic<'a> {
     pub(crate) fn produce(&self, length: Duration, records_max: u64) -> u64 {
         let partitions: usize = self.leaders.iter().map(|it| it.partitions.len()).sum();
         let laps = records_max / BATCH_RECORDS / partitions as u64;
-        let produced = self.on_leaders(|_, leader| {
+        let shares = self.leaders.iter().flat_map(|Leader { address, partitions }| {
+            let shares = partitions.chunks(partitions.len().div_ceil(PRODUCERS));
+            shares.map(|some| Leader { address: *address, partitions: some.to_vec() })
+        });
+        let produced = in_parallel(&shares.collect::<Vec<_>>(), |_, leader| {
             let (requests, clock) =
                 (self.requests(leader, REQUEST_BATCHES_MAX), Stopwatch::start());
             send_all(
@@ -177,7 +184,7 @@ impl<'a> Topic<'a> {
 
     /// Reads all records between two results of [`ends`](Self::ends), and returns their number.
     pub(crate) fn drain(&self, starts: &[Offsets], ends: &[Offsets]) -> u64 {
-        let read = self.on_leaders(|number, leader| {
+        let read = in_parallel(&self.leaders, |number, leader| {
             let mut consumer = Consumer::new(leader.address, self.name, starts[number].clone());
             let mut records = 0;
             while *consumer.positions() != ends[number] {
@@ -192,7 +199,7 @@ impl<'a> Topic<'a> {
     pub(crate) fn end_to_end_p99(&self, batches: u64) -> Duration {
         let (starts, leaders) = (self.ends(), self.leaders.len() as u64);
         let count = batches.div_ceil(leaders);
-        let latencies = self.on_leaders(|number, leader| {
+        let latencies = in_parallel(&self.leaders, |number, leader| {
             let (starts, requests) = (&starts[number], self.requests(leader, 1));
             let mut consumer = Consumer::new(leader.address, self.name, starts.clone());
             // The session is set up before the schedule starts.
