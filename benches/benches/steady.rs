@@ -13,10 +13,13 @@ use palisade_benches::built_program;
 use palisade_benches::figure::{Goal, Relation};
 use palisade_benches::machine::BusyTime;
 use palisade_benches::ratio::{
-    Comparison, RatioTable, is_measuring, is_tracking, is_wanted, rounds, scaled,
+    Comparison, RatioTable, is_measuring, is_tracking, is_trial, is_wanted, rounds, scaled,
 };
 use palisade_benches::scratch::Scratch;
 use serde_json::Value;
+
+/// A run of this length includes a pass of retention, which comes every ten seconds.
+const RETENTION_RUN_MS: u64 = 13_000;
 
 /// Runs the command with `flags`, and returns its report.
 fn steady(flags: &str, runtime_ms: u64) -> Value {
@@ -58,7 +61,10 @@ fn drain(table: &mut RatioTable) {
         return;
     }
     let before = BusyTime::now();
-    let [with, without] = alternate(["--backlog 512m", "--backlog 0"], 8_000);
+    let [with, without] =
+        alternate(["--keep 256m --backlog 512m", "--keep 256m --backlog 0"], RETENTION_RUN_MS);
+    let has_expired = |report: &Value| report["expired_records"] != 0;
+    assert!(is_trial() || with.iter().chain(&without).all(has_expired), "retention has not run");
     table.gathered_beside(
         row(format!("{work}, a drain beside it"), "MB/s", "alone", Goal::RelationAtLeast(0.7)),
         values(&with, "/drain_mb_per_s"),
@@ -114,7 +120,7 @@ fn main() {
     group.sampling_mode(SamplingMode::Flat).bench_function("end-to-end p99", |bencher| {
         // A sample is one run, and criterion divides the result by its count of iterations.
         bencher.iter_custom(|count| {
-            let report = steady("--backlog 256m --keep 256m", 2_000);
+            let report = steady("--backlog 256m --keep 256m", RETENTION_RUN_MS);
             let p99 = Duration::from_secs_f64(values(&[report], "/end_to_end_us/p99")[0] / 1e6);
             p99 * u32::try_from(count).expect("a few seconds hold fewer latencies")
         });
