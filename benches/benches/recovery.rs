@@ -57,12 +57,13 @@ fn open_crashed(directory: &Path) -> Engine {
 fn open_and_fill(directory: &Path) -> Engine {
     let engine = open_crashed(directory);
     let batch = batch_filling(64 << 10);
-    for index in 0..scaled(CRASH_PARTITIONS) {
-        let name: PartitionName = format!("crash/{index}").parse().expect("a name");
-        let partition = block_on(engine.open_partition(&name)).expect("a partition is created");
-        for count in [CHECKPOINTED_GROUPS, CRASH_GROUPS] {
+    // The second partition creates the journal, which gives the first one a new checkpoint.
+    for count in [CHECKPOINTED_GROUPS, CRASH_GROUPS] {
+        for index in 0..scaled(CRASH_PARTITIONS) {
+            let name: PartitionName = format!("crash/{index}").parse().expect("a name");
+            let partition = block_on(engine.open_partition(&name)).expect("the partition opens");
             let work = AppendWork { count, window: 64 };
-            block_on(append_many(partition.clone(), batch.clone(), work));
+            block_on(append_many(partition, batch.clone(), work));
             settle(directory);
         }
     }
