@@ -79,6 +79,12 @@ impl Envelope {
         Ok((FieldReader::at(header, ENVELOPE_BYTES, what), stored))
     }
 
+    /// The envelope that opens `bytes`, for a structure whose earlier versions are still valid.
+    pub(crate) fn or_earlier(self, bytes: &[u8]) -> Envelope {
+        let found = FieldReader::at(bytes, self.magic.len(), self.what).u16();
+        Envelope { version: found.unwrap_or(1).clamp(1, self.version), ..self }
+    }
+
     /// Like [`open`](Self::open), but skips validation, for a header that this process wrote or
     /// already validated.
     pub(crate) fn reopen(self, bytes: &[u8]) -> Result<(FieldReader<'_>, u32), FormatError> {

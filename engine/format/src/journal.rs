@@ -30,6 +30,9 @@
 //! | 64 | | batches, back to back, in the order of the table |
 //!
 //! Table entry, 32 bytes: stream id 16, partition index 4, bytes of its batches 4, base offset 8.
+//!
+//! A frame above 256 KiB has version 2 and one entry. Its table comes before the batches, so that a
+//! group's buffer can become the frame. The field at 56 is still 64 plus the size of the batches.
 
 use super::envelope::{ENVELOPE_BYTES, Envelope};
 use super::error::{FormatError, Structure};
@@ -43,8 +46,11 @@ pub const FRAME_HEADER_BYTES: usize = 64;
 /// The size of one entry in a frame's table.
 pub const FRAME_ENTRY_BYTES: usize = 32;
 
-/// The maximum size of a frame, including padding.
+/// The maximum size of a frame with several entries, including padding.
 pub const FRAME_BYTES_MAX: usize = 256 << 10;
+
+/// The maximum size of a frame with one entry.
+const LARGE_FRAME_BYTES_MAX: usize = crate::BATCH_BYTES_MAX + BLOCK_BYTES;
 
 /// The position of a journal's first frame.
 pub const FIRST_FRAME_POSITION: Position = Position(BLOCK_BYTES as u64);
@@ -53,6 +59,8 @@ const HEADER: Envelope = Envelope::of_payload(Structure::JournalHeader, *b"PJNL"
 
 const FRAME: Envelope =
     Envelope { what: Structure::JournalFrame, magic: *b"PJFR", version: 1, header_bytes: 64 };
+
+const LARGE_FRAME: Envelope = Envelope { version: 2, ..FRAME };
 
 const _: () = assert!(FRAME.header_bytes as usize == FRAME_HEADER_BYTES);
 
@@ -143,19 +151,18 @@ pub struct FrameHeader {
     pub durable: FrameSequence,
     /// Frames below this sequence were no longer needed when this frame was submitted.
     pub tail: FrameSequence,
-    /// The position of the table, relative to the start of the frame.
+    /// The size of the header and the batches. Up to [`FRAME_BYTES_MAX`], the table follows them.
     pub table_at: u32,
 }
 
 impl FrameHeader {
-    /// Writes the header at the start of `frame`, and `entries` at `table_at`.
+    /// Writes the header at the start of `frame`, and `entries` as its table.
     ///
     /// # Panics
     ///
     /// If `frame` is too short, or the number of `entries` differs from the header's count.
     pub fn write(&self, frame: &mut [u8], entries: impl Iterator<Item = FrameEntry>) {
-        let table_at = self.table_at as usize;
-        let mut table = FieldWriter::at(frame, table_at);
+        let mut table = FieldWriter::at(frame, self.table_range().start);
         let mut count = 0;
         for entry in entries {
             table.raw(&entry.partition.stream.0.to_le_bytes());
@@ -165,7 +172,7 @@ impl FrameHeader {
             count += 1;
         }
         assert!(count == self.entries, "the table is as long as the header says");
-        let table_crc = crc32fast::hash(&frame[table_at..self.length_bytes()]);
+        let table_crc = crc32fast::hash(&frame[self.table_range()]);
         let header = &mut frame[..FRAME_HEADER_BYTES];
         let mut fields = FieldWriter::at(header, ENVELOPE_BYTES);
         fields.u32(self.entries);
@@ -177,7 +184,7 @@ impl FrameHeader {
         fields.u32(self.table_at);
         fields.u32(table_crc);
         debug_assert!(fields.position() == FRAME_HEADER_BYTES);
-        FRAME.seal(header);
+        self.envelope().seal(header);
     }
 
     /// Decodes only the header at the start of `bytes`.
@@ -206,7 +213,7 @@ impl FrameHeader {
         let (header, stored) = FrameHeader::decode_with_crc(frame)?;
         let needed = header.length_bytes();
         let what = Structure::JournalFrame;
-        let Some(table) = frame.get(header.table_at as usize..needed) else {
+        let Some(table) = frame.get(..needed).map(|frame| &frame[header.table_range()]) else {
             return Err(FormatError::Truncated { what, bytes: frame.len(), needed });
         };
         let computed = crc32fast::hash(table);
@@ -243,8 +250,28 @@ impl FrameHeader {
         self.length_bytes().next_multiple_of(BLOCK_BYTES)
     }
 
+    /// Returns the position of the first batch in the frame.
+    #[must_use]
+    pub fn batches_at(&self) -> usize {
+        if self.is_large() { self.table_range().end } else { FRAME_HEADER_BYTES }
+    }
+
+    fn table_range(&self) -> std::ops::Range<usize> {
+        let start = if self.is_large() { FRAME_HEADER_BYTES } else { self.table_at as usize };
+        start..start + self.entries as usize * FRAME_ENTRY_BYTES
+    }
+
+    fn is_large(&self) -> bool {
+        self.entries == 1 && self.length_bytes() > FRAME_BYTES_MAX
+    }
+
+    fn envelope(&self) -> Envelope {
+        if self.is_large() { LARGE_FRAME } else { FRAME }
+    }
+
     fn decode_with_crc(bytes: &[u8]) -> Result<(FrameHeader, u32), FormatError> {
-        let (mut fields, _) = FRAME.open(bytes)?;
+        let envelope = LARGE_FRAME.or_earlier(bytes);
+        let (mut fields, _) = envelope.open(bytes)?;
         let header = FrameHeader {
             entries: fields.u32()?,
             journal: JournalId(fields.u64()?),
@@ -256,18 +283,22 @@ impl FrameHeader {
         };
         let table_crc = fields.u32()?;
         header.check_limits()?;
+        if header.envelope().version != envelope.version {
+            return Err(FRAME.field("length", header.length_bytes() as u64));
+        }
         Ok((header, table_crc))
     }
 
     fn check_limits(&self) -> Result<(), FormatError> {
         let table_at = self.table_at as usize;
-        if !(FRAME_HEADER_BYTES..FRAME_BYTES_MAX).contains(&table_at) {
+        let bytes_max = if self.is_large() { LARGE_FRAME_BYTES_MAX } else { FRAME_BYTES_MAX };
+        if !(FRAME_HEADER_BYTES..bytes_max).contains(&table_at) {
             return Err(FRAME.field("table position", table_at as u64));
         }
         if self.entries == 0 || self.entries as usize > FRAME_BYTES_MAX / FRAME_ENTRY_BYTES {
             return Err(FRAME.field("entries", u64::from(self.entries)));
         }
-        if self.padded_bytes() > FRAME_BYTES_MAX {
+        if self.padded_bytes() > bytes_max {
             return Err(FRAME.field("length", self.length_bytes() as u64));
         }
         if self.sequence.0 == 0 || self.durable > self.sequence || self.tail > self.durable {
@@ -368,5 +399,20 @@ mod tests {
         let mut block = vec![1; BLOCK_BYTES];
         header.write(&mut block);
         assert_eq!(JournalHeader::decode(&block), Ok(header));
+    }
+
+    #[test]
+    fn frame_of_version_2_keeps_its_bytes() {
+        let entry = FrameEntry { batches_bytes: 1 << 20, ..entries()[1] };
+        let header = FrameHeader { entries: 1, table_at: 64 + entry.batches_bytes, ..header() };
+        let mut frame = vec![0xab; header.length_bytes()];
+
+        header.write(&mut frame, [entry].into_iter());
+
+        let (head, batches) = frame.split_at(header.batches_at());
+        crate::assert_golden("journal_frame_head.v2.bin", head);
+        assert!(batches == vec![0xab; 1 << 20]);
+        assert_eq!(FrameHeader::decode_table(&frame), Ok((header, vec![entry])));
+        assert!(FrameHeader::decode_table(&frame[..frame.len() - 1]).is_err());
     }
 }

@@ -20,6 +20,8 @@
 //! |---|---|
 //! | 8, 8 | pack id, number of the block |
 //! | 4 + n x 41 | runs: segment, base offset, records (4), position, bytes (4), time, flag (1) |
+//!
+//! An index block with a run above 1 MiB has version 2, with the same fields.
 
 use std::fmt;
 use std::ops::{Range, RangeInclusive};
@@ -32,6 +34,7 @@ use crate::id::{BLOCK_BYTES, Offset, Position, SegmentId};
 
 const SUMMARY: Envelope = Envelope::of_payload(Structure::PackIndex, *b"PPSM", 1);
 const INDEX_BLOCK: Envelope = Envelope::of_payload(Structure::PackIndex, *b"PPIX", 1);
+const LARGE_INDEX_BLOCK: Envelope = Envelope { version: 2, ..INDEX_BLOCK };
 
 const RUN_ENTRY_BYTES: usize = 41;
 const RUN_KEY_BYTES: usize = 24;
@@ -40,8 +43,9 @@ const RUN_KEY_BYTES: usize = 24;
 pub const RUNS_PER_BLOCK: usize =
     (BLOCK_BYTES - WRAPPED_HEADER_BYTES - 8 - 8 - 4) / RUN_ENTRY_BYTES;
 
-/// The largest valid run. Writers stay well below it.
+/// The largest valid run in each version.
 const RUN_BYTES_MAX: u32 = 1 << 20;
+const LARGE_RUN_BYTES_MAX: u32 = 8 << 20;
 
 /// With four ids in a word, about one lookup in 200 is a false positive.
 const IDS_PER_FILTER_WORD: usize = 4;
@@ -217,7 +221,9 @@ pub fn encode_index_block(index: &mut Vec<u8>, pack: PackId, number: u64, runs: 
     }
     let start = index.len();
     index.resize(start + BLOCK_BYTES, 0);
-    INDEX_BLOCK.wrap_into(&fields.bytes, &mut index[start..]);
+    let is_large = runs.iter().any(|run| run.bytes > RUN_BYTES_MAX);
+    let envelope = if is_large { LARGE_INDEX_BLOCK } else { INDEX_BLOCK };
+    envelope.wrap_into(&fields.bytes, &mut index[start..]);
 }
 
 /// Decodes index block `number` at the start of `bytes`.
@@ -226,7 +232,9 @@ pub fn decode_index_block(
     pack: &PackEntry,
     number: u64,
 ) -> Result<Vec<Run>, FormatError> {
-    let mut fields = INDEX_BLOCK.unwrap(bytes)?;
+    let envelope = LARGE_INDEX_BLOCK.or_earlier(bytes);
+    let bytes_max = if envelope.version == 1 { RUN_BYTES_MAX } else { LARGE_RUN_BYTES_MAX };
+    let mut fields = envelope.unwrap(bytes)?;
     expect(&mut fields, "pack id", pack.id.0)?;
     expect(&mut fields, "block number", number)?;
     let runs = fields.list(RUN_ENTRY_BYTES, |fields| {
@@ -235,7 +243,7 @@ pub fn decode_index_block(
         let next_offset = next_offset.ok_or_else(|| fields.refuse("base offset", base_offset.0))?;
         let (position, bytes) = (Position(fields.u64()?), fields.u32()?);
         let end = position.0.saturating_add(u64::from(bytes));
-        if bytes > RUN_BYTES_MAX || position < pack.data.start || end > pack.data.end.0 {
+        if bytes > bytes_max || position < pack.data.start || end > pack.data.end.0 {
             return Err(fields.refuse("position", position.0));
         }
         let (last_time, has_state) = (WallTime(fields.u64()?), fields.u8()? != 0);
@@ -317,5 +325,16 @@ pub(crate) mod tests {
 
         assert!(runs().iter().all(|run| summary.may_have(run.segment)));
         assert!(others < 200, "{others}");
+    }
+
+    #[test]
+    fn index_block_of_version_2_keeps_its_bytes() {
+        let (runs, mut block) = (vec![Run { bytes: 4 << 20, ..runs()[1] }], Vec::new());
+        let pack = PackEntry { data: Position(8192)..Position(5 << 20), ..entry() };
+
+        encode_index_block(&mut block, pack.id, 0, &runs);
+
+        crate::assert_golden("pack_index_block.v2.bin", &block);
+        assert_eq!(decode_index_block(&block, &pack, 0), Ok(runs));
     }
 }

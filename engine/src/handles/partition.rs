@@ -212,7 +212,7 @@ impl Partition {
     /// 32 KiB or more is never copied again: the device reads it from the reservation, and tail
     /// readers share the same bytes.
     ///
-    /// A packed partition is the exception: it copies batches of up to 72 KiB into the journal.
+    /// A packed partition is the exception: it copies batches of up to 256 KiB into the journal.
     ///
     /// # Errors
     ///

@@ -13,6 +13,7 @@ use crate::listener::{Demand, StoreEvent};
 use crate::log::StoredLog;
 use crate::log::state::StoredState;
 use crate::segment_set::open_segment::WritableSegment;
+use crate::write::buffer::BufferedGroup;
 use crate::write::group_commit::{GatheredBytes, GroupsInFlight};
 use crate::write::route::{DIRECT_BYTES_MIN, Route, RouteInputs, choose};
 
@@ -125,7 +126,10 @@ impl StoredLog {
             journal.is_ready() && !journal.has_space_for(batch_bytes)
         };
         if state.is_packed() && store.may_pack(batch_bytes) && is_journal_full() {
-            store.flush_if_idle();
+            // With entries pending, a flush would end the bulk file before it is worth keeping.
+            if store.journal.borrow().pending() == 0 {
+                store.flush_if_idle();
+            }
             self.resume_later();
         }
     }
@@ -180,6 +184,25 @@ impl StoredLog {
             self.push_entry(state, span, batches.len(), |target| target.copy_from_slice(batches));
         }
         FillOutcome::Done
+    }
+
+    /// The size of the oldest buffered group, if it becomes a frame of its own.
+    pub(super) fn large_group_bytes(&self) -> Option<usize> {
+        let state = self.state.borrow();
+        let is_large = |bytes: &usize| self.store.journal.borrow().is_large(*bytes);
+        let may_write = state.is_packed() && self.lifecycle.is_running();
+        state.buffer.oldest_bytes().filter(|bytes| may_write && is_large(bytes))
+    }
+
+    /// Makes the buffer of the oldest group the open frame, which must be empty.
+    pub(super) fn open_large_frame(self: &Rc<Self>) {
+        let state = &mut *self.state.borrow_mut();
+        let BufferedGroup { extent, filled_bytes, base_offset, next_offset, epoch, .. } =
+            state.buffer.take_oldest().expect("the log has a large group");
+        self.store.journal.borrow_mut().frames.open.adopt(extent, filled_bytes);
+        let span = EntrySpan { base_offset, next_offset, epoch };
+        self.push_entry(state, span, filled_bytes - GROUP_HEADER_BYTES, |_| {});
+        self.claim_journal_space(state);
     }
 
     /// The first journal frame that may hold batches missing from the segments.

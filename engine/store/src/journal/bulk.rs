@@ -39,8 +39,8 @@ impl<F> BulkFile<F> {
         self.space.start..self.end
     }
 
-    fn used_thirds(&self) -> u64 {
-        3 * (self.end.0 - self.space.start.0) / (self.space.end.0 - self.space.start.0)
+    fn used_quarters(&self) -> u64 {
+        4 * (self.end.0 - self.space.start.0) / (self.space.end.0 - self.space.start.0)
     }
 
     /// The position of an entry's batches, if the entry is long and its frame is in this file.
@@ -105,14 +105,14 @@ impl<F: Clone> BulkFiles<F> {
 
     /// Returns whether the current file should become a pack, before it is full.
     pub(crate) fn is_flush_due(&self) -> bool {
-        self.ready.front().is_some_and(|current| current.used_thirds() >= 2)
+        self.ready.front().is_some_and(|current| current.used_quarters() >= 2)
     }
 
     /// Ends the current file, if it has a frame. Returns it if it has enough to become a pack.
     pub(crate) fn close(&mut self) -> Option<BulkFile<F>> {
         let current = self.ready.pop_front_if(|current| !current.frames.is_empty())?;
         self.closed.extend(current.frames.last().map(|(last, _)| (current.number, *last)));
-        (current.used_thirds() >= 1).then_some(current)
+        (current.used_quarters() >= 1).then_some(current)
     }
 
     /// Returns whether a file should be created, or removed now that no frame below `tail` counts.
@@ -143,6 +143,10 @@ impl<F: Clone> BulkFiles<F> {
     /// The numbers of the files that take frames or will, each with the end of its space for them.
     pub(super) fn ready(&self) -> impl Iterator<Item = (u64, Position)> {
         self.ready.iter().map(|file| (file.number, file.space.end))
+    }
+
+    pub(crate) fn is_enabled(&self) -> bool {
+        self.space.is_some()
     }
 
     /// Wants no more files, because the file system cannot allocate them.
@@ -189,8 +193,8 @@ mod tests {
             .collect();
 
         assert_eq!(
-            states[2..],
-            [(true, false), (true, true), (true, true), (true, true), (false, true)]
+            states[1..],
+            [(true, false), (true, true), (true, true), (true, true), (true, true), (false, true)]
         );
     }
 

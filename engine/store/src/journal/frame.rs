@@ -3,8 +3,13 @@
 use std::ops::Range;
 
 use palisade_engine_format::id::{BLOCK_BYTES, Offset, PartitionId};
-use palisade_engine_format::{FRAME_ENTRY_BYTES, FRAME_HEADER_BYTES, FrameEntry, FrameHeader};
+use palisade_engine_format::{
+    FRAME_BYTES_MAX, FRAME_ENTRY_BYTES, FRAME_HEADER_BYTES, FrameEntry, FrameHeader,
+    GROUP_HEADER_BYTES,
+};
 use palisade_engine_io::arena::Extent;
+
+const _: () = assert!(GROUP_HEADER_BYTES == FRAME_HEADER_BYTES + FRAME_ENTRY_BYTES);
 
 /// Collects the batches of many partitions for the next frame.
 #[derive(Debug, Default)]
@@ -45,6 +50,16 @@ impl OpenFrame {
         self.buffer = Some(buffer);
     }
 
+    /// Takes the buffer of a group with `filled_bytes`. Its batches are then where the first
+    /// [`push`](Self::push) would write them. The frame must be sealed right after that push.
+    pub(super) fn adopt(&mut self, mut group: Extent, filled_bytes: usize) {
+        assert!(self.table.is_empty(), "a group's buffer becomes a frame of its own");
+        if filled_bytes <= FRAME_BYTES_MAX {
+            group.as_mut_slice().copy_within(GROUP_HEADER_BYTES..filled_bytes, FRAME_HEADER_BYTES);
+        }
+        self.buffer = Some(group);
+    }
+
     /// Adds an entry, which must fit, and lets `write` fill in its batches. Returns their position.
     pub(super) fn push(
         &mut self,
@@ -54,7 +69,10 @@ impl OpenFrame {
         write: impl FnOnce(&mut [u8]),
     ) -> Range<u32> {
         assert!(self.fits(bytes), "the caller has made room");
-        let start = FRAME_HEADER_BYTES + self.batches_bytes;
+        let start = match GROUP_HEADER_BYTES + bytes > FRAME_BYTES_MAX {
+            true => GROUP_HEADER_BYTES,
+            false => FRAME_HEADER_BYTES + self.batches_bytes,
+        };
         let buffer = self.buffer.as_mut().expect("a frame with room has a buffer");
         write(&mut buffer.as_mut_slice()[start..start + bytes]);
         self.batches_bytes += bytes;

@@ -3,6 +3,7 @@
 //!
 //! The results give each of a journal's files its own range of positions, from [`bulk_start`].
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -10,8 +11,8 @@ use std::time::Duration;
 
 use palisade_engine_format::id::{BLOCK_BYTES, JournalId, Offset, PartitionId, Position};
 use palisade_engine_format::{
-    BatchHeader, FIRST_FRAME_POSITION, FRAME_BYTES_MAX, FRAME_HEADER_BYTES, FormatError,
-    FrameEntry, FrameHeader, FrameSequence, JournalHeader,
+    BatchHeader, FIRST_FRAME_POSITION, FRAME_BYTES_MAX, FormatError, FrameEntry, FrameHeader,
+    FrameSequence, JournalHeader,
 };
 use palisade_engine_io::arena::Extent;
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile};
@@ -149,7 +150,7 @@ pub(super) async fn scan(
         let head = reader.at(position, BLOCK_BYTES).await?;
         position = match FrameHeader::decode(head) {
             Ok(header) if header.journal == journal && header.position == position => {
-                let bytes = reader.at(position, header.padded_bytes()).await?;
+                let bytes = &reader.frame(position, header.padded_bytes()).await?;
                 let frame = found_frame(bytes, &header, base.plus(position.0));
                 // A corrupt or partly overwritten frame may have other frames inside its range.
                 let skipped = if frame.is_whole { header.padded_bytes() } else { BLOCK_BYTES };
@@ -175,7 +176,7 @@ fn found_frame(bytes: &[u8], header: &FrameHeader, position: Position) -> FoundF
     let Ok((_, entries)) = FrameHeader::decode_table(bytes) else {
         return FoundFrame { positions, is_whole: false, parts: None };
     };
-    let mut at = FRAME_HEADER_BYTES;
+    let mut at = header.batches_at();
     let mut parts = Vec::with_capacity(entries.len());
     for entry in entries {
         let batches = &bytes[at..][..entry.batches_bytes as usize];
@@ -238,6 +239,24 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
+    /// Like [`at`](Self::at), for any size. The arena may be smaller than the writer's was.
+    async fn frame(
+        &mut self,
+        position: Position,
+        bytes: usize,
+    ) -> Result<Cow<'_, [u8]>, DiskError> {
+        if bytes <= FRAME_BYTES_MAX {
+            return self.at(position, bytes).await.map(Cow::Borrowed);
+        }
+        let mut frame = Vec::with_capacity(bytes);
+        for start in (0..bytes).step_by(FRAME_BYTES_MAX) {
+            let part_bytes = FRAME_BYTES_MAX.min(bytes - start);
+            let part = self.at(position.plus(start as u64), part_bytes).await?;
+            frame.extend_from_slice(&part[..part_bytes.min(part.len())]);
+        }
+        Ok(Cow::Owned(frame))
+    }
+
     /// Returns the bytes from `position` on: at least `bytes` of them, unless the file ends first.
     async fn at(&mut self, position: Position, bytes: usize) -> Result<&[u8], DiskError> {
         let held_end = self.start.0 + self.window.as_ref().map_or(0, Extent::len) as u64;

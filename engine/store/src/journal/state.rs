@@ -10,7 +10,8 @@ use palisade_engine_format::id::{
     BLOCK_BYTES, Epoch, JournalId, Offset, PartitionId, PartitionIndex, Position, StreamId,
 };
 use palisade_engine_format::{
-    FRAME_BYTES_MAX, FRAME_ENTRY_BYTES, FrameHeader, FrameSequence, JournalMark,
+    BATCH_BYTES_MAX, FRAME_BYTES_MAX, FRAME_ENTRY_BYTES, FrameHeader, FrameSequence,
+    GROUP_HEADER_BYTES, JournalMark,
 };
 use palisade_engine_io::AnyFile;
 use palisade_engine_io::arena::{Extent, SharedExtent};
@@ -22,11 +23,16 @@ use super::file::journal_path;
 use super::live_frames::LiveFrames;
 use super::space::{Lap, Space};
 
-/// The largest group in a small journal, and in one that has this much space and memory. The second
-/// holds a batch with 64 KiB of records.
-const GROUP_BYTES_MAX_SMALL: usize = 32 << 10;
-const GROUP_BYTES_MAX: usize = 72 << 10;
+/// The largest group that every shared frame can take: in a small journal, and in one that has this
+/// much space and memory. A larger group may become a frame of its own.
+const SHARED_BYTES_MAX_SMALL: usize = 32 << 10;
+const SHARED_BYTES_MAX: usize = 72 << 10;
 const LARGE_JOURNAL_BYTES_MIN: u64 = 1 << 20;
+
+/// The fractions (1/n) of the file and of the memory that one group may take. With the default
+/// sizes, they admit the largest batch.
+const GROUP_FILE_SHARE: u64 = 15;
+const GROUP_MEMORY_SHARE: usize = 3;
 
 /// The most bytes of frames in one bulk file.
 const BULK_BYTES_MAX: u64 = 512 << 20;
@@ -77,6 +83,7 @@ pub(crate) struct Journal<O> {
     file_bytes: u64,
     memory_bytes_max: usize,
     group_bytes_max: usize,
+    shared_bytes_max: usize,
     file: JournalFile<AnyFile>,
     /// Whether the file has ever been durable.
     was_created: bool,
@@ -97,14 +104,21 @@ impl<O> Journal<O> {
     /// journal.
     pub(crate) fn new(id: JournalId, file_bytes: u64, memory_bytes_max: usize) -> Journal<O> {
         let is_large = file_bytes.min(memory_bytes_max as u64) >= LARGE_JOURNAL_BYTES_MIN;
-        // A flush is due at two thirds of a bulk file, and so at half of the memory.
-        let bulk_bytes = (memory_bytes_max as u64 / 4 * 3).min(file_bytes).min(BULK_BYTES_MAX);
+        let shared_bytes_max = if is_large { SHARED_BYTES_MAX } else { SHARED_BYTES_MAX_SMALL };
+        let share_bytes = usize::try_from(file_bytes / GROUP_FILE_SHARE).unwrap_or(usize::MAX);
+        let share_bytes = share_bytes.min(memory_bytes_max / GROUP_MEMORY_SHARE);
+        // Its frames stay in memory until they are flushed, so a file of this size never overflows.
+        let bulk_bytes = (memory_bytes_max as u64).min(file_bytes / 3 * 4).min(BULK_BYTES_MAX);
         let bulk_bytes = bulk_bytes.next_multiple_of(BLOCK_BYTES as u64);
         Journal {
             id,
             file_bytes: file_bytes.next_multiple_of(BLOCK_BYTES as u64),
-            memory_bytes_max: memory_bytes_max.max(2 * frame_for(GROUP_BYTES_MAX_SMALL)),
-            group_bytes_max: if is_large { GROUP_BYTES_MAX } else { GROUP_BYTES_MAX_SMALL },
+            memory_bytes_max: memory_bytes_max.max(2 * frame_for(SHARED_BYTES_MAX_SMALL)),
+            group_bytes_max: match is_large {
+                true => share_bytes.clamp(shared_bytes_max, GROUP_HEADER_BYTES + BATCH_BYTES_MAX),
+                false => shared_bytes_max,
+            },
+            shared_bytes_max,
             bulk: BulkFiles::new(if is_large { bulk_bytes } else { 0 }),
             file: if file_bytes < JOURNAL_BYTES_MIN {
                 JournalFile::Frozen
@@ -230,6 +244,15 @@ impl<O> Journal<O> {
         self.waiting_bytes = self.waiting_bytes - before + bytes;
     }
 
+    pub(crate) fn first_waiting(&self) -> Option<&O> {
+        self.waiting.front()
+    }
+
+    /// Returns whether a buffered group becomes a frame of its own.
+    pub(crate) fn is_large(&self, group_bytes: usize) -> bool {
+        group_bytes > self.shared_bytes_max
+    }
+
     /// Dequeues the oldest owner. `bytes_of` must return the size that it is queued with.
     pub(crate) fn take_waiting(&mut self, bytes_of: impl Fn(&O) -> usize) -> Option<O> {
         let owner = self.waiting.pop_front()?;
@@ -281,7 +304,7 @@ impl<O> Journal<O> {
         // A close guess matters: the freed rest of a larger buffer would sit between long-lived
         // frames and fragment the arena.
         let usual = self.last_frame_bytes.max(2 * open.capacity_bytes());
-        let kept_free = if self.waiting.is_empty() { 0 } else { frame_for(self.group_bytes_max) };
+        let kept_free = if self.waiting.is_empty() { 0 } else { frame_for(self.shared_bytes_max) };
         let bytes = usual.max(needed).min(FRAME_BYTES_MAX - kept_free);
         let bytes = bytes.next_multiple_of(BLOCK_BYTES);
         let fits = self.fits(bytes) && (kept_free == 0 || self.fits(bytes + kept_free));
@@ -293,7 +316,7 @@ impl<O> Journal<O> {
     pub(crate) fn sizes_for_pending(&self) -> impl Iterator<Item = usize> {
         let whole = |bytes: usize| bytes.next_multiple_of(BLOCK_BYTES);
         let wanted = whole(self.pending_bytes()).min(FRAME_BYTES_MAX);
-        let least = self.frames.open.capacity_bytes() + frame_for(self.group_bytes_max);
+        let least = self.frames.open.capacity_bytes() + frame_for(self.shared_bytes_max);
         let halve = move |bytes: &usize| (*bytes > least).then(|| whole(bytes / 2).max(least));
         std::iter::successors(Some(wanted), halve).filter(|bytes| self.fits(*bytes))
     }
@@ -303,7 +326,8 @@ impl<O> Journal<O> {
         self.pending_bytes().min(FRAME_BYTES_MAX) <= self.frames.open.capacity_bytes()
     }
 
-    fn fits(&self, frame_bytes: usize) -> bool {
+    /// Returns whether the file and the memory have space for one more frame.
+    pub(super) fn fits(&self, frame_bytes: usize) -> bool {
         let JournalFile::Ready { space, .. } = &self.file else { return false };
         // Space is free only once a durable header has released it, so there must always be room
         // for the frame with that header. Without live frames, this frame is the one.
@@ -412,8 +436,9 @@ impl<O> Journal<O> {
     pub(crate) fn needs_write_back(&self) -> bool {
         let is_occupied = match &self.file {
             JournalFile::Ready { space, .. } => {
-                let is_blocked =
-                    !self.waiting.is_empty() && !self.fits(frame_for(self.group_bytes_max));
+                let group_bytes =
+                    self.waiting_bytes.clamp(self.shared_bytes_max, self.group_bytes_max);
+                let is_blocked = !self.waiting.is_empty() && !self.fits(frame_for(group_bytes));
                 is_blocked || space.occupied_bytes() > self.file_bytes / 2
             }
             _ => false,

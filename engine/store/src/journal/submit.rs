@@ -1,11 +1,12 @@
 //! Submits the shard's journal frames, in which the small batches of many partitions share one
 //! synchronous write, and delivers their completions.
 
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
 
 use palisade_engine_format::FrameSequence;
+use palisade_engine_format::id::BLOCK_BYTES;
 use palisade_engine_io::disk::DiskError;
 
 use super::append::FillOutcome;
@@ -82,6 +83,7 @@ impl Store {
             // The queued partitions write to their own segments instead.
             while let Some(log) = self.take_queued() {
                 log.submit();
+                log.progress.notify_waiters();
             }
             return false;
         }
@@ -91,6 +93,10 @@ impl Store {
         if journal.lingers(GROUP_BYTES_TARGET, || self.clock.now().boottime) {
             self.run_queue.linger_journal();
             return false;
+        }
+        let first = journal.borrow().first_waiting().and_then(Weak::upgrade);
+        if let Some(group_bytes) = first.and_then(|log| log.large_group_bytes()) {
+            return self.submit_large_group(group_bytes);
         }
         let mut visited = journal.take_visited();
         if self.make_room_for_queued() {
@@ -106,6 +112,17 @@ impl Store {
         }
         journal.reuse_visited(visited);
         is_submitted
+    }
+
+    /// Submits the open frame, and then the first queued group as a frame of its own. Without space
+    /// for it, the end of a write-back schedules the journal again.
+    fn submit_large_group(self: &Rc<Self>, group_bytes: usize) -> bool {
+        self.submit_open_frame();
+        if !self.journal.borrow().fits(group_bytes.next_multiple_of(BLOCK_BYTES)) {
+            return false;
+        }
+        self.take_queued().expect("the group's log is queued").open_large_frame();
+        self.submit_open_frame()
     }
 
     /// Grows the open frame for the queued partitions. If space or memory is short, it makes room

@@ -132,6 +132,8 @@ impl Store {
             return Ok(());
         }
         let sequence = self.add_pack(flush).await?;
+        let has_bulk_files = self.journal.borrow().bulk.is_enabled();
+        self.shared.shares.borrow_mut().begin_flush(flush.bytes, has_bulk_files);
         let mut pacer = Pacer::new(self.runtime.as_ref());
         let mut members = flush.members.drain(..);
         while let Some(member) = members.next() {
@@ -145,7 +147,7 @@ impl Store {
                 self.shared.table.state_mut().note_garbage_in(run.segment);
             }
             if let Some(log) = log {
-                log.finish_flush(flush.end, sequence, &member, flush.bytes);
+                log.finish_flush(flush.end, sequence, &member);
             }
             pacer.step(1).await;
         }
@@ -216,14 +218,8 @@ impl StoredLog {
         flush.add(member, plan.bytes, frames);
     }
 
-    /// Records that the entries below `end` are durable in pack `sequence`, which has `pack_bytes`.
-    fn finish_flush(
-        self: &Rc<Self>,
-        end: EntryId,
-        sequence: u64,
-        member: &Member,
-        pack_bytes: u64,
-    ) {
+    /// Records that the entries below `end` are durable in pack `sequence`.
+    fn finish_flush(self: &Rc<Self>, end: EntryId, sequence: u64, member: &Member) {
         let (first_time, run) = member.packed();
         let (store, state) = (&self.store, &mut *self.state.borrow_mut());
         let shared = &store.shared;
@@ -232,9 +228,10 @@ impl StoredLog {
         if self.files.mark_unsaved() {
             shared.unsaved.borrow_mut().push(Rc::downgrade(self));
         }
+        let is_hot = shared.shares.borrow_mut().record(self.id, member.traffic);
         let packed_bytes = state.segments.packed().map_or(0, |packed| packed.bytes);
         if packed_bytes >= self.settings.get().first_segment_bytes && !self.lifecycle.has_ended() {
-            if member.is_hot(pack_bytes) {
+            if is_hot {
                 self.want_promotion(state);
             }
             if packed_bytes >= state.packed_bytes_max(self.settings.get()) {

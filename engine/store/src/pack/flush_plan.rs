@@ -11,6 +11,7 @@ use palisade_engine_io::disk::DiskError;
 use palisade_engine_io::prefetch::prefetch;
 
 use super::Pacer;
+use super::traffic_share::Traffic;
 use super::writer::{NewPack, PackWriter, describe_batches};
 use crate::files::file_io::FileIo;
 use crate::journal::{BulkFile, EntryId, LONG_ENTRY_BYTES_MIN, LiveFrames};
@@ -22,14 +23,6 @@ pub(super) const AHEAD: usize = 8;
 /// The bytes that are prefetched of each entry's batches.
 const PREFETCHED_BYTES: usize = 192;
 
-/// A partition is hot if one flush has this much of it. Its write-backs are then large enough to be
-/// cheap, and its records need no merge.
-const HOT_BYTES_MIN: u32 = 128 << 10;
-
-/// Long entries are written once without a segment file too. They count only in a partition that
-/// has this fraction (1/n) of the flush, and whose groups are therefore large.
-const HOT_SHARE: u64 = 8;
-
 /// One partition's share of a flush.
 pub(super) struct Member {
     pub(super) log: Weak<StoredLog>,
@@ -38,7 +31,7 @@ pub(super) struct Member {
     newest: EntryId,
     /// Once its entries are in the pack: their earliest time, and all of them as one run.
     packed: Option<(WallTime, Run)>,
-    long_bytes: u32,
+    pub(super) traffic: Traffic,
 }
 
 impl Member {
@@ -48,7 +41,7 @@ impl Member {
         oldest: EntryId,
         newest: EntryId,
     ) -> Self {
-        Member { log, segment, oldest, newest, packed: None, long_bytes: 0 }
+        Member { log, segment, oldest, newest, packed: None, traffic: Traffic::default() }
     }
 
     /// The earliest time, and all batches as one run.
@@ -56,16 +49,12 @@ impl Member {
         self.packed.as_ref().expect("the pack has every member")
     }
 
-    /// Returns whether the partition should have a segment file, after a flush of `flush_bytes`.
-    pub(super) fn is_hot(&self, flush_bytes: u64) -> bool {
-        let bytes = self.packed().1.bytes;
-        let is_dominant = u64::from(bytes) * HOT_SHARE >= flush_bytes;
-        bytes - if is_dominant { 0 } else { self.long_bytes } >= HOT_BYTES_MIN
-    }
-
     fn note_packed(&mut self, first_time: WallTime, run: Run) {
         if run.bytes as usize >= LONG_ENTRY_BYTES_MIN {
-            self.long_bytes += run.bytes;
+            self.traffic.long_bytes += run.bytes;
+            self.traffic.long_entries += 1;
+        } else {
+            self.traffic.short_bytes += run.bytes;
         }
         match &mut self.packed {
             None => self.packed = Some((first_time, run)),
@@ -195,7 +184,7 @@ fn list_entries<O>(
 ) {
     members.iter().for_each(|member| prefetch(frames.entry(member.newest), 1));
     for (at, member) in members.iter_mut().enumerate().rev() {
-        (member.packed, member.long_bytes) = (None, 0);
+        (member.packed, member.traffic) = (None, Traffic::default());
         for (id, entry) in frames.chain(member.newest, member.oldest) {
             prefetch(frames.batches(entry).as_ptr(), PREFETCHED_BYTES);
             entries.push((at, id));

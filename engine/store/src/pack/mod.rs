@@ -18,6 +18,7 @@ pub(crate) mod search;
 #[cfg(test)]
 mod search_tests;
 pub(crate) mod shared_store;
+pub(crate) mod traffic_share;
 pub(crate) mod write_space;
 pub(crate) mod writer;
 

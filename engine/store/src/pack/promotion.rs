@@ -178,7 +178,8 @@ impl StoredLog {
             if !self.lifecycle.is_running() {
                 return Ok(());
             }
-            if self.state.borrow().journaled.is_empty() {
+            let awaits_frame = self.store.journal.borrow().is_ready() && self.buffered_bytes() > 0;
+            if self.state.borrow().journaled.is_empty() && !awaits_frame {
                 break;
             }
             self.request_flush(failures).map_err(|error| error.duplicate())?;

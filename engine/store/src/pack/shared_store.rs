@@ -11,6 +11,7 @@ use tokio::sync::Mutex;
 
 use super::garbage::CollectionSchedule;
 use super::reader::PackReader;
+use super::traffic_share::TrafficShares;
 use super::write_space::WriteSpace;
 use crate::files::file_io::FileIo;
 use crate::files::layout::ShardDirectory;
@@ -54,6 +55,7 @@ pub(crate) struct SharedStore {
     pub(super) compaction: Job,
     pub(super) bulk_files: Job,
     pub(super) collections: CollectionSchedule,
+    pub(super) shares: RefCell<TrafficShares>,
     pub(super) is_maintained: Cell<bool>,
     next_sequence: Cell<u64>,
     /// The number of flushes that have failed for lack of space or descriptors, and the last error
@@ -82,6 +84,7 @@ impl SharedStore {
             compaction: Job::default(),
             bulk_files: Job::default(),
             collections: CollectionSchedule::default(),
+            shares: RefCell::default(),
             is_maintained: Cell::new(false),
             next_sequence: Cell::new(1),
             flush_failure: RefCell::default(),

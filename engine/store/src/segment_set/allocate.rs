@@ -232,8 +232,10 @@ impl StoredLog {
             (None, _) => 0,
         };
         let grown = (2 * last_bytes).clamp(settings.first_segment_bytes, settings.segment_bytes);
-        let needed =
-            FIRST_GROUP_POSITION.0 + (state.segments.wanted_bytes() + 4 * BLOCK_BYTES) as u64;
+        // A packed log that has lost its journal brings groups of any size with it.
+        let buffered_bytes = if state.is_packed() { state.buffer.bytes() } else { 0 };
+        let wanted_bytes = state.segments.wanted_bytes().max(buffered_bytes);
+        let needed = FIRST_GROUP_POSITION.0 + (wanted_bytes + 4 * BLOCK_BYTES) as u64;
         let needed_bytes = needed.next_multiple_of(BLOCK_BYTES as u64);
         SegmentPlan {
             planned_bytes: grown.next_multiple_of(BLOCK_BYTES as u64).max(needed_bytes),
