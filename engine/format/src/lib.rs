@@ -40,6 +40,8 @@ pub mod producers;
 mod record;
 pub mod record_batch;
 mod record_batch_builder;
+#[doc(hidden)]
+pub mod row_patch;
 pub mod rules;
 pub mod segment_header;
 pub mod stored_batch;

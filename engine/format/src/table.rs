@@ -18,6 +18,9 @@
 //! | 4 | removed pack | id |
 //! | 5 | covered packs | the sequence below which all packs are covered |
 //! | 6 | lost replica | partition 16 + 4; the highest loss generation that it may have promised |
+//! | 7 | changed row | partition 16 + 4; a [patch](crate::row_patch) 4 + n |
+//!
+//! A commit with a changed row has version 2.
 
 use super::envelope::Envelope;
 use super::error::{FormatError, Structure};
@@ -27,6 +30,7 @@ use crate::WallTime;
 use crate::id::{BLOCK_BYTES, PartitionId, PartitionIndex, Position, StreamId};
 
 const ENVELOPE: Envelope = Envelope::of_payload(Structure::Table, *b"PTBL", 1);
+const WITH_PATCHES: Envelope = Envelope { version: 2, ..ENVELOPE };
 
 /// The size of the smallest entry.
 const ENTRY_BYTES_MIN: usize = 9;
@@ -51,6 +55,8 @@ pub struct TableVersion {
 pub enum TableEntry<'a> {
     /// A partition and its encoded checkpoint.
     Row(PartitionId, &'a [u8]),
+    /// A partition and the difference from its previous row.
+    Patch(PartitionId, &'a [u8]),
     Deleted(PartitionId),
     Pack(PackEntry),
     PackRemoved(PackId),
@@ -84,14 +90,17 @@ impl<'a> Commit<'a> {
         self.entries.iter().for_each(|entry| entry.encode(&mut fields));
         let bytes = usize::from(ENVELOPE.header_bytes) + fields.bytes.len();
         let mut padded = vec![0; bytes.next_multiple_of(BLOCK_BYTES)];
-        ENVELOPE.wrap_into(&fields.bytes, &mut padded);
+        let has_patch = self.entries.iter().any(|entry| matches!(entry, TableEntry::Patch(..)));
+        let envelope = if has_patch { WITH_PATCHES } else { ENVELOPE };
+        envelope.wrap_into(&fields.bytes, &mut padded);
         padded
     }
 
     /// Decodes the commit at position `at` of a whole file. Also returns its padded size.
     pub fn decode(file: &'a [u8], at: usize) -> Result<(Commit<'a>, usize), FormatError> {
         let bytes = file.get(at..).unwrap_or_default();
-        let mut fields = ENVELOPE.unwrap(bytes)?;
+        let envelope = WITH_PATCHES.or_earlier(bytes);
+        let mut fields = envelope.unwrap(bytes)?;
         let version = TableVersion {
             table: fields.u64()?,
             generation: fields.bounded("generation")?,
@@ -104,7 +113,7 @@ impl<'a> Commit<'a> {
         }
         let entries = fields.list(ENTRY_BYTES_MIN, TableEntry::decode)?;
         fields.end()?;
-        let padded_bytes = ENVELOPE.wrapped_bytes(bytes)?.next_multiple_of(BLOCK_BYTES);
+        let padded_bytes = envelope.wrapped_bytes(bytes)?.next_multiple_of(BLOCK_BYTES);
         Ok((Commit { version, position, is_partial, entries }, padded_bytes))
     }
 }
@@ -117,10 +126,10 @@ impl<'a> TableEntry<'a> {
             fields.u32(partition.index.0);
         };
         match self {
-            TableEntry::Row(partition, checkpoint) => {
-                of_partition(1, partition);
-                fields.count(checkpoint.len());
-                fields.raw(checkpoint);
+            TableEntry::Row(partition, bytes) | TableEntry::Patch(partition, bytes) => {
+                of_partition(if matches!(self, TableEntry::Row(..)) { 1 } else { 7 }, partition);
+                fields.count(bytes.len());
+                fields.raw(bytes);
             }
             TableEntry::Deleted(partition) => of_partition(2, partition),
             TableEntry::Lost(partition, loss_generation) => {
@@ -149,9 +158,10 @@ impl<'a> TableEntry<'a> {
 
     fn decode(fields: &mut FieldReader<'a>) -> Result<TableEntry<'a>, FormatError> {
         Ok(match fields.u8()? {
-            1 => {
+            kind @ (1 | 7) => {
+                let entry = if kind == 1 { TableEntry::Row } else { TableEntry::Patch };
                 let (partition, bytes) = (decode_partition(fields)?, fields.u32()?);
-                TableEntry::Row(partition, fields.raw(bytes as usize)?)
+                entry(partition, fields.raw(bytes as usize)?)
             }
             2 => TableEntry::Deleted(decode_partition(fields)?),
             3 => TableEntry::Pack(decode_pack(fields)?),
@@ -230,5 +240,16 @@ mod tests {
             flipped[at] ^= 4;
             assert!(Commit::decode(&flipped, 0).is_err(), "byte {at}");
         }
+    }
+
+    #[test]
+    fn commit_of_version_2_keeps_its_bytes() {
+        let partition = PartitionId { stream: StreamId(7 << 70), index: PartitionIndex(3) };
+        let patch = TableEntry::Patch(partition, b"\x02\0\0\0\x1e\0\0\0\x03\0\0\0new");
+        let commit = Commit { entries: vec![patch], ..commit() };
+        let bytes = commit.encode();
+
+        crate::assert_golden("table_commit.v2.bin", &bytes);
+        assert_eq!(Commit::decode(&bytes, 0), Ok((commit, BLOCK_BYTES)));
     }
 }

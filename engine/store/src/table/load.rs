@@ -3,6 +3,7 @@
 //! One commit is written at a time, to both copies. A commit that is invalid in both was therefore
 //! torn by a crash, unless a later one exists or the end mark is beyond it.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::PathBuf;
 
@@ -11,7 +12,7 @@ use palisade_engine_format::id::{BLOCK_BYTES, PartitionId};
 use palisade_engine_format::order::IndirectSort as _;
 use palisade_engine_format::pack::PackEntry;
 use palisade_engine_format::table::{Commit, TableEntry, TableVersion};
-use palisade_engine_format::{Checkpoint, FormatError, Structure};
+use palisade_engine_format::{Checkpoint, FormatError, Structure, row_patch};
 use palisade_engine_io::disk::{Disk, DiskError, DiskOperation};
 
 use super::end_mark::EndMark;
@@ -171,10 +172,12 @@ fn decode(
 }
 
 /// Refuses rows that would put two logs into one partition or one segment.
-fn decode_rows(rows: BTreeMap<PartitionId, &[u8]>) -> Result<Vec<Checkpoint>, FormatError> {
+fn decode_rows(
+    rows: BTreeMap<PartitionId, PatchedRow<'_>>,
+) -> Result<Vec<Checkpoint>, FormatError> {
     let mut segments = HashSet::with_capacity(rows.len());
-    let decode = |(partition, bytes): (PartitionId, _)| {
-        let row = Checkpoint::decode(bytes)?;
+    let decode = |(partition, row): (PartitionId, PatchedRow<'_>)| {
+        let row = Checkpoint::decode(&row.bytes()?)?;
         if row.partition != partition {
             return Err(refuse("partition of a row", partition.index.0.into()));
         }
@@ -186,10 +189,24 @@ fn decode_rows(rows: BTreeMap<PartitionId, &[u8]>) -> Result<Vec<Checkpoint>, Fo
     rows.into_iter().map(decode).collect()
 }
 
+/// A row as it was last written whole, and its changes since.
+#[derive(Default)]
+struct PatchedRow<'a> {
+    whole: &'a [u8],
+    patches: Vec<&'a [u8]>,
+}
+
+impl PatchedRow<'_> {
+    fn bytes(&self) -> Result<Cow<'_, [u8]>, FormatError> {
+        let whole = Cow::Borrowed(self.whole);
+        self.patches.iter().try_fold(whole, |row, patch| Ok(row_patch::apply(&row, patch)?.into()))
+    }
+}
+
 /// The result of the commits so far.
 #[derive(Default)]
 struct Content<'a> {
-    rows: BTreeMap<PartitionId, &'a [u8]>,
+    rows: BTreeMap<PartitionId, PatchedRow<'a>>,
     deleted: BTreeSet<PartitionId>,
     lost: BTreeMap<PartitionId, u64>,
     packs: Vec<PackEntry>,
@@ -201,7 +218,10 @@ impl<'a> Content<'a> {
             TableEntry::Row(partition, checkpoint) => {
                 self.deleted.remove(&partition);
                 self.lost.remove(&partition);
-                self.rows.insert(partition, checkpoint);
+                self.rows.insert(partition, PatchedRow { whole: checkpoint, patches: Vec::new() });
+            }
+            TableEntry::Patch(partition, patch) => {
+                self.rows.entry(partition).or_default().patches.push(patch)
             }
             TableEntry::Deleted(partition) => {
                 self.rows.remove(&partition);

@@ -1,13 +1,13 @@
 //! The durable content of a table, in memory. It does no I/O.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::Range;
 use std::rc::Rc;
 
 use palisade_engine_format::id::{Offset, PartitionId, SegmentId, StreamId};
 use palisade_engine_format::pack::{PackEntry, PackId, Run};
 use palisade_engine_format::table::{ENTRY_BYTES_MAX, TableEntry};
-use palisade_engine_format::{Checkpoint, WallTime};
+use palisade_engine_format::{Checkpoint, WallTime, row_patch};
 
 use super::garbage_scope::{GarbageScope, OPEN_TIME};
 use crate::files::layout::ShardDirectory;
@@ -16,10 +16,17 @@ use crate::pack::Pack;
 /// The end of a segment that is still growing.
 const OPEN_END: Offset = Offset(u64::MAX);
 
+/// A shorter row is always written whole.
+const PATCHED_BYTES_MIN: usize = 2 << 10;
+
+/// So is every row whose sequence is a multiple of this, because an open applies the patches.
+const WHOLE_ROW_EVERY: u64 = 64;
+
 /// One partition's checkpoint.
 #[derive(Debug)]
 pub(crate) struct Row {
     encoded: Box<[u8]>,
+    may_patch: bool,
     /// In the order of the log.
     packed: Box<[PackedRange]>,
 }
@@ -44,7 +51,10 @@ impl Row {
             closed.map(|it| range(it.segment, it.base_offset, it.end_offset, it.last_time));
         let active = checkpoint.active.filter(|active| active.is_packed());
         let active = active.map(|it| range(it.segment, it.base_offset, OPEN_END, OPEN_TIME));
-        Row { encoded: checkpoint.encode().into(), packed: closed.chain(active).collect() }
+        let encoded = checkpoint.encode();
+        let may_patch = encoded.len() >= PATCHED_BYTES_MIN
+            && !checkpoint.sequence.is_multiple_of(WHOLE_ROW_EVERY);
+        Row { encoded: encoded.into(), may_patch, packed: closed.chain(active).collect() }
     }
 
     /// Yields this row's segments that have records which `later` lacks.
@@ -73,9 +83,12 @@ pub(crate) enum TableChange {
 }
 
 impl TableChange {
-    pub(super) fn as_entry(&self) -> TableEntry<'_> {
+    pub(super) fn as_entry<'a>(&'a self, patch: Option<&'a [u8]>) -> TableEntry<'a> {
         match self {
-            TableChange::Row(partition, row) => TableEntry::Row(*partition, &row.encoded),
+            TableChange::Row(partition, row) => match patch {
+                Some(patch) => TableEntry::Patch(*partition, patch),
+                None => TableEntry::Row(*partition, &row.encoded),
+            },
             TableChange::Deleted(partition) => TableEntry::Deleted(*partition),
             TableChange::Lost(partition, generation) => TableEntry::Lost(*partition, *generation),
             TableChange::Pack(pack) => TableEntry::Pack(pack.clone()),
@@ -154,6 +167,24 @@ impl TableState {
                 below.for_each(|pack| pack.cover());
             }
         }
+    }
+
+    /// For each change of the next commit, the patch that can be written in its place.
+    pub(super) fn patches(&self, changes: &[TableChange]) -> Vec<Option<Vec<u8>>> {
+        let mut changed = HashSet::with_capacity(changes.len());
+        let patch_of = |change: &TableChange| {
+            let (partition, row) = match change {
+                TableChange::Row(partition, row) => (partition, Some(row)),
+                TableChange::Deleted(partition) => (partition, None),
+                _ => return None,
+            };
+            // After an earlier change in the same commit, the previous row is not the one here.
+            let is_first = changed.insert(*partition);
+            let new = &row.filter(|row| is_first && row.may_patch)?.encoded;
+            let patch = row_patch::diff(&self.rows.get(partition)?.encoded, new);
+            (patch.len() < new.len() / 2).then_some(patch)
+        };
+        changes.iter().map(patch_of).collect()
     }
 
     fn note_shortened(&mut self, partition: &PartitionId, later: &[PackedRange]) {

@@ -86,7 +86,8 @@ impl Table {
         self.state.borrow()
     }
 
-    /// For changes that need not be durable, or that a snapshot is about to make durable.
+    /// For changes that need not be durable, or that a snapshot is about to make durable. A row may
+    /// change this way only before the first commit, because patches refer to it.
     pub(crate) fn state_mut(&self) -> RefMut<'_, TableState> {
         self.state.borrow_mut()
     }
@@ -162,13 +163,16 @@ impl Table {
                 None => return Err(error),
             }
         }
+        let patches = self.state().patches(changes);
         let commit = loop {
             let is_new = files.is_none();
             if is_new {
                 self.replace_making_room(files).await?;
             }
             let open = files.as_mut().expect("the table has files");
-            let commit = open.encode(changes.iter().map(TableChange::as_entry).collect(), false);
+            let entries =
+                changes.iter().zip(&patches).map(|(it, patch)| it.as_entry(patch.as_deref()));
+            let commit = open.encode(entries.collect(), false);
             match open.reserve(&self.io, commit.len()).await {
                 Ok(()) => break commit,
                 // Most of the files is obsolete commits, whose space a snapshot frees.
