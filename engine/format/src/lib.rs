@@ -41,6 +41,8 @@ mod record;
 pub mod record_batch;
 mod record_batch_builder;
 #[doc(hidden)]
+pub mod row;
+#[doc(hidden)]
 pub mod row_patch;
 pub mod rules;
 pub mod segment_header;

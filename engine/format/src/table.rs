@@ -12,7 +12,7 @@
 //!
 //! | kind | entry | fields |
 //! |---|---|---|
-//! | 1 | row | partition 16 + 4; its checkpoint 4 + n, with its own header |
+//! | 1 | row | partition 16 + 4; the [row](crate::row) 4 + n |
 //! | 2 | deleted partition | partition 16 + 4 |
 //! | 3 | pack | id, sequence, runs, summary bytes, data start, end, first, last time; covered |
 //! | 4 | removed pack | id |

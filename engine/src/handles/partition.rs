@@ -397,7 +397,7 @@ impl Partition {
         self.query(|reply| Query::Map(offset, reply)).await
     }
 
-    async fn query<T>(
+    pub(super) async fn query<T>(
         &self,
         query: impl FnOnce(oneshot::Sender<Result<T, ReadError>>) -> Query,
     ) -> Result<T, ReadError> {
@@ -447,8 +447,9 @@ impl Partition {
     /// Returns the offset of the first record whose client [timestamp](crate::Record::timestamp) is
     /// at least `time`. Timestamps need not increase. Damaged records are skipped.
     ///
-    /// Client timestamps have no index on disk. A search reads the part of the log before its
-    /// result that no search has read since the partition was opened, and then about 1 MiB.
+    /// An index on disk leads to the batch if the timestamps keep pace with the append times, and
+    /// otherwise to a span of 4 MiB, or about 1/100 of a longer log. The index lacks the records of
+    /// release 0.2.0 and the last ones before a crash, so the first search after an open reads them.
     ///
     /// # Errors
     ///

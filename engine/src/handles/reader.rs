@@ -14,6 +14,9 @@ use crate::partition::{Read, ReadAnswer, ReadMode, TruncationWatch, Verification
 /// The size of each read that the reader submits.
 const READ_BYTES: usize = 1 << 20;
 
+/// The size of the first read of a search, which often needs only one batch.
+const PROBE_BYTES: usize = 4 << 10;
+
 const MODE: ReadMode = ReadMode { waits_for_room: true, ..ReadMode::ORDINARY };
 
 /// Whether the reader maps closed segments, and the current map.
@@ -70,6 +73,7 @@ enum Progress {
 pub struct Reader {
     partition: Partition,
     next_offset: Offset,
+    read_bytes: usize,
     wait: Wait,
     verification: Verification,
     maps: Maps,
@@ -90,6 +94,7 @@ impl Reader {
         Reader {
             partition,
             next_offset: from,
+            read_bytes: READ_BYTES,
             wait,
             verification,
             maps,
@@ -163,6 +168,12 @@ impl Reader {
         self.restart_at(offset);
     }
 
+    /// Continues at `offset` with small reads, which grow to the usual size.
+    pub(super) fn probe_at(&mut self, offset: Offset) {
+        self.restart_at(offset);
+        self.read_bytes = PROBE_BYTES;
+    }
+
     /// Discards the prefetched batches and continues at `offset`.
     pub(super) fn restart_at(&mut self, offset: Offset) {
         self.ready.clear();
@@ -206,7 +217,9 @@ impl Reader {
                 Ok(answer) => {
                     self.next_offset = answer.next_offset;
                     let has_more = answer.next_offset < answer.watermarks.committed;
-                    if has_more && !answer.batches.is_empty() && !self.has_map() {
+                    if self.read_bytes < READ_BYTES {
+                        self.read_bytes *= 4;
+                    } else if has_more && !answer.batches.is_empty() && !self.has_map() {
                         self.pending = Some(self.partition.start_read(self.next_read(), MODE));
                     }
                     self.ready.extend(answer.batches);
@@ -289,7 +302,7 @@ impl Reader {
 
     fn next_read(&self) -> Read {
         Read {
-            bytes_max: READ_BYTES,
+            bytes_max: self.read_bytes,
             wait: self.wait,
             verification: self.verification,
             ..Read::from(self.next_offset)

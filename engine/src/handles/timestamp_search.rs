@@ -8,6 +8,7 @@ use tokio::sync::Mutex;
 use super::partition::Partition;
 use super::reader::Reader;
 use crate::partition::TimestampIndex;
+use crate::shard::Query;
 
 /// Returns the first offset whose timestamp is at least `time`.
 pub(super) async fn search(
@@ -20,10 +21,13 @@ pub(super) async fn search(
     let mut index = partition.record.timestamps.get_or_init(new_index).lock().await;
     loop {
         // The reader comes first, so that it reports any truncation that the index has missed.
-        let reader = partition.reader(Offset::ZERO);
+        let mut reader = partition.reader(Offset::ZERO);
+        reader.probe_at(Offset::ZERO);
         let watermarks = partition.watermarks();
         index.refresh(watermarks.log_start);
-        match scan(reader, &mut index, watermarks.log_start..watermarks.committed, time).await {
+        match scan(partition, reader, &mut index, watermarks.log_start..watermarks.committed, time)
+            .await
+        {
             Err(ReadError::BelowLogStart { .. } | ReadError::Truncated { .. }) => {}
             found => return found,
         }
@@ -31,19 +35,29 @@ pub(super) async fn search(
 }
 
 async fn scan(
+    partition: &Partition,
     mut reader: Reader,
     index: &mut TimestampIndex,
     log: std::ops::Range<Offset>,
     time: WallTime,
 ) -> Result<Option<Offset>, ReadError> {
-    let mut next = log.start;
+    let (mut next, mut candidates_end) = (log.start, Offset::ZERO);
     loop {
         let candidate = index.skip(next, time);
         if candidate >= log.end {
             return Ok(None);
         }
+        if candidate >= candidates_end {
+            let found = partition.query(|reply| Query::TimestampCandidates(candidate, time, reply));
+            let Some(found) = found.await? else { return Ok(None) };
+            if found.start > candidate {
+                index.note_skipped(log.start, candidate..found.start.min(log.end), time);
+            }
+            (next, candidates_end) = (found.start, found.end);
+            continue;
+        }
         if candidate != reader.next_offset() {
-            reader.restart_at(candidate);
+            reader.probe_at(candidate);
         }
         next = match reader.next().await {
             None => return Ok(None),

@@ -4,6 +4,7 @@
 //! A linearizable read (Raft's ReadIndex) first confirms with an ack quorum that no newer owner can
 //! have acknowledged anything (`PROTOCOL.md` 25).
 
+use std::ops::Range;
 use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
@@ -172,6 +173,24 @@ impl PartitionLog {
         let log_start = self.state.borrow().sequencer.watermarks().log_start;
         self.check_read(&self.state.borrow(), log_start)?;
         self.stored.offset_at(time).await
+    }
+
+    /// Returns the next offsets that a search for a client timestamp has to read.
+    pub(crate) async fn timestamp_candidates(
+        &self,
+        from: Offset,
+        time: WallTime,
+    ) -> Result<Option<Range<Offset>>, ReadError> {
+        loop {
+            let log_start = self.state.borrow().sequencer.watermarks().log_start;
+            self.check_read(&self.state.borrow(), log_start)?;
+            match self.stored.timestamp_candidates(from, time).await {
+                Err(ReadError::Busy { retry_after }) => {
+                    self.context.runtime.sleep(retry_after.max(LIMIT_RETRY_AFTER)).await
+                }
+                found => return found,
+            }
+        }
     }
 
     /// Finds the closed segment that contains `offset`, for a caller to map.

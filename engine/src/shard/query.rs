@@ -1,5 +1,6 @@
 //! The requests that ask about a partition and change nothing.
 
+use std::ops::Range;
 use std::path::Path;
 use std::pin::pin;
 use std::rc::Rc;
@@ -20,6 +21,7 @@ use crate::partition::{EpochEnd, Freshness, LogBounds};
 pub(crate) enum Query {
     Map(Offset, Reply<Option<MapSource>, ReadError>),
     OffsetAt(WallTime, Reply<Offset, ReadError>),
+    TimestampCandidates(Offset, WallTime, Reply<Option<Range<Offset>>, ReadError>),
     WaitFor(Offset, Reply<Watermarks, ReadError>),
     EpochEnd(Epoch, Reply<Option<EpochEnd>, ReadError>),
     Bounds(Freshness, Reply<LogBounds, ReadError>),
@@ -37,6 +39,9 @@ impl Shard {
             }
             Query::OffsetAt(time, reply) => {
                 self.answer(reply, async move { log.offset_at(time).await });
+            }
+            Query::TimestampCandidates(from, time, reply) => {
+                self.answer(reply, async move { log.timestamp_candidates(from, time).await });
             }
             Query::WaitFor(offset, mut reply) => self.context.runtime.spawn(Box::pin(async move {
                 // Leave no waiter behind if the caller drops its future.

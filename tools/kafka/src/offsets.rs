@@ -2,16 +2,17 @@
 
 use futures_util::stream::{self, StreamExt};
 use palisade_engine::error::ChangeError;
-use palisade_engine::{Epoch, Freshness, Offset, Partition, StoredBatch, WallTime};
+use palisade_engine::error::ReadError;
+use palisade_engine::{Epoch, Freshness, Offset, Partition, Read, StoredBatch, WallTime};
 use palisade_kafka_records::Batch;
 
 use crate::cluster::{Cluster, topic};
 use crate::control::Control;
 use crate::protocol::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsResponse, EpochEndOffset,
-    EpochPartition, EpochTopic, EpochTopicResult, ErrorCode, ListOffsetsRequest,
-    ListOffsetsResponse, ListedOffset, ListedTopic, OffsetForLeaderEpochRequest,
-    OffsetForLeaderEpochResponse, TrimmedPartition, TrimmedTopic,
+    EpochPartition, EpochTopic, EpochTopicResult, ErrorCode, ListOffsetsPartition,
+    ListOffsetsRequest, ListOffsetsResponse, ListedOffset, ListedTopic,
+    OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, TrimmedPartition, TrimmedTopic,
 };
 use crate::stored::{as_kafka, read_failed, served_at};
 
@@ -23,6 +24,9 @@ pub(crate) const CONFIRMATIONS_MAX: usize = 1_024;
 
 /// The most partitions that one request trims at a time.
 const TRIMS_MAX: usize = 64;
+
+/// The most partitions that one request searches at a time.
+const SEARCHES_MAX: usize = 16;
 
 /// An offset, and the timestamp of its record or -1.
 type Found = (i64, i64);
@@ -57,8 +61,7 @@ pub(crate) async fn list(
     }
     let mut confirmed = confirm(served).await;
     for asked in request.topics {
-        let mut partitions = Vec::new();
-        for (wanted, partition) in asked.partitions.into_iter().zip(&mut confirmed) {
+        let list = |(wanted, partition): (ListOffsetsPartition, Result<Partition, ErrorCode>)| async move {
             let partition_index = wanted.partition_index;
             let found = match partition {
                 Ok(partition) => find(control, &partition, wanted.timestamp).await,
@@ -67,8 +70,10 @@ pub(crate) async fn list(
             let (error_code, (offset, timestamp)) =
                 (ErrorCode::of(&found), found.unwrap_or((-1, -1)));
             let listed = ListedOffset { partition_index, error_code, ..Default::default() };
-            partitions.push(ListedOffset { offset, timestamp, ..listed });
-        }
+            ListedOffset { offset, timestamp, ..listed }
+        };
+        let wanted: Vec<_> = asked.partitions.into_iter().zip(&mut confirmed).collect();
+        let partitions = stream::iter(wanted).map(list).buffered(SEARCHES_MAX).collect().await;
         topics.push(ListedTopic { name: asked.name, partitions });
     }
     ListOffsetsResponse { topics, ..Default::default() }
@@ -87,23 +92,32 @@ async fn find(
     };
     let mut found = None;
     // The engine finds the batch. If the matching records of that one were trimmed, read on.
-    if let Some(from) = partition.offset_at_timestamp(time).await.map_err(read_failed)? {
-        let mut reader = partition.reader(from);
+    if let Some(mut from) = partition.offset_at_timestamp(time).await.map_err(read_failed)? {
         while found.is_none()
-            && let Some(batch) = reader.next().await
+            && let Some(batch) = batch_at(partition, from).await?
         {
-            found = first_in(control, batch.map_err(read_failed)?, from, timestamp).await?;
+            let next = batch.next_offset();
+            (found, from) = (first_in(control, batch, from, timestamp).await?, next);
         }
     }
     // Records from Palisade's own clients may have no other time than that of their append.
     let from = partition.offset_at(time).await.map_err(read_failed)?;
     if found.is_none_or(|(offset, _)| from.0.cast_signed() < offset)
-        && let Some(batch) = partition.reader(from).next().await
+        && let Some(batch) = batch_at(partition, from).await?
     {
-        let earlier = first_in(control, batch.map_err(read_failed)?, from, timestamp).await?;
+        let earlier = first_in(control, batch, from, timestamp).await?;
         found = found.into_iter().chain(earlier).min();
     }
     Ok(found.unwrap_or((-1, -1)))
+}
+
+async fn batch_at(partition: &Partition, from: Offset) -> Result<Option<StoredBatch>, ErrorCode> {
+    let batch = match partition.read(Read { bytes_max: 1, ..Read::from(from) }).await {
+        // A reader waits for the shard, but reads far more.
+        Err(ReadError::Busy { .. }) => partition.reader(from).next().await.transpose(),
+        answer => answer.map(|answer| answer.batches.into_iter().next()),
+    };
+    batch.map_err(read_failed)
 }
 
 /// Returns a batch's first record at or after `from` whose timestamp is at least `timestamp`.

@@ -1,4 +1,5 @@
 //! A sparse index of the clients' timestamps in one partition, which searches build in memory.
+//! It helps where the stored index is coarse or has a gap.
 //!
 //! Timestamps need not increase, so each span of the log records its highest one. No I/O.
 
@@ -42,6 +43,17 @@ impl TimestampIndex {
         let first = self.spans.partition_point(|span| span.offsets.end <= from);
         let earlier = self.spans[first..].iter().take_while(|span| span.timestamp_max < time);
         earlier.last().map_or(from, |span| span.offsets.end)
+    }
+
+    /// Adds records that are only known to be earlier than `time`.
+    pub(crate) fn note_skipped(
+        &mut self,
+        log_start: Offset,
+        offsets: Range<Offset>,
+        time: WallTime,
+    ) {
+        // They count as a small batch, so that repeated searches do not add a span each.
+        self.note(log_start, offsets, WallTime(time.0.saturating_sub(1)), 0);
     }
 
     /// Adds a batch if it continues the index. The first batch must contain `log_start`.

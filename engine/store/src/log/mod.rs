@@ -8,6 +8,7 @@ pub(crate) mod offsets;
 pub(crate) mod pause;
 pub(crate) mod start;
 pub(crate) mod state;
+pub(crate) mod timestamps;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::mem::offset_of;
@@ -28,6 +29,7 @@ use crate::log::files::StoreFiles;
 use crate::log::lifecycle::Lifecycle;
 use crate::log::offsets::Offsets;
 use crate::log::state::StoredState;
+use crate::log::timestamps::Timestamps;
 use crate::memory::members::ShardMember;
 use crate::retention::{must_roll_for_age, retained_start};
 use crate::segment_set::state::SegmentSet;
@@ -46,6 +48,7 @@ pub struct StoredLog {
     pub id: PartitionId,
     pub lifecycle: Lifecycle,
     pub(crate) offsets: Offsets,
+    pub(crate) timestamps: RefCell<Timestamps>,
     pub(crate) is_replicating: Cell<bool>,
     pub(crate) is_submit_scheduled: Cell<bool>,
     pub(crate) is_resume_scheduled: Cell<bool>,
@@ -89,12 +92,14 @@ impl StoredLog {
         epochs.extend(history.entries());
         let end = LogPoint::new(epochs.last().map_or(Epoch::NONE, |last| last.epoch), next_offset);
         let segments = SegmentSet::new(closed, quarantined, active.as_ref(), next);
+        let spans = store.shared.table.state().timestamp_spans(&id);
         let stored = Rc::new(StoredLog {
             store,
             listener: OnceCell::new(),
             id,
             lifecycle: Lifecycle::default(),
             offsets: Offsets::new(log_start, end),
+            timestamps: RefCell::new(Timestamps::new(spans, log_start..next_offset)),
             is_replicating: Cell::new(false),
             is_submit_scheduled: Cell::new(false),
             is_resume_scheduled: Cell::new(false),

@@ -1,5 +1,6 @@
 //! Finds the first record that was appended at or after a time.
 
+use std::ops::Range;
 use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
@@ -74,6 +75,20 @@ impl StoredLog {
                 }
             }
         })
+    }
+
+    /// Returns the first offsets from `from` on that may have a client timestamp of at least `time`.
+    /// The range may be empty, but ends after `from`.
+    pub async fn timestamp_candidates(
+        self: &Rc<Self>,
+        from: Offset,
+        time: WallTime,
+    ) -> Result<Option<Range<Offset>>, ReadError> {
+        let found = self.timestamps.borrow().find(from, time);
+        let Some((Range { start, end }, appended)) = found else { return Ok(None) };
+        let first =
+            if appended == WallTime::UNKNOWN { start } else { self.offset_at(appended).await? };
+        Ok(Some(first.clamp(start, end)..end))
     }
 
     fn clamp_found(&self, found: Offset) -> Offset {

@@ -14,7 +14,7 @@ use super::open::FoundStreams;
 use super::recover_packed::{needs_packed_recovery, recover_packed};
 use crate::files::streams::delete_partition_directory;
 use crate::store::Store;
-use crate::table::load::{StoredTable, load_table};
+use crate::table::load::{StoredIndexes, StoredTable, load_table};
 use crate::table::state::{Row, TableChange, TableState};
 
 impl Store {
@@ -68,7 +68,7 @@ impl Store {
             found.partitions.push(FoundPartition::of_row(self, row, directory));
         }
         kept.into_iter().for_each(|row| shared.table.state_mut().apply(row));
-        self.recover_rows(&mut found.partitions).await?;
+        self.recover_rows(&mut found.partitions, &table.indexes).await?;
         self.replace_table().await?;
 
         for (id, directory) in directories {
@@ -87,7 +87,11 @@ impl Store {
     }
 
     /// Recovers the packed partitions, and puts all rows into the table's state.
-    async fn recover_rows(&self, found: &mut [FoundPartition]) -> Result<(), OpenLogError> {
+    async fn recover_rows(
+        &self,
+        found: &mut [FoundPartition],
+        indexes: &StoredIndexes,
+    ) -> Result<(), OpenLogError> {
         let shared = &self.shared;
         let is_due = |found: &&mut FoundPartition| found.row().is_some_and(needs_packed_recovery);
         let mut due: Vec<_> = found.iter_mut().filter(is_due).collect();
@@ -108,14 +112,14 @@ impl Store {
                 self.note_unsaved_recovery();
                 for found in due {
                     let row = found.row().expect("the partition has a row");
-                    state.apply(TableChange::Row(row.partition, Row::of(row)));
+                    state.apply(indexes.row(row));
                     found.take_offline(error.duplicate());
                 }
             }
             Err(error) => return Err(error),
         }
         for row in found.iter().filter_map(FoundPartition::row) {
-            state.apply(TableChange::Row(row.partition, Row::of(row)));
+            state.apply(indexes.row(row));
         }
         if !shared.has_unrecovered() {
             state.apply(TableChange::Covered(shared.next_sequence()));
@@ -164,7 +168,8 @@ impl Store {
         };
         let (mut reports, pack) = recover_packed(self, &mut [&mut *row]).await?;
         let path = pack.as_ref().map(|pack| shared.table.directory().pack_path(pack.id));
-        let row = TableChange::Row(row.partition, Row::of(row));
+        let spans = shared.table.state().timestamp_spans(&row.partition);
+        let row = TableChange::Row(row.partition, Row::indexed(row, spans));
         shared
             .commit_packs(pack.map(TableChange::Pack).into_iter().chain([row]).collect(), path)
             .await?;

@@ -14,6 +14,7 @@ use super::drop_plan::DropPlan;
 use super::orphans::{Removal, remove_or_set_aside};
 use crate::error::ChangeError;
 use crate::log::StoredLog;
+use crate::log::timestamps::Timestamps;
 use crate::segment::{SegmentCursor, load_index, segment_path};
 use crate::table::snapshot::CheckpointIntent;
 
@@ -31,6 +32,7 @@ impl StoredLog {
         let closed = self.state.borrow().segments.closed().len();
         self.persist_plan(&plan).await?;
         self.offsets.trim(start);
+        self.timestamps.borrow_mut().trim(start);
         Ok(Dropped(self.state.borrow_mut().segments.shorten(&plan, closed)))
     }
 
@@ -67,6 +69,7 @@ impl StoredLog {
 
     fn drop_suffix(&self, plan: &DropPlan, start: Offset, end: LogPoint) -> Vec<ClosedSegment> {
         self.offsets.replace(start, end);
+        self.timestamps.replace_with(|old| Timestamps::new(old.spans(), start..end.end));
         self.restart_cache();
         self.lifecycle.make_idle();
         self.state.borrow_mut().drop_suffix(plan, end.end)

@@ -4,18 +4,20 @@
 //! torn by a crash, unless a later one exists or the end mark is beyond it.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::path::PathBuf;
 
 use futures_util::future::{LocalBoxFuture, join};
 use palisade_engine_format::id::{BLOCK_BYTES, PartitionId};
 use palisade_engine_format::order::IndirectSort as _;
 use palisade_engine_format::pack::PackEntry;
+use palisade_engine_format::row::{TimestampSpan, spans_of_row};
 use palisade_engine_format::table::{Commit, TableEntry, TableVersion};
 use palisade_engine_format::{Checkpoint, FormatError, Structure, row_patch};
 use palisade_engine_io::disk::{Disk, DiskError, DiskOperation};
 
 use super::end_mark::EndMark;
+use super::state::{Row, TableChange};
 use crate::files::error::SharedError;
 use crate::files::file_io::FileIo;
 use crate::files::layout::ShardDirectory;
@@ -28,6 +30,7 @@ pub struct StoredTable {
     end_bytes: usize,
     /// Ordered by partition.
     pub rows: Vec<Checkpoint>,
+    pub(crate) indexes: StoredIndexes,
     pub deleted: BTreeSet<PartitionId>,
     pub lost: BTreeMap<PartitionId, u64>,
     /// Ordered by sequence.
@@ -50,6 +53,18 @@ impl StoredTable {
             return Err(FormatError::Truncated { what: Structure::Table, bytes, needed });
         }
         Ok(())
+    }
+}
+
+/// The timestamp indexes of a table's rows.
+#[derive(Debug, Default)]
+pub(crate) struct StoredIndexes(HashMap<PartitionId, Vec<TimestampSpan>>);
+
+impl StoredIndexes {
+    /// The change that stores `checkpoint` with its partition's index.
+    pub(crate) fn row(&self, checkpoint: &Checkpoint) -> TableChange {
+        let spans = self.0.get(&checkpoint.partition).cloned().unwrap_or_default();
+        TableChange::Row(checkpoint.partition, Row::indexed(checkpoint, spans))
     }
 }
 
@@ -167,17 +182,30 @@ fn decode(
     packs.sort_indirect_by_key(|pack| pack.sequence);
     let damaged_copy = damaged.map(|copy: usize| paths[copy].clone());
     let spare_copy = is_complete.iter().position(|it| *it).map(|complete| 1 - complete);
-    let rows = decode_rows(rows).map_err(|error| (0, error))?;
-    Ok(StoredTable { version, end_bytes: at, rows, deleted, lost, packs, damaged_copy, spare_copy })
+    let (rows, indexes) = decode_rows(rows).map_err(|error| (0, error))?;
+    Ok(StoredTable {
+        version,
+        end_bytes: at,
+        rows,
+        indexes,
+        deleted,
+        lost,
+        packs,
+        damaged_copy,
+        spare_copy,
+    })
 }
 
 /// Refuses rows that would put two logs into one partition or one segment.
 fn decode_rows(
     rows: BTreeMap<PartitionId, PatchedRow<'_>>,
-) -> Result<Vec<Checkpoint>, FormatError> {
+) -> Result<(Vec<Checkpoint>, StoredIndexes), FormatError> {
+    let mut indexes = HashMap::with_capacity(rows.len());
     let mut segments = HashSet::with_capacity(rows.len());
     let decode = |(partition, row): (PartitionId, PatchedRow<'_>)| {
-        let row = Checkpoint::decode(&row.bytes()?)?;
+        let bytes = row.bytes()?;
+        let row = Checkpoint::decode(&bytes)?;
+        indexes.insert(partition, spans_of_row(&bytes)?);
         if row.partition != partition {
             return Err(refuse("partition of a row", partition.index.0.into()));
         }
@@ -186,7 +214,7 @@ fn decode_rows(
             None => Ok(row),
         }
     };
-    rows.into_iter().map(decode).collect()
+    Ok((rows.into_iter().map(decode).collect::<Result<_, _>>()?, StoredIndexes(indexes)))
 }
 
 /// A row as it was last written whole, and its changes since.

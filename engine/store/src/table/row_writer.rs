@@ -2,6 +2,7 @@
 
 use palisade_engine_format::Checkpoint;
 use palisade_engine_format::id::Offset;
+use palisade_engine_format::row::TimestampSpan;
 use palisade_engine_io::disk::DiskError;
 
 use super::state::{Row, TableChange};
@@ -63,11 +64,22 @@ impl RowWriter {
         self.committed
     }
 
-    /// Makes a checkpoint durable. After an error, either the old or the new one may be on disk.
+    /// Writes the checkpoint of a log that is not open, and keeps its timestamp index.
     pub(crate) async fn write(
         &mut self,
         store: &Store,
         checkpoint: &Checkpoint,
+    ) -> Result<(), DiskError> {
+        let spans = store.shared.table.state().timestamp_spans(&checkpoint.partition);
+        self.write_indexed(store, checkpoint, spans).await
+    }
+
+    /// Makes a checkpoint durable. After an error, either the old or the new one may be on disk.
+    pub(crate) async fn write_indexed(
+        &mut self,
+        store: &Store,
+        checkpoint: &Checkpoint,
+        spans: Vec<TimestampSpan>,
     ) -> Result<(), DiskError> {
         assert!(checkpoint.sequence == self.next_sequence());
         match &self.state {
@@ -78,7 +90,7 @@ impl RowWriter {
         }
         self.state = State::Current;
         self.sequence += 1;
-        let row = TableChange::Row(checkpoint.partition, Row::of(checkpoint));
+        let row = TableChange::Row(checkpoint.partition, Row::indexed(checkpoint, spans));
         store.shared.table.commit([row]).await?;
         self.committed = checkpoint.committed;
         store.counters.checkpoints.add(1);

@@ -73,7 +73,8 @@ impl StoredLog {
             let checkpoint = self.snapshot(summary, writer.next_sequence(), intent);
             self.files.begin_checkpoint();
             let was_unsaved = self.files.take_unsaved();
-            let written = writer.write(&self.store, &checkpoint).await;
+            let spans = self.timestamps.borrow().spans();
+            let written = writer.write_indexed(&self.store, &checkpoint, spans).await;
             if written.is_err() && was_unsaved {
                 self.files.mark_unsaved();
             }

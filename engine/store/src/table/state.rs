@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use palisade_engine_format::id::{Offset, PartitionId, SegmentId, StreamId};
 use palisade_engine_format::pack::{PackEntry, PackId, Run};
+use palisade_engine_format::row::{TimestampSpan, encode_row, spans_of_row};
 use palisade_engine_format::table::{ENTRY_BYTES_MAX, TableEntry};
 use palisade_engine_format::{Checkpoint, WallTime, row_patch};
 
@@ -22,7 +23,7 @@ const PATCHED_BYTES_MIN: usize = 2 << 10;
 /// So is every row whose sequence is a multiple of this, because an open applies the patches.
 const WHOLE_ROW_EVERY: u64 = 64;
 
-/// One partition's checkpoint.
+/// One partition's checkpoint and timestamp index.
 #[derive(Debug)]
 pub(crate) struct Row {
     encoded: Box<[u8]>,
@@ -41,6 +42,10 @@ struct PackedRange {
 
 impl Row {
     pub(crate) fn of(checkpoint: &Checkpoint) -> Row {
+        Row::indexed(checkpoint, Vec::new())
+    }
+
+    pub(crate) fn indexed(checkpoint: &Checkpoint, spans: Vec<TimestampSpan>) -> Row {
         let range = |segment, base: Offset, end, last_time| PackedRange {
             segment,
             offsets: base.max(checkpoint.log_start)..end,
@@ -51,7 +56,7 @@ impl Row {
             closed.map(|it| range(it.segment, it.base_offset, it.end_offset, it.last_time));
         let active = checkpoint.active.filter(|active| active.is_packed());
         let active = active.map(|it| range(it.segment, it.base_offset, OPEN_END, OPEN_TIME));
-        let encoded = checkpoint.encode();
+        let encoded = encode_row(checkpoint, spans);
         let may_patch = encoded.len() >= PATCHED_BYTES_MIN
             && !checkpoint.sequence.is_multiple_of(WHOLE_ROW_EVERY);
         Row { encoded: encoded.into(), may_patch, packed: closed.chain(active).collect() }
@@ -198,6 +203,11 @@ impl TableState {
     pub(crate) fn checkpoint(&self, partition: &PartitionId) -> Option<Checkpoint> {
         let decoded = Checkpoint::decode(&self.rows.get(partition)?.encoded);
         Some(decoded.expect("this process encoded the row"))
+    }
+
+    pub(crate) fn timestamp_spans(&self, partition: &PartitionId) -> Vec<TimestampSpan> {
+        let Some(row) = self.rows.get(partition) else { return Vec::new() };
+        spans_of_row(&row.encoded).expect("this process encoded the row")
     }
 
     pub(crate) fn row_count(&self) -> usize {

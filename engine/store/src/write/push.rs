@@ -75,7 +75,7 @@ impl StoredLog {
     /// Adds a batch that has its offsets, and schedules its write.
     pub fn push(self: &Rc<Self>, space: Space, batch: AppendBatch, stamp: &BatchStamp) {
         let state = &mut *self.state.borrow_mut();
-        let span = self.extend(stamp, batch.records());
+        let span = self.extend(stamp, batch.records(), batch.bytes());
         match (space.0, batch) {
             (Target::OpenFrame, batch) => {
                 return self.push_to_frame(state, span, batch.bytes(), |target| {
@@ -98,7 +98,7 @@ impl StoredLog {
     /// Adds an entry of another replica unchanged, and schedules its write.
     pub fn push_replicated(self: &Rc<Self>, space: Space, entry: &[u8], header: &BatchHeader) {
         let state = &mut *self.state.borrow_mut();
-        let span = self.extend(&header.stamp, header.records);
+        let span = self.extend(&header.stamp, header.records, entry.len());
         match space.0 {
             Target::OpenFrame => {
                 return self
@@ -135,7 +135,7 @@ impl StoredLog {
         stamp: &BatchStamp,
     ) {
         let state = &mut *self.state.borrow_mut();
-        self.extend(stamp, 0);
+        self.extend(stamp, 0, 0);
         state.buffer.open(space.0, stamp.base_offset);
         state.buffer.push_marker(&descriptor.encode(), stamp);
         if self.store.is_standalone() {
@@ -144,14 +144,14 @@ impl StoredLog {
     }
 
     #[inline]
-    fn extend(
-        &self,
-        &BatchStamp { base_offset, epoch, .. }: &BatchStamp,
-        records: u32,
-    ) -> EntrySpan {
+    fn extend(&self, stamp: &BatchStamp, records: u32, bytes: usize) -> EntrySpan {
+        let BatchStamp { base_offset, epoch, .. } = *stamp;
         let next_offset = base_offset.checked_add(records.into()).expect("the log has checked it");
         let span = EntrySpan { base_offset, next_offset, epoch };
         self.offsets.push(span);
+        if records > 0 {
+            self.timestamps.borrow_mut().push(stamp, next_offset, bytes);
+        }
         span
     }
 }

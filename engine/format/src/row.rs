@@ -1,0 +1,96 @@
+//! A row of a table: a checkpoint, and after it an index of the log's client timestamps. The index
+//! is optional. Release 0.2.0 ignores it, and drops it when it writes the row.
+//!
+//! | bytes | field after the checkpoint |
+//! |---|---|
+//! | 1 | 1, for this kind of index |
+//! | 4 + n x 24 | spans: end offset, highest timestamp, largest lead (signed) |
+
+use super::checkpoint::{Checkpoint, ENVELOPE};
+use super::error::{FormatError, Structure};
+use super::fields::{FieldReader, FieldVec};
+use crate::WallTime;
+use crate::id::Offset;
+
+const TIMESTAMP_INDEX: u8 = 1;
+const SPAN_BYTES: usize = 24;
+
+/// Upper bounds for the batches between the previous span and `end`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TimestampSpan {
+    pub end: Offset,
+    pub timestamp_max: WallTime,
+    /// The most microseconds by which a timestamp is ahead of its append time. The highest value
+    /// stands for any larger one too.
+    pub lead_max: i64,
+}
+
+/// Makes `spans` end at or below `end`.
+pub fn truncate_spans(spans: &mut Vec<TimestampSpan>, end: Offset) {
+    let last = spans.partition_point(|span| span.end < end);
+    spans.truncate(if end == Offset::ZERO { 0 } else { last + 1 });
+    if let Some(span) = spans.get_mut(last) {
+        span.end = end;
+    }
+}
+
+/// Encodes a row. Offsets beyond the checkpoint's end may be used again, so they are not indexed.
+pub fn encode_row(checkpoint: &Checkpoint, mut spans: Vec<TimestampSpan>) -> Vec<u8> {
+    let mut fields = FieldVec { bytes: checkpoint.encode() };
+    truncate_spans(&mut spans, checkpoint.next_offset);
+    if !spans.is_empty() {
+        encode_spans(&mut fields, &spans);
+    }
+    fields.bytes
+}
+
+fn encode_spans(fields: &mut FieldVec, spans: &[TimestampSpan]) {
+    fields.u8(TIMESTAMP_INDEX);
+    fields.count(spans.len());
+    for span in spans {
+        fields.u64(span.end.0);
+        fields.u64(span.timestamp_max.0);
+        fields.u64(span.lead_max.cast_unsigned());
+    }
+}
+
+/// Decodes the index of a row.
+pub fn spans_of_row(row: &[u8]) -> Result<Vec<TimestampSpan>, FormatError> {
+    decode_spans(row.get(ENVELOPE.or_earlier(row).wrapped_bytes(row)?..).unwrap_or_default())
+}
+
+fn decode_spans(bytes: &[u8]) -> Result<Vec<TimestampSpan>, FormatError> {
+    if bytes.first() != Some(&TIMESTAMP_INDEX) {
+        return Ok(Vec::new());
+    }
+    let mut fields = FieldReader::at(bytes, 1, Structure::Table);
+    let spans = fields.list(SPAN_BYTES, |fields| {
+        let (end, timestamp_max) = (Offset(fields.u64()?), WallTime(fields.u64()?));
+        Ok(TimestampSpan { end, timestamp_max, lead_max: fields.u64()?.cast_signed() })
+    })?;
+    match spans.is_sorted_by_key(|span| span.end) {
+        true => Ok(spans),
+        false => Err(fields.refuse("order of the timestamp index", spans.len() as u64)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn index_keeps_its_bytes() {
+        let span = |end, lead_max| TimestampSpan {
+            end: Offset(end),
+            timestamp_max: WallTime(77),
+            lead_max,
+        };
+        let (spans, mut fields) = (vec![span(5, -3), span(1 << 40, i64::MAX)], FieldVec::default());
+
+        encode_spans(&mut fields, &spans);
+
+        crate::assert_golden("timestamp_index.v1.bin", &fields.bytes);
+        assert_eq!(decode_spans(&fields.bytes), Ok(spans));
+        assert!(decode_spans(&fields.bytes[..30]).is_err());
+    }
+}
