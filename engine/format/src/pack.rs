@@ -152,6 +152,10 @@ impl PackSummary {
         self.filter[word] & bits == bits
     }
 
+    pub fn memory_bytes(&self) -> usize {
+        size_of::<Self>() + size_of_val(&*self.last_keys) + size_of_val(&*self.filter)
+    }
+
     /// Encodes the summary, padded to whole blocks.
     pub fn encode(&self, pack: PackId) -> Vec<u8> {
         let mut fields = FieldVec::default();

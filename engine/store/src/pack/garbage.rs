@@ -51,11 +51,12 @@ impl PackUsage {
         self.data_bytes.saturating_sub(self.live_bytes)
     }
 
-    /// Returns whether a rewrite frees enough space for what it copies.
-    pub(super) fn is_worth_rewriting(&self, pressure: Pressure) -> bool {
+    /// Returns whether a rewrite frees enough space for what it copies. Retention usually drops the
+    /// rest of a half-empty pack soon, so that one waits until the whole shard `is_mostly_garbage`.
+    pub(super) fn is_worth_rewriting(&self, pressure: Pressure, is_mostly_garbage: bool) -> bool {
         let garbage_bytes = self.garbage_bytes();
         let frees_a_block = garbage_bytes >= BLOCK_BYTES as u64;
-        garbage_bytes > self.live_bytes
+        garbage_bytes > self.live_bytes * if is_mostly_garbage { 1 } else { 7 }
             || match pressure {
                 Pressure::None => false,
                 Pressure::Low => frees_a_block && garbage_bytes >= self.data_bytes / 8,
@@ -123,7 +124,8 @@ mod tests {
     fn less_garbage_is_worth_a_rewrite_as_the_disk_fills() {
         let verdicts = |live_bytes| {
             let usage = PackUsage { live_bytes, ..PackUsage::new(800_000) };
-            [Pressure::None, Pressure::Low, Pressure::Full].map(|it| usage.is_worth_rewriting(it))
+            [Pressure::None, Pressure::Low, Pressure::Full]
+                .map(|it| usage.is_worth_rewriting(it, true))
         };
 
         assert_eq!([399_999, 400_000].map(verdicts), [[true; 3], [false, true, true]]);
@@ -142,5 +144,13 @@ mod tests {
             [Pressure::None, Pressure::Full, Pressure::Full, Pressure::Low, Pressure::Full];
 
         assert_eq!(pressures.map(collects), [false, true, false, false, true]);
+    }
+
+    #[test]
+    fn mostly_live_shard_rewrites_only_nearly_empty_packs() {
+        let usage = |live_bytes| PackUsage { live_bytes, ..PackUsage::new(800_000) };
+
+        assert!(usage(99_999).is_worth_rewriting(Pressure::None, false));
+        assert!(!usage(100_000).is_worth_rewriting(Pressure::None, false));
     }
 }

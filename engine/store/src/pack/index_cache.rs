@@ -1,12 +1,16 @@
-//! The index blocks that searches have read most recently. Without them, every run costs two reads.
+//! The summaries and index blocks that searches have read most recently. Without them, every run
+//! costs three reads.
 
 use std::collections::{HashMap, VecDeque};
 use std::rc::Rc;
 
-use palisade_engine_format::pack::{PackId, Run};
+use palisade_engine_format::pack::{PackId, PackSummary, Run};
 
 /// The most cached blocks, which take about 5 KiB each.
 const BLOCKS_MAX: usize = 2048;
+
+/// The most memory for summaries, which take about two bytes for each partition in a pack.
+const SUMMARY_BYTES_MAX: usize = 32 << 20;
 
 /// A pack, and the number of a block in its index.
 type Key = (PackId, u64);
@@ -16,9 +20,24 @@ type Key = (PackId, u64);
 pub(super) struct IndexCache {
     blocks: HashMap<Key, Rc<[Run]>>,
     order: VecDeque<Key>,
+    summaries: VecDeque<Rc<PackSummary>>,
+    summary_bytes: usize,
 }
 
 impl IndexCache {
+    /// Keeps a summary alive. Its pack refers to it weakly.
+    pub(super) fn keep_summary(&mut self, summary: Rc<PackSummary>) {
+        self.summary_bytes += summary.memory_bytes();
+        self.summaries.push_back(summary);
+        // The summaries of deleted packs go too.
+        while let Some(oldest) = self
+            .summaries
+            .pop_front_if(|it| self.summary_bytes > SUMMARY_BYTES_MAX || Rc::weak_count(it) == 0)
+        {
+            self.summary_bytes -= oldest.memory_bytes();
+        }
+    }
+
     pub(super) fn get(&self, key: Key) -> Option<Rc<[Run]>> {
         self.blocks.get(&key).cloned()
     }

@@ -17,7 +17,7 @@ use palisade_engine_format::rules::StorageRule;
 use palisade_engine_io::disk::{Disk, DiskError};
 
 use super::garbage::PackUsage;
-use super::merge_policy::{UNMERGED_PACKS_MAX, choose_merge};
+use super::merge_policy::{INPUTS_MAX, UNMERGED_PACKS_MAX, choose_merge, reads_well};
 use super::rewrite::{Rewrite, Rewritten};
 use super::write_space::Pressure;
 use super::writer::NewPack;
@@ -27,7 +27,7 @@ use crate::files::error::SharedError;
 use crate::log::StoredLog;
 use crate::repair::file_audit::{FileAudit, audit_shared_files};
 use crate::store::Store;
-use crate::table::garbage_scope::GarbageScope;
+use crate::table::garbage_scope::{GarbageScope, OPEN_TIME};
 use crate::table::state::{LiveSegments, TableChange};
 
 /// The interval at which a shard checks for garbage and free space.
@@ -38,6 +38,9 @@ const IDLE_TICKS: u32 = 30;
 
 /// The rows that are saved concurrently, and so share one commit.
 const SAVED_AT_ONCE: usize = 1024;
+
+/// The packs without live runs that share one commit.
+const DELETED_AT_ONCE: usize = 64;
 
 /// The size of the largest merge that an open waits for.
 const TINY_BYTES_MAX: u64 = 1 << 20;
@@ -85,9 +88,8 @@ impl Store {
     pub(crate) fn publish_packs(&self) {
         let state = self.shared.table.state();
         self.counters.packs.set(state.packs().len() as u64);
-        let garbage = state.packs().iter().map(|pack| pack.garbage_bytes.get());
-        self.counters.pack_garbage_bytes.set(garbage.sum());
-        self.counters.pack_bytes.set(state.packs().iter().map(|it| it.entry.data_bytes()).sum());
+        self.counters.pack_garbage_bytes.set(state.packs().garbage_bytes());
+        self.counters.pack_bytes.set(state.packs().data_bytes());
     }
 
     pub(crate) async fn measure_write_space(&self) {
@@ -181,21 +183,25 @@ impl Store {
 
     fn choose_merge(&self) -> Option<Vec<Rc<Pack>>> {
         let shared = &self.shared;
-        let state = shared.table.state();
+        let mut state = shared.table.state_mut();
         let are_many = state.packs().len() > UNMERGED_PACKS_MAX;
-        let may_merge = |pack: &Pack| !pack.is_damaged() && (are_many || !pack.entry.has_frames);
+        let may_merge = |pack: &Pack| !pack.is_damaged() && (are_many || !reads_well(&pack.entry));
         let size = |pack: &Rc<Pack>| may_merge(pack).then(|| pack.entry.data_bytes());
-        let sizes: Vec<_> = state.packs().iter().map(size).collect();
+        let start =
+            if are_many { 0 } else { state.packs().settled_end().saturating_sub(2 * INPUTS_MAX) };
+        let sizes: Vec<_> = state.packs()[start..].iter().map(size).collect();
         let chosen = choose_merge(&sizes, shared.space.merged_bytes_max(self.limits.journal_bytes));
-        Some(state.packs()[chosen?].to_vec())
+        if chosen.is_none() {
+            state.packs_mut().settle();
+        }
+        Some(state.packs()[start..][chosen?].to_vec())
     }
 
     /// Returns whether recovery would have to read more packs than one merge takes.
     fn is_cover_due(&self) -> bool {
         let shared = &self.shared;
         let state = shared.table.state();
-        let uncovered = state.packs().iter().rev().take_while(|pack| !pack.is_covered());
-        let bytes: u64 = uncovered.map(|pack| pack.entry.data_bytes()).sum();
+        let bytes: u64 = state.packs().uncovered().map(|pack| pack.entry.data_bytes()).sum();
         bytes > shared.space.merged_bytes_max(self.limits.journal_bytes)
     }
 
@@ -203,7 +209,7 @@ impl Store {
     /// Returns `false` if an offline partition still does.
     async fn cover(&self) -> Result<bool, DiskError> {
         let shared = &self.shared;
-        if shared.table.state().packs().iter().all(|pack| pack.is_covered()) {
+        if shared.table.state().packs().uncovered().next().is_none() {
             return Ok(true);
         }
         let sequence_end = {
@@ -262,9 +268,12 @@ impl Store {
         // A pack that is added later may have segments that these rows lack.
         let (packs, live) = {
             let state = shared.table.state();
-            (state.packs().to_vec(), state.live_segments())
+            let latest = dropped.as_ref().map_or(Some(OPEN_TIME), |it| Some(it.first()?.1));
+            let range = latest.map_or(0..0, |latest| state.packs().during(WallTime(0)..=latest));
+            (state.packs()[range].to_vec(), state.live_segments())
         };
         let (mut sparse, mut pacer) = (Vec::new(), Pacer::new(self.runtime.as_ref()));
+        let mut empty = Vec::new();
         for pack in packs.into_iter().take_while(|_| !self.is_closing()) {
             if let Some(dropped) = &dropped
                 && !self.may_hold_any(&pack, dropped).await
@@ -273,19 +282,24 @@ impl Store {
                 continue;
             }
             match self.measure_pack(&pack, &live).await {
-                Ok(usage) if !usage.has_live_run => self.replace_packs(vec![pack], None).await?,
-                Ok(usage) if usage.garbage_bytes() > 0 && !pack.is_damaged() => {
-                    // A merge waits until nothing holds its inputs.
-                    sparse.push((usage, Rc::downgrade(&pack)));
-                }
-                Ok(_) => {}
-                Err(_) if !self.keeps(StorageRule::UnreadablePackKept) => {
-                    self.replace_packs(vec![pack], None).await?;
-                }
+                Ok(usage) if !usage.has_live_run => empty.push(pack),
+                Ok(_) => sparse.extend(as_sparse(&pack)),
+                Err(_) if !self.keeps(StorageRule::UnreadablePackKept) => empty.push(pack),
                 Err(error) => self.leave_damaged(&[pack], error)?,
             }
+            if empty.len() == DELETED_AT_ONCE {
+                self.replace_packs(std::mem::take(&mut empty), None).await?;
+            }
+        }
+        if !empty.is_empty() {
+            self.replace_packs(empty, None).await?;
         }
         self.publish_packs();
+        let is_mostly_garbage = || shared.table.state().packs().is_mostly_garbage();
+        if is_mostly_garbage() {
+            // Only collections measure packs, so none of these is newer than `live`.
+            sparse = shared.table.state().packs().iter().filter_map(as_sparse).collect();
+        }
         let mut pressure = Pressure::None;
         sparse.sort_indirect_by_key(|(usage, _)| usage.live_bytes);
         for (usage, pack) in sparse.into_iter().take_while(|_| !self.is_closing()) {
@@ -295,11 +309,12 @@ impl Store {
                 now => now.max(pressure),
             };
             shared.collections.note_pressure(pressure);
-            let is_due = usage.is_worth_rewriting(pressure) || (erases && usage.dropped_bytes > 0);
+            let is_due = usage.is_worth_rewriting(pressure, is_mostly_garbage())
+                || (erases && usage.dropped_bytes > 0);
             let Some(pack) = pack.upgrade().filter(|_| is_due) else { continue };
             if let Some(new) = self.rewrite(vec![pack], &live).await? {
                 new.inseparable_bytes.set(self.measure_pack(&new, &live).await?.dropped_bytes);
-                new.garbage_bytes.set(0);
+                shared.table.state_mut().packs_mut().set_usage(&new, PackUsage::default());
             }
             self.measure_write_space().await;
             // A long collection must not let the small packs of new flushes pile up.
@@ -330,7 +345,7 @@ impl Store {
         let add = |run| usage.add(&run, live.needed_offsets(pack, &run));
         self.shared.reader.for_each_run(pack, add).await?;
         usage.keep(pack.inseparable_bytes.get());
-        pack.garbage_bytes.set(usage.garbage_bytes());
+        self.shared.table.state_mut().packs_mut().set_usage(pack, usage);
         Ok(usage)
     }
 
@@ -353,7 +368,8 @@ impl Store {
             Ok(Rewritten::Cancelled) => {}
             Err(error) => self.leave_damaged(&inputs, error)?,
         }
-        Ok(shared.table.state().packs().iter().rfind(|pack| pack.entry.id == id).cloned())
+        let state = shared.table.state();
+        Ok(state.packs().index_of(id).map(|at| state.packs()[at].clone()))
     }
 
     /// Excludes the pack that caused `error` from further rewrites. Returns any other error.
@@ -393,4 +409,11 @@ impl Store {
         shared.remove_files(paths()).await;
         Ok(())
     }
+}
+
+/// Selects a pack that a rewrite would shrink. The reference is weak, because a merge waits until
+/// nothing holds its inputs.
+fn as_sparse(pack: &Rc<Pack>) -> Option<(PackUsage, Weak<Pack>)> {
+    let usage = pack.usage.get();
+    (usage.garbage_bytes() > 0 && !pack.is_damaged()).then(|| (usage, Rc::downgrade(pack)))
 }

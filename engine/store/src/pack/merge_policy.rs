@@ -5,15 +5,26 @@
 
 use std::ops::Range;
 
+use palisade_engine_format::pack::PackEntry;
+
 /// The most packs in one merge, and the number of small packs that makes one due.
-const INPUTS_MAX: usize = 32;
+pub(super) const INPUTS_MAX: usize = 32;
 
 /// A pack is small below this fraction (1/n) of the target size.
 const SMALL_SHARE: u64 = 4;
 
-/// Up to this many packs, those that were bulk files are not merged: their runs are long already.
-/// Beyond it, the lookups and collections that visit every pack cost more than the merges.
-pub(crate) const UNMERGED_PACKS_MAX: usize = 4096;
+/// Beyond this many packs, even those that read well are merged, to bound the number of files. With
+/// the default arena, that is 2 TiB.
+pub(crate) const UNMERGED_PACKS_MAX: usize = 1 << 18;
+
+/// A pack of this size, whose runs have this mean size, gains too little from a merge.
+const FULL_PACK_BYTES_MIN: u64 = 4 << 20;
+const LONG_RUN_BYTES_MIN: u64 = 16 << 10;
+
+/// Returns whether a pack's runs are long enough without a merge.
+pub(super) fn reads_well(pack: &PackEntry) -> bool {
+    pack.has_frames || pack.data_bytes() >= FULL_PACK_BYTES_MIN.max(pack.runs * LONG_RUN_BYTES_MIN)
+}
 
 /// Chooses the packs to merge into one of at most `target_bytes`. `sizes` has the packs in order,
 /// with `None` for one that must stay as it is.

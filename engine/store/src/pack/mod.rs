@@ -6,6 +6,7 @@ pub(crate) mod flush;
 pub(crate) mod flush_plan;
 pub(crate) mod garbage;
 pub(crate) mod index_cache;
+pub(crate) mod list;
 pub(crate) mod maintenance;
 pub(crate) mod merge_policy;
 pub(crate) mod promotion;
@@ -22,12 +23,14 @@ pub(crate) mod traffic_share;
 pub(crate) mod write_space;
 pub(crate) mod writer;
 
-use std::cell::{Cell, OnceCell};
+use std::cell::{Cell, RefCell};
 use std::path::PathBuf;
+use std::rc::{Rc, Weak};
 
 use palisade_engine_format::pack::{PackEntry, PackSummary};
 use palisade_engine_io::runtime::Runtime;
 
+use self::garbage::PackUsage;
 use crate::files::layout::ShardDirectory;
 use crate::write::route::DIRECT_BYTES_MIN;
 
@@ -36,16 +39,16 @@ use crate::write::route::DIRECT_BYTES_MIN;
 pub struct Pack {
     pub(crate) entry: PackEntry,
     pub path: PathBuf,
-    /// Loaded by the first search.
-    summary: OnceCell<PackSummary>,
+    /// The reader's cache owns it.
+    summary: RefCell<Weak<PackSummary>>,
     is_covered: Cell<bool>,
     /// A rewrite could not read the pack, so it is left as it is.
     is_damaged: Cell<bool>,
     /// The length to which the file had shrunk when its partitions were last told, 0 if it was
     /// gone.
     pub(crate) reported_bytes: Cell<Option<u64>>,
-    /// The bytes that a rewrite would have freed at the last collection.
-    pub(crate) garbage_bytes: Cell<u64>,
+    /// As the last collection that visited the pack has measured it.
+    usage: Cell<PackUsage>,
     /// The estimated bytes of dropped records that a rewrite had to keep, because their batches
     /// also have live ones.
     pub(crate) inseparable_bytes: Cell<u64>,
@@ -55,14 +58,18 @@ impl Pack {
     pub fn new(directory: &ShardDirectory, entry: PackEntry) -> Pack {
         Pack {
             path: directory.pack_path(entry.id),
-            summary: OnceCell::new(),
+            summary: RefCell::default(),
             is_covered: Cell::new(entry.is_covered),
             is_damaged: Cell::new(false),
             reported_bytes: Cell::new(None),
-            garbage_bytes: Cell::new(0),
+            usage: Cell::default(),
             inseparable_bytes: Cell::new(0),
             entry,
         }
+    }
+
+    fn cached_summary(&self) -> Option<Rc<PackSummary>> {
+        self.summary.borrow().upgrade()
     }
 
     /// Returns whether the table's rows include the pack's runs.

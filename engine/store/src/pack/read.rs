@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 
 use palisade_engine_format::id::{BLOCK_BYTES, Offset, Position};
+use palisade_engine_format::pack::Run;
 use palisade_engine_format::{ClosedSegment, StoredBatch, WallTime};
 
 use super::Pack;
@@ -13,7 +14,7 @@ use crate::error::ReadError;
 use crate::files::resource_wait::DESCRIPTOR_RETRY_AFTER;
 use crate::log::StoredLog;
 use crate::log::state::StoredState;
-use crate::read::disk_read::{INDEX_READ_BYTES, ReadStep, segment_read_error};
+use crate::read::disk_read::{ReadStep, segment_read_error};
 use crate::read::read_queue::ReadPriority;
 use crate::segment::{SegmentCursor, SegmentReadAnswer, SegmentReadError};
 
@@ -21,7 +22,20 @@ use crate::segment::{SegmentCursor, SegmentReadAnswer, SegmentReadError};
 const READ_BYTES_MAX: usize = 1 << 20;
 
 /// The size of one step of a search by time.
-const SEARCH_BYTES: usize = 64 << 10;
+const SEARCH_BYTES: usize = 16 << 10;
+
+/// The most packs that one read considers after its first.
+const NEARBY_PACKS_MAX: usize = 1024;
+
+pub(super) fn read_of(
+    segment: &ClosedSegment,
+    offsets: Range<Offset>,
+    bytes_max: usize,
+) -> PackedRead {
+    let (times, bytes_max) =
+        (segment.first_time..=segment.last_time, bytes_max.min(READ_BYTES_MAX));
+    PackedRead { segment: segment.segment, times, offsets, bytes_max }
+}
 
 impl StoredLog {
     /// Reads `offsets` of a packed segment, at least one batch.
@@ -32,8 +46,9 @@ impl StoredLog {
         bytes_max: usize,
         priority: ReadPriority,
     ) -> Result<Vec<StoredBatch>, SegmentReadError> {
-        let (read, packs) = self.plan_packed_read(segment, offsets, bytes_max);
+        let read = read_of(segment, offsets, bytes_max);
         let _permit = self.store.read_queue.acquire(read.bytes_max.max(1), priority).await;
+        let packs = self.nearby_packs(&read).await.unwrap_or_else(|| self.all_candidates(&read));
         read.read(&self.store.shared.reader, &packs, &self.packs_path()).await
     }
 
@@ -45,23 +60,38 @@ impl StoredLog {
         to: Offset,
     ) -> ClosedSegment {
         let start = segment.base_offset.max(self.offsets.start());
-        let (read, packs) = self.plan_packed_read(segment, start..to, READ_BYTES_MAX);
+        let read = read_of(segment, start..to, READ_BYTES_MAX);
+        let packs = self.all_candidates(&read);
         let bytes = read.stored_bytes(&self.store.shared.reader, &packs).await;
         let end_position = Position(bytes.max(1).next_multiple_of(BLOCK_BYTES as u64));
         ClosedSegment { end_offset: to, end_position, ..*segment }
     }
 
-    fn plan_packed_read(
-        &self,
-        segment: &ClosedSegment,
-        offsets: Range<Offset>,
-        bytes_max: usize,
-    ) -> (PackedRead, Vec<Rc<Pack>>) {
-        let (times, bytes_max) =
-            (segment.first_time..=segment.last_time, bytes_max.min(READ_BYTES_MAX));
-        let read = PackedRead { segment: segment.segment, times, offsets, bytes_max };
-        let packs = read.candidates(self.store.shared.table.state().packs());
-        (read, packs)
+    fn all_candidates(&self, read: &PackedRead) -> Vec<Rc<Pack>> {
+        read.candidates(self.store.shared.table.state().packs())
+    }
+
+    /// The pack in which `read` starts, and about as many later ones as it needs.
+    async fn nearby_packs(&self, read: &PackedRead) -> Option<Vec<Rc<Pack>>> {
+        let (first, run) = read.locate(&self.store.shared, WallTime::UNKNOWN).await?;
+        let state = self.store.shared.table.state();
+        let packs =
+            state.packs()[state.packs().index_of(first.entry.id)?..].iter().take(NEARBY_PACKS_MAX);
+        let count = read.bytes_max / run.bytes.max(1) as usize + 1;
+        Some(packs.filter(|pack| read.may_be_in(pack)).take(count).cloned().collect())
+    }
+
+    /// The offset of the first run at or after `time`, if the run before it proves that.
+    async fn locate_time(&self, read: &PackedRead, time: WallTime) -> Option<Offset> {
+        let shared = &self.store.shared;
+        let (_, Run { base_offset, last_time, .. }) = read.locate(shared, time).await?;
+        if base_offset <= read.offsets.start {
+            return Some(read.offsets.start);
+        }
+        let (offsets, times) =
+            (Offset(base_offset.0 - 1)..base_offset, *read.times.start()..=last_time);
+        let before = PackedRead { offsets, times, ..read.clone() };
+        (before.locate(shared, WallTime::UNKNOWN).await?.1.last_time < time).then_some(base_offset)
     }
 
     /// The directory of the shard's packs.
@@ -136,10 +166,15 @@ impl StoredLog {
         time: WallTime,
     ) -> Result<Option<Offset>, ReadError> {
         let skipped = {
-            let (read, packs) = self.plan_packed_read(segment, from..segment.end_offset, 1);
-            let _permit =
-                self.store.read_queue.acquire(INDEX_READ_BYTES, ReadPriority::Demand).await;
-            read.skip_before(&self.store.shared.reader, &packs, time).await
+            let read = read_of(segment, from..segment.end_offset, 1);
+            let _permit = self.store.read_queue.acquire(SEARCH_BYTES, ReadPriority::Demand).await;
+            match self.locate_time(&read, time).await {
+                None => {
+                    read.skip_before(&self.store.shared.reader, &self.all_candidates(&read), time)
+                        .await
+                }
+                found => Ok(found),
+            }
         };
         let mut next = skipped.map_err(|error| self.packed_read_failed(segment, from, error))?;
         while let Some(from) = next.filter(|next| *next < segment.end_offset) {

@@ -100,13 +100,18 @@ impl PackReader {
         }
     }
 
-    pub(super) async fn summary<'p>(&self, pack: &'p Pack) -> Result<&'p PackSummary, SharedError> {
-        if let Some(summary) = pack.summary.get() {
+    pub(super) async fn summary(&self, pack: &Pack) -> Result<Rc<PackSummary>, SharedError> {
+        if let Some(summary) = pack.cached_summary() {
             return Ok(summary);
         }
         let decode = |bytes: &[u8]| PackSummary::decode(bytes, &pack.entry);
         let summary = self.decode_either(pack, 0..pack.entry.summary_bytes, decode).await?;
-        Ok(pack.summary.get_or_init(|| summary))
+        Ok(pack.cached_summary().unwrap_or_else(|| {
+            let summary = Rc::new(summary);
+            pack.summary.replace(Rc::downgrade(&summary));
+            self.cache.borrow_mut().keep_summary(summary.clone());
+            summary
+        }))
     }
 
     /// Like [`index_block`](Self::index_block), for a search, which is likely to be repeated.

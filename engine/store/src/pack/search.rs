@@ -21,6 +21,7 @@ use palisade_engine_format::{FormatError, StoredBatch, WallTime};
 use super::Pack;
 use super::reader::PackReader;
 use super::run_parts::run_parts;
+use super::shared_store::SharedStore;
 use crate::files::error::SharedError;
 use crate::journal::DamagedRange;
 use crate::segment::SegmentReadError;
@@ -67,11 +68,50 @@ impl Found<'_> {
 impl PackedRead {
     /// Selects the packs that may hold the segment. Holding them keeps their files.
     pub fn candidates(&self, packs: &[Rc<Pack>]) -> Vec<Rc<Pack>> {
-        let may_hold = |pack: &&Rc<Pack>| {
-            pack.entry.times.end() >= self.times.start()
-                && pack.summary.get().is_none_or(|summary| summary.may_have(self.segment))
-        };
-        packs.iter().filter(may_hold).cloned().collect()
+        packs.iter().filter(|pack| self.may_be_in(pack)).cloned().collect()
+    }
+
+    pub(super) fn may_be_in(&self, pack: &Pack) -> bool {
+        pack.entry.times.end() >= self.times.start()
+            && pack.cached_summary().is_none_or(|summary| summary.may_have(self.segment))
+    }
+
+    /// Bisects the table's packs for the run with the start offset, or else for the first run at or
+    /// after `time`. The table may change meanwhile, and a pack may be damaged or out of order, so
+    /// only a search of all [`candidates`](Self::candidates) proves that there is no earlier run.
+    pub(super) async fn locate(
+        &self,
+        shared: &SharedStore,
+        time: WallTime,
+    ) -> Option<(Rc<Pack>, Run)> {
+        let times = time.max(*self.times.start())..=*self.times.end();
+        let Range { start: mut low, end: mut high } = shared.table.state().packs().during(times);
+        // The first pack usually answers a search by time, or from the start of the segment.
+        let (mut middle, mut next, mut found) = (low, low, None);
+        while low < high {
+            let candidate = {
+                let state = shared.table.state();
+                let mut packs = state.packs().get(next..high)?.iter().zip(next..);
+                packs.find(|(pack, _)| self.may_be_in(pack)).map(|(pack, at)| (pack.clone(), at))
+            };
+            match candidate {
+                None => high = middle,
+                Some((pack, at)) => match self.probe(&shared.reader, &pack, time).await.ok()? {
+                    Probe::Runs(runs) if runs[0].base_offset <= self.offsets.start => {
+                        return Some((pack, runs[0]));
+                    }
+                    Probe::Runs(runs) => (high, found) = (middle, Some((pack, runs[0]))),
+                    Probe::Earlier => low = at + 1,
+                    Probe::Absent => {
+                        next = at + 1;
+                        continue;
+                    }
+                },
+            }
+            middle = low.midpoint(high);
+            next = middle;
+        }
+        found.filter(|_| time != WallTime::UNKNOWN)
     }
 
     /// Returns whether `pack` begins after the segment's times, so that only a gap justifies

@@ -30,10 +30,14 @@ const ROUND_PAUSE: Duration = Duration::from_secs(5);
 /// The partitions without an open segment file that one round visits.
 const IDLE_PER_ROUND_MAX: usize = 512;
 
+/// The packs that one round visits on average. More are listed only every few rounds.
+const PACKS_PER_ROUND: usize = 4096;
+
 /// The periodic audit of one shard.
 pub(crate) struct FileAudit {
     /// The partitions that the next rounds visit.
     unvisited: Vec<Weak<StoredLog>>,
+    rounds_without_packs: usize,
 }
 
 impl FileAudit {
@@ -41,7 +45,7 @@ impl FileAudit {
     pub(crate) fn start(store: &Rc<Store>) {
         let (shard, runtime) = (Rc::downgrade(store), store.runtime.clone());
         store.runtime.spawn(Box::pin(async move {
-            let mut audit = FileAudit { unvisited: Vec::new() };
+            let mut audit = FileAudit { unvisited: Vec::new(), rounds_without_packs: 0 };
             loop {
                 runtime.sleep(ROUND_PAUSE).await;
                 let Some(store) = shard.upgrade().filter(|it| !it.is_closing()) else { return };
@@ -52,7 +56,11 @@ impl FileAudit {
 
     async fn run_round(&mut self, store: &Rc<Store>) {
         warn_if_failed(audit_journal(store).await);
-        warn_if_failed(audit_shared_files(store).await);
+        self.rounds_without_packs += 1;
+        if self.rounds_without_packs * PACKS_PER_ROUND >= store.shared.table.state().packs().len() {
+            self.rounds_without_packs = 0;
+            warn_if_failed(audit_shared_files(store).await);
+        }
         if self.unvisited.is_empty() {
             self.unvisited = store.members.all().iter().map(Rc::downgrade).collect();
         }

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use futures_util::future::{LocalBoxFuture, join};
 use palisade_engine_format::id::{BLOCK_BYTES, PartitionId};
 use palisade_engine_format::order::IndirectSort as _;
-use palisade_engine_format::pack::PackEntry;
+use palisade_engine_format::pack::{PackEntry, PackId};
 use palisade_engine_format::row::{TimestampSpan, spans_of_row};
 use palisade_engine_format::table::{Commit, TableEntry, TableVersion};
 use palisade_engine_format::{Checkpoint, FormatError, Structure, row_patch};
@@ -178,7 +178,8 @@ fn decode(
             return Err((at, invalid));
         }
     }
-    let Content { rows, deleted, lost, mut packs } = content;
+    let Content { rows, deleted, lost, mut packs, removed, .. } = content;
+    packs.retain(|pack| !removed.contains(&pack.id));
     packs.sort_indirect_by_key(|pack| pack.sequence);
     let damaged_copy = damaged.map(|copy: usize| paths[copy].clone());
     let spare_copy = is_complete.iter().position(|it| *it).map(|complete| 1 - complete);
@@ -238,6 +239,9 @@ struct Content<'a> {
     deleted: BTreeSet<PartitionId>,
     lost: BTreeMap<PartitionId, u64>,
     packs: Vec<PackEntry>,
+    removed: HashSet<PackId>,
+    /// Indexes into `packs`.
+    uncovered: Vec<usize>,
 }
 
 impl<'a> Content<'a> {
@@ -257,10 +261,17 @@ impl<'a> Content<'a> {
                 self.deleted.insert(partition);
             }
             TableEntry::Lost(partition, generation) => _ = self.lost.insert(partition, generation),
-            TableEntry::Pack(pack) => self.packs.push(pack),
-            TableEntry::PackRemoved(id) => self.packs.retain(|pack| pack.id != id),
+            TableEntry::Pack(pack) => {
+                self.uncovered.extend((!pack.is_covered).then_some(self.packs.len()));
+                self.packs.push(pack);
+            }
+            TableEntry::PackRemoved(id) => _ = self.removed.insert(id),
             TableEntry::Covered(sequence_end) => {
-                self.packs.iter_mut().for_each(|it| it.is_covered |= it.sequence < sequence_end);
+                self.uncovered.retain(|at| {
+                    let pack = &mut self.packs[*at];
+                    pack.is_covered = pack.sequence < sequence_end;
+                    !pack.is_covered
+                });
             }
         }
     }

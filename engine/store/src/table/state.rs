@@ -13,6 +13,7 @@ use palisade_engine_format::{Checkpoint, WallTime, row_patch};
 use super::garbage_scope::{GarbageScope, OPEN_TIME};
 use crate::files::layout::ShardDirectory;
 use crate::pack::Pack;
+use crate::pack::list::PackList;
 
 /// The end of a segment that is still growing.
 const OPEN_END: Offset = Offset(u64::MAX);
@@ -134,8 +135,7 @@ pub(crate) struct TableState {
     deleted: BTreeSet<PartitionId>,
     /// The replicas that this storage has had, but whose checkpoints could not be imported.
     lost: BTreeMap<PartitionId, u64>,
-    /// Ordered by sequence.
-    packs: Vec<Rc<Pack>>,
+    packs: PackList,
     /// Whether packed records were dropped since garbage collection last began.
     has_garbage: bool,
     garbage_scope: GarbageScope,
@@ -162,15 +162,9 @@ impl TableState {
                 self.rows.remove(&partition);
             }
             TableChange::Lost(partition, generation) => _ = self.lost.insert(partition, generation),
-            TableChange::Pack(entry) => {
-                let at = self.packs.partition_point(|it| it.entry.sequence <= entry.sequence);
-                self.packs.insert(at, Rc::new(Pack::new(&self.directory, entry)));
-            }
-            TableChange::PackRemoved(id) => self.packs.retain(|pack| pack.entry.id != id),
-            TableChange::Covered(sequence_end) => {
-                let below = self.packs.iter().take_while(|it| it.entry.sequence < sequence_end);
-                below.for_each(|pack| pack.cover());
-            }
+            TableChange::Pack(entry) => self.packs.insert(Pack::new(&self.directory, entry)),
+            TableChange::PackRemoved(id) => self.packs.remove(id),
+            TableChange::Covered(sequence_end) => self.packs.cover_below(sequence_end),
         }
     }
 
@@ -231,8 +225,12 @@ impl TableState {
         entries * ENTRY_BYTES_MAX + self.rows.values().map(|row| row.encoded.len()).sum::<usize>()
     }
 
-    pub(crate) fn packs(&self) -> &[Rc<Pack>] {
+    pub(crate) fn packs(&self) -> &PackList {
         &self.packs
+    }
+
+    pub(crate) fn packs_mut(&mut self) -> &mut PackList {
+        &mut self.packs
     }
 
     pub(crate) fn live_segments(&self) -> LiveSegments {
