@@ -102,6 +102,12 @@ impl<O> LiveFrames<O> {
         Some(self.sealed.get(self.sealed.len() - self.in_flight())?.submitted)
     }
 
+    /// When a frame in flight was submitted, and its size.
+    pub(super) fn write_of(&self, sequence: FrameSequence) -> (Duration, usize) {
+        let frame = &self.sealed[self.index_of(sequence)];
+        (frame.submitted, frame.bytes.len())
+    }
+
     /// The memory of the sealed frames.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.memory_bytes

@@ -174,7 +174,7 @@ impl Store {
         let now = self.clock.now().boottime;
         let entries = self.journal.borrow().frames.open_entries();
         let Some(write) = self.journal.borrow_mut().seal(now) else { return false };
-        self.read_queue.note_append(now, write.bytes.len());
+        self.read_queue.note_append(now);
         if write.bytes.len() < DIRECT_BYTES_MIN {
             self.note_short_write();
         }
@@ -206,6 +206,8 @@ impl Store {
             return;
         }
         let now = self.clock.now().boottime;
+        let (submitted, bytes) = self.journal.borrow().frames.write_of(sequence);
+        self.read_queue.note_written(bytes, now.saturating_sub(submitted));
         self.journal.complete(sequence, now, StoredLog::complete_journal_entry);
         self.run_queue.push_journal();
     }

@@ -123,10 +123,8 @@ impl StoredLog {
             let end = self.readable_end(step.reach);
             state.intact_range(segment, step.from..end)
         };
-        let mut bytes_max = step.bytes_max;
-        if self.store.read_queue.has_recent_appends() {
-            bytes_max = bytes_max.min(self.store.limits.cold_bytes_beside_appends_max);
-        }
+        let bytes_max =
+            step.bytes_max.min(self.store.read_queue.window_bytes().unwrap_or(usize::MAX));
         let read = match offsets.is_empty() {
             true => Ok(Vec::new()),
             false => self.read_packed(segment, offsets, bytes_max, ReadPriority::Demand).await,

@@ -346,9 +346,7 @@ impl StoredLog {
         mut read: SegmentRead,
     ) -> Result<SegmentReadAnswer, ReadError> {
         let read_queue = &self.store.read_queue;
-        if read_queue.has_recent_appends() {
-            read.bytes_max = read.bytes_max.min(self.store.limits.cold_bytes_beside_appends_max);
-        }
+        read.bytes_max = read.bytes_max.min(read_queue.window_bytes().unwrap_or(usize::MAX));
         let first_bytes = chunk_bytes_for(&read).max(self.group_bytes_at(source, read.cursor));
         let _permit = read_queue.acquire(first_bytes, ReadPriority::Demand).await;
         read.sharing = self.store.memory.sharing(first_bytes);

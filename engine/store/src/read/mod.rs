@@ -5,6 +5,7 @@ pub(crate) mod map;
 pub(crate) mod open_segments;
 pub(crate) mod read_ahead;
 pub(crate) mod read_queue;
+pub(crate) mod read_window;
 pub(crate) mod scan;
 pub(crate) mod scan_table;
 pub(crate) mod scan_window;

@@ -13,7 +13,6 @@ use palisade_engine_io::AnyFile;
 use palisade_engine_io::arena::{Arena, SharedExtent};
 use palisade_engine_io::clock::Clock;
 use palisade_engine_io::disk::DiskFile;
-use palisade_engine_io::runtime::Runtime;
 use tokio::sync::Notify;
 
 use super::read_queue::{ReadPriority, ReadQueue};
@@ -21,11 +20,6 @@ use super::segment_pin::SegmentPin;
 
 /// The age at which an unconsumed chunk may be evicted for another one.
 const CHUNK_AGE_MAX: Duration = Duration::from_secs(1);
-
-/// How long a finished read-ahead keeps its permit if an append has just started. A synchronous
-/// write is two device operations, and back-to-back reads would delay each of them. Source:
-/// `docs/STORAGE.md#the-read-path`.
-const GAP_DURING_APPENDS: Duration = Duration::from_micros(100);
 
 /// The state of a read-ahead chunk.
 #[derive(Debug)]
@@ -197,11 +191,7 @@ impl ReadAhead {
             }
             None => slot.finish(ChunkState::Gone),
         }
-        drop((slot, source.file, source.pin));
-        let is_writing = source.read_queue.has_append_within(2 * GAP_DURING_APPENDS);
-        if is_writing && source.runtime.rest_min() <= GAP_DURING_APPENDS {
-            source.runtime.rest(GAP_DURING_APPENDS).await;
-        }
+        drop(source.pin);
     }
 
     fn record_ready(&self, slot: &Rc<ChunkSlot>) {
@@ -226,7 +216,6 @@ impl ReadAhead {
 pub(crate) struct ChunkSource {
     pub(crate) file: AnyFile,
     pub(crate) arena: Arena,
-    pub(crate) runtime: Rc<dyn Runtime>,
     pub(crate) read_queue: Rc<ReadQueue>,
     /// Prevents the file from being recycled during the read.
     pub(crate) pin: SegmentPin,

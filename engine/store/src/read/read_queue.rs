@@ -1,4 +1,4 @@
-//! A shard's queue of disk reads. It limits the reads and bytes in flight, with a lower limit while
+//! A shard's queue of disk reads. It limits the reads and bytes in flight, with a `ReadWindow` while
 //! there are appends, so that scans do not delay writes. Demand reads go before read-ahead;
 //! otherwise the order is FIFO.
 
@@ -11,6 +11,8 @@ use std::time::Duration;
 use palisade_engine_io::clock::Clock;
 use tokio::sync::oneshot;
 
+use super::read_window::ReadWindow;
+use super::scan_window::{PIECE_BYTES, PIECE_BYTES_BESIDE_APPENDS};
 use crate::limits::ShardLimits;
 
 /// How long the lower limit stays in force after an append.
@@ -55,14 +57,8 @@ pub(crate) struct ReadQueueLoad {
 impl ReadQueueLoad {
     /// Returns whether a read of `bytes` may start. One read is always allowed, and more while they
     /// fit the limits.
-    ///
-    /// While appends have `append_bytes` in flight, reads may have as many. That at most doubles
-    /// the append latency, and a lower limit would starve readers on a busy device.
-    fn admits(self, bytes: usize, limits: &ReadQueueLimits, append_bytes: Option<usize>) -> bool {
-        let bytes_max = match append_bytes {
-            Some(appended) => appended.min(limits.bytes_max).max(limits.bytes_during_appends_max),
-            None => limits.bytes_max,
-        };
+    fn admits(self, bytes: usize, limits: &ReadQueueLimits, window_bytes: Option<usize>) -> bool {
+        let bytes_max = window_bytes.unwrap_or(limits.bytes_max);
         self.reads == 0
             || (self.reads < limits.reads_max && self.bytes.saturating_add(bytes) <= bytes_max)
     }
@@ -88,8 +84,9 @@ pub(crate) struct ReadQueue {
     clock: Arc<dyn Clock>,
     /// When the last group was submitted, on CLOCK_BOOTTIME.
     appended_at: Cell<Option<Duration>>,
-    /// An estimate of the group bytes in flight at that time.
-    append_bytes: Cell<usize>,
+    window: RefCell<ReadWindow>,
+    /// The most bytes in flight since the last write completed.
+    peak_bytes: Cell<usize>,
     state: RefCell<ReadQueueState>,
 }
 
@@ -105,7 +102,11 @@ impl ReadQueue {
             limits,
             clock,
             appended_at: Cell::default(),
-            append_bytes: Cell::new(0),
+            window: RefCell::new(ReadWindow::new(
+                limits.bytes_during_appends_max,
+                limits.bytes_max,
+            )),
+            peak_bytes: Cell::new(0),
             state: RefCell::default(),
         })
     }
@@ -134,14 +135,14 @@ impl ReadQueue {
     /// Hands out permits while the limits allow. Skips reads that were cancelled.
     fn grant(self: &Rc<Self>) {
         loop {
-            let append_bytes = self.has_recent_appends().then(|| self.append_bytes.get());
+            let window_bytes = self.window_bytes();
             let waiter = {
                 let mut state = self.state.borrow_mut();
                 state.waiting.retain(|waiter| !waiter.sender.is_closed());
                 let is_demanded = |waiter: &Waiter| waiter.priority.get() == ReadPriority::Demand;
                 let next = state.waiting.iter().position(is_demanded).unwrap_or(0);
                 let admitted = state.waiting.get(next).is_some_and(|waiter| {
-                    state.load.admits(waiter.bytes, &self.limits, append_bytes)
+                    state.load.admits(waiter.bytes, &self.limits, window_bytes)
                 });
                 if !admitted {
                     return;
@@ -149,6 +150,7 @@ impl ReadQueue {
                 let waiter = state.waiting.remove(next).expect("the waiter is in the queue");
                 state.load.reads += 1;
                 state.load.bytes += waiter.bytes;
+                self.peak_bytes.update(|peak| peak.max(state.load.bytes));
                 waiter
             };
             let permit = ReadPermit { read_queue: self.clone(), bytes: waiter.bytes };
@@ -157,19 +159,33 @@ impl ReadQueue {
     }
 
     /// Records that a group was submitted at `now`, as an owner or as a follower.
-    pub(crate) fn note_append(&self, now: Duration, in_flight_bytes: usize) {
-        self.append_bytes.set(in_flight_bytes);
+    pub(crate) fn note_append(&self, now: Duration) {
         self.appended_at.set(Some(now));
+    }
+
+    /// Records the latency of a durable write that has just completed.
+    pub(crate) fn note_written(&self, bytes: usize, latency: Duration) {
+        let state = self.state.borrow();
+        let read_bytes = self.peak_bytes.replace(state.load.bytes);
+        self.window.borrow_mut().record(bytes, latency, read_bytes);
+    }
+
+    /// The limit on the bytes in flight, while there are appends.
+    pub(crate) fn window_bytes(&self) -> Option<usize> {
+        self.has_recent_appends().then(|| self.window.borrow().bytes())
+    }
+
+    /// The size of one read-ahead, so that two fit into the window.
+    pub(crate) fn piece_bytes(&self) -> u64 {
+        self.window_bytes().map_or(PIECE_BYTES, |bytes| {
+            (bytes as u64 / 2).clamp(PIECE_BYTES_BESIDE_APPENDS, PIECE_BYTES)
+        })
     }
 
     /// Returns whether the shard has had appends recently.
     pub(crate) fn has_recent_appends(&self) -> bool {
-        self.has_append_within(RECENT_APPEND_WINDOW)
-    }
-
-    pub(crate) fn has_append_within(&self, past: Duration) -> bool {
         let since = |at| self.clock.now().boottime.saturating_sub(at);
-        self.appended_at.get().is_some_and(|at| since(at) < past)
+        self.appended_at.get().is_some_and(|at| since(at) < RECENT_APPEND_WINDOW)
     }
 }
 
@@ -221,7 +237,6 @@ mod tests {
         assert!(!load(1, 60).admits(41, &LIMITS, None));
         assert!(!load(1, 6).admits(5, &LIMITS, Some(1)));
         assert!(load(1, 6).admits(44, &LIMITS, Some(50)));
-        assert!(!load(1, 60).admits(41, &LIMITS, Some(500)));
         assert!(!load(3, 3).admits(1, &LIMITS, None));
         assert!(!load(1, 1).admits(usize::MAX, &LIMITS, None));
     }
@@ -284,7 +299,7 @@ mod tests {
     fn old_appends_do_not_count_as_recent() {
         let runtime = SimulatedRuntime::new(1);
         let read_queue = ReadQueue::new(LIMITS, Arc::new(SimulatedClock::new(&runtime)));
-        read_queue.note_append(read_queue.clock.now().boottime, 1);
+        read_queue.note_append(read_queue.clock.now().boottime);
 
         runtime.run_for(2 * RECENT_APPEND_WINDOW);
 
@@ -294,7 +309,7 @@ mod tests {
     #[test]
     fn recent_appends_lower_the_read_limit() {
         let read_queue = read_queue();
-        read_queue.note_append(read_queue.clock.now().boottime, 1);
+        read_queue.note_append(read_queue.clock.now().boottime);
         let first = expect_permit(pin!(read_queue.acquire(8, ReadPriority::Demand)));
         let mut second = pin!(read_queue.acquire(8, ReadPriority::Demand));
 

@@ -14,7 +14,7 @@ use super::disk_read::{
 };
 use super::read_ahead::ChunkSource;
 use super::scan_table::Scan;
-use super::scan_window::{PIECE_BYTES, PIECE_BYTES_BESIDE_APPENDS, next_piece};
+use super::scan_window::next_piece;
 use super::segment_pin::SegmentPin;
 use crate::log::StoredLog;
 use crate::segment::SegmentRead;
@@ -86,7 +86,6 @@ impl StoredLog {
                 file: source.reader.file().clone(),
                 arena: store.disk.arena().clone(),
                 read_queue: store.read_queue.clone(),
-                runtime: store.runtime.clone(),
                 pin: source.pin.clone(),
             };
             let slot = Rc::downgrade(&chunk.slot);
@@ -98,10 +97,7 @@ impl StoredLog {
 
     fn chunk_after(&self, source: &SegmentSource, start: Position) -> Option<Range<Position>> {
         let end = source.end.position;
-        let chunk_bytes = match self.store.read_queue.has_recent_appends() {
-            true => PIECE_BYTES_BESIDE_APPENDS,
-            false => PIECE_BYTES,
-        };
+        let chunk_bytes = self.store.read_queue.piece_bytes();
         self.look_up(source, |index| next_piece(index.entries(), start, end, chunk_bytes))
     }
 

@@ -18,7 +18,7 @@ pub const SCANS_MAX: usize = SEQUENTIAL_READERS_MAX;
 /// `docs/STORAGE.md#the-read-path`.
 pub const PIECE_BYTES: u64 = 512 << 10;
 
-/// The chunk size while there are appends, which queue behind reads at the device.
+/// The smallest chunk size while there are appends, which queue behind reads at the device.
 pub const PIECE_BYTES_BESIDE_APPENDS: u64 = 128 << 10;
 
 /// The initial window of a scan.

@@ -48,18 +48,19 @@ impl StoredLog {
         if self.lifecycle.is_stopped() {
             return;
         }
-        let (mut state, mut submitted) = (self.state.borrow_mut(), None);
+        let (mut state, mut last) = (self.state.borrow_mut(), None);
         while let Some(end) = state.pop_durable_group() {
-            submitted = Some(end.submitted);
+            last = Some((end.submitted, end.bytes));
             let after = LogPoint::new(end.epoch, end.after.offset);
             self.offsets.mark_durable(after);
             self.store.memory.record_cached(self, after, end.bytes);
         }
-        let Some(submitted) = submitted else { return };
+        let Some((submitted, bytes)) = last else { return };
         let waiting_before = self.demand().durable_waiters;
         self.report_durable(state);
         let acknowledged = waiting_before - self.demand().durable_waiters;
         let now = self.store.clock.now().boottime;
+        self.store.read_queue.note_written(bytes, now.saturating_sub(submitted));
         self.state.borrow_mut().linger.record_acknowledged(
             acknowledged,
             now,

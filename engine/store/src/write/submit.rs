@@ -166,10 +166,7 @@ impl StoredLog {
         counters.groups.add(1);
         counters.group_bytes.add(reserved.bytes as u64);
         counters.groups_in_flight.add(1);
-        // Estimates the bytes in flight by assuming that all groups have this size.
-        let groups = usize::try_from(counters.groups_in_flight.get())
-            .expect("memory bounds the groups in flight");
-        self.store.read_queue.note_append(end.submitted, groups.saturating_mul(reserved.bytes));
+        self.store.read_queue.note_append(end.submitted);
         GroupWrite { file, extent, position: reserved.position, number, kind }
     }
 
