@@ -51,6 +51,7 @@
 //! | retry without duplicates | [`Partition::append`] with a [`Producer`] |
 //! | append without a copy | [`Partition::reserve`] |
 //! | read, or follow the tail | [`Partition::records`], [`Reader`], [`Partition::read`] |
+//! | read or follow many partitions | [`Subscription`] |
 //! | seek by time | [`Partition::offset_at`], [`Partition::offset_at_timestamp`] |
 //! | delete old records | [`Partition::trim`], [`Partition::set`] |
 //! | keep small keyed state, or consumer positions | [`keyed`], [`groups`] |
@@ -96,9 +97,9 @@ pub mod shard;
 
 #[doc(inline)]
 pub use crate::handles::{
-    ARENA_BYTES_MIN, Append, Appender, Engine, EngineBuilder, EngineConfig, IoChoice,
+    ARENA_BYTES_MIN, Append, Appender, Delivery, Engine, EngineBuilder, EngineConfig, IoChoice,
     MappedSegment, OwnershipEvent, OwnershipEvents, Partition, Reader, RecordStream, Reservation,
-    SHARDS_MAX, ShardIndex, shard_of,
+    SHARDS_MAX, ShardIndex, Subscription, shard_of,
 };
 #[doc(hidden)]
 pub use compat::{engine, format, segment};

@@ -11,6 +11,7 @@ mod builder;
 mod catalog;
 mod config;
 mod directory;
+mod feed_handle;
 mod gate;
 mod lifecycle;
 mod mapped;
@@ -32,6 +33,7 @@ mod shards;
 mod shutdown;
 mod state_claims;
 mod streams;
+mod subscription;
 mod timestamp_search;
 
 use std::any::Any;
@@ -61,6 +63,7 @@ pub use builder::EngineBuilder;
 pub use config::{ARENA_BYTES_MIN, Coordinator, EngineConfig, IoChoice, SHARDS_MAX};
 #[doc(hidden)]
 pub use directory::LockedFile;
+pub use feed_handle::Delivery;
 pub use gate::{Gate, GateEvents, GateStatus, Lease};
 pub use mapped::MappedSegment;
 pub use metrics::{EngineMetrics, PartitionStatus, ShardMetrics};
@@ -76,6 +79,7 @@ pub use reservation::Reservation;
 pub use retention_gate::RetentionGate;
 pub use shards::ShardIndex;
 pub use shutdown::CloseReport;
+pub use subscription::Subscription;
 
 /// An open data directory with its partitions and shard threads.
 ///

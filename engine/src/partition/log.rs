@@ -15,14 +15,13 @@ use palisade_engine_format::producers::Producers;
 use palisade_engine_format::{Descriptor, Policy, WallTime, Watermarks};
 use palisade_engine_io::prefetch::prefetch;
 use palisade_engine_protocol::{Fence, Ownership, Sequencer, Standing};
-use palisade_engine_store::{
-    Demand, LogListener, LogSummary, OpenedLog, Signal, StoreEvent, StoredLog,
-};
+use palisade_engine_store::{Demand, LogListener, LogSummary, OpenedLog, StoreEvent, StoredLog};
 
 use super::api::status::SharedStatus;
 use super::context::LogContext;
 use super::repair::RepairRequest;
 use super::schedule::retention_scheduler::ExpiryTimer;
+use super::schedule::tail_signal::TailSignal;
 use super::schedule::task_flags::TaskFlags;
 use super::schedule::watch_lists::Listing;
 use super::state::follower::Follower;
@@ -49,7 +48,7 @@ pub(crate) struct PartitionLog {
     pub(super) tasks: TaskFlags,
     listing: Listing<PartitionLog>,
     /// Notified when the committed offset moves, and when the log or an epoch of this node ends.
-    pub(super) tail_moved: Signal,
+    pub(super) tail_moved: TailSignal,
     pub(super) state: RefCell<LogState>,
     /// Fires when the oldest record exceeds the retention age.
     pub(super) expiry: Cell<Option<ExpiryTimer>>,
@@ -69,7 +68,7 @@ impl PartitionLog {
             tasks: TaskFlags::default(),
             listing: Listing::new(log.clone()),
             expiry: Cell::new(None),
-            tail_moved: Signal::default(),
+            tail_moved: TailSignal::default(),
             repair_request: RepairRequest::default(),
         });
         log.context.members.add(&log);

@@ -44,3 +44,5 @@ pub use gate::state::Renewal;
 pub(crate) use log::PartitionLog;
 
 pub use crate::compat::partition::*;
+pub(crate) use read::Available;
+pub(crate) use schedule::tail_signal::{ReadyList, TailWatch};

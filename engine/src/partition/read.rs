@@ -20,6 +20,7 @@ use tokio::sync::oneshot;
 use super::api::bounds::LogBounds;
 use super::api::read::{EpochEnd, Freshness, Read, ReadAnswer, ReadMode, UncheckedAnswer, Wait};
 use super::log::{LogState, PartitionLog};
+use super::schedule::tail_signal::TailWatch;
 
 /// The reply channel of a read.
 pub(crate) type ReadReply = oneshot::Sender<Result<UncheckedAnswer, ReadError>>;
@@ -29,6 +30,14 @@ const ROUND_WAIT: Duration = Duration::from_secs(1);
 
 /// The retry delay after a round that did not reach a quorum.
 pub(crate) const ROUND_RETRY_AFTER: Duration = Duration::from_millis(50);
+
+/// Where the next record of a subscription is.
+pub(crate) enum Available {
+    Cached(UncheckedAnswer),
+    OnDisk,
+    /// It is not committed yet. The watch fires when that may have changed.
+    Later,
+}
 
 impl PartitionLog {
     /// Handles a read. A tail cache hit is answered at once; any other read runs on its own task.
@@ -85,6 +94,49 @@ impl PartitionLog {
         let next = batches.last().map_or(read.from, StoredBatch::next_offset);
         self.context.counters.tail_reads.add(1);
         Ok(Some(checked_answer(&state, batches, next)))
+    }
+
+    /// Returns whether a reader that waits here must move when the ownership ends.
+    pub(crate) fn is_cluster_owner(&self) -> bool {
+        !self.context.is_standalone() && self.status.owned().is_some()
+    }
+
+    /// Serves a subscription from memory, or else tells it how to go on.
+    pub(crate) fn read_or_watch(
+        &self,
+        read: Read,
+        was_owner: bool,
+        watch: &Rc<TailWatch>,
+    ) -> Result<Available, ReadError> {
+        match self.read_now(&Read { wait: Wait::Forever, ..read }) {
+            Ok(Some(answer)) => return Ok(Available::Cached(answer)),
+            // A new owner is busy until its marker is committed.
+            Ok(None) | Err(ReadError::Busy { .. }) => {}
+            Err(error) => return Err(error),
+        }
+        if read.from < self.state.borrow().sequencer.watermarks().committed {
+            return Ok(Available::OnDisk);
+        }
+        self.check_growing(was_owner)?;
+        self.tail_moved.add(watch);
+        Ok(Available::Later)
+    }
+
+    /// Fails if waiting for more records is pointless.
+    fn check_growing(&self, was_owner: bool) -> Result<(), ReadError> {
+        match self.stored.lifecycle.stopped() {
+            Some(error) => Err(ReadError::Disk(error.clone())),
+            None if was_owner && self.status.owned().is_none() => Err(ReadError::NotOwner),
+            None => Ok(()),
+        }
+    }
+
+    /// Begins the reply for batches from `from` on that a scan has just read (I5).
+    pub(crate) fn begin_answer(&self, from: Offset) -> Result<UncheckedAnswer, ReadError> {
+        let state = self.state.borrow();
+        self.check_read(&state, from)?;
+        self.context.counters.cold_reads.add(1);
+        Ok(checked_answer(&state, Vec::with_capacity(1), from))
     }
 
     /// Fails unless this node owns the partition in the epoch of a fenced read.
@@ -202,7 +254,7 @@ impl PartitionLog {
 
     /// Waits until the record at `offset` is committed, even if it has not been appended yet.
     pub(crate) async fn wait_for(&self, offset: Offset) -> Result<Watermarks, ReadError> {
-        let was_owner = !self.context.is_standalone() && self.status.owned().is_some();
+        let was_owner = self.is_cluster_owner();
         loop {
             let moved = self.tail_moved.notified();
             {
@@ -212,13 +264,8 @@ impl PartitionLog {
                     return Ok(watermarks);
                 }
                 self.check_read(&state, watermarks.committed)?;
-                if let Some(error) = self.stored.lifecycle.stopped() {
-                    return Err(ReadError::Disk(error.clone()));
-                }
             }
-            if was_owner && self.status.owned().is_none() {
-                return Err(ReadError::NotOwner);
-            }
+            self.check_growing(was_owner)?;
             moved.await;
         }
     }

@@ -4,6 +4,8 @@
 mod claims;
 mod counters;
 mod create;
+mod feed;
+pub(crate) mod feed_link;
 mod intake;
 mod local;
 mod mailbox;

@@ -13,6 +13,7 @@ use palisade_engine_store::{
 };
 use tokio::sync::oneshot;
 
+use super::feed_link::FeedLink;
 use super::query::Query;
 use super::record::{PartitionRecord, Slot};
 use super::report::CreateError;
@@ -155,6 +156,7 @@ pub(crate) enum Request {
         epoch: Epoch,
         reply: Reply<Offset, GrantError>,
     },
+    Subscribe(FeedLink),
     Spawn(Task),
     /// Deletes the journals of earlier incarnations and the imported files, which no partition
     /// needs any more. Damaged journals are moved to `set-aside/`.
@@ -178,7 +180,7 @@ impl Request {
             Request::Reserve { reply, .. } => reply.send(Err(AppendError::Closed)),
             Request::Read { reply, .. } => drop(reply.send(Err(ReadError::Closed))),
             // The caller sees the dropped reply as `Closed`.
-            Request::Query { .. } => {}
+            Request::Query { .. } | Request::Subscribe(_) => {}
             Request::Change { reply, .. } => drop(reply.send(Err(ChangeError::Closed))),
             Request::Create { done, .. } | Request::Reopen { done, .. } => {
                 done(Err(CreateError::Closed))
@@ -224,6 +226,7 @@ impl std::fmt::Debug for Request {
             Request::Replicate { .. } => "Replicate",
             Request::SelfElect { .. } => "SelfElect",
             Request::Learners { .. } => "Learners",
+            Request::Subscribe(_) => "Subscribe",
             Request::Spawn(_) => "Spawn",
             Request::RemoveOldJournals { .. } => "RemoveOldJournals",
             Request::ForgetStreams(_) => "ForgetStreams",

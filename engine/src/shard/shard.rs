@@ -27,6 +27,7 @@ use tokio::sync::{Semaphore, oneshot};
 use super::claims::Claims;
 use super::counters::ShardCounters;
 use super::create::InitialState;
+use super::feed::Feed;
 use super::intake::Intake;
 use super::local::{LocalShard, Registration, ShardKey};
 use super::mailbox::Mailbox;
@@ -513,6 +514,7 @@ impl Shard {
                 let runtime = self.context.runtime.clone();
                 runtime.spawn(Box::pin(async move { self.forget_streams(streams).await }));
             }
+            Request::Subscribe(link) => Feed::start(&self, link),
             Request::Spawn(task) => {
                 let task = task(self.environment.as_ref());
                 self.context.runtime.spawn_guest(task);

@@ -1,11 +1,10 @@
-//! Reads many partitions in turn from one thread, as a broker's consumer does.
+//! Reads many partitions through one subscription, as a broker's consumer does.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use palisade_engine::id::Offset;
-use palisade_engine::{Partition, Read, ReadError, StoredBatch, Wait};
+use palisade_engine::{Partition, ReadError, StoredBatch, Subscription};
 use palisade_raw_ring::stopwatch::Stopwatch;
 
 use super::appender::STOP_CHECK_INTERVAL;
@@ -40,14 +39,13 @@ impl<'a> Consumer<'a> {
         Consumer { partitions, positions }
     }
 
-    /// Reads to the end of all partitions with `depth` reads in flight, or until `is_stopped`.
+    /// Reads to the end of all partitions, or until `is_stopped`.
     pub(super) fn drain(
         self,
-        depth: u32,
         recorder: &Recorder,
         is_stopped: &dyn Fn() -> bool,
     ) -> anyhow::Result<()> {
-        self.run(Wait::No, usize::try_from(depth)?, &|_| is_stopped(), &|delivery| {
+        self.run(false, &|_| is_stopped(), &|delivery| {
             let records = delivery.batches.iter().map(|batch| u64::from(batch.records())).sum();
             let record_bytes = delivery.batches.iter().map(record_bytes_of).sum();
             recorder.record(delivery.latency, records, record_bytes);
@@ -64,7 +62,7 @@ impl<'a> Consumer<'a> {
         let is_done = |consumer: &Consumer| {
             have_appends_ended() && (0..consumer.positions.len()).all(|it| consumer.is_at_end(it))
         };
-        self.run(Wait::Forever, usize::MAX, &is_done, deliver)
+        self.run(true, &is_done, deliver)
     }
 
     fn is_at_end(&self, partition: usize) -> bool {
@@ -73,47 +71,44 @@ impl<'a> Consumer<'a> {
 
     fn run(
         mut self,
-        wait: Wait,
-        depth: usize,
+        waits: bool,
         is_done: &dyn Fn(&Consumer) -> bool,
         deliver: &dyn Fn(Delivery),
     ) -> anyhow::Result<()> {
-        let (clock, partitions, mut calls) = (Stopwatch::start(), self.partitions, Calls::new());
-        let mut idle: VecDeque<usize> = (0..partitions.len()).collect();
-        let mut paused_until = Duration::ZERO;
-        while calls.len() + idle.len() > 0 && !is_done(&self) {
-            let now = clock.elapsed();
-            while calls.len() < depth
-                && now >= paused_until
-                && let Some(index) = idle.pop_front()
-            {
-                if wait != Wait::No || !self.is_at_end(index) {
-                    let read = Read { wait, ..Read::from(self.positions[index]) };
-                    calls.push(async move { (index, now, partitions[index].read(read).await) });
+        let (clock, mut subscription) = (Stopwatch::start(), Subscription::new());
+        for (index, partition) in self.partitions.iter().enumerate() {
+            subscription.insert(index, partition, self.positions[index]);
+        }
+        while !is_done(&self) {
+            let (started, mut calls) = (clock.elapsed(), Calls::new());
+            calls.push(async {
+                if waits { subscription.next().await } else { subscription.read().await }
+            });
+            let deliveries = loop {
+                match calls.wait(STOP_CHECK_INTERVAL) {
+                    Some(deliveries) if !deliveries.is_empty() => break deliveries,
+                    None if !is_done(&self) => {}
+                    _ => return Ok(()),
                 }
-            }
-            let timeout = match paused_until.saturating_sub(now) {
-                Duration::ZERO if calls.len() > 0 => STOP_CHECK_INTERVAL,
-                rest => rest,
             };
-            let Some((partition, started, result)) = calls.wait(timeout) else { continue };
-            idle.push_back(partition);
-            if let Err(ReadError::Busy { retry_after }) = result {
-                paused_until = clock.elapsed() + retry_after;
-                continue;
+            let latency = clock.elapsed() - started;
+            for palisade_engine::Delivery { token: partition, result, .. } in deliveries {
+                let name = self.partitions[partition].name();
+                ensure!(
+                    !matches!(result, Err(ReadError::BelowLogStart { .. })),
+                    "retention has overtaken the consumer of {name}; raise --keep, or lower --rate"
+                );
+                let batches = &result.with_context(|| format!("reading {name}"))?.batches;
+                for batch in batches {
+                    let (found, expected) = (batch.base_offset(), self.positions[partition]);
+                    ensure!(
+                        found == expected,
+                        "{name} returned offset {found} instead of {expected}"
+                    );
+                    self.positions[partition] = batch.next_offset();
+                }
+                deliver(Delivery { partition, batches, latency });
             }
-            let name = partitions[partition].name();
-            ensure!(
-                !matches!(result, Err(ReadError::BelowLogStart { .. })),
-                "retention has overtaken the consumer of {name}; raise --keep, or lower --rate"
-            );
-            let batches = &result.with_context(|| format!("reading {name}"))?.batches;
-            for batch in batches {
-                let (found, expected) = (batch.base_offset(), self.positions[partition]);
-                ensure!(found == expected, "{name} returned offset {found} instead of {expected}");
-                self.positions[partition] = batch.next_offset();
-            }
-            deliver(Delivery { partition, batches, latency: clock.elapsed() - started });
         }
         Ok(())
     }

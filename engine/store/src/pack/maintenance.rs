@@ -236,7 +236,7 @@ impl Store {
         let (mut logs, mut result) = (list.take(), Ok(()));
         while result.is_ok() && !logs.is_empty() {
             let some = logs.split_off(logs.len().saturating_sub(SAVED_AT_ONCE));
-            let save = async |log: Rc<StoredLog>| log.save_row().await;
+            let save = |log: Rc<StoredLog>| async move { log.save_row().await };
             let saves = stream::iter(some.iter().filter_map(Weak::upgrade)).map(save);
             let saved: Vec<_> = saves.buffer_unordered(SAVED_AT_ONCE).collect().await;
             result = saved.into_iter().collect();

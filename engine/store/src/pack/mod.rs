@@ -15,6 +15,7 @@ pub(crate) mod reader;
 pub(crate) mod replay;
 pub(crate) mod rewrite;
 pub(crate) mod run_parts;
+pub(crate) mod scan;
 pub(crate) mod search;
 #[cfg(test)]
 mod search_tests;

@@ -195,7 +195,11 @@ impl StoredLog {
 
 impl StoredState {
     /// Limits `offsets` to `segment`, and ends them before the next quarantined range.
-    fn intact_range(&self, segment: &ClosedSegment, offsets: Range<Offset>) -> Range<Offset> {
+    pub(super) fn intact_range(
+        &self,
+        segment: &ClosedSegment,
+        offsets: Range<Offset>,
+    ) -> Range<Offset> {
         let holes = self.segments.quarantined().iter().map(|range| range.offsets.start);
         let hole = holes.filter(|start| *start > offsets.start).min().unwrap_or(offsets.end);
         offsets.start..offsets.end.min(segment.end_offset).min(hole)

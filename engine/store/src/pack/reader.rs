@@ -45,7 +45,7 @@ impl PackReader {
         self.open.take();
     }
 
-    async fn file(&self, pack: &Pack) -> Result<AnyFile, DiskError> {
+    pub(super) async fn file(&self, pack: &Pack) -> Result<AnyFile, DiskError> {
         let id = pack.entry.id;
         let cached = self.open.borrow().iter().rfind(|(open, _)| *open == id).cloned();
         let file = match cached {

@@ -61,6 +61,11 @@ impl ChunkSlot {
         }
     }
 
+    /// Records that the chunk's file could not be opened.
+    pub(crate) fn fail(&self) {
+        self.finish(ChunkState::Gone);
+    }
+
     fn finish(&self, state: ChunkState) {
         if matches!(state, ChunkState::Gone) {
             self.discharge();
@@ -94,7 +99,7 @@ impl ReadAheadChunk {
     }
 }
 
-fn bytes_of(positions: &Range<Position>) -> usize {
+pub(crate) fn bytes_of(positions: &Range<Position>) -> usize {
     usize::try_from(positions.end.0 - positions.start.0).unwrap_or(usize::MAX)
 }
 
@@ -143,7 +148,12 @@ impl ReadAhead {
         positions: Range<Position>,
         ahead_bytes: usize,
     ) -> Option<ReadAheadChunk> {
-        let bytes = bytes_of(&positions);
+        let slot = self.reserve(bytes_of(&positions), ahead_bytes)?;
+        Some(ReadAheadChunk { segment, positions, slot })
+    }
+
+    /// Like [`begin`](Self::begin), for a chunk of any file.
+    pub(crate) fn reserve(&self, bytes: usize, ahead_bytes: usize) -> Option<Rc<ChunkSlot>> {
         let priority =
             if ahead_bytes == 0 { ReadPriority::Demand } else { ReadPriority::Background };
         while self.bytes.get().saturating_add(bytes.max(ahead_bytes)) > self.bytes_max {
@@ -153,15 +163,19 @@ impl ReadAhead {
             }
             self.evict_oldest();
         }
+        Some(self.charge(bytes, priority))
+    }
+
+    /// Adds a chunk even if that exceeds the budget.
+    pub(crate) fn charge(&self, bytes: usize, priority: ReadPriority) -> Rc<ChunkSlot> {
         self.bytes.set(self.bytes.get() + bytes);
-        let slot = ChunkSlot {
+        Rc::new(ChunkSlot {
             state: RefCell::new(ChunkState::Loading),
             priority: Rc::new(Cell::new(priority)),
             arrived: Notify::new(),
             charged_bytes: Cell::new(bytes),
             budget: self.bytes.clone(),
-        };
-        Some(ReadAheadChunk { segment, positions, slot: Rc::new(slot) })
+        })
     }
 
     /// Waits for a permit and reads a chunk, unless its scan has been dropped by then.
@@ -217,8 +231,8 @@ pub(crate) struct ChunkSource {
     pub(crate) file: AnyFile,
     pub(crate) arena: Arena,
     pub(crate) read_queue: Rc<ReadQueue>,
-    /// Prevents the file from being recycled during the read.
-    pub(crate) pin: SegmentPin,
+    /// Prevents a segment file from being recycled during the read.
+    pub(crate) pin: Option<SegmentPin>,
 }
 
 #[cfg(test)]

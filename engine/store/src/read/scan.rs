@@ -86,7 +86,7 @@ impl StoredLog {
                 file: source.reader.file().clone(),
                 arena: store.disk.arena().clone(),
                 read_queue: store.read_queue.clone(),
-                pin: source.pin.clone(),
+                pin: Some(source.pin.clone()),
             };
             let slot = Rc::downgrade(&chunk.slot);
             let load = store.memory.read_ahead().clone().load(chunk_source, positions, slot);

@@ -111,7 +111,7 @@ impl Steady<'_> {
         let drain = |_, recorder: &Recorder, stop: &Stop| {
             while !stop.is_set() {
                 let consumer = Consumer::new(backlog, vec![Offset::ZERO; backlog.len()]);
-                consumer.drain(common.depth, recorder, &|| stop.is_set())?;
+                consumer.drain(recorder, &|| stop.is_set())?;
             }
             Ok(())
         };

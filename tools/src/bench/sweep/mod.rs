@@ -123,7 +123,7 @@ impl<'a> Row<'a> {
             partitions = find(&engine, &partitions)?;
             settle(&engine);
             let consumer = Consumer::new(&partitions, starts);
-            let read = meter.time(|recorder| consumer.drain(common.depth, recorder, &|| false))?;
+            let read = meter.time(|recorder| consumer.drain(recorder, &|| false))?;
             let as_long = Round { length: read.elapsed.min(round.length), ..round };
             reads.push(read, self.raw_reads.run_round(as_long, &mut meter)?.records_per_s);
         }

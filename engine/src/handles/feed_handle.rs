@@ -1,0 +1,189 @@
+//! A subscription's partitions on one shard. Drops the answers that a seek or a truncation has
+//! outdated, and verifies the others.
+
+use std::sync::Arc;
+
+use palisade_engine_format::id::Offset;
+use palisade_engine_store::{PayloadCheck, ReadError};
+use tokio::sync::mpsc;
+
+use super::OpenEngine;
+use super::partition::Partition;
+use super::shards::ShardHandle;
+use crate::partition::{ReadAnswer, TruncationWatch};
+use crate::shard::Request;
+use crate::shard::feed_link::{Answer, Command, CursorId, FeedLink, Response, Start};
+
+/// The next batches of one partition of a [`Subscription`](crate::Subscription).
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Delivery {
+    /// The token with which the partition was inserted.
+    pub token: usize,
+    /// At least one batch, or the error that has removed the partition from the subscription.
+    pub result: Result<ReadAnswer, ReadError>,
+}
+
+struct Entry {
+    token: usize,
+    generation: u64,
+    /// Its offset follows the deliveries.
+    start: Start,
+    truncations: TruncationWatch,
+}
+
+pub(super) struct FeedHandle {
+    shard: ShardHandle,
+    engine: Arc<OpenEngine>,
+    commands: mpsc::UnboundedSender<Command>,
+    /// The request that starts the feed, until the shard's mailbox has taken it.
+    unsent: Option<Request>,
+    entries: Vec<Option<Entry>>,
+    free_keys: Vec<usize>,
+    changes: Vec<(CursorId, Option<Start>)>,
+    generations: u64,
+    has_ended: bool,
+    /// The number of the last probe, and whether the feed has answered it.
+    probe: (u64, bool),
+}
+
+impl FeedHandle {
+    pub(super) fn new(
+        partition: &Partition,
+        number: usize,
+        responses: mpsc::UnboundedSender<(usize, Response)>,
+    ) -> FeedHandle {
+        let (sender, commands) = mpsc::unbounded_channel();
+        FeedHandle {
+            shard: partition.shard.clone(),
+            engine: partition.engine.clone(),
+            commands: sender,
+            unsent: Some(Request::Subscribe(FeedLink { number, commands, responses })),
+            entries: Vec::new(),
+            free_keys: Vec::new(),
+            changes: Vec::new(),
+            generations: 0,
+            has_ended: false,
+            probe: (0, false),
+        }
+    }
+
+    pub(super) fn serves(&self, partition: &Partition) -> bool {
+        Arc::ptr_eq(&self.shard.mailbox, &partition.shard.mailbox)
+    }
+
+    /// Returns the partition's key.
+    pub(super) fn insert(
+        &mut self,
+        token: usize,
+        partition: &Partition,
+        from: Offset,
+        bytes_max: usize,
+    ) -> usize {
+        let key = self.free_keys.pop().unwrap_or_else(|| {
+            self.entries.push(None);
+            self.entries.len() - 1
+        });
+        let start = Start { slot: partition.slot, from, bytes_max, payloads: PayloadCheck::Later };
+        let truncations = partition.record.status.truncation_watches.watch();
+        self.entries[key] = Some(Entry { token, generation: 0, start, truncations });
+        self.restart(key, PayloadCheck::Later);
+        key
+    }
+
+    pub(super) fn remove(&mut self, key: usize) {
+        self.entries[key] = None;
+        self.free_keys.push(key);
+        self.restart(key, PayloadCheck::Later);
+    }
+
+    /// Makes the feed continue from the entry at `key`, and outdates what it has sent for that key.
+    fn restart(&mut self, key: usize, payloads: PayloadCheck) {
+        self.generations += 1;
+        let start = self.entries[key].as_mut().map(|entry| {
+            entry.generation = self.generations;
+            Start { payloads, ..entry.start }
+        });
+        self.changes.push((CursorId { key, generation: self.generations }, start));
+    }
+
+    /// Starts the feed if necessary, and sends it the changes. The future may be dropped.
+    pub(super) async fn flush(&mut self) {
+        if !self.changes.is_empty() {
+            let changes = std::mem::take(&mut self.changes);
+            self.send(Command::Change(changes));
+        }
+        while let Some(request) = self.unsent.take() {
+            self.unsent = self.shard.offer(request).err();
+            if self.unsent.is_some() {
+                self.shard.mailbox.room().await;
+            }
+        }
+    }
+
+    /// A feed that has ended says so in a response.
+    fn send(&self, command: Command) {
+        drop(self.commands.send(command));
+    }
+
+    pub(super) fn probe(&mut self) {
+        self.probe = (self.probe.0 + 1, false);
+        self.send(Command::Probe(self.probe.0));
+    }
+
+    /// Returns whether all partitions were at their ends at some time since the last probe.
+    pub(super) fn is_idle(&self) -> bool {
+        self.probe.1 || self.has_ended
+    }
+
+    /// Fails all partitions if the shard has closed.
+    pub(super) fn report_end(&mut self) -> Vec<Delivery> {
+        let entries =
+            self.entries.iter_mut().take_while(|_| self.has_ended).filter_map(Option::take);
+        entries.map(|it| Delivery { token: it.token, result: Err(ReadError::Closed) }).collect()
+    }
+
+    pub(super) fn receive(&mut self, response: Response) -> Vec<Delivery> {
+        match response {
+            Response::Idle(number) => self.probe.1 = number == self.probe.0,
+            Response::Ended => self.has_ended = true,
+            Response::Answers(answers) => {
+                self.send(Command::Credit);
+                return answers.into_iter().filter_map(|answer| self.accept(answer)).collect();
+            }
+        }
+        self.report_end()
+    }
+
+    fn accept(&mut self, (CursorId { key, generation }, mut result): Answer) -> Option<Delivery> {
+        let entry = self.entries[key].as_mut().filter(|entry| entry.generation == generation)?;
+        let (token, from) = (entry.token, entry.start.from);
+        match entry.truncations.take() {
+            Some(to) if to < from => result = Err(ReadError::Truncated { from, to }),
+            Some(_) => {
+                self.restart(key, PayloadCheck::Later);
+                return None;
+            }
+            None => {}
+        }
+        let unchecked = match result {
+            Ok(unchecked) => unchecked,
+            Err(error) => {
+                self.entries[key] = None;
+                return Some(Delivery { token, result: Err(error) });
+            }
+        };
+        let end = unchecked.answer.next_offset;
+        let answer = if self.engine.config.verify_payloads {
+            unchecked.check()
+        } else {
+            Some(unchecked.answer)
+        };
+        entry.start.from = answer.as_ref().map_or(from, |answer| answer.next_offset);
+        if entry.start.from < end {
+            // The shard reads the damaged batch again, and locates the damage.
+            self.restart(key, PayloadCheck::Now);
+        }
+        Some(Delivery { token, result: Ok(answer.filter(|answer| !answer.batches.is_empty())?) })
+    }
+}

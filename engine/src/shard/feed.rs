@@ -1,0 +1,267 @@
+//! One shard's part of a [`Subscription`](crate::Subscription). Each of its partitions is in one
+//! place: watching its log's tail, in the ready list, in the scan of the packs, or reading alone.
+//!
+//! A feed holds its logs weakly, because its consumer may stop for any length of time.
+
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::rc::{Rc, Weak};
+use std::task::{Context, Poll};
+
+use futures_util::FutureExt;
+use palisade_engine_format::StoredBatch;
+use palisade_engine_store::{PackScan, PayloadCheck, ReadError, ScanEvent};
+use tokio::sync::oneshot;
+
+use super::feed_link::{Answer, Command, CursorId, FeedLink, Response, Start};
+use super::shard::Shard;
+use crate::partition::{
+    Available, PartitionLog, Read, ReadMode, ReadyList, TailWatch, UncheckedAnswer,
+};
+
+/// What the tail caches, the scan and the other reads may each add to one response.
+const RESPONSE_BYTES: usize = 512 << 10;
+
+/// The responses that may wait for the consumer.
+const CREDITS: u32 = 3;
+
+/// The most partitions that read alone at a time.
+const READS_MAX: usize = 4;
+
+/// The ready partitions that are handled before the shard's other tasks run.
+const READY_AT_ONCE: usize = 512;
+
+type ReadResult = Result<UncheckedAnswer, ReadError>;
+
+struct Cursor {
+    log: Weak<PartitionLog>,
+    id: CursorId,
+    read: Read,
+    payloads: PayloadCheck,
+    was_owner: bool,
+    watch: Rc<TailWatch>,
+    /// The index of its last answer from the scan, in this response or an earlier one.
+    scanned_at: usize,
+}
+
+pub(super) struct Feed {
+    shard: Weak<Shard>,
+    link: FeedLink,
+    cursors: Vec<Option<Cursor>>,
+    ready: Rc<ReadyList>,
+    scan: PackScan,
+    /// The partitions that wait to read alone, each with the size of that read.
+    queued: VecDeque<(CursorId, usize)>,
+    reads: VecDeque<(CursorId, oneshot::Receiver<ReadResult>)>,
+    answers: Vec<Answer>,
+    credits: u32,
+    probe: Option<u64>,
+}
+
+impl Feed {
+    /// Serves `link` until its subscription is dropped.
+    pub(super) fn start(shard: &Rc<Shard>, link: FeedLink) {
+        let (cursors, ready, queued, reads, answers) = Default::default();
+        let (scan, runtime) =
+            (PackScan::new(shard.context.store.clone()), shard.context.runtime.clone());
+        let mut feed = Feed {
+            shard: Rc::downgrade(shard),
+            link,
+            cursors,
+            ready,
+            scan,
+            queued,
+            reads,
+            answers,
+            credits: CREDITS,
+            probe: None,
+        };
+        shard.context.runtime.spawn(Box::pin(async move {
+            while poll_fn(|task| feed.poll_step(task)).await {
+                runtime.busy_turn().await;
+            }
+        }));
+    }
+
+    /// Sends at most one response. Resolves to `true` if there is more to do at once.
+    fn poll_step(&mut self, task: &mut Context<'_>) -> Poll<bool> {
+        while let Poll::Ready(command) = self.link.poll_command(task) {
+            let Some((command, shard)) = command.zip(self.shard.upgrade()) else {
+                return Poll::Ready(false);
+            };
+            match command {
+                Command::Change(changes) => {
+                    changes.into_iter().for_each(|(at, start)| self.change(&shard, at, start))
+                }
+                Command::Credit => self.credits += 1,
+                Command::Probe(number) => self.probe = Some(number),
+            }
+        }
+        if self.credits == 0 {
+            return Poll::Pending;
+        }
+        self.ready.register(task.waker());
+        let mut has_more = self.poll_reads(task);
+        self.serve_ready();
+        // The scan chooses its packs best when it knows all partitions.
+        if self.ready.is_empty() || !self.answers.is_empty() {
+            has_more |= self.poll_scan(task);
+        }
+        has_more |= self.start_reads() || !self.ready.is_empty();
+        if !self.answers.is_empty() {
+            self.credits -= 1;
+            let next = Vec::with_capacity(self.answers.len());
+            self.link.send(Response::Answers(std::mem::replace(&mut self.answers, next)));
+        }
+        if has_more {
+            return Poll::Ready(true);
+        }
+        if let Some(number) = self.probe.take_if(|_| self.scan.is_empty() && self.reads.is_empty())
+        {
+            self.link.send(Response::Idle(number));
+        }
+        Poll::Pending
+    }
+
+    fn change(&mut self, shard: &Shard, id: CursorId, start: Option<Start>) {
+        if self.cursors.len() <= id.key {
+            self.cursors.resize_with(id.key + 1, || None);
+        }
+        self.scan.remove(id.key);
+        self.cursors[id.key] = start.map(|Start { slot, from, bytes_max, payloads }| {
+            let (log, watch) = (shard.log(slot), self.ready.watch(id.key));
+            watch.mark_ready();
+            Cursor {
+                log: log.as_ref().map(Rc::downgrade).unwrap_or_default(),
+                id,
+                read: Read { bytes_max, ..Read::from(from) },
+                payloads,
+                was_owner: log.is_some_and(|log| log.is_cluster_owner()),
+                watch,
+                scanned_at: usize::MAX,
+            }
+        });
+    }
+
+    fn serve_ready(&mut self) {
+        let (mut bytes, mut count) = (0, 0);
+        while bytes < RESPONSE_BYTES
+            && count < READY_AT_ONCE
+            && let Some(key) = self.ready.pop()
+        {
+            count += 1;
+            let cursor = self.cursors[key].as_ref().expect("a watch has its cursor");
+            let Cursor { id, read, was_owner, payloads, .. } = *cursor;
+            let Some(log) = cursor.log.upgrade() else {
+                self.answer(id, Err(ReadError::Closed));
+                continue;
+            };
+            match log.read_or_watch(read, was_owner, &cursor.watch) {
+                Ok(Available::Later) => {}
+                Ok(Available::OnDisk) => {
+                    if payloads == PayloadCheck::Now
+                        || !self.scan.insert(key, &log.stored, read.from)
+                    {
+                        self.queued.push_back((id, usize::MAX));
+                    }
+                }
+                Ok(Available::Cached(answer)) => bytes += self.answer(id, Ok(answer)),
+                Err(error) => _ = self.answer(id, Err(error)),
+            }
+        }
+    }
+
+    /// Adds the result of a read to the response, and returns its size. An error ends the cursor.
+    fn answer(&mut self, id: CursorId, result: ReadResult) -> usize {
+        let Some(cursor) = current(&mut self.cursors, id) else { return 0 };
+        let mut bytes = 0;
+        match &result {
+            Ok(UncheckedAnswer { answer, .. }) => {
+                (cursor.read.from, cursor.payloads) = (answer.next_offset, PayloadCheck::Later);
+                cursor.scanned_at = usize::MAX;
+                cursor.watch.mark_ready();
+                bytes = answer.batches.iter().map(|batch| batch.bytes().len()).sum();
+            }
+            Err(_) => self.cursors[id.key] = None,
+        }
+        self.answers.push((id, result));
+        bytes
+    }
+
+    fn poll_scan(&mut self, task: &mut Context<'_>) -> bool {
+        let mut failed = Vec::new();
+        let has_more = self.scan.poll(task, RESPONSE_BYTES, &mut |key, event| {
+            let Some(cursor) = &mut self.cursors[key] else { return };
+            match event {
+                ScanEvent::Ended => cursor.watch.mark_ready(),
+                ScanEvent::ReadAlone(bytes) => self.queued.push_back((cursor.id, bytes)),
+                ScanEvent::Batch(batch) => {
+                    if !cursor.add_scanned(batch, &mut self.answers) {
+                        self.cursors[key] = None;
+                        failed.push(key);
+                    }
+                }
+            }
+        });
+        failed.into_iter().for_each(|key| self.scan.remove(key));
+        has_more
+    }
+
+    /// Returns whether it has started any.
+    fn start_reads(&mut self) -> bool {
+        let count = self.reads.len();
+        while self.reads.len() < READS_MAX
+            && let Some((id, bytes)) = self.queued.pop_front()
+        {
+            let Some(cursor) = current(&mut self.cursors, id) else { continue };
+            let (reply, result) = oneshot::channel();
+            let mode = ReadMode { payloads: cursor.payloads, waits_for_room: true, fence: None };
+            let read = Read { bytes_max: cursor.read.bytes_max.min(bytes), ..cursor.read };
+            if let Some(log) = cursor.log.upgrade() {
+                log.read(read, mode, reply);
+            }
+            self.reads.push_back((id, result));
+        }
+        self.reads.len() > count
+    }
+
+    /// Returns whether the response became full before all reads were polled.
+    fn poll_reads(&mut self, task: &mut Context<'_>) -> bool {
+        let mut bytes = 0;
+        for _ in 0..self.reads.len() {
+            if bytes >= RESPONSE_BYTES {
+                return true;
+            }
+            let (id, mut read) = self.reads.pop_front().expect("it was counted");
+            match read.poll_unpin(task) {
+                Poll::Ready(result) => {
+                    bytes += self.answer(id, result.unwrap_or(Err(ReadError::Closed)))
+                }
+                Poll::Pending => self.reads.push_back((id, read)),
+            }
+        }
+        false
+    }
+}
+
+fn current(cursors: &mut [Option<Cursor>], id: CursorId) -> Option<&mut Cursor> {
+    cursors[id.key].as_mut().filter(|cursor| cursor.id == id)
+}
+
+impl Cursor {
+    /// Adds a batch to this partition's answer. Returns `false` if that is an error instead.
+    fn add_scanned(&mut self, batch: StoredBatch, answers: &mut Vec<Answer>) -> bool {
+        if answers.get(self.scanned_at).is_none_or(|(id, _)| *id != self.id) {
+            let log = self.log.upgrade().ok_or(ReadError::Closed);
+            self.scanned_at = answers.len();
+            answers.push((self.id, log.and_then(|log| log.begin_answer(self.read.from))));
+        }
+        let (_, Ok(UncheckedAnswer { answer, unchecked })) = &mut answers[self.scanned_at] else {
+            return false;
+        };
+        (self.read.from, answer.next_offset) = (batch.next_offset(), batch.next_offset());
+        answer.batches.push(batch);
+        *unchecked += 1;
+        true
+    }
+}

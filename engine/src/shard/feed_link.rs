@@ -1,0 +1,73 @@
+//! The messages between a subscription and its feed on one shard. Credits bound the responses, and
+//! the consumer's calls bound the commands.
+
+use std::task::{Context, Poll};
+
+use palisade_engine_format::id::Offset;
+use palisade_engine_store::{PayloadCheck, ReadError};
+use tokio::sync::mpsc;
+
+use super::record::Slot;
+use crate::partition::UncheckedAnswer;
+
+/// Names one partition of a feed, from one seek to the next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct CursorId {
+    pub(crate) key: usize,
+    pub(crate) generation: u64,
+}
+
+/// Where and how a feed reads a partition.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Start {
+    pub(crate) slot: Slot,
+    pub(crate) from: Offset,
+    pub(crate) bytes_max: usize,
+    /// For the first read. The consumer verifies the later ones.
+    pub(crate) payloads: PayloadCheck,
+}
+
+pub(crate) type Answer = (CursorId, Result<UncheckedAnswer, ReadError>);
+
+#[derive(Debug)]
+pub(crate) enum Command {
+    /// Adds, moves or removes partitions.
+    Change(Vec<(CursorId, Option<Start>)>),
+    /// The consumer has taken a response with answers.
+    Credit,
+    /// Asks for `Idle` with this number, once every partition is at its end.
+    Probe(u64),
+}
+
+#[derive(Debug)]
+pub(crate) enum Response {
+    Answers(Vec<Answer>),
+    Idle(u64),
+    /// The shard has closed.
+    Ended,
+}
+
+/// The shard's end. All feeds of a subscription share the channel for responses.
+#[derive(Debug)]
+pub(crate) struct FeedLink {
+    pub(crate) number: usize,
+    pub(crate) commands: mpsc::UnboundedReceiver<Command>,
+    pub(crate) responses: mpsc::UnboundedSender<(usize, Response)>,
+}
+
+impl FeedLink {
+    pub(super) fn poll_command(&mut self, task: &mut Context<'_>) -> Poll<Option<Command>> {
+        self.commands.poll_recv(task)
+    }
+
+    /// An error means only that the subscription was dropped.
+    pub(super) fn send(&self, response: Response) {
+        drop(self.responses.send((self.number, response)));
+    }
+}
+
+impl Drop for FeedLink {
+    fn drop(&mut self) {
+        self.send(Response::Ended);
+    }
+}
