@@ -4,14 +4,11 @@
 //! connection shows which state of a log a consumer has seen.
 
 use std::collections::HashMap;
-use std::hash::Hash;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
-use palisade_engine::{Epoch, PartitionId};
 use palisade_sidecar::StreamRoute;
 
-/// The most topics, and the most partitions, that a session remembers. Then it forgets them all.
+/// The most topics that a session remembers. Then it forgets them all.
 const ENTRIES_MAX: usize = 100_000;
 
 #[derive(Debug)]
@@ -19,14 +16,12 @@ pub(crate) struct ConsumerSession {
     id: u64,
     /// The id that each topic had when the consumer last fetched its committed offsets.
     topic_ids: Mutex<HashMap<String, u128>>,
-    /// The epoch and the time of the last confirmation that this broker leads each partition.
-    confirmed: Mutex<HashMap<PartitionId, (Epoch, Duration)>>,
 }
 
 impl ConsumerSession {
     pub(crate) fn new() -> ConsumerSession {
         let id = uuid::Uuid::new_v4().as_u64_pair().1;
-        ConsumerSession { id, topic_ids: Mutex::default(), confirmed: Mutex::default() }
+        ConsumerSession { id, topic_ids: Mutex::default() }
     }
 
     pub(crate) fn id(&self) -> u64 {
@@ -34,34 +29,17 @@ impl ConsumerSession {
     }
 
     pub(crate) fn note_offsets_fetched(&self, topic: &StreamRoute) {
-        insert(&self.topic_ids, topic.name.clone(), topic.id);
+        let mut ids = lock(&self.topic_ids);
+        if ids.len() >= ENTRIES_MAX && !ids.contains_key(&topic.name) {
+            ids.clear();
+        }
+        ids.insert(topic.name.clone(), topic.id);
     }
 
     /// Returns whether the consumer has its offsets from a deleted topic of the same name.
     pub(crate) fn has_offsets_of_predecessor(&self, topic: &StreamRoute) -> bool {
         lock(&self.topic_ids).get(&topic.name).is_some_and(|id| *id != topic.id)
     }
-
-    pub(crate) fn note_confirmed(&self, partition: PartitionId, epoch: Epoch, at: Duration) {
-        insert(&self.confirmed, partition, (epoch, at));
-    }
-
-    pub(crate) fn is_confirmed(
-        &self,
-        partition: PartitionId,
-        epoch: Epoch,
-        since: Duration,
-    ) -> bool {
-        lock(&self.confirmed).get(&partition).is_some_and(|last| last.0 == epoch && last.1 > since)
-    }
-}
-
-fn insert<K: Eq + Hash, V>(map: &Mutex<HashMap<K, V>>, key: K, value: V) {
-    let mut map = lock(map);
-    if map.len() >= ENTRIES_MAX && !map.contains_key(&key) {
-        map.clear();
-    }
-    map.insert(key, value);
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -44,6 +44,7 @@ pub(crate) fn read_failed(error: ReadError) -> ErrorCode {
         | ReadError::LeaseExpired
         | ReadError::NotConfirmed { .. }
         | ReadError::Busy { .. }
+        | ReadError::Truncated { .. }
         | ReadError::Closed => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         error => {
             tracing::warn!(%error, "cannot read for a Kafka client");

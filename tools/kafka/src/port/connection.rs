@@ -14,13 +14,14 @@ use palisade_engine::ShardIndex;
 use palisade_engine::io::ByteStream;
 use palisade_engine::io::transport::{Connection, TransportError};
 use palisade_sidecar::security::Caller;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit, mpsc};
+use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, SemaphorePermit, mpsc};
 
+use super::fetch_session::FetchSession;
 use super::produce::Writers;
 use super::shard::{FetchedBytes, Shard};
 use super::{Arrival, fetch, handshake};
 use crate::consumer_session::ConsumerSession;
-use crate::protocol::{Api, DecodeError, Decoder, RequestHeader};
+use crate::protocol::{Api, DecodeError, Decoder, FetchResponse, RequestHeader};
 use crate::security::login::LoginError;
 
 /// The largest request.
@@ -80,6 +81,7 @@ pub(super) struct Session {
     caller: Caller,
     writers: Writers,
     consumer: Arc<ConsumerSession>,
+    fetches: Arc<Mutex<FetchSession>>,
     unread: Bytes,
     /// The shard that the last requests were for, and their number.
     streak: (ShardIndex, u32),
@@ -98,8 +100,15 @@ impl Session {
             Ok((connection, caller, unread)) => {
                 let (writers, streak) = (Writers::default(), (ShardIndex(0), 0));
                 let consumer = Arc::new(ConsumerSession::new());
-                let session =
-                    Box::new(Session { caller, writers, consumer, unread, streak, _slot: slot });
+                let session = Box::new(Session {
+                    caller,
+                    writers,
+                    consumer,
+                    fetches: Arc::default(),
+                    unread,
+                    streak,
+                    _slot: slot,
+                });
                 session.serve(shard, connection).await;
             }
             Err(closed) => close(&connection, closed),
@@ -191,11 +200,19 @@ impl Session {
                 })
             }
             Some(Api::Fetch) => {
-                let fetch = fetch::Fetch::new(shard, &self.caller, body.read()?, version);
-                self.note_shard(fetch.only_shard());
-                let consumer = self.consumer.clone();
+                let (request, mut session) =
+                    (body.read()?, self.fetches.clone().lock_owned().await);
+                let begun = session.begin(&shard.port.cluster, &self.caller, &request);
+                self.note_shard(session.only_shard());
                 Box::pin(async move {
-                    let (response, fetched) = fetch.run(&consumer).await;
+                    if let Err(error_code) = begun {
+                        return respond(
+                            header.respond(&FetchResponse { error_code, ..Default::default() }),
+                            None,
+                        );
+                    }
+                    let (response, fetched) =
+                        fetch::fetch(shard, &mut session, &request, version).await;
                     respond(header.respond(&response), Some(fetched))
                 })
             }

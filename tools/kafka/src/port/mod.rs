@@ -3,6 +3,8 @@
 
 mod connection;
 mod fetch;
+mod fetch_cursor;
+mod fetch_session;
 mod handshake;
 mod produce;
 mod shard;

@@ -1,0 +1,255 @@
+//! The partitions that one connection fetches. They stay subscribed from request to request, so a
+//! request costs the engine only what has changed.
+//!
+//! A client that asks for a fetch session (KIP-227) also lists, and is told, only what has changed.
+//! The session ends with its connection, and the client then starts a new one.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::stream::{self, StreamExt};
+use palisade_engine::{Delivery, ShardIndex, Subscription};
+use palisade_sidecar::security::{Action, Caller};
+
+use super::connection::only_shard;
+use super::fetch_cursor::{Cursor, Room};
+use crate::cluster::{Cluster, topic};
+use crate::offsets::CONFIRMATIONS_MAX;
+use crate::protocol::{ErrorCode, FetchRequest, FetchResponse, FetchTopic, FetchedTopic};
+
+/// The most partitions that a connection remembers, counting one more for each 64 bytes of topic
+/// names. Then it forgets them all.
+const ENTRIES_MAX: usize = 250_000;
+const NAME_BYTES_PER_ENTRY: usize = 64;
+
+/// The epochs of a full request with a new session, and without any.
+const NEW_SESSION: i32 = 0;
+const NO_SESSION: i32 = -1;
+
+struct Topic {
+    /// The id of its stream, if it exists, as of the last request.
+    access: Result<Option<u128>, ErrorCode>,
+    tokens: HashMap<i32, usize>,
+}
+
+struct Entry {
+    cursor: Cursor,
+    /// The request that last named the partition, or 0 if the client has dropped it.
+    named_in: u64,
+    /// The last request whose response includes it.
+    answered_in: u64,
+}
+
+/// Requests are numbered from 1.
+#[derive(Default)]
+pub(super) struct FetchSession {
+    /// The session's id and the epoch of its next request.
+    session: Option<(i32, i32)>,
+    request: u64,
+    last_full_request: u64,
+    pub(super) subscription: Subscription,
+    topics: HashMap<Arc<str>, Topic>,
+    name_bytes: usize,
+    /// Indexed by token.
+    entries: Vec<Entry>,
+    /// The tokens of the response, in its order. They include every backlog.
+    answered: Vec<usize>,
+    /// No partition outside the response has an older confirmation.
+    confirmed_at: Option<Duration>,
+    backlog_bytes: usize,
+    has_failure: bool,
+}
+
+impl FetchSession {
+    /// Applies a request. After an error, the client sends a full one.
+    pub(super) fn begin(
+        &mut self,
+        cluster: &Cluster,
+        caller: &Caller,
+        request: &FetchRequest,
+    ) -> Result<(), ErrorCode> {
+        self.check_epoch(request.session_id, request.session_epoch)?;
+        let previous = std::mem::take(&mut self.answered);
+        request.topics.iter().for_each(|asked| self.add_topic(asked));
+        for forgotten in request.forgotten_topics_data.iter().filter(|_| request.session_epoch > 0)
+        {
+            let Some(topic) = self.topics.get(forgotten.topic.as_str()) else { continue };
+            for token in forgotten.partitions.iter().filter_map(|index| topic.tokens.get(index)) {
+                self.entries[*token].named_in = 0;
+            }
+        }
+        let (table, mut changed) = (cluster.table(), Vec::new());
+        for (name, known) in &mut self.topics {
+            let allowed =
+                caller.check(Action::Consume(name)).or(Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED));
+            let access = allowed.map(|()| topic(&table, name).map(|it| it.id));
+            if std::mem::replace(&mut known.access, access) != access {
+                changed.extend(known.tokens.values().copied());
+            }
+        }
+        changed.iter().for_each(|token| self.entries[*token].cursor.forget_partition());
+        // A partition that the client has not moved gets its last batches, or its error, again.
+        for token in previous.into_iter().chain(changed) {
+            let Entry { cursor, named_in, .. } = &self.entries[token];
+            let is_wanted = *named_in >= self.last_full_request;
+            if cursor.backlog_bytes() > 0 || (is_wanted && !cursor.is_waiting()) {
+                self.answer_if_wanted(token);
+            }
+        }
+        for token in &self.answered {
+            let cursor = &mut self.entries[*token].cursor;
+            let serve = |name: &str, index| {
+                self.topics[name].access.and_then(|_| cluster.served(topic(&table, name), index))
+            };
+            cursor.seek(&mut self.subscription, serve);
+        }
+        Ok(())
+    }
+
+    fn check_epoch(&mut self, id: i32, epoch: i32) -> Result<(), ErrorCode> {
+        self.session = match (epoch, self.session) {
+            (NO_SESSION, _) => None,
+            (NEW_SESSION, _) => {
+                Some(((uuid::Uuid::new_v4().as_fields().0 >> 1 | 1).cast_signed(), 1))
+            }
+            (_, Some(known)) if known == (id, epoch) => {
+                Some((id, epoch.checked_add(1).unwrap_or(1)))
+            }
+            (_, Some((known, _))) if known == id => {
+                return Err(ErrorCode::INVALID_FETCH_SESSION_EPOCH);
+            }
+            _ => return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND),
+        };
+        self.request += 1;
+        if epoch <= NEW_SESSION {
+            self.last_full_request = self.request;
+        }
+        Ok(())
+    }
+
+    fn add_topic(&mut self, asked: &FetchTopic) {
+        let name = Arc::<str>::from(asked.topic.as_str());
+        let entry = self.topics.entry(name);
+        let name = entry.key().clone();
+        let topic = entry.or_insert_with(|| {
+            self.name_bytes += name.len() + NAME_BYTES_PER_ENTRY;
+            Topic { access: Ok(None), tokens: HashMap::new() }
+        });
+        for partition in &asked.partitions {
+            let token = *topic.tokens.entry(partition.partition).or_insert(self.entries.len());
+            if token == self.entries.len() {
+                let cursor = Cursor::new(name.clone(), partition.partition, token);
+                self.entries.push(Entry { cursor, named_in: 0, answered_in: 0 });
+            }
+            let entry = &mut self.entries[token];
+            entry.cursor.asked = (
+                partition.fetch_offset,
+                usize::try_from(partition.partition_max_bytes).unwrap_or(0),
+            );
+            entry.named_in = self.request;
+            if std::mem::replace(&mut entry.answered_in, self.request) != self.request {
+                self.answered.push(token);
+            }
+        }
+    }
+
+    /// Adds a partition to the response. One that the client has dropped is paused instead: clients
+    /// often drop a partition for only one request, so that waits until it has records.
+    fn answer_if_wanted(&mut self, token: usize) -> bool {
+        let entry = &mut self.entries[token];
+        let is_wanted = entry.named_in >= self.last_full_request;
+        if !is_wanted {
+            entry.cursor.pause(&mut self.subscription);
+        } else if std::mem::replace(&mut entry.answered_in, self.request) != self.request {
+            self.answered.push(token);
+        }
+        is_wanted
+    }
+
+    pub(super) fn only_shard(&self) -> Option<ShardIndex> {
+        only_shard(
+            self.answered
+                .iter()
+                .filter_map(|it| Some(self.entries[*it].cursor.partition()?.shard())),
+        )
+    }
+
+    /// The bytes that were read and do not fit into the response.
+    pub(super) fn backlog_bytes(&self) -> usize {
+        self.backlog_bytes
+    }
+
+    pub(super) fn has_failure(&self) -> bool {
+        self.has_failure
+    }
+
+    /// Begins the response with what earlier ones had no room for.
+    pub(super) fn fill(&mut self, room: &mut Room<'_>) {
+        (self.backlog_bytes, self.has_failure) = (0, false);
+        // In a session the broker decides the order. The partitions that got nothing come first.
+        if self.request > self.last_full_request {
+            let is_named = |token: &&usize| self.entries[**token].named_in == self.request;
+            let named = self.answered.iter().take_while(is_named).count();
+            self.answered.rotate_left(named);
+        }
+        for token in &self.answered {
+            let cursor = &mut self.entries[*token].cursor;
+            cursor.fill(room);
+            self.backlog_bytes += cursor.backlog_bytes();
+            self.has_failure |= cursor.has_failed();
+        }
+    }
+
+    pub(super) fn receive(&mut self, deliveries: Vec<Delivery>, room: &mut Room<'_>) {
+        for Delivery { token, result, .. } in deliveries {
+            if self.answer_if_wanted(token) {
+                let cursor = &mut self.entries[token].cursor;
+                self.backlog_bytes -= cursor.backlog_bytes();
+                cursor.receive(&mut self.subscription, result);
+                cursor.fill(room);
+                self.backlog_bytes += cursor.backlog_bytes();
+                self.has_failure |= cursor.has_failed();
+            }
+        }
+    }
+
+    /// Confirms the leadership of every partition whose last confirmation is not after `since`.
+    pub(super) async fn confirm(&mut self, since: Duration, now: Duration) {
+        let answered = self.answered.iter().map(|it| self.entries[*it].cursor.confirmed_at());
+        self.confirmed_at = answered.fold(self.confirmed_at, Option::min);
+        if self.confirmed_at > Some(since) {
+            return;
+        }
+        let wanted = self.entries.iter_mut().filter(|it| it.named_in >= self.last_full_request);
+        let (due, recent): (Vec<_>, Vec<_>) =
+            wanted.map(|it| &mut it.cursor).partition(|it| it.confirmed_at() <= Some(since));
+        self.confirmed_at = recent.iter().map(|it| it.confirmed_at()).fold(Some(now), Option::min);
+        let rounds = stream::iter(due).map(|cursor| cursor.confirm(now));
+        let failed: Vec<_> = rounds.buffer_unordered(CONFIRMATIONS_MAX).collect().await;
+        for token in failed.into_iter().flatten() {
+            self.has_failure |= self.answer_if_wanted(token);
+        }
+    }
+
+    pub(super) fn finish(&mut self) -> FetchResponse {
+        let (mut responses, mut places) = (Vec::<FetchedTopic>::new(), HashMap::new());
+        let mut place = 0;
+        for token in &self.answered {
+            let cursor = &mut self.entries[*token].cursor;
+            if responses.get(place).is_none_or(|last| *last.topic != *cursor.topic) {
+                place = *places.entry(cursor.topic.clone()).or_insert(responses.len());
+            }
+            if place == responses.len() {
+                responses
+                    .push(FetchedTopic { topic: cursor.topic.to_string(), partitions: Vec::new() });
+            }
+            responses[place].partitions.push(cursor.take_response());
+        }
+        let session_id = self.session.map_or(0, |(id, _)| id);
+        if self.entries.len() + self.name_bytes / NAME_BYTES_PER_ENTRY > ENTRIES_MAX {
+            *self = FetchSession::default();
+        }
+        FetchResponse { session_id, responses, ..Default::default() }
+    }
+}
