@@ -135,6 +135,11 @@ impl ReplicaProgress {
         self.in_flight.len() < IN_FLIGHT_MAX && self.in_flight_bytes < IN_FLIGHT_BYTES_MAX
     }
 
+    /// Returns whether the message that ends at `after` still waits for the replica's report.
+    pub fn is_in_flight(&self, after: LogPoint) -> bool {
+        self.is_receiving() && self.in_flight.iter().any(|(sent, _)| *sent == after)
+    }
+
     /// Returns whether the committed point or the log start has advanced since it was last sent to
     /// the replica.
     pub fn needs_update(&self, committed: LogPoint, log_start: Offset) -> bool {

@@ -17,9 +17,7 @@ use palisade_engine_protocol::{Body, ReplicaProgress, Stage};
 use palisade_engine_store::ReadError;
 
 use super::log::PartitionLog;
-
-/// The size of one read.
-const CHUNK_BYTES: usize = 512 << 10;
+use crate::replica::catch_up_window::{CHUNK_BYTES, WindowShare};
 
 /// The longest wait between two checks. Normally a notification ends the wait sooner.
 const RECHECK_AFTER: Duration = Duration::from_millis(20);
@@ -84,29 +82,47 @@ impl PartitionLog {
     /// stage.
     async fn catch_up(self: &Rc<Self>, member: Member) {
         let mut pause = RECHECK_AFTER;
-        let mut lag = Lag::default();
+        let (mut lag, connection) = (Lag::default(), self.context.connection(member.node));
+        let mut share = connection.catch_up.share();
         loop {
-            let progress = self.stored.progress.notified();
-            match self.next_for(member) {
-                Next::Over => return,
-                Next::Wait => {
-                    select(pin!(progress), self.context.runtime.sleep(RECHECK_AFTER)).await;
-                    continue;
-                }
-                Next::Send(sent) => match self.send_chunk(sent, &mut lag).await {
-                    Ok(()) => pause = RECHECK_AFTER,
-                    Err(error) => {
-                        if pause == RECHECK_AFTER {
-                            let node = self.context.gate.name_of(member.node);
-                            tracing::warn!(partition = %self.id, node, %error,
+            let reserved = share.reserve().await;
+            match (self.next_for(member), reserved) {
+                (Next::Over, _) => break,
+                (Next::Send(sent), Some(reserved)) => {
+                    let note_sent = |after, bytes| share.push(after, bytes, reserved);
+                    match self.send_chunk(sent, &mut lag, note_sent).await {
+                        Ok(()) => pause = RECHECK_AFTER,
+                        Err(error) => {
+                            if pause == RECHECK_AFTER {
+                                let node = self.context.gate.name_of(member.node);
+                                tracing::warn!(partition = %self.id, node, %error,
                                 "cannot read the entries that a lagging replica needs; retrying");
+                            }
+                            self.context.runtime.sleep(pause).await;
+                            pause = (2 * pause).min(PAUSE_MAX);
                         }
-                        self.context.runtime.sleep(pause).await;
-                        pause = (2 * pause).min(PAUSE_MAX);
                     }
-                },
+                }
+                // The reservation is kept, or every partition would check a full connection in turn.
+                _waiting => self.wait_for_report().await,
             }
+            self.release_reported(member, &mut share);
         }
+        while !share.is_empty() {
+            self.wait_for_report().await;
+            self.release_reported(member, &mut share);
+        }
+    }
+
+    async fn wait_for_report(&self) {
+        select(pin!(self.stored.progress.notified()), self.context.runtime.sleep(RECHECK_AFTER))
+            .await;
+    }
+
+    fn release_reported(&self, member: Member, share: &mut WindowShare<'_>) {
+        let mut state = self.state.borrow_mut();
+        let replica = state.role.leader_mut().and_then(|leader| leader.replica(member));
+        share.release(|after| replica.as_ref().is_some_and(|it| it.is_in_flight(after)));
     }
 
     fn next_for(self: &Rc<Self>, member: Member) -> Next {
@@ -134,8 +150,9 @@ impl PartitionLog {
         self: &Rc<Self>,
         sent: SendPosition,
         lag: &mut Lag,
+        note_sent: impl FnOnce(LogPoint, usize),
     ) -> Result<(), NoEntries> {
-        let chunk = match self.entries_after(sent.to, None, CHUNK_BYTES).await {
+        let chunk = match self.entries_after(sent.to, None, CHUNK_BYTES as usize).await {
             Err(NoEntries::Trimmed { first }) => {
                 self.reset_replica(sent, first);
                 return Ok(());
@@ -148,8 +165,9 @@ impl PartitionLog {
             self.context.runtime.sleep(RECHECK_AFTER).await;
             return Ok(());
         }
-        let offsets = sent.to.end..chunk.after.end;
+        let (offsets, after) = (sent.to.end..chunk.after.end, chunk.after);
         if let Some(bytes) = self.queue_chunk(sent, chunk) {
+            note_sent(after, bytes);
             let log_end = self.state.borrow().sequencer.watermarks().log_end;
             self.context.store.throttle_catch_up(lag.gained_bytes(offsets, bytes, log_end)).await;
         }

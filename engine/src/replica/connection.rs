@@ -21,6 +21,7 @@ use palisade_engine_io::transport::{Connection, Transport, TransportError};
 use palisade_engine_protocol::{Hello, Message, decode_frame, encode_frame};
 use tokio::sync::futures::OwnedNotified;
 
+use super::catch_up_window::CatchUpWindow;
 use super::outbox::Outbox;
 
 /// The timeout for connecting, including the handshake.
@@ -105,6 +106,7 @@ pub(crate) trait ConnectionOwner {
 /// The link to one node.
 #[derive(Debug)]
 pub(crate) struct PeerConnection {
+    pub(crate) catch_up: CatchUpWindow,
     pub(crate) node: NodeId,
     peer: RefCell<Option<(StorageId, Arc<Outbox>)>>,
     is_closed: Cell<bool>,
@@ -112,7 +114,12 @@ pub(crate) struct PeerConnection {
 
 impl PeerConnection {
     pub(crate) fn new(node: NodeId) -> PeerConnection {
-        PeerConnection { node, peer: RefCell::default(), is_closed: Cell::new(false) }
+        PeerConnection {
+            catch_up: CatchUpWindow::default(),
+            node,
+            peer: RefCell::default(),
+            is_closed: Cell::new(false),
+        }
     }
 
     /// Returns the storage id of the connected peer.

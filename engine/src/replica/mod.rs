@@ -1,5 +1,6 @@
 //! The connections between replicas, which carry the protocol crate's messages.
 
+pub(crate) mod catch_up_window;
 pub(crate) mod connection;
 pub(crate) mod environment;
 pub(crate) mod outbox;
