@@ -192,6 +192,11 @@ impl Extent {
         self.hold.start()
     }
 
+    /// Returns all of the extent's blocks, because direct I/O reads whole ones.
+    pub(crate) fn blocks_mut(&mut self) -> &mut [u8] {
+        self.hold.bytes_mut(0..self.block_bytes())
+    }
+
     /// Returns the size in bytes of the extent's blocks. The kernel may write that much from
     /// [`start`](Extent::start).
     pub(crate) fn block_bytes(&self) -> usize {

@@ -208,6 +208,12 @@ impl OpenedFile {
         self.descriptor.open.as_ref().expect("the descriptor is open until it is dropped")
     }
 
+    /// Rounds `bytes` down to whole blocks under `O_DIRECT`, where the next operation must be
+    /// block-aligned.
+    pub(crate) fn whole_blocks(&self, bytes: usize) -> usize {
+        if self.is_direct { bytes - bytes % BLOCK_BYTES } else { bytes }
+    }
+
     pub(crate) fn shares_syncs(&self) -> bool {
         self.cache.is_some() && self.is_prewritten()
     }
@@ -257,7 +263,7 @@ fn open(path: &Path, mode: OpenMode, direct: bool) -> io::Result<OpenedFile> {
     let descriptor = open_regular(path, access)?.into();
     // O_DIRECT is set after the open, because open(2) may create the file before it rejects the
     // flag.
-    let is_direct = direct && set_direct(&descriptor)?;
+    let is_direct = direct && !has_large_sectors(&descriptor) && set_direct(&descriptor)?;
     let writes_direct = is_direct && mode != OpenMode::Read;
     let device = writes_direct.then(|| direct_device(&descriptor)).flatten();
     // `None` if this is unknown or irrelevant.
@@ -298,6 +304,13 @@ fn direct_device(descriptor: &OwnedFd) -> Option<u64> {
     takes_direct.then(|| rustix::fs::makedev(file.stx_dev_major, file.stx_dev_minor))
 }
 
+/// Returns whether direct I/O would reject a single block.
+fn has_large_sectors(descriptor: &OwnedFd) -> bool {
+    let asked = StatxFlags::DIOALIGN;
+    rustix::fs::statx(descriptor, c"", AtFlags::EMPTY_PATH, asked)
+        .is_ok_and(|file| file.stx_dio_offset_align as usize > BLOCK_BYTES)
+}
+
 /// Sets `O_DIRECT`. Returns `false` if the file system rejects it.
 pub(crate) fn set_direct(descriptor: &OwnedFd) -> io::Result<bool> {
     let flags = rustix::fs::fcntl_getfl(descriptor)?;
@@ -324,8 +337,7 @@ pub(crate) fn write(
     while !rest.is_empty() {
         let written =
             match rustix::io::pwritev2(file.descriptor(), &[IoSlice::new(rest)], at.0, flags) {
-                Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-                Ok(written) => written,
+                Ok(written) => file.whole_blocks(written),
                 Err(Errno::INTR) => continue,
                 Err(refused) if is_unsupported(refused) && mode == WriteMode::Durable => {
                     write(file, bytes, position, WriteMode::Written)?;
@@ -333,6 +345,9 @@ pub(crate) fn write(
                 }
                 Err(failed) => return Err(failed.into()),
             };
+        if written == 0 {
+            return Err(io::ErrorKind::WriteZero.into());
+        }
         rest = &rest[written..];
         at = at.plus(written as u64);
     }
@@ -354,11 +369,11 @@ pub(crate) fn read(
     let asked = buffer.len();
     let mut filled = 0;
     while filled < asked {
-        let at = position.plus(filled as u64);
-        let rest = &mut buffer.as_mut_slice()[filled..];
+        let start = file.whole_blocks(filled);
+        let (rest, at) = (&mut buffer.blocks_mut()[start..], position.plus(start as u64));
         match rustix::io::pread(file.descriptor(), rest, at.0) {
-            Ok(0) => break,
-            Ok(read) => filled += read,
+            Ok(read) if start + read <= filled => break,
+            Ok(read) => filled = start + read,
             Err(Errno::INTR) => {}
             Err(failed) => return Err(failed.into()),
         }

@@ -1,4 +1,4 @@
-//! [`Disk`] by `pread` and `pwritev2` on helper threads, through the page cache.
+//! [`Disk`] by `pread` and `pwritev2` on helper threads.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -63,7 +63,7 @@ impl Disk for BlockingDisk {
     }
 
     async fn open(&self, path: &Path, mode: OpenMode) -> Result<BlockingFile, DiskError> {
-        let file = self.calls.open(path, mode, false).await?;
+        let file = self.calls.open(path, mode, true).await?;
         Ok(BlockingFile { file: Arc::new(file), calls: self.calls.clone() })
     }
 

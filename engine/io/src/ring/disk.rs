@@ -11,8 +11,9 @@ use std::rc::Rc;
 use std::sync::{Arc, Once};
 
 use io_uring::{opcode, squeue, types};
-use palisade_engine_format::id::{BLOCK_BYTES, BootId, Position};
+use palisade_engine_format::id::{BootId, Position};
 use rustix::io::Errno;
+use tokio::sync::Notify;
 
 use super::operation::submit;
 use super::registration;
@@ -57,6 +58,9 @@ struct Shared {
     calls: DiskCalls,
     caching: Caching,
     is_registered: Cell<bool>,
+    /// The bytes that were written before the arena was registered.
+    written_bytes: Cell<usize>,
+    became_busy: Notify,
     /// Cleared once a file is opened for writing through the page cache. See [`Disk::boot`].
     boot: Cell<Option<BootId>>,
 }
@@ -72,8 +76,24 @@ impl RingDisk {
         let calls = DiskCalls::new(in_flight.clone(), failed_syncs, CALLS_MAX);
         let is_registered = Cell::new(false);
         let boot = Cell::new(read_boot_id());
-        let shared = Shared { arena, in_flight, calls, caching, is_registered, boot };
+        let (written_bytes, became_busy) = Default::default();
+        let shared = Shared {
+            arena,
+            in_flight,
+            calls,
+            caching,
+            is_registered,
+            written_bytes,
+            became_busy,
+            boot,
+        };
         RingDisk { shared: Rc::new(shared) }
+    }
+
+    /// Waits until the disk has written half of its arena's size. Registering makes all of the arena
+    /// resident, which a small log never needs.
+    pub(super) async fn until_busy(&self) {
+        self.shared.became_busy.notified().await;
     }
 
     /// Registers the arena with this thread's ring, if the memlock limit allows it. A helper thread
@@ -264,7 +284,7 @@ impl RingFile {
                 unsafe { submit(&self.shared.in_flight, (bytes, Arc::clone(&self.file)), entry) };
             let (answer, (returned, _)) = write.await;
             let done = match answer {
-                Ok(written) => self.whole_blocks(written),
+                Ok(written) => self.file.whole_blocks(written),
                 Err(error) => {
                     retries.pause_after(error).await?;
                     bytes = returned;
@@ -296,6 +316,11 @@ impl RingFile {
                 .rw_flags(flags)
                 .build(),
             None => {
+                let Shared { arena, written_bytes, became_busy, .. } = &*self.shared;
+                written_bytes.update(|it| it.saturating_add(bytes.len()));
+                if written_bytes.get() >= arena.capacity_bytes() / 2 {
+                    became_busy.notify_one();
+                }
                 opcode::Write::new(self.fd(), address, length).offset(at.0).rw_flags(flags).build()
             }
         }
@@ -335,7 +360,7 @@ impl RingFile {
         while filled < buffer.len() {
             // After a short read, O_DIRECT resumes at the start of the partly read block. Only a
             // read that makes no progress means end of file; a short read alone does not.
-            let start = self.whole_blocks(filled);
+            let start = self.file.whole_blocks(filled);
             let (answer, returned) = self.read_once(buffer, position, start).await;
             buffer = returned;
             let reached = match answer {
@@ -352,12 +377,6 @@ impl RingFile {
         }
         buffer.truncate(filled);
         Ok(buffer)
-    }
-
-    /// Rounds `bytes` down to whole blocks under `O_DIRECT`, where the next operation must be
-    /// block-aligned.
-    fn whole_blocks(&self, bytes: usize) -> usize {
-        if self.file.is_direct { bytes - bytes % BLOCK_BYTES } else { bytes }
     }
 
     fn buffer_index(&self, region: &Arc<Region>, address: *const u8) -> Option<u16> {

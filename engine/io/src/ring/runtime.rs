@@ -112,7 +112,10 @@ impl RingRuntime {
             ring.block_on(async {
                 let disk = RingDisk::new(arena, in_flight.clone(), options.failed_syncs, caching);
                 let registering = disk.clone();
-                tasks.spawn(Box::pin(async move { registering.register().await }));
+                tasks.spawn(Box::pin(async move {
+                    registering.until_busy().await;
+                    registering.register().await;
+                }));
                 let connections = RingTransport::new(in_flight.clone());
                 *transport.borrow_mut() = Some(connections.clone());
                 let runtime = RingRuntime { tasks: tasks.clone(), in_flight: in_flight.clone() };
