@@ -47,8 +47,8 @@ impl EngineBuilder {
 
     /// Sets the size of each shard's buffer arena, 64 MiB by default.
     ///
-    /// With io_uring the whole arena is resident from the start, so its size limits the default
-    /// of [`EngineConfig::shards`].
+    /// With io_uring the whole arena becomes resident once the shard has written half of its size,
+    /// so the size limits the default of [`EngineConfig::shards`].
     #[must_use]
     pub fn arena_bytes(mut self, arena_bytes: usize) -> EngineBuilder {
         self.config.arena_bytes = arena_bytes;

@@ -296,6 +296,13 @@ impl Engine {
         EngineMetrics::of(&self.shared.counters)
     }
 
+    /// Sets when the shards poll for a small write instead of sleeping, which saves a wake-up and
+    /// costs CPU time. They poll if the write began less than `gap_max` after the last one ended,
+    /// unless another process keeps their core busy. The default is 250 µs; zero turns polling off.
+    pub fn set_polling(&self, gap_max: std::time::Duration) {
+        self.shared.shards.iter().for_each(|shard| shard.mailbox.set_polling_gap(gap_max));
+    }
+
     /// Returns the number of shards.
     #[must_use]
     pub fn shards(&self) -> usize {

@@ -3,9 +3,10 @@
 //!
 //! Once the mailbox has ended, every queued or later request fails with `Closed`.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::Waker;
+use std::time::Duration;
 
 use atomic_waker::AtomicWaker;
 use crossbeam::queue::ArrayQueue;
@@ -13,6 +14,9 @@ use tokio::sync::Notify;
 
 use super::report::{CloseError, ShardReport};
 use super::request::{Reply, Request};
+
+/// The default of [`Engine::set_polling`](crate::Engine::set_polling).
+const POLLING_GAP_MICROS: u64 = 250;
 
 /// The result of sending a request.
 #[derive(Debug)]
@@ -31,6 +35,7 @@ pub(crate) struct Mailbox {
     /// Whether a sender waits for `room`.
     is_room_wanted: AtomicBool,
     room: Notify,
+    polling_gap_micros: AtomicU64,
     close_asked: AtomicBool,
     /// The callers that are waiting for the close report. Locked only around the shard's close.
     closers: Mutex<Vec<Reply<ShardReport, CloseError>>>,
@@ -43,6 +48,7 @@ impl Mailbox {
     pub(crate) fn new(slots: usize) -> Mailbox {
         Mailbox {
             requests: ArrayQueue::new(slots.max(1)),
+            polling_gap_micros: AtomicU64::new(POLLING_GAP_MICROS),
             shard: Arc::new(AtomicWaker::new()),
             is_room_wanted: AtomicBool::new(false),
             room: Notify::new(),
@@ -51,6 +57,16 @@ impl Mailbox {
             ended: AtomicBool::new(false),
             runtime: OnceLock::new(),
         }
+    }
+
+    /// The longest gap between two writes for which the shard polls.
+    pub(crate) fn polling_gap(&self) -> Duration {
+        Duration::from_micros(self.polling_gap_micros.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn set_polling_gap(&self, gap: Duration) {
+        self.polling_gap_micros
+            .store(u64::try_from(gap.as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
     /// Records the current runtime. The shard calls this; a simulated shard has no runtime.

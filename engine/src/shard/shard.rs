@@ -17,6 +17,7 @@ use futures_util::stream::{self, StreamExt};
 use palisade_engine_format::id::{JournalId, Offset, PartitionId, StreamId};
 use palisade_engine_format::order::IndirectSort as _;
 use palisade_engine_format::{DirectoryMode, Identity};
+use palisade_engine_io::runtime::Turn;
 use palisade_engine_store::{
     ChangeError, FileBudget, FileIo, FoundPartition, JournalFault, Layout, OpenLogError,
     ParentSyncs, ReadError, SetAside, ShardLimits, StoreSetup, StoredLog, find_partitions,
@@ -262,18 +263,30 @@ impl Shard {
                 break;
             }
             let is_idle = !self.has_requests() && !self.context.store.run_queue.has_lingering();
-            if is_idle && !self.context.store.keeps_polling() {
+            if is_idle && !self.context.store.keeps_polling(self.setup.mailbox.polling_gap()) {
                 self.park().await;
             } else if self.intake.has_deferred() {
                 runtime.busy_turn().await;
             } else {
                 // More requests have arrived or are expected. The ring submits nothing while a task
                 // is runnable, so yield through it.
-                runtime.turn().await;
+                self.turn().await;
             }
         }
         self.close().await;
         drop(registration);
+    }
+
+    /// Lets the other tasks run, and other threads too unless they would keep the core.
+    fn turn(&self) -> Turn {
+        let LogContext { runtime, clock, store, .. } = &*self.context;
+        let began = clock.now().boottime;
+        if store.polling.is_core_shared(began) {
+            return runtime.busy_turn();
+        }
+        let turn = runtime.turn();
+        store.polling.note_yield(began, clock.now().boottime);
+        turn
     }
 
     /// Runs one loop iteration: handles requests up to the intake limit, then submits group writes,

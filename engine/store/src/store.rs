@@ -39,6 +39,7 @@ use crate::pack::shared_store::SharedStore;
 use crate::read::read_queue::{ReadQueue, ReadQueueLimits};
 use crate::segment_set::allocator::SegmentAllocator;
 use crate::signal::Signal;
+use crate::write::polling::Polling;
 use crate::write::run_queue::RunQueue;
 use crate::write::task_pool::TaskPool;
 use crate::write::work::WriteWork;
@@ -77,6 +78,7 @@ pub struct Store {
     pub(crate) read_queue: Rc<ReadQueue>,
     pub memory: MemoryBudget<StoredLog>,
     pub run_queue: RunQueue<StoredLog>,
+    pub polling: Polling,
     pub(crate) waits: ResourceWaits,
     pub(crate) members: Members<StoredLog>,
     random: RefCell<fastrand::Rng>,
@@ -136,6 +138,7 @@ impl Store {
                 counters.clone(),
             ),
             run_queue: RunQueue::new(setup.waker),
+            polling: Polling::default(),
             waits: ResourceWaits::default(),
             members: Members::default(),
             random: RefCell::new(random),
@@ -220,15 +223,21 @@ impl Store {
         SegmentId(self.random.borrow_mut().u64(1..))
     }
 
-    /// Records that a small group or frame is in flight. The shard then polls instead of parking,
+    /// Records that a small group or frame is in flight. The shard may then poll instead of parking,
     /// for as long as such a write usually takes.
-    pub(crate) fn note_short_write(&self) {
-        self.run_queue.poll_for(self.runtime.awake_turns_max());
+    pub(crate) fn note_short_write(&self, now: Duration) {
+        self.polling.note_submitted(now, self.runtime.awake_turns_max());
+    }
+
+    /// Records that a group or frame of `bytes` has become durable.
+    pub(crate) fn note_written(&self, bytes: usize, submitted: Duration, now: Duration) {
+        self.read_queue.note_written(bytes, now.saturating_sub(submitted));
+        self.polling.note_completed(now);
     }
 
     /// Returns whether the shard should poll the ring once more instead of parking.
-    pub fn keeps_polling(&self) -> bool {
-        self.run_queue.take_polling_iteration() && self.has_short_write()
+    pub fn keeps_polling(&self, gap_max: Duration) -> bool {
+        self.polling.take_iteration(gap_max) && self.has_short_write()
     }
 
     /// Records that all partitions are open. From now on they start within `file_budget`.

@@ -64,6 +64,10 @@ impl Addresses {
         &self.options.security
     }
 
+    pub(crate) fn options(&self) -> &NodeOptions {
+        &self.options
+    }
+
     /// Returns every address at which the process listens.
     pub(crate) fn listening(&self) -> impl Iterator<Item = SocketAddr> {
         let own = [self.bound_data().unwrap_or(self.configured_data), self.bound_admin];

@@ -98,6 +98,8 @@ pub struct NodeOptions {
     /// The addresses at which your own protocol listens. `palisade doctor` reports them like the
     /// node's own, if other machines can use them without credentials.
     pub other_ports: Vec<SocketAddr>,
+    /// Replaces the default of [`Engine::set_polling`](palisade_engine::Engine::set_polling).
+    pub polling_gap: Option<std::time::Duration>,
 }
 
 /// The reason why a node could not start, is not ready, or has stopped.

@@ -22,6 +22,7 @@ pub(crate) struct EngineStarter {
     /// The cluster's time, which the engine uses as its wall clock.
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) data_service: DataService,
+    pub(crate) polling_gap: Option<std::time::Duration>,
 }
 
 impl EngineStarter {
@@ -72,6 +73,9 @@ impl EngineStarter {
         }
         if let Some(tls) = context.security().tls() {
             engine.gate().secure_peers(tls.clone());
+        }
+        if let Some(gap) = self.polling_gap {
+            engine.set_polling(gap);
         }
         RetentionGate::enable(&engine.gate());
         context.set_engine(engine.clone());

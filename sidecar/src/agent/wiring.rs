@@ -118,6 +118,7 @@ impl Components {
             context: self.context.clone(),
             clock: self.health.clock(),
             data_service: self.data_service(),
+            polling_gap: self.context.addresses().options().polling_gap,
         }
     }
 

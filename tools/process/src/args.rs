@@ -180,6 +180,9 @@ pub struct NodeRunArgs {
     /// all pin to the same cores.
     #[arg(long, env = "PALISADE_UNPINNED")]
     pub unpinned: bool,
+    /// Do not poll for small writes. This saves CPU time, and adds a wake-up to their latency.
+    #[arg(long, env = "PALISADE_NO_POLLING")]
+    pub no_polling: bool,
     /// The read rate of each shard during the daily scrub, which checks closed segments for
     /// corruption. 0 turns scrubbing off [default: 8M].
     #[arg(long, env = "PALISADE_SCRUB_BYTES_PER_SECOND", value_parser = parse_memory_size,
@@ -288,6 +291,7 @@ impl NodeRunArgs {
             rack: self.rack.or(file.rack),
             shards: self.shards.or(file.shards),
             unpinned: self.unpinned || file.unpinned,
+            no_polling: self.no_polling || file.no_polling,
             scrub_bytes_per_second: self.scrub_bytes_per_second.or(file.scrub_bytes_per_second),
             io: self.io.or(file.io),
             profile: self.profile.or(file.profile),

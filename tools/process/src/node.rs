@@ -233,6 +233,7 @@ fn config_of(args: NodeRunArgs) -> anyhow::Result<(NodeConfig, NodeOptions)> {
     config.rack = args.rack.unwrap_or_default();
     config.shards = args.shards.unwrap_or_else(|| EngineConfig::new(&config.data_directory).shards);
     config.pin_shards = !args.unpinned;
+    options.polling_gap = args.no_polling.then_some(std::time::Duration::ZERO);
     if let Some(rate) = args.scrub_bytes_per_second {
         config.scrub_bytes_per_second = rate;
     }

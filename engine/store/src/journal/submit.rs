@@ -176,7 +176,7 @@ impl Store {
         let Some(write) = self.journal.borrow_mut().seal(now) else { return false };
         self.read_queue.note_append(now);
         if write.bytes.len() < DIRECT_BYTES_MIN {
-            self.note_short_write();
+            self.note_short_write(now);
         }
         let counters = &self.counters;
         counters.journal_frames.add(1);
@@ -207,7 +207,7 @@ impl Store {
         }
         let now = self.clock.now().boottime;
         let (submitted, bytes) = self.journal.borrow().frames.write_of(sequence);
-        self.read_queue.note_written(bytes, now.saturating_sub(submitted));
+        self.note_written(bytes, submitted, now);
         self.journal.complete(sequence, now, StoredLog::complete_journal_entry);
         self.run_queue.push_journal();
     }

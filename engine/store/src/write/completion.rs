@@ -60,7 +60,7 @@ impl StoredLog {
         self.report_durable(state);
         let acknowledged = waiting_before - self.demand().durable_waiters;
         let now = self.store.clock.now().boottime;
-        self.store.read_queue.note_written(bytes, now.saturating_sub(submitted));
+        self.store.note_written(bytes, submitted, now);
         self.state.borrow_mut().linger.record_acknowledged(
             acknowledged,
             now,

@@ -8,6 +8,7 @@ pub(crate) mod group;
 pub(crate) mod group_commit;
 pub(crate) mod in_flight;
 pub(crate) mod linger;
+pub(crate) mod polling;
 pub(crate) mod push;
 pub(crate) mod route;
 pub(crate) mod run_queue;

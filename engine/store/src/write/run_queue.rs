@@ -23,8 +23,6 @@ pub struct RunQueue<L> {
     lingering: RefCell<Vec<Weak<L>>>,
     is_journal_ready: Cell<bool>,
     is_journal_lingering: Cell<bool>,
-    /// The remaining loop iterations in which the shard polls for a short write instead of parking.
-    polling_iterations: Cell<u32>,
 }
 
 impl<L> RunQueue<L> {
@@ -35,7 +33,6 @@ impl<L> RunQueue<L> {
             lingering: RefCell::default(),
             is_journal_ready: Cell::new(false),
             is_journal_lingering: Cell::new(false),
-            polling_iterations: Cell::new(0),
         }
     }
 
@@ -113,18 +110,6 @@ impl<L> RunQueue<L> {
             schedule(&log);
         }
     }
-
-    /// Keeps the shard from parking for the next `iterations` idle loop iterations.
-    pub(crate) fn poll_for(&self, iterations: u32) {
-        self.polling_iterations.set(iterations);
-    }
-
-    /// Uses up one polling iteration. Returns `false` if none was left.
-    pub(crate) fn take_polling_iteration(&self) -> bool {
-        let left = self.polling_iterations.get();
-        self.polling_iterations.set(left.saturating_sub(1));
-        left > 0
-    }
 }
 
 #[cfg(test)]
@@ -145,14 +130,5 @@ mod tests {
         let order: Vec<_> = std::iter::from_fn(|| queue.pop()).map(|log| *log).collect();
         assert_eq!(order, ["ready", "lingering"]);
         assert!(!queue.has_lingering());
-    }
-
-    #[test]
-    fn polling_ends_after_its_iterations() {
-        let queue = RunQueue::<()>::new(Arc::default());
-
-        queue.poll_for(2);
-
-        assert_eq!([(); 3].map(|()| queue.take_polling_iteration()), [true, true, false]);
     }
 }

@@ -160,7 +160,7 @@ impl StoredLog {
         }
         if kind.is_small {
             self.store.small_writes.add(1);
-            self.store.note_short_write();
+            self.store.note_short_write(end.submitted);
         }
         let counters = &self.store.counters;
         counters.groups.add(1);
