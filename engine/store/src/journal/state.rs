@@ -44,6 +44,9 @@ const FRAME_BYTES_TARGET: usize = 64 << 10;
 /// device's latency when there is enough to write.
 const FRAMES_IN_FLIGHT_MAX: usize = 4;
 
+/// The same for frames of twice the target size, as long as they take a quarter of the memory.
+const LARGE_FRAMES_IN_FLIGHT_MAX: usize = 16;
+
 /// The minimum size of a usable journal, which fits a few frames.
 const JOURNAL_BYTES_MIN: u64 = 128 << 10;
 
@@ -279,9 +282,17 @@ impl<O> Journal<O> {
     /// Returns whether the next frame should be submitted now.
     pub(crate) fn is_frame_due(&self) -> bool {
         let in_flight = self.frames.in_flight();
-        self.pending() > 0
-            && (in_flight == 0
-                || (in_flight < FRAMES_IN_FLIGHT_MAX && self.pending_bytes() >= FRAME_BYTES_TARGET))
+        let bytes_min = match in_flight {
+            0 => 0,
+            1..FRAMES_IN_FLIGHT_MAX => FRAME_BYTES_TARGET,
+            FRAMES_IN_FLIGHT_MAX..LARGE_FRAMES_IN_FLIGHT_MAX
+                if in_flight * self.last_frame_bytes < self.memory_bytes_max / 4 =>
+            {
+                2 * FRAME_BYTES_TARGET
+            }
+            _ => return false,
+        };
+        self.pending() > 0 && self.pending_bytes() >= bytes_min
     }
 
     /// Returns whether all pending entries and one more batch can be written without freeing any
