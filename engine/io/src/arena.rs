@@ -76,6 +76,13 @@ impl Arena {
         Some(Extent { hold, length: bytes })
     }
 
+    /// Like [`allocate`](Self::allocate), but the extent also holds the blocks up to the next power
+    /// of two. Beside a short-lived extent, they would attract small ones that fragment the arena.
+    #[must_use]
+    pub fn allocate_padded(&self, bytes: usize) -> Option<Extent> {
+        Some(Extent { length: bytes, ..self.allocate(bytes.checked_next_power_of_two()?)? })
+    }
+
     /// Returns whether an extent of `bytes` could be allocated if the arena were empty.
     #[must_use]
     pub fn could_lend(&self, bytes: usize) -> bool {
@@ -197,10 +204,10 @@ impl Extent {
         self.hold.bytes_mut(0..self.block_bytes())
     }
 
-    /// Returns the size in bytes of the extent's blocks. The kernel may write that much from
+    /// Returns the length, rounded up to whole blocks. The kernel may write that much from
     /// [`start`](Extent::start).
     pub(crate) fn block_bytes(&self) -> usize {
-        self.hold.capacity_bytes()
+        self.length.next_multiple_of(BLOCK_BYTES)
     }
 
     pub(crate) fn region(&self) -> &Arc<Region> {

@@ -14,6 +14,9 @@ use crate::partition::{ReadAnswer, TruncationWatch};
 use crate::shard::Request;
 use crate::shard::feed_link::{Answer, Command, CursorId, FeedLink, Response, Start};
 
+/// The shard gets the changes in parts of this size, and works on them while more are made.
+const CHANGES_AT_ONCE: usize = 512;
+
 /// The next batches of one partition of a [`Subscription`](crate::Subscription).
 #[derive(Debug)]
 #[non_exhaustive]
@@ -104,20 +107,27 @@ impl FeedHandle {
             entry.generation = self.generations;
             Start { payloads, ..entry.start }
         });
+        if self.changes.len() == CHANGES_AT_ONCE {
+            self.send_changes(false);
+        }
         self.changes.push((CursorId { key, generation: self.generations }, start));
     }
 
-    /// Starts the feed if necessary, and sends it the changes. The future may be dropped.
-    pub(super) async fn flush(&mut self) {
+    /// Sends the changes, and starts the feed if necessary and possible.
+    fn send_changes(&mut self, is_last: bool) {
         if !self.changes.is_empty() {
             let changes = std::mem::take(&mut self.changes);
-            self.send(Command::Change(changes));
+            self.send(Command::Change { changes, is_last });
         }
-        while let Some(request) = self.unsent.take() {
-            self.unsent = self.shard.offer(request).err();
-            if self.unsent.is_some() {
-                self.shard.mailbox.room().await;
-            }
+        self.unsent = self.unsent.take().and_then(|request| self.shard.offer(request).err());
+    }
+
+    /// Ensures that the feed runs and has all changes. The future may be dropped.
+    pub(super) async fn flush(&mut self) {
+        self.send_changes(true);
+        while self.unsent.is_some() {
+            self.shard.mailbox.room().await;
+            self.send_changes(true);
         }
     }
 

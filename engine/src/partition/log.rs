@@ -87,6 +87,13 @@ impl PartitionLog {
         prefetch(status, SharedStatus::APPEND_BYTES);
     }
 
+    /// Starts loading the fields that a read checks. The log need not exist any more.
+    #[inline]
+    pub(crate) fn prefetch_for_read(log: *const Self) {
+        let bytes = offset_of!(Self, state) + size_of::<usize>() + offset_of!(LogState, pipeline);
+        prefetch(log, bytes);
+    }
+
     /// The partition's id.
     pub(crate) fn id(&self) -> PartitionId {
         self.id

@@ -10,7 +10,8 @@ use std::task::{Context, Poll};
 
 use futures_util::FutureExt;
 use palisade_engine_format::StoredBatch;
-use palisade_engine_store::{PackScan, PayloadCheck, ReadError, ScanEvent};
+use palisade_engine_io::prefetch::prefetch;
+use palisade_engine_store::{PackScan, PayloadCheck, ReadError, ScanEvent, StoredLog};
 use tokio::sync::oneshot;
 
 use super::feed_link::{Answer, Command, CursorId, FeedLink, Response, Start};
@@ -31,10 +32,16 @@ const READS_MAX: usize = 4;
 /// The ready partitions that are handled before the shard's other tasks run.
 const READY_AT_ONCE: usize = 512;
 
+/// How many partitions ahead their logs are loaded into the CPU cache. With thousands of partitions,
+/// the misses would take longer than the disk.
+const AHEAD: usize = 4;
+
 type ReadResult = Result<UncheckedAnswer, ReadError>;
 
 struct Cursor {
     log: Weak<PartitionLog>,
+    /// Only for prefetching.
+    stored: *const StoredLog,
     id: CursorId,
     read: Read,
     payloads: PayloadCheck,
@@ -50,6 +57,10 @@ pub(super) struct Feed {
     cursors: Vec<Option<Cursor>>,
     ready: Rc<ReadyList>,
     scan: PackScan,
+    /// Empty between steps.
+    events: Vec<(usize, ScanEvent)>,
+    /// The consumer is still adding partitions.
+    awaits_changes: bool,
     /// The partitions that wait to read alone, each with the size of that read.
     queued: VecDeque<(CursorId, usize)>,
     reads: VecDeque<(CursorId, oneshot::Receiver<ReadResult>)>,
@@ -73,6 +84,8 @@ impl Feed {
             queued,
             reads,
             answers,
+            events: Vec::new(),
+            awaits_changes: false,
             credits: CREDITS,
             probe: None,
         };
@@ -90,8 +103,9 @@ impl Feed {
                 return Poll::Ready(false);
             };
             match command {
-                Command::Change(changes) => {
-                    changes.into_iter().for_each(|(at, start)| self.change(&shard, at, start))
+                Command::Change { changes, is_last } => {
+                    changes.into_iter().for_each(|(id, start)| self.change(&shard, id, start));
+                    self.awaits_changes = !is_last;
                 }
                 Command::Credit => self.credits += 1,
                 Command::Probe(number) => self.probe = Some(number),
@@ -104,7 +118,7 @@ impl Feed {
         let mut has_more = self.poll_reads(task);
         self.serve_ready();
         // The scan chooses its packs best when it knows all partitions.
-        if self.ready.is_empty() || !self.answers.is_empty() {
+        if !self.awaits_changes && (self.ready.is_empty() || !self.answers.is_empty()) {
             has_more |= self.poll_scan(task);
         }
         has_more |= self.start_reads() || !self.ready.is_empty();
@@ -133,6 +147,7 @@ impl Feed {
             watch.mark_ready();
             Cursor {
                 log: log.as_ref().map(Rc::downgrade).unwrap_or_default(),
+                stored: log.as_ref().map_or(std::ptr::null(), |log| Rc::as_ptr(&log.stored)),
                 id,
                 read: Read { bytes_max, ..Read::from(from) },
                 payloads,
@@ -150,6 +165,7 @@ impl Feed {
             && let Some(key) = self.ready.pop()
         {
             count += 1;
+            self.prefetch(self.ready.peek(AHEAD), true);
             let cursor = self.cursors[key].as_ref().expect("a watch has its cursor");
             let Cursor { id, read, was_owner, payloads, .. } = *cursor;
             let Some(log) = cursor.log.upgrade() else {
@@ -188,22 +204,37 @@ impl Feed {
         bytes
     }
 
+    fn prefetch(&self, key: Option<usize>, finds: bool) {
+        if let Some(cursor) = key.and_then(|key| self.cursors[key].as_ref()) {
+            PartitionLog::prefetch_for_read(cursor.log.as_ptr());
+            StoredLog::prefetch_for_read(cursor.stored, finds);
+            prefetch(Rc::as_ptr(&cursor.watch), 1);
+        }
+    }
+
     fn poll_scan(&mut self, task: &mut Context<'_>) -> bool {
-        let mut failed = Vec::new();
-        let has_more = self.scan.poll(task, RESPONSE_BYTES, &mut |key, event| {
-            let Some(cursor) = &mut self.cursors[key] else { return };
+        let mut events = std::mem::take(&mut self.events);
+        let has_more = self.scan.poll(task, RESPONSE_BYTES, &mut events);
+        events
+            .iter()
+            .for_each(|(key, _)| prefetch(&raw const self.cursors[*key], size_of::<Cursor>()));
+        let mut rest = events.drain(..);
+        while let Some((key, event)) = rest.next() {
+            self.prefetch(rest.as_slice().get(AHEAD).map(|(key, _)| *key), false);
+            let Some(cursor) = &mut self.cursors[key] else { continue };
             match event {
                 ScanEvent::Ended => cursor.watch.mark_ready(),
                 ScanEvent::ReadAlone(bytes) => self.queued.push_back((cursor.id, bytes)),
                 ScanEvent::Batch(batch) => {
                     if !cursor.add_scanned(batch, &mut self.answers) {
                         self.cursors[key] = None;
-                        failed.push(key);
+                        self.scan.remove(key);
                     }
                 }
             }
-        });
-        failed.into_iter().for_each(|key| self.scan.remove(key));
+        }
+        drop(rest);
+        self.events = events;
         has_more
     }
 

@@ -32,7 +32,7 @@ pub(crate) type Answer = (CursorId, Result<UncheckedAnswer, ReadError>);
 #[derive(Debug)]
 pub(crate) enum Command {
     /// Adds, moves or removes partitions.
-    Change(Vec<(CursorId, Option<Start>)>),
+    Change { changes: Vec<(CursorId, Option<Start>)>, is_last: bool },
     /// The consumer has taken a response with answers.
     Credit,
     /// Asks for `Idle` with this number, once every partition is at its end.

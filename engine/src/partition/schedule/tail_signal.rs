@@ -34,6 +34,10 @@ impl ReadyList {
         self.watches.borrow().is_empty()
     }
 
+    pub(crate) fn peek(&self, index: usize) -> Option<usize> {
+        Some(self.watches.borrow().get(index)?.upgrade()?.key)
+    }
+
     pub(crate) fn pop(&self) -> Option<usize> {
         let mut watches = self.watches.borrow_mut();
         std::iter::from_fn(|| watches.pop_front()).find_map(|watch| Some(watch.upgrade()?.key))

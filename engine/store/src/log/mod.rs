@@ -157,6 +157,12 @@ impl StoredLog {
         prefetch(log, offset_of!(Self, state) + size_of::<usize>() + StoredState::APPEND_BYTES);
     }
 
+    /// Starts loading the fields that a read uses: to check the log, or also to find a record.
+    #[inline]
+    pub fn prefetch_for_read(log: *const Self, finds: bool) {
+        prefetch(log, if finds { offset_of!(Self, name) } else { offset_of!(Self, offsets) });
+    }
+
     /// Sets whether the listener gets [`StoreEvent::Cached`].
     pub fn set_replicating(&self, is_replicating: bool) {
         self.is_replicating.set(is_replicating);

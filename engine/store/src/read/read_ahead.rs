@@ -191,7 +191,7 @@ impl ReadAhead {
         if slot.strong_count() == 0 {
             return;
         }
-        let extent = match source.arena.allocate(bytes) {
+        let extent = match source.arena.allocate_padded(bytes) {
             Some(extent) => source.file.read(extent, positions.start).await.ok(),
             None => None,
         };

@@ -2,12 +2,15 @@
 //! into batches. No I/O.
 
 use std::collections::{HashMap, VecDeque};
+use std::hash::{BuildHasherDefault, Hasher};
+use std::ops::Range;
 use std::rc::{Rc, Weak};
 
 use bytes::Bytes;
 use palisade_engine_format::StoredBatch;
 use palisade_engine_format::id::{Offset, SegmentId};
 use palisade_engine_format::pack::Run;
+use palisade_engine_io::prefetch::prefetch;
 
 use super::ScanEvent;
 use super::plan::WantedRun;
@@ -35,7 +38,8 @@ enum Rest {
 struct Cursor {
     log: Weak<StoredLog>,
     generation: u64,
-    truncations: u64,
+    /// The log's high watermark when the cursor was added. It goes no further.
+    committed: Offset,
     delivered_end: Offset,
     planned_end: Offset,
     rest: Rest,
@@ -43,11 +47,28 @@ struct Cursor {
     served: u64,
 }
 
+/// Segment ids are random, so they need no hash. Short lookups overlap their cache misses.
+#[derive(Default)]
+struct IdHasher(u64);
+
+impl Hasher for IdHasher {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0 = u64::from_ne_bytes(bytes.try_into().expect("a segment id has eight bytes"));
+    }
+
+    fn finish(&self) -> u64 {
+        self.0
+    }
+}
+
+/// An open cursor's key, and the runs of its segment in one pack.
+pub(super) type Match<'a> = (usize, &'a [Run]);
+
 /// A cursor is *open* while it wants more runs.
 #[derive(Default)]
 pub(super) struct Cursors {
     by_key: Vec<Option<Cursor>>,
-    open: HashMap<SegmentId, usize>,
+    open: HashMap<SegmentId, usize, BuildHasherDefault<IdHasher>>,
     /// The cursors that may have to leave.
     closed: VecDeque<usize>,
     count: usize,
@@ -68,7 +89,8 @@ impl Cursors {
 
     pub(super) fn insert(&mut self, key: usize, log: &Rc<StoredLog>, from: Offset) -> bool {
         self.remove(key);
-        let Some(rest) = self.open_at(key, log, from) else { return false };
+        let committed = log.readable_end(ReadBound::Committed);
+        let Some(rest) = self.open_at(key, log, from..committed) else { return false };
         if self.by_key.len() <= key {
             self.by_key.resize_with(key + 1, || None);
         }
@@ -77,7 +99,7 @@ impl Cursors {
         self.by_key[key] = Some(Cursor {
             log: Rc::downgrade(log),
             generation: self.generations,
-            truncations: log.offsets.truncations(),
+            committed,
             delivered_end: from,
             planned_end: from,
             rest,
@@ -86,13 +108,13 @@ impl Cursors {
         true
     }
 
-    /// Fails unless the record at `from` is committed and in a pack, and no other cursor reads its
+    /// Fails unless the first of `offsets` is in a pack, and no other cursor reads its
     /// segment.
-    fn open_at(&mut self, key: usize, log: &StoredLog, from: Offset) -> Option<Rest> {
-        let state = log.state.borrow();
+    fn open_at(&mut self, key: usize, log: &StoredLog, offsets: Range<Offset>) -> Option<Rest> {
+        let (state, from) = (log.state.borrow(), offsets.start);
         let segment = state.segments.packed_at(from)?;
         log.check_quarantine(&state, from).ok()?;
-        let end = state.intact_range(&segment, from..log.readable_end(ReadBound::Committed)).end;
+        let end = state.intact_range(&segment, offsets).end;
         (from < end && *self.open.entry(segment.segment).or_insert(key) == key)
             .then_some(Rest::Segment(segment.segment, end))
     }
@@ -117,14 +139,14 @@ impl Cursors {
     }
 
     /// Removes and reports the closed cursors that wait for no run.
-    pub(super) fn report_closed(&mut self, emit: &mut dyn FnMut(usize, ScanEvent)) {
+    pub(super) fn report_closed(&mut self, events: &mut Vec<(usize, ScanEvent)>) {
         while let Some(key) = self.closed.pop_front() {
             if let Some(Cursor { rest: Rest::Exit(bytes), delivered_end, planned_end, .. }) =
                 self.by_key[key]
                 && delivered_end == planned_end
             {
                 self.remove(key);
-                emit(key, bytes.map_or(ScanEvent::Ended, ScanEvent::ReadAlone));
+                events.push((key, bytes.map_or(ScanEvent::Ended, ScanEvent::ReadAlone)));
             }
         }
     }
@@ -155,24 +177,31 @@ impl Cursors {
         Some(read_of(&segment, *planned_end..segment.end_offset, 1))
     }
 
-    /// Of the cursors that need an earlier pack before `runs`, the one that lacks most records.
-    pub(super) fn furthest_behind(&self, runs: &[Run]) -> Option<usize> {
-        let lags = by_segment(runs).filter_map(|runs| {
-            let key = *self.open.get(&runs[0].segment)?;
-            Some((
-                runs[0].base_offset.0.saturating_sub(self.by_key[key].as_ref()?.planned_end.0),
-                key,
-            ))
+    pub(super) fn prefetch(&self, key: usize) {
+        prefetch(&raw const self.by_key[key], size_of::<Cursor>());
+    }
+
+    /// Finds the open cursors in a pack's index.
+    pub(super) fn matches<'a>(&self, runs: &'a [Run]) -> Vec<Match<'a>> {
+        let segments = runs.chunk_by(|one, other| one.segment == other.segment);
+        let matches = segments.filter_map(|runs| Some((*self.open.get(&runs[0].segment)?, runs)));
+        matches.inspect(|(key, _)| self.prefetch(*key)).collect()
+    }
+
+    /// Of the cursors that need an earlier pack first, the one that lacks most records.
+    pub(super) fn furthest_behind(&self, matches: &[Match<'_>]) -> Option<usize> {
+        let lags = matches.iter().filter_map(|&(key, runs)| {
+            let Offset(planned_end) = self.by_key[key].as_ref()?.planned_end;
+            Some((runs[0].base_offset.0.saturating_sub(planned_end), key))
         });
         lags.max().filter(|(lag, _)| *lag > 0).map(|(_, key)| key)
     }
 
     /// Selects the runs of a pack that continue a cursor. Each cursor gets those of one segment.
-    pub(super) fn select(&mut self, runs: &[Run]) -> Vec<WantedRun> {
+    pub(super) fn select(&mut self, matches: &[Match<'_>]) -> Vec<WantedRun> {
         self.packs += 1;
-        let (mut wanted, mut finished) = (Vec::with_capacity(runs.len()), Vec::new());
-        for runs in by_segment(runs) {
-            let Some(&key) = self.open.get(&runs[0].segment) else { continue };
+        let mut wanted = Vec::with_capacity(matches.iter().map(|(_, runs)| runs.len()).sum());
+        for &(key, runs) in matches {
             let cursor = self.by_key[key].as_mut().expect("an open cursor exists");
             let Rest::Segment(segment, end) = cursor.rest else { unreachable!("it is open") };
             for run in runs {
@@ -184,12 +213,12 @@ impl Cursors {
             }
             if cursor.planned_end == end {
                 self.open.remove(&segment);
-                finished.push((key, cursor.log.upgrade(), end));
+                let offsets = end..cursor.committed;
+                let log = if offsets.is_empty() { None } else { cursor.log.upgrade() };
+                let rest = log.and_then(|log| self.open_at(key, &log, offsets));
+                self.by_key[key].as_mut().expect("it has runs").rest =
+                    rest.unwrap_or(Rest::Exit(None));
             }
-        }
-        for (key, log, end) in finished {
-            let rest = log.and_then(|log| self.open_at(key, &log, end)).unwrap_or(Rest::Exit(None));
-            self.by_key[key].as_mut().expect("it has runs").rest = rest;
         }
         wanted
     }
@@ -199,17 +228,15 @@ impl Cursors {
         &mut self,
         wanted: &WantedRun,
         bytes: &Bytes,
-        emit: &mut dyn FnMut(usize, ScanEvent),
+        events: &mut Vec<(usize, ScanEvent)>,
     ) {
         let WantedRun { key, generation, ref run, end } = *wanted;
         let Some(cursor) = self.by_key[key].as_mut().filter(|it| it.generation == generation)
         else {
             return;
         };
-        let truncations = cursor.log.upgrade().map(|log| log.offsets.truncations());
         let (mut at, mut offset) = (0, run.base_offset);
         while offset < end
-            && truncations == Some(cursor.truncations)
             && let Some(header) = header_at(run, bytes, at)
             && header.stamp.base_offset == offset
             && header.next_offset() <= end
@@ -218,18 +245,17 @@ impl Cursors {
             (at, offset) = (range.end, header.next_offset());
             if offset > cursor.delivered_end {
                 cursor.delivered_end = offset;
-                emit(key, ScanEvent::Batch(StoredBatch::from_checked(bytes.slice(range), header)));
+                events.push((
+                    key,
+                    ScanEvent::Batch(StoredBatch::from_checked(bytes.slice(range), header)),
+                ));
             }
         }
         if cursor.delivered_end < end {
             self.remove(key);
-            emit(key, ScanEvent::ReadAlone(run.bytes as usize));
+            events.push((key, ScanEvent::ReadAlone(run.bytes as usize)));
         } else if matches!(cursor.rest, Rest::Exit(_)) && cursor.planned_end == end {
             self.closed.push_back(key);
         }
     }
-}
-
-fn by_segment(runs: &[Run]) -> impl Iterator<Item = &[Run]> {
-    runs.chunk_by(|one, other| one.segment == other.segment)
 }

@@ -1,22 +1,22 @@
 //! Reads many packed partitions at once, pack by pack, because partitions that were written together
 //! are usually read together. This file decides which pack comes next.
 //!
-//! A scan reports no errors. A partition that it cannot serve well is told to read alone.
+//! A scan reports no errors. A partition that it cannot serve well is told to read alone. The
+//! consumer must drop what a scan has read of a log that was truncated below its high watermark.
 
 mod cursors;
+mod indexes;
 mod pipeline;
 mod plan;
 
 use std::rc::{Rc, Weak};
 use std::task::{Context, Poll};
 
-use futures_util::FutureExt;
+use palisade_engine_format::StoredBatch;
 use palisade_engine_format::id::Offset;
-use palisade_engine_format::pack::Run;
-use palisade_engine_format::{StoredBatch, WallTime};
-use tokio::sync::oneshot;
 
-use self::cursors::Cursors;
+use self::cursors::{Cursors, Match};
+use self::indexes::{Index, Indexes};
 use self::pipeline::Pipeline;
 use self::plan::Plan;
 use super::Pack;
@@ -42,22 +42,10 @@ const STARVED_READ_BYTES: usize = 32 << 10;
 pub enum ScanEvent {
     /// The next batch. Its payload has not been verified.
     Batch(StoredBatch),
-    /// The partition has left the scan, because its next record is not in a pack.
+    /// The partition has left the scan, at the end of what the packs had of it.
     Ended,
     /// The partition has left the scan, and must read up to this many bytes before it returns.
     ReadAlone(usize),
-}
-
-enum Index {
-    Loaded {
-        pack: Weak<Pack>,
-        sequence: u64,
-        data_bytes: u64,
-        runs: Vec<Run>,
-    },
-    /// Searching it for each partition takes fewer reads.
-    TooLarge,
-    Unavailable,
 }
 
 /// The committed records of many logs, each of which has a small number as its key.
@@ -65,26 +53,17 @@ pub struct PackScan {
     store: Rc<Store>,
     cursors: Cursors,
     pipeline: Pipeline,
-    /// The index that is being read, and the cursor for which its pack was chosen.
-    loading: Option<(oneshot::Receiver<Index>, Option<usize>)>,
-    /// The sequence of the last pack, if it was worth reading.
-    last_sequence: Option<u64>,
+    indexes: Indexes,
+    /// The cursor for which the next pack was chosen, unless it simply follows the last one.
+    target: Option<usize>,
     jumps: u32,
     sparse_packs: u32,
 }
 
 impl PackScan {
     pub fn new(store: Rc<Store>) -> PackScan {
-        let (cursors, pipeline) = Default::default();
-        PackScan {
-            store,
-            cursors,
-            pipeline,
-            loading: None,
-            last_sequence: None,
-            jumps: 0,
-            sparse_packs: 0,
-        }
+        let (cursors, pipeline, indexes) = Default::default();
+        PackScan { store, cursors, pipeline, indexes, target: None, jumps: 0, sparse_packs: 0 }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -106,10 +85,10 @@ impl PackScan {
         &mut self,
         task: &mut Context<'_>,
         bytes_max: usize,
-        emit: &mut dyn FnMut(usize, ScanEvent),
+        events: &mut Vec<(usize, ScanEvent)>,
     ) -> bool {
         if self.is_empty() {
-            (self.pipeline, self.loading, self.last_sequence) = Default::default();
+            (self.pipeline, self.indexes) = Default::default();
             return false;
         }
         let mut bytes = 0;
@@ -117,45 +96,54 @@ impl PackScan {
             && let Poll::Ready(Some((wanted, run_bytes))) =
                 self.pipeline.poll_run(&self.store, task)
         {
+            self.pipeline.prefetch_ahead().inspect(|key| self.cursors.prefetch(*key));
             bytes += wanted.run.bytes as usize;
-            self.cursors.deliver(&wanted, &run_bytes, emit);
+            self.cursors.deliver(&wanted, &run_bytes, events);
         }
         let has_planned = self.poll_plan(task);
         self.pipeline.request(&self.store);
-        self.cursors.report_closed(emit);
+        self.cursors.report_closed(events);
         has_planned || bytes >= bytes_max
     }
 
     /// Returns whether an index has arrived.
     fn poll_plan(&mut self, task: &mut Context<'_>) -> bool {
-        if self.loading.is_none() && self.pipeline.wants_plan() {
+        if !self.pipeline.wants_plan() {
+            return false;
+        }
+        if self.indexes.is_empty() {
             if self.cursors.open_count() < CURSORS_MIN {
                 self.close_all();
-            } else {
-                let target = self.last_sequence.map_or_else(|| self.cursors.next_open(), |_| None);
-                self.load_index(target);
             }
+            let Some(key) = self.cursors.next_open() else { return false };
+            self.seek(key);
         }
-        let Some((index, target)) = &mut self.loading else { return false };
-        let (Poll::Ready(index), target) = (index.poll_unpin(task), *target) else { return false };
-        (self.loading, self.last_sequence) = (None, None);
-        match index.unwrap_or(Index::Unavailable) {
-            Index::Loaded { pack, sequence, data_bytes, runs } => {
-                if let Some(behind) = self.cursors.furthest_behind(&runs)
+        let Poll::Ready(index) = self.indexes.poll_next(task) else { return false };
+        match (index, self.target.take()) {
+            (Index::Loaded { pack, sequence, data_bytes, runs }, target) => {
+                let matches = self.cursors.matches(&runs);
+                if let Some(behind) = self.cursors.furthest_behind(&matches)
                     && self.jumps < JUMPS_MAX
                 {
                     self.jumps += 1;
-                    self.load_index(Some(behind));
-                } else if self.plan(&pack, data_bytes, &runs, target) {
-                    self.last_sequence = Some(sequence);
+                    self.seek(behind);
+                } else if self.plan(&pack, data_bytes, &matches, target) {
+                    self.indexes.continue_after(&self.store, sequence, self.cursors.open_count());
+                } else {
+                    self.indexes.clear();
                 }
             }
-            Index::TooLarge => self.close_all(),
-            Index::Unavailable => {
-                target.into_iter().for_each(|key| self.cursors.close(key, usize::MAX))
-            }
+            // Searching the index for each partition takes fewer reads.
+            (Index::TooLarge, Some(_)) => self.close_all(),
+            (Index::Unavailable, Some(key)) => self.cursors.close(key, usize::MAX),
+            (_, None) => self.indexes.clear(),
         }
         true
+    }
+
+    fn seek(&mut self, key: usize) {
+        self.target = Some(key);
+        self.indexes.seek(&self.store, self.cursors.search_of(key), self.cursors.open_count());
     }
 
     fn close_all(&mut self) {
@@ -164,44 +152,16 @@ impl PackScan {
         }
     }
 
-    /// Reads the index of the pack with the next run of `target`, or else of the next pack. That has
-    /// a task of its own, because a future that is not polled would keep the pack from being deleted.
-    fn load_index(&mut self, target: Option<usize>) {
-        let search = target.and_then(|key| self.cursors.search_of(key));
-        let (store, after) = (self.store.clone(), self.last_sequence);
-        let (blocks_max, (sender, index)) = (self.cursors.open_count() as u64, oneshot::channel());
-        self.loading = Some((index, target));
-        let load = async move {
-            let pack = match search {
-                Some(search) => search.locate(&store.shared, WallTime::UNKNOWN).await?.0,
-                None => {
-                    let state = store.shared.table.state();
-                    state.packs().get(state.packs().index_after(after?))?.clone()
-                }
-            };
-            if pack.entry.index_blocks() > blocks_max {
-                // The next pack may belong to other partitions altogether.
-                return target.map(|_| Index::TooLarge);
-            }
-            let mut runs = Vec::new();
-            store.shared.reader.for_each_run(&pack, |run| runs.push(run)).await.ok()?;
-            let (sequence, data_bytes) = (pack.entry.sequence, pack.entry.data_bytes());
-            Some(Index::Loaded { pack: Rc::downgrade(&pack), sequence, data_bytes, runs })
-        };
-        let send = |index: Option<Index>| drop(sender.send(index.unwrap_or(Index::Unavailable)));
-        self.store.runtime.spawn(Box::pin(load.map(send)));
-    }
-
     /// Plans the reads of one pack. Returns whether the scan should go on with the next one.
     fn plan(
         &mut self,
         pack: &Weak<Pack>,
         data_bytes: u64,
-        runs: &[Run],
+        matches: &[Match<'_>],
         target: Option<usize>,
     ) -> bool {
         self.jumps = 0;
-        let wanted = self.cursors.select(runs);
+        let wanted = self.cursors.select(matches);
         if wanted.is_empty() {
             target.into_iter().for_each(|key| self.cursors.close(key, usize::MAX));
             return false;

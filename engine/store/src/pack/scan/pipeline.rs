@@ -4,16 +4,21 @@
 //! what it has read ahead.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::rc::{Rc, Weak};
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
-use palisade_engine_io::arena::SharedExtent;
+use palisade_engine_format::BATCH_HEADER_BYTES;
+use palisade_engine_format::id::Position;
 use palisade_engine_io::disk::Disk;
+use palisade_engine_io::prefetch::prefetch;
+use tokio::sync::oneshot;
 
 use super::plan::{Plan, PlannedChunk, WantedRun};
 use crate::pack::Pack;
+use crate::pack::flush_plan::AHEAD;
 use crate::read::read_ahead::{ChunkSlot, ChunkSource, bytes_of};
 use crate::read::read_queue::ReadPriority;
 use crate::segment::Sharing;
@@ -32,7 +37,7 @@ pub(super) struct Pipeline {
     /// Each run has the number of its chunk.
     runs: VecDeque<(WantedRun, usize)>,
     planned: VecDeque<(PlannedChunk, Weak<Pack>)>,
-    requested: VecDeque<(PlannedChunk, LocalBoxFuture<'static, Option<SharedExtent>>)>,
+    requested: VecDeque<(PlannedChunk, LocalBoxFuture<'static, Bytes>)>,
     /// The bytes are empty if the read has failed, and after the chunk's last run.
     arrived: VecDeque<(PlannedChunk, Bytes)>,
     /// The number of the first chunk in `arrived`.
@@ -66,16 +71,22 @@ impl Pipeline {
                 None => return,
             };
             let (chunk, pack) = self.planned.pop_front().expect("a chunk is planned");
-            store.runtime.spawn(Box::pin(load(
-                store.clone(),
-                pack,
-                chunk.clone(),
-                Rc::downgrade(&slot),
-            )));
+            let source = Source { store: store.clone(), pack, positions: chunk.positions.clone() };
+            store.runtime.spawn(Box::pin(source.clone().read_ahead(Rc::downgrade(&slot))));
             self.planned_bytes -= bytes;
             self.requested_bytes += bytes;
-            self.requested.push_back((chunk, Box::pin(async move { slot.wait().await })));
+            self.requested.push_back((chunk, Box::pin(source.take(slot))));
         }
+    }
+
+    /// Starts loading the first header of a later run into the CPU cache, and returns that run's key.
+    pub(super) fn prefetch_ahead(&self) -> Option<usize> {
+        let (wanted, number) = self.runs.get(AHEAD)?;
+        if let Some((chunk, bytes)) = self.arrived.get(number - self.first) {
+            let start = bytes_of(&(chunk.positions.start..wanted.run.position));
+            prefetch(bytes.as_ptr().wrapping_add(start), BATCH_HEADER_BYTES);
+        }
+        Some(wanted.key)
     }
 
     /// Yields the next run with its bytes, which are empty if they could not be read.
@@ -87,10 +98,10 @@ impl Pipeline {
         let Some(&(wanted, number)) = self.runs.front() else { return Poll::Ready(None) };
         if number == self.first + self.arrived.len() {
             let (_, read) = self.requested.front_mut().expect("the next chunk is requested");
-            let extent = ready!(read.as_mut().poll(task));
+            let bytes = ready!(read.as_mut().poll(task));
             let (chunk, _) = self.requested.pop_front().expect("it has just arrived");
             self.requested_bytes -= bytes_of(&chunk.positions);
-            self.arrived.push_back((chunk, extent.map(|it| share(store, it)).unwrap_or_default()));
+            self.arrived.push_back((chunk, bytes));
             self.request(store);
         }
         self.runs.pop_front();
@@ -111,26 +122,52 @@ impl Pipeline {
     }
 }
 
-fn share(store: &Store, extent: SharedExtent) -> Bytes {
-    store.counters.ahead_reads.add(1);
-    match store.memory.sharing(extent.held_bytes()) {
-        Sharing::Copy => Bytes::copy_from_slice(extent.as_slice()),
-        Sharing::Lend => {
-            extent.mark_lent();
-            extent.into_bytes()
-        }
-    }
+/// Where a chunk is. Errors are not reported here: the partitions then read alone, and get them.
+#[derive(Clone)]
+struct Source {
+    store: Rc<Store>,
+    pack: Weak<Pack>,
+    positions: Range<Position>,
 }
 
-/// An error is not reported here. The partitions then read alone, and get it again.
-async fn load(store: Rc<Store>, pack: Weak<Pack>, chunk: PlannedChunk, slot: Weak<ChunkSlot>) {
-    if let Some(pack) = pack.upgrade()
-        && let Ok(file) = store.shared.reader.file(&pack).await
-    {
-        let (arena, read_queue) = (store.disk.arena().clone(), store.read_queue.clone());
-        let source = ChunkSource { file, arena, read_queue, pin: None };
-        store.memory.read_ahead().clone().load(source, chunk.positions, slot).await;
-    } else if let Some(slot) = slot.upgrade() {
-        slot.fail();
+impl Source {
+    async fn read_ahead(self, slot: Weak<ChunkSlot>) {
+        let Source { store, pack, positions } = self;
+        if let Some(pack) = pack.upgrade()
+            && let Ok(file) = store.shared.reader.file(&pack).await
+        {
+            let (arena, read_queue) = (store.disk.arena().clone(), store.read_queue.clone());
+            let source = ChunkSource { file, arena, read_queue, pin: None };
+            store.memory.read_ahead().clone().load(source, positions, slot).await;
+        } else if let Some(slot) = slot.upgrade() {
+            slot.fail();
+        }
+    }
+
+    async fn take(self, slot: Rc<ChunkSlot>) -> Bytes {
+        let store = self.store.clone();
+        let Some(extent) = slot.wait().await else {
+            let (sender, copy) = oneshot::channel();
+            store.runtime.spawn(Box::pin(async move { drop(sender.send(self.copy().await)) }));
+            return copy.await.ok().flatten().unwrap_or_default();
+        };
+        store.counters.ahead_reads.add(1);
+        match store.memory.sharing(extent.held_bytes()) {
+            Sharing::Copy => Bytes::copy_from_slice(extent.as_slice()),
+            Sharing::Lend => {
+                extent.mark_lent();
+                extent.into_bytes()
+            }
+        }
+    }
+
+    /// Reads a chunk that was evicted, or for which the arena had no extent.
+    async fn copy(self) -> Option<Bytes> {
+        let (store, bytes) = (&self.store, bytes_of(&self.positions));
+        let _permit = store.read_queue.acquire(bytes, ReadPriority::Demand).await;
+        let (pack, Range { start, end }) = (self.pack.upgrade()?, self.positions);
+        let copy = store.shared.reader.bytes(&pack, start.0..end.0).await.ok()?;
+        store.counters.copied_reads.add(1);
+        (copy.len() == bytes).then(|| copy.into())
     }
 }

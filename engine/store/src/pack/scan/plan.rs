@@ -39,7 +39,7 @@ impl Plan {
     /// `runs` are in the order of the pack's index.
     pub(super) fn new(runs: &[WantedRun], chunk_bytes: u64) -> Plan {
         let mut order: Vec<_> = runs.iter().map(|it| it.run.position).zip(0..runs.len()).collect();
-        order.sort_unstable();
+        order.sort_unstable_by_key(|(position, _)| *position);
         let (mut chunks, mut chunk_of) = (Vec::<PlannedChunk>::new(), vec![0; runs.len()]);
         for &(Position(start), index) in &order {
             let end =
