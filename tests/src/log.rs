@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use palisade_engine::error::ReadError;
 use palisade_engine::id::Position;
-use palisade_engine::{Offset, Partition, Read, StoredBatch};
+use palisade_engine::{Delivery, Offset, Partition, Read, StoredBatch, Subscription};
 
 /// A damaged range, as a read reported it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -107,4 +107,33 @@ pub async fn read_log(partition: &Partition) -> Result<ReadLog, ReadError> {
     log.committed = log.committed.max(from.0);
     log.assert_nothing_is_missing();
     Ok(log)
+}
+
+/// Checks that one subscription finds what [`read_log`] has found in each partition, batches and
+/// damage alike. The logs must not change meanwhile.
+pub async fn check_subscription(logs: &[(Partition, ReadLog)]) {
+    let (mut subscription, mut rests) = (Subscription::new(), Vec::new());
+    for (token, (partition, log)) in logs.iter().enumerate() {
+        subscription.insert(token, partition, Offset(log.log_start));
+        rests.push(log.batches.iter().map(StoredBatch::bytes));
+    }
+    while let deliveries = subscription.read().await
+        && !deliveries.is_empty()
+    {
+        for Delivery { token, result, .. } in deliveries {
+            let partition = &logs[token].0;
+            match result {
+                Ok(answer) => {
+                    let is_next = |batch: &StoredBatch| rests[token].next() == Some(batch.bytes());
+                    assert!(answer.batches.iter().all(is_next), "{} differs", partition.name());
+                }
+                Err(ReadError::Corrupt { offsets, .. }) => {
+                    subscription.insert(token, partition, offsets.end)
+                }
+                Err(ReadError::Disk(_)) if partition.stopped().is_some() => {}
+                Err(error) => panic!("{}: {error}", partition.name()),
+            }
+        }
+    }
+    assert_eq!(rests.iter().position(|rest| rest.len() > 0), None, "batches were left out");
 }

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use palisade_engine::error::AppendError;
 use palisade_engine::{AppendOptions, Engine, EngineConfig, Offset, Partition, PartitionName};
 
-use crate::log::{Damage, read_log};
+use crate::log::{Damage, check_subscription, read_log};
 use crate::workload::batch;
 use crate::world::name;
 
@@ -130,7 +130,7 @@ impl SlowPartitions {
 
     /// Checks every record of every partition. Returns the damaged ranges, with their partitions.
     pub async fn check_readable(&self, engine: &Engine) -> Vec<(usize, Damage)> {
-        let mut damage = Vec::new();
+        let (mut damage, mut logs) = (Vec::new(), Vec::new());
         for (index, required) in self.required.iter().enumerate() {
             let Some(partition) = engine.find(&Self::name(index)) else {
                 assert!(required.get().is_none_or(|(_, end)| end == 0), "s/{index} is gone");
@@ -146,8 +146,10 @@ impl SlowPartitions {
             }
             // Records that were served must stay, too.
             self.note_acknowledged(index, log.committed);
-            damage.extend(log.damage.into_iter().map(|range| (index, range)));
+            damage.extend(log.damage.iter().map(|range| (index, range.clone())));
+            logs.push((partition, log));
         }
+        check_subscription(&logs).await;
         damage
     }
 

@@ -62,3 +62,32 @@ impl<'a> WindowShare<'a> {
         self.sent.retain(|(after, _)| is_in_flight(*after));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    /// Sends chunks of `bytes` for as long as the window allows it, and counts them.
+    fn send_all(share: &mut WindowShare<'_>, bytes: usize) -> usize {
+        let send = || {
+            let reserved = share.reserve().now_or_never()??;
+            share.push(LogPoint::START, bytes, reserved);
+            Some(())
+        };
+        std::iter::from_fn(send).count()
+    }
+
+    #[test]
+    fn partitions_share_the_window_and_none_takes_more_than_half() {
+        let window = CatchUpWindow::default();
+        let mut shares: Vec<_> = (0..100).map(|_| window.share()).collect();
+
+        let sent: Vec<_> = shares.iter_mut().map(|it| send_all(it, 512 << 10)).collect();
+
+        assert_eq!((sent[0], sent[1], sent.iter().sum::<usize>()), (16, 1, 32));
+        shares.iter_mut().for_each(|share| share.release(|_| false));
+        assert_eq!(send_all(&mut shares[99], 64 << 10), 128);
+    }
+}

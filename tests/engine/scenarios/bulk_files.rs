@@ -68,11 +68,10 @@ fn real_files_become_packs() {
 
         let (engine, _) = fill(&world, &slow, 100);
 
-        // Blocking I/O is buffered, and copies the batches instead.
         let kind = rustix::fs::statfs(world.directory()).expect("the directory exists").f_type;
         if kind != EXT4_MAGIC {
             palisade_tests::skipped("bulk files need ext4");
-        } else if engine.report().is_ring {
+        } else {
             assert!(engine.pack_metrics()[0].in_place_bytes > 0, "no bulk file became a pack");
         }
         world.close(engine);

@@ -3,6 +3,7 @@
 //! Each file covers one subject. Ids such as L6 refer to the scenario list in `docs/TESTING.md`. A
 //! crash scenario runs at every operation of a simulated disk, and once on real files.
 
+mod ageing;
 mod allocated_segments;
 mod append_tracker;
 mod batches;
@@ -27,6 +28,7 @@ mod journal;
 mod journal_damage;
 mod kernel_errors;
 mod kills;
+mod large_batches;
 mod leases;
 mod many_partitions;
 mod offsets;
@@ -47,6 +49,7 @@ mod scans;
 mod shard_counts;
 mod shard_turns;
 mod shutdown;
+mod subscriptions;
 mod tables;
 mod tail_cache;
 mod write_back;

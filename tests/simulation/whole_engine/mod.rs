@@ -19,6 +19,7 @@ mod queue;
 mod reads;
 mod retention;
 mod run;
+mod subscriber;
 mod users;
 
 use std::num::NonZero;

@@ -39,7 +39,7 @@ impl Limits {
     /// Draws limits so small that a short run flushes, merges and collects packs.
     pub(super) fn draw(random: &mut Rng) -> Limits {
         let shard = ShardLimits {
-            journal_bytes: one_of(random, &[0, 128, 128, 128, 128, 256, 1024, 1024]) << 10,
+            journal_bytes: one_of(random, &[0, 128, 128, 128, 128, 256, 1024, 8192]) << 10,
             tail_bytes_max: one_of(random, &[0, 64 << 10, 1 << 20]),
             recycled_bytes_max: one_of(random, &[0, 512 << 10]),
             read_ahead_bytes_max: one_of(random, &[0, 256 << 10, 8 << 20]),

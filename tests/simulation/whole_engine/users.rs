@@ -11,6 +11,7 @@ use super::keyed::Keyed;
 use super::log::{Log, LogAction};
 use super::plan::{Limits, Menu, one_of};
 use super::queue::Worker;
+use super::subscriber::Subscriber;
 
 pub(super) struct Users {
     random: Rng,
@@ -19,6 +20,7 @@ pub(super) struct Users {
     keyed: Option<Keyed>,
     positions: Option<Positions>,
     worker: Option<Worker>,
+    subscriber: Subscriber,
 }
 
 impl Users {
@@ -35,6 +37,7 @@ impl Users {
             keyed: (random.u8(..3) == 0).then(|| Keyed::new(random.fork())),
             positions: (random.u8(..4) == 0).then(|| Positions::new(random.fork())),
             worker: random.bool().then(|| Worker::new(random.fork())),
+            subscriber: Subscriber::new(Rng::with_seed(!random.get_seed()), count),
             random,
         }
     }
@@ -45,6 +48,7 @@ impl Users {
         self.keyed.iter_mut().for_each(Keyed::detach);
         self.positions.iter_mut().for_each(Positions::detach);
         self.worker.iter_mut().for_each(Worker::detach);
+        self.subscriber.detach();
     }
 
     /// Lets about half of the logs and all other users take one action each, concurrently.
@@ -59,6 +63,7 @@ impl Users {
         actions.extend(self.positions.as_mut().map(|it| Box::pin(it.act(cx, engine)) as _));
         actions.extend(self.worker.as_mut().map(|it| Box::pin(it.act(cx, engine)) as _));
         join_all(actions).await;
+        self.subscriber.act(engine).await;
     }
 
     pub(super) async fn append_large(&mut self, cx: &Context, engine: &Engine) {

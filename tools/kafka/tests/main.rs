@@ -7,6 +7,7 @@ mod admin;
 mod bad_input;
 mod broker;
 mod client;
+mod fetch_sessions;
 mod groups;
 #[path = "../../tests/security/pki.rs"]
 mod pki;
