@@ -32,7 +32,7 @@ const WRITE_MS: u64 = 3_000;
 const WRITE_RECORDS_MAX: u64 = 768 << 10;
 
 /// The batches of a round at the fixed rate.
-const PACED_BATCHES: u64 = 600;
+const PACED_BATCHES: u64 = 200;
 
 /// The records of one run of Kafka's tools.
 const TOOL_RECORDS: u64 = 200_000;
@@ -44,7 +44,7 @@ const EQUAL: Option<Goal> = Some(Goal::RelationAtLeast(1.0));
 const LIGHT_ROWS: [Row; 3] = [
     ("produce", "MB/s", [Some(Goal::RelationAtLeast(4.0)), EQUAL]),
     ("cold drain", "MB/s", [None, EQUAL]),
-    ("end-to-end p99 at 4 MB/s", "ms", [Some(Goal::RelationAtMost(0.25)), None]),
+    ("end-to-end p99 at 1 MB/s", "ms", [Some(Goal::RelationAtMost(0.25)), None]),
 ];
 const TOOL_ROWS: [Row; 2] =
     [("ProducerPerformance", "MB/s", [None; 2]), ("ConsumerPerformance", "MB/s", [None; 2])];

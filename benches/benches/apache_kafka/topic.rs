@@ -26,8 +26,8 @@ const REQUESTS_IN_FLIGHT: usize = 5;
 /// The connections to each leader at full speed. Kafka serves one request of a connection at a
 /// time, so with a single one it could not overlap its syncs.
 const PRODUCERS: usize = 8;
-/// The time between two batches at the fixed rate.
-const PACE: Duration = Duration::from_micros(4_096);
+/// The time between two batches at the fixed rate. Kafka must keep up even while it syncs.
+const PACE: Duration = Duration::from_micros(16_384);
 const FETCH_WAIT_MS: i32 = 500;
 const TIMEOUT_MS: i32 = 120_000;
 
