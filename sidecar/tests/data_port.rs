@@ -5,8 +5,8 @@ use futures_util::stream;
 use palisade_engine::{IoChoice, ShardIndex};
 use palisade_sidecar::client::{
     AppendOptions, BatchError, BatchingOptions, BatchingProducer, ClientError, Compression,
-    DataClient, DataClientConfig, DataError, ProducerClient, ReceivedBatch, Record, RecordBatch,
-    WallTime,
+    DataClient, DataClientConfig, DataError, PartitionReader, ProducerClient, ReadGroup,
+    ReceivedBatch, Record, RecordBatch, WallTime,
 };
 use palisade_sidecar::state::Policy;
 use palisade_sidecar::wire::data::{AppendRequest, ReadRequest, Request, Response, head, split};
@@ -297,4 +297,40 @@ async fn clients_that_never_read_take_bounded_memory_while_others_are_served() {
     assert!(reads < 40 * 32, "{reads} reads were served");
     drop(silent);
     cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn readers_of_a_group_share_a_subscription_and_can_seek() {
+    let cluster = Cluster::formed(3).await;
+    cluster.create_replicated("s", 12, Policy::ServeSettled, (3, 2)).await;
+    let (client, group) = (&cluster.client(), &ReadGroup::default());
+    let follow = async |partition| {
+        let add = async || {
+            let mut batch = RecordBatch::builder(0);
+            batch.push_record(&Record::new(b"tea")).unwrap();
+            client.append("s", partition, batch.finish(), AppendOptions::default()).await.unwrap()
+        };
+        let offsets = async |reader: &mut PartitionReader, wait| {
+            let batches = reader.read(1, wait).await.unwrap().batches;
+            batches.iter().map(|batch| batch.head().base_offset).collect::<Vec<_>>()
+        };
+        tokio::join!(add(), add());
+        let mut reader = PartitionReader::open(client.clone(), "s", partition).await.unwrap();
+        reader.share(group);
+
+        // A read of its own would return one batch for this limit.
+        assert_eq!(offsets(&mut reader, Duration::ZERO).await, [0, 1]);
+        assert!(offsets(&mut reader, Duration::from_millis(20)).await.is_empty());
+        assert_eq!(tokio::join!(offsets(&mut reader, TIMEOUT), add()).0, [2]);
+        reader.seek(1);
+        assert_eq!(offsets(&mut reader, TIMEOUT).await, [1, 2]);
+        reader.seek(9);
+        let beyond = reader.read(1, TIMEOUT).await;
+        assert!(
+            matches!(beyond, Err(ClientError::Data(DataError::BeyondEnd { .. }))),
+            "{beyond:?}"
+        );
+    };
+
+    futures_util::future::join_all((0..12).map(follow)).await;
 }

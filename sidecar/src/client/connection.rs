@@ -219,6 +219,7 @@ impl Connection {
                     Outgoing::Data(Request::Watermarks(partition))
                 }
                 RequestV14::Read { request, .. } => Outgoing::Data(Request::Read(request)),
+                request @ RequestV14::ReadShared(_) => Outgoing::V14(request),
                 RequestV14::InSession { request, .. } => Outgoing::Consumer(request),
             },
             request => request,
@@ -456,8 +457,12 @@ fn split_answer(frame: Bytes) -> Result<(u64, Reply, Payload), WireError> {
         return Ok((number, Reply::Consumer(response), Payload { bytes, formats: Vec::new() }));
     }
     if frame.first() == Some(&VERSION_14) {
-        let (number, ResponseV14::Bounds(bounds), bytes) = split_as(VERSION_14, frame)?;
-        return Ok((number, Reply::Bounds(bounds), Payload { bytes, formats: Vec::new() }));
+        let (number, response, bytes) = split_as(VERSION_14, frame)?;
+        let reply = match response {
+            ResponseV14::Bounds(bounds) => Reply::Bounds(bounds),
+            ResponseV14::Shared(parts) => Reply::Shared(parts),
+        };
+        return Ok((number, reply, Payload { bytes, formats: Vec::new() }));
     }
     match split_response(frame)? {
         (number, ResponseV11::Data { response, formats }, bytes) => {

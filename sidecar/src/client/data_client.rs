@@ -10,10 +10,10 @@ use palisade_sidecar_metadata::state::StreamRole;
 use palisade_sidecar_metadata::wire::WireError;
 use palisade_sidecar_metadata::wire::consumers::{ConsumerCall, ConsumerRequest, ConsumerResponse};
 use palisade_sidecar_metadata::wire::data::{
-    AppendRequest, Appended, DataError, Durability, Producer, ReadRequest, Request, Response,
-    Watermarks,
+    AppendRequest, Appended, DataError, Durability, Producer, ReadAnswer, ReadRequest, Request,
+    Response, Watermarks,
 };
-use palisade_sidecar_metadata::wire::encoded::Reply;
+use palisade_sidecar_metadata::wire::encoded::{BatchFormat, Reply};
 use palisade_sidecar_metadata::wire::reads::{Bounds, Guarantee, RequestV14};
 use palisade_sidecar_metadata::wire::records::{ReceivedBatch, RecordBatch};
 use palisade_sidecar_metadata::wire::session::{PartitionKey, StreamOwners};
@@ -314,16 +314,7 @@ impl DataClient {
                 (Reply::Bounds(bounds), _) => return Ok(Fetched::OtherEpoch(bounds)),
                 _ => return Err(unexpected("a read answer")),
             };
-            let outcome = ReadOutcome {
-                batches: ReceivedBatch::cut_encoded(
-                    &answer.batches,
-                    &payload.formats,
-                    payload.bytes,
-                )?,
-                next_offset: answer.next_offset,
-                watermarks: answer.watermarks,
-                metadata_age: Duration::from_millis(answer.metadata_age_ms),
-            };
+            let outcome = ReadOutcome::decode(&answer, &payload.formats, payload.bytes)?;
             let is_idle = outcome.batches.is_empty() && !wait.is_zero();
             if is_idle && outcome.metadata_age > OUT_OF_TOUCH_AFTER {
                 // The lookup runs during the next long poll. The read after that goes to the owner
@@ -559,6 +550,11 @@ impl DataClient {
         })
     }
 
+    /// The owners, unless this client reads from any replica.
+    pub(super) fn owners_to_read(&self) -> Option<&Arc<Nodes>> {
+        self.stale.is_none().then_some(&self.nodes)
+    }
+
     fn call<'c>(
         &'c self,
         stream: &'c str,
@@ -636,6 +632,21 @@ impl DataClient {
                 Err(error) => return Err(error),
             }
         }
+    }
+}
+
+impl ReadOutcome {
+    pub(super) fn decode(
+        answer: &ReadAnswer,
+        formats: &[BatchFormat],
+        payload: Bytes,
+    ) -> Result<ReadOutcome, WireError> {
+        Ok(ReadOutcome {
+            batches: ReceivedBatch::cut_encoded(&answer.batches, formats, payload)?,
+            next_offset: answer.next_offset,
+            watermarks: answer.watermarks,
+            metadata_age: Duration::from_millis(answer.metadata_age_ms),
+        })
     }
 }
 

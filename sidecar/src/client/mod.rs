@@ -26,6 +26,7 @@ mod pipeline;
 mod producer_client;
 mod queue_client;
 mod queue_record;
+mod read_group;
 mod redrive;
 mod retry;
 mod shared_attempt;
@@ -56,6 +57,7 @@ pub use partition_reader::PartitionReader;
 pub use producer_client::ProducerClient;
 pub use queue_client::{QueueClient, QueueStatus};
 pub use queue_record::QueueRecord;
+pub use read_group::ReadGroup;
 
 #[cfg(test)]
 #[path = "client_tests.rs"]

@@ -204,6 +204,14 @@ impl Nodes {
         (shard, node.by_number.entry((shard, connection_number)).or_default().clone())
     }
 
+    /// Opens a connection that no other call uses.
+    pub(super) async fn own_connection(
+        &self,
+        address: &str,
+    ) -> Result<Arc<Connection>, ClientError> {
+        self.open(&Connecting::default(), (address, 0), u32::MAX).await
+    }
+
     #[inline(never)]
     fn open<'a>(
         &'a self,

@@ -4,10 +4,30 @@ use std::time::Duration;
 
 use palisade_engine::Offset;
 use palisade_sidecar_metadata::wire::data::Watermarks;
-use palisade_sidecar_metadata::wire::reads::{Bounds, Guarantee};
+use palisade_sidecar_metadata::wire::reads::{Bounds, Guarantee, SharedStart};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout};
 
 use super::data_client::{DataClient, Fetched, ReadOutcome};
 use super::error::ClientError;
+use super::read_group::{ReadGroup, Unread};
+
+/// How long a reader waits for its group to deliver records that are known to exist.
+const BACKLOG_WAIT: Duration = Duration::from_secs(5);
+
+/// A reader's place in a group. A clone has to join again.
+#[derive(Debug)]
+struct Membership {
+    group: ReadGroup,
+    /// The results, and the position at which they continue.
+    joined: Option<(mpsc::UnboundedReceiver<Unread>, SharedStart)>,
+}
+
+impl Clone for Membership {
+    fn clone(&self) -> Membership {
+        Membership { group: self.group.clone(), joined: None }
+    }
+}
 
 /// Reads one partition in order.
 ///
@@ -23,6 +43,7 @@ pub struct PartitionReader {
     next: u64,
     /// The log in which the records below `next` were read.
     log: Bounds,
+    membership: Option<Membership>,
 }
 
 impl PartitionReader {
@@ -38,7 +59,21 @@ impl PartitionReader {
     ) -> Result<PartitionReader, ClientError> {
         let log = client.bounds(stream, partition).await?;
         let (stream_id, next) = (client.known_stream_id(stream).await?, log.watermarks.log_start);
-        Ok(PartitionReader { client, stream: stream.to_owned(), stream_id, partition, next, log })
+        Ok(PartitionReader {
+            client,
+            stream: stream.to_owned(),
+            stream_id,
+            partition,
+            next,
+            log,
+            membership: None,
+        })
+    }
+
+    /// Makes this reader share its requests with the others of `group`. A read may then return more
+    /// than it has asked for, and only one without batches proves that the log has no more.
+    pub fn share(&mut self, group: &ReadGroup) {
+        self.membership = Some(Membership { group: group.clone(), joined: None });
     }
 
     /// Returns the offset at which the next read starts.
@@ -65,6 +100,42 @@ impl PartitionReader {
     /// [`ClientError::Truncated`] moves the position back to the point of the loss. The errors of
     /// [`DataClient::read`] leave it unchanged.
     pub async fn read(
+        &mut self,
+        bytes_max: usize,
+        wait: Duration,
+    ) -> Result<ReadOutcome, ClientError> {
+        let started = Instant::now();
+        if let Some(read) = self.read_shared(wait).await {
+            (self.next, self.log.watermarks) = (read.next_offset, read.watermarks);
+            return Ok(read);
+        }
+        // A long poll stays one, because only that looks for a new owner.
+        let left = wait.saturating_sub(started.elapsed()).max(wait.min(Duration::from_millis(1)));
+        self.read_alone(bytes_max, left).await
+    }
+
+    async fn read_shared(&mut self, wait: Duration) -> Option<ReadOutcome> {
+        let Membership { group, joined } = self.membership.as_mut()?;
+        let start = SharedStart { from: self.next, epoch: self.log.epoch()? };
+        joined.take_if(|(_, at)| *at != start);
+        let wait = if self.next < self.log.watermarks.committed { BACKLOG_WAIT } else { wait };
+        if joined.is_none() && !wait.is_zero() {
+            let nodes = self.client.owners_to_read()?;
+            let owner = nodes
+                .owner(&self.stream, self.partition)
+                .filter(|it| it.key.stream == self.stream_id)?;
+            *joined = Some((group.join(nodes, owner, start), start));
+        }
+        let (results, at) = joined.as_mut()?;
+        let Some((read, _unread)) = timeout(wait, results.recv()).await.ok()? else {
+            *joined = None;
+            return None;
+        };
+        at.from = read.next_offset;
+        Some(read)
+    }
+
+    async fn read_alone(
         &mut self,
         bytes_max: usize,
         wait: Duration,

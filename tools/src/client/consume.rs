@@ -12,7 +12,7 @@ use palisade_cli::ConsumeArgs;
 use palisade_cli::Start;
 use palisade_process::quantities::counted;
 use palisade_sidecar::client::{
-    ClientError, DataClient, DataError, PartitionReader, ReadOutcome, Watermarks,
+    ClientError, DataClient, DataError, PartitionReader, ReadGroup, ReadOutcome, Watermarks,
 };
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::time::{Instant, sleep};
@@ -47,11 +47,14 @@ pub(crate) async fn run(args: &ConsumeArgs, json: bool) -> anyhow::Result<Outcom
     }
     let (answers, arriving) = channel(READS_WAITING_MAX);
     let positions = Positions::new(&client, &args.stream, args.group.clone());
+    // A consumer group commits after each read, which makes large reads of one partition cheaper.
+    let shared = (read.len() > 1 && args.group.is_none()).then(ReadGroup::default);
     let scan = |partition, from| Scan {
         client: client.clone(),
         stream: args.stream.clone(),
         partition,
         from,
+        shared: shared.clone(),
         is_followed: args.follow,
         positions: positions.clone(),
         timeout_after: args.client.deadline,
@@ -185,6 +188,7 @@ struct Scan {
     stream: String,
     partition: u32,
     from: Start,
+    shared: Option<ReadGroup>,
     is_followed: bool,
     positions: Positions,
     /// How long to retry when a new owner of an earlier release denies records that exist.
@@ -202,6 +206,7 @@ impl Scan {
     async fn open(&self) -> Result<PartitionReader, ClientError> {
         let (client, stream, partition) = (&self.client, &self.stream, self.partition);
         let mut reader = PartitionReader::open(client.clone(), stream, partition).await?;
+        self.shared.iter().for_each(|group| reader.share(group));
         match self.from {
             Start::Oldest => {}
             Start::End => reader.seek(reader.watermarks().committed),

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::WireError;
 use super::consumers::ConsumerResponse;
 use super::data::{Request, Response, split, split_as};
-use super::reads::Bounds;
+use super::reads::{Bounds, SharedPart};
 use super::version::VERSION_11;
 
 /// A request from a client to a node.
@@ -38,6 +38,7 @@ pub enum Reply {
     Data(Response),
     Consumer(ConsumerResponse),
     Bounds(Bounds),
+    Shared(Vec<SharedPart>),
 }
 
 impl From<Response> for Reply {

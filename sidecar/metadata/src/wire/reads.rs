@@ -1,4 +1,5 @@
-//! The data port's messages of wire version 14: stale reads, and reads that notice a loss.
+//! The data port's messages of wire version 14: stale reads, shared reads, and reads that notice a
+//! loss.
 //!
 //! Their frames have the layout in `data.rs`. Only [`ResponseV14`] is sent in this version; any
 //! other response has the version that introduced it.
@@ -10,7 +11,8 @@ use palisade_engine::{Epoch, LogBounds, Offset};
 use serde::{Deserialize, Serialize};
 
 use super::consumers::{ConsumerCall, ConsumerRequest};
-use super::data::{ReadRequest, Watermarks};
+use super::data::{ReadAnswer, ReadRequest, Watermarks};
+use super::encoded::BatchFormat;
 use super::session::PartitionKey;
 
 /// The most epochs in one response, which keeps it below the limit of a head. Older epochs are left
@@ -33,6 +35,33 @@ pub enum RequestV14<C = ConsumerCall> {
         session: u64,
         request: ConsumerRequest<C>,
     },
+    ReadShared(SharedRead),
+}
+
+/// Changes the connection's subscription, and waits for its next batches. A connection subscribes to
+/// one stream, and has one such request in flight.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SharedRead {
+    /// Any partition of the stream that the node has.
+    pub partition: PartitionKey,
+    /// For each partition's index, where to read it from now on, if at all.
+    pub changes: Vec<(u32, Option<SharedStart>)>,
+    pub wait_ms: u32,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SharedStart {
+    pub from: u64,
+    /// The packed epoch in which the node must own the partition.
+    pub epoch: u64,
+}
+
+/// One partition's part of a response. The payloads of all parts follow the head in order.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SharedPart {
+    pub index: u32,
+    /// `None` if the partition has left the subscription. A read of its own tells why.
+    pub answer: Option<(ReadAnswer, Vec<BatchFormat>)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,6 +78,7 @@ pub enum Guarantee {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ResponseV14 {
     Bounds(Bounds),
+    Shared(Vec<SharedPart>),
 }
 
 /// The engine's [`LogBounds`]. An older node reports no epochs.
@@ -115,5 +145,17 @@ mod tests {
         assert_eq!(requests.map(|request| encode_as(14, &request)), expected);
         assert_eq!(Bounds::of(&bounds.to_log()), bounds);
         assert_eq!(encode_as(14, &ResponseV14::Bounds(bounds)), [14, 0, 1, 3, 2, 4, 1, 5, 6, 7]);
+    }
+
+    #[test]
+    fn shared_reads_keep_their_bytes() {
+        let partition = PartitionKey { stream: 7, index: 3 };
+        let changes = vec![(4, Some(SharedStart { from: 5, epoch: 6 })), (8, None)];
+        let request: RequestV14 =
+            RequestV14::ReadShared(SharedRead { partition, changes, wait_ms: 9 });
+        let response = ResponseV14::Shared(vec![SharedPart { index: 4, answer: None }]);
+
+        assert_eq!(encode_as(14, &request), [14, 3, 7, 3, 2, 4, 1, 5, 6, 8, 0, 9]);
+        assert_eq!(encode_as(14, &response), [14, 1, 1, 4, 0]);
     }
 }

@@ -12,3 +12,4 @@ pub(crate) mod requests;
 pub(crate) mod responses;
 pub(crate) mod server;
 pub(crate) mod shard_port;
+mod shared_reads;

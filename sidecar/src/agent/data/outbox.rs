@@ -51,6 +51,9 @@ impl Outbox {
             Reply::Bounds(bounds) => {
                 push_head(&mut self.open, VERSION_14, ticket.number, &ResponseV14::Bounds(bounds))
             }
+            Reply::Shared(parts) => {
+                push_head(&mut self.open, VERSION_14, ticket.number, &ResponseV14::Shared(parts))
+            }
             Reply::Data(response) if ticket.is_v11 => push_head(
                 &mut self.open,
                 VERSION_11,

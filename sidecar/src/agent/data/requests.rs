@@ -19,11 +19,11 @@ use palisade_sidecar_metadata::wire::data::{
 };
 use palisade_sidecar_metadata::wire::discovery::FromClient;
 use palisade_sidecar_metadata::wire::encoded::{Reply, RequestV11, split_request};
-use palisade_sidecar_metadata::wire::reads::{Bounds, Guarantee, RequestV14};
+use palisade_sidecar_metadata::wire::reads::{Bounds, Guarantee, RequestV14, SharedRead};
 use palisade_sidecar_metadata::wire::session::PartitionKey;
 use palisade_sidecar_metadata::wire::version::{VERSION_10, VERSION_11, VERSION_12, VERSION_14};
 use palisade_sidecar_metadata::wire::{WireError, decode_as};
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{Mutex, Notify, OwnedSemaphorePermit, Semaphore};
 
 use super::connections::Admitted;
 use super::consumer_calls;
@@ -32,6 +32,7 @@ use super::outbox::{Batches, Ticket};
 use super::responses::{Pending, REQUESTS_IN_FLIGHT_MAX, Responses};
 use super::server::ConnectionError;
 use super::shard_port::{READ_BYTES_MAX, ShardPort};
+use super::shared_reads::SharedReads;
 
 /// The most reads in flight on one connection. Further reads are rejected as busy.
 pub const READS_IN_FLIGHT_MAX: usize = 64;
@@ -61,6 +62,7 @@ pub(super) struct Requests<'a, C> {
     responses: &'a Responses<'a>,
     reads: Arc<Semaphore>,
     read_budget: Arc<Semaphore>,
+    shared_reads: Arc<Mutex<SharedReads>>,
 }
 
 impl<'a, C: Connection> Requests<'a, C> {
@@ -72,7 +74,15 @@ impl<'a, C: Connection> Requests<'a, C> {
     ) -> Requests<'a, C> {
         let [reads, read_budget] =
             [READS_IN_FLIGHT_MAX, READ_BUDGET_BYTES].map(Semaphore::new).map(Arc::new);
-        Requests { stream, port, caller, responses, reads, read_budget }
+        Requests {
+            stream,
+            port,
+            caller,
+            responses,
+            reads,
+            read_budget,
+            shared_reads: Arc::default(),
+        }
     }
 
     /// Starts requests until the client closes the connection. `may_attach` says whether its first
@@ -302,6 +312,7 @@ impl<'a, C: Connection> Requests<'a, C> {
                 self.start_bounds(ticket, partition, is_stale, Reply::Bounds)
             }
             RequestV14::Read { request, guarantee } => self.start_read(ticket, request, guarantee),
+            RequestV14::ReadShared(request) => self.start_shared_read(ticket, request),
             RequestV14::InSession { session, request } => {
                 self.start_consumer_call(ticket, request, Some(session))
             }
@@ -356,6 +367,26 @@ impl<'a, C: Connection> Requests<'a, C> {
             let _slot = slot;
             match consumer_calls::serve(&port, request, session, budget).await {
                 Ok((response, batches)) => (Reply::Consumer(response), batches),
+                Err(error) => (Response::Failed(error).into(), Batches::default()),
+            }
+        };
+        self.responses.await_later(Pending::Other(ticket, Box::pin(work)));
+        Ok(())
+    }
+
+    fn start_shared_read(&self, ticket: Ticket, request: SharedRead) -> Result<(), DataError> {
+        self.check_access(ticket, request.partition, |stream| Action::Consume(stream))?;
+        let reads = self.shared_reads.clone().try_lock_owned();
+        let mut reads = reads.ok().ok_or(DataError::Busy { retry_after_ms: 10 })?;
+        let (port, budget) = (self.port.clone(), self.read_budget.clone());
+        let work = async move {
+            // The size of the response is not known yet, so the last one must have been sent.
+            let permits = u32::try_from(READ_BUDGET_BYTES).expect("the budget is small");
+            let permit = budget.acquire_many_owned(permits).await.ok();
+            match reads.serve(&port, request).await {
+                Ok((parts, payloads)) => {
+                    (Reply::Shared(parts), Batches { payloads, permit, ..Batches::default() })
+                }
                 Err(error) => (Response::Failed(error).into(), Batches::default()),
             }
         };
