@@ -135,6 +135,10 @@ impl ReplicaProgress {
         self.in_flight.len() < IN_FLIGHT_MAX && self.in_flight_bytes < IN_FLIGHT_BYTES_MAX
     }
 
+    pub fn in_flight_bytes(&self) -> usize {
+        self.in_flight_bytes
+    }
+
     /// Returns whether the message that ends at `after` still waits for the replica's report.
     pub fn is_in_flight(&self, after: LogPoint) -> bool {
         self.is_receiving() && self.in_flight.iter().any(|(sent, _)| *sent == after)

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use futures_util::future::select;
 use palisade_engine_format::entries::{Entries, EntryChunk, Reset};
-use palisade_engine_format::id::Offset;
+use palisade_engine_format::id::{Epoch, Offset};
 use palisade_engine_format::{
     BATCH_HEADER_BYTES, BatchHeader, BatchStamp, LogPoint, Member, StoredBatch,
 };
@@ -17,7 +17,7 @@ use palisade_engine_protocol::{Body, ReplicaProgress, Stage};
 use palisade_engine_store::ReadError;
 
 use super::log::PartitionLog;
-use crate::replica::catch_up_window::{CHUNK_BYTES, WindowShare};
+use crate::replica::catch_up_window::CHUNK_BYTES;
 
 /// The longest wait between two checks. Normally a notification ends the wait sooner.
 const RECHECK_AFTER: Duration = Duration::from_millis(20);
@@ -27,10 +27,10 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// A replica's send position when the read of a chunk began.
 #[derive(Clone, Copy)]
-struct SendPosition {
+pub(super) struct SendPosition {
     member: Member,
     number: u64,
-    to: LogPoint,
+    pub(super) to: LogPoint,
 }
 
 /// The smallest lag, in records, that the replica has had during this catch-up.
@@ -38,12 +38,17 @@ struct SendPosition {
 /// Only progress beyond it is throttled. Records appended in the meantime are sent unthrottled, or
 /// the replica could never catch up with a stream that is faster than the limit.
 #[derive(Default)]
-struct Lag(Option<u64>);
+pub(super) struct Lag(Option<u64>);
 
 impl Lag {
     /// Records that `offsets` were sent as `bytes`. Returns how many of those bytes reduced the lag
     /// below its previous minimum.
-    fn gained_bytes(&mut self, offsets: Range<Offset>, bytes: usize, log_end: Offset) -> usize {
+    pub(super) fn gained_bytes(
+        &mut self,
+        offsets: Range<Offset>,
+        bytes: usize,
+        log_end: Offset,
+    ) -> usize {
         let records = offsets.end.0.saturating_sub(offsets.start.0);
         let behind = log_end.0.saturating_sub(offsets.end.0);
         let least = self.0.unwrap_or(u64::MAX);
@@ -85,6 +90,9 @@ impl PartitionLog {
         let (mut lag, connection) = (Lag::default(), self.context.connection(member.node));
         let mut share = connection.catch_up.share();
         loop {
+            if share.is_empty() {
+                self.context.catch_up_scans.take_part(self, member).await;
+            }
             let reserved = share.reserve().await;
             match (self.next_for(member), reserved) {
                 (Next::Over, _) => break,
@@ -106,11 +114,11 @@ impl PartitionLog {
                 // The reservation is kept, or every partition would check a full connection in turn.
                 _waiting => self.wait_for_report().await,
             }
-            self.release_reported(member, &mut share);
+            share.release(|after| self.is_in_flight(member, after));
         }
         while !share.is_empty() {
             self.wait_for_report().await;
-            self.release_reported(member, &mut share);
+            share.release(|after| self.is_in_flight(member, after));
         }
     }
 
@@ -119,10 +127,25 @@ impl PartitionLog {
             .await;
     }
 
-    fn release_reported(&self, member: Member, share: &mut WindowShare<'_>) {
+    pub(super) fn is_in_flight(&self, member: Member, after: LogPoint) -> bool {
         let mut state = self.state.borrow_mut();
         let replica = state.role.leader_mut().and_then(|leader| leader.replica(member));
-        share.release(|after| replica.as_ref().is_some_and(|it| it.is_in_flight(after)));
+        replica.is_some_and(|replica| replica.is_in_flight(after))
+    }
+
+    /// This owner's epoch and a lagging replica's position, if records come next and the replica has
+    /// room for them.
+    pub(super) fn scan_position(&self, member: Member) -> Option<(Epoch, SendPosition)> {
+        let state = &mut *self.state.borrow_mut();
+        let leader = state.role.leader_mut()?;
+        let (epoch, replica) = (leader.epoch(), leader.replica(member)?);
+        let is_ready = replica.stage == Stage::CatchingUp
+            && replica.has_window()
+            && replica.in_flight_bytes() < CHUNK_BYTES as usize
+            && replica.sent.end >= state.sequencer.watermarks().log_start
+            && state.sequencer.points().marker_after(replica.sent).is_none();
+        is_ready
+            .then_some((epoch, SendPosition { member, number: replica.number, to: replica.sent }))
     }
 
     fn next_for(self: &Rc<Self>, member: Member) -> Next {
@@ -176,7 +199,7 @@ impl PartitionLog {
 
     /// Queues a chunk on the connection and returns its size. Returns `None` if the replica's send
     /// position changed during the read.
-    fn queue_chunk(&self, sent: SendPosition, chunk: EntryChunk) -> Option<usize> {
+    pub(super) fn queue_chunk(&self, sent: SendPosition, chunk: EntryChunk) -> Option<usize> {
         let mut state = self.state.borrow_mut();
         let committed = state.sequencer.committed_point();
         let leader = state.role.leader_mut()?;

@@ -9,6 +9,7 @@ use palisade_engine_io::runtime::Runtime;
 use palisade_engine_store::{Gauge, LogCounters, Members, ShardLimits, Store, StoreSetup};
 use tokio::sync::Semaphore;
 
+use super::catch_up_scan::CatchUpScans;
 use super::connections::Connections;
 use super::gate::admission_clock::AdmissionClock;
 use super::gate::state::GateState;
@@ -28,6 +29,7 @@ pub(crate) struct LogContext {
     pub(crate) admission_clock: AdmissionClock,
     pub(crate) load: ShardLoad,
     pub(crate) connections: Connections,
+    pub(super) catch_up_scans: CatchUpScans,
     pub(crate) store: Rc<Store>,
     pub(crate) retention: RetentionScheduler<PartitionLog>,
     pub(crate) members: Members<PartitionLog>,
@@ -68,6 +70,7 @@ impl LogContext {
                 waiting_readers: Gauge::default(),
             },
             connections,
+            catch_up_scans: CatchUpScans::default(),
             store: Store::new(setup),
             retention: RetentionScheduler::default(),
             members: Members::default(),

@@ -4,6 +4,7 @@
 mod api;
 mod append;
 mod catch_up;
+mod catch_up_scan;
 pub(crate) mod connections;
 mod context;
 mod duties;

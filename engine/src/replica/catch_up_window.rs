@@ -22,14 +22,23 @@ impl Default for CatchUpWindow {
 }
 
 impl CatchUpWindow {
+    pub(crate) fn is_half_used(&self) -> bool {
+        self.0.available_permits() <= WINDOW_BYTES / 2
+    }
+
+    /// Reserves one chunk, in turn with the partitions.
+    pub(crate) async fn reserve(&self) -> SemaphorePermit<'_> {
+        self.0.acquire_many(CHUNK_BYTES).await.expect("the semaphore is never closed")
+    }
+
     pub(crate) fn share(&self) -> WindowShare<'_> {
-        WindowShare { window: &self.0, sent: VecDeque::new() }
+        WindowShare { window: self, sent: VecDeque::new() }
     }
 }
 
 /// One partition's chunks in flight, each with its end.
 pub(crate) struct WindowShare<'a> {
-    window: &'a Semaphore,
+    window: &'a CatchUpWindow,
     sent: VecDeque<(LogPoint, SemaphorePermit<'a>)>,
 }
 
@@ -41,10 +50,10 @@ impl<'a> WindowShare<'a> {
     /// Reserves one chunk. A partition waits its turn for the first. It gets more only while half of
     /// the window is free, so that a few stuck replicas cannot take it all.
     pub(crate) async fn reserve(&self) -> Option<SemaphorePermit<'a>> {
-        if !self.is_empty() && self.window.available_permits() <= WINDOW_BYTES / 2 {
+        if !self.is_empty() && self.window.is_half_used() {
             return None;
         }
-        self.window.acquire_many(CHUNK_BYTES).await.ok()
+        Some(self.window.reserve().await)
     }
 
     /// Keeps as much of a reservation as its chunk has used.
