@@ -207,7 +207,8 @@ impl Feed {
     fn prefetch(&self, key: Option<usize>, finds: bool) {
         if let Some(cursor) = key.and_then(|key| self.cursors[key].as_ref()) {
             PartitionLog::prefetch_for_read(cursor.log.as_ptr());
-            StoredLog::prefetch_for_read(cursor.stored, finds);
+            // After a scan, a partition is usually at its end.
+            StoredLog::prefetch_for_read(cursor.stored, finds && cursor.scanned_at == usize::MAX);
             prefetch(Rc::as_ptr(&cursor.watch), 1);
         }
     }

@@ -37,6 +37,7 @@ use crate::memory::budget::MemoryBudget;
 use crate::memory::members::{Members, ShardMember};
 use crate::pack::shared_store::SharedStore;
 use crate::read::read_queue::{ReadQueue, ReadQueueLimits};
+use crate::segment::Sharing;
 use crate::segment_set::allocator::SegmentAllocator;
 use crate::signal::Signal;
 use crate::write::polling::Polling;
@@ -89,6 +90,8 @@ pub struct Store {
     pub(crate) journal_created: Signal,
     /// Notified when the write of a frame ends.
     pub(crate) frame_completed: Signal,
+    /// Notified when a flush has freed frames.
+    pub(crate) flushed: Signal,
     pub(crate) shared: SharedStore,
     pub(crate) found_promises: FoundPromises,
     pub(crate) syncs: SharedSyncs,
@@ -147,6 +150,7 @@ impl Store {
             tasks: TaskPool::default(),
             journal_created: Signal::default(),
             frame_completed: Signal::default(),
+            flushed: Signal::default(),
             shared: SharedStore::new(
                 FileIo::new(&disk, &runtime, Some(this.clone())),
                 setup.shard,
@@ -339,6 +343,10 @@ impl Store {
 }
 
 impl Reclaim for Store {
+    fn may_lend(&self, bytes: usize) -> bool {
+        self.memory.sharing(bytes) == Sharing::Lend
+    }
+
     fn evict_cached(&self) -> bool {
         self.memory.evict_one()
     }

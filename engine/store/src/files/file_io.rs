@@ -5,6 +5,7 @@ use std::path::Path;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{BLOCK_BYTES, Position};
 use palisade_engine_format::order::IndirectSort as _;
@@ -19,10 +20,16 @@ const CHUNK_BYTES_MAX: usize = 256 << 10;
 /// One buffer takes at most this fraction (1/n) of the arena.
 const ARENA_SHARE: usize = 32;
 
+/// A shorter range is cheap to copy, and would fragment the arena if a reader kept it.
+const LENT_BYTES_MIN: usize = 64 << 10;
+
 const MEMORY_RETRY_AFTER: Duration = Duration::from_millis(1);
 
 /// A shard that can give up cached resources.
 pub trait Reclaim {
+    /// Returns whether a reader may pin an extent of `bytes`.
+    fn may_lend(&self, bytes: usize) -> bool;
+
     /// Frees one cached buffer. Returns `false` if there is none.
     fn evict_cached(&self) -> bool;
 
@@ -153,6 +160,31 @@ impl FileIo {
             }
             Ok(())
         })
+    }
+
+    /// Like [`read`](Self::read), but returns a long range as a slice of the arena if it can.
+    pub(crate) async fn read_shared(
+        &self,
+        file: &AnyFile,
+        position: Position,
+        bytes: usize,
+    ) -> Result<Bytes, DiskError> {
+        let skipped =
+            usize::try_from(position.0 % BLOCK_BYTES as u64).expect("it is within a block");
+        let held_bytes = (skipped + bytes).next_power_of_two();
+        if bytes >= LENT_BYTES_MIN
+            && self.shard().is_some_and(|shard| shard.may_lend(held_bytes))
+            && let Some(buffer) =
+                self.disk.arena().allocate_padded((skipped + bytes).next_multiple_of(BLOCK_BYTES))
+        {
+            let extent = file.read(buffer, Position(position.0 - skipped as u64)).await?.freeze();
+            let end = extent.len().min(skipped + bytes);
+            extent.mark_lent();
+            return Ok(extent.slice(skipped.min(end)..end).into_bytes());
+        }
+        let mut copy = Vec::with_capacity(bytes);
+        self.read(file, position.0..position.0 + bytes as u64, &mut copy).await?;
+        Ok(copy.into())
     }
 
     /// Removes a file. A missing one is no error.

@@ -279,6 +279,10 @@ impl<O> Journal<O> {
         self.frames.open.used_bytes() + self.waiting_bytes + self.waiting.len() * FRAME_ENTRY_BYTES
     }
 
+    pub(crate) fn has_full_frame(&self) -> bool {
+        self.pending_bytes() >= FRAME_BYTES_MAX
+    }
+
     /// Returns whether the next frame should be submitted now.
     pub(crate) fn is_frame_due(&self) -> bool {
         let in_flight = self.frames.in_flight();

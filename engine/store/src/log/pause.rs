@@ -1,8 +1,9 @@
 //! Pauses and drains a log for a change, and resumes the work that waited.
 
+use std::pin::pin;
 use std::rc::Rc;
 
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{LocalBoxFuture, select};
 
 use super::StoredLog;
 use crate::error::ChangeError;
@@ -91,7 +92,12 @@ impl StoredLog {
         }
         let log = self.clone();
         self.store.runtime.spawn(Box::pin(async move {
-            log.store.runtime.sleep(LIMIT_RETRY_AFTER).await;
+            let store = &log.store;
+            select(store.runtime.sleep(LIMIT_RETRY_AFTER), pin!(store.flushed.notified())).await;
+            // The device would idle while all waiting logs copied their batches.
+            if store.journal.borrow().has_full_frame() {
+                store.runtime.busy_turn().await;
+            }
             log.is_resume_scheduled.set(false);
             log.resume();
         }));

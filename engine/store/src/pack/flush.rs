@@ -56,12 +56,16 @@ impl Store {
         let shared = &self.shared;
         let lock = shared.lock_flush().await;
         let (mut flush, hold) = self.plan_flush().await;
+        let has_members = !flush.members.is_empty();
         let flushed = self.flush(&mut flush).await;
         drop((lock, hold));
         self.journal.borrow_mut().reclaim();
         self.run_queue.push_journal();
         let Err(error) = flushed.map_err(Arc::new) else {
             shared.flush_failure.borrow_mut().1 = None;
+            if has_members {
+                self.flushed.notify_waiters();
+            }
             self.measure_write_space().await;
             return self.request_compaction();
         };

@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::rc::Rc;
 
+use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::FormatError;
 use palisade_engine_format::id::BLOCK_BYTES;
@@ -72,6 +73,11 @@ impl PackReader {
             self.io.read(&self.file(pack).await?, range, &mut bytes).await?;
             Ok(bytes)
         })
+    }
+
+    /// Reads a run for a reader, who may keep it.
+    pub(super) async fn run(&self, pack: &Pack, run: &Run) -> Result<Bytes, DiskError> {
+        self.io.read_shared(&self.file(pack).await?, run.position, run.bytes as usize).await
     }
 
     /// Decodes the bytes at `range` of the index, from the second copy if necessary.

@@ -11,7 +11,6 @@ use std::ops::{Range, RangeInclusive};
 use std::path::Path;
 use std::rc::Rc;
 
-use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{self, StreamExt};
 use palisade_engine_format::id::{Offset, Position, SegmentId};
@@ -136,14 +135,13 @@ impl PackedRead {
                 return Err(gap_error(failure, directory, from..first));
             }
             let read = async |(pack, run): (&Pack, Run)| {
-                let Range { start, end } = run.positions();
-                (pack.path.clone(), run, reader.bytes(pack, start.0..end.0).await)
+                (pack.path.clone(), run, reader.run(pack, &run).await)
             };
             let mut loaded = stream::iter(runs).map(read).buffered(READS_AT_ONCE);
             let (mut batches, mut taken_bytes) = (Vec::new(), 0);
             while let Some((path, run, bytes)) = loaded.next().await {
                 let bytes = match bytes {
-                    Ok(bytes) => Bytes::from(bytes),
+                    Ok(bytes) => bytes,
                     Err(_) if !batches.is_empty() => break,
                     Err(error) => {
                         return Err(gap_error(
