@@ -14,7 +14,7 @@ use rustix::process::{Resource, Rlimit, setrlimit};
 use crate::TARGET;
 use crate::names::put;
 
-/// The size of a record that is too large for a pack.
+/// The size of a record that is too large for a journal of 1 MiB.
 const NEEDS_A_FILE: usize = 75_000;
 
 fn append(world: &impl World, log: &Partition, bytes: usize) -> Result<Appended, AppendError> {
@@ -91,7 +91,9 @@ fn child_starts_partitions_up_to_its_limit() {
     let Some(directory) = Child::directory() else { return };
     setrlimit(Resource::Nofile, Rlimit { current: Some(64), maximum: Some(64) }).expect("lower");
     let world = RealWorld::new(TARGET);
-    let engine = Engine::open(RealWorld::config(&directory)).expect("the engine opens");
+    let mut config = RealWorld::config(&directory);
+    config.limits.journal_bytes = 1 << 20;
+    let engine = Engine::open(config).expect("the engine opens");
     let mut started = Vec::new();
 
     let (last, refused) = loop {

@@ -1,15 +1,14 @@
 //! Rare responses from the real kernel and from unusual file systems: a failed write-back, a
 //! refused submission, a closed peer, and a file system without a size.
 
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Write};
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use bytes::Bytes;
-use palisade_engine::id::Position;
 use palisade_engine::io::blocking::BlockingRuntime;
-use palisade_engine::io::disk::{Disk, DiskFile, OpenMode, WriteMode};
+use palisade_engine::io::disk::{Disk, DiskFile, OpenMode};
 use palisade_engine::io::probe::{Finding, StorageFinding, probe, probe_storage};
 use palisade_engine::io::ring::RingRuntime;
 use palisade_engine::io::transport::{Connection, Transport};
@@ -107,9 +106,8 @@ impl ShardMain for LosesWriteBack {
         let file = disk.open(&lost, OpenMode::CreateNew).await.expect("it is created");
         disk.sync_all(vec![sound.clone()]).await.expect("no fault has occurred yet");
         std::fs::write(&self.filler, vec![1; 16 << 20]).expect_err("the file system fills up");
-        let mut bytes = disk.arena().allocate(1 << 20).expect("the arena is empty");
-        bytes.as_mut_slice().fill(7);
-        file.write(bytes.freeze(), Position::ZERO, WriteMode::Written).await.expect("it is cached");
+        let cached = std::fs::File::options().write(true).open(&lost).expect("it exists");
+        (&cached).write_all(&vec![7; 1 << 20]).expect("it is cached");
         let other = || rustix::fs::syncfs(std::fs::File::open(&sound).expect("it exists"));
         other().expect_err("the write-back fails");
         std::fs::remove_file(&self.filler).expect("it exists");

@@ -14,10 +14,10 @@ use crate::TARGET;
 
 /// Returns partitions whose records are all in packs.
 fn stored(world: &impl World, slow: &SlowPartitions, rounds: u64) -> (Engine, Vec<Partition>) {
-    let engine = world.open_as(medium_journal).unwrap();
+    let engine = world.open_as(medium_journal).expect("it opens");
     world.run(async { slow.append_rounds(&slow.open(&engine).await, rounds).await });
     world.close(engine);
-    let engine = world.open_as(medium_journal).unwrap();
+    let engine = world.open_as(medium_journal).expect("it opens");
     let partitions = world.run(slow.open(&engine));
     (engine, partitions)
 }
@@ -37,7 +37,7 @@ async fn drain(subscription: &mut Subscription) -> Vec<(usize, u64)> {
         && !deliveries.is_empty()
     {
         for Delivery { token, result, .. } in deliveries {
-            records.extend(result.unwrap().batches.iter().map(|it| (token, it.base_offset().0)));
+            records.extend(result.expect("it reads").batches.iter().map(|it| (token, it.base_offset().0)));
         }
     }
     records
