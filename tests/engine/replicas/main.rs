@@ -1,6 +1,7 @@
 //! One partition replicated over several engines. Acknowledged records survive any failure of the
 //! owner.
 
+mod catch_up;
 mod data_loss;
 mod deletions;
 mod epoch_start;

@@ -37,7 +37,9 @@ async fn drain(subscription: &mut Subscription) -> Vec<(usize, u64)> {
         && !deliveries.is_empty()
     {
         for Delivery { token, result, .. } in deliveries {
-            records.extend(result.expect("it reads").batches.iter().map(|it| (token, it.base_offset().0)));
+            records.extend(
+                result.expect("it reads").batches.iter().map(|it| (token, it.base_offset().0)),
+            );
         }
     }
     records
