@@ -449,7 +449,8 @@ impl Partition {
     ///
     /// An index on disk leads to the batch if the timestamps keep pace with the append times, and
     /// otherwise to a span of 4 MiB, or about 1/100 of a longer log. The index lacks the records of
-    /// release 0.2.0 and the last ones before a crash, so the first search after an open reads them.
+    /// release 0.2.0 and the last ones before a crash, so the first search after an open reads
+    /// them.
     ///
     /// # Errors
     ///

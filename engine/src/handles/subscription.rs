@@ -12,13 +12,13 @@ use crate::shard::feed_link::Response;
 
 /// Reads the committed batches of many partitions, on any shards.
 ///
-/// Like `epoll`, a subscription is told its partitions once. Waiting then costs nothing for the idle
-/// ones. A backlog is read in the order in which it lies on disk, with large reads that the
+/// Like `epoll`, a subscription is told its partitions once. Waiting then costs nothing for the
+/// idle ones. A backlog is read in the order in which it lies on disk, with large reads that the
 /// partitions share, and its batches are not copied. Each partition's batches arrive once and in
 /// order; there is no order between partitions.
 ///
-/// A subscription reads a few megabytes ahead on each shard, so it may deliver batches that were read
-/// before a trim or a loss of ownership. Like a [`Reader`](crate::Reader), it never delivers a
+/// A subscription reads a few megabytes ahead on each shard, so it may deliver batches that were
+/// read before a trim or a loss of ownership. Like a [`Reader`](crate::Reader), it never delivers a
 /// truncated batch and never fails with `Busy`. It keeps the engine open.
 ///
 /// # Examples
@@ -102,8 +102,8 @@ impl Subscription {
         self.places.remove(&token).map(|(feed, key)| self.feeds[feed].remove(key)).is_some()
     }
 
-    /// Waits for batches. The result is empty only if the subscription is. Dropping the future loses
-    /// nothing, so it can be given a timeout.
+    /// Waits for batches. The result is empty only if the subscription is. Dropping the future
+    /// loses nothing, so it can be given a timeout.
     ///
     /// A delivery may hold an error of [`Partition::read`] or [`Partition::wait_for`], or
     /// [`Truncated`](crate::error::ReadError::Truncated). Insert the partition again to continue.
@@ -111,8 +111,8 @@ impl Subscription {
         self.receive(false).await
     }
 
-    /// Like [`next`](Self::next), but does not wait for new records. An empty result means that every
-    /// record that was committed before the call has been delivered.
+    /// Like [`next`](Self::next), but does not wait for new records. An empty result means that
+    /// every record that was committed before the call has been delivered.
     pub async fn read(&mut self) -> Vec<Delivery> {
         self.receive(true).await
     }

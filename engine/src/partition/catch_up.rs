@@ -111,7 +111,8 @@ impl PartitionLog {
                         }
                     }
                 }
-                // The reservation is kept, or every partition would check a full connection in turn.
+                // The reservation is kept, or every partition would check a full connection in
+                // turn.
                 _waiting => self.wait_for_report().await,
             }
             share.release(|after| self.is_in_flight(member, after));
@@ -133,8 +134,8 @@ impl PartitionLog {
         replica.is_some_and(|replica| replica.is_in_flight(after))
     }
 
-    /// This owner's epoch and a lagging replica's position, if records come next and the replica has
-    /// room for them.
+    /// This owner's epoch and a lagging replica's position, if records come next and the replica
+    /// has room for them.
     pub(super) fn scan_position(&self, member: Member) -> Option<(Epoch, SendPosition)> {
         let state = &mut *self.state.borrow_mut();
         let leader = state.role.leader_mut()?;

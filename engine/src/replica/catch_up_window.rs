@@ -1,5 +1,5 @@
-//! Bounds the bytes that one shard has read for a lagging node and that the node has not yet synced,
-//! however many partitions are catching up.
+//! Bounds the bytes that one shard has read for a lagging node and that the node has not yet
+//! synced, however many partitions are catching up.
 
 use std::collections::VecDeque;
 
@@ -47,8 +47,8 @@ impl<'a> WindowShare<'a> {
         self.sent.is_empty()
     }
 
-    /// Reserves one chunk. A partition waits its turn for the first. It gets more only while half of
-    /// the window is free, so that a few stuck replicas cannot take it all.
+    /// Reserves one chunk. A partition waits its turn for the first. It gets more only while half
+    /// of the window is free, so that a few stuck replicas cannot take it all.
     pub(crate) async fn reserve(&self) -> Option<SemaphorePermit<'a>> {
         if !self.is_empty() && self.window.is_half_used() {
             return None;

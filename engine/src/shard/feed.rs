@@ -32,8 +32,8 @@ const READS_MAX: usize = 4;
 /// The ready partitions that are handled before the shard's other tasks run.
 const READY_AT_ONCE: usize = 512;
 
-/// How many partitions ahead their logs are loaded into the CPU cache. With thousands of partitions,
-/// the misses would take longer than the disk.
+/// How many partitions ahead their logs are loaded into the CPU cache. With thousands of
+/// partitions, the misses would take longer than the disk.
 const AHEAD: usize = 4;
 
 type ReadResult = Result<UncheckedAnswer, ReadError>;

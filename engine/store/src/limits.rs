@@ -38,8 +38,8 @@ pub struct ShardLimits {
     pub cold_reads_in_flight_max: usize,
     /// The most bytes of disk reads in flight, capped at an eighth of the arena. Default: 4 MiB.
     pub cold_bytes_in_flight_max: usize,
-    /// The most bytes of disk reads in flight while they delay appends. The shard allows more for as
-    /// long as its writes take less than 1.5 times their usual time. Default: 128 KiB.
+    /// The most bytes of disk reads in flight while they delay appends. The shard allows more for
+    /// as long as its writes take less than 1.5 times their usual time. Default: 128 KiB.
     pub cold_bytes_beside_appends_max: usize,
     /// The rate at which a lagging replica gains on the log while the shard has appends. Newly
     /// appended records are sent on top of this rate. It also throttles segment repair. Default:

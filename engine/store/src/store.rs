@@ -227,8 +227,8 @@ impl Store {
         SegmentId(self.random.borrow_mut().u64(1..))
     }
 
-    /// Records that a small group or frame is in flight. The shard may then poll instead of parking,
-    /// for as long as such a write usually takes.
+    /// Records that a small group or frame is in flight. The shard may then poll instead of
+    /// parking, for as long as such a write usually takes.
     pub(crate) fn note_short_write(&self, now: Duration) {
         self.polling.note_submitted(now, self.runtime.awake_turns_max());
     }

@@ -30,8 +30,9 @@ const WAIT_MS_MAX: u32 = 256;
 /// How long the readers of a node read alone after an error.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
-/// Lets many [`PartitionReader`](super::PartitionReader)s [share](super::PartitionReader::share) one
-/// request to each node. The node then reads their backlog in the order in which it lies on disk.
+/// Lets many [`PartitionReader`](super::PartitionReader)s [share](super::PartitionReader::share)
+/// one request to each node. The node then reads their backlog in the order in which it lies on
+/// disk.
 ///
 /// Read from all of them concurrently. Once 8 MiB wait for readers that are not called, the others
 /// get their records only when their reads time out.

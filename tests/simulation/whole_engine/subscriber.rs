@@ -1,5 +1,5 @@
-//! Follows all logs through one subscription. It often stops halfway, so that trims, truncations and
-//! merges meet what it has read ahead.
+//! Follows all logs through one subscription. It often stops halfway, so that trims, truncations
+//! and merges meet what it has read ahead.
 
 use fastrand::Rng;
 use palisade_engine::error::ReadError;

@@ -90,8 +90,8 @@ impl RingDisk {
         RingDisk { shared: Rc::new(shared) }
     }
 
-    /// Waits until the disk has written half of its arena's size. Registering makes all of the arena
-    /// resident, which a small log never needs.
+    /// Waits until the disk has written half of its arena's size. Registering makes all of the
+    /// arena resident, which a small log never needs.
     pub(super) async fn until_busy(&self) {
         self.shared.became_busy.notified().await;
     }

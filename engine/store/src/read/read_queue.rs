@@ -1,5 +1,5 @@
-//! A shard's queue of disk reads. It limits the reads and bytes in flight, with a `ReadWindow` while
-//! there are appends, so that scans do not delay writes. Demand reads go before read-ahead;
+//! A shard's queue of disk reads. It limits the reads and bytes in flight, with a `ReadWindow`
+//! while there are appends, so that scans do not delay writes. Demand reads go before read-ahead;
 //! otherwise the order is FIFO.
 
 use std::cell::{Cell, RefCell};

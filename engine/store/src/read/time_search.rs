@@ -77,8 +77,8 @@ impl StoredLog {
         })
     }
 
-    /// Returns the first offsets from `from` on that may have a client timestamp of at least `time`.
-    /// The range may be empty, but ends after `from`.
+    /// Returns the first offsets from `from` on that may have a client timestamp of at least
+    /// `time`. The range may be empty, but ends after `from`.
     pub async fn timestamp_candidates(
         self: &Rc<Self>,
         from: Offset,

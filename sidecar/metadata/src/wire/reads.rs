@@ -38,8 +38,8 @@ pub enum RequestV14<C = ConsumerCall> {
     ReadShared(SharedRead),
 }
 
-/// Changes the connection's subscription, and waits for its next batches. A connection subscribes to
-/// one stream, and has one such request in flight.
+/// Changes the connection's subscription, and waits for its next batches. A connection subscribes
+/// to one stream, and has one such request in flight.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SharedRead {
     /// Any partition of the stream that the node has.

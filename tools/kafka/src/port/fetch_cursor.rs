@@ -89,7 +89,8 @@ impl Cursor {
         matches!(self.source, Source::Failed(_))
     }
 
-    /// Returns whether the client has all that was read, so that only a delivery can change anything.
+    /// Returns whether the client has all that was read, so that only a delivery can change
+    /// anything.
     pub(super) fn is_waiting(&self) -> bool {
         self.source == Source::Subscribed
             && self.served.is_ok()
@@ -167,8 +168,9 @@ impl Cursor {
                 }
             }
             Err(error) => {
-                // "Out of range" makes a consumer skip or repeat records. A leader that was replaced
-                // without knowing it must not say that, so it first asks the other replicas.
+                // "Out of range" makes a consumer skip or repeat records. A leader that was
+                // replaced without knowing it must not say that, so it first asks the other
+                // replicas.
                 self.confirmed_at.take_if(|_| matches!(error, ReadError::BeyondEnd { .. }));
                 self.source = Source::Failed(read_failed(error));
             }

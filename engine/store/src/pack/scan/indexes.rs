@@ -1,5 +1,5 @@
-//! Reads the indexes of the packs that a scan needs next. Each read has a task of its own, because a
-//! future that is not polled would keep its pack from being deleted.
+//! Reads the indexes of the packs that a scan needs next. Each read has a task of its own, because
+//! a future that is not polled would keep its pack from being deleted.
 
 use std::collections::VecDeque;
 use std::rc::{Rc, Weak};

@@ -1,5 +1,5 @@
-//! Reads many packed partitions at once, pack by pack, because partitions that were written together
-//! are usually read together. This file decides which pack comes next.
+//! Reads many packed partitions at once, pack by pack, because partitions that were written
+//! together are usually read together. This file decides which pack comes next.
 //!
 //! A scan reports no errors. A partition that it cannot serve well is told to read alone. The
 //! consumer must drop what a scan has read of a log that was truncated below its high watermark.

@@ -1,7 +1,7 @@
 //! Reads the chunks of planned packs ahead, and yields their runs in order.
 //!
-//! Its consumer may stop at any time. So it holds neither a pack nor a file, and the shard can evict
-//! what it has read ahead.
+//! Its consumer may stop at any time. So it holds neither a pack nor a file, and the shard can
+//! evict what it has read ahead.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -79,7 +79,8 @@ impl Pipeline {
         }
     }
 
-    /// Starts loading the first header of a later run into the CPU cache, and returns that run's key.
+    /// Starts loading the first header of a later run into the CPU cache, and returns that run's
+    /// key.
     pub(super) fn prefetch_ahead(&self) -> Option<usize> {
         let (wanted, number) = self.runs.get(AHEAD)?;
         if let Some((chunk, bytes)) = self.arrived.get(number - self.first) {
