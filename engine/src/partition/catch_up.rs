@@ -210,7 +210,6 @@ impl PartitionLog {
             return None;
         }
         let bytes = chunk.entries.bytes();
-        self.context.counters.caught_up_bytes.add(bytes as u64);
         let append = replica.append(chunk.entries, chunk.after, committed, log_start);
         self.context.connection(sent.member.node).send(self.message(epoch, Body::Append(append)));
         Some(bytes)

@@ -205,7 +205,6 @@ impl PartitionLog {
             };
             self.append_entry(space, entry);
             message.pass();
-            self.context.counters.followed_bytes.add(bytes as u64);
         }
         Step::Applied
     }

@@ -93,10 +93,6 @@ pub struct LogCounters {
     pub shortened_segments: Counter,
     /// Segments allocated without zero-fill, because large groups outpaced it.
     pub allocated_segments: Counter,
-    /// Bytes of entries received from owners. The next field counts the bytes sent to followers
-    /// from disk.
-    pub followed_bytes: Counter,
-    pub caught_up_bytes: Counter,
     /// Segments found damaged while the shard ran. The next fields count the repaired segments, and
     /// the records fetched from other replicas for them.
     pub damaged_segments: Counter,
