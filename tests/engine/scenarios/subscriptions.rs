@@ -59,6 +59,25 @@ fn backlog_takes_few_disk_reads_and_no_copies() {
     assert_eq!(engine.metrics().shards[0].copied_reads, 0);
 }
 
+/// The shard gets these changes in several parts.
+#[test]
+fn thousands_of_changes_apply_in_order_also_to_a_stopped_consumer() {
+    let (world, slow) = (SimulatedWorld::new(5), SlowPartitions::new(1_200, 1_000));
+    let (_engine, partitions) = stored(&world, &slow, 4);
+    let mut subscription = subscribe(&partitions, 0);
+    assert!(!world.run(subscription.read()).is_empty());
+    world.runtime().run_for(Duration::from_secs(1));
+
+    for (token, partition) in partitions.iter().enumerate() {
+        subscription.insert(token, partition, Offset(3));
+    }
+    assert!((0..600).all(|token| subscription.remove(token)));
+
+    let mut records = world.run(drain(&mut subscription));
+    records.sort_unstable();
+    assert_eq!(records, (600..1_200).map(|token| (token, 3)).collect::<Vec<_>>());
+}
+
 #[test]
 fn waiting_ends_with_an_append_on_any_shard_and_with_the_engine() {
     let (world, slow) = (RealWorld::new(TARGET), SlowPartitions::new(6, 10));
