@@ -59,6 +59,10 @@ impl disk::DiskFile for AnyFile {
         self.as_dyn().shares_syncs()
     }
 
+    fn has_one_name(&self) -> bool {
+        self.as_dyn().has_one_name()
+    }
+
     fn is_prewritten(&self) -> bool {
         self.as_dyn().is_prewritten()
     }
@@ -107,6 +111,7 @@ trait DynFile: Any + Debug {
     fn path(&self) -> &Path;
     fn shares_syncs(&self) -> bool;
     fn is_prewritten(&self) -> bool;
+    fn has_one_name(&self) -> bool;
     fn write(&self, bytes: SharedExtent, position: Position, mode: WriteMode) -> Call<'_, ()>;
     fn read(&self, buffer: Extent, position: Position) -> Call<'_, Extent>;
     fn sync(&self) -> Call<'_, ()>;
@@ -122,6 +127,10 @@ impl<F: disk::DiskFile> DynFile for F {
 
     fn shares_syncs(&self) -> bool {
         disk::DiskFile::shares_syncs(self)
+    }
+
+    fn has_one_name(&self) -> bool {
+        disk::DiskFile::has_one_name(self)
     }
 
     fn is_prewritten(&self) -> bool {

@@ -304,6 +304,12 @@ pub trait DiskFile: Clone + std::fmt::Debug + 'static {
     /// a small write.
     fn is_prewritten(&self) -> bool;
 
+    /// Returns whether the file is known to have had no other hard link when it was opened with
+    /// [`OpenMode::Write`].
+    fn has_one_name(&self) -> bool {
+        false
+    }
+
     /// Extends the file to `length_bytes`, if it is shorter, and reserves the blocks without
     /// writing them (`fallocate`). The new range reads as zeros and becomes durable with the next
     /// [`sync`](Self::sync).

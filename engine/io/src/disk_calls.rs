@@ -196,6 +196,7 @@ pub(crate) struct OpenedFile {
     /// Whether the file is writable and its writes really bypass the page cache. tmpfs, and ext4
     /// with data journalling, accept `O_DIRECT` but still buffer.
     pub(crate) writes_to_device: bool,
+    pub(crate) has_one_name: bool,
     /// The device whose write cache receives in-place overwrites of this file. A sync of any file
     /// with the same value covers them all. `None` if that is not known to hold.
     cache: Option<u64>,
@@ -273,12 +274,14 @@ fn open(path: &Path, mode: OpenMode, direct: bool) -> io::Result<OpenedFile> {
     };
     let cache = device.filter(|_| is_prewritten.is_some() && writes_in_place(&descriptor));
     let has_unwritten = AtomicBool::new(is_prewritten == Some(false));
+    let has_one_name = mode == OpenMode::Write && rustix::fs::fstat(&descriptor)?.st_nlink == 1;
     let descriptor = Descriptor { open: Some(descriptor) };
     Ok(OpenedFile {
         path: path.to_path_buf(),
         descriptor,
         is_direct,
         writes_to_device: device.is_some(),
+        has_one_name,
         cache,
         has_unwritten,
     })

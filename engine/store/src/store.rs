@@ -212,6 +212,7 @@ impl Store {
     pub fn close(&self, are_clean: bool) -> LocalBoxFuture<'_, ()> {
         Box::pin(async move {
             self.shared.close().await;
+            self.release_recycled_packs().await;
             self.cleaner.finished().await;
             if are_clean {
                 self.remove_journal().await;

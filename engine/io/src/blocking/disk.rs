@@ -158,6 +158,10 @@ impl DiskFile for BlockingFile {
         self.call(DiskOperation::Read, Some(position), read).await
     }
 
+    fn has_one_name(&self) -> bool {
+        self.file.has_one_name
+    }
+
     fn is_prewritten(&self) -> bool {
         self.file.is_prewritten()
     }

@@ -430,6 +430,10 @@ impl DiskFile for RingFile {
         self.file.shares_syncs()
     }
 
+    fn has_one_name(&self) -> bool {
+        self.file.has_one_name
+    }
+
     fn is_prewritten(&self) -> bool {
         self.file.is_prewritten()
     }

@@ -68,6 +68,11 @@ impl DirectoryTree {
         }
     }
 
+    pub(super) fn count_names(&self, inode: Inode) -> usize {
+        let entries = self.directories.values().flat_map(|directory| directory.current.values());
+        entries.filter(|entry| entry.inode == inode).count()
+    }
+
     /// Resolves `path` in the visible tree.
     pub(super) fn find(&self, path: &Path) -> io::Result<Entry> {
         let mut entry = Entry { inode: ROOT, is_directory: true };

@@ -180,6 +180,10 @@ impl DiskFile for SimulatedFile {
         self.is_prewritten()
     }
 
+    fn has_one_name(&self) -> bool {
+        self.file.has_one_name
+    }
+
     fn is_prewritten(&self) -> bool {
         self.file.is_prewritten.get()
     }

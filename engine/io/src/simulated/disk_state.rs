@@ -509,6 +509,7 @@ impl DiskState {
             inode,
             path: path.to_path_buf(),
             is_writable: mode != OpenMode::Read,
+            has_one_name: mode == OpenMode::Write && self.names.count_names(inode) == 1,
             is_prewritten: self.files.get(&inode).is_none_or(FileContent::is_prewritten).into(),
             closed: self.closed.clone(),
         }))

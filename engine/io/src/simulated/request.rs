@@ -19,6 +19,7 @@ pub(super) struct OpenFile {
     pub(super) inode: Inode,
     pub(super) path: PathBuf,
     pub(super) is_writable: bool,
+    pub(super) has_one_name: bool,
     pub(super) is_prewritten: Cell<bool>,
     pub(super) closed: Rc<RefCell<Vec<u64>>>,
 }

@@ -91,6 +91,9 @@ impl Eraser {
         for remains in logs {
             remains.erase().await;
         }
+        if drops > 0 {
+            store.abandon_bulk_files().await;
+        }
         if let Some(lap) = lap
             && !journal::overwrite(store, lap, now + ROUND / 2).await
         {

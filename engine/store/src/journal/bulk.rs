@@ -11,12 +11,14 @@ use palisade_engine_format::id::Position;
 use palisade_engine_format::pack::index_bytes_max;
 
 use super::entries::Entry;
+use super::recycled_packs::{RecycledPack, RecycledPacks};
 
 /// An entry of this size reads well where it is, and needs no sorting.
 pub(crate) const LONG_ENTRY_BYTES_MIN: usize = 4 << 10;
 
-/// A frame with fewer bytes of long entries goes to the circular file. The device is not busy then,
-/// and a write to zero-filled blocks takes half as long.
+/// A frame with fewer bytes of long entries goes only to blocks that were written before: those of a
+/// recycled pack, or else the circular file. The device is not busy then, and that halves the
+/// latency.
 const FRAME_BYTES_MIN: usize = 32 << 10;
 
 /// A file has room for an index with one run per this many bytes of frames.
@@ -29,6 +31,7 @@ pub(crate) struct BulkFile<F> {
     number: u64,
     /// The positions that are allocated for frames.
     space: Range<Position>,
+    is_recycled: bool,
     frames: Vec<(FrameSequence, Position)>,
     end: Position,
 }
@@ -37,10 +40,6 @@ impl<F> BulkFile<F> {
     /// The positions of the frames.
     pub(crate) fn used(&self) -> Range<Position> {
         self.space.start..self.end
-    }
-
-    fn used_quarters(&self) -> u64 {
-        4 * (self.end.0 - self.space.start.0) / (self.space.end.0 - self.space.start.0)
     }
 
     /// The position of an entry's batches, if the entry is long and its frame is in this file.
@@ -53,11 +52,23 @@ impl<F> BulkFile<F> {
     }
 }
 
+/// A bulk file that should be prepared.
+#[derive(Debug)]
+pub(crate) struct WantedFile {
+    pub(crate) number: u64,
+    /// The positions for its frames.
+    pub(crate) space: Range<Position>,
+    /// The file to reuse. Without one, a new file is allocated.
+    pub(crate) recycled: Option<RecycledPack>,
+}
+
 /// The bulk files of one journal.
 #[derive(Debug)]
 pub(crate) struct BulkFiles<F> {
-    /// The positions for frames in each file. `None` if the journal uses no bulk files.
-    space: Option<Range<Position>>,
+    /// The positions for frames in a new file. Empty if the journal uses no bulk files.
+    space: Range<Position>,
+    can_allocate: bool,
+    pub(crate) recycled: RecycledPacks,
     /// The file that takes frames, and the one after it.
     ready: VecDeque<BulkFile<F>>,
     /// The numbers of the closed files that recovery may still need, each with its last frame.
@@ -74,7 +85,9 @@ impl<F: Clone> BulkFiles<F> {
         let runs_max = usize::try_from(frame_bytes / BYTES_PER_RUN).expect("it fits in memory");
         let start = Position(index_bytes_max(runs_max));
         BulkFiles {
-            space: (frame_bytes > 0).then(|| start..start.plus(frame_bytes)),
+            space: start..start.plus(frame_bytes),
+            can_allocate: frame_bytes > 0,
+            recycled: RecycledPacks::default(),
             ready: VecDeque::new(),
             closed: VecDeque::new(),
             last_number: 0,
@@ -91,28 +104,57 @@ impl<F: Clone> BulkFiles<F> {
     /// Places the open frame, unless it belongs in the circular file.
     pub(super) fn place(&mut self, frame: FrameSequence, bytes: usize) -> Option<(F, Position)> {
         let long_bytes = std::mem::take(&mut self.long_bytes);
-        if long_bytes < FRAME_BYTES_MIN.max(bytes / 4 * 3) {
+        if long_bytes < bytes / 4 * 3 || self.space.is_empty() {
             return None;
         }
-        self.is_file_wanted = self.space.is_some() && self.ready.len() < 2;
-        let has_room = |it: &&mut BulkFile<F>| it.end.plus(bytes as u64) <= it.space.end;
-        let current = self.ready.front_mut().filter(has_room)?;
+        let is_large = long_bytes >= FRAME_BYTES_MIN;
+        self.recycled.note_demand();
+        self.is_file_wanted |=
+            self.ready.len() < 2 && ((is_large && self.can_allocate) || !self.recycled.is_empty());
+        let current = self.ready.front_mut().filter(|it| {
+            (is_large || it.is_recycled) && it.end.plus(bytes as u64) <= it.space.end
+        })?;
         let position = current.end;
         current.frames.push((frame, position));
         current.end = position.plus(bytes as u64);
         Some((current.file.clone(), position))
     }
 
-    /// Returns whether the current file should become a pack, before it is full.
-    pub(crate) fn is_flush_due(&self) -> bool {
-        self.ready.front().is_some_and(|current| current.used_quarters() >= 2)
+    /// How many quarters of a new file's space lie before `end`.
+    fn quarters_before(&self, end: Position) -> u64 {
+        4 * end.0.saturating_sub(self.space.start.0) / (self.space.end.0 - self.space.start.0)
     }
 
-    /// Ends the current file, if it has a frame. Returns it if it has enough to become a pack.
+    /// Returns whether the current file should become a pack, before it is full.
+    pub(crate) fn is_flush_due(&self) -> bool {
+        self.ready.front().is_some_and(|current| self.quarters_before(current.end) >= 2)
+    }
+
+    /// Ends the current file, if it has a frame or keeps small frames from a recycled one. Returns
+    /// it if it has enough to become a pack.
     pub(crate) fn close(&mut self) -> Option<BulkFile<F>> {
-        let current = self.ready.pop_front_if(|current| !current.frames.is_empty())?;
-        self.closed.extend(current.frames.last().map(|(last, _)| (current.number, *last)));
-        (current.used_quarters() >= 1).then_some(current)
+        let current = self.ready.front()?;
+        if current.frames.is_empty() && (current.is_recycled || self.recycled.is_empty()) {
+            return None;
+        }
+        self.close_current().filter(|closed| self.quarters_before(closed.end) >= 1)
+    }
+
+    /// Ends all files. The next flush copies their entries.
+    pub(crate) fn close_all(&mut self) {
+        while self.close_current().is_some() {}
+    }
+
+    fn close_current(&mut self) -> Option<BulkFile<F>> {
+        let current = self.ready.pop_front()?;
+        let last = current.frames.last().map_or(FrameSequence(0), |(last, _)| *last);
+        self.closed.push_back((current.number, last));
+        Some(current)
+    }
+
+    /// Returns whether frames are likely to use a deleted pack's file, and it has a useful size.
+    pub(crate) fn wants_recycled(&self, pack: &RecycledPack) -> bool {
+        self.recycled.has_demand() && (1..=4).contains(&self.quarters_before(pack.data.end))
     }
 
     /// Returns whether a file should be created, or removed now that no frame below `tail` counts.
@@ -125,19 +167,32 @@ impl<F: Clone> BulkFiles<F> {
         self.closed.pop_front_if(|(_, last)| *last < tail).map(|(number, _)| number)
     }
 
-    /// Takes the number and the length of a file that should be created.
-    pub(crate) fn take_wanted(&mut self) -> Option<(u64, u64)> {
-        let is_wanted = std::mem::take(&mut self.is_file_wanted) && self.ready.len() < 2;
-        let space = self.space.as_ref().filter(|_| is_wanted)?;
+    /// Takes the next file to prepare. A recycled one is not extended: the frames that it has no
+    /// room for are copied to its end by the flush, so it is large enough the next time.
+    pub(crate) fn take_wanted(&mut self) -> Option<WantedFile> {
+        if !std::mem::take(&mut self.is_file_wanted) || self.ready.len() >= 2 {
+            return None;
+        }
+        let recycled = self.recycled.pop();
+        let end = recycled
+            .as_ref()
+            .map(|it| it.data.end)
+            .or(self.can_allocate.then_some(self.space.end))?;
         self.last_number += 1;
-        Some((self.last_number, space.end.0))
+        Some(WantedFile { number: self.last_number, space: self.space.start..end, recycled })
     }
 
     /// Adds a file from [`take_wanted`](Self::take_wanted).
-    pub(crate) fn add(&mut self, number: u64, file: F) {
-        let Some(space) = self.space.clone() else { return };
-        let end = space.start;
-        self.ready.push_back(BulkFile { file, number, space, frames: Vec::new(), end });
+    pub(crate) fn add(&mut self, WantedFile { number, space, recycled }: WantedFile, file: F) {
+        let (end, is_recycled) = (space.start, recycled.is_some());
+        self.ready.push_back(BulkFile {
+            file,
+            number,
+            space,
+            is_recycled,
+            frames: Vec::new(),
+            end,
+        });
     }
 
     /// The numbers of the files that take frames or will, each with the end of its space for them.
@@ -145,13 +200,13 @@ impl<F: Clone> BulkFiles<F> {
         self.ready.iter().map(|file| (file.number, file.space.end))
     }
 
-    pub(crate) fn is_enabled(&self) -> bool {
-        self.space.is_some()
+    pub(crate) fn can_allocate(&self) -> bool {
+        self.can_allocate
     }
 
-    /// Wants no more files, because the file system cannot allocate them.
-    pub(crate) fn disable(&mut self) {
-        (self.space, self.is_file_wanted) = (None, false);
+    /// Wants only recycled files, because the file system cannot allocate new ones.
+    pub(crate) fn stop_allocating(&mut self) {
+        self.can_allocate = false;
     }
 }
 
@@ -169,8 +224,8 @@ mod tests {
     fn with_one_file() -> BulkFiles<char> {
         let mut files = BulkFiles::new(6 * FRAME as u64);
         assert_eq!(place(&mut files, 1, FRAME), None);
-        let (number, _) = files.take_wanted().unwrap();
-        files.add(number, 'a');
+        let wanted = files.take_wanted().unwrap();
+        files.add(wanted, 'a');
         files
     }
 
@@ -179,7 +234,7 @@ mod tests {
         let mut files = with_one_file();
 
         assert_eq!(place(&mut files, 2, FRAME / 2), None);
-        assert_eq!(files.take_wanted(), None);
+        assert!(files.take_wanted().is_none());
         assert_eq!(place(&mut files, 3, FRAME / 4 * 3), Some('a'));
         assert!(files.take_wanted().is_some(), "the next file is prepared");
     }
@@ -207,5 +262,25 @@ mod tests {
 
         assert_eq!(files.take_released(FrameSequence(5)), None);
         assert_eq!(files.take_released(FrameSequence(6)), Some(1));
+    }
+
+    #[test]
+    fn small_frames_get_a_recycled_file_in_place_of_an_unused_new_one() {
+        let mut files = with_one_file();
+        let place_small = |files: &mut BulkFiles<char>| {
+            files.note_long_entry(FRAME / 4);
+            files.place(FrameSequence(2), FRAME / 4).map(|(file, _)| file)
+        };
+        for name in ["b", "c"] {
+            files.recycled.push(RecycledPack { path: name.into(), data: files.space.clone() });
+        }
+
+        assert_eq!(place_small(&mut files), None);
+        let wanted = files.take_wanted().unwrap();
+        files.add(wanted, 'c');
+        assert!(files.close().is_none());
+
+        assert_eq!(place_small(&mut files), Some('c'));
+        assert_eq!(files.take_released(FrameSequence(1)), Some(1));
     }
 }

@@ -1,19 +1,22 @@
 //! Creates, lists and removes the bulk files of a journal.
 //!
-//! A file is allocated and gets a journal header, and then an empty marker file (`.made`). A marker
-//! without its whole file therefore shows that frames may be lost.
+//! A file is allocated or recycled, and gets a journal header, and then an empty marker file
+//! (`.made`). A marker without its whole file therefore shows that frames may be lost.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use palisade_engine_format::JournalHeader;
 use palisade_engine_format::id::JournalId;
 use palisade_engine_format::order::CollectTree as _;
+use palisade_engine_format::{FIRST_FRAME_POSITION, JournalHeader};
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile, OpenMode};
 use palisade_engine_io::runtime::Runtime;
 use palisade_engine_io::{AnyDisk, AnyFile};
 
-use super::file::{JOURNALS, MARKER, exists, journal_path, names, remove, touch, write_header};
+use super::file::{
+    JOURNALS, MARKER, exists, fill_with_zeros, journal_path, names, remove, touch, write_header,
+};
+use super::{RecycledPack, WantedFile};
 
 const EXTENSION: &str = "bulk";
 
@@ -73,6 +76,37 @@ pub(crate) async fn create_bulk_file(
     // The next sync of the directory makes the marker durable. Frames do not depend on it.
     touch(disk, &marker_path(&journal, number)).await?;
     Ok(Some(file))
+}
+
+/// Like [`create_bulk_file`], with the file of a deleted pack. Its old frames stay, as they do in
+/// the circular file. Returns `None` if the file is unsuitable.
+pub(crate) async fn recycle_pack(
+    disk: &AnyDisk,
+    runtime: &dyn Runtime,
+    directory: &Path,
+    header: &JournalHeader,
+    wanted: &WantedFile,
+    pack: &RecycledPack,
+) -> Result<Option<AnyFile>, DiskError> {
+    let file = disk.open(&pack.path, OpenMode::Write).await?;
+    // Another name belongs to a journal that still needs the frames, or to a backup.
+    if !file.has_one_name() || file.length().await? < header.file_bytes {
+        return Ok(None);
+    }
+    // The space for an index may have a hole, and no frame would overwrite old records in it.
+    if !file.is_prewritten() || pack.data.start < wanted.space.start {
+        let end = pack.data.start.max(wanted.space.start);
+        fill_with_zeros(disk, runtime, &file, FIRST_FRAME_POSITION..end).await?;
+    }
+    write_header(disk, runtime, &file, header).await?;
+    drop(file);
+    let journal = journal_path(directory, header.journal);
+    let path = bulk_path(&journal, wanted.number);
+    disk.rename(&pack.path, &path).await?;
+    disk.sync_directory(&directory.join(JOURNALS)).await?;
+    disk.sync_directory(pack.path.parent().expect("a pack is in a directory")).await?;
+    touch(disk, &marker_path(&journal, wanted.number)).await?;
+    Ok(Some(disk.open(&path, OpenMode::Write).await?).filter(AnyFile::is_prewritten))
 }
 
 /// Removes a bulk file from its journal. A pack that it has become keeps its own name.

@@ -5,6 +5,7 @@
 //! empty marker file (`.made`) is created last, before the first frame is written, so a marker
 //! without its journal shows that the journal was deleted.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use palisade_engine_format::JournalHeader;
@@ -224,16 +225,25 @@ async fn fill(
     file: &AnyFile,
     header: &JournalHeader,
 ) -> Result<(), DiskError> {
+    fill_with_zeros(disk, runtime, file, Position::ZERO..Position(header.file_bytes)).await?;
+    write_header(disk, runtime, file, header).await
+}
+
+pub(super) async fn fill_with_zeros(
+    disk: &AnyDisk,
+    runtime: &dyn Runtime,
+    file: &AnyFile,
+    Range { start, end }: Range<Position>,
+) -> Result<(), DiskError> {
     let zeros = loop {
-        match zeros(disk.arena(), header.file_bytes) {
+        match zeros(disk.arena(), end.0 - start.0) {
             Some(zeros) => break zeros,
             None => runtime.sleep(RETRY_AFTER).await,
         }
     };
-    write_zeros(file, &zeros, Position::ZERO, Position(header.file_bytes)).await?;
+    write_zeros(file, &zeros, start, end).await?;
     drop(zeros);
-    file.sync().await?;
-    write_header(disk, runtime, file, header).await
+    file.sync().await
 }
 
 pub(super) async fn write_header(

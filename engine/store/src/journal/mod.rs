@@ -16,6 +16,7 @@ pub(crate) mod file;
 pub(crate) mod frame;
 pub(crate) mod lifecycle;
 pub(crate) mod live_frames;
+pub(crate) mod recycled_packs;
 pub(crate) mod replay;
 pub(crate) mod scan;
 pub(crate) mod space;
@@ -25,14 +26,15 @@ pub(crate) mod write_back;
 pub(crate) mod write_back_queue;
 pub(crate) mod writer;
 
-pub(crate) use bulk::{BulkFile, LONG_ENTRY_BYTES_MIN};
-pub(crate) use bulk_file::{create_bulk_file, remove_bulk_file};
+pub(crate) use bulk::{BulkFile, LONG_ENTRY_BYTES_MIN, WantedFile};
+pub(crate) use bulk_file::{create_bulk_file, recycle_pack, remove_bulk_file};
 pub(crate) use entries::{EntryId, EntrySpan};
 pub(crate) use fault::JournalFault;
 pub(crate) use file::{
     create_journal, has_failed, note_failure, remove_journal, set_journal_aside,
 };
 pub(crate) use live_frames::{FrameHold, LiveFrames};
+pub(crate) use recycled_packs::RecycledPack;
 pub(crate) use replay::{DamagedRange, Replay, ReplayItem, ReplayedTail, replay};
 pub(crate) use scan::ReplayError;
 pub(crate) use space::Lap;

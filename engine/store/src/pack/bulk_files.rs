@@ -6,9 +6,12 @@ use std::time::Duration;
 
 use palisade_engine_format::rules::StorageRule;
 use palisade_engine_format::{FrameSequence, JournalHeader};
+use palisade_engine_io::AnyFile;
 use palisade_engine_io::disk::{Disk, DiskError};
 
-use crate::journal::{create_bulk_file, remove_bulk_file};
+use super::Pack;
+use crate::journal::{RecycledPack, WantedFile, create_bulk_file, recycle_pack, remove_bulk_file};
+use crate::segment_set::recycled_files::fits_in_pool;
 use crate::store::Store;
 
 /// The pause after a file could not be created.
@@ -52,13 +55,18 @@ impl Store {
         }
         let journal = &self.journal;
         let (wanted, mut is_created) = (journal.borrow_mut().bulk.take_wanted(), true);
-        if let Some((number, file_bytes)) = wanted {
-            is_created = self.add_bulk_file(number, file_bytes).await.unwrap_or_else(|error| {
+        if let Some(wanted) = wanted {
+            let file = self.prepare_bulk_file(&wanted).await.unwrap_or_else(|error| {
                 tracing::warn!(%error, "cannot create a bulk file; medium batches are copied");
-                false
+                is_created = false;
+                None
             });
-            if !is_created {
-                self.remove_bulk_file(number).await;
+            if let Some(file) = file {
+                journal.borrow_mut().bulk.add(wanted, file);
+            } else {
+                is_created &= wanted.recycled.is_some();
+                self.remove_bulk_file(wanted.number).await;
+                self.shared.remove_files(Vec::from_iter(wanted.recycled.map(|it| it.path))).await;
             }
         }
         loop {
@@ -70,25 +78,61 @@ impl Store {
         }
     }
 
-    async fn add_bulk_file(&self, number: u64, file_bytes: u64) -> Result<bool, DiskError> {
-        self.shared.space.update(self.disk.space(&self.directory).await?);
-        if !self.shared.space.can_spare(file_bytes) {
-            return Ok(false);
-        }
-        let journal = &self.journal;
+    async fn prepare_bulk_file(&self, wanted: &WantedFile) -> Result<Option<AnyFile>, DiskError> {
+        let (disk, runtime, directory) = (&self.disk, self.runtime.as_ref(), &self.directory);
         let header = JournalHeader {
-            journal: journal.borrow().id(),
-            file_bytes,
+            journal: self.journal.borrow().id(),
+            file_bytes: wanted.space.end.0,
             created: self.clock.wall(),
         };
-        let (disk, runtime) = (&self.disk, self.runtime.as_ref());
-        let Some(file) = create_bulk_file(disk, runtime, &self.directory, &header, number).await?
-        else {
-            journal.borrow_mut().bulk.disable();
-            return Ok(false);
-        };
-        journal.borrow_mut().bulk.add(number, file);
-        Ok(true)
+        if let Some(pack) = &wanted.recycled {
+            self.drop_recycled(pack.bytes());
+            return recycle_pack(disk, runtime, directory, &header, wanted, pack).await;
+        }
+        self.shared.space.update(disk.space(directory).await?);
+        if !self.shared.space.can_spare(header.file_bytes) {
+            return Ok(None);
+        }
+        let file = create_bulk_file(disk, runtime, directory, &header, wanted.number).await?;
+        if file.is_none() {
+            self.journal.borrow_mut().bulk.stop_allocating();
+        }
+        Ok(file)
+    }
+
+    /// Keeps the file of a pack that has left the table for later frames, and returns whether it has.
+    pub(super) fn keep_for_frames(&self, pack: &Pack) -> bool {
+        let data = pack.entry.data.start..pack.entry.index_copies()[1];
+        let (file, shared) = (RecycledPack { path: pack.path.clone(), data }, &self.shared);
+        let (bulk, held_bytes) =
+            (&mut self.journal.borrow_mut().bulk, self.counters.recycled_bytes.get());
+        let is_kept = bulk.wants_recycled(&file)
+            && shared.collections.may_recycle(shared.space.pressure())
+            && fits_in_pool(held_bytes, file.bytes(), self.limits.recycled_bytes_max);
+        if is_kept {
+            self.add_recycled(file.bytes());
+            bulk.recycled.push(file);
+        }
+        is_kept
+    }
+
+    /// Deletes the files of packs that were kept for frames, and returns their size.
+    pub(crate) async fn release_recycled_packs(&self) -> u64 {
+        let packs = self.journal.borrow_mut().bulk.recycled.take_all();
+        let bytes = packs.iter().map(RecycledPack::bytes).sum();
+        self.drop_recycled(bytes);
+        self.shared.remove_files(packs.into_iter().map(|pack| pack.path).collect()).await;
+        bytes
+    }
+
+    /// Gives up all bulk files and recycled packs, which may hold dropped records. No pack is
+    /// recycled before the next erasure has ended.
+    pub(crate) async fn abandon_bulk_files(&self) {
+        self.shared.collections.announce_erasure();
+        let _lock = self.shared.bulk_files.lock.lock().await;
+        self.journal.borrow_mut().bulk.close_all();
+        self.run_queue.push_journal();
+        self.release_recycled_packs().await;
     }
 
     async fn remove_bulk_file(&self, number: u64) {

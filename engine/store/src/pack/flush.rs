@@ -136,7 +136,7 @@ impl Store {
             return Ok(());
         }
         let sequence = self.add_pack(flush).await?;
-        let has_bulk_files = self.journal.borrow().bulk.is_enabled();
+        let has_bulk_files = self.journal.borrow().bulk.can_allocate();
         self.shared.shares.borrow_mut().begin_flush(flush.bytes, has_bulk_files);
         let mut pacer = Pacer::new(self.runtime.as_ref());
         let mut members = flush.members.drain(..);

@@ -71,6 +71,8 @@ pub(super) struct CollectionSchedule {
     is_due: Cell<bool>,
     /// The next collection removes every dropped record, whatever that costs.
     erases: Cell<bool>,
+    /// An erasure has been announced, and has not succeeded yet.
+    awaits_erasure: Cell<bool>,
     paused_until: Cell<Duration>,
     /// The lowest pressure since the last collection began.
     pressure: Cell<Pressure>,
@@ -99,7 +101,23 @@ impl CollectionSchedule {
     }
 
     pub(super) fn request_erasure(&self) {
+        self.announce_erasure();
         self.erases.set(true);
+    }
+
+    pub(super) fn announce_erasure(&self) {
+        self.awaits_erasure.set(true);
+    }
+
+    /// Records the end of a collection that erases. One that has failed is repeated.
+    pub(super) fn end_erasure(&self, has_failed: bool) {
+        self.erases.update(|erases| erases || has_failed);
+        self.awaits_erasure.set(self.erases.get());
+    }
+
+    /// Returns whether the file of a deleted pack may stay, with its dropped records.
+    pub(super) fn may_recycle(&self, pressure: Pressure) -> bool {
+        pressure == Pressure::None && !self.awaits_erasure.get()
     }
 
     /// Begins a collection if one is due, and returns whether it erases.

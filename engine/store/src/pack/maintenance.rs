@@ -73,6 +73,9 @@ impl Store {
                 }
                 if tick == IDLE_TICKS {
                     store.demote_idle();
+                    if store.journal.borrow_mut().bulk.recycled.check_idle() {
+                        store.release_recycled_packs().await;
+                    }
                 }
                 let (now, pressure) = (store.clock.now().boottime, shared.space.pressure());
                 if shared
@@ -127,8 +130,8 @@ impl Store {
                 let collected = self.collect_garbage(erases).await;
                 shared.collections.end(began, self.clock.now().boottime);
                 self.measure_write_space().await;
-                if erases && collected.is_err() {
-                    shared.request_erasure();
+                if erases {
+                    shared.collections.end_erasure(collected.is_err());
                 }
                 collected?;
             }
@@ -393,9 +396,8 @@ impl Store {
     ) -> Result<(), DiskError> {
         let shared = &self.shared;
         let (added, path) = new.unzip();
-        let paths = || old.iter().map(|pack| pack.path.clone()).collect();
         if !self.keeps(StorageRule::CommitBeforeDelete) {
-            shared.remove_files(paths()).await;
+            shared.remove_files(old.iter().map(|pack| pack.path.clone()).collect()).await;
         }
         let removed = old.iter().map(|pack| TableChange::PackRemoved(pack.entry.id));
         shared.commit_packs(removed.chain(added).collect(), path).await?;
@@ -406,7 +408,8 @@ impl Store {
             }
             shared.reader.close(pack.entry.id);
         }
-        shared.remove_files(paths()).await;
+        let unwanted = old.iter().filter(|pack| !self.keep_for_frames(pack));
+        shared.remove_files(unwanted.map(|pack| pack.path.clone()).collect()).await;
         Ok(())
     }
 }

@@ -20,7 +20,7 @@ use crate::store::Store;
 impl Store {
     /// Empties all recycling pools of the shard to free disk space. Returns the bytes freed.
     pub(crate) async fn release_recycled(&self) -> u64 {
-        let mut released_bytes = 0;
+        let mut released_bytes = self.release_recycled_packs().await;
         for log in self.members.all() {
             let bytes = log.release_recycled().await;
             // The file system frees the space only once the unlinks are durable.
@@ -34,11 +34,11 @@ impl Store {
         released_bytes
     }
 
-    fn add_recycled(&self, bytes: u64) {
+    pub(crate) fn add_recycled(&self, bytes: u64) {
         self.counters.recycled_bytes.add(bytes);
     }
 
-    fn drop_recycled(&self, bytes: u64) {
+    pub(crate) fn drop_recycled(&self, bytes: u64) {
         let held_bytes = self.counters.recycled_bytes.get();
         assert!(held_bytes >= bytes, "the pool's size includes this file");
         self.counters.recycled_bytes.set(held_bytes - bytes);
