@@ -159,7 +159,12 @@ pub(super) async fn scan(
                 scanned.frames.insert(header.sequence, frame);
                 position.plus(skipped as u64)
             }
-            Err(source @ FormatError::NewerVersion { .. }) => return Err(newer(source)),
+            // An old record may look like any header, but it lacks the journal's id.
+            Err(source @ FormatError::NewerVersion { .. })
+                if FrameHeader::is_remnant(head, journal, position) =>
+            {
+                return Err(newer(source));
+            }
             Ok(_) | Err(_) => {
                 if FrameHeader::is_remnant(head, journal, position) {
                     scanned.corrupt_headers.push(base.plus(position.0));

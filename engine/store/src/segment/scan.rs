@@ -210,7 +210,10 @@ impl<V: FnMut(&BatchHeader)> Scan<V> {
         let point = &self.report.end;
         let found = match find_group(bytes, self.range.segment, point.position) {
             Ok(found) => found,
-            Err(source @ FormatError::NewerVersion { .. }) => {
+            // An old record in a recycled file may look like any header, but it lacks this id.
+            Err(source @ FormatError::NewerVersion { .. })
+                if GroupHeader::is_remnant(bytes, self.range.segment, point.position) =>
+            {
                 return Err(ScanError::NewerVersion { position: point.position, source });
             }
             Err(_) => return Ok(None),
