@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Buf, Bytes};
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use palisade_engine::ShardIndex;
@@ -32,7 +32,8 @@ const SMALL_REQUEST_BYTES_MAX: usize = 4 << 10;
 
 /// A larger request moves to a budget of its own, once this much of it has arrived. A few senders
 /// that announce huge requests and then stall can thus not use up the budget of ordinary ones.
-const ORDINARY_REQUEST_BYTES_MAX: u32 = 1 << 20;
+/// The move is a copy, so this leaves room for the headers around a client's usual 1 MiB of records.
+const ORDINARY_REQUEST_BYTES_MAX: u32 = 1088 << 10;
 
 /// The most Produce requests in flight on one connection.
 const IN_FLIGHT_MAX: u32 = 64;
@@ -296,12 +297,12 @@ async fn read_on(
     if head.len() == bytes {
         return Ok(head);
     }
-    let mut frame = BytesMut::zeroed(bytes);
+    let mut frame = shard.request_buffers.take(bytes);
     let rest = stream.read_into(frame.split_off(head.len()));
     frame.copy_from_slice(&head);
     drop(head);
     frame.unsplit(shard.within(TRANSFER_TIMEOUT, rest).await.ok_or(Closed::Timeout)??);
-    Ok(frame.freeze())
+    Ok(shard.request_buffers.share(frame))
 }
 
 /// Sends the responses in the order of their requests. Those that are ready share a write.

@@ -7,6 +7,7 @@ mod fetch_cursor;
 mod fetch_session;
 mod handshake;
 mod produce;
+mod request_buffers;
 mod shard;
 
 use std::io::ErrorKind;

@@ -10,6 +10,7 @@ use palisade_engine::io::runtime::Runtime;
 use tokio::sync::{Semaphore, mpsc, watch};
 
 use super::Arrival;
+use super::request_buffers::RequestBuffers;
 use crate::cluster::Cluster;
 use crate::control::Control;
 
@@ -36,6 +37,7 @@ pub(super) struct Shard {
     /// Both budgets have one permit for each byte.
     pub(super) request_budget: Semaphore,
     pub(super) large_request_budget: Semaphore,
+    pub(super) request_buffers: RequestBuffers,
     fetched_bytes: Cell<usize>,
 }
 
@@ -54,6 +56,7 @@ impl Shard {
             runtime,
             request_budget,
             large_request_budget,
+            request_buffers: RequestBuffers::default(),
             fetched_bytes: Cell::new(0),
         }
     }
