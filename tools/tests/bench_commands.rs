@@ -97,6 +97,16 @@ fn open_loop_does_not_exceed_its_rate() {
 }
 
 #[test]
+fn raw_side_follows_the_rate() {
+    let scratch = scratch();
+
+    let value = results(scratch.path(), &["append", "--rate", "200", "--raw", "--rounds", "1"]);
+
+    // The first operation starts at once, so a round of two can show twice the rate.
+    assert!(number(&value["raw"], "records_per_s") <= 400.0, "{value}");
+}
+
+#[test]
 fn raw_side_does_the_same_bytes_and_gives_a_ratio() {
     let scratch = scratch();
     let arguments = ["append", "--raw", "--rounds", "2", "--batch", "16", "--io", "uring"];
@@ -191,7 +201,6 @@ fn invalid_arguments_are_usage_errors() {
         &["append", "--size", "99999g"],
         &["append", "--partitions", "0"],
         &["append", "--rate", "0"],
-        &["append", "--rate", "1k", "--raw"],
         &["append", "--durability", "maybe"],
         &["append", "--threads", "4", "--depth", "2"],
         &["read", "--data", "1"],

@@ -16,7 +16,7 @@ use memmap2::{Advice, MmapMut};
 use palisade_engine::id::BLOCK_BYTES;
 use palisade_engine::partition::group_commit::{UNDURABLE_SYNCS_MAX, UNSYNCED_BYTES_MAX};
 use rustix::fs::OFlags;
-use rustix::io::ReadWriteFlags;
+use rustix::io::{Errno, ReadWriteFlags};
 
 use crate::stopwatch::Stopwatch;
 
@@ -168,6 +168,8 @@ pub struct RawRing {
     memory: &'static mut [u8],
     /// If this is set, each write is first copied from here.
     source: Option<Box<[Block]>>,
+    /// The time between the scheduled starts of two operations, if there is a schedule.
+    interval: Option<Duration>,
     operation_bytes_max: usize,
     depth_max: u32,
 }
@@ -209,7 +211,13 @@ impl RawRing {
         // SAFETY: the iovec describes `memory`, which is `'static`, so it outlives the
         // registration.
         unsafe { ring.submitter().register_buffers(iovecs) }?;
-        Ok(RawRing { ring, memory, source: None, operation_bytes_max, depth_max })
+        Ok(RawRing { ring, memory, source: None, interval: None, operation_bytes_max, depth_max })
+    }
+
+    /// Makes later runs start one operation per `interval`, and count each latency from its
+    /// scheduled start. This needs Linux 5.11.
+    pub fn set_interval(&mut self, interval: Duration) {
+        self.interval = Some(interval);
     }
 
     /// Runs `work` on `file`, starting where the previous run stopped and wrapping around at the
@@ -285,12 +293,17 @@ impl RawRing {
         let mut idle: Vec<u64> = (0..u64::from(work.depth)).rev().collect();
         let mut completed: Vec<cqueue::Entry> = Vec::with_capacity(work.depth as usize + 1);
         let clock = Stopwatch::start();
-        let mut ended = Duration::ZERO;
+        let (mut ended, mut due) = (Duration::ZERO, Duration::ZERO);
         loop {
-            let now = clock.elapsed();
+            let (now, mut until_due) = (clock.elapsed(), None);
             while failed.is_none() && submitted < work.count && syncs.has_capacity() {
+                if due > now {
+                    until_due = Some(due - now);
+                    break;
+                }
                 let Some(slot) = idle.pop() else { break };
-                begun[index_of(slot)] = now;
+                begun[index_of(slot)] = if self.interval.is_some() { due } else { now };
+                due += self.interval.unwrap_or_default();
                 let is_copied = self.copy(work, slot);
                 self.push(file, work, slot);
                 if is_copied {
@@ -302,10 +315,10 @@ impl RawRing {
             if syncs.begin() {
                 self.push_sync();
             }
-            if idle.len() == work.depth as usize && !syncs.is_syncing {
+            if idle.len() == work.depth as usize && !syncs.is_syncing && until_due.is_none() {
                 break;
             }
-            self.ring.submit_and_wait(1)?;
+            self.submit_and_wait(until_due)?;
             completed.extend(self.ring.completion());
             let now = clock.elapsed();
             for entry in completed.drain(..) {
@@ -325,6 +338,20 @@ impl RawRing {
         match failed {
             Some(error) => Err(error),
             None => Ok(RawRun { elapsed: ended, latencies, bytes: work.count * work.bytes as u64 }),
+        }
+    }
+
+    fn submit_and_wait(&self, timeout: Option<Duration>) -> io::Result<usize> {
+        let Some(timeout) = timeout.map(types::Timespec::from) else {
+            return self.ring.submit_and_wait(1);
+        };
+        match self
+            .ring
+            .submitter()
+            .submit_with_args(1, &types::SubmitArgs::new().timespec(&timeout))
+        {
+            Err(error) if Errno::from_io_error(&error) == Some(Errno::TIME) => Ok(0),
+            submitted => submitted,
         }
     }
 

@@ -150,8 +150,7 @@ pub struct WriteArgs {
     pub durability: AckLevel,
     /// Append this many records per second on a fixed schedule (open loop). Latency is measured
     /// from the scheduled start. By default, appends run as fast as --depth allows.
-    #[arg(long, value_name = "N", conflicts_with = "raw",
-        value_parser = parse_count)]
+    #[arg(long, value_name = "N", value_parser = parse_count)]
     pub rate: Option<u64>,
     /// Roughly how much data to keep on disk during the run. Older records are trimmed.
     #[arg(long, value_name = "BYTES", default_value = "512m", value_parser = parse_bytes)]

@@ -82,7 +82,7 @@ fn measure(
     let raw_side = || {
         RawSide::writing(scratch.path(), batch_bytes, depth, durability, write.batch, common.size)
     };
-    let mut ring = raw.raw.then(raw_side).transpose()?;
+    let mut ring = raw.raw.then(raw_side).transpose()?.map(|it| it.paced(pace_of(write, 0, 1)));
     let recorders = (0..common.threads).map(|_| Recorder::new()).collect();
     let is_comparison = compares_with_one || raw.raw;
     let load = Load { common, write, batch, recorders, is_comparison };

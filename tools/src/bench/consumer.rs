@@ -93,7 +93,8 @@ impl<'a> Consumer<'a> {
             };
             let latency = clock.elapsed() - started;
             for palisade_engine::Delivery { token: partition, result, .. } in deliveries {
-                let name = self.partitions[partition].name();
+                let name =
+                    std::fmt::from_fn(|f| write!(f, "{}", self.partitions[partition].name()));
                 ensure!(
                     !matches!(result, Err(ReadError::BelowLogStart { .. })),
                     "retention has overtaken the consumer of {name}; raise --keep, or lower --rate"

@@ -10,6 +10,7 @@ use palisade_engine::id::BLOCK_BYTES;
 use palisade_raw_ring::{DEPTH_MAX, RawFile, RawOperation, RawRing, RawWork};
 
 use super::meter::{Meter, Round, per_second};
+use super::pace::Pace;
 use super::recorder::Sample;
 
 /// The limit on the ring's registered memory. The queue depth is reduced to stay within it.
@@ -29,6 +30,8 @@ pub(crate) struct RawSide {
     records_each: f64,
     record_bytes: u64,
     operations_per_s: f64,
+    /// The fewest operations in a round.
+    count_min: u64,
 }
 
 /// The results of one round.
@@ -101,12 +104,30 @@ impl RawSide {
             "the raw ring needs io_uring, and enough locked memory (ulimit -l) for its buffers",
         )?;
         let operations_per_s = 0.0;
-        let mut side =
-            RawSide { ring, files, next: 0, work, records_each, record_bytes, operations_per_s };
+        let mut side = RawSide {
+            ring,
+            files,
+            next: 0,
+            work,
+            records_each,
+            record_bytes,
+            operations_per_s,
+            count_min: work.depth.into(),
+        };
         // Calibrate, to learn how many operations fill a round.
         side.run_operations(u64::from(4 * side.work.depth))?;
         side.run_operations(side.count_in(Duration::from_millis(100)))?;
         Ok(side)
+    }
+
+    /// Follows the engine's schedule, if it has one.
+    pub(crate) fn paced(mut self, pace: Option<Pace>) -> RawSide {
+        if let Some(interval) = pace.map(|pace| pace.start_of(1)) {
+            self.ring.set_interval(interval);
+            self.operations_per_s = self.operations_per_s.min(per_second(1, interval));
+            self.count_min = 2;
+        }
+        self
     }
 
     pub(crate) fn paths(&self) -> Vec<PathBuf> {
@@ -140,7 +161,7 @@ impl RawSide {
         reason = "a rate times seconds, bounded below"
     )]
     fn count_in(&self, length: Duration) -> u64 {
-        ((self.operations_per_s * length.as_secs_f64()) as u64).max(u64::from(self.work.depth))
+        ((self.operations_per_s * length.as_secs_f64()) as u64).max(self.count_min)
     }
 
     /// Runs `count` operations, going through the files one after another.

@@ -37,7 +37,7 @@ pub(in crate::bench) fn run(args: &ProduceArgs, json: bool) -> anyhow::Result<Ou
             common.size,
         )
     };
-    let mut ring = raw.raw.then(raw_side).transpose()?;
+    let mut ring = raw.raw.then(raw_side).transpose()?.map(|it| it.paced(pace_of(write, 0, 1)));
     let cluster = Cluster::open(cluster, common, &scratch, Some(write.keep))?;
     cluster.fill(&make_batch(1, 1)?.into(), 1)?;
 
