@@ -16,7 +16,7 @@ use palisade_benches::figure::{Goal, Relation};
 use palisade_benches::load::{
     AppendWork, ScanWork, append_across, batch_of, create_partitions, scan, settle,
 };
-use palisade_benches::machine::BusyTime;
+use palisade_benches::machine::{BusyTime, resident_kib};
 use palisade_benches::ratio::{Comparison, RatioTable, is_measuring, is_wanted, scaled};
 use palisade_benches::raw_ring::disk_bytes;
 use palisade_benches::scratch::Scratch;
@@ -42,13 +42,6 @@ fn open(directory: &Path) -> Engine {
 
 fn row(work: String, unit: &'static str, goal: Goal) -> Comparison {
     Comparison { work, unit, beside: "", relation: Relation::Ratio, goal: Some(goal) }
-}
-
-/// Returns the resident memory of this process. Source: `proc_pid_status(5)`.
-fn resident_kib() -> f64 {
-    let status = std::fs::read_to_string("/proc/self/status").expect("a Linux kernel");
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    line.and_then(|line| line.split_whitespace().next()?.parse().ok()).expect("a VmRSS line")
 }
 
 /// Memory has one sample, because the allocator keeps what an earlier round has freed.

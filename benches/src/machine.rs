@@ -112,3 +112,15 @@ pub fn device_bytes_read() -> u64 {
     let line = text.lines().find_map(|line| line.strip_prefix("read_bytes: "));
     line.and_then(|count| count.parse().ok()).expect("a read_bytes line")
 }
+
+/// Returns the resident memory of this process. Source: `proc_pid_status(5)`.
+///
+/// # Panics
+///
+/// If `/proc` is not mounted.
+#[must_use]
+pub fn resident_kib() -> f64 {
+    let status = std::fs::read_to_string("/proc/self/status").expect("a Linux kernel");
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+    line.and_then(|line| line.split_whitespace().next()?.parse().ok()).expect("a VmRSS line")
+}
