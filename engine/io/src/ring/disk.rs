@@ -35,6 +35,9 @@ const RWF_DSYNC: types::RwFlags = 2;
 /// The maximum number of concurrent metadata operations. Further operations are queued.
 const CALLS_MAX: usize = 16;
 
+/// Shorter writes do not make the disk register its arena.
+const BUSY_WRITE_BYTES_MIN: usize = 32 << 10;
+
 /// Whether files bypass the page cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Caching {
@@ -58,7 +61,7 @@ struct Shared {
     calls: DiskCalls,
     caching: Caching,
     is_registered: Cell<bool>,
-    /// The bytes that were written before the arena was registered.
+    /// The bytes of long writes before the arena was registered.
     written_bytes: Cell<usize>,
     became_busy: Notify,
     /// Cleared once a file is opened for writing through the page cache. See [`Disk::boot`].
@@ -317,7 +320,10 @@ impl RingFile {
                 .build(),
             None => {
                 let Shared { arena, written_bytes, became_busy, .. } = &*self.shared;
-                written_bytes.update(|it| it.saturating_add(bytes.len()));
+                // A light load makes only short writes and zero-fills. No header starts with zero.
+                if bytes.len() >= BUSY_WRITE_BYTES_MIN && bytes.as_slice()[0] != 0 {
+                    written_bytes.update(|it| it.saturating_add(bytes.len()));
+                }
                 if written_bytes.get() >= arena.capacity_bytes() / 2 {
                     became_busy.notify_one();
                 }
