@@ -3,19 +3,20 @@
 
 use std::sync::Arc;
 
-use palisade_engine_format::id::Offset;
+use palisade_engine_format::id::{Offset, PartitionId};
+use palisade_engine_io::prefetch::prefetch;
 use palisade_engine_store::{PayloadCheck, ReadError};
 use tokio::sync::mpsc;
 
 use super::OpenEngine;
 use super::partition::Partition;
 use super::shards::ShardHandle;
-use crate::partition::{ReadAnswer, TruncationWatch};
+use crate::partition::{ReadAnswer, ShardTruncationWatch};
 use crate::shard::Request;
-use crate::shard::feed_link::{Answer, Command, CursorId, FeedLink, Response, Start};
+use crate::shard::feed_link::{Answer, Batches, Command, CursorId, FeedLink, Response, Start};
 
 /// The shard gets the changes in parts of this size, and works on them while more are made.
-const CHANGES_AT_ONCE: usize = 512;
+const CHANGES_AT_ONCE: usize = 256;
 
 /// The next batches of one partition of a [`Subscription`](crate::Subscription).
 #[derive(Debug)]
@@ -32,12 +33,17 @@ struct Entry {
     generation: u64,
     /// Its offset follows the deliveries.
     start: Start,
-    truncations: TruncationWatch,
+    partition: PartitionId,
+    /// The lowest truncation since its last answer.
+    truncated_to: Option<Offset>,
+    /// The index of its last delivery, in this response or an earlier one.
+    delivered_at: usize,
 }
 
 pub(super) struct FeedHandle {
     shard: ShardHandle,
     engine: Arc<OpenEngine>,
+    truncations: ShardTruncationWatch,
     commands: mpsc::UnboundedSender<Command>,
     /// The request that starts the feed, until the shard's mailbox has taken it.
     unsent: Option<Request>,
@@ -60,6 +66,7 @@ impl FeedHandle {
         FeedHandle {
             shard: partition.shard.clone(),
             engine: partition.engine.clone(),
+            truncations: partition.shard.mailbox.truncations.watch(),
             commands: sender,
             unsent: Some(Request::Subscribe(FeedLink { number, commands, responses })),
             entries: Vec::new(),
@@ -88,8 +95,15 @@ impl FeedHandle {
             self.entries.len() - 1
         });
         let start = Start { slot: partition.slot, from, bytes_max, payloads: PayloadCheck::Later };
-        let truncations = partition.record.status.truncation_watches.watch();
-        self.entries[key] = Some(Entry { token, generation: 0, start, truncations });
+        self.apply_truncations();
+        self.entries[key] = Some(Entry {
+            token,
+            generation: 0,
+            start,
+            partition: partition.id(),
+            truncated_to: None,
+            delivered_at: usize::MAX,
+        });
         self.restart(key, PayloadCheck::Later);
         key
     }
@@ -159,16 +173,56 @@ impl FeedHandle {
             Response::Ended => self.has_ended = true,
             Response::Answers(answers) => {
                 self.send(Command::Credit);
-                return answers.into_iter().filter_map(|answer| self.accept(answer)).collect();
+                self.apply_truncations();
+                return self.accept_all(answers);
             }
         }
         self.report_end()
     }
 
+    /// Joins the batches of each partition into one delivery.
+    fn accept_all(&mut self, answers: Vec<Answer>) -> Vec<Delivery> {
+        let (mut deliveries, mut rest) = (Vec::with_capacity(answers.len()), answers.into_iter());
+        while let Some(answer) = rest.next() {
+            rest.as_slice().first().inspect(|next| self.prefetch(next));
+            let key = answer.0.key;
+            let Some(mut delivery) = self.accept(answer) else { continue };
+            if let (Some(entry), Ok(later)) = (&mut self.entries[key], &mut delivery.result) {
+                if let Some(Delivery { token, result: Ok(earlier) }) =
+                    deliveries.get_mut(entry.delivered_at)
+                    && *token == entry.token
+                {
+                    earlier.batches.append(&mut later.batches);
+                    (earlier.next_offset, earlier.watermarks) =
+                        (later.next_offset, later.watermarks);
+                    continue;
+                }
+                entry.delivered_at = deliveries.len();
+            }
+            deliveries.push(delivery);
+        }
+        deliveries
+    }
+
+    fn prefetch(&self, (id, result): &Answer) {
+        prefetch(&raw const self.entries[id.key], size_of::<Entry>());
+        if let Ok(Batches::Scanned(run, _)) = result {
+            run.prefetch();
+        }
+    }
+
+    fn apply_truncations(&mut self) {
+        let Some(truncated) = self.truncations.take() else { return };
+        for entry in self.entries.iter_mut().flatten() {
+            let to = truncated.get(&entry.partition).copied();
+            entry.truncated_to = entry.truncated_to.into_iter().chain(to).min();
+        }
+    }
+
     fn accept(&mut self, (CursorId { key, generation }, mut result): Answer) -> Option<Delivery> {
         let entry = self.entries[key].as_mut().filter(|entry| entry.generation == generation)?;
         let (token, from) = (entry.token, entry.start.from);
-        match entry.truncations.take() {
+        match entry.truncated_to.take() {
             Some(to) if to < from => result = Err(ReadError::Truncated { from, to }),
             Some(_) => {
                 self.restart(key, PayloadCheck::Later);
@@ -176,14 +230,13 @@ impl FeedHandle {
             }
             None => {}
         }
-        let unchecked = match result {
-            Ok(unchecked) => unchecked,
+        let (end, unchecked) = match result {
+            Ok(batches) => batches.decode(),
             Err(error) => {
                 self.entries[key] = None;
                 return Some(Delivery { token, result: Err(error) });
             }
         };
-        let end = unchecked.answer.next_offset;
         let answer = if self.engine.config.verify_payloads {
             unchecked.check()
         } else {

@@ -3,7 +3,7 @@
 //! It sends only intact, committed records within one epoch. For anything else, a partition returns
 //! to its own catch-up task.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::pin;
@@ -28,8 +28,10 @@ use crate::replica::connection::PeerConnection;
 /// How long a new scan waits for more partitions.
 const GATHER_TIME: Duration = Duration::from_millis(5);
 
-/// How often a scan checks for reports while the window or the connection is full.
+/// How often a scan checks for reports while the window or the connection is full. The pause
+/// grows, because a node with a full disk may report nothing for a long time.
 const RECHECK_AFTER: Duration = Duration::from_millis(1);
+const RECHECK_AFTER_MAX: Duration = Duration::from_millis(50);
 
 /// One lagging replica. Dropping it lets the partition's own task continue.
 struct Lagging {
@@ -119,7 +121,7 @@ impl<'a> NodeScan<'a> {
             for events in events.chunk_by(|one, other| one.0 == other.0) {
                 let (key, gained) = (events[0].0, self.send(events, &mut reserved));
                 gained_bytes += gained.unwrap_or(0);
-                if gained.is_none() || !matches!(events.last(), Some((_, ScanEvent::Batch(_)))) {
+                if gained.is_none() || !matches!(events.last(), Some((_, ScanEvent::Run(_)))) {
                     self.remove(key);
                 }
             }
@@ -140,19 +142,21 @@ impl<'a> NodeScan<'a> {
 
     async fn reserve(&mut self) -> SemaphorePermit<'a> {
         let (context, connection) = (self.context.clone(), self.connection);
+        let pause = Cell::new(RECHECK_AFTER);
         let mut reserving = pin!(async {
             while context.connections.is_full(connection) && !context.store.is_closing() {
-                context.runtime.sleep(RECHECK_AFTER).await;
+                context.runtime.sleep(pause.get()).await;
             }
             connection.catch_up.reserve().await
         });
         loop {
             self.release_reported();
             if let Either::Left((reserved, _)) =
-                select(&mut reserving, context.runtime.sleep(RECHECK_AFTER)).await
+                select(&mut reserving, context.runtime.sleep(pause.get())).await
             {
                 return reserved;
             }
+            pause.update(|pause| (pause + pause / 8).min(RECHECK_AFTER_MAX));
         }
     }
 
@@ -194,14 +198,19 @@ impl<'a> NodeScan<'a> {
             log.scan_position(*member).filter(|(now, it)| (*now, it.to) == (*epoch, *sent))?;
         let (before, mut after, mut parts) = (*sent, *sent, Vec::new());
         for (_, event) in events {
-            let ScanEvent::Batch(batch) = event else { break };
-            if LogPoint::new(batch.epoch(), batch.base_offset()) != after
-                || batch.check_payload().is_err()
-            {
+            let ScanEvent::Run(run) = event else { break };
+            for batch in run.clone() {
+                if LogPoint::new(batch.epoch(), batch.base_offset()) != after
+                    || batch.check_payload().is_err()
+                {
+                    return None;
+                }
+                after.end = batch.next_offset();
+                parts.push(batch.bytes().clone());
+            }
+            if after.end < run.offsets().end {
                 return None;
             }
-            after.end = batch.next_offset();
-            parts.push(batch.bytes().clone());
         }
         let chunk = (after != before)
             .then_some(EntryChunk { entries: Entries { before, parts }, after })?;

@@ -9,6 +9,7 @@ use palisade_engine_io::runtime::Runtime;
 use palisade_engine_store::{Gauge, LogCounters, Members, ShardLimits, Store, StoreSetup};
 use tokio::sync::Semaphore;
 
+use super::ShardTruncations;
 use super::catch_up_scan::CatchUpScans;
 use super::connections::Connections;
 use super::gate::admission_clock::AdmissionClock;
@@ -30,6 +31,7 @@ pub(crate) struct LogContext {
     pub(crate) load: ShardLoad,
     pub(crate) connections: Connections,
     pub(super) catch_up_scans: CatchUpScans,
+    pub(super) truncations: Arc<ShardTruncations>,
     pub(crate) store: Rc<Store>,
     pub(crate) retention: RetentionScheduler<PartitionLog>,
     pub(crate) members: Members<PartitionLog>,
@@ -53,6 +55,7 @@ impl LogContext {
         connections: Connections,
         identity: Identity,
         gate: Arc<GateState>,
+        truncations: Arc<ShardTruncations>,
     ) -> Rc<LogContext> {
         let reads_max = setup.limits.reads_in_flight_max.clamp(1, Semaphore::MAX_PERMITS);
         Rc::new(LogContext {
@@ -71,6 +74,7 @@ impl LogContext {
             },
             connections,
             catch_up_scans: CatchUpScans::default(),
+            truncations,
             store: Store::new(setup),
             retention: RetentionScheduler::default(),
             members: Members::default(),

@@ -32,6 +32,7 @@ pub use api::promise::{HeldTerm, PromiseError, PromiseRequest, Promised, Unknown
 pub use api::read::{EpochEnd, Freshness, Read, ReadAnswer, Verification, Wait};
 pub(crate) use api::read::{ReadMode, UncheckedAnswer};
 pub(crate) use api::reply::{Answer, ReplyPool};
+pub(crate) use api::shard_truncations::{ShardTruncationWatch, ShardTruncations};
 pub use api::status::ReplicaFault;
 pub(crate) use api::status::SharedStatus;
 pub(crate) use api::timestamp_index::TimestampIndex;

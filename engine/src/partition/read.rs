@@ -131,12 +131,12 @@ impl PartitionLog {
         }
     }
 
-    /// Begins the reply for batches from `from` on that a scan has just read (I5).
-    pub(crate) fn begin_answer(&self, from: Offset) -> Result<UncheckedAnswer, ReadError> {
+    /// Checks that the batches from `from` on, which a scan has just read, may be served (I5).
+    pub(crate) fn admit_scanned(&self, from: Offset) -> Result<Watermarks, ReadError> {
         let state = self.state.borrow();
         self.check_read(&state, from)?;
         self.context.counters.cold_reads.add(1);
-        Ok(checked_answer(&state, Vec::with_capacity(1), from))
+        Ok(state.sequencer.watermarks())
     }
 
     /// Fails unless this node owns the partition in the epoch of a fenced read.

@@ -377,6 +377,7 @@ impl PartitionLog {
             let mut state = self.state.borrow_mut();
             if to < state.sequencer.watermarks().committed {
                 self.status.truncation_watches.note(to);
+                self.context.truncations.note(self.id, to);
             }
             let producers_max = self.context.limits.producers_max;
             state

@@ -9,12 +9,12 @@ use std::rc::{Rc, Weak};
 use std::task::{Context, Poll};
 
 use futures_util::FutureExt;
-use palisade_engine_format::StoredBatch;
+use palisade_engine_format::id::Offset;
 use palisade_engine_io::prefetch::prefetch;
 use palisade_engine_store::{PackScan, PayloadCheck, ReadError, ScanEvent, StoredLog};
 use tokio::sync::oneshot;
 
-use super::feed_link::{Answer, Command, CursorId, FeedLink, Response, Start};
+use super::feed_link::{Answer, Batches, Command, CursorId, FeedLink, Response, Start};
 use super::shard::Shard;
 use crate::partition::{
     Available, PartitionLog, Read, ReadMode, ReadyList, TailWatch, UncheckedAnswer,
@@ -24,7 +24,7 @@ use crate::partition::{
 const RESPONSE_BYTES: usize = 512 << 10;
 
 /// The responses that may wait for the consumer.
-const CREDITS: u32 = 3;
+const CREDITS: u32 = 4;
 
 /// The most partitions that read alone at a time.
 const READS_MAX: usize = 4;
@@ -43,12 +43,13 @@ struct Cursor {
     /// Only for prefetching.
     stored: *const StoredLog,
     id: CursorId,
-    read: Read,
+    from: Offset,
+    bytes_max: usize,
     payloads: PayloadCheck,
     was_owner: bool,
     watch: Rc<TailWatch>,
-    /// The index of its last answer from the scan, in this response or an earlier one.
-    scanned_at: usize,
+    /// Its last answer came from the scan.
+    was_scanned: bool,
 }
 
 pub(super) struct Feed {
@@ -98,14 +99,22 @@ impl Feed {
 
     /// Sends at most one response. Resolves to `true` if there is more to do at once.
     fn poll_step(&mut self, task: &mut Context<'_>) -> Poll<bool> {
-        while let Poll::Ready(command) = self.link.poll_command(task) {
+        // Each part of the changes is served while its logs are still in the CPU cache.
+        let mut has_more = false;
+        while !has_more && let Poll::Ready(command) = self.link.poll_command(task) {
             let Some((command, shard)) = command.zip(self.shard.upgrade()) else {
                 return Poll::Ready(false);
             };
             match command {
                 Command::Change { changes, is_last } => {
-                    changes.into_iter().for_each(|(id, start)| self.change(&shard, id, start));
+                    // A short loop overlaps the cache misses.
+                    let logs: Vec<_> =
+                        changes.iter().map(|(_, start)| shard.log(start.as_ref()?.slot)).collect();
+                    for ((id, start), log) in changes.into_iter().zip(logs) {
+                        self.change(id, start, log);
+                    }
                     self.awaits_changes = !is_last;
+                    has_more = !is_last && self.credits > 0;
                 }
                 Command::Credit => self.credits += 1,
                 Command::Probe(number) => self.probe = Some(number),
@@ -115,11 +124,13 @@ impl Feed {
             return Poll::Pending;
         }
         self.ready.register(task.waker());
-        let mut has_more = self.poll_reads(task);
+        has_more |= self.poll_reads(task);
         self.serve_ready();
         // The scan chooses its packs best when it knows all partitions.
         if !self.awaits_changes && (self.ready.is_empty() || !self.answers.is_empty()) {
             has_more |= self.poll_scan(task);
+        } else {
+            self.scan.prepare(task);
         }
         has_more |= self.start_reads() || !self.ready.is_empty();
         if !self.answers.is_empty() {
@@ -137,23 +148,24 @@ impl Feed {
         Poll::Pending
     }
 
-    fn change(&mut self, shard: &Shard, id: CursorId, start: Option<Start>) {
+    fn change(&mut self, id: CursorId, start: Option<Start>, log: Option<Rc<PartitionLog>>) {
         if self.cursors.len() <= id.key {
             self.cursors.resize_with(id.key + 1, || None);
         }
         self.scan.remove(id.key);
-        self.cursors[id.key] = start.map(|Start { slot, from, bytes_max, payloads }| {
-            let (log, watch) = (shard.log(slot), self.ready.watch(id.key));
+        self.cursors[id.key] = start.map(|Start { from, bytes_max, payloads, .. }| {
+            let watch = self.ready.watch(id.key);
             watch.mark_ready();
             Cursor {
                 log: log.as_ref().map(Rc::downgrade).unwrap_or_default(),
                 stored: log.as_ref().map_or(std::ptr::null(), |log| Rc::as_ptr(&log.stored)),
                 id,
-                read: Read { bytes_max, ..Read::from(from) },
+                from,
+                bytes_max,
                 payloads,
                 was_owner: log.is_some_and(|log| log.is_cluster_owner()),
                 watch,
-                scanned_at: usize::MAX,
+                was_scanned: false,
             }
         });
     }
@@ -167,7 +179,8 @@ impl Feed {
             count += 1;
             self.prefetch(self.ready.peek(AHEAD), true);
             let cursor = self.cursors[key].as_ref().expect("a watch has its cursor");
-            let Cursor { id, read, was_owner, payloads, .. } = *cursor;
+            let Cursor { id, from, bytes_max, was_owner, payloads, .. } = *cursor;
+            let read = Read { bytes_max, ..Read::from(from) };
             let Some(log) = cursor.log.upgrade() else {
                 self.answer(id, Err(ReadError::Closed));
                 continue;
@@ -193,14 +206,14 @@ impl Feed {
         let mut bytes = 0;
         match &result {
             Ok(UncheckedAnswer { answer, .. }) => {
-                (cursor.read.from, cursor.payloads) = (answer.next_offset, PayloadCheck::Later);
-                cursor.scanned_at = usize::MAX;
+                (cursor.from, cursor.payloads) = (answer.next_offset, PayloadCheck::Later);
+                cursor.was_scanned = false;
                 cursor.watch.mark_ready();
                 bytes = answer.batches.iter().map(|batch| batch.bytes().len()).sum();
             }
             Err(_) => self.cursors[id.key] = None,
         }
-        self.answers.push((id, result));
+        self.answers.push((id, result.map(Batches::Read)));
         bytes
     }
 
@@ -208,8 +221,7 @@ impl Feed {
         if let Some(cursor) = key.and_then(|key| self.cursors[key].as_ref()) {
             PartitionLog::prefetch_for_read(cursor.log.as_ptr());
             // After a scan, a partition is usually at its end.
-            StoredLog::prefetch_for_read(cursor.stored, finds && cursor.scanned_at == usize::MAX);
-            prefetch(Rc::as_ptr(&cursor.watch), 1);
+            StoredLog::prefetch_for_read(cursor.stored, finds && !cursor.was_scanned);
         }
     }
 
@@ -226,11 +238,15 @@ impl Feed {
             match event {
                 ScanEvent::Ended => cursor.watch.mark_ready(),
                 ScanEvent::ReadAlone(bytes) => self.queued.push_back((cursor.id, bytes)),
-                ScanEvent::Batch(batch) => {
-                    if !cursor.add_scanned(batch, &mut self.answers) {
+                ScanEvent::Run(run) => {
+                    let (id, log) = (cursor.id, cursor.log.upgrade().ok_or(ReadError::Closed));
+                    let admitted = log.and_then(|log| log.admit_scanned(cursor.from));
+                    (cursor.from, cursor.was_scanned) = (run.offsets().end, true);
+                    if admitted.is_err() {
                         self.cursors[key] = None;
                         self.scan.remove(key);
                     }
+                    self.answers.push((id, admitted.map(|marks| Batches::Scanned(run, marks))));
                 }
             }
         }
@@ -248,7 +264,7 @@ impl Feed {
             let Some(cursor) = current(&mut self.cursors, id) else { continue };
             let (reply, result) = oneshot::channel();
             let mode = ReadMode { payloads: cursor.payloads, waits_for_room: true, fence: None };
-            let read = Read { bytes_max: cursor.read.bytes_max.min(bytes), ..cursor.read };
+            let read = Read { bytes_max: cursor.bytes_max.min(bytes), ..Read::from(cursor.from) };
             if let Some(log) = cursor.log.upgrade() {
                 log.read(read, mode, reply);
             }
@@ -278,22 +294,4 @@ impl Feed {
 
 fn current(cursors: &mut [Option<Cursor>], id: CursorId) -> Option<&mut Cursor> {
     cursors[id.key].as_mut().filter(|cursor| cursor.id == id)
-}
-
-impl Cursor {
-    /// Adds a batch to this partition's answer. Returns `false` if that is an error instead.
-    fn add_scanned(&mut self, batch: StoredBatch, answers: &mut Vec<Answer>) -> bool {
-        if answers.get(self.scanned_at).is_none_or(|(id, _)| *id != self.id) {
-            let log = self.log.upgrade().ok_or(ReadError::Closed);
-            self.scanned_at = answers.len();
-            answers.push((self.id, log.and_then(|log| log.begin_answer(self.read.from))));
-        }
-        let (_, Ok(UncheckedAnswer { answer, unchecked })) = &mut answers[self.scanned_at] else {
-            return false;
-        };
-        (self.read.from, answer.next_offset) = (batch.next_offset(), batch.next_offset());
-        answer.batches.push(batch);
-        *unchecked += 1;
-        true
-    }
 }

@@ -1,14 +1,16 @@
 //! The messages between a subscription and its feed on one shard. Credits bound the responses, and
 //! the consumer's calls bound the commands.
 
+use std::ops::Range;
 use std::task::{Context, Poll};
 
 use palisade_engine_format::id::Offset;
-use palisade_engine_store::{PayloadCheck, ReadError};
+use palisade_engine_store::{PayloadCheck, ReadError, ScannedRun};
 use tokio::sync::mpsc;
 
 use super::record::Slot;
-use crate::partition::UncheckedAnswer;
+use crate::partition::{ReadAnswer, UncheckedAnswer};
+use crate::{StoredBatch, Watermarks};
 
 /// Names one partition of a feed, from one seek to the next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +29,37 @@ pub(crate) struct Start {
     pub(crate) payloads: PayloadCheck,
 }
 
-pub(crate) type Answer = (CursorId, Result<UncheckedAnswer, ReadError>);
+pub(crate) type Answer = (CursorId, Result<Batches, ReadError>);
+
+/// The next batches of one partition.
+#[derive(Debug)]
+pub(crate) enum Batches {
+    Read(UncheckedAnswer),
+    Scanned(ScannedRun, Watermarks),
+}
+
+impl Batches {
+    /// Also returns the offset at which the feed continues. Damage makes the answer end before it.
+    pub(crate) fn decode(self) -> (Offset, UncheckedAnswer) {
+        match self {
+            Batches::Read(read) => (read.answer.next_offset, read),
+            Batches::Scanned(run, watermarks) => {
+                // Most runs are one batch.
+                let (Range { start, end }, mut batches) = (run.offsets(), Vec::with_capacity(1));
+                batches.extend(run);
+                let next_offset = batches.last().map_or(start, StoredBatch::next_offset);
+                let unchecked = batches.len();
+                (
+                    end,
+                    UncheckedAnswer {
+                        answer: ReadAnswer { batches, next_offset, watermarks },
+                        unchecked,
+                    },
+                )
+            }
+        }
+    }
+}
 
 #[derive(Debug)]
 pub(crate) enum Command {

@@ -14,6 +14,7 @@ use tokio::sync::Notify;
 
 use super::report::{CloseError, ShardReport};
 use super::request::{Reply, Request};
+use crate::partition::ShardTruncations;
 
 /// The default of [`Engine::set_polling`](crate::Engine::set_polling).
 const POLLING_GAP_MICROS: u64 = 250;
@@ -31,6 +32,7 @@ pub(crate) enum Sent {
 #[derive(Debug)]
 pub(crate) struct Mailbox {
     requests: ArrayQueue<Request>,
+    pub(crate) truncations: Arc<ShardTruncations>,
     shard: Arc<AtomicWaker>,
     /// Whether a sender waits for `room`.
     is_room_wanted: AtomicBool,
@@ -48,6 +50,7 @@ impl Mailbox {
     pub(crate) fn new(slots: usize) -> Mailbox {
         Mailbox {
             requests: ArrayQueue::new(slots.max(1)),
+            truncations: Arc::default(),
             polling_gap_micros: AtomicU64::new(POLLING_GAP_MICROS),
             shard: Arc::new(AtomicWaker::new()),
             is_room_wanted: AtomicBool::new(false),

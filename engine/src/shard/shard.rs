@@ -164,7 +164,8 @@ impl Shard {
             waker: setup.mailbox.waker(),
             seed: setup.seed,
         };
-        let context = LogContext::new(store, connections, identity, setup.gate.clone());
+        let (gate, truncations) = (setup.gate.clone(), setup.mailbox.truncations.clone());
+        let context = LogContext::new(store, connections, identity, gate, truncations);
         let store = context.store.clone();
         remove_unfinished_journals(&store.disk, &store.directory).await?;
         let stale_journals = list_journals(&store.disk, &store.directory).await?;

@@ -74,7 +74,7 @@ pub use memory::members::Members;
 pub use pack::Pack;
 pub use pack::reader::PackReader;
 pub use pack::replay::{PackedTail, replay_packs};
-pub use pack::scan::{PackScan, ScanEvent};
+pub use pack::scan::{PackScan, ScanEvent, ScannedRun};
 pub use pack::search::PackedRead;
 pub use read::disk_read::{StoredRead, segment_read_error};
 pub use read::map::MapSource;

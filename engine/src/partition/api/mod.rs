@@ -8,6 +8,7 @@ pub(crate) mod grant;
 pub(crate) mod promise;
 pub(crate) mod read;
 pub(crate) mod reply;
+pub(crate) mod shard_truncations;
 pub(crate) mod status;
 pub(crate) mod timestamp_index;
 pub(crate) mod truncation_watch;

@@ -59,7 +59,7 @@ pub(super) fn narrow<'a>(run: &Run, bytes: &'a [u8], offsets: &Range<Offset>) ->
     (narrowed, kept)
 }
 
-pub(super) fn header_at(run: &Run, bytes: &[u8], at: usize) -> Option<BatchHeader> {
+fn header_at(run: &Run, bytes: &[u8], at: usize) -> Option<BatchHeader> {
     let header = BatchHeader::decode(bytes.get(at..)?).ok()?;
     let end = at + header.total_bytes();
     let is_inside = match end.cmp(&(run.bytes as usize)) {

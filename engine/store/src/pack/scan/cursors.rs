@@ -1,5 +1,4 @@
-//! The positions of a scan's partitions. Selects the runs that continue them, and splits those runs
-//! into batches. No I/O.
+//! The positions of a scan's partitions. Selects the runs that continue them. No I/O.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::{BuildHasherDefault, Hasher};
@@ -7,16 +6,14 @@ use std::ops::Range;
 use std::rc::{Rc, Weak};
 
 use bytes::Bytes;
-use palisade_engine_format::StoredBatch;
 use palisade_engine_format::id::{Offset, SegmentId};
 use palisade_engine_format::pack::Run;
 use palisade_engine_io::prefetch::prefetch;
 
-use super::ScanEvent;
 use super::plan::WantedRun;
+use super::{ScanEvent, ScannedRun};
 use crate::log::StoredLog;
 use crate::pack::read::read_of;
-use crate::pack::run_parts::header_at;
 use crate::pack::search::PackedRead;
 use crate::read::disk_read::ReadBound;
 
@@ -185,7 +182,15 @@ impl Cursors {
     pub(super) fn matches<'a>(&self, runs: &'a [Run]) -> Vec<Match<'a>> {
         let segments = runs.chunk_by(|one, other| one.segment == other.segment);
         let matches = segments.filter_map(|runs| Some((*self.open.get(&runs[0].segment)?, runs)));
-        matches.inspect(|(key, _)| self.prefetch(*key)).collect()
+        matches.collect()
+    }
+
+    /// Returns whether an open cursor has yet to reach the end of one of `runs`.
+    pub(super) fn wants_any(&self, runs: &[Run]) -> bool {
+        runs.iter().any(|run| {
+            let cursor = self.open.get(&run.segment).and_then(|key| self.by_key[*key].as_ref());
+            cursor.is_some_and(|cursor| cursor.planned_end < run.next_offset)
+        })
     }
 
     /// Of the cursors that need an earlier pack first, the one that lacks most records.
@@ -223,11 +228,11 @@ impl Cursors {
         wanted
     }
 
-    /// Reports the batches of a run. Their headers are verified, but not their payloads.
+    /// Reports a run. Its bytes are empty if they could not be read.
     pub(super) fn deliver(
         &mut self,
         wanted: &WantedRun,
-        bytes: &Bytes,
+        bytes: Bytes,
         events: &mut Vec<(usize, ScanEvent)>,
     ) {
         let WantedRun { key, generation, ref run, end } = *wanted;
@@ -235,26 +240,13 @@ impl Cursors {
         else {
             return;
         };
-        let (mut at, mut offset) = (0, run.base_offset);
-        while offset < end
-            && let Some(header) = header_at(run, bytes, at)
-            && header.stamp.base_offset == offset
-            && header.next_offset() <= end
-        {
-            let range = at..at + header.total_bytes();
-            (at, offset) = (range.end, header.next_offset());
-            if offset > cursor.delivered_end {
-                cursor.delivered_end = offset;
-                events.push((
-                    key,
-                    ScanEvent::Batch(StoredBatch::from_checked(bytes.slice(range), header)),
-                ));
-            }
-        }
-        if cursor.delivered_end < end {
+        if bytes.is_empty() {
             self.remove(key);
-            events.push((key, ScanEvent::ReadAlone(run.bytes as usize)));
-        } else if matches!(cursor.rest, Rest::Exit(_)) && cursor.planned_end == end {
+            return events.push((key, ScanEvent::ReadAlone(run.bytes as usize)));
+        }
+        let offsets = std::mem::replace(&mut cursor.delivered_end, end)..end;
+        events.push((key, ScanEvent::Run(ScannedRun::new(bytes, run.base_offset, offsets))));
+        if matches!(cursor.rest, Rest::Exit(_)) && cursor.planned_end == end {
             self.closed.push_back(key);
         }
     }

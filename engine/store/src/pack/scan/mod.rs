@@ -8,17 +8,18 @@ mod cursors;
 mod indexes;
 mod pipeline;
 mod plan;
+mod scanned_run;
 
 use std::rc::{Rc, Weak};
 use std::task::{Context, Poll};
 
-use palisade_engine_format::StoredBatch;
 use palisade_engine_format::id::Offset;
 
 use self::cursors::{Cursors, Match};
 use self::indexes::{Index, Indexes};
 use self::pipeline::Pipeline;
 use self::plan::Plan;
+pub use self::scanned_run::ScannedRun;
 use super::Pack;
 use crate::log::StoredLog;
 use crate::store::Store;
@@ -40,8 +41,8 @@ const STARVED_READ_BYTES: usize = 32 << 10;
 /// What a scan has for one partition.
 #[derive(Debug)]
 pub enum ScanEvent {
-    /// The next batch. Its payload has not been verified.
-    Batch(StoredBatch),
+    /// The next batches. If some are damaged, the consumer must remove the partition.
+    Run(ScannedRun),
     /// The partition has left the scan, at the end of what the packs had of it.
     Ended,
     /// The partition has left the scan, and must read up to this many bytes before it returns.
@@ -79,6 +80,17 @@ impl PackScan {
         self.cursors.remove(key);
     }
 
+    /// Loads the first indexes while more logs are being added.
+    pub fn prepare(&mut self, task: &mut Context<'_>) {
+        if self.indexes.is_empty()
+            && self.cursors.open_count() >= CURSORS_MIN
+            && let Some(key) = self.cursors.next_open()
+        {
+            self.seek(key);
+        }
+        _ = self.indexes.poll_rewind(&self.store, task, &self.cursors, false);
+    }
+
     /// Reports about `bytes_max` of batches. Returns `true` if it should be called again at once;
     /// otherwise it wakes `task` when it has more.
     pub fn poll(
@@ -96,9 +108,9 @@ impl PackScan {
             && let Poll::Ready(Some((wanted, run_bytes))) =
                 self.pipeline.poll_run(&self.store, task)
         {
-            self.pipeline.prefetch_ahead().inspect(|key| self.cursors.prefetch(*key));
+            self.pipeline.key_ahead().inspect(|key| self.cursors.prefetch(*key));
             bytes += wanted.run.bytes as usize;
-            self.cursors.deliver(&wanted, &run_bytes, events);
+            self.cursors.deliver(&wanted, run_bytes, events);
         }
         let has_planned = self.poll_plan(task);
         self.pipeline.request(&self.store);
@@ -118,6 +130,9 @@ impl PackScan {
             let Some(key) = self.cursors.next_open() else { return false };
             self.seek(key);
         }
+        if self.indexes.poll_rewind(&self.store, task, &self.cursors, true).is_pending() {
+            return false;
+        }
         let Poll::Ready(index) = self.indexes.poll_next(task) else { return false };
         match (index, self.target.take()) {
             (Index::Loaded { pack, sequence, data_bytes, runs }, target) => {
@@ -133,8 +148,12 @@ impl PackScan {
                     self.indexes.clear();
                 }
             }
+            // More partitions have come since it was requested.
+            (Index::TooLarge(blocks), _) if blocks <= self.cursors.open_count() as u64 => {
+                self.indexes.clear()
+            }
             // Searching the index for each partition takes fewer reads.
-            (Index::TooLarge, Some(_)) => self.close_all(),
+            (Index::TooLarge(_), Some(_)) => self.close_all(),
             (Index::Unavailable, Some(key)) => self.cursors.close(key, usize::MAX),
             (_, None) => self.indexes.clear(),
         }

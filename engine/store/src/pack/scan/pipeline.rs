@@ -10,10 +10,8 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
-use palisade_engine_format::BATCH_HEADER_BYTES;
 use palisade_engine_format::id::Position;
 use palisade_engine_io::disk::Disk;
-use palisade_engine_io::prefetch::prefetch;
 use tokio::sync::oneshot;
 
 use super::plan::{Plan, PlannedChunk, WantedRun};
@@ -26,6 +24,10 @@ use crate::store::Store;
 
 /// The most chunks that are read ahead, however small they are.
 const AHEAD_CHUNKS_MAX: usize = 32;
+
+/// A scan counts as this many readers in the read-ahead budget. Alone, it then keeps the device busy
+/// while its consumer works on the chunks that have arrived.
+const BUDGET_WEIGHT: usize = 4;
 
 /// The next pack is planned while less than this remains to be requested.
 const PLANNED_BYTES_MIN: usize = 8 << 20;
@@ -65,7 +67,7 @@ impl Pipeline {
             && let Some((chunk, _)) = self.planned.front()
         {
             let bytes = bytes_of(&chunk.positions);
-            let slot = match budget.reserve(bytes, self.requested_bytes) {
+            let slot = match budget.reserve(bytes, self.requested_bytes / BUDGET_WEIGHT) {
                 Some(slot) => slot,
                 None if self.requested.is_empty() => budget.charge(bytes, ReadPriority::Demand),
                 None => return,
@@ -79,15 +81,9 @@ impl Pipeline {
         }
     }
 
-    /// Starts loading the first header of a later run into the CPU cache, and returns that run's
-    /// key.
-    pub(super) fn prefetch_ahead(&self) -> Option<usize> {
-        let (wanted, number) = self.runs.get(AHEAD)?;
-        if let Some((chunk, bytes)) = self.arrived.get(number - self.first) {
-            let start = bytes_of(&(chunk.positions.start..wanted.run.position));
-            prefetch(bytes.as_ptr().wrapping_add(start), BATCH_HEADER_BYTES);
-        }
-        Some(wanted.key)
+    /// The key of a later run, for prefetching.
+    pub(super) fn key_ahead(&self) -> Option<usize> {
+        self.runs.get(AHEAD).map(|(wanted, _)| wanted.key)
     }
 
     /// Yields the next run with its bytes, which are empty if they could not be read.
