@@ -108,7 +108,7 @@ impl<F: Clone> BulkFiles<F> {
             return None;
         }
         let is_large = long_bytes >= FRAME_BYTES_MIN;
-        self.recycled.note_demand();
+        self.recycled.note_demand(bytes);
         self.is_file_wanted |=
             self.ready.len() < 2 && ((is_large && self.can_allocate) || !self.recycled.is_empty());
         let current = self.ready.front_mut().filter(|it| {
@@ -154,7 +154,7 @@ impl<F: Clone> BulkFiles<F> {
 
     /// Returns whether frames are likely to use a deleted pack's file, and it has a useful size.
     pub(crate) fn wants_recycled(&self, pack: &RecycledPack) -> bool {
-        self.recycled.has_demand() && (1..=4).contains(&self.quarters_before(pack.data.end))
+        self.recycled.has_room_for(pack) && (1..=4).contains(&self.quarters_before(pack.data.end))
     }
 
     /// Returns whether a file should be created, or removed now that no frame below `tail` counts.

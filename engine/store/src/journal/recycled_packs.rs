@@ -7,9 +7,6 @@ use std::path::PathBuf;
 
 use palisade_engine_format::id::Position;
 
-/// The pool is wanted until this many checks have passed without a frame that could use it.
-const IDLE_CHECKS_MAX: u8 = 2;
-
 /// The file of a pack that has left the table.
 #[derive(Debug)]
 pub(crate) struct RecycledPack {
@@ -24,10 +21,14 @@ impl RecycledPack {
     }
 }
 
+/// Holds at most as much as frames have wanted in this interval and the one before. New files would
+/// soon take that space anyway. A fixed limit would not do, because retention deletes in bursts.
 #[derive(Debug, Default)]
 pub(crate) struct RecycledPacks {
     files: Vec<RecycledPack>,
-    checks_left: u8,
+    bytes: u64,
+    demand_bytes: u64,
+    earlier_demand_bytes: u64,
 }
 
 impl RecycledPacks {
@@ -35,29 +36,34 @@ impl RecycledPacks {
         self.files.is_empty()
     }
 
-    pub(super) fn note_demand(&mut self) {
-        self.checks_left = IDLE_CHECKS_MAX;
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes
     }
 
-    pub(super) fn has_demand(&self) -> bool {
-        self.checks_left > 0
+    pub(super) fn note_demand(&mut self, frame_bytes: usize) {
+        self.demand_bytes += frame_bytes as u64;
     }
 
-    /// Counts one periodic check. Returns whether there are files that should be deleted.
-    pub(crate) fn check_idle(&mut self) -> bool {
-        self.checks_left = self.checks_left.saturating_sub(1);
-        !self.has_demand() && !self.is_empty()
+    pub(super) fn has_room_for(&self, pack: &RecycledPack) -> bool {
+        self.bytes + pack.bytes() <= self.demand_bytes + self.earlier_demand_bytes
+    }
+
+    /// Starts a new interval, and takes the files that are no longer wanted.
+    pub(crate) fn expire(&mut self) -> Vec<RecycledPack> {
+        self.earlier_demand_bytes = std::mem::take(&mut self.demand_bytes);
+        self.take_above(self.earlier_demand_bytes)
     }
 
     pub(crate) fn push(&mut self, pack: RecycledPack) {
+        self.bytes += pack.bytes();
         self.files.push(pack);
     }
 
     pub(super) fn pop(&mut self) -> Option<RecycledPack> {
-        self.files.pop()
+        self.files.pop().inspect(|pack| self.bytes -= pack.bytes())
     }
 
-    pub(crate) fn take_all(&mut self) -> Vec<RecycledPack> {
-        std::mem::take(&mut self.files)
+    pub(crate) fn take_above(&mut self, bytes_max: u64) -> Vec<RecycledPack> {
+        std::iter::from_fn(|| if self.bytes > bytes_max { self.pop() } else { None }).collect()
     }
 }

@@ -11,7 +11,6 @@ use palisade_engine_io::disk::{Disk, DiskError};
 
 use super::Pack;
 use crate::journal::{RecycledPack, WantedFile, create_bulk_file, recycle_pack, remove_bulk_file};
-use crate::segment_set::recycled_files::fits_in_pool;
 use crate::store::Store;
 
 /// The pause after a file could not be created.
@@ -104,11 +103,10 @@ impl Store {
     pub(super) fn keep_for_frames(&self, pack: &Pack) -> bool {
         let data = pack.entry.data.start..pack.entry.index_copies()[1];
         let (file, shared) = (RecycledPack { path: pack.path.clone(), data }, &self.shared);
-        let (bulk, held_bytes) =
-            (&mut self.journal.borrow_mut().bulk, self.counters.recycled_bytes.get());
+        let bulk = &mut self.journal.borrow_mut().bulk;
         let is_kept = bulk.wants_recycled(&file)
             && shared.collections.may_recycle(shared.space.pressure())
-            && fits_in_pool(held_bytes, file.bytes(), self.limits.recycled_bytes_max);
+            && self.limits.recycled_bytes_max > 0;
         if is_kept {
             self.add_recycled(file.bytes());
             bulk.recycled.push(file);
@@ -118,7 +116,17 @@ impl Store {
 
     /// Deletes the files of packs that were kept for frames, and returns their size.
     pub(crate) async fn release_recycled_packs(&self) -> u64 {
-        let packs = self.journal.borrow_mut().bulk.recycled.take_all();
+        let packs = self.journal.borrow_mut().bulk.recycled.take_above(0);
+        self.remove_recycled_packs(packs).await
+    }
+
+    /// Deletes the files that exceed the traffic since the last call.
+    pub(super) async fn expire_recycled_packs(&self) {
+        let packs = self.journal.borrow_mut().bulk.recycled.expire();
+        self.remove_recycled_packs(packs).await;
+    }
+
+    async fn remove_recycled_packs(&self, packs: Vec<RecycledPack>) -> u64 {
         let bytes = packs.iter().map(RecycledPack::bytes).sum();
         self.drop_recycled(bytes);
         self.shared.remove_files(packs.into_iter().map(|pack| pack.path).collect()).await;

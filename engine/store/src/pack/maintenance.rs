@@ -70,12 +70,12 @@ impl Store {
                 if has_recycled && !shared.space.is_enough() {
                     // Neither the table nor a pack can use those files.
                     store.release_recycled().await;
+                } else if shared.space.pressure() != Pressure::None {
+                    store.release_recycled_packs().await;
                 }
                 if tick == IDLE_TICKS {
                     store.demote_idle();
-                    if store.journal.borrow_mut().bulk.recycled.check_idle() {
-                        store.release_recycled_packs().await;
-                    }
+                    store.expire_recycled_packs().await;
                 }
                 let (now, pressure) = (store.clock.now().boottime, shared.space.pressure());
                 if shared
@@ -164,6 +164,8 @@ impl Store {
         Box::pin(async move {
             audit_shared_files(self).await?;
             self.merge_tiny_packs().await;
+            let stored_bytes = self.shared.table.state().packs().data_bytes();
+            self.memory.read_ahead().prefault(self.disk.arena(), stored_bytes);
             Ok(())
         })
     }
@@ -362,7 +364,9 @@ impl Store {
         let (id, last) = (PackId(self.new_segment_id().0), &inputs[inputs.len() - 1]);
         let output = NewPack::in_directory(shared.table.directory(), id, last.entry.sequence);
         let (path, is_cancelled) = (output.path.clone(), &|| self.is_closing());
-        match (Rewrite { inputs: &inputs, live, output, is_cancelled }).run(&shared.reader).await {
+        let read_queue = Some(&self.read_queue);
+        let rewrite = Rewrite { inputs: &inputs, live, output, is_cancelled, read_queue };
+        match rewrite.run(&shared.reader).await {
             Ok(Rewritten::Pack(entry)) => {
                 self.counters.pack_bytes_rewritten.add(entry.data_bytes());
                 self.replace_packs(inputs, Some((TableChange::Pack(entry), path))).await?;

@@ -16,6 +16,7 @@ use super::run_parts::narrow;
 use super::writer::{NewPack, PackWriter};
 use super::{Pacer, Pack};
 use crate::files::error::SharedError;
+use crate::read::read_queue::{ReadPermit, ReadPriority, ReadQueue};
 use crate::table::state::LiveSegments;
 
 /// A merge of several packs, or the removal of one pack's garbage.
@@ -25,6 +26,8 @@ pub(crate) struct Rewrite<'a> {
     pub(crate) live: &'a LiveSegments,
     pub(crate) output: NewPack,
     pub(crate) is_cancelled: &'a dyn Fn() -> bool,
+    /// The queue in which each chunk takes turns with the shard's readers, if it has any.
+    pub(crate) read_queue: Option<&'a Rc<ReadQueue>>,
 }
 
 pub(crate) enum Rewritten {
@@ -104,6 +107,11 @@ impl<'a> Rewrite<'a> {
         Ok(plan)
     }
 
+    /// A lower priority would let busy readers keep a full disk from being freed.
+    async fn take_turn(&self, reader: &PackReader) -> Option<ReadPermit> {
+        Some(self.read_queue?.acquire(reader.io.chunk_bytes(), ReadPriority::Demand).await)
+    }
+
     async fn copy(
         &self,
         reader: &PackReader,
@@ -113,6 +121,7 @@ impl<'a> Rewrite<'a> {
         let cursors = plan.runs.iter().map(|runs| (runs.iter(), RunCursor::default()));
         let mut cursors: Vec<_> = cursors.collect();
         let mut pacer = Pacer::new(reader.io.runtime.as_ref());
+        let mut turn = self.take_turn(reader).await;
         for input in plan.order.iter().copied().map(usize::from) {
             let (pack, (runs, cursor)) = (&self.inputs[input], &mut cursors[input]);
             let run = runs.next().expect("the plan counts every run");
@@ -131,9 +140,12 @@ impl<'a> Rewrite<'a> {
                     return Ok(Rewritten::Cancelled);
                 }
                 writer.write().await?;
+                drop(turn);
+                turn = self.take_turn(reader).await;
             }
             pacer.step(1).await;
         }
+        drop(turn);
         let is_covered = self.inputs.iter().all(|pack| pack.is_covered());
         Ok(Rewritten::Pack(writer.finish(is_covered).await?))
     }

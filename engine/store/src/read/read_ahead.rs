@@ -131,6 +131,18 @@ impl ReadAhead {
         self.bytes.get()
     }
 
+    /// Faults in the memory for a scan and its consumer, if `stored_bytes` would fill it. On a
+    /// virtual machine, each new huge page can stall the shard for milliseconds.
+    pub(crate) fn prefault(&self, arena: &Arena, stored_bytes: u64) {
+        const STEP_BYTES: usize = 512 << 10;
+        let bytes = self.bytes_max / 2 * 3;
+        if stored_bytes >= bytes as u64 {
+            let mut extents: Vec<_> =
+                (0..bytes / STEP_BYTES).map_while(|_| arena.allocate(STEP_BYTES)).collect();
+            extents.iter_mut().for_each(|extent| extent.as_mut_slice()[0] = 0);
+        }
+    }
+
     /// The largest read-ahead window of one reader: a third of the budget. A larger one is no
     /// faster. Source: `docs/STORAGE.md#the-read-path`.
     pub(crate) fn window_bytes_max(&self) -> usize {

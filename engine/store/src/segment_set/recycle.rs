@@ -103,7 +103,8 @@ impl StoredLog {
         };
         let bytes = file.length().await?;
         drop(file);
-        let held_bytes = self.store.counters.recycled_bytes.get();
+        let pack_bytes = self.store.journal.borrow().bulk.recycled.bytes();
+        let held_bytes = self.store.counters.recycled_bytes.get() - pack_bytes;
         let is_worth = is_suitable_size(bytes, self.plan_segment().planned_bytes)
             && fits_in_pool(held_bytes, bytes, self.store.limits.recycled_bytes_max);
         if !is_worth {
