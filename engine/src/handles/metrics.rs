@@ -163,7 +163,7 @@ pub struct ShardMetrics {
     pub next_segment_bytes: u64,
     /// The size of the journal file, or 0 if there is none.
     pub journal_file_bytes: u64,
-    /// Bytes of removed segment files that are kept for reuse.
+    /// Bytes of removed segment files and packs that are kept for reuse.
     pub recycled_bytes: u64,
     /// Bytes in the tail cache.
     pub tail_bytes: u64,

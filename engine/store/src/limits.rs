@@ -30,7 +30,7 @@ pub struct ShardLimits {
     /// appending. 0 turns it off, and then every partition needs segment files. Default: 64 MiB.
     pub journal_bytes: u64,
     /// The total size of the files of deleted segments that are kept for reuse, which avoids
-    /// zero-filling new ones. 0 turns recycling off. Default: 256 MiB.
+    /// zero-filling new ones. 0 turns recycling off, also that of packs. Default: 256 MiB.
     pub recycled_bytes_max: u64,
     /// The most read requests that are queued for the disk or being served from it. Default: 64.
     pub reads_in_flight_max: usize,

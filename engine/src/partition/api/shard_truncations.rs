@@ -1,5 +1,5 @@
-//! Tells subscriptions which of a shard's partitions have had committed records truncated. One watch
-//! serves any number of partitions, and costs nothing for each.
+//! Tells subscriptions which of a shard's partitions have had committed records truncated. One
+//! watch serves any number of partitions, and costs nothing for each.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};

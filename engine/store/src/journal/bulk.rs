@@ -16,8 +16,8 @@ use super::recycled_packs::{RecycledPack, RecycledPacks};
 /// An entry of this size reads well where it is, and needs no sorting.
 pub(crate) const LONG_ENTRY_BYTES_MIN: usize = 4 << 10;
 
-/// A frame with fewer bytes of long entries goes only to blocks that were written before: those of a
-/// recycled pack, or else the circular file. The device is not busy then, and that halves the
+/// A frame with fewer bytes of long entries goes only to blocks that were written before: those of
+/// a recycled pack, or else the circular file. The device is not busy then, and that halves the
 /// latency.
 const FRAME_BYTES_MIN: usize = 32 << 10;
 

@@ -99,7 +99,8 @@ impl Store {
         Ok(file)
     }
 
-    /// Keeps the file of a pack that has left the table for later frames, and returns whether it has.
+    /// Keeps the file of a pack that has left the table for later frames, and returns whether it
+    /// has.
     pub(super) fn keep_for_frames(&self, pack: &Pack) -> bool {
         let data = pack.entry.data.start..pack.entry.index_copies()[1];
         let (file, shared) = (RecycledPack { path: pack.path.clone(), data }, &self.shared);

@@ -13,6 +13,7 @@ use palisade_engine_io::AnyFile;
 use palisade_engine_io::arena::{Arena, SharedExtent};
 use palisade_engine_io::clock::Clock;
 use palisade_engine_io::disk::DiskFile;
+use palisade_engine_io::runtime::Runtime;
 use tokio::sync::Notify;
 
 use super::read_queue::{ReadPriority, ReadQueue};
@@ -199,7 +200,7 @@ impl ReadAhead {
     ) {
         let bytes = bytes_of(&positions);
         let Some(priority) = slot.upgrade().map(|slot| slot.priority.clone()) else { return };
-        let _permit = source.read_queue.acquire_with_priority(bytes, priority).await;
+        let permit = source.read_queue.acquire_with_priority(bytes, priority).await;
         if slot.strong_count() == 0 {
             return;
         }
@@ -207,6 +208,12 @@ impl ReadAhead {
             Some(extent) => source.file.read(extent, positions.start).await.ok(),
             None => None,
         };
+        // The queued reads go to the device before the reader starts its work on this one.
+        let has_waiters = source.read_queue.has_waiters();
+        drop(permit);
+        if has_waiters {
+            source.runtime.busy_turn().await;
+        }
         let Some(slot) = slot.upgrade() else { return };
         // Errors are not reported here. The reader finds the chunk gone, reads the disk itself and
         // gets the error.
@@ -242,6 +249,7 @@ impl ReadAhead {
 pub(crate) struct ChunkSource {
     pub(crate) file: AnyFile,
     pub(crate) arena: Arena,
+    pub(crate) runtime: Rc<dyn Runtime>,
     pub(crate) read_queue: Rc<ReadQueue>,
     /// Prevents a segment file from being recycled during the read.
     pub(crate) pin: Option<SegmentPin>,

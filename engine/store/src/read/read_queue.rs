@@ -132,6 +132,10 @@ impl ReadQueue {
         granted.await.expect("the read queue outlives its waiters")
     }
 
+    pub(crate) fn has_waiters(&self) -> bool {
+        !self.state.borrow().waiting.is_empty()
+    }
+
     /// Hands out permits while the limits allow. Skips reads that were cancelled.
     fn grant(self: &Rc<Self>) {
         loop {

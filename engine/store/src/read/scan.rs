@@ -85,6 +85,7 @@ impl StoredLog {
             let chunk_source: ChunkSource = ChunkSource {
                 file: source.reader.file().clone(),
                 arena: store.disk.arena().clone(),
+                runtime: store.runtime.clone(),
                 read_queue: store.read_queue.clone(),
                 pin: Some(source.pin.clone()),
             };

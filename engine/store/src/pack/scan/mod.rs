@@ -112,10 +112,11 @@ impl PackScan {
             bytes += wanted.run.bytes as usize;
             self.cursors.deliver(&wanted, run_bytes, events);
         }
-        let has_planned = self.poll_plan(task);
+        // Planning would hold up the batches and the next reads, so it waits for a pause if it can.
+        let has_planned = (bytes == 0 || self.pipeline.has_requested_all()) && self.poll_plan(task);
         self.pipeline.request(&self.store);
         self.cursors.report_closed(events);
-        has_planned || bytes >= bytes_max
+        has_planned || bytes > 0
     }
 
     /// Returns whether an index has arrived.

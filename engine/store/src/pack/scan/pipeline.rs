@@ -25,8 +25,8 @@ use crate::store::Store;
 /// The most chunks that are read ahead, however small they are.
 const AHEAD_CHUNKS_MAX: usize = 32;
 
-/// A scan counts as this many readers in the read-ahead budget. Alone, it then keeps the device busy
-/// while its consumer works on the chunks that have arrived.
+/// A scan counts as this many readers in the read-ahead budget. Alone, it then keeps the device
+/// busy while its consumer works on the chunks that have arrived.
 const BUDGET_WEIGHT: usize = 4;
 
 /// The next pack is planned while less than this remains to be requested.
@@ -51,6 +51,10 @@ pub(super) struct Pipeline {
 impl Pipeline {
     pub(super) fn wants_plan(&self) -> bool {
         self.planned_bytes < PLANNED_BYTES_MIN && self.planned.len() < PLANNED_CHUNKS_MIN
+    }
+
+    pub(super) fn has_requested_all(&self) -> bool {
+        self.planned.is_empty()
     }
 
     pub(super) fn push(&mut self, pack: &Weak<Pack>, plan: Plan) {
@@ -134,7 +138,8 @@ impl Source {
             && let Ok(file) = store.shared.reader.file(&pack).await
         {
             let (arena, read_queue) = (store.disk.arena().clone(), store.read_queue.clone());
-            let source = ChunkSource { file, arena, read_queue, pin: None };
+            let runtime = store.runtime.clone();
+            let source = ChunkSource { file, arena, runtime, read_queue, pin: None };
             store.memory.read_ahead().clone().load(source, positions, slot).await;
         } else if let Some(slot) = slot.upgrade() {
             slot.fail();
