@@ -4,7 +4,10 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use futures_util::future::{Either, join_all, select};
+use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
+use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::{Engine, IoChoice, Partition, offline};
 use palisade_tests::rows::rows_in;
@@ -172,4 +175,25 @@ fn garbage_in_former_bulk_files_is_collected() {
     let metrics = engine.pack_metrics()[0];
     assert!(metrics.pack_bytes <= 2 * 2 * 60 * 9_100, "{metrics:?}");
     world.run(slow.check(&engine));
+}
+
+/// Their markers and batches need more than the arena, and only frames can free it.
+#[test]
+fn first_appends_of_many_partitions_leave_memory_for_frames() {
+    for (count, record_bytes) in [(600, 4_200), (2_500, 4_200), (600, 30_000)] {
+        let (world, slow) = (SimulatedWorld::new(5), SlowPartitions::new(count, record_bytes));
+        let engine = open(&world);
+        let partitions = world.run(slow.open(&engine));
+        let append = async |partition| {
+            while let Err(error) = slow.append(partition).await {
+                assert!(matches!(error, AppendError::Busy { .. }), "{error}");
+                world.runtime().sleep(Duration::from_millis(100)).await;
+            }
+        };
+
+        let timeout = world.runtime().sleep(Duration::from_secs(10));
+        let ended = world.run(select(join_all(partitions.iter().map(&append)), timeout));
+
+        assert!(matches!(ended, Either::Left(_)), "{count} appends of {record_bytes} B hang");
+    }
 }

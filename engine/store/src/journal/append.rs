@@ -186,19 +186,18 @@ impl StoredLog {
         FillOutcome::Done
     }
 
-    /// The size of the oldest buffered group, if it becomes a frame of its own.
-    pub(super) fn large_group_bytes(&self) -> Option<usize> {
+    /// The size of the oldest buffered group, if it can become a frame of its own.
+    pub(super) fn packed_group_bytes(&self) -> Option<usize> {
         let state = self.state.borrow();
-        let is_large = |bytes: &usize| self.store.journal.borrow().is_large(*bytes);
         let may_write = state.is_packed() && self.lifecycle.is_running();
-        state.buffer.oldest_bytes().filter(|bytes| may_write && is_large(bytes))
+        state.buffer.oldest_bytes().filter(|_| may_write)
     }
 
     /// Makes the buffer of the oldest group the open frame, which must be empty.
-    pub(super) fn open_large_frame(self: &Rc<Self>) {
+    pub(super) fn open_own_frame(self: &Rc<Self>) {
         let state = &mut *self.state.borrow_mut();
         let BufferedGroup { extent, filled_bytes, base_offset, next_offset, epoch, .. } =
-            state.buffer.take_oldest().expect("the log has a large group");
+            state.buffer.take_oldest().expect("the log has a group");
         self.store.journal.borrow_mut().frames.open.adopt(extent, filled_bytes);
         let span = EntrySpan { base_offset, next_offset, epoch };
         self.push_entry(state, span, filled_bytes - GROUP_HEADER_BYTES, |_| {});

@@ -263,6 +263,11 @@ impl<O> Journal<O> {
         Some(owner)
     }
 
+    /// Moves the oldest owner to the back of the queue.
+    pub(crate) fn rotate_waiting(&mut self) {
+        self.waiting.rotate_left(self.waiting.len().min(1));
+    }
+
     /// Returns an owner to the front of the queue, because the frame is full.
     pub(crate) fn put_back(&mut self, owner: O, bytes: usize) {
         self.waiting.push_front(owner);

@@ -95,13 +95,15 @@ impl Store {
             return false;
         }
         let first = journal.borrow().first_waiting().and_then(Weak::upgrade);
-        if let Some(group_bytes) = first.and_then(|log| log.large_group_bytes()) {
-            return self.submit_large_group(group_bytes);
+        let packed_bytes = first.and_then(|log| log.packed_group_bytes());
+        if let Some(group_bytes) = packed_bytes.filter(|it| journal.borrow().is_large(*it)) {
+            return self.submit_group_alone(group_bytes);
+        }
+        if !self.make_room_for_queued() {
+            return self.submit_open_frame() || self.submit_without_memory(packed_bytes);
         }
         let mut visited = journal.take_visited();
-        if self.make_room_for_queued() {
-            self.fill_frame(&mut visited);
-        }
+        self.fill_frame(&mut visited);
         let is_submitted = self.submit_open_frame();
         for log in visited.drain(..) {
             // New groups may need another route, or a change may be waiting for the log to drain.
@@ -116,12 +118,12 @@ impl Store {
 
     /// Submits the open frame, and then the first queued group as a frame of its own. Without space
     /// for it, the end of a write-back schedules the journal again.
-    fn submit_large_group(self: &Rc<Self>, group_bytes: usize) -> bool {
+    fn submit_group_alone(self: &Rc<Self>, group_bytes: usize) -> bool {
         self.submit_open_frame();
         if !self.journal.borrow().fits(group_bytes.next_multiple_of(BLOCK_BYTES)) {
             return false;
         }
-        self.take_queued().expect("the group's log is queued").open_large_frame();
+        self.take_queued().expect("the group's log is queued").open_own_frame();
         self.submit_open_frame()
     }
 
@@ -133,14 +135,21 @@ impl Store {
             return true;
         }
         let buffer = journal.sizes_for_pending().find_map(|bytes| self.memory.allocate(bytes));
-        if let Some(buffer) = buffer {
-            journal.grow_frame(buffer);
-            return true;
-        }
+        buffer.map(|buffer| journal.grow_frame(buffer)).is_some()
+    }
+
+    /// The queued buffers may fill or fragment the arena themselves, and only frames free them. So
+    /// a packed group, which has `packed_bytes`, is written from its own buffer.
+    fn submit_without_memory(self: &Rc<Self>, packed_bytes: Option<usize>) -> bool {
         // Without space, the end of a write-back schedules the journal again.
-        if journal.sizes_for_pending().next().is_some() {
-            self.retry_journal_later();
+        if self.journal.borrow().sizes_for_pending().next().is_none() {
+            return false;
         }
+        if let Some(group_bytes) = packed_bytes {
+            return self.submit_group_alone(group_bytes);
+        }
+        self.journal.borrow_mut().rotate_waiting();
+        self.retry_journal_later();
         false
     }
 

@@ -167,9 +167,26 @@ impl<L: ShardMember> MemoryBudget<L> {
 
     /// Allocates a buffer for appended records, but leaves the share reserved for background work.
     pub(crate) fn allocate_for_append(&self, bytes: usize) -> Option<Extent> {
-        let arena = &self.arena;
-        let kept_bytes = arena.capacity_bytes() / self.limits.background_share.max(2);
-        while arena.available_bytes() < bytes + kept_bytes {
+        self.allocate_leaving(bytes, self.background_bytes())
+    }
+
+    /// Waits for the buffer of a marker. Markers go before appends, but they are buffered by the
+    /// thousand, and must leave memory for the frames that write them.
+    pub(crate) async fn allocate_for_marker(&self, bytes: usize) -> Extent {
+        loop {
+            if let Some(extent) = self.allocate_leaving(bytes, self.background_bytes() / 4 * 3) {
+                return extent;
+            }
+            self.wait_for_memory().await;
+        }
+    }
+
+    fn background_bytes(&self) -> usize {
+        self.arena.capacity_bytes() / self.limits.background_share.max(2)
+    }
+
+    fn allocate_leaving(&self, bytes: usize, kept_bytes: usize) -> Option<Extent> {
+        while self.arena.available_bytes() < bytes + kept_bytes {
             if !self.evict_one() {
                 return None;
             }

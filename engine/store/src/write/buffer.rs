@@ -80,7 +80,8 @@ impl WriteBuffer {
         let room =
             |it: &BufferedGroup| it.extent.len().min(bytes_max).saturating_sub(it.filled_bytes);
         let fits = self.groups.back().is_some_and(|group| room(group) >= batch_bytes);
-        let usual = if self.groups.is_empty() { 0 } else { bytes_max };
+        // A first batch is often the only one, also behind a marker.
+        let usual = if self.groups.back().is_none_or(|it| it.has_marker) { 0 } else { bytes_max };
         (!fits).then(|| WriteBuffer::extent_bytes_min(batch_bytes).max(usual))
     }
 

@@ -119,7 +119,7 @@ impl StoredLog {
         // The first appends share the marker's write. Packed logs start by the thousand.
         let blocks_min = if self.state.borrow().is_packed() { 1 } else { 4 };
         let buffer_bytes = buffer_bytes_min(bytes).max(blocks_min * BLOCK_BYTES);
-        let buffer = self.store.memory.allocate_waiting(buffer_bytes).await;
+        let buffer = self.store.memory.allocate_for_marker(buffer_bytes).await;
         // Nothing times out a standalone log's drain, so its marker must not wait for disk space.
         if self.store.is_standalone() {
             self.wait_for_journal_space(bytes).await?;
