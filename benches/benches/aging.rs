@@ -3,8 +3,8 @@
 //! Workloads, each on one shard:
 //!
 //! - One small log: the memory of the process.
-//! - 16 KiB batches on 1,000 partitions, into stores of 40 GiB and 4 GiB. Then an open, and a search
-//!   by client timestamp in every partition.
+//! - 16 KiB batches on 1,000 partitions, into stores of 40 GiB and 4 GiB. Then an open, and a
+//!   search by client timestamp in every partition.
 //! - The same appends with the smallest bulk files, into stores with the file counts of 1 TiB and
 //!   4 GiB. The records are punched out of those files, so that they fit on the disk.
 //!

@@ -13,6 +13,7 @@ use palisade_engine::error::{OpenError, ReadError};
 use palisade_engine::io::simulated::{PowerLoss, SimulatedMachine, SimulatedRuntime};
 use palisade_engine::{Engine, EngineConfig, Offset, Partition, PartitionId, PartitionName, Read};
 use palisade_tests::simulated::open_simulated;
+pub(crate) use palisade_tests::simulated::seed_range;
 
 use crate::model::{Found, FoundBatch, Model};
 
@@ -38,20 +39,8 @@ pub(crate) const NEIGHBOURS_RECORD: &[u8] = b"a neighbour's";
 /// Small, so that the journal wraps around.
 const JOURNAL_BYTES: u64 = 256 << 10;
 
-/// Overrides the default seeds with one seed (`7`) or a range (`100..200`).
-const SEED_VARIABLE: &str = "PALISADE_SIMULATION_SEED";
-
 /// In a world whose seed has this bit, the partitions have rows and start packed.
 pub(crate) const PACKED: u64 = 1 << 40;
-
-/// The seeds to run: those given, unless the environment names others.
-pub(crate) fn seed_range(ordinary: Range<u64>) -> Range<u64> {
-    let number = |text: &str| text.trim().parse::<u64>().expect("a seed is a number");
-    std::env::var(SEED_VARIABLE).map_or(ordinary, |text| match text.split_once("..") {
-        Some((start, end)) => number(start)..number(end),
-        None => number(&text)..number(&text) + 1,
-    })
-}
 
 /// The seeds of [`seed_range`], each of which also runs packed.
 pub(crate) fn seeds(ordinary: Range<u64>) -> impl Iterator<Item = u64> {

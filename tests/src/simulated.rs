@@ -257,3 +257,16 @@ pub fn crash_everywhere(scenario: impl Fn(&SimulatedWorld, u64, Crash) -> bool) 
 pub fn crash_in(world: &SimulatedWorld, operation: u64) {
     world.storage().crash_at(world.storage().operations() + operation);
 }
+
+/// Overrides the default seeds with one seed (`7`) or a range (`100..200`).
+const SEED_VARIABLE: &str = "PALISADE_SIMULATION_SEED";
+
+/// The seeds to run: those given, unless the environment names others.
+#[must_use]
+pub fn seed_range(ordinary: std::ops::Range<u64>) -> std::ops::Range<u64> {
+    let number = |text: &str| text.trim().parse::<u64>().expect("a seed is a number");
+    std::env::var(SEED_VARIABLE).map_or(ordinary, |text| match text.split_once("..") {
+        Some((start, end)) => number(start)..number(end),
+        None => number(&text)..number(&text) + 1,
+    })
+}

@@ -97,16 +97,6 @@ fn open_loop_does_not_exceed_its_rate() {
 }
 
 #[test]
-fn raw_side_follows_the_rate() {
-    let scratch = scratch();
-
-    let value = results(scratch.path(), &["append", "--rate", "200", "--raw", "--rounds", "1"]);
-
-    // The first operation starts at once, so a round of two can show twice the rate.
-    assert!(number(&value["raw"], "records_per_s") <= 400.0, "{value}");
-}
-
-#[test]
 fn raw_side_does_the_same_bytes_and_gives_a_ratio() {
     let scratch = scratch();
     let arguments = ["append", "--raw", "--rounds", "2", "--batch", "16", "--io", "uring"];
@@ -119,6 +109,9 @@ fn raw_side_does_the_same_bytes_and_gives_a_ratio() {
         eprintln!("no io_uring here: {printed}");
         return;
     }
+    let paced = results(scratch.path(), &["append", "--rate", "200", "--raw", "--rounds", "1"]);
+    // The first operation starts at once, so a round of two can show twice the rate.
+    assert!(number(&paced["raw"], "records_per_s") <= 400.0, "{paced}");
     let value = results(scratch.path(), &arguments);
     assert_rates(&value["raw"]);
     let ratio = number(&value, "records_per_s") / number(&value["raw"], "records_per_s");

@@ -168,12 +168,5 @@ fn owners_that_do_not_start_from_the_winning_log_are_detected() {
 }
 
 fn seeds() -> std::ops::Range<u64> {
-    match std::env::var("PALISADE_SIMULATION_SEED") {
-        Ok(seed) => {
-            let (first, end) = seed.split_once("..").unwrap_or((&seed, ""));
-            let first = first.parse().expect("a seed is a number");
-            first..end.parse().unwrap_or(first + 1)
-        }
-        Err(_) => 100..130,
-    }
+    palisade_tests::simulated::seed_range(100..130)
 }

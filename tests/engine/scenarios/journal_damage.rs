@@ -328,3 +328,19 @@ fn journal_of_a_newer_release_is_refused_and_left_alone() {
     world.overwrite(journal, 0, &before);
     assert_eq!(assert_explained(&killed), (0, vec![]));
 }
+
+/// The rest of an overwritten frame holds records, whose bytes a producer has chosen.
+#[test]
+fn newer_frame_counts_only_with_the_id_of_its_journal() {
+    for has_id in [true, false] {
+        let Killed { world, journal, .. } = &simulated(6);
+        let mut frame = world.read_file(journal)[4096..8192].to_vec();
+        if !has_id {
+            frame[16..24].fill(0);
+        }
+        world.overwrite(journal, JOURNAL_BYTES - 4096, &frame);
+        crate::damage_anywhere::make_newer(world, journal, JOURNAL_BYTES - 4096);
+
+        assert_eq!(open(world).is_err(), has_id);
+    }
+}

@@ -41,6 +41,7 @@ mod packs;
 mod probe;
 mod producers;
 mod recovery;
+mod recycled_packs;
 mod recycling;
 mod reservations;
 mod retention;

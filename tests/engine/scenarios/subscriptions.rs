@@ -59,6 +59,22 @@ fn backlog_takes_few_disk_reads_and_no_copies() {
     assert_eq!(engine.metrics().shards[0].copied_reads, 0);
 }
 
+/// Each pack has only some of the partitions, and the first to be inserted are in the last packs.
+#[test]
+fn scan_starts_at_the_earliest_pack_that_any_partition_needs() {
+    let (world, slow) = (SimulatedWorld::new(6), SlowPartitions::new(600, 4_200));
+    let (engine, partitions) = stored(&world, &slow, 0);
+    partitions.chunks(20).for_each(|some| world.run(slow.append_rounds(some, 1)));
+    world.close(engine);
+    let (_engine, mut partitions) = stored(&world, &slow, 0);
+    partitions.reverse();
+
+    let records = world.run(drain(&mut subscribe(&partitions, 0)));
+
+    assert_eq!(records.len(), 600);
+    assert!(records[0].0 > records[599].0, "the packs were read out of order");
+}
+
 /// The shard gets these changes in several parts.
 #[test]
 fn thousands_of_changes_apply_in_order_also_to_a_stopped_consumer() {

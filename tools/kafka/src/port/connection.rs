@@ -32,7 +32,8 @@ const SMALL_REQUEST_BYTES_MAX: usize = 4 << 10;
 
 /// A larger request moves to a budget of its own, once this much of it has arrived. A few senders
 /// that announce huge requests and then stall can thus not use up the budget of ordinary ones.
-/// The move is a copy, so this leaves room for the headers around a client's usual 1 MiB of records.
+/// The move is a copy, so this leaves room for the headers around a client's usual 1 MiB of
+/// records.
 const ORDINARY_REQUEST_BYTES_MAX: u32 = 1088 << 10;
 
 /// The most Produce requests in flight on one connection.
