@@ -199,7 +199,7 @@ impl Report {
         ]);
         if let (Some(raw), Some(ratio)) = (&self.raw, self.raw_ratio) {
             lines.push(format!(
-                "{}, {} bytes x {}: {:.0} records/s, {:.1} MB/s; {}; ratio {ratio:.2}",
+                "{}, {} bytes x {}: {:.0} records/s, {:.1} MB/s; {}; throughput ratio {ratio:.2}",
                 raw.name,
                 raw.operation_bytes,
                 raw.depth,

@@ -107,8 +107,8 @@ impl fmt::Display for Cell {
         let Cell { batch_size, partitions, skew, append, read } = self;
         write!(
             f,
-            "batches of {batch_size} on {partitions} ({skew}): append {:.1} MB/s, ratio {append}; \
-             read {:.1} MB/s, ratio {read}",
+            "batches of {batch_size} on {partitions} partitions ({skew}): append {:.1} MB/s, \
+             ratio {append}; read {:.1} MB/s, ratio {read}",
             append.mb_per_s.median, read.mb_per_s.median
         )
     }
@@ -160,9 +160,10 @@ impl SweepReport {
         first_row.map(|cell| format!("{}, {}", cell.partitions, cell.skew)).collect()
     }
 
-    /// The tables as HTML. A cell's colour runs from red at 0, through white, to blue at 1.
+    /// The tables as HTML.
     pub(super) fn heat_maps(&self) -> Result<String, fmt::Error> {
         let (mut html, names) = (String::new(), self.column_names().join("</th><th>"));
+        html.push_str("<p>The colours run from red at 0, through white, to blue at 1.</p>\n");
         for (title, part) in TABLES {
             writeln!(html, "<h2>{title}</h2>\n<table><tr><th>batch</th><th>{names}</th></tr>")?;
             for row in self.cells.chunks(self.columns) {
@@ -173,8 +174,8 @@ impl SweepReport {
                     let lightness = 100.0 - 70.0 * (ratio - 0.5).abs();
                     write!(
                         html,
-                        "<td style=\"background:hsl({hue},85%,{lightness:.0}%)\" \
-                         title=\"{rate:.1} MB/s\">{shown}</td>"
+                        "<td style=\"background:hsl({hue},85%,{lightness:.0}%)\">\
+                         {shown}<br>{rate:.0} MB/s</td>"
                     )?;
                 }
                 writeln!(html, "</tr>")?;
