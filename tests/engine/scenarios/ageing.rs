@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use palisade_engine::io::disk::DiskOperation;
+use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::{AppendOptions, Offset, Partition, RecordBatch, WallTime};
 use palisade_tests::slow_partitions::medium_journal;
 use palisade_tests::{SimulatedWorld, SlowPartitions, World};
 
-use crate::packs::{fill, open};
+use crate::packs::{files_with, fill, open};
 
 #[test]
 fn truncation_does_not_write_the_whole_history() {
@@ -59,4 +61,36 @@ fn search_by_timestamp_after_a_restart_reads_little() {
         assert_eq!(search(times[offset]), Some(Offset(offset as u64)));
     }
     assert_eq!(search(WallTime(times[299].0 + 1)), None);
+}
+
+#[test]
+fn longer_rows_are_saved_less_often() {
+    let saves = [0, 100].map(|epochs| {
+        let (world, slow) = (SimulatedWorld::new(3), SlowPartitions::new(24, 16 << 10));
+        let engine = world.open_as(medium_journal).unwrap();
+        let partitions = world.run(slow.open(&engine));
+        for kept in 1..=epochs {
+            world.run(SlowPartitions::new(24, 1).append_rounds(&partitions, 2));
+            world.run(join_all(partitions.iter().map(|it| slow.truncate(it, kept))));
+        }
+        let before = engine.metrics().shards[0].checkpoints;
+        for some in (0..80).flat_map(|_| partitions.chunks(8)) {
+            world.run(slow.append_rounds(some, 1));
+            world.runtime().run_for(Duration::from_millis(5));
+        }
+        engine.metrics().shards[0].checkpoints - before
+    });
+
+    assert!(saves[1] < saves[0] * 2 / 3, "{saves:?}");
+}
+
+#[test]
+fn open_lists_the_packs_once() {
+    let (world, slow) = (SimulatedWorld::new(4), SlowPartitions::new(6, 100));
+    world.close(fill(&world, &slow, 3).0);
+    let shard = files_with(&world, "pack")[0].parent().unwrap().to_owned();
+
+    world.storage().inject(Fault::new(DiskOperation::List, FaultKind::Io).under(shard).after(1));
+
+    world.run(slow.check(&open(&world)));
 }

@@ -65,6 +65,26 @@ fn medium_batches_are_written_once_and_not_merged() {
 }
 
 #[test]
+fn idle_journal_releases_the_file_of_its_last_pack() {
+    let (world, slow) = (SimulatedWorld::new(1), SlowPartitions::new(8, 16 << 10));
+    let (engine, partitions) = fill(&world, &slow, 0);
+    while engine.pack_metrics()[0].in_place_bytes == 0 {
+        world.run(slow.append_rounds(&partitions, 1));
+        world.runtime().run_for(Duration::from_millis(20));
+    }
+    let files = files_with(&world, "bulk").len();
+
+    world.runtime().run_for(Duration::from_secs(2));
+
+    assert_eq!(files_with(&world, "bulk").len(), files - 1);
+    let frames = engine.metrics().shards[0].journal_frames;
+    world.runtime().run_for(Duration::from_secs(5));
+    assert_eq!(engine.metrics().shards[0].journal_frames, frames, "one empty frame is enough");
+    world.crash(Crash::LoseUnsynced);
+    world.run(slow.check(&open(&world)));
+}
+
+#[test]
 fn real_files_become_packs() {
     for world in [RealWorld::new(TARGET), RealWorld::with_io(TARGET, IoChoice::Blocking)] {
         let slow = SlowPartitions::new(16, 9_000);

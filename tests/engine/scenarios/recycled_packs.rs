@@ -143,7 +143,7 @@ fn pack_with_another_hard_link_is_not_overwritten() {
 #[test]
 fn pool_is_deleted_without_traffic_when_space_is_short_and_at_a_close() {
     let endings: [fn(&SimulatedWorld, &Engine); 3] = [
-        |world, _| world.runtime().run_for(Duration::from_secs(61)),
+        |world, _| world.runtime().run_for(Duration::from_secs(11)),
         |world, _| {
             let space = world.storage().space();
             world.storage().set_capacity_bytes((space.total_bytes - space.available_bytes) / 5 * 6);
@@ -197,6 +197,24 @@ fn crash_at_any_step_of_a_reuse_loses_nothing() {
         Stream::open(world, &slow);
         has_crashed
     });
+}
+
+#[test]
+fn shard_count_changes_after_a_kill_with_frames_in_a_recycled_file() {
+    let (world, slow) = (SimulatedWorld::new(5), slow());
+    let stream = Stream::with_pool(&world, &slow, 20);
+    while stream.in_place_bytes() == 0 {
+        assert!(stream.partitions[0].watermarks().committed.0 < 50, "no file is reused");
+        world.run(stream.append(1, 1));
+    }
+    world.run(stream.append(1, 1));
+    world.kill(stream.engine);
+
+    let engine = world.open_as(|config| config.shards = 3).expect("the engine opens");
+
+    world.run(slow.check(&engine));
+    let packs: u64 = engine.pack_metrics().iter().map(|shard| shard.packs).sum();
+    assert_eq!(files_with(&world, "pack").len() as u64, packs);
 }
 
 #[test]

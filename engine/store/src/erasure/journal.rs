@@ -16,15 +16,7 @@ pub(super) async fn overwrite(store: &Store, since: Lap, deadline: Duration) -> 
         if store.clock.now().boottime > deadline {
             return false;
         }
-        // An empty frame must never take space that an append or a write-back waits for.
-        let is_idle = {
-            let journal = journal.borrow();
-            journal.pending() == 0 && journal.frames.in_flight() == 0 && !journal.needs_write_back()
-        };
-        if is_idle && store.make_room_in_frame(0) {
-            journal.borrow_mut().push_filler();
-        }
-        store.run_queue.push_journal();
+        store.write_empty_frame_if_idle();
         store.runtime.sleep(PAUSE).await;
     }
     true

@@ -14,6 +14,8 @@ use palisade_engine_io::disk::{Disk, DiskError, DiskFile, OpenMode, WriteMode};
 use palisade_engine_io::runtime::Runtime;
 use palisade_engine_io::{AnyDisk, AnyFile};
 
+use super::listing::Listing;
+
 /// The size of one read or write. A journal frame that is submitted meanwhile waits for it.
 const CHUNK_BYTES_MAX: usize = 256 << 10;
 
@@ -193,6 +195,10 @@ impl FileIo {
             Err(error) if error.is_missing() => Ok(()),
             removed => removed,
         }
+    }
+
+    pub(crate) async fn listing(&self, directory: &Path) -> Result<Listing, DiskError> {
+        self.with_descriptor(async || Listing::read(&self.disk, directory).await).await
     }
 
     /// Lists the names in a directory, sorted. Returns `None` if it does not exist.

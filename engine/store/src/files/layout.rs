@@ -103,13 +103,10 @@ impl ShardDirectory {
         self.path.join(format!("{pack}{PACK_EXTENSION}"))
     }
 
-    /// Lists the pack files, whether the table names them or not.
-    pub(crate) async fn list_packs(&self, io: &FileIo) -> Result<Vec<PackId>, DiskError> {
-        let parse = |name: &String| {
-            let digits = name.strip_suffix(PACK_EXTENSION).filter(|digits| digits.len() == 16)?;
-            u64::from_str_radix(digits, 16).ok().map(PackId)
-        };
-        Ok(io.list(&self.path).await?.unwrap_or_default().iter().filter_map(parse).collect())
+    /// The pack that a file in this directory holds, if any.
+    pub(crate) fn pack_of(name: &str) -> Option<PackId> {
+        let digits = name.strip_suffix(PACK_EXTENSION).filter(|digits| digits.len() == 16)?;
+        u64::from_str_radix(digits, 16).ok().map(PackId)
     }
 
     fn layout_path(&self) -> &Path {

@@ -7,7 +7,7 @@ use palisade_engine_io::AnyDisk;
 use palisade_engine_io::disk::{DirectoryEntry, Disk, DiskError};
 
 /// The names and lengths of a directory's files.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Listing(HashMap<String, u64>);
 
 impl Listing {
@@ -18,9 +18,14 @@ impl Listing {
     /// Lists a directory. One that does not exist has no files.
     pub(crate) async fn read(disk: &AnyDisk, directory: &Path) -> Result<Listing, DiskError> {
         match disk.list(directory).await {
-            Err(error) if error.is_missing() => Ok(Listing::of(Vec::new())),
+            Err(error) if error.is_missing() => Ok(Listing::default()),
             entries => entries.map(Listing::of),
         }
+    }
+
+    /// The names, in no particular order.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.keys().map(String::as_str)
     }
 
     pub(crate) fn length_bytes(&self, file: &Path) -> Option<u64> {

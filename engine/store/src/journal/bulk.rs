@@ -159,7 +159,11 @@ impl<F: Clone> BulkFiles<F> {
 
     /// Returns whether a file should be created, or removed now that no frame below `tail` counts.
     pub(crate) fn has_work(&self, tail: FrameSequence) -> bool {
-        self.is_file_wanted || self.closed.front().is_some_and(|(_, last)| *last < tail)
+        self.is_file_wanted || self.has_released(tail)
+    }
+
+    pub(super) fn has_released(&self, tail: FrameSequence) -> bool {
+        self.closed.front().is_some_and(|(_, last)| *last < tail)
     }
 
     /// Takes the number of a file whose frames are all below `tail`.

@@ -165,6 +165,11 @@ impl<O> LiveFrames<O> {
         self.durable.tail
     }
 
+    /// The tail that the open frame would have if it were sealed now.
+    pub(super) fn next_tail(&self) -> FrameSequence {
+        self.sealed.front().map_or(self.next_sequence(), |it| *it.hold).min(self.durable.frame)
+    }
+
     /// Yields one partition's entries from `newest` back to, but not below, `oldest`.
     pub(crate) fn chain(
         &self,
@@ -209,7 +214,7 @@ impl<O> LiveFrames<O> {
     /// Seals the open frame. `header` gets the frame's sequence numbers and sizes.
     pub(super) fn seal(&mut self, header: FrameHeader, now: Duration) -> SharedExtent {
         let (sequence, durable) = (self.next_sequence(), self.durable.frame);
-        let tail = self.sealed.front().map_or(sequence, |frame| *frame.hold).min(durable);
+        let tail = self.next_tail();
         let bytes = self.open.finish(FrameHeader { sequence, durable, tail, ..header }).freeze();
         let mut next = self.spare_holds.pop().unwrap_or_default();
         *Rc::get_mut(&mut next).expect("a spare hold is unused") = FrameSequence(sequence.0 + 1);

@@ -372,9 +372,20 @@ impl<O> Journal<O> {
         (self.frames.next_sequence() > FrameSequence(1)).then(|| space.lap())
     }
 
-    /// Adds an entry without batches, so that a frame is written only to overwrite an old one. The
-    /// open frame must have room.
-    pub(crate) fn push_filler(&mut self)
+    pub(super) fn is_idle(&self) -> bool {
+        self.pending() == 0 && self.frames.in_flight() == 0 && !self.needs_write_back()
+    }
+
+    /// Returns whether a closed bulk file waits only for the header of another frame.
+    pub(crate) fn would_release_bulk_file(&self) -> bool {
+        self.is_ready()
+            && self.bulk.has_released(self.frames.next_tail())
+            && !self.bulk.has_released(self.frames.durable_tail())
+    }
+
+    /// Adds an entry without batches, so that a frame is written only to overwrite or release old
+    /// ones. The open frame must have room.
+    pub(super) fn push_filler(&mut self)
     where
         O: Default,
     {

@@ -57,6 +57,16 @@ impl Store {
         }
     }
 
+    /// Schedules a frame without batches. It never takes space that an append or a write-back waits
+    /// for.
+    pub(crate) fn write_empty_frame_if_idle(&self) {
+        let is_idle = self.journal.borrow().is_idle();
+        if is_idle && self.make_room_in_frame(0) {
+            self.journal.borrow_mut().push_filler();
+        }
+        self.run_queue.push_journal();
+    }
+
     /// Returns whether the open frame has room for one more batch, after growing it if necessary.
     #[inline]
     pub(crate) fn make_room_in_frame(&self, batch_bytes: usize) -> bool {

@@ -121,9 +121,12 @@ impl Store {
         self.remove_recycled_packs(packs).await
     }
 
-    /// Deletes the files that exceed the traffic since the last call.
-    pub(super) async fn expire_recycled_packs(&self) {
-        let packs = self.journal.borrow_mut().bulk.recycled.expire();
+    /// Frees the files that the traffic no longer needs. Called once a second.
+    pub(super) async fn expire_bulk_files(&self) {
+        if self.journal.borrow().would_release_bulk_file() {
+            self.write_empty_frame_if_idle();
+        }
+        let packs = self.journal.borrow_mut().bulk.recycled.tick();
         self.remove_recycled_packs(packs).await;
     }
 

@@ -39,6 +39,13 @@ const IDLE_TICKS: u32 = 30;
 /// The rows that are saved concurrently, and so share one commit.
 const SAVED_AT_ONCE: usize = 1024;
 
+/// Rows grow with their logs, so a cover waits for this many bytes of packs per byte of the rows
+/// that it saves. With both copies, their zeros and snapshots, it then adds about 5 % of writes.
+const UNCOVERED_PER_ROW_BYTE: u64 = 128;
+
+/// It never waits for more, because recovery may have to read those packs.
+const UNCOVERED_BYTES_MAX: u64 = 1 << 30;
+
 /// The packs without live runs that share one commit.
 const DELETED_AT_ONCE: usize = 64;
 
@@ -75,8 +82,8 @@ impl Store {
                 }
                 if tick == IDLE_TICKS {
                     store.demote_idle();
-                    store.expire_recycled_packs().await;
                 }
+                store.expire_bulk_files().await;
                 let (now, pressure) = (store.clock.now().boottime, shared.space.pressure());
                 if shared
                     .collections
@@ -162,7 +169,9 @@ impl Store {
     /// Does the work on packs that an open waits for, once the partitions are open.
     pub fn open_packs(&self) -> LocalBoxFuture<'_, Result<(), SharedError>> {
         Box::pin(async move {
-            audit_shared_files(self).await?;
+            if self.shared.lacked_packs_at_open.get() {
+                audit_shared_files(self).await?;
+            }
             self.merge_tiny_packs().await;
             let stored_bytes = self.shared.table.state().packs().data_bytes();
             self.memory.read_ahead().prefault(self.disk.arena(), stored_bytes);
@@ -202,12 +211,13 @@ impl Store {
         Some(state.packs()[start..][chosen?].to_vec())
     }
 
-    /// Returns whether recovery would have to read more packs than one merge takes.
     fn is_cover_due(&self) -> bool {
         let shared = &self.shared;
         let state = shared.table.state();
         let bytes: u64 = state.packs().uncovered().map(|pack| pack.entry.data_bytes()).sum();
-        bytes > shared.space.merged_bytes_max(self.limits.journal_bytes)
+        let row_bytes = state.mean_row_bytes() * shared.unsaved.borrow().len() as u64;
+        let merged_bytes = shared.space.merged_bytes_max(self.limits.journal_bytes);
+        bytes > (row_bytes * UNCOVERED_PER_ROW_BYTE).min(UNCOVERED_BYTES_MAX).max(merged_bytes)
     }
 
     /// Saves the rows that lack runs of the existing packs, so that recovery needs none of them.

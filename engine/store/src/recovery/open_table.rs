@@ -1,7 +1,7 @@
 //! Opens a shard's table: recovers its packed partitions, and matches its rows with the partition
 //! directories.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 use palisade_engine_format::id::{PartitionId, StreamId};
 use palisade_engine_format::order::CollectTree as _;
@@ -23,10 +23,9 @@ impl Store {
         let shared = &self.shared;
         let (io, directory) = (&shared.reader.io, shared.table.directory());
         if let Some(table) = load_table(io, directory).await? {
-            let named: HashSet<_> = table.packs.iter().map(|pack| pack.id).collect();
-            for pack in directory.list_packs(io).await?.iter().filter(|it| !named.contains(it)) {
-                shared.add_orphan(directory.pack_path(*pack));
-            }
+            table.orphans().into_iter().for_each(|it| shared.add_orphan(directory.pack_path(it)));
+            shared.lacked_packs_at_open.set(table.lacks_packs(directory));
+            shared.table.adopt_end_mark(&table.listing);
             Box::pin(self.adopt_table(table, found)).await?;
         }
         Ok(())

@@ -108,7 +108,7 @@ async fn audit_journal(store: &Rc<Store>) -> Result<(), SharedError> {
     Ok(())
 }
 
-/// Checks the table and the packs. An open calls this before the shard answers anything.
+/// Checks the table and the packs. An open that lacks a pack calls this before it answers anything.
 pub(crate) fn audit_shared_files(store: &Store) -> LocalBoxFuture<'_, Result<(), SharedError>> {
     Box::pin(async move {
         let table = &store.shared.table;

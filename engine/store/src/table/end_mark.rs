@@ -11,6 +11,7 @@ use palisade_engine_io::disk::{Disk, DiskError, OpenMode};
 
 use crate::files::file_io::FileIo;
 use crate::files::layout::ShardDirectory;
+use crate::files::listing::Listing;
 
 const EXTENSION: &str = ".end";
 
@@ -34,13 +35,11 @@ impl EndMark {
         directory.path.join(format!("{}.{}{EXTENSION}", self.generation, self.position.0))
     }
 
-    /// Lists a directory's marks. Release 0.2.0 wrote none, and a crash can leave two.
-    pub(super) async fn list(
-        io: &FileIo,
-        directory: &ShardDirectory,
-    ) -> Result<Vec<EndMark>, DiskError> {
-        let names = io.list(&directory.path).await?.unwrap_or_default();
-        Ok(names.iter().filter_map(|name| EndMark::parse(name)).collect())
+    /// A directory's marks, oldest first. Release 0.2.0 wrote none, and a crash can leave two.
+    pub(super) fn all_in(listing: &Listing) -> Vec<EndMark> {
+        let mut marks: Vec<_> = listing.names().filter_map(EndMark::parse).collect();
+        marks.sort_indirect();
+        marks
     }
 
     /// Makes this the directory's only mark. `last` is the current one, if it is known.
@@ -51,8 +50,7 @@ impl EndMark {
         mut last: Option<EndMark>,
     ) -> Result<(), DiskError> {
         if last.is_none() {
-            let mut found = EndMark::list(io, directory).await?;
-            found.sort_indirect();
+            let mut found = EndMark::all_in(&io.listing(&directory.path).await?);
             last = found.pop();
             for older in found {
                 io.remove(&older.path(directory)).await?;

@@ -21,6 +21,7 @@ use super::state::{Row, TableChange};
 use crate::files::error::SharedError;
 use crate::files::file_io::FileIo;
 use crate::files::layout::ShardDirectory;
+use crate::files::listing::Listing;
 
 /// A table as it was found on disk.
 #[derive(Debug)]
@@ -39,9 +40,25 @@ pub struct StoredTable {
     pub damaged_copy: Option<PathBuf>,
     /// The index of a copy that has nothing which the other lacks.
     pub(crate) spare_copy: Option<usize>,
+    /// The table's directory. An open lists it only once, because that costs a `stat` per pack.
+    pub(crate) listing: Listing,
 }
 
 impl StoredTable {
+    /// The pack files that the table does not name.
+    pub(crate) fn orphans(&self) -> Vec<PackId> {
+        let named: HashSet<_> = self.packs.iter().map(|pack| pack.id).collect();
+        let found = self.listing.names().filter_map(ShardDirectory::pack_of);
+        let mut orphans: Vec<_> = found.filter(|pack| !named.contains(pack)).collect();
+        orphans.sort_indirect_by_key(|pack| pack.0);
+        orphans
+    }
+
+    /// Returns whether the file of any pack is missing or too short.
+    pub(crate) fn lacks_packs(&self, directory: &ShardDirectory) -> bool {
+        self.packs.iter().any(|it| self.listing.lacks(&directory.pack_path(it.id), it.data.end.0))
+    }
+
     /// Refuses a table that lacks commits which had been durable.
     fn check_end(&self, mark: EndMark) -> Result<(), FormatError> {
         let (generation, bytes) = (self.version.generation, self.end_bytes);
@@ -97,13 +114,14 @@ pub fn load_table<'a>(
         let table = decode([&copies[0], &copies[1]], place, &paths).map_err(|(at, source)| {
             SharedError::invalid(&paths[0], at as u64..(at + BLOCK_BYTES) as u64, source)
         })?;
-        if let Some(mark) = EndMark::list(io, directory).await?.into_iter().max() {
+        let listing = io.listing(&directory.path).await?;
+        if let Some(mark) = EndMark::all_in(&listing).pop() {
             let positions = table.end_bytes as u64..mark.position.0.max(table.end_bytes as u64);
             table
                 .check_end(mark)
                 .map_err(|source| SharedError::invalid(&paths[0], positions, source))?;
         }
-        Ok(Some(table))
+        Ok(Some(StoredTable { listing, ..table }))
     })
 }
 
@@ -194,6 +212,7 @@ fn decode(
         packs,
         damaged_copy,
         spare_copy,
+        listing: Listing::default(),
     })
 }
 

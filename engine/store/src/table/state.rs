@@ -131,6 +131,7 @@ impl LiveSegments {
 pub(crate) struct TableState {
     directory: ShardDirectory,
     rows: BTreeMap<PartitionId, Row>,
+    row_bytes: usize,
     /// Deleted partitions whose ids must not be chosen again.
     deleted: BTreeSet<PartitionId>,
     /// The replicas that this storage has had, but whose checkpoints could not be imported.
@@ -144,7 +145,16 @@ pub(crate) struct TableState {
 impl TableState {
     pub(crate) fn new(directory: ShardDirectory) -> TableState {
         let (rows, deleted, lost, packs, garbage_scope) = Default::default();
-        TableState { directory, rows, deleted, lost, packs, has_garbage: false, garbage_scope }
+        TableState {
+            directory,
+            rows,
+            row_bytes: 0,
+            deleted,
+            lost,
+            packs,
+            has_garbage: false,
+            garbage_scope,
+        }
     }
 
     pub(crate) fn apply(&mut self, change: TableChange) {
@@ -153,13 +163,15 @@ impl TableState {
                 self.deleted.remove(&partition);
                 self.lost.remove(&partition);
                 self.note_shortened(&partition, &row.packed);
-                self.rows.insert(partition, row);
+                self.row_bytes += row.encoded.len();
+                self.row_bytes -=
+                    self.rows.insert(partition, row).map_or(0, |old| old.encoded.len());
             }
             TableChange::Deleted(partition) => {
                 self.deleted.insert(partition);
                 self.lost.remove(&partition);
                 self.note_shortened(&partition, &[]);
-                self.rows.remove(&partition);
+                self.row_bytes -= self.rows.remove(&partition).map_or(0, |old| old.encoded.len());
             }
             TableChange::Lost(partition, generation) => _ = self.lost.insert(partition, generation),
             TableChange::Pack(entry) => self.packs.insert(Pack::new(&self.directory, entry)),
@@ -208,6 +220,10 @@ impl TableState {
         self.rows.len()
     }
 
+    pub(crate) fn mean_row_bytes(&self) -> u64 {
+        (self.row_bytes / self.rows.len().max(1)) as u64
+    }
+
     /// Returns whether the table has any entry for a partition.
     pub(crate) fn knows(&self, partition: &PartitionId) -> bool {
         self.rows.contains_key(partition)
@@ -222,7 +238,7 @@ impl TableState {
     /// An upper bound on the size of the entries of a snapshot.
     pub(super) fn snapshot_bytes_max(&self) -> usize {
         let entries = self.rows.len() + self.deleted.len() + self.lost.len() + self.packs.len();
-        entries * ENTRY_BYTES_MAX + self.rows.values().map(|row| row.encoded.len()).sum::<usize>()
+        entries * ENTRY_BYTES_MAX + self.row_bytes
     }
 
     pub(crate) fn packs(&self) -> &PackList {

@@ -73,6 +73,13 @@ impl Table {
         self.version.set(found.unwrap_or(self.version.get()));
     }
 
+    /// Spares the first commit a search for the end mark, if `listing` has exactly one.
+    pub(crate) fn adopt_end_mark(&self, listing: &Listing) {
+        if let [mark] = EndMark::all_in(listing)[..] {
+            self.end_mark.set(Some(mark));
+        }
+    }
+
     pub(crate) fn directory(&self) -> &ShardDirectory {
         &self.directory
     }
