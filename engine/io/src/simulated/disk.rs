@@ -25,6 +25,13 @@ pub struct SimulatedDisk {
     process: u64,
     arena: Arena,
     failed_syncs: Arc<FailedSyncs>,
+    has_latency: bool,
+}
+
+/// Returns a disk whose calls complete when they are first polled, to serve blocking system calls.
+/// A call stays pending only if it hangs, or if its process has died.
+pub fn without_latency(disk: SimulatedDisk) -> SimulatedDisk {
+    SimulatedDisk { has_latency: false, failed_syncs: Arc::default(), ..disk }
 }
 
 impl SimulatedDisk {
@@ -34,11 +41,11 @@ impl SimulatedDisk {
         arena: Arena,
         failed_syncs: Arc<FailedSyncs>,
     ) -> SimulatedDisk {
-        SimulatedDisk { storage, process, arena, failed_syncs }
+        SimulatedDisk { storage, process, arena, failed_syncs, has_latency: true }
     }
 
     async fn perform(&self, request: Request) -> Result<Answer, DiskError> {
-        let performed = self.storage.perform(self.process, request).await;
+        let performed = self.storage.perform(self.process, request, self.has_latency).await;
         performed.map_err(|error| self.failed_syncs.note(error))
     }
 }

@@ -195,6 +195,13 @@ impl NetworkState {
 pub struct SimulatedNetwork {
     scheduler: Rc<Scheduler>,
     state: Rc<RefCell<NetworkState>>,
+    pub(super) has_byte_streams: bool,
+}
+
+/// Creates a network on which each frame follows its length, as on TCP. One end of a connection can
+/// then use frames while the other uses bytes.
+pub fn with_byte_streams(runtime: &SimulatedRuntime) -> SimulatedNetwork {
+    SimulatedNetwork { has_byte_streams: true, ..SimulatedNetwork::new(runtime) }
 }
 
 impl SimulatedNetwork {
@@ -215,7 +222,7 @@ impl SimulatedNetwork {
             last_id: 0,
             waiting_for_change: Vec::new(),
         };
-        SimulatedNetwork { scheduler, state: Rc::new(RefCell::new(state)) }
+        SimulatedNetwork { scheduler, state: Rc::new(RefCell::new(state)), has_byte_streams: false }
     }
 
     /// Returns a transport for the process that currently runs on `host`.

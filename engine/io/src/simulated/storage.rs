@@ -271,22 +271,27 @@ impl SimulatedStorage {
         &self,
         process: u64,
         request: Request,
+        has_latency: bool,
     ) -> Result<Answer, DiskError> {
         let completion = Rc::<Completion>::default();
         let submitted = self.shared.state.borrow_mut().submit(process, request, completion.clone());
-        if let Some((number, duration)) = submitted {
-            self.complete_after(number, duration);
+        match submitted {
+            Some((number, duration)) if has_latency => self.complete_after(number, duration),
+            Some((number, _)) => self.complete(number),
+            None => {}
         }
         std::future::poll_fn(|context| completion.poll(context)).await
     }
 
     fn complete_after(&self, number: u64, duration: Duration) {
         let storage = self.clone();
-        self.shared.scheduler.call_after(duration, move || {
-            let answered = storage.shared.state.borrow_mut().complete(number);
-            if let Some((completion, answer)) = answered {
-                completion.fill(answer);
-            }
-        });
+        self.shared.scheduler.call_after(duration, move || storage.complete(number));
+    }
+
+    fn complete(&self, number: u64) {
+        let answered = self.shared.state.borrow_mut().complete(number);
+        if let Some((completion, answer)) = answered {
+            completion.fill(answer);
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! [`Transport`] on a [`SimulatedNetwork`], for one process on one host.
 
+use std::cell::RefCell;
 use std::future::poll_fn;
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
@@ -9,7 +10,9 @@ use std::task::Poll;
 use bytes::{Bytes, BytesMut};
 
 use super::network::{EndState, Listening, Packet, Side, SimulatedNetwork};
-use crate::transport::{Connection, FRAME_BYTES_MAX, Listener, Transport, TransportError};
+use crate::transport::{
+    Connection, FRAME_BYTES_MAX, Listener, PIECE_BYTES_MAX, Transport, TransportError,
+};
 
 /// The flow-control window. A send waits while it would put more than this many unreceived bytes on
 /// the link.
@@ -177,6 +180,8 @@ struct ConnectionEnd {
     link: u64,
     side: Side,
     peer: SocketAddr,
+    /// The received bytes of a byte stream that are not part of a returned frame.
+    unparsed: RefCell<BytesMut>,
 }
 
 impl SimulatedConnection {
@@ -186,11 +191,84 @@ impl SimulatedConnection {
         side: Side,
         peer: SocketAddr,
     ) -> SimulatedConnection {
-        SimulatedConnection { end: Rc::new(ConnectionEnd { network, link, side, peer }) }
+        SimulatedConnection {
+            end: Rc::new(ConnectionEnd { network, link, side, peer, unparsed: RefCell::default() }),
+        }
+    }
+}
+
+/// Tells the peer that nothing more will be sent, like `shutdown(SHUT_WR)`.
+pub fn end_output(connection: &SimulatedConnection) {
+    let ConnectionEnd { network, link, side, .. } = &*connection.end;
+    let state = network.state().links.get_mut(link).map(|link| link.end(*side).state);
+    if state == Some(EndState::Open) {
+        network.send_packet(*link, *side, Packet::End);
     }
 }
 
 impl ConnectionEnd {
+    async fn send_packet(&self, head: &[u8], parts: &[Bytes]) -> Result<(), TransportError> {
+        let bytes = head.len() + parts.iter().map(Bytes::len).sum::<usize>();
+        let slot = SendSlot::take(self);
+        let sent = poll_fn(|context| self.poll_send(slot.number, bytes, context.waker())).await;
+        sent.map_err(|kind| failed("send", self.peer, kind))?;
+        let mut packet = BytesMut::with_capacity(bytes);
+        packet.extend_from_slice(head);
+        parts.iter().for_each(|part| packet.extend_from_slice(part));
+        self.network.send_packet(self.link, self.side, Packet::Frame(packet.freeze()));
+        Ok(())
+    }
+
+    async fn receive_packet(&self) -> Result<Option<Bytes>, TransportError> {
+        poll_fn(|context| {
+            let mut state = self.network.state();
+            let Some(link) = state.links.get_mut(&self.link) else {
+                return Poll::Ready(Ok(None));
+            };
+            let own = link.end(self.side);
+            match own.state {
+                EndState::Closed => return Poll::Ready(Ok(None)),
+                EndState::Gone => return Poll::Pending,
+                EndState::Open | EndState::Reset => {}
+            }
+            if let Some(frame) = own.inbox.pop_front() {
+                own.unread_bytes -= frame.len();
+                let senders = &mut link.end(self.side.other()).senders;
+                senders.drain(..).for_each(std::task::Waker::wake);
+                return Poll::Ready(Ok(Some(frame)));
+            }
+            if own.state == EndState::Reset {
+                return Poll::Ready(Err(failed("receive", self.peer, ErrorKind::ConnectionReset)));
+            }
+            if own.is_ended {
+                return Poll::Ready(Ok(None));
+            }
+            own.receiver = Some(context.waker().clone());
+            Poll::Pending
+        })
+        .await
+    }
+
+    /// Takes the next frame of a byte stream, if it is complete.
+    fn take_frame(&self, bytes_max: usize) -> Result<Option<Bytes>, TransportError> {
+        let mut unparsed = self.unparsed.borrow_mut();
+        let Some(&prefix) = unparsed.first_chunk() else { return Ok(None) };
+        let bytes = u32::from_le_bytes(prefix) as usize;
+        self.check_length(bytes, bytes_max)?;
+        let end = prefix.len() + bytes;
+        Ok((unparsed.len() >= end).then(|| unparsed.split_to(end).freeze().slice(prefix.len()..)))
+    }
+
+    /// Closes the connection if a received frame is too long.
+    fn check_length(&self, bytes: usize, bytes_max: usize) -> Result<(), TransportError> {
+        if bytes <= bytes_max {
+            return Ok(());
+        }
+        self.close();
+        let (bytes, bytes_max) = (bytes as u64, bytes_max as u64);
+        Err(TransportError::FrameTooLarge { address: self.peer, bytes, bytes_max })
+    }
+
     fn close(&self) {
         let was_open = {
             let mut state = self.network.state();
@@ -287,55 +365,40 @@ impl Connection for SimulatedConnection {
                 bytes_max: FRAME_BYTES_MAX as u64,
             });
         }
-        let slot = SendSlot::take(end);
-        let sent =
-            poll_fn(|context| end.poll_send(slot.number, frame_bytes, context.waker())).await;
-        sent.map_err(|kind| failed("send", end.peer, kind))?;
-        let mut frame = BytesMut::with_capacity(frame_bytes);
-        parts.iter().for_each(|part| frame.extend_from_slice(part));
-        end.network.send_packet(end.link, end.side, Packet::Frame(frame.freeze()));
-        Ok(())
+        let length = u32::try_from(frame_bytes).expect("it is within the limit").to_le_bytes();
+        end.send_packet(if end.network.has_byte_streams { &length } else { &[] }, &parts).await
     }
 
     async fn receive_up_to(&self, bytes_max: usize) -> Result<Option<Bytes>, TransportError> {
         let end = &*self.end;
-        let received = poll_fn(|context| {
-            let mut state = end.network.state();
-            let Some(link) = state.links.get_mut(&end.link) else {
-                return Poll::Ready(Ok(None));
-            };
-            let own = link.end(end.side);
-            match own.state {
-                EndState::Closed => return Poll::Ready(Ok(None)),
-                EndState::Gone => return Poll::Pending,
-                EndState::Open | EndState::Reset => {}
+        if !end.network.has_byte_streams {
+            let frame = end.receive_packet().await?;
+            end.check_length(frame.as_ref().map_or(0, Bytes::len), bytes_max)?;
+            return Ok(frame);
+        }
+        loop {
+            if let Some(frame) = end.take_frame(bytes_max)? {
+                return Ok(Some(frame));
             }
-            if let Some(frame) = own.inbox.pop_front() {
-                own.unread_bytes -= frame.len();
-                let senders = &mut link.end(end.side.other()).senders;
-                senders.drain(..).for_each(std::task::Waker::wake);
-                return Poll::Ready(Ok(Some(frame)));
+            match end.receive_packet().await? {
+                Some(packet) => end.unparsed.borrow_mut().extend_from_slice(&packet),
+                None if end.unparsed.borrow().is_empty() => return Ok(None),
+                None => return Err(failed("receive", end.peer, ErrorKind::UnexpectedEof)),
             }
-            if own.state == EndState::Reset {
-                return Poll::Ready(Err(failed("receive", end.peer, ErrorKind::ConnectionReset)));
-            }
-            if own.is_ended {
-                return Poll::Ready(Ok(None));
-            }
-            own.receiver = Some(context.waker().clone());
-            Poll::Pending
-        })
-        .await?;
-        match received {
-            Some(frame) if frame.len() > bytes_max => {
-                end.close();
-                Err(TransportError::FrameTooLarge {
-                    address: end.peer,
-                    bytes: frame.len() as u64,
-                    bytes_max: bytes_max as u64,
-                })
-            }
-            received => Ok(received),
+        }
+    }
+
+    async fn send_bytes(&self, parts: Vec<Bytes>) -> Result<(), TransportError> {
+        for piece in parts.iter().flat_map(|part| part.chunks(PIECE_BYTES_MAX)) {
+            self.end.send_packet(piece, &[]).await?;
+        }
+        Ok(())
+    }
+
+    async fn receive_bytes(&self) -> Result<Option<Bytes>, TransportError> {
+        match self.end.unparsed.take() {
+            unparsed if unparsed.is_empty() => self.end.receive_packet().await,
+            unparsed => Ok(Some(unparsed.freeze())),
         }
     }
 
