@@ -2,6 +2,7 @@
 //! them.
 
 use futures_util::future::BoxFuture;
+use palisade_sidecar_metadata::host::net::Listener;
 use palisade_sidecar_voter::member::{MetadataRole, StartError, VoterConfig, VoterOptions};
 use palisade_sidecar_voter::session::SessionServer;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -100,18 +101,18 @@ impl Voter {
     async fn start_parts(config: VoterConfig, options: VoterOptions) -> Result<Voter, StartError> {
         raise_open_files();
         let address = config.admin_listen;
-        let bound = tokio::net::TcpListener::bind(address).await;
+        let bound = Listener::bind(address).await;
         let listen = |source| StartError::Listen { address, source };
         let listener = bound.map_err(listen)?;
         // Nodes forward changes to this address, so it must have the real port instead of 0.
-        let config = VoterConfig { admin_listen: listener.local_addr().map_err(listen)?, ..config };
+        let config = VoterConfig { admin_listen: listener.address().map_err(listen)?, ..config };
         let role = MetadataRole::start_with(config, options).await?;
         let sessions = SessionServer::start(role.clone());
         let started = {
             // Run the admin API on the side runtime, so that its requests never delay leases.
             let _side = sessions.side().enter();
             let source = VoterAdmin::new(role.clone(), sessions.observer());
-            AdminServer::start_on(listener, std::sync::Arc::new(source))
+            AdminServer::serve(listener, std::sync::Arc::new(source))
         };
         match started {
             Ok(admin) => Ok(Voter { role, sessions, admin }),

@@ -10,6 +10,7 @@
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;
+pub mod host;
 pub mod millis;
 pub mod net;
 pub mod rare_warning;

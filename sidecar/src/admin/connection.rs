@@ -15,12 +15,13 @@ use axum::middleware::Next;
 use axum::response::Response;
 use axum::serve::{IncomingStream, Listener};
 use bytes::Bytes;
+use palisade_sidecar_metadata::host::net;
 use palisade_sidecar_metadata::net::connection_limit::{ConnectionLimit, Evictable, Slot};
 use palisade_sidecar_metadata::net::refusals::log_refusal;
 use palisade_sidecar_metadata::net::stream::Stream;
+use palisade_sidecar_metadata::rare_warning::RareWarning;
 use palisade_sidecar_metadata::security::{PeerIdentity, Tls};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpListener;
 use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use super::server::problem;
@@ -38,12 +39,14 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 const EVICTION_GRACE: Duration = Duration::from_millis(250);
 /// How long to wait for a slot before evicting another connection.
 const EVICTION_TIMEOUT: Duration = Duration::from_millis(50);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// A listener with a connection limit. At the limit, it evicts the longest idle connection.
 pub(super) struct LimitedListener {
-    listener: TcpListener,
+    listener: net::Listener,
     tls: Option<Tls>,
     limit: ConnectionLimit<SharedProgress>,
+    not_accepted: RareWarning,
     request_within: Duration,
 }
 
@@ -96,7 +99,7 @@ enum Stage {
 
 impl LimitedListener {
     pub(super) fn new(
-        listener: TcpListener,
+        listener: net::Listener,
         tls: Option<Tls>,
         connections_max: usize,
         request_within: Duration,
@@ -105,6 +108,7 @@ impl LimitedListener {
             listener,
             tls,
             limit: ConnectionLimit::new(connections_max),
+            not_accepted: RareWarning::default(),
             request_within,
         }
     }
@@ -127,7 +131,16 @@ impl Listener for LimitedListener {
     type Addr = SocketAddr;
 
     async fn accept(&mut self) -> (Connection, SocketAddr) {
-        let (stream, address) = Listener::accept(&mut self.listener).await;
+        let (stream, address) = loop {
+            match self.listener.accept().await {
+                Ok(accepted) => break accepted,
+                Err(error) if self.not_accepted.is_due() => {
+                    tracing::warn!(%error, "the admin port cannot accept connections");
+                }
+                Err(_) => {}
+            }
+            sleep(ACCEPT_RETRY_DELAY).await;
+        };
         let slot = self.acquire_slot().await;
         let state = ConnectionState::new(address, self.request_within);
         self.limit.track(&state.progress);
@@ -142,7 +155,7 @@ impl Listener for LimitedListener {
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.listener.local_addr()
+        self.listener.address()
     }
 }
 
@@ -329,8 +342,8 @@ mod tests {
         request_within: Duration,
         barrier: Arc<Barrier>,
     ) -> SocketAddr {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap();
+        let listener = net::Listener::bind(([127, 0, 0, 1], 0).into()).await.unwrap();
+        let address = listener.address().unwrap();
         let limited = LimitedListener::new(listener, None, connections_max, request_within);
         let slow = move || async move {
             barrier.wait().await;

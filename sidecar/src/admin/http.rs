@@ -5,10 +5,10 @@ use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::header::HeaderValue;
 use hyper::{Method, Request, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
+use palisade_sidecar_metadata::host::net::Socket;
 use palisade_sidecar_metadata::net::stream::Stream;
 use palisade_sidecar_metadata::security::Credentials;
 use serde::de::DeserializeOwned;
-use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 
 use super::error::AdminError;
@@ -71,7 +71,7 @@ pub(super) async fn send_request(
     }
     let Ok(request) = request.body(Full::new(body)) else { return Err(bad_url()) };
     let connecting =
-        async { Stream::connect(TcpStream::connect(authority.as_str()).await?, tls).await };
+        async { Stream::connect(Socket::connect_by_name(authority.as_str()).await?, tls).await };
     let stream = match timeout_at(connect, connecting).await {
         Ok(Ok(stream)) => stream,
         Ok(Err(error)) => return Ok(Err(Failure::NotSent(format!("{base}: {error}")))),

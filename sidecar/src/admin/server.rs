@@ -10,6 +10,7 @@ use axum::http::StatusCode;
 use axum::middleware::{from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Json, Response};
 use axum::routing::{get, post};
+use palisade_sidecar_metadata::host::net::Listener;
 use palisade_sidecar_metadata::net::descriptors::Descriptors;
 use palisade_sidecar_metadata::stop_flag::raised;
 use tokio::net::TcpListener;
@@ -49,8 +50,7 @@ impl AdminServer {
     ///
     /// The address cannot be bound.
     pub async fn start(listen: SocketAddr, source: Source) -> std::io::Result<AdminServer> {
-        let listener = TcpListener::bind(listen).await?;
-        AdminServer::start_on(listener, source)
+        AdminServer::serve(Listener::bind(listen).await?, source)
     }
 
     /// Serves on a socket bound beforehand.
@@ -59,7 +59,11 @@ impl AdminServer {
     ///
     /// The socket has no address.
     pub fn start_on(listener: TcpListener, source: Source) -> std::io::Result<AdminServer> {
-        let address = listener.local_addr()?;
+        AdminServer::serve(Listener::Tcp(listener), source)
+    }
+
+    pub(crate) fn serve(listener: Listener, source: Source) -> std::io::Result<AdminServer> {
+        let address = listener.address()?;
         let (stop, mut stopping) = watch::channel(false);
         let task = tokio::spawn(async move {
             let stopped = async move {

@@ -7,6 +7,7 @@ use axum::extract::rejection::QueryRejection;
 use axum::extract::{Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Json, Response};
+use palisade_sidecar_metadata::host::task::spawn_blocking;
 use palisade_sidecar_metadata::state::Refusal;
 use palisade_sidecar_metadata::status::{Majority, QuorumStatus};
 use palisade_sidecar_voter::member::{ClusterHealth, MetadataRole};
@@ -105,7 +106,7 @@ pub(super) async fn snapshot(State(source): State<Source>) -> Response {
     if source.view().is_none() {
         return no_cluster();
     }
-    match tokio::task::spawn_blocking(move || role.snapshot()).await {
+    match spawn_blocking(move || role.snapshot()).await {
         Ok(bytes) => ([(header::CONTENT_TYPE, "application/octet-stream")], bytes).into_response(),
         Err(error) => problem(StatusCode::INTERNAL_SERVER_ERROR, "no_snapshot", &error.to_string()),
     }

@@ -4,6 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 
+use palisade_sidecar_metadata::host::net::reserve_port;
 use palisade_sidecar_metadata::security::Security;
 use tokio::net::TcpSocket;
 
@@ -16,7 +17,7 @@ pub(crate) struct Addresses {
     configured_data: SocketAddr,
     bound_data: OnceLock<SocketAddr>,
     /// Keeps other processes from binding the configured address before the data port opens.
-    reserved_data: OnceLock<TcpSocket>,
+    reserved_data: OnceLock<Option<TcpSocket>>,
     bound_admin: SocketAddr,
 }
 
@@ -38,9 +39,7 @@ impl Addresses {
         if address.port() == 0 {
             return Ok(());
         }
-        let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-        socket.set_reuseaddr(true)?;
-        socket.bind(address)?;
+        let socket = reserve_port(address)?;
         self.reserved_data.get_or_init(|| socket);
         Ok(())
     }

@@ -5,8 +5,8 @@ use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
 use palisade_engine::engine::Engine;
-use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::{Clock, ClockReading};
+use palisade_sidecar_metadata::host::clock::HostClock;
 use palisade_sidecar_metadata::security::Security;
 use palisade_sidecar_metadata::timings::Timings;
 use palisade_sidecar_metadata::wire::connector::Connector;
@@ -72,7 +72,7 @@ impl NodeContext {
 
     /// Reads the monotonic clocks that leases are measured with.
     pub(crate) fn now(&self) -> ClockReading {
-        SystemClock.now()
+        HostClock.now()
     }
 
     /// Returns the engine once it is open.

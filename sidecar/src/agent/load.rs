@@ -4,6 +4,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use palisade_engine::io::clock::ClockReading;
+use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::net::descriptors::Descriptors;
 use palisade_sidecar_metadata::status::NodeLoad;
 
@@ -59,12 +60,8 @@ impl LoadMeter {
             Descriptors::of_process().for_clients(partitions.len(), CONNECTIONS_MAX);
         connections.limit_clients(connections_max);
         let (disk_bytes, disk_free_bytes) =
-            match rustix::fs::statvfs(&context.config().data_directory) {
-                Ok(disk) => {
-                    // Blocks reserved for root count as neither used nor free, as in `df`.
-                    let used = disk.f_blocks.saturating_sub(disk.f_bfree);
-                    ((used + disk.f_bavail) * disk.f_frsize, disk.f_bavail * disk.f_frsize)
-                }
+            match host::files().space(&context.config().data_directory) {
+                Ok(disk) => (disk.total_bytes, disk.available_bytes),
                 Err(error) => {
                     tracing::warn!(%error, "cannot read the free disk space");
                     (0, 0)

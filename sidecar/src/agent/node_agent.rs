@@ -4,11 +4,12 @@
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use palisade_engine::engine::{CloseReport, Engine, EngineMetrics};
+use palisade_sidecar_metadata::host::net::DetachedListener;
+use palisade_sidecar_metadata::host::task::{Thread, spawn_blocking};
 use palisade_sidecar_metadata::security::Access;
 use palisade_sidecar_metadata::state::{LabelChange, LabelTarget};
 use palisade_sidecar_metadata::status::Majority;
@@ -49,7 +50,7 @@ pub struct NodeAgent {
 #[derive(Debug)]
 struct Running {
     node: Arc<Components>,
-    threads: Mutex<Vec<JoinHandle<()>>>,
+    threads: Mutex<Vec<Thread>>,
     stopped: Mutex<Option<oneshot::Receiver<StopReport>>>,
 }
 
@@ -140,13 +141,13 @@ impl NodeAgent {
         check(&config, &options)?;
         let own_labels = own_labels(&config, &options)?;
         let (directory, name) = (config.data_directory.clone(), config.name.clone());
-        let locking = tokio::task::spawn_blocking(move || {
+        let locking = spawn_blocking(move || {
             DataDirectory::open(&directory, &name)
                 .map(|locked| (locked, UserCopy::load(&directory)))
         });
         let Ok(directory) = locking.await else { return Err(NodeError::Stopped) };
         let (directory, users) = directory?;
-        let (admin, admin_address) = bind_admin(config.admin_listen)?;
+        let (admin_address, admin) = bind_admin(config.admin_listen)?;
         let addresses = Addresses::new(options, config.listen, admin_address);
         let (lookups, lookup_queue) = OwnerLookups::new();
         let node = Arc::new(Components::new(
@@ -157,8 +158,9 @@ impl NodeAgent {
         let (started, starting) = oneshot::channel();
         let (stopped, stopping) = oneshot::channel();
         let for_session_thread = node.clone();
-        let session = spawn("palisade-agent", move || {
-            run_session(&for_session_thread, admin, lookup_queue, own_labels, started, stopped);
+        let session = spawn("palisade-agent", async move || {
+            run_session(&for_session_thread, admin, lookup_queue, own_labels, started, stopped)
+                .await;
         })?;
         let running = Running {
             node: node.clone(),
@@ -166,9 +168,7 @@ impl NodeAgent {
             stopped: Mutex::new(Some(stopping)),
         };
         let agent = NodeAgent { running: Arc::new(running) };
-        let lease = spawn("palisade-lease", move || {
-            block_on(lease::run(node.lease_renewer()));
-        })?;
+        let lease = spawn("palisade-lease", async move || lease::run(node.lease_renewer()).await)?;
         lock(&agent.running.threads).push(lease);
         match starting.await {
             Ok(Ok(())) => Ok(agent),
@@ -338,7 +338,7 @@ impl NodeAgent {
         let report =
             stopped.await.map_err(|_ended: oneshot::error::RecvError| NodeError::Stopped)?;
         let threads = std::mem::take(&mut *lock(&self.running.threads));
-        let joining = tokio::task::spawn_blocking(move || {
+        let joining = spawn_blocking(move || {
             threads.into_iter().filter_map(|thread| thread.join().err()).count()
         });
         match joining.await {
@@ -363,14 +363,8 @@ async fn open(node: &Components) -> Result<(), NodeError> {
 
 /// Binds the admin port before anything else starts, so that the node can report what it is waiting
 /// for.
-fn bind_admin(address: SocketAddr) -> Result<(std::net::TcpListener, SocketAddr), NodeError> {
-    let bind = || {
-        let listener = std::net::TcpListener::bind(address)?;
-        listener.set_nonblocking(true)?;
-        let bound = listener.local_addr()?;
-        Ok((listener, bound))
-    };
-    bind().map_err(|error: std::io::Error| cannot_listen(address, &error))
+fn bind_admin(address: SocketAddr) -> Result<(SocketAddr, DetachedListener), NodeError> {
+    DetachedListener::bind_detached(address).map_err(|error| cannot_listen(address, &error))
 }
 
 fn cannot_listen(address: SocketAddr, error: &std::io::Error) -> NodeError {
@@ -409,71 +403,60 @@ fn own_labels(
     Ok(Some(change))
 }
 
-fn spawn(name: &str, main: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>, NodeError> {
-    let builder = std::thread::Builder::new().name(name.to_owned());
-    builder.spawn(main).map_err(|source| NodeError::Thread(Arc::new(source)))
-}
-
-fn block_on(main: impl Future<Output = ()>) {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    match runtime {
-        Ok(runtime) => runtime.block_on(main),
-        Err(error) => tracing::error!(%error, "cannot create the runtime of a node thread"),
-    }
+fn spawn(name: &str, main: impl AsyncFnOnce() + Send + 'static) -> Result<Thread, NodeError> {
+    Thread::spawn(name, Box::new(|| Box::pin(async { main().await })))
+        .map_err(|source| NodeError::Thread(Arc::new(source)))
 }
 
 /// The session thread's main function. It opens the engine if the node is already a cluster member,
 /// runs the node's tasks until the node stops, and closes the engine.
-fn run_session(
+async fn run_session(
     node: &Arc<Components>,
-    admin: std::net::TcpListener,
+    admin: DetachedListener,
     lookup_queue: mpsc::Receiver<owner_lookup::QueuedLookup>,
     own_labels: Option<LabelChange>,
     started: oneshot::Sender<Result<(), NodeError>>,
     stopped: oneshot::Sender<StopReport>,
 ) {
-    block_on(async {
-        let source = Arc::new(NodeAdmin::new(node.clone()));
-        let admin = tokio::net::TcpListener::from_std(admin)
-            .and_then(|listener| AdminServer::start_on(listener, source));
-        let opened = match &admin {
-            Ok(_serving) => open(node).await,
-            Err(error) => Err(cannot_listen(node.context.addresses().bound_admin(), error)),
+    let source = Arc::new(NodeAdmin::new(node.clone()));
+    let admin = admin.attach().and_then(|listener| AdminServer::serve(listener, source));
+    let opened = match &admin {
+        Ok(_serving) => open(node).await,
+        Err(error) => Err(cannot_listen(node.context.addresses().bound_admin(), error)),
+    };
+    let is_open = opened.is_ok();
+    let is_wanted = started.send(opened).is_ok();
+    if is_open && is_wanted {
+        let mut stopping = node.context.lifecycle().watch_stop();
+        let context = &node.context;
+        let measure_load = || node.load.tick(context, &node.connections);
+        let serving = async {
+            tokio::join!(
+                health::run(node.health_monitor()),
+                control::run(node.control_session()),
+                owner_lookup::run(context, &node.quorum, lookup_queue),
+                quorum_watch::run(context, &node.quorum, measure_load),
+                refresh::run(context, &node.peers),
+                node.routes.run(context, &node.quorum),
+                node.consumers.run(context),
+                node.users.run(context, &node.quorum),
+                labels::publish(context, own_labels),
+                rollback::run(context.clone(), &node.peers),
+                self_election::run(node.self_election())
+            );
         };
-        let is_open = opened.is_ok();
-        let is_wanted = started.send(opened).is_ok();
-        if is_open && is_wanted {
-            let mut stopping = node.context.lifecycle().watch_stop();
-            let context = &node.context;
-            let measure_load = || node.load.tick(context, &node.connections);
-            let serving = async {
-                tokio::join!(
-                    health::run(node.health_monitor()),
-                    control::run(node.control_session()),
-                    owner_lookup::run(context, &node.quorum, lookup_queue),
-                    quorum_watch::run(context, &node.quorum, measure_load),
-                    refresh::run(context, &node.peers),
-                    node.routes.run(context, &node.quorum),
-                    node.consumers.run(context),
-                    node.users.run(context, &node.quorum),
-                    labels::publish(context, own_labels),
-                    rollback::run(context.clone(), &node.peers),
-                    self_election::run(node.self_election())
-                );
-            };
-            // A failed node keeps its threads until it is stopped, so that it can report the
-            // failure.
-            serving.await;
-            raised(&mut stopping).await;
-        }
-        node.context.lifecycle().stop();
-        let report = close(node).await;
-        if let Ok(admin) = admin {
-            admin.stop().await;
-        }
-        // The receiver is gone if the `NodeAgent` was dropped.
-        drop(stopped.send(report));
-    });
+        // A failed node keeps its threads until it is stopped, so that it can report the
+        // failure.
+        serving.await;
+        raised(&mut stopping).await;
+    }
+    node.context.lifecycle().stop();
+    let report = close(node).await;
+    if let Ok(admin) = admin {
+        admin.stop().await;
+    }
+    // The receiver is gone if the `NodeAgent` was dropped.
+    drop(stopped.send(report));
 }
 
 async fn close(node: &Components) -> StopReport {

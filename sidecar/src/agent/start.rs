@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use palisade_engine::cluster::RetentionGate;
-use palisade_engine::engine::{Coordinator, Engine};
+use palisade_engine::engine::{Coordinator, Engine, EngineConfig};
 use palisade_engine::id::{NodeId, StorageId};
 use palisade_engine::io::blocking::{BlockingDisk, TokioTransport};
 use palisade_engine::io::clock::Clock;
 use palisade_engine::io::ring::{RingDisk, RingTransport};
 use palisade_engine::partition::ShardLimits;
+use palisade_sidecar_metadata::host;
 use tokio::sync::oneshot;
 
 use super::config::NodeError;
@@ -46,25 +47,18 @@ impl EngineStarter {
             reason: "the assigned node id is out of range".to_owned(),
         })?;
         let config = context.config().clone();
-        let clock = self.clock.clone();
-        let opening = tokio::task::spawn_blocking(move || {
-            let scrub_bytes_per_second = config.scrub_bytes_per_second;
-            let coordinator = Coordinator { node, cluster: membership.cluster };
-            let builder = Engine::builder(config.data_directory)
-                .shards(config.shards)
-                .pin_shards(config.pin_shards)
-                .io(config.io)
-                .arena_bytes(config.arena_bytes)
-                .limits(ShardLimits { scrub_bytes_per_second, ..ShardLimits::default() })
-                .settings(config.settings)
-                .coordinator(coordinator)
-                .storage(StorageId(identity.storage_id));
-            Engine::open_with_clock(builder.config().clone(), clock)
-        });
-        let engine = match opening.await {
-            Ok(opened) => opened.map_err(NodeError::Open)?,
-            Err(_ended) => return Err(NodeError::Stopped),
-        };
+        let scrub_bytes_per_second = config.scrub_bytes_per_second;
+        let coordinator = Coordinator { node, cluster: membership.cluster };
+        let builder = Engine::builder(config.data_directory)
+            .shards(config.shards)
+            .pin_shards(config.pin_shards)
+            .io(config.io)
+            .arena_bytes(config.arena_bytes)
+            .limits(ShardLimits { scrub_bytes_per_second, ..ShardLimits::default() })
+            .settings(config.settings)
+            .coordinator(coordinator)
+            .storage(StorageId(identity.storage_id));
+        let engine = self.open_engine(builder.config().clone()).await?;
         for set_aside in &engine.report().set_aside {
             tracing::error!(
                 path = %set_aside.path.display(), reason = ?set_aside.reason,
@@ -82,6 +76,23 @@ impl EngineStarter {
         self.listen(&engine).await
     }
 
+    async fn open_engine(&self, config: EngineConfig) -> Result<Engine, NodeError> {
+        let clock = self.clock.clone();
+        #[cfg(feature = "simulation")]
+        if let Some(host) = host::simulated() {
+            let environment = |_| palisade_engine::io::Environment {
+                clock: clock.clone(),
+                ..host.environment(config.arena_bytes)
+            };
+            let environments = (0..config.shards.max(1)).map(environment).collect();
+            return Engine::open_on(environments, config).await.map_err(NodeError::Open);
+        }
+        match host::task::spawn_blocking(move || Engine::open_with_clock(config, clock)).await {
+            Ok(opened) => opened.map_err(NodeError::Open),
+            Err(_ended) => Err(NodeError::Stopped),
+        }
+    }
+
     /// Starts the data port on every shard.
     async fn listen(&self, engine: &Engine) -> Result<(), NodeError> {
         let address = self.context.config().listen;
@@ -89,8 +100,10 @@ impl EngineStarter {
         let (started, listening) = oneshot::channel();
         for port in DataPort::for_each_shard(&self.data_service, engine, started) {
             let shard = port.shard();
-            // `spawn_main` would also compile the port for the simulated disk.
+            // `spawn_main` also compiles the port for the simulated disk.
             let spawned = match engine.report().is_ring {
+                #[cfg(feature = "simulation")]
+                _ if host::simulated().is_some() => engine.spawn_main(shard, port),
                 true => engine.spawn_main_as::<RingDisk, RingTransport>(shard, port),
                 false => engine.spawn_main_as::<BlockingDisk, TokioTransport>(shard, port),
             };

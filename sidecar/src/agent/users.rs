@@ -4,13 +4,14 @@
 //! It is a [state file](crate::agent::directory::state_file) with magic `PALUSER1`. A lost or
 //! corrupt file admits no user until a voter answers. A node without TLS has no copy.
 
-use std::fs::File;
 use std::io;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use palisade_sidecar_metadata::host;
+use palisade_sidecar_metadata::host::files::Mode;
+use palisade_sidecar_metadata::host::task::spawn_blocking;
 use palisade_sidecar_metadata::security::{Access, Users};
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::wire::users::{LookupV13, TableVersion, UserTable};
@@ -93,7 +94,7 @@ impl UserCopy {
                 self.users.send_replace(table.users.clone());
                 let (path, version) =
                     (context.config().data_directory.join(FILE_NAME), table.version());
-                let storing = tokio::task::spawn_blocking(move || store(&path, &table));
+                let storing = spawn_blocking(move || store(&path, &table));
                 if let Err(error) = storing.await.unwrap_or_else(|error| Err(error.into())) {
                     // The next connection gets the table again. Until it is stored, a restart
                     // without voters would bring back a deleted user.
@@ -111,13 +112,13 @@ impl UserCopy {
 }
 
 fn read(path: &Path) -> io::Result<UserTable> {
-    let bytes = std::fs::read(path)?;
+    let bytes = host::files().read(path)?;
     let content = state_file::content(MAGIC, &bytes).ok_or(io::ErrorKind::InvalidData)?;
     decode_as(VERSION, content).map_err(io::Error::other)
 }
 
 fn store(path: &Path, table: &UserTable) -> io::Result<()> {
     // Only the owner may read the file that will be renamed into place.
-    File::options().append(true).create(true).mode(0o600).open(state_file::temporary(path))?;
+    host::files().open(&state_file::temporary(path), Mode::UpdatePrivate)?;
     state_file::replace(path, MAGIC, &encode_as(VERSION, table))
 }

@@ -4,13 +4,14 @@
 //! A node that is stalled, or whose machine has died, never closes its socket. The connection
 //! therefore watches for silence while requests are in flight.
 
-use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
+use palisade_sidecar_metadata::host::HashMap;
+use palisade_sidecar_metadata::host::net::Socket;
 use palisade_sidecar_metadata::net::stream::Stream;
 use palisade_sidecar_metadata::security::Credentials;
 use palisade_sidecar_metadata::wire::consumers::{ConsumerCall, ConsumerRequest};
@@ -31,7 +32,6 @@ use palisade_sidecar_metadata::wire::version::{
 };
 use palisade_sidecar_metadata::wire::{WireError, decode_as, encode_as};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufWriter};
-use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, interval};
@@ -145,10 +145,10 @@ impl Connection {
         connect_timeout: Duration,
         listed: Option<NodeList>,
     ) -> Result<Connection, ClientError> {
-        let in_flight = InFlight { asked: HashMap::new(), last_activity: Instant::now() };
+        let in_flight = InFlight { asked: HashMap::default(), last_activity: Instant::now() };
         let table = Arc::new(RequestTable(Mutex::new(Some(in_flight))));
         let opening = async {
-            let socket = TcpStream::connect(address).await?;
+            let socket = Socket::connect_by_name(address).await?;
             let stream = Stream::connect(socket, credentials.tls()).await?;
             let (reader, writer) = stream.into_split();
             let mut reader = ActivityTracker::new(reader, table.clone());
@@ -499,7 +499,7 @@ impl RequestTable {
         let slot = || Arc::new(Semaphore::new(1)).try_acquire_owned().expect("it is free");
         let permits = Some(Permits { _request: slot(), _units: slot() });
         let sender = oneshot::channel().0;
-        let asked = HashMap::from([(1, PendingRequest { sender, permits, read: None })]);
+        let asked = HashMap::from_iter([(1, PendingRequest { sender, permits, read: None })]);
         let last_activity =
             Instant::now().checked_sub(silence).expect("the machine has been up for longer");
         Arc::new(RequestTable(Mutex::new(Some(InFlight { asked, last_activity }))))

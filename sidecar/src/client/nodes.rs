@@ -1,6 +1,6 @@
 //! A client's connections to the cluster's nodes, and its cache of owners.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use palisade_engine::id::{PartitionId, PartitionIndex, StreamId};
+use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::security::Credentials;
 use palisade_sidecar_metadata::wire::WireError;
 use palisade_sidecar_metadata::wire::data::{DataError, Request, Response};

@@ -1,8 +1,7 @@
 //! The client's cache of owners: the highest epoch seen for each partition. It does no I/O.
 
-use std::collections::HashMap;
-
 use palisade_engine_format::order::IndirectSort as _;
+use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::wire::session::{MetadataPoint, PartitionOwner, StreamOwners};
 
 /// The maximum number of streams in the cache, which is cleared at this limit.

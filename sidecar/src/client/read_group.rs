@@ -3,12 +3,12 @@
 //! It handles only the ordinary case. After any error, a reader falls back to a read of its own,
 //! which finds the cause and the new owner.
 
-use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
+use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::wire::data::Response;
 use palisade_sidecar_metadata::wire::encoded::Reply;
 use palisade_sidecar_metadata::wire::reads::{RequestV14, SharedPart, SharedRead, SharedStart};
@@ -70,8 +70,8 @@ impl ReadGroup {
             let node = NodeFeed {
                 partition: owner.key,
                 joins,
-                readers: HashMap::new(),
-                changes: HashMap::new(),
+                readers: HashMap::default(),
+                changes: HashMap::default(),
                 unread,
             };
             tokio::spawn(node.run(nodes.clone(), owner.address).boxed());

@@ -1,11 +1,11 @@
 //! Chooses the replica that serves a partition's stale reads, and sends them to it.
 
-use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream::{self, StreamExt};
+use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::wire::data::{DataError, Response};
 use palisade_sidecar_metadata::wire::encoded::Reply;
 use palisade_sidecar_metadata::wire::reads::RequestV14;

@@ -1,7 +1,8 @@
 //! A separate runtime for slow work, such as large admin listings and pushes to a thousand nodes.
 //! Leases, heartbeats and Raft run on the caller's runtime and never wait behind that work.
 
-use tokio::runtime::{Builder, Handle, Runtime};
+use palisade_sidecar_metadata::host::task::start_runtime;
+use tokio::runtime::{Handle, Runtime};
 
 /// Two threads, so that one can serve short requests while the other builds a long listing.
 const THREADS: usize = 2;
@@ -16,18 +17,12 @@ pub(crate) struct SideRuntime {
 impl SideRuntime {
     /// Starts the threads. If that fails, the work runs on the current runtime instead.
     pub(crate) fn start() -> SideRuntime {
-        let mut builder = Builder::new_multi_thread();
-        let builder = builder.worker_threads(THREADS).thread_name("palisade-side").enable_all();
-        match builder.build() {
-            Ok(runtime) => {
-                let handle = runtime.handle().clone();
-                SideRuntime { runtime: Some(runtime), handle }
-            }
-            Err(error) => {
-                tracing::error!(%error, "could not start the threads for pushes and the admin API");
-                SideRuntime { runtime: None, handle: Handle::current() }
-            }
-        }
+        let runtime = start_runtime("palisade-side", THREADS).unwrap_or_else(|error| {
+            tracing::error!(%error, "could not start the threads for pushes and the admin API");
+            None
+        });
+        let handle = runtime.as_ref().map_or_else(Handle::current, |it| it.handle().clone());
+        SideRuntime { runtime, handle }
     }
 
     pub(crate) fn handle(&self) -> &Handle {

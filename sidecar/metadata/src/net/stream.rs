@@ -1,14 +1,16 @@
 //! A tokio connection with or without TLS. Its writes must be flushed.
 
+use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 
 use palisade_engine::io::tls::{PeerIdentity, Tls};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
 use super::tls_stream::TlsStream;
+use crate::host::net::{SimulatedSocket, Socket};
 
 /// The first byte of a TLS handshake. Source: RFC 8446, 5.1.
 const TLS_HANDSHAKE: u8 = 22;
@@ -20,6 +22,7 @@ pub(crate) type WriteHalf = Box<dyn AsyncWrite + Send + Unpin>;
 pub enum Stream {
     Plain(TcpStream),
     Tls(Box<TlsStream>),
+    Simulated(Box<dyn SimulatedSocket>),
 }
 
 impl Stream {
@@ -29,7 +32,11 @@ impl Stream {
     /// # Errors
     ///
     /// The handshake failed.
-    pub async fn connect(socket: TcpStream, tls: Option<&Tls>) -> io::Result<Stream> {
+    pub async fn connect(socket: Socket, tls: Option<&Tls>) -> io::Result<Stream> {
+        let socket = match socket {
+            Socket::Tcp(socket) => socket,
+            Socket::Simulated(socket) => return Stream::simulated(socket, tls),
+        };
         socket.set_nodelay(true)?;
         let Some(tls) = tls else { return Ok(Stream::Plain(socket)) };
         let stream = Box::pin(TlsStream::connect(socket, tls)).await.map_err(|error| {
@@ -51,7 +58,11 @@ impl Stream {
     /// # Errors
     ///
     /// The connection or the handshake failed.
-    pub async fn accept(socket: TcpStream, tls: Option<&Tls>) -> io::Result<Stream> {
+    pub async fn accept(socket: Socket, tls: Option<&Tls>) -> io::Result<Stream> {
+        let socket = match socket {
+            Socket::Tcp(socket) => socket,
+            Socket::Simulated(socket) => return Stream::simulated(socket, tls),
+        };
         socket.set_nodelay(true)?;
         let mut first = [0];
         match tls {
@@ -59,6 +70,13 @@ impl Stream {
                 Ok(Stream::Tls(Box::new(Box::pin(TlsStream::accept(socket, tls)).await?)))
             }
             _ => Ok(Stream::Plain(socket)),
+        }
+    }
+
+    fn simulated(socket: Box<dyn SimulatedSocket>, tls: Option<&Tls>) -> io::Result<Stream> {
+        match tls {
+            None => Ok(Stream::Simulated(socket)),
+            Some(_) => Err(io::Error::other("TLS cannot be simulated; remove the certificates")),
         }
     }
 
@@ -70,7 +88,7 @@ impl Stream {
 
     pub fn peer_identity(&self) -> PeerIdentity {
         match self {
-            Stream::Plain(_) => PeerIdentity::Plaintext,
+            Stream::Plain(_) | Stream::Simulated(_) => PeerIdentity::Plaintext,
             Stream::Tls(stream) => stream.peer_identity(),
         }
     }
@@ -89,12 +107,28 @@ impl Stream {
         }
     }
 
-    /// Returns the socket, to wait for its end. Reading from it breaks a TLS connection.
-    pub fn socket(&self) -> &TcpStream {
-        match self {
+    /// Waits until the peer sends anything or closes the connection, which is unusable afterwards.
+    pub async fn interrupted(&self) {
+        let socket = match self {
             Stream::Plain(socket) => socket,
             Stream::Tls(stream) => stream.socket(),
-        }
+            Stream::Simulated(socket) => {
+                return poll_fn(|context| socket.poll_input(context)).await;
+            }
+        };
+        while socket.readable().await.is_ok() && !self.is_interrupted() {}
+    }
+
+    /// Like [`interrupted`](Self::interrupted), without waiting.
+    pub fn is_interrupted(&self) -> bool {
+        let socket = match self {
+            Stream::Plain(socket) => socket,
+            Stream::Tls(stream) => stream.socket(),
+            Stream::Simulated(socket) => {
+                return socket.poll_input(&mut Context::from_waker(Waker::noop())).is_ready();
+            }
+        };
+        !socket.try_read(&mut [0]).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
     }
 
     pub fn into_split(self) -> (ReadHalf, WriteHalf) {
@@ -103,7 +137,7 @@ impl Stream {
                 let (reader, writer) = socket.into_split();
                 (Box::new(reader), Box::new(writer))
             }
-            stream @ Stream::Tls(_) => {
+            stream => {
                 let (reader, writer) = tokio::io::split(stream);
                 (Box::new(reader), Box::new(writer))
             }
@@ -114,6 +148,7 @@ impl Stream {
         Pin::new(match self.get_mut() {
             Stream::Plain(socket) => socket,
             Stream::Tls(stream) => stream.io(),
+            Stream::Simulated(socket) => socket,
         })
     }
 }
@@ -126,6 +161,7 @@ impl AsyncRead for Stream {
     ) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Stream::Plain(socket) => Pin::new(socket).poll_read(context, buffer),
+            Stream::Simulated(socket) => Pin::new(socket).poll_read(context, buffer),
             Stream::Tls(stream) => match Pin::new(stream.io()).poll_read(context, buffer) {
                 // Every message has a length, so a truncation is noticed without TLS's own closing
                 // message, which a killed process never sends.

@@ -6,6 +6,8 @@ use palisade_engine::id as engine;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::host;
+
 /// The id of a node. Ids start at 1 and fit in the 24 bits that an [`Epoch`] has for them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct NodeId(pub u32);
@@ -33,7 +35,7 @@ impl OperationId {
     /// Returns a new random id. Only callers use this, because `apply` must be deterministic.
     #[must_use]
     pub fn random() -> OperationId {
-        OperationId(Uuid::new_v4())
+        OperationId(host::random_uuid())
     }
 
     /// Returns the id that records the start of the operation, for operations whose effect and

@@ -7,10 +7,11 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use tokio::net::TcpStream;
+use crate::host::net::{Socket, resolve};
+use crate::host::task::spawn_blocking;
 
 /// Resolves host names. Clones share the per-name locks.
 #[derive(Clone, Debug, Default)]
@@ -22,12 +23,12 @@ pub struct Resolver {
 
 impl Resolver {
     /// Connects to the first address of `host:port` that accepts.
-    pub(crate) async fn connect(&self, address: &str) -> io::Result<TcpStream> {
+    pub(crate) async fn connect(&self, address: &str) -> io::Result<Socket> {
         if let Ok(address) = address.parse::<SocketAddr>() {
-            return TcpStream::connect(address).await;
+            return Socket::connect(&[address]).await;
         }
         let found = self.resolve(address).await?;
-        TcpStream::connect(found.as_slice()).await
+        Socket::connect(found.as_slice()).await
     }
 
     /// Returns all addresses of `host:port`.
@@ -42,8 +43,8 @@ impl Resolver {
         };
         let guard = name_lock.lock_owned().await;
         let address = address.to_owned();
-        let asking = tokio::task::spawn_blocking(move || {
-            let found = address.to_socket_addrs().map(Iterator::collect);
+        let asking = spawn_blocking(move || {
+            let found = resolve(&address);
             // Hold the lock until the query ends, even if the caller has given up.
             drop(guard);
             found
@@ -65,8 +66,11 @@ mod tests {
         let by_address = resolver.connect(&format!("127.0.0.1:{port}")).await;
         let by_name = resolver.connect(&format!("localhost:{port}")).await;
 
-        assert_eq!(by_address.unwrap().peer_addr().unwrap().port(), port);
-        assert_eq!(by_name.unwrap().peer_addr().unwrap().port(), port);
+        for socket in [by_address, by_name] {
+            assert!(
+                matches!(socket.unwrap(), Socket::Tcp(it) if it.peer_addr().unwrap().port() == port)
+            );
+        }
         assert!(resolver.connect("no port").await.is_err());
     }
 

@@ -1,7 +1,7 @@
 //! The node's [`AdminSource`]. It reports the node's own state and its view of the quorum, and
 //! forwards changes to a voter.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -9,6 +9,7 @@ use std::time::Duration;
 use palisade_engine::engine::PartitionStatus;
 use palisade_engine::partition::LeaseState;
 use palisade_engine_format::order::CollectTree as _;
+use palisade_sidecar_metadata::host::HashSet;
 use palisade_sidecar_metadata::security::Access;
 use palisade_sidecar_metadata::state::{Duty, Refusal, View};
 use palisade_sidecar_metadata::status::node::NodeStatus;

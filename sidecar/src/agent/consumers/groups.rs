@@ -4,7 +4,7 @@
 mod informed;
 mod known_stream;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, Weak};
@@ -13,6 +13,7 @@ use palisade_engine::Offset;
 use palisade_engine::groups::{GroupError, Groups, Joined, Position};
 use palisade_engine::keyed::StateError;
 use palisade_engine_format::order::CollectTree as _;
+use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::state::GROUPS_SUFFIX;
 use palisade_sidecar_metadata::status::{Consumers, GroupSummary};
 use palisade_sidecar_metadata::wire::consumers::{LIST_MAX, StoredOffset};
@@ -130,7 +131,7 @@ impl GroupService {
         &self,
         offsets: &[(u32, u64)],
     ) -> Result<(Groups, Vec<(u32, Offset)>), DataError> {
-        let mut unknown = HashMap::new();
+        let mut unknown = HashMap::default();
         for &(partition, offset) in offsets {
             if !self.stream.covers(partition, offset).await {
                 unknown.insert(partition, offset);

@@ -6,13 +6,14 @@ pub(crate) mod groups;
 mod queue;
 pub(crate) mod voters;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use palisade_engine::queue::Queue;
 use palisade_engine::{OwnershipEvent, Partition, PartitionId, PartitionName, RecordLayout};
+use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::rare_warning::RareWarning;
 use palisade_sidecar_metadata::state::StreamRole;
 use palisade_sidecar_metadata::status::{Consumers, Finding};
@@ -134,7 +135,7 @@ impl ConsumerHost {
             }
         };
         let (mut events, mut tasks) = (engine.ownership_events(), JoinSet::new());
-        let mut running = HashMap::<PartitionId, AbortHandle>::new();
+        let mut running = HashMap::<PartitionId, AbortHandle>::default();
         while let Some(event) = events.next().await {
             match event {
                 OwnershipEvent::Gained { partition: id, .. }

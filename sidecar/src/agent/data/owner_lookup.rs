@@ -1,9 +1,9 @@
 //! Looks up the owners of a stream's partitions. It asks any reachable voter, and falls back to the
 //! partitions that this node owns.
 
-use std::collections::HashMap;
 use std::time::Duration;
 
+use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::wire::data::DataError;
 use palisade_sidecar_metadata::wire::session::{

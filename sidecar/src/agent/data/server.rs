@@ -171,8 +171,13 @@ impl ListeningSocket {
             ListeningSocket::Bind { started, others } => {
                 let bound = transport.listen(address).await.and_then(|listener| {
                     for other in others {
-                        // A shard that has ended needs no socket.
-                        drop(other.send(listener.share()?));
+                        match listener.share() {
+                            // This shard then accepts all connections.
+                            Err(TransportError::Io { source, .. })
+                                if source.kind() == ErrorKind::Unsupported => {}
+                            // A shard that has ended needs no socket.
+                            shared => drop(other.send(shared?)),
+                        }
                     }
                     Ok(listener)
                 });

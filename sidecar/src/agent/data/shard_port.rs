@@ -2,7 +2,6 @@
 //! and turns requests into calls to the engine.
 
 use std::cell::{Cell, RefCell};
-use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +12,7 @@ use palisade_engine::{
     Encoding, Engine, Epoch, Freshness, Offset, Partition, Read, ReadAnswer, ReadError,
     RecordLayout, ShardIndex, Wait,
 };
+use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::state::{KAFKA_GROUPS_STREAM, StreamRole};
 use palisade_sidecar_metadata::wire::data::{DataError, ReadRequest};
 use palisade_sidecar_metadata::wire::encoded::Reply;

@@ -1,11 +1,11 @@
 //! The subscription of one client connection. It serves only partitions that this node owns in the
 //! client's epoch, and never claims that a log has ended.
 
-use std::collections::HashMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use palisade_engine::{Delivery, Epoch, Offset, Partition, Subscription};
+use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::state::StreamRole;
 use palisade_sidecar_metadata::wire::data::{DataError, Response};
 use palisade_sidecar_metadata::wire::reads::{SharedPart, SharedRead, SharedStart};

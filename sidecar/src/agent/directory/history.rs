@@ -9,12 +9,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::state::{DirectoryHistory, Stamp, StorageId};
 use palisade_sidecar_metadata::wire::directory::Remembered;
 use palisade_sidecar_metadata::wire::{decode_as, encode_as};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
-use uuid::Uuid;
 
 use super::identity::IdentityError;
 use super::state_file;
@@ -53,7 +53,7 @@ impl HistoryFile {
     /// Records a new start, durably. `storage` is the id in the node's identity file.
     pub(crate) fn begin(directory: &Path, storage: StorageId) -> Result<Self, IdentityError> {
         let path = directory.join(FILE_NAME);
-        let start = Uuid::new_v4().as_u128();
+        let start = host::random_uuid().as_u128();
         let is_ours =
             |found: &Stored| found.history.storage() == storage || found.replaced == Some(storage);
         let stored = match load(&path)?.filter(is_ours) {
@@ -110,9 +110,9 @@ impl HistoryFile {
             return Ok(());
         }
         self.write(|stored| {
-            let storage = StorageId(Uuid::new_v4());
+            let storage = StorageId(host::random_uuid());
             stored.replaced = Some(stored.history.storage());
-            stored.history = DirectoryHistory::new(storage, Uuid::new_v4().as_u128());
+            stored.history = DirectoryHistory::new(storage, host::random_uuid().as_u128());
             stored.is_behind = false;
         })
     }
@@ -177,7 +177,7 @@ impl HistoryFile {
 }
 
 fn load(path: &Path) -> Result<Option<Stored>, IdentityError> {
-    let bytes = match std::fs::read(path) {
+    let bytes = match host::files().read(path) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(source) => return Err(IdentityError::Io { path: path.to_owned(), source }),
@@ -190,6 +190,8 @@ fn load(path: &Path) -> Result<Option<Stored>, IdentityError> {
 
 #[cfg(test)]
 mod tests {
+    use uuid::Uuid;
+
     use super::*;
 
     const STORAGE: StorageId = StorageId(Uuid::from_u128(1));

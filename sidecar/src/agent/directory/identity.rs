@@ -4,13 +4,13 @@
 //! followed by [`NodeIdentity`] in postcard. The file must last as long as the data directory,
 //! because its incarnation counter fences earlier incarnations.
 
-use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
 use palisade_engine::engine::Engine;
-use palisade_engine::engine::LockedFile;
 use palisade_engine::id::StorageId;
+use palisade_sidecar_metadata::host;
+use palisade_sidecar_metadata::host::files::FileLock;
 use palisade_sidecar_metadata::wire::{WireError, decode_as, encode_as};
 use serde::{Deserialize, Serialize};
 
@@ -51,7 +51,7 @@ pub struct Membership {
 pub(crate) struct IdentityFile {
     directory: PathBuf,
     identity: NodeIdentity,
-    _lock: LockedFile,
+    _lock: FileLock,
 }
 
 /// Why a directory's identity could not be used.
@@ -138,23 +138,17 @@ pub enum IdentityError {
 impl IdentityFile {
     /// Locks the directory for the node `name`, and durably increments the incarnation.
     pub(crate) fn open(directory: &Path, name: &str) -> Result<IdentityFile, IdentityError> {
-        fs::create_dir_all(directory).map_err(|source| io_error(directory, source))?;
+        let files = host::files();
+        files.create_directories(directory).map_err(|source| io_error(directory, source))?;
         let lock_path = directory.join(LOCK_NAME);
-        let lock = File::options().create(true).truncate(false).write(true).open(&lock_path);
-        let lock = lock.map_err(|source| io_error(&lock_path, source))?;
-        match lock.try_lock() {
-            Ok(()) => {}
-            Err(fs::TryLockError::WouldBlock) => {
-                return Err(IdentityError::Locked { path: lock_path });
-            }
-            Err(fs::TryLockError::Error(source)) => return Err(io_error(&lock_path, source)),
-        }
+        let lock = files.lock(&lock_path).map_err(|source| io_error(&lock_path, source))?;
+        let lock = lock.ok_or(IdentityError::Locked { path: lock_path })?;
         let path = directory.join(FILE_NAME);
-        let identity = match fs::read(&path) {
+        let identity = match files.read(&path) {
             Ok(bytes) => parse(&path, &bytes)?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => NodeIdentity {
                 name: name.to_owned(),
-                storage_id: uuid::Uuid::new_v4().as_u128(),
+                storage_id: host::random_uuid().as_u128(),
                 incarnation: 0,
                 membership: None,
             },
@@ -164,8 +158,7 @@ impl IdentityFile {
             let expected = name.to_owned();
             return Err(IdentityError::OtherNode { path, found: identity.name, expected });
         }
-        let mut file =
-            IdentityFile { directory: directory.to_owned(), identity, _lock: LockedFile(lock) };
+        let mut file = IdentityFile { directory: directory.to_owned(), identity, _lock: lock };
         file.next_incarnation()?;
         Ok(file)
     }
@@ -251,6 +244,8 @@ fn io_error(path: &Path, source: io::Error) -> IdentityError {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

@@ -8,6 +8,7 @@
 use std::sync::Arc;
 
 use futures_util::stream::{self, StreamExt};
+use palisade_sidecar_metadata::host::task::spawn_blocking;
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::wire::directory::{
     DirectoryAnswer, DirectoryRequest, NodeMessage, PeerAnswer, PeerRequest, Remembered,
@@ -198,5 +199,5 @@ async fn on_disk(
     step: impl FnOnce(&NodeContext) -> Result<(), NodeError> + Send + 'static,
 ) -> Result<(), NodeError> {
     let context = context.clone();
-    tokio::task::spawn_blocking(move || step(&context)).await.unwrap_or(Err(NodeError::Stopped))
+    spawn_blocking(move || step(&context)).await.unwrap_or(Err(NodeError::Stopped))
 }

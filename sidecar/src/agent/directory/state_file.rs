@@ -7,12 +7,11 @@
 //! | 4 | CRC-32 of the rest |
 //! | rest | payload |
 
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{CWD, RenameFlags, renameat_with};
-use rustix::io::Errno;
+use palisade_sidecar_metadata::host;
+use palisade_sidecar_metadata::host::files::Mode;
 
 const HEAD_BYTES: usize = 12;
 
@@ -22,20 +21,14 @@ const HEAD_BYTES: usize = 12;
 /// disk space.
 pub(crate) fn replace(path: &Path, magic: &[u8; 8], content: &[u8]) -> io::Result<()> {
     let directory = path.parent().unwrap_or(Path::new("."));
-    let aside = temporary(path);
-    let mut file = File::options().write(true).create(true).truncate(false).open(&aside)?;
-    file.write_all(magic)?;
-    file.write_all(&crc32fast::hash(content).to_le_bytes())?;
-    file.write_all(content)?;
-    file.set_len((HEAD_BYTES + content.len()) as u64)?;
+    let (files, aside) = (host::files(), temporary(path));
+    let bytes = [&magic[..], &crc32fast::hash(content).to_le_bytes(), content].concat();
+    let file = files.open(&aside, Mode::Update)?;
+    file.write(&bytes, 0)?;
+    file.set_length(bytes.len() as u64)?;
     file.sync_all()?;
-    match renameat_with(CWD, &aside, CWD, path, RenameFlags::EXCHANGE) {
-        Ok(()) => {}
-        // The target does not exist yet, or the file system does not support `RENAME_EXCHANGE`.
-        Err(Errno::NOENT | Errno::INVAL | Errno::NOSYS) => fs::rename(&aside, path)?,
-        Err(error) => return Err(error.into()),
-    }
-    File::open(directory)?.sync_all()
+    files.exchange(&aside, path)?;
+    files.sync_directory(directory)
 }
 
 /// Returns the file that [`replace`] writes before it renames.

@@ -13,27 +13,27 @@
 use std::io;
 use std::path::Path;
 
+use palisade_sidecar_metadata::host;
+
 use super::cluster_clock::BootedAt;
 use crate::agent::directory::state_file;
 
 const MAGIC: &[u8; 8] = b"PALCLOK1";
 const FILE_NAME: &str = "clock";
-/// Source: random(4).
-const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 
 /// Reads the file. Returns `None` if it does not exist or was written before the last boot.
 pub(super) fn load(directory: &Path) -> io::Result<Option<BootedAt>> {
-    let bytes = match std::fs::read(directory.join(FILE_NAME)) {
+    let bytes = match host::files().read(&directory.join(FILE_NAME)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         read => read?,
     };
     let content = state_file::content(MAGIC, &bytes).and_then(<[u8]>::split_first_chunk);
     let (time, boot_id) = content.ok_or_else(|| io::Error::other("the file is damaged"))?;
-    Ok((boot_id == std::fs::read(BOOT_ID)?).then(|| BootedAt(u64::from_le_bytes(*time))))
+    Ok((boot_id == host::boot_id()?).then(|| BootedAt(u64::from_le_bytes(*time))))
 }
 
 pub(super) fn store(directory: &Path, booted_at: BootedAt) -> io::Result<()> {
-    let content = [booted_at.0.to_le_bytes().to_vec(), std::fs::read(BOOT_ID)?].concat();
+    let content = [booted_at.0.to_le_bytes().to_vec(), host::boot_id()?].concat();
     state_file::replace(&directory.join(FILE_NAME), MAGIC, &content)
 }
 

@@ -8,11 +8,10 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::{Clock, ClockReading, WallTime};
 use palisade_engine_format::order::IndirectSort as _;
+use palisade_sidecar_metadata::host::clock::HostClock;
 use palisade_sidecar_metadata::wire::session::health::CLOCKS_AGREE_WITHIN;
-use rustix::time::{ClockId, clock_gettime};
 
 use crate::agent::sync::lock;
 
@@ -33,7 +32,7 @@ impl BootedAt {
     /// Returns the boot time according to this machine's wall clock.
     pub(super) fn by_machine() -> BootedAt {
         // Preemption between the two clock readings can only make the result earlier.
-        let read = || BootedAt::of(Duration::from_micros(SystemClock.wall().0), boottime());
+        let read = || BootedAt::of(Duration::from_micros(HostClock.wall().0), HostClock.boottime());
         read().max(read())
     }
 
@@ -93,27 +92,23 @@ impl ClusterClock {
 
 impl Clock for ClusterClock {
     fn now(&self) -> ClockReading {
-        SystemClock.now()
+        HostClock.now()
     }
 
     fn tick(&self) -> Duration {
-        SystemClock.tick()
+        HostClock.tick()
     }
 
     fn wall(&self) -> WallTime {
         match self.booted_at() {
-            Some(booted_at) => WallTime(booted_at.0.saturating_add(micros(boottime()))),
-            None => SystemClock.wall(),
+            Some(booted_at) => WallTime(booted_at.0.saturating_add(micros(HostClock.boottime()))),
+            None => HostClock.wall(),
         }
     }
 
     fn is_wall_trusted(&self) -> bool {
         self.is_trusted.load(Ordering::Acquire)
     }
-}
-
-fn boottime() -> Duration {
-    Duration::try_from(clock_gettime(ClockId::Boottime)).expect("CLOCK_BOOTTIME is not negative")
 }
 
 fn micros(duration: Duration) -> u64 {
@@ -147,7 +142,7 @@ mod tests {
             clock.learn("v1", RIGHT, own, Duration::ZERO);
 
             assert_eq!(state(&clock), (Some(RIGHT), true));
-            assert!(clock.wall().0.abs_diff(RIGHT.0 + micros(boottime())) < 60_000_000);
+            assert!(clock.wall().0.abs_diff(RIGHT.0 + micros(HostClock.boottime())) < 60_000_000);
         }
     }
 

@@ -3,14 +3,14 @@
 //! A hung disk returns no errors, and an idle replica does no I/O. The node therefore also writes
 //! and fsyncs a few bytes periodically, in an unlinked file and on a background thread.
 
-use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use palisade_engine::engine::ShardMetrics;
+use palisade_sidecar_metadata::host;
+use palisade_sidecar_metadata::host::files::{File, Mode};
 use rustix::io::Errno;
 
 use super::blocking;
@@ -24,7 +24,7 @@ const PROBE_NAME: &str = "disk-probe";
 /// The state of the disk. Times are on `CLOCK_BOOTTIME`.
 #[derive(Debug, Default)]
 pub(super) struct DiskWatch {
-    file: Arc<Mutex<Option<File>>>,
+    file: Arc<Mutex<Option<Box<dyn File>>>>,
     /// When the probe in flight began.
     probing_since: Mutex<Option<Duration>>,
     /// Why the last probe failed.
@@ -70,16 +70,16 @@ impl DiskWatch {
 }
 
 /// Closes the file after an error, so that the next probe creates a new one.
-fn write(open: &mut Option<File>, path: &Path) -> io::Result<()> {
+fn write(open: &mut Option<Box<dyn File>>, path: &Path) -> io::Result<()> {
     let file = match open.take() {
         Some(file) => file,
         None => {
-            let file = File::create(path)?;
-            std::fs::remove_file(path)?;
+            let file = host::files().open(path, Mode::Truncate)?;
+            host::files().remove(path)?;
             file
         }
     };
-    file.write_all_at(b"probe", 0)?;
+    file.write(b"probe", 0)?;
     file.sync_data()?;
     *open = Some(file);
     Ok(())

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use palisade_engine::Engine;
 use palisade_engine::io::clock::Clock;
-use palisade_engine::io::probe::probe_storage;
 use palisade_engine::partition::LeaseState;
 use palisade_engine_format::order::CollectTree as _;
+use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::status::Finding;
 use palisade_sidecar_metadata::wire::session::health::CLOCKS_AGREE_WITHIN;
@@ -147,10 +147,11 @@ fn check_records(name: &str, engine: &Engine) -> Option<Finding> {
 /// Checks the file system of the data directory.
 pub(super) async fn check_storage(context: &NodeContext) -> Vec<Finding> {
     let directory = context.config().data_directory.clone();
-    let found = blocking(move || probe_storage(&directory)).await.unwrap_or_else(|error| {
-        tracing::warn!(%error, "the file system of the data directory was not examined");
-        Vec::new()
-    });
+    let found =
+        blocking(move || host::files().findings(&directory)).await.unwrap_or_else(|error| {
+            tracing::warn!(%error, "the file system of the data directory was not examined");
+            Vec::new()
+        });
     let found = found.iter().filter(|found| found.endangers_records()).map(|found| {
         let what = format!("the data directory of node {} {found}", context.config().name);
         Finding::new(found.code(), what, found.advice())

@@ -18,8 +18,9 @@ use std::time::Duration;
 
 use palisade_engine::engine::Engine;
 use palisade_engine::io::clock::Clock;
-use palisade_engine::offline::kept_files;
 use palisade_engine_format::order::CollectTree as _;
+use palisade_sidecar_metadata::host;
+use palisade_sidecar_metadata::host::task::spawn_blocking;
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::wire::session::health::HealthReport;
@@ -143,8 +144,8 @@ async fn keep_examining_files(monitor: &HealthMonitor) {
 
 async fn count_kept_files(monitor: &HealthMonitor) {
     let directory = monitor.context.config().data_directory.clone();
-    match blocking(move || kept_files(&directory).map_err(io::Error::other)).await {
-        Ok(files) => monitor.health.set_kept_files(files.len()),
+    match blocking(move || host::files().count_kept_files(&directory)).await {
+        Ok(files) => monitor.health.set_kept_files(files),
         // The probe reports a failing disk. The previous count stays.
         Err(error) => tracing::debug!(%error, "the files of kept records were not counted"),
     }
@@ -202,5 +203,5 @@ pub(crate) fn describe(context: &NodeContext, health: &Health, peers: &PeerTable
 async fn blocking<T: Send + 'static>(
     call: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
-    tokio::task::spawn_blocking(call).await.unwrap_or_else(|ended| Err(io::Error::other(ended)))
+    spawn_blocking(call).await.unwrap_or_else(|ended| Err(io::Error::other(ended)))
 }

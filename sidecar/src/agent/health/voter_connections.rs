@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::Clock;
 use palisade_engine_format::order::CollectTree as _;
+use palisade_sidecar_metadata::host::clock::HostClock;
 use palisade_sidecar_metadata::net::stream::Stream;
 use palisade_sidecar_metadata::wire::WireError;
 use palisade_sidecar_metadata::wire::frame::{HELLO_BYTES_MAX, within};
@@ -131,7 +131,7 @@ async fn report(
     }
     let report = to_json(&*health.report());
     let sent = context.now().boottime;
-    let question = LookupV10::Health { wall_ms: SystemClock.wall().0 / 1000, report };
+    let question = LookupV10::Health { wall_ms: HostClock.wall().0 / 1000, report };
     let asking = async {
         Versioned::<Lookup, _>::V10(question).send(&mut connection.stream).await?;
         Versioned::<LookupAnswer, _>::receive(&mut connection.stream, HELLO_BYTES_MAX).await

@@ -11,9 +11,9 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use palisade_engine::id::NodeId;
 use palisade_engine_format::order::CollectTree as _;
+use palisade_sidecar_metadata::host::net::Socket;
 use palisade_sidecar_metadata::rare_warning::RareWarning;
 use palisade_sidecar_metadata::wire::resolver::Resolver;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::Peers;
@@ -77,7 +77,7 @@ impl PeerAddresses {
 async fn choose(addresses: &[SocketAddr]) -> Option<SocketAddr> {
     if addresses.len() > 1 {
         for address in addresses {
-            if matches!(timeout(PROBE_WITHIN, TcpStream::connect(address)).await, Ok(Ok(_))) {
+            if matches!(timeout(PROBE_WITHIN, Socket::connect(&[*address])).await, Ok(Ok(_))) {
                 return Some(*address);
             }
         }

@@ -9,6 +9,8 @@ use std::path::Path;
 
 use palisade_engine::id::NodeId;
 use palisade_engine_format::order::CollectTree as _;
+use palisade_sidecar_metadata::host;
+use palisade_sidecar_metadata::host::task::spawn_blocking;
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::wire::{decode_as, encode_as};
 
@@ -76,14 +78,14 @@ async fn keep(context: &NodeContext, peers: &PeerTable) {
 
 async fn store(path: &Path, known: &Peers) {
     let (file, content) = (path.to_owned(), encode_as(VERSION, known));
-    let storing = tokio::task::spawn_blocking(move || state_file::replace(&file, MAGIC, &content));
+    let storing = spawn_blocking(move || state_file::replace(&file, MAGIC, &content));
     if let Ok(Err(error)) = storing.await {
         tracing::warn!(path = %path.display(), %error, "cannot store the peer addresses");
     }
 }
 
 fn load(path: &Path) -> Peers {
-    let bytes = match std::fs::read(path) {
+    let bytes = match host::files().read(path) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Peers::new(),
         Err(error) => {

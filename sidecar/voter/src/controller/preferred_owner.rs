@@ -1,9 +1,10 @@
 //! Preferred-owner election: returns partitions to their preferred owners, a few at a time, once
 //! those have been online for a while.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::state::{Duty, ElectOwner, NodeId, PartitionId, Reason};
 
 use super::clock_reading::Reading;

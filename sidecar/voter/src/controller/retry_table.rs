@@ -4,8 +4,7 @@
 //! request, the node would soon spend all its time on duplicates, so each wait is twice the
 //! previous one.
 
-use std::collections::HashMap;
-
+use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::state::NodeId;
 
 use super::clock_reading::Reading;

@@ -6,6 +6,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use palisade_sidecar_metadata::host::task::spawn_blocking;
 use palisade_sidecar_metadata::state::StorageId;
 use uuid::Uuid;
 
@@ -78,7 +79,7 @@ impl LocalDirectory {
     /// Records durably which cluster the directory belongs to, unless it already names one.
     pub(crate) async fn join(&self, cluster: Uuid) {
         let files = Arc::clone(&self.files);
-        let written = tokio::task::spawn_blocking(move || match lock(&files).as_mut() {
+        let written = spawn_blocking(move || match lock(&files).as_mut() {
             Some(files) if files.identity().cluster.is_none() => files.join(cluster),
             _ => Ok(()),
         });
@@ -96,7 +97,7 @@ impl LocalDirectory {
         }
         self.knows_newer_lineage.store(true, Ordering::Relaxed);
         let files = Arc::clone(&self.files);
-        let written = tokio::task::spawn_blocking(move || {
+        let written = spawn_blocking(move || {
             lock(&files).as_mut().map_or(Ok(()), |files| files.supersede(lineage))
         });
         // After a failed write the voter learns it again at its next start, because the other

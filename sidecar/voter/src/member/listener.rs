@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use palisade_sidecar_metadata::host::net::{Listener, Socket};
 use palisade_sidecar_metadata::net::descriptors::Descriptors;
 use palisade_sidecar_metadata::net::handshakes::{PendingHandshake, PendingHandshakes};
 use palisade_sidecar_metadata::net::refusals::log_refusal;
@@ -16,7 +17,6 @@ use palisade_sidecar_metadata::wire::hello::{self, SESSION_MAGIC};
 use palisade_sidecar_metadata::wire::port::{Port, http_refusal, send_and_drain};
 use palisade_sidecar_metadata::wire::{WIRE_VERSION, data, frame};
 use tokio::io::AsyncReadExt as _;
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -41,7 +41,7 @@ const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Accepts connections until the task is aborted.
-pub(super) async fn run_listener(voter: Arc<VoterContext>, listener: TcpListener) {
+pub(super) async fn run_listener(voter: Arc<VoterContext>, listener: Listener) {
     let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let mut handshakes =
         PendingHandshakes::new(Descriptors::of_process().for_handshakes(PENDING_HANDSHAKES_MAX));
@@ -72,7 +72,7 @@ pub(super) async fn run_listener(voter: Arc<VoterContext>, listener: TcpListener
 
 async fn serve(
     voter: &Arc<VoterContext>,
-    socket: TcpStream,
+    socket: Socket,
     from: SocketAddr,
     handshake: PendingHandshake,
     slots: &Semaphore,

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use palisade_sidecar_metadata::host::net::Listener;
 use palisade_sidecar_metadata::security::Security;
 use palisade_sidecar_metadata::state::{
     AnyProposal, Command, Configuration, Creation, DIRECTORIES_LAYOUT, DirectoryCommand,
@@ -67,7 +68,7 @@ impl MetadataRole {
         options: VoterOptions,
     ) -> Result<MetadataRole, StartError> {
         let address = config.listen;
-        let bound = TcpListener::bind(address).await;
+        let bound = Listener::bind(address).await;
         let listener = bound.map_err(|source| StartError::Listen { address, source })?;
         Ok(MetadataRole::of(start::start(config, options, listener).await?))
     }
@@ -82,7 +83,9 @@ impl MetadataRole {
         config: VoterConfig,
         listener: TcpListener,
     ) -> Result<MetadataRole, StartError> {
-        Ok(MetadataRole::of(start::start(config, VoterOptions::default(), listener).await?))
+        Ok(MetadataRole::of(
+            start::start(config, VoterOptions::default(), Listener::Tcp(listener)).await?,
+        ))
     }
 
     fn of(voter: Arc<VoterContext>) -> MetadataRole {

@@ -21,11 +21,11 @@ pub struct SessionConnection {
 }
 
 /// Two bounded queues whose receivers can be taken once. [`SessionConnection`] is public, and
-/// cannot hold a TLS connection.
+/// holds only plain TCP connections.
 #[derive(Debug)]
 pub(crate) struct SessionQueue {
     plain: mpsc::Sender<SessionConnection>,
-    encrypted: mpsc::Sender<(Stream, SocketAddr)>,
+    other: mpsc::Sender<(Stream, SocketAddr)>,
     receivers: Mutex<Option<IncomingSessions>>,
 }
 
@@ -33,22 +33,21 @@ pub(crate) struct SessionQueue {
 #[derive(Debug)]
 pub(crate) struct IncomingSessions {
     plain: mpsc::Receiver<SessionConnection>,
-    encrypted: mpsc::Receiver<(Stream, SocketAddr)>,
+    other: mpsc::Receiver<(Stream, SocketAddr)>,
 }
 
 impl SessionQueue {
     pub(crate) fn new() -> SessionQueue {
-        let (plain, encrypted) = (mpsc::channel(QUEUED_MAX), mpsc::channel(QUEUED_MAX));
-        let receivers =
-            Mutex::new(Some(IncomingSessions { plain: plain.1, encrypted: encrypted.1 }));
-        SessionQueue { plain: plain.0, encrypted: encrypted.0, receivers }
+        let (plain, other) = (mpsc::channel(QUEUED_MAX), mpsc::channel(QUEUED_MAX));
+        let receivers = Mutex::new(Some(IncomingSessions { plain: plain.1, other: other.1 }));
+        SessionQueue { plain: plain.0, other: other.0, receivers }
     }
 
     /// Queues a connection. If the queue is full, the connection is closed and the node retries.
     pub(crate) fn push(&self, stream: Stream, from: SocketAddr) {
         match stream {
             Stream::Plain(stream) => drop(self.plain.try_send(SessionConnection { stream, from })),
-            Stream::Tls(_) => drop(self.encrypted.try_send((stream, from))),
+            _ => drop(self.other.try_send((stream, from))),
         }
     }
 
@@ -67,7 +66,7 @@ impl IncomingSessions {
     pub(crate) async fn next(&mut self) -> Option<(Stream, SocketAddr)> {
         tokio::select! {
             plain = self.plain.recv() => plain.map(|it| (Stream::Plain(it.stream), it.from)),
-            encrypted = self.encrypted.recv() => encrypted,
+            other = self.other.recv() => other,
         }
     }
 }

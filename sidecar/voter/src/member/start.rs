@@ -10,11 +10,12 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use openraft::{Config, SnapshotPolicy};
 use palisade_engine_format::order::CollectTree as _;
+use palisade_sidecar_metadata::host::net::Listener;
+use palisade_sidecar_metadata::host::task::spawn_blocking;
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::state::name::{check_address, check_node_name};
 use palisade_sidecar_metadata::wire::connector::Connector;
 use socket2::{SockRef, TcpKeepalive};
-use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -69,7 +70,7 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) fn start(
     config: VoterConfig,
     options: VoterOptions,
-    listener: TcpListener,
+    listener: Listener,
 ) -> BoxFuture<'static, Result<Arc<VoterContext>, StartError>> {
     Box::pin(open_and_spawn(config, options, listener))
 }
@@ -77,13 +78,13 @@ pub(super) fn start(
 async fn open_and_spawn(
     config: VoterConfig,
     options: VoterOptions,
-    listener: TcpListener,
+    listener: Listener,
 ) -> Result<Arc<VoterContext>, StartError> {
     let founder = check(&config, &options)?;
-    let bound = enable_keepalive(&listener).and_then(|()| listener.local_addr());
+    let bound = enable_keepalive(&listener).and_then(|()| listener.address());
     let bound = bound.map_err(|source| StartError::Listen { address: config.listen, source })?;
     let (path, name) = (config.data_directory.clone(), config.name.clone());
-    let opened = tokio::task::spawn_blocking(move || open(&path, &name, founder)).await;
+    let opened = spawn_blocking(move || open(&path, &name, founder)).await;
     let (directory, mut log, machine) = opened.map_err(raft_error)??;
     let halt = directory.halt().map_err(|error| directory_error(error, &config.name))?;
     let (identity, followers) = (directory.identity().clone(), Followers::default());
@@ -148,7 +149,8 @@ fn own_address(
 
 /// Enables TCP keepalive. This side never writes first, so a connection from a machine that lost
 /// power would otherwise hold its slot forever.
-fn enable_keepalive(listener: &TcpListener) -> std::io::Result<()> {
+fn enable_keepalive(listener: &Listener) -> std::io::Result<()> {
+    let Listener::Tcp(listener) = listener else { return Ok(()) };
     // Accepted sockets inherit the option. Source: tcp(7).
     let keepalive =
         TcpKeepalive::new().with_time(KEEPALIVE_AFTER).with_interval(KEEPALIVE_INTERVAL);
@@ -157,7 +159,7 @@ fn enable_keepalive(listener: &TcpListener) -> std::io::Result<()> {
 
 fn spawn_tasks(
     voter: &Arc<VoterContext>,
-    listener: TcpListener,
+    listener: Listener,
     batches: ProposalBatches,
     rounds: CheckRounds,
     forms: bool,
@@ -208,7 +210,7 @@ async fn supervise(voter: Arc<VoterContext>, mut tasks: JoinSet<()>) {
     }
     voter.peers.close();
     let log = voter.node.log().clone();
-    if let Err(error) = tokio::task::spawn_blocking(move || log.close()).await {
+    if let Err(error) = spawn_blocking(move || log.close()).await {
         tracing::error!(%error, "the log store did not close cleanly");
     }
     voter.directory.close();

@@ -2,8 +2,9 @@
 //!
 //! Trying several addresses is safe, because the handshake verifies the peer's identity.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 
+use palisade_sidecar_metadata::host::HashMap;
 use serde::{Deserialize, Serialize};
 
 use super::hello::Introduction;
@@ -33,7 +34,7 @@ pub(super) struct AddressBook {
 
 impl AddressBook {
     pub(super) fn new(configured: BTreeMap<String, String>) -> AddressBook {
-        AddressBook { configured, reached: HashMap::new(), introductions: HashMap::new() }
+        AddressBook { configured, reached: HashMap::default(), introductions: HashMap::default() }
     }
 
     /// Returns the addresses to try for a member, most likely first. The list is never empty.

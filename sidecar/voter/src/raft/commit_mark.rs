@@ -10,25 +10,26 @@
 //! | 8 | the count, little endian |
 //! | 4 | CRC-32 of the count |
 
-use std::fs::File;
-use std::io::{self, Read as _};
-use std::os::unix::fs::FileExt as _;
+use std::io;
 use std::path::Path;
+
+use palisade_sidecar_metadata::host;
+use palisade_sidecar_metadata::host::files::{File, Mode};
 
 const MARK_BYTES: usize = 12;
 
 /// The open file.
 #[derive(Debug)]
-pub(super) struct CommitMark(File);
+pub(super) struct CommitMark(Box<dyn File>);
 
 impl CommitMark {
     /// Opens or creates the file, and returns its count. The count is 0 if a power loss left the
     /// file empty or torn.
     pub(super) fn open(path: &Path) -> io::Result<(CommitMark, u64)> {
-        let file =
-            File::options().read(true).write(true).create(true).truncate(false).open(path)?;
-        let mut bytes = Vec::new();
-        (&file).take(MARK_BYTES as u64).read_to_end(&mut bytes)?;
+        let file = host::files().open(path, Mode::Update)?;
+        let mut bytes =
+            vec![0; usize::try_from(file.length()?).unwrap_or(usize::MAX).min(MARK_BYTES)];
+        file.read(&mut bytes, 0)?;
         let count = bytes.first_chunk().map(|count| u64::from_le_bytes(*count));
         let count = count.filter(|count| bytes == encode(*count));
         if count.is_none() && !bytes.is_empty() {
@@ -39,7 +40,7 @@ impl CommitMark {
 
     /// Records that `count` commits are durable.
     pub(super) fn write(&self, count: u64) -> io::Result<()> {
-        self.0.write_all_at(&encode(count), 0)
+        self.0.write(&encode(count), 0)
     }
 }
 

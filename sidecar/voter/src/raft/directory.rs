@@ -9,13 +9,12 @@
 //! | `halted` | the reason as text; exists only if the voter has permanently halted |
 //! | `snapshots/` | snapshot files |
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 
-use palisade_engine::engine::LockedFile;
+use palisade_sidecar_metadata::host;
+use palisade_sidecar_metadata::host::files::{File, FileLock, Mode};
 use palisade_sidecar_metadata::state::StorageId;
-use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -80,7 +79,7 @@ struct IdentityWithoutId {
 impl Identity {
     /// Returns a throwaway identity for probing the voters of a cluster.
     pub(crate) fn asking(name: &str, cluster: Option<Uuid>) -> Identity {
-        let storage = StorageId(Uuid::new_v4());
+        let storage = StorageId(host::random_uuid());
         let id = id_of_storage(storage);
         Identity { name: name.to_owned(), storage, cluster, id, superseded: None }
     }
@@ -98,7 +97,7 @@ pub(crate) struct VoterDirectory {
     path: PathBuf,
     identity: Identity,
     /// Held for as long as the directory is in use.
-    _lock: LockedFile,
+    _lock: FileLock,
 }
 
 impl VoterDirectory {
@@ -124,7 +123,7 @@ impl VoterDirectory {
     /// Locks the directory of a stopped voter, whatever its name.
     pub(crate) fn open_stopped(path: &Path) -> Result<VoterDirectory, DirectoryError> {
         let file = path.join("voter");
-        if let Err(source) = fs::metadata(&file) {
+        if let Err(source) = host::files().is_directory(&file) {
             return Err(DirectoryError::Io { path: file, source });
         }
         VoterDirectory::open_any(path, "", None)
@@ -139,26 +138,16 @@ impl VoterDirectory {
             let path = path.to_owned();
             move |source| DirectoryError::Io { path, source }
         };
-        if path.exists() && !path.is_dir() {
+        let files = host::files();
+        if matches!(files.is_directory(path), Ok(false)) {
             return Err(DirectoryError::NotADirectory { path: path.to_owned() });
         }
-        create_directory(&path.join("snapshots")).map_err(at(path))?;
+        files.create_durable_directories(&path.join("snapshots")).map_err(at(path))?;
         let lock_path = path.join("lock");
-        let lock = File::options()
-            .create(true)
-            .truncate(false)
-            .write(true)
-            .open(&lock_path)
-            .map_err(at(&lock_path))?;
-        match flock(&lock, FlockOperation::NonBlockingLockExclusive) {
-            Ok(()) => {}
-            Err(rustix::io::Errno::WOULDBLOCK) => {
-                return Err(DirectoryError::Locked { path: path.to_owned() });
-            }
-            Err(source) => return Err(at(&lock_path)(source.into())),
-        }
+        let lock = files.lock(&lock_path).map_err(at(&lock_path))?;
+        let lock = lock.ok_or_else(|| DirectoryError::Locked { path: path.to_owned() })?;
         let file = path.join("voter");
-        let identity = match fs::read(&file) {
+        let identity = match files.read(&file) {
             Ok(bytes) => {
                 let mut identity = decode(&bytes, &file, founder)?;
                 let fresh = Identity::fresh_id(identity.storage, founder);
@@ -168,7 +157,7 @@ impl VoterDirectory {
                 }
                 // With a new log, the voter would have forgotten its votes and its entries.
                 let log = path.join(LOG_NAME);
-                if identity.cluster.is_some() && !log.exists() {
+                if identity.cluster.is_some() && !files.exists(&log).map_err(at(&log))? {
                     let what = "it is missing although this voter has been in a cluster".to_owned();
                     return Err(DirectoryError::Damaged { path: log, what });
                 }
@@ -176,11 +165,11 @@ impl VoterDirectory {
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 // A log without an identity is not an empty directory.
-                if path.join(LOG_NAME).exists() {
+                if files.exists(&path.join(LOG_NAME)).map_err(at(path))? {
                     let what = "it is missing although there is a log".to_owned();
                     return Err(DirectoryError::Damaged { path: file, what });
                 }
-                let storage = StorageId(Uuid::new_v4());
+                let storage = StorageId(host::random_uuid());
                 let id = Identity::fresh_id(storage, founder);
                 let name = name.to_owned();
                 let identity = Identity { name, storage, cluster: None, id, superseded: None };
@@ -189,7 +178,7 @@ impl VoterDirectory {
             }
             Err(source) => return Err(at(&file)(source)),
         };
-        Ok(VoterDirectory { path: path.to_owned(), identity, _lock: LockedFile(lock) })
+        Ok(VoterDirectory { path: path.to_owned(), identity, _lock: lock })
     }
 
     pub(crate) fn identity(&self) -> &Identity {
@@ -242,27 +231,15 @@ impl VoterDirectory {
     }
 }
 
-/// Creates a directory and its missing ancestors, and syncs the parent of each. A voter whose
-/// directory vanished in a power loss would have forgotten its votes.
-fn create_directory(path: &Path) -> io::Result<()> {
-    let path = std::path::absolute(path)?;
-    let missing: Vec<&Path> = path.ancestors().take_while(|it| !it.is_dir()).collect();
-    fs::create_dir_all(&path)?;
-    let mut parents = missing.into_iter().filter_map(Path::parent);
-    parents.try_for_each(|parent| File::open(parent)?.sync_all())
-}
-
 /// Replaces a file atomically: writes a temporary file, syncs it, renames it and syncs the
 /// directory. Returns the file, open for reading.
-pub(crate) fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<File> {
-    let temporary = path.with_extension("aside");
-    let mut file =
-        File::options().read(true).write(true).create(true).truncate(true).open(&temporary)?;
-    file.write_all(bytes)?;
+pub(crate) fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<Box<dyn File>> {
+    let (files, temporary) = (host::files(), path.with_extension("aside"));
+    let file = files.open(&temporary, Mode::Truncate)?;
+    file.write(bytes, 0)?;
     file.sync_all()?;
-    fs::rename(&temporary, path)?;
-    let directory = path.parent().expect("a file has a parent directory");
-    File::open(directory)?.sync_all()?;
+    files.rename(&temporary, path)?;
+    files.sync_directory(path.parent().expect("a file has a parent directory"))?;
     Ok(file)
 }
 
@@ -311,6 +288,8 @@ pub(crate) fn decode(
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     fn scratch() -> tempfile::TempDir {

@@ -5,10 +5,10 @@
 //! a backup would break its bookkeeping. The leader hides such a response from openraft, and tells
 //! the follower to halt.
 
-use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use openraft::Vote;
+use palisade_sidecar_metadata::host::HashMap;
 use uuid::Uuid;
 
 use super::types::RaftId;
@@ -43,7 +43,7 @@ impl Followers {
     pub(super) fn note_acknowledged(&self, vote: Vote<RaftId>, id: RaftId, index: u64) {
         let mut table = self.lock();
         if vote > table.vote {
-            *table = Table { vote, by_id: HashMap::new() };
+            *table = Table { vote, by_id: HashMap::default() };
         }
         let is_newer = table.by_id.get(&id).is_none_or(|known| known.acknowledged <= index);
         if vote == table.vote && is_newer {

@@ -8,6 +8,9 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
+use palisade_sidecar_metadata::host;
+use palisade_sidecar_metadata::host::task::spawn_blocking;
+
 use super::directory::{DirectoryError, replace_file};
 
 /// A handle to the halt state. Clones share it.
@@ -20,7 +23,7 @@ pub(crate) struct Halt {
 impl Halt {
     /// Reads the file, if there is one.
     pub(super) fn open(path: PathBuf) -> Result<Halt, DirectoryError> {
-        let reason = match std::fs::read(&path) {
+        let reason = match host::files().read(&path) {
             Ok(bytes) => OnceLock::from(String::from_utf8_lossy(&bytes).trim().to_owned()),
             Err(error) if error.kind() == io::ErrorKind::NotFound => OnceLock::new(),
             Err(source) => return Err(DirectoryError::Io { path, source }),
@@ -39,7 +42,7 @@ impl Halt {
         if self.reason.set(reason).is_err() {
             return Ok(());
         }
-        tokio::task::spawn_blocking(move || replace_file(&path, text.as_bytes()).map(drop)).await?
+        spawn_blocking(move || replace_file(&path, text.as_bytes()).map(drop)).await?
     }
 
     /// Removes the file, when a recovery starts a new lineage from this directory.
@@ -48,8 +51,8 @@ impl Halt {
             return Ok(());
         }
         let directory = self.path.parent().expect("a file has a parent directory");
-        let removed = std::fs::remove_file(&*self.path)
-            .and_then(|()| std::fs::File::open(directory)?.sync_all());
+        let removed =
+            host::files().remove(&self.path).and_then(|()| host::files().sync_directory(directory));
         removed.map_err(|source| DirectoryError::Io { path: self.path.to_path_buf(), source })
     }
 }

@@ -9,6 +9,7 @@
 //! The response is a [`HelloAnswer`], followed by an [`Introduction`] if the caller sent one. Every
 //! version ignores trailing bytes, which is how a version 6 voter accepts a newer one.
 
+use palisade_sidecar_metadata::host;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -53,7 +54,7 @@ impl Introduction {
     pub(super) fn new(address: Option<OwnAddress>) -> Introduction {
         let (version_newest, layout) =
             (PROTOCOL_VERSION_NEWEST, palisade_sidecar_metadata::state::NEWEST_LAYOUT);
-        Introduction { version_newest, layout, run: Uuid::new_v4(), address }
+        Introduction { version_newest, layout, run: host::random_uuid(), address }
     }
 }
 

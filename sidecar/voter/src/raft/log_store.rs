@@ -9,7 +9,6 @@
 
 use std::fmt::Debug;
 use std::ops::{Bound, RangeBounds};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
@@ -17,6 +16,9 @@ use std::time::Duration;
 
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{LogId, LogState, OptionalSend, RaftLogReader, StorageError, StorageIOError, Vote};
+use palisade_sidecar_metadata::host;
+use palisade_sidecar_metadata::host::files::Mode;
+use palisade_sidecar_metadata::host::task::spawn_blocking;
 use palisade_sidecar_metadata::state::{DecodeError, encode};
 use redb::{
     Database, Durability, ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction,
@@ -25,6 +27,7 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use super::commit_mark::CommitMark;
+use super::log_file;
 use super::snapshot_coverage::SnapshotCoverage;
 use super::state_machine::StateMachine;
 use super::stored::{self, Stored};
@@ -115,19 +118,16 @@ fn commits_in(state: &impl ReadableTable<&'static str, &'static [u8]>) -> Result
 
 /// Creates the file under a temporary name, because a half-created file would never open again.
 fn create(path: &Path) -> Result<(), StoreError> {
-    let temporary = path.with_extension("new");
+    let (files, temporary) = (host::files(), path.with_extension("new"));
     // Discard the remains of an earlier attempt.
-    if temporary.try_exists().map_err(redb::StorageError::from)? {
-        std::fs::remove_file(&temporary).map_err(redb::StorageError::from)?;
+    if files.exists(&temporary).map_err(redb::StorageError::from)? {
+        files.remove(&temporary).map_err(redb::StorageError::from)?;
     }
     // The log has the hashes of the users' tokens. redb fills an empty file.
-    let private =
-        std::fs::File::options().write(true).create_new(true).mode(0o600).open(&temporary);
-    drop(private.map_err(redb::StorageError::from)?);
-    LogStore::on(Database::create(&temporary)?)?.close();
-    std::fs::rename(&temporary, path).map_err(redb::StorageError::from)?;
-    let directory = path.parent().expect("a file has a parent directory");
-    let synced = std::fs::File::open(directory).and_then(|directory| directory.sync_all());
+    drop(files.open(&temporary, Mode::UpdatePrivate).map_err(redb::StorageError::from)?);
+    LogStore::on(log_file::create(&temporary)?)?.close();
+    files.rename(&temporary, path).map_err(redb::StorageError::from)?;
+    let synced = files.sync_directory(path.parent().expect("a file has a parent directory"));
     Ok(synced.map_err(redb::StorageError::from)?)
 }
 
@@ -137,7 +137,7 @@ impl LogStore {
     pub(crate) fn open(path: &Path) -> Result<LogStore, StoreError> {
         let opened = CommitMark::open(&path.with_extension("commits"));
         let (mark, noted) = opened.map_err(redb::StorageError::from)?;
-        if !path.try_exists().map_err(redb::StorageError::from)? {
+        if !host::files().exists(path).map_err(redb::StorageError::from)? {
             if noted > 0 {
                 return Err(StoreError::RolledBack { found: 0, noted });
             }
@@ -145,7 +145,7 @@ impl LogStore {
         }
         let mut opening = Database::builder();
         opening.set_cache_size(CACHE_BYTES).set_check_integrity_on_open(true);
-        let database = opening.open(path)?;
+        let database = log_file::open(&opening, path)?;
         let found = commits_in(&database.begin_read()?.open_table(STATE)?)?;
         if found < noted {
             return Err(StoreError::RolledBack { found, noted });
@@ -222,7 +222,7 @@ impl LogStore {
         work: impl FnOnce(&Database) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreError> {
         let database = Arc::clone(&self.database);
-        tokio::task::spawn_blocking(move || {
+        spawn_blocking(move || {
             let database = database.read().unwrap_or_else(PoisonError::into_inner);
             work(database.as_ref().ok_or(StoreError::Closed)?)
         })

@@ -13,6 +13,7 @@ mod frame;
 mod halt;
 mod hello;
 mod history;
+mod log_file;
 mod log_store;
 mod message;
 mod network;

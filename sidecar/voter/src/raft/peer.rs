@@ -1,7 +1,7 @@
 //! Pooled connections to the other voters. Each starts with a handshake and carries one request at
 //! a time.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,6 +9,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::net::stream::Stream;
 use palisade_sidecar_metadata::wire::connector::Connector;
 use tokio::io::{AsyncWriteExt as _, BufWriter};
@@ -129,13 +130,12 @@ impl Connection {
 
     /// Waits until the peer closes the connection. A peer never sends unsolicited data.
     pub(crate) async fn closed(&self) {
-        while self.stream.socket().readable().await.is_ok() && !self.is_closed() {}
+        self.stream.interrupted().await;
     }
 
     /// Returns whether the peer has closed the connection or sent unsolicited data.
     fn is_closed(&self) -> bool {
-        let read = self.stream.socket().try_read(&mut [0]);
-        !matches!(read, Err(e) if e.kind() == io::ErrorKind::WouldBlock)
+        self.stream.is_interrupted()
     }
 }
 

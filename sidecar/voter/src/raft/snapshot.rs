@@ -10,14 +10,14 @@
 //! | n | the meta part, in postcard: last log id, membership, snapshot id |
 //! | m | the view: version byte, then postcard |
 
-use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use openraft::SnapshotMeta;
 use palisade_engine_format::order::IndirectSort as _;
+use palisade_sidecar_metadata::host;
+use palisade_sidecar_metadata::host::files::{File, Mode};
 use palisade_sidecar_metadata::state::{DecodeError, View};
 
 use super::directory::replace_file;
@@ -113,17 +113,17 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<(Meta, View), SnapshotError> {
 #[derive(Clone, Debug)]
 pub(crate) struct SnapshotFile {
     pub(crate) path: PathBuf,
-    file: Arc<File>,
+    file: Arc<dyn File>,
 }
 
 impl SnapshotFile {
     /// Reads the whole file.
     pub(crate) fn read(&self) -> Result<Vec<u8>, SnapshotError> {
         let at = |source| SnapshotError::Io { path: self.path.clone(), source };
-        let length = self.file.metadata().map_err(at)?.len();
+        let length = self.file.length().map_err(at)?;
         let length = usize::try_from(length).map_err(|error| at(io::Error::other(error)))?;
         let mut bytes = vec![0; length];
-        self.file.read_exact_at(&mut bytes, 0).map_err(at)?;
+        self.file.read(&mut bytes, 0).map_err(at)?;
         Ok(bytes)
     }
 }
@@ -140,9 +140,9 @@ pub(crate) fn store(
         .map_err(|source| SnapshotError::Io { path: path.clone(), source })?;
     for older in list(directory)?.into_iter().filter(|older| *older < path) {
         // A leftover file only wastes space, because only the newest is read.
-        let _ = fs::remove_file(older);
+        let _ = host::files().remove(&older);
     }
-    Ok(SnapshotFile { path, file: Arc::new(file) })
+    Ok(SnapshotFile { path, file: file.into() })
 }
 
 /// Loads the newest snapshot, if there is one.
@@ -151,9 +151,9 @@ pub(crate) fn store(
 /// from the log.
 pub(crate) fn load(directory: &Path) -> Result<Option<(Meta, View, SnapshotFile)>, SnapshotError> {
     let Some(path) = list(directory)?.pop() else { return Ok(None) };
-    let opened = File::open(&path);
+    let opened = host::files().open(&path, Mode::Read);
     let file = opened.map_err(|source| SnapshotError::Io { path: path.clone(), source })?;
-    let file = SnapshotFile { path: path.clone(), file: Arc::new(file) };
+    let file = SnapshotFile { path: path.clone(), file: file.into() };
     match decode(&file.read()?) {
         Ok((meta, view)) => Ok(Some((meta, view, file))),
         Err(error) => Err(SnapshotError::Damaged { path, source: Box::new(error) }),
@@ -163,13 +163,8 @@ pub(crate) fn load(directory: &Path) -> Result<Option<(Meta, View, SnapshotFile)
 /// Lists the snapshot files, oldest first.
 fn list(directory: &Path) -> Result<Vec<PathBuf>, SnapshotError> {
     let at = |source| SnapshotError::Io { path: directory.to_owned(), source };
-    let mut paths = Vec::new();
-    for file in fs::read_dir(directory).map_err(at)? {
-        let path = file.map_err(at)?.path();
-        if path.extension().is_some_and(|extension| extension == "snapshot") {
-            paths.push(path);
-        }
-    }
+    let mut paths = host::files().list(directory).map_err(at)?;
+    paths.retain(|path| path.extension().is_some_and(|extension| extension == "snapshot"));
     paths.sort_indirect();
     Ok(paths)
 }

@@ -11,6 +11,7 @@ use openraft::{
     EntryPayload, LogId, OptionalSend, RaftSnapshotBuilder, Snapshot, StorageError, StorageIOError,
     StoredMembership,
 };
+use palisade_sidecar_metadata::host::task::spawn_blocking;
 use palisade_sidecar_metadata::state::View;
 use tokio::sync::watch;
 
@@ -325,5 +326,5 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, SnapshotError> + Send + 'static,
 ) -> Result<T, SnapshotError> {
-    tokio::task::spawn_blocking(work).await?
+    spawn_blocking(work).await?
 }

@@ -4,13 +4,13 @@
 //! It never takes leadership from Raft metrics. Only a leader check allows it to renew a lease or
 //! to declare a node gone.
 
-use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use palisade_engine_format::order::IndirectSort as _;
+use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::state::{Command, Duty, NodeId, PartitionId, View};
 use palisade_sidecar_metadata::status::{
     Confirmed, DataLoad, NodeLoad, NotLeading as RoleNotLeading,

@@ -1,9 +1,8 @@
 //! The sessions that have loaded a position after its partition lost records. Any other session
 //! may still count the lost records, so it must not store a position there. No I/O.
 
-use std::collections::HashMap;
-
 use palisade_engine::groups::{Position, StreamView};
+use palisade_sidecar_metadata::host::HashMap;
 
 /// At this size the table is cleared. A forgotten session is refused once, and loads again.
 const ENTRIES_MAX: usize = 100_000;

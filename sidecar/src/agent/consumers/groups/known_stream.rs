@@ -1,7 +1,7 @@
 //! What the host of a stream's groups knows about that stream, and the lookups that refresh it.
 //! The knowledge may be out of date, but it never goes back to an older state.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use futures_util::stream::{self, Stream, StreamExt};
 use palisade_engine::groups::StreamView;
 use palisade_engine::id::{PartitionIndex, StreamId};
 use palisade_engine::{Engine, Freshness, LogBounds, PartitionId};
+use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::wire::data::{DataError, Watermarks};
 use tokio::time::{Instant, timeout_at};
 

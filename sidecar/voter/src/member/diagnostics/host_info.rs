@@ -5,14 +5,13 @@
 use std::path::Path;
 use std::time::Duration;
 
-use rustix::fs::statfs;
-use rustix::time::{ClockId, clock_gettime};
+use palisade_engine::io::clock::Clock as _;
+use palisade_sidecar_metadata::host;
+use palisade_sidecar_metadata::host::clock::HostClock;
 
 /// Returns this machine's wall clock, in milliseconds since the Unix epoch.
 pub(crate) fn wall_clock_ms() -> u64 {
-    let now = clock_gettime(ClockId::Realtime);
-    let millis = i128::from(now.tv_sec) * 1000 + i128::from(now.tv_nsec) / 1_000_000;
-    u64::try_from(millis).unwrap_or(0)
+    HostClock.wall().0 / 1000
 }
 
 /// Returns how far another clock is ahead of this one, assuming that it was read halfway through
@@ -27,8 +26,8 @@ pub(crate) fn clock_ahead_ms(theirs_ms: u64, round_trip: Duration) -> i64 {
 /// distinguished.
 pub(crate) fn file_system(path: &Path) -> String {
     // These are the kernel's magic numbers. Source: statfs(2).
-    let kind = match statfs(path) {
-        Ok(found) => match u64::try_from(found.f_type).unwrap_or(0) {
+    let kind = match host::files().magic_number(path) {
+        Ok(found) => match found {
             0x0102_1994 => "tmpfs",
             0x8584_58f6 => "ramfs",
             0x6969 => "nfs",

@@ -1,11 +1,12 @@
 //! Records which nodes have contacted this voter recently. Without a leader there are no sessions,
 //! so this is the only sign that a node is alive. Nodes then try every voter at each renewal.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use palisade_engine_format::order::CollectTree as _;
+use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::state::NodeId;
 use tokio::time::Instant;
 

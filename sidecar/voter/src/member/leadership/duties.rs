@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use openraft::ServerState;
 use openraft::error::{InitializeError, RaftError};
+use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::state::{
     ADMISSION, CANARY_INTERVAL, Command, MANUAL, OperationId, Proposal, StorageId,
 };
 use palisade_sidecar_metadata::status::Answer;
 use tokio::time::{Instant, sleep};
-use uuid::Uuid;
 
 use crate::member::context::VoterContext;
 use crate::member::membership::members::Members;
@@ -92,7 +92,7 @@ pub(crate) async fn run_leader_duties(voter: Arc<VoterContext>) {
             Some(_) if voter.node.view().cluster.is_none() => {
                 if let Some(voters) = all_storages(&voter) {
                     require_manual_admission(&voter).await;
-                    let command = Command::FormCluster { cluster: Uuid::new_v4(), voters };
+                    let command = Command::FormCluster { cluster: host::random_uuid(), voters };
                     propose_own(&voter, command, timings.lease).await;
                 }
                 sleep(timings.heartbeat).await;

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use openraft::raft::AppendEntriesRequest;
+use palisade_sidecar_metadata::host::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use super::members::Members;
@@ -30,7 +31,7 @@ pub(crate) async fn run_digests(voter: Arc<VoterContext>) {
             if index <= voter.digests.index_last() {
                 continue;
             }
-            let digested = tokio::task::spawn_blocking(move || (digester.digest(view), digester));
+            let digested = spawn_blocking(move || (digester.digest(view), digester));
             let digest;
             (digest, digester) = match digested.await {
                 Ok(digested) => digested,

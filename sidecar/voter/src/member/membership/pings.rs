@@ -1,13 +1,13 @@
 //! Pings the other members on dedicated connections, so that every voter knows which voters are
 //! live without asking a leader. The set of pinged members follows the membership.
 
-use std::collections::HashMap;
 use std::convert::Infallible;
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use palisade_sidecar_metadata::host::HashMap;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -23,7 +23,7 @@ const HANDSHAKE_CHECK_INTERVAL: Duration = Duration::from_secs(3);
 pub(crate) async fn run_pings(voter: Arc<VoterContext>) {
     let mut metrics = voter.node.metrics();
     let mut pings = JoinSet::new();
-    let mut running: HashMap<String, (Member, AbortHandle)> = HashMap::new();
+    let mut running: HashMap<String, (Member, AbortHandle)> = HashMap::default();
     loop {
         let members = voter.members();
         voter.peers.retain(|id| members.by_id(id).is_some());
