@@ -139,7 +139,16 @@ impl IdentityFile {
     /// Locks the directory for the node `name`, and durably increments the incarnation.
     pub(crate) fn open(directory: &Path, name: &str) -> Result<IdentityFile, IdentityError> {
         let files = host::files();
-        files.create_directories(directory).map_err(|source| io_error(directory, source))?;
+        match files.create_durable_directories(directory) {
+            // Like the engine, accept a parent that may be written but not opened for a sync.
+            Err(error)
+                if error.kind() == io::ErrorKind::PermissionDenied
+                    && files.is_directory(directory).is_ok() =>
+            {
+                tracing::debug!(%error, "cannot sync a parent directory; assuming it is durable");
+            }
+            created => created.map_err(|source| io_error(directory, source))?,
+        }
         let lock_path = directory.join(LOCK_NAME);
         let lock = files.lock(&lock_path).map_err(|source| io_error(&lock_path, source))?;
         let lock = lock.ok_or(IdentityError::Locked { path: lock_path })?;
