@@ -45,6 +45,9 @@ struct Arguments {
     /// Runs queues and keyed state in place of logs.
     #[arg(long, conflicts_with = "copied")]
     queues: bool,
+    /// Run real voters, node agents and clients instead of stand-ins.
+    #[arg(long, conflicts_with_all = ["copied", "queues"])]
+    full: bool,
     /// How many seeds run at once [default: one per core].
     #[arg(long, value_name = "N")]
     threads: Option<NonZeroUsize>,
@@ -63,6 +66,8 @@ struct Total {
     failures: Vec<(u64, String, Vec<String>)>,
     replayed: u64,
     differed: Vec<u64>,
+    /// Combines the seeds in any order, for a comparison with another process.
+    fingerprint: u64,
     reached: Coverage,
     on_abstract: Tally,
     on_engines: Tally,
@@ -87,6 +92,7 @@ impl Tally {
 impl Total {
     fn add(&mut self, outcome: Outcome) {
         self.seeds += 1;
+        self.fingerprint ^= outcome.fingerprint;
         self.virtual_time += outcome.virtual_time;
         self.operations += outcome.operations;
         self.reached.add(outcome.reached);
@@ -127,6 +133,7 @@ impl Total {
             "failures": failures,
             "replayed": self.replayed,
             "replayed_equal": self.differed.is_empty(),
+            "fingerprint": format!("{:016x}", self.fingerprint),
             "mutations": self.mutations().run,
             "caught": self.mutations().caught,
             "paper_mutations": self.on_abstract.run,
@@ -143,6 +150,7 @@ fn run_seeds(arguments: &Arguments, threads: usize) -> Total {
     let (total, started) = (Mutex::new(Total::default()), AtomicU64::new(0));
     let run = |seed| match arguments.queues {
         true => simulate_queues(seed, None),
+        false if arguments.full => simulate_full(seed),
         false => simulate(seed, arguments.copied),
     };
     let work = || {
@@ -172,10 +180,31 @@ fn run_seeds(arguments: &Arguments, threads: usize) -> Total {
     total
 }
 
+fn simulate_full(seed: u64) -> Outcome {
+    let report = palisade_testkit::simulate(seed);
+    let mut trace = report.events;
+    trace.push(format!("replay: simulate --full --seeds 1 --first-seed {seed}"));
+    Outcome {
+        seed,
+        virtual_time: report.virtual_time,
+        operations: report.acknowledged as u64,
+        faults: report.faults,
+        reached: Coverage {
+            self_elections: report.self_elections,
+            redelivered_by_successors: report.redelivered_by_successors,
+            dead_letters: report.dead_letters,
+            ..Coverage::default()
+        },
+        failures: report.violations.into_iter().map(|what| (what, trace.clone())).collect(),
+        fingerprint: report.fingerprint,
+    }
+}
+
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let threads = arguments.threads.or(std::thread::available_parallelism().ok());
     let mut total = run_seeds(&arguments, threads.map_or(1, NonZeroUsize::get));
+    total.differed.iter().for_each(|seed| eprintln!("seed {seed}: a second run took other steps"));
     if arguments.mutations {
         total.on_abstract = Tally::of(&Rule::ALL.map(mutate_abstract));
         total.on_engines =

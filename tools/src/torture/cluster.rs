@@ -4,19 +4,18 @@
 use std::collections::BTreeMap;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use palisade_cli::TortureArgs;
-use palisade_cluster::{Member, Members};
-use palisade_sidecar::admin::{AdminAnswer, AdminClient, CanStop, UserRequest};
+use palisade_cluster::Members;
+use palisade_sidecar::admin::{AdminAnswer, AdminClient, UserRequest};
 use palisade_sidecar::client::{DataClient, DataClientConfig};
 use palisade_sidecar::security::UserChange;
+use palisade_workload::clients::QUEUE;
+use palisade_workload::target::{ADMIN_DEADLINE, Target, until};
 
 use super::certificates::Certificates;
-use super::clients::QUEUE;
 use super::network::PrivateNetwork;
-use super::until;
 use crate::local::own_command;
 
 /// The indexes of the processes.
@@ -25,8 +24,6 @@ pub(super) const NODES: [usize; 3] = [3, 4, 5];
 
 /// Short enough for many faults a minute, and long enough for a slow disk.
 const TIMINGS: &str = "lease=2s,node-silent=1s,election-min=250ms,election-max=400ms";
-
-pub(super) const ADMIN_DEADLINE: Duration = Duration::from_secs(2);
 
 pub(super) struct Cluster {
     pub(super) members: Members,
@@ -82,13 +79,6 @@ impl Cluster {
         network.cut_off(index.map(|index| (index, ports(index))), self.members.len())
     }
 
-    pub(super) fn new_client(&self) -> DataClient {
-        DataClient::with_credentials(
-            DataClientConfig::new(self.members.data_addresses()),
-            self.certificates.as_ref().map(|it| it.client.clone()).unwrap_or_default(),
-        )
-    }
-
     /// With TLS, creates the clients' user, and waits until every node knows it.
     pub(super) async fn create_user(&self) -> anyhow::Result<()> {
         let Some(Certificates { user, client, .. }) = &self.certificates else { return Ok(()) };
@@ -134,19 +124,25 @@ impl Cluster {
         let leader = self.admin.status(ADMIN_DEADLINE).await.ok()?.majority.leader?;
         self.members.iter().position(|member| member.name == leader)
     }
+}
 
-    /// Fails if a process has ended by itself.
-    pub(super) fn check_running(&mut self) -> anyhow::Result<()> {
-        self.members.iter_mut().try_for_each(|member| member.process.check_running())
+impl Target for Cluster {
+    fn admin(&self) -> &AdminClient {
+        &self.admin
     }
 
-    /// Fails unless the cluster could lose any one process.
-    pub(super) async fn check_redundant(&self) -> anyhow::Result<()> {
-        for Member { name, .. } in self.members.iter() {
-            if let CanStop::No(refusal) = self.admin.can_stop(name, ADMIN_DEADLINE).await? {
-                bail!("the cluster could not lose {name}: {refusal:?}");
-            }
-        }
-        Ok(())
+    fn new_client(&self) -> DataClient {
+        DataClient::with_credentials(
+            DataClientConfig::new(self.members.data_addresses()),
+            self.certificates.as_ref().map(|it| it.client.clone()).unwrap_or_default(),
+        )
+    }
+
+    fn names(&self) -> Vec<String> {
+        self.members.iter().map(|member| member.name.clone()).collect()
+    }
+
+    fn check_running(&mut self) -> anyhow::Result<()> {
+        self.members.iter_mut().try_for_each(|member| member.process.check_running())
     }
 }

@@ -3,7 +3,6 @@
 //! starts.
 
 mod certificates;
-mod clients;
 mod cluster;
 mod faults;
 mod network;
@@ -18,10 +17,10 @@ use std::time::Duration;
 use anyhow::Context;
 use palisade_cli::TortureArgs;
 use palisade_sidecar::client::Durability;
+use palisade_workload::clients::Clients;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
-use self::clients::Clients;
 use self::cluster::Cluster;
 use self::faults::{Fault, Injector};
 use self::network::PrivateNetwork;
@@ -31,8 +30,8 @@ use crate::local::Scratch;
 use crate::outcome::Outcome;
 use crate::signals::StopSignals;
 
-/// How long the cluster may take to form, or to recover from a fault.
-const RECOVERY_WAIT: Duration = Duration::from_secs(120);
+/// The pause between two appends of one writer. The history of the whole run stays in memory.
+const PACE: Duration = Duration::from_millis(5);
 
 pub(crate) fn run(args: &TortureArgs, json: bool) -> anyhow::Result<Outcome> {
     // This may replace the process, so it comes before anything is started.
@@ -99,7 +98,7 @@ async fn torture(
     for (fault, ..) in &faults {
         *verdict.faults_by_kind.entry(*fault).or_default() += 1;
     }
-    clients.finish_and_check(&cluster, &mut verdict).await;
+    verdict.add(clients.finish_and_check(&cluster).await);
     drop(cluster);
 
     verdict.conclude();
@@ -151,23 +150,12 @@ async fn start(
     let timeline = Timeline::new(cluster.node_names().await?);
     cluster.create_user().await?;
     let durability = if args.break_rule { Durability::Local } else { Durability::Committed };
-    let clients = Clients::start(&mut cluster, durability, seed).await?;
+    let clients = Clients::start(&mut cluster, durability, PACE, seed).await?;
     Ok((cluster, timeline, clients))
 }
 
 fn keep_evidence(scratch: Scratch) {
     eprintln!("the data and the logs stay in {}", scratch.keep().display());
-}
-
-/// Polls `attempt` until it succeeds. After [`RECOVERY_WAIT`], returns its last error.
-async fn until<T>(mut attempt: impl AsyncFnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
-    let deadline = Instant::now() + RECOVERY_WAIT;
-    loop {
-        match attempt().await {
-            Err(_) if Instant::now() < deadline => sleep(Duration::from_millis(50)).await,
-            ended => return ended.with_context(|| format!("gave up after {RECOVERY_WAIT:?}")),
-        }
-    }
 }
 
 #[cfg(test)]

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use palisade_process::quantities::counted;
-use palisade_workload::log_history::LogFault;
-use palisade_workload::queue_history::QueueRule;
+use palisade_workload::clients::Checked;
 use serde::Serialize;
 
 use super::faults::Fault;
@@ -17,7 +16,7 @@ pub(super) struct Verdict {
     pub(super) seed: u64,
     pub(super) runtime_s: u64,
     /// The records of the streams and of the queue.
-    pub(super) acknowledged: usize,
+    acknowledged: usize,
     lost: usize,
     duplicated: usize,
     reordered: usize,
@@ -42,27 +41,12 @@ impl Verdict {
         Verdict { seed, ..Verdict::default() }
     }
 
-    pub(super) fn add(&mut self, partition: &str, faults: Vec<(LogFault, String)>) {
-        for (fault, text) in faults {
-            match fault {
-                LogFault::Lost => self.lost += 1,
-                LogFault::Duplicated => self.duplicated += 1,
-                LogFault::Reordered => self.reordered += 1,
-                LogFault::Unexpected => {}
-            }
-            self.violations.push(format!("{partition}: {text}"));
-        }
-    }
-
-    pub(super) fn add_queue(&mut self, coverage: [usize; 3], violations: Vec<(QueueRule, String)>) {
-        let [sent, redelivered_after_failover, dead_lettered] = coverage;
+    pub(super) fn add(&mut self, checked: Checked) {
+        let [sent, redelivered_after_failover, dead_lettered] = checked.queue_coverage;
         self.queue = QueueCoverage { sent, redelivered_after_failover, dead_lettered };
-        self.acknowledged += sent;
-        for (rule, text) in violations {
-            self.lost += usize::from(rule == QueueRule::Finished);
-            self.duplicated += usize::from(rule == QueueRule::AcknowledgementIsFinal);
-            self.violations.push(format!("the queue breaks the rule {rule:?}: {text}"));
-        }
+        (self.acknowledged, self.lost) = (checked.acknowledged, checked.lost);
+        (self.duplicated, self.reordered) = (checked.duplicated, checked.reordered);
+        self.violations.extend(checked.violations);
     }
 
     pub(super) fn conclude(&mut self) {

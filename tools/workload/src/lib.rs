@@ -3,10 +3,12 @@
 //!
 //! This crate is internal to those. Its API may change.
 
+pub mod clients;
 pub mod log_history;
 pub mod log_workload;
 pub mod queue_history;
 pub mod queue_workload;
+pub mod target;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

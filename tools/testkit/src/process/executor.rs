@@ -1,0 +1,184 @@
+//! Runs a process's tokio runtime as a part of the simulation.
+//!
+//! The runtime has a paused clock, a seed and no I/O driver. Each step moves its clock to the
+//! virtual time and runs its ready tasks. A step follows every input, every poll of the process's
+//! other tasks, and every virtual millisecond, because tokio does not reveal its next timer.
+
+use std::cell::{Cell, RefCell};
+use std::future::poll_fn;
+use std::rc::{Rc, Weak};
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::task::AtomicWaker;
+use palisade_engine_io::clock::Clock as _;
+use palisade_engine_io::runtime::{LocalFuture, Runtime, Turn};
+use palisade_engine_io::simulated::{SimulatedClock, TaskGroup};
+use palisade_sidecar_metadata::host::{self, HostFuture, SimulatedHost};
+use send_wrapper::SendWrapper;
+use tokio::task::coop::unconstrained;
+use tracing::Span;
+
+/// The resolution of tokio's timers.
+const TICK: Duration = Duration::from_millis(1);
+
+/// The rounds of ready tasks at one instant after which a process counts as spinning.
+const ROUNDS_MAX: usize = 100_000;
+
+/// The tasks of one process. `Clone` shares it.
+#[derive(Clone, Debug)]
+pub(super) struct Executor(Rc<State>);
+
+#[derive(Debug)]
+struct State {
+    /// `None` once the process is killed.
+    runtime: RefCell<Option<tokio::runtime::Runtime>>,
+    group: TaskGroup,
+    host: Weak<dyn SimulatedHost>,
+    clock: SimulatedClock,
+    stepped_at: Cell<Duration>,
+    input: Input,
+    span: Span,
+}
+
+impl Executor {
+    pub(super) fn start(
+        group: TaskGroup,
+        clock: SimulatedClock,
+        host: Weak<dyn SimulatedHost>,
+        span: Span,
+    ) -> Executor {
+        let (runtime, input) = (RefCell::new(Some(seeded::runtime())), Input::default());
+        let (stepped_at, mut tick) = (Cell::new(clock.now().monotonic_raw), group.sleep(TICK));
+        let state = State {
+            runtime,
+            group: group.clone(),
+            host,
+            clock,
+            stepped_at,
+            input: input.clone(),
+            span,
+        };
+        let executor = Executor(Rc::new(state));
+        executor.spawn(Box::pin(poll_fn(move |context| {
+            input.0.register(context.waker());
+            while tick.poll_unpin(context).is_ready() {
+                tick = group.sleep(TICK);
+            }
+            Poll::Pending
+        })));
+        executor
+    }
+
+    pub(super) fn input(&self) -> &Input {
+        &self.0.input
+    }
+
+    /// Drops all tasks. `disconnect` comes first, so that no destructor reaches a disk or a peer.
+    pub(super) fn kill(&self, disconnect: impl FnOnce()) {
+        let Some(runtime) = self.0.runtime.take() else { return };
+        let handle = runtime.handle().clone();
+        let _context = (self.0.host.upgrade().map(host::enter), handle.enter());
+        disconnect();
+        runtime.shutdown_background();
+    }
+
+    fn step(&self, poll: impl FnOnce() -> Poll<()>) -> Poll<()> {
+        let State { runtime, host, clock, stepped_at, span, .. } = &*self.0;
+        let (Some(runtime), Some(host)) = (&*runtime.borrow(), host.upgrade()) else {
+            return Poll::Ready(());
+        };
+        let (_context, now) = ((host::enter(host), span.enter()), clock.now().monotonic_raw);
+        runtime.block_on(unconstrained(async {
+            // The first poll moves the clock. The rest is a yield, which follows anyway.
+            tokio::time::advance(now - stepped_at.replace(now)).now_or_never();
+            let polled = poll();
+            for _ in 0..ROUNDS_MAX {
+                tokio::task::yield_now().await;
+                if !seeded::has_ready_tasks(runtime) {
+                    return polled;
+                }
+            }
+            panic!("a task spins without waiting, so the virtual time cannot advance");
+        }))
+    }
+}
+
+impl Runtime for Executor {
+    fn spawn(&self, mut task: LocalFuture<()>) {
+        let executor = self.clone();
+        self.0
+            .group
+            .spawn(Box::pin(poll_fn(move |context| executor.step(|| task.poll_unpin(context)))));
+    }
+
+    fn sleep(&self, duration: Duration) -> LocalFuture<()> {
+        self.0.group.sleep(duration)
+    }
+
+    fn turn(&self) -> Turn {
+        self.0.group.turn()
+    }
+}
+
+/// Lets tokio's tasks wait for the simulated disk and network. Waking such a task does not run it,
+/// so its waker must also ask for a step.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Input(Arc<AtomicWaker>);
+
+impl Input {
+    pub(super) fn poll<F: Future + Unpin>(
+        &self,
+        mut future: F,
+        context: &Context<'_>,
+    ) -> Poll<F::Output> {
+        let waker = Waker::from(Arc::new(InputWaker(context.waker().clone(), self.0.clone())));
+        future.poll_unpin(&mut Context::from_waker(&waker))
+    }
+
+    pub(super) fn wait_for<T>(&self, future: impl Future<Output = T> + 'static) -> HostFuture<T> {
+        let (input, mut future) = (self.clone(), SendWrapper::new(Box::pin(future)));
+        Box::pin(poll_fn(move |context| input.poll(&mut *future, context)))
+    }
+}
+
+struct InputWaker(Waker, Arc<AtomicWaker>);
+
+impl Wake for InputWaker {
+    fn wake(self: Arc<Self>) {
+        self.0.wake_by_ref();
+        self.1.wake();
+    }
+}
+
+#[cfg(tokio_unstable)]
+mod seeded {
+    use tokio::runtime::{Builder, RngSeed, Runtime, UnhandledPanic};
+
+    pub(super) fn runtime() -> Runtime {
+        let mut builder = Builder::new_current_thread();
+        builder.enable_time().start_paused(true).unhandled_panic(UnhandledPanic::ShutdownRuntime);
+        builder.rng_seed(RngSeed::from_bytes(&fastrand::u64(..).to_le_bytes()));
+        builder.build().expect("a runtime without I/O needs nothing from the system")
+    }
+
+    pub(super) fn has_ready_tasks(runtime: &Runtime) -> bool {
+        let metrics = runtime.metrics();
+        metrics.global_queue_depth() + metrics.worker_local_queue_depth(0) > 0
+    }
+}
+
+#[cfg(not(tokio_unstable))]
+mod seeded {
+    use tokio::runtime::Runtime;
+
+    pub(super) fn runtime() -> Runtime {
+        panic!("tokio cannot be seeded in this build; add `--cfg tokio_unstable` to RUSTFLAGS")
+    }
+
+    pub(super) fn has_ready_tasks(_: &Runtime) -> bool {
+        unreachable!("no runtime can be built")
+    }
+}

@@ -1,0 +1,76 @@
+//! The virtual time and the network of one seed, on a thread of their own.
+
+use std::fmt;
+use std::net::Ipv4Addr;
+
+use palisade_engine_io::clock::Clock as _;
+use palisade_engine_io::simulated::network::with_byte_streams;
+use palisade_engine_io::simulated::{
+    SimulatedClock, SimulatedMachine, SimulatedNetwork, SimulatedRuntime,
+};
+use tokio::sync::oneshot;
+use tracing::subscriber::DefaultGuard;
+use tracing_subscriber::fmt::format::Writer;
+use tracing_subscriber::fmt::time::FormatTime;
+
+use crate::process::Process;
+
+/// A filter such as `info`. With it, the processes log to standard error.
+const LOG_VARIABLE: &str = "PALISADE_SIMULATION_LOG";
+
+const STACK_BYTES: usize = 16 << 20;
+
+pub(crate) struct World {
+    pub(crate) runtime: SimulatedRuntime,
+    network: SimulatedNetwork,
+}
+
+impl World {
+    /// Runs `main` on a new thread, so that no thread-local state carries over from another seed.
+    /// A panic becomes an error.
+    pub(crate) fn run<T: Send + 'static>(
+        seed: u64,
+        main: impl FnOnce(&World) -> T + Send + 'static,
+    ) -> Result<T, String> {
+        let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(move || {
+            let runtime = SimulatedRuntime::new(seed);
+            fastrand::seed(runtime.fork_random().u64(..));
+            let _log = start_log(SimulatedClock::new(&runtime));
+            main(&World { network: with_byte_streams(&runtime), runtime })
+        });
+        thread.map_err(|error| format!("cannot start a thread: {error}"))?.join().map_err(|panic| {
+            let text = panic.downcast_ref::<String>().map(String::as_str);
+            format!("a panic: {}", text.or(panic.downcast_ref().copied()).unwrap_or("no message"))
+        })
+    }
+
+    /// The addresses are on loopback, so a stray real socket could reach no other host.
+    pub(crate) fn machine(&self, number: u8) -> SimulatedMachine {
+        SimulatedMachine::new(&self.runtime, &self.network, Ipv4Addr::new(127, 0, 1, number).into())
+    }
+
+    /// Runs the simulation until `main` has ended, in a new process.
+    pub(crate) fn block_on<T: 'static>(
+        &self,
+        machine: &SimulatedMachine,
+        main: impl Future<Output = T> + 'static,
+    ) -> T {
+        let (sender, result) = oneshot::channel();
+        let _process = Process::start(machine, "clients", async { drop(sender.send(main.await)) });
+        self.runtime.block_on(result).expect("nothing kills this process")
+    }
+}
+
+fn start_log(clock: SimulatedClock) -> Option<DefaultGuard> {
+    let log = tracing_subscriber::fmt().with_env_filter(std::env::var(LOG_VARIABLE).ok()?);
+    let log = log.with_timer(VirtualTime(clock)).with_ansi(false).with_writer(std::io::stderr);
+    Some(tracing::subscriber::set_default(log.finish()))
+}
+
+struct VirtualTime(SimulatedClock);
+
+impl FormatTime for VirtualTime {
+    fn format_time(&self, out: &mut Writer<'_>) -> fmt::Result {
+        write!(out, "{:.6}", self.0.now().boottime.as_secs_f64())
+    }
+}
