@@ -105,3 +105,10 @@ fn search_by_time_gets_memory_for_a_large_group() {
         Run::new(seed, Machine::simulated(seed), false).complete();
     }
 }
+
+/// In this seed, a table needs more zeros at the deletion that should end a full disk.
+#[test]
+fn table_leaves_the_reserve_to_the_collection() {
+    const SEED: u64 = 820_000_526;
+    assert!(Run::new(SEED, Machine::simulated(SEED), false).complete().contains("full disk"));
+}

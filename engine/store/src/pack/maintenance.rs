@@ -107,6 +107,7 @@ impl Store {
             Ok(space) => self.shared.space.update(space),
             Err(error) => tracing::warn!(%error, "cannot measure the free disk space"),
         }
+        self.shared.table.is_space_short.set(self.shared.space.pressure() != Pressure::None);
     }
 
     pub(super) fn request_compaction(self: &Rc<Self>) {

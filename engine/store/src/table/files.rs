@@ -53,7 +53,7 @@ impl TableFiles {
             let (end, allocated_end, snapshot_due_at) = Default::default();
             let mut table = TableFiles { files, version, end, allocated_end, snapshot_due_at };
             table.write_snapshot(io, state).await?;
-            table.reserve(io, 0).await?;
+            table.reserve(io, 0, false).await?;
             table.sync().await?;
             Ok(table)
         };
@@ -127,10 +127,18 @@ impl TableFiles {
     }
 
     /// Ensures that the files have the blocks for a commit of `bytes`. An error leaves the table
-    /// unchanged.
-    pub(super) async fn reserve(&mut self, io: &FileIo, bytes: usize) -> Result<(), DiskError> {
+    /// unchanged. When space is short, a whole step could take what a rewrite of a pack needs.
+    pub(super) async fn reserve(
+        &mut self,
+        io: &FileIo,
+        bytes: usize,
+        is_space_short: bool,
+    ) -> Result<(), DiskError> {
         let needed_end = self.end.plus(bytes as u64);
-        let mut step_bytes = SLACK_BYTES;
+        let mut step_bytes = match is_space_short {
+            true => (bytes as u64).next_power_of_two().clamp(SMALL_STEP_BYTES, SLACK_BYTES),
+            false => SLACK_BYTES,
+        };
         while needed_end.plus(SLACK_BYTES / 2) > self.allocated_end {
             // Whole steps, so that a restart on a full disk takes no more space than it frees.
             let end = Position((self.allocated_end.0 + 1).next_multiple_of(step_bytes));

@@ -42,6 +42,8 @@ pub(crate) struct Table {
     end_mark: Cell<Option<EndMark>>,
     queued: RefCell<(Vec<TableChange>, Rc<Outcome>)>,
     is_committing: Cell<bool>,
+    /// Whether the disk was nearly full at the last measurement.
+    pub(crate) is_space_short: Cell<bool>,
 }
 
 impl Table {
@@ -58,6 +60,7 @@ impl Table {
             end_mark: Cell::new(None),
             queued: RefCell::default(),
             is_committing: Cell::new(false),
+            is_space_short: Cell::new(false),
         })
     }
 
@@ -180,7 +183,7 @@ impl Table {
             let entries =
                 changes.iter().zip(&patches).map(|(it, patch)| it.as_entry(patch.as_deref()));
             let commit = open.encode(entries.collect(), false);
-            match open.reserve(&self.io, commit.len()).await {
+            match open.reserve(&self.io, commit.len(), self.is_space_short.get()).await {
                 Ok(()) => break commit,
                 // Most of the files is obsolete commits, whose space a snapshot frees.
                 Err(error) if error.is_full() && !is_new && self.room().await?.is_some() => {

@@ -150,8 +150,8 @@ struct OpenFile {
 }
 
 impl OpenFile {
-    /// Reads the blocks around `bytes` at `position`, with zeros beyond the end of the file. Returns
-    /// their position, their content, and where those bytes are in it.
+    /// Reads the blocks around `bytes` at `position`, with zeros beyond the end of the file.
+    /// Returns their position, their content, and where those bytes are in it.
     fn blocks(&self, position: u64, bytes: usize) -> io::Result<(Position, Extent, Range<usize>)> {
         let skipped = usize::try_from(position).map_err(io::Error::other)? % BLOCK_BYTES;
         let start = Position(position - skipped as u64);
