@@ -14,6 +14,8 @@ pub enum Mode {
     Update,
     /// Only the owner may read a file that this creates.
     UpdatePrivate,
+    /// Like `UpdatePrivate`, but fails if the name exists, even as a symbolic link.
+    CreatePrivate,
     Truncate,
 }
 

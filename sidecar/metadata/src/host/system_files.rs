@@ -20,8 +20,8 @@ impl FileSystem for SystemFiles {
     fn open(&self, path: &Path, mode: Mode) -> io::Result<Box<dyn File>> {
         let (mut options, writes) = (fs::File::options(), mode != Mode::Read);
         options.read(true).write(writes).create(writes).truncate(mode == Mode::Truncate);
-        if mode == Mode::UpdatePrivate {
-            options.mode(0o600);
+        if matches!(mode, Mode::UpdatePrivate | Mode::CreatePrivate) {
+            options.mode(0o600).create_new(mode == Mode::CreatePrivate);
         }
         Ok(Box::new(options.open(path)?))
     }

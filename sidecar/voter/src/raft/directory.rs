@@ -142,6 +142,7 @@ impl VoterDirectory {
         if matches!(files.is_directory(path), Ok(false)) {
             return Err(DirectoryError::NotADirectory { path: path.to_owned() });
         }
+        // A voter whose directory vanished in a power loss would have forgotten its votes.
         files.create_durable_directories(&path.join("snapshots")).map_err(at(path))?;
         let lock_path = path.join("lock");
         let lock = files.lock(&lock_path).map_err(at(&lock_path))?;

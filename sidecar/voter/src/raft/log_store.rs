@@ -124,7 +124,7 @@ fn create(path: &Path) -> Result<(), StoreError> {
         files.remove(&temporary).map_err(redb::StorageError::from)?;
     }
     // The log has the hashes of the users' tokens. redb fills an empty file.
-    drop(files.open(&temporary, Mode::UpdatePrivate).map_err(redb::StorageError::from)?);
+    drop(files.open(&temporary, Mode::CreatePrivate).map_err(redb::StorageError::from)?);
     LogStore::on(log_file::create(&temporary)?)?.close();
     files.rename(&temporary, path).map_err(redb::StorageError::from)?;
     let synced = files.sync_directory(path.parent().expect("a file has a parent directory"));

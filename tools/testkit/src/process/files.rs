@@ -72,7 +72,7 @@ impl FileSystem for Files {
         let device = self.device.clone();
         let open_mode = match mode {
             Mode::Read => OpenMode::Read,
-            _ if self.exists(path)? => OpenMode::Write,
+            _ if self.exists(path)? && mode != Mode::CreatePrivate => OpenMode::Write,
             _ => OpenMode::CreateNew,
         };
         let file = device.call(device.disk.open(path, open_mode))?;
