@@ -48,6 +48,9 @@ struct Skew {
 
 impl Skew {
     fn reading_at(&self, now: Duration) -> Duration {
+        if self.drift_ppm == 0 {
+            return self.reading_then + now.saturating_sub(self.since);
+        }
         let passed = i128::try_from(now.saturating_sub(self.since).as_nanos()).expect("fits");
         let skewed = passed * (MILLION + i128::from(self.drift_ppm)) / MILLION;
         self.reading_then + Duration::from_nanos(u64::try_from(skewed.max(0)).expect("fits"))
@@ -128,9 +131,10 @@ impl SimulatedClock {
 
 impl Clock for SimulatedClock {
     fn now(&self) -> ClockReading {
+        let (skews, now) = (self.skews(), self.virtual_time.now());
         ClockReading {
-            boottime: self.reading(SimulatedClockKind::Boottime),
-            monotonic_raw: self.reading(SimulatedClockKind::MonotonicRaw),
+            boottime: skews[SimulatedClockKind::Boottime as usize].reading_at(now),
+            monotonic_raw: skews[SimulatedClockKind::MonotonicRaw as usize].reading_at(now),
         }
     }
 

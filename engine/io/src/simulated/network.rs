@@ -17,7 +17,10 @@ use super::runtime::{Scheduler, SimulatedRuntime};
 use super::transport::SimulatedTransport;
 
 /// The default range of a frame's latency.
-const DELAY_DEFAULT: Range<Duration> = Duration::from_micros(30)..Duration::from_micros(500);
+pub const DELAY_DEFAULT: Range<Duration> = Duration::from_micros(30)..Duration::from_micros(500);
+
+/// The largest packet that passes a host which drops large ones.
+const SMALL_PACKET_BYTES: usize = 1_400;
 
 /// The first ephemeral port.
 const FIRST_FREE_PORT: u16 = 49_152;
@@ -143,6 +146,8 @@ pub(super) struct NetworkState {
     delays: HashMap<(IpAddr, IpAddr), Range<Duration>>,
     blocked: HashSet<(IpAddr, IpAddr)>,
     down: HashSet<IpAddr>,
+    pub(super) refusing: HashSet<IpAddr>,
+    dropping_large: HashSet<IpAddr>,
     /// The process that runs on each host, by number.
     processes: HashMap<IpAddr, u64>,
     free_port: u16,
@@ -204,6 +209,28 @@ pub fn with_byte_streams(runtime: &SimulatedRuntime) -> SimulatedNetwork {
     SimulatedNetwork { has_byte_streams: true, ..SimulatedNetwork::new(runtime) }
 }
 
+/// Makes `host` refuse connections from other hosts, and reset those that it has accepted. Its own
+/// connections to them still work.
+pub fn set_refusing(network: &SimulatedNetwork, host: IpAddr, is_refusing: bool) {
+    if is_refusing {
+        network.state().refusing.insert(host);
+        network.reset_links(|client, server| server == host && client != host);
+    } else {
+        network.state().refusing.remove(&host);
+    }
+}
+
+/// Makes the links of `host` drop large packets, as a wrong MTU does. TCP repeats such a packet,
+/// so it blocks the rest of its connection.
+pub fn set_dropping_large(network: &SimulatedNetwork, host: IpAddr, is_dropping: bool) {
+    if is_dropping {
+        network.state().dropping_large.insert(host);
+    } else {
+        network.state().dropping_large.remove(&host);
+        network.deliver_delayed();
+    }
+}
+
 impl SimulatedNetwork {
     /// Creates a network on which every host can reach every other host.
     #[must_use]
@@ -217,6 +244,8 @@ impl SimulatedNetwork {
             delays: HashMap::new(),
             blocked: HashSet::new(),
             down: HashSet::new(),
+            refusing: HashSet::new(),
+            dropping_large: HashSet::new(),
             processes: HashMap::new(),
             free_port: FIRST_FREE_PORT,
             last_id: 0,
@@ -263,11 +292,14 @@ impl SimulatedNetwork {
     /// Immediately resets both ends of every connection between two hosts. Frames in transit are
     /// lost.
     pub fn reset(&self, one: IpAddr, other: IpAddr) {
+        self.reset_links(|client, server| [(one, other), (other, one)].contains(&(client, server)));
+    }
+
+    fn reset_links(&self, is_chosen: impl Fn(IpAddr, IpAddr) -> bool) {
         let mut state = self.state.borrow_mut();
         let NetworkState { links, random, .. } = &mut *state;
         for link in links.values_mut() {
-            let hosts = (link.ends[0].address.ip(), link.ends[1].address.ip());
-            if hosts == (one, other) || hosts == (other, one) {
+            if is_chosen(link.ends[0].address.ip(), link.ends[1].address.ip()) {
                 for end in &mut link.ends {
                     end.transit.clear();
                     end.reset(random);
@@ -351,10 +383,15 @@ impl SimulatedNetwork {
             if !state.passes(hosts.0, hosts.1) {
                 return;
             }
-            let NetworkState { links, random, .. } = &mut *state;
+            let NetworkState { links, random, dropping_large, .. } = &mut *state;
+            let is_dropped = |packet: &Packet| {
+                matches!(packet, Packet::Frame(frame) if frame.len() > SMALL_PACKET_BYTES)
+                    && hosts.0 != hosts.1
+                    && (dropping_large.contains(&hosts.0) || dropping_large.contains(&hosts.1))
+            };
             let end = links.get_mut(&link_id).expect("just found").end(to);
             let mut is_refused = false;
-            while end.transit.front().is_some_and(|(arrival, _)| *arrival <= now) {
+            while end.transit.front().is_some_and(|(at, it)| *at <= now && !is_dropped(it)) {
                 let (_, packet) = end.transit.pop_front().expect("just seen");
                 is_refused |= receive_packet(end, packet, random);
             }

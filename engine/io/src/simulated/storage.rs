@@ -36,6 +36,18 @@ pub struct SimulatedStorage {
 struct Shared {
     scheduler: Rc<Scheduler>,
     state: RefCell<DiskState>,
+    /// While the device hangs, the operations that would have completed.
+    held: RefCell<Option<Vec<u64>>>,
+}
+
+/// Makes the device complete no operation, or lets it continue with those that have waited.
+pub fn set_hung(storage: &SimulatedStorage, is_hung: bool) {
+    let held = &storage.shared.held;
+    if is_hung {
+        held.borrow_mut().get_or_insert_default();
+    } else {
+        held.take().into_iter().flatten().for_each(|number| storage.complete(number));
+    }
 }
 
 impl SimulatedStorage {
@@ -44,14 +56,18 @@ impl SimulatedStorage {
     pub fn new(runtime: &SimulatedRuntime) -> SimulatedStorage {
         let scheduler = runtime.scheduler();
         let state = RefCell::new(DiskState::new(scheduler.fork_random()));
-        SimulatedStorage { shared: Rc::new(Shared { scheduler, state }) }
+        SimulatedStorage { shared: Rc::new(Shared { scheduler, state, held: RefCell::default() }) }
     }
 
     /// Takes a crash-consistent snapshot, like that of a virtual machine's disk.
     pub(super) fn snapshot(&self) -> SimulatedStorage {
         let state = RefCell::new(self.shared.state.borrow_mut().snapshot());
         SimulatedStorage {
-            shared: Rc::new(Shared { scheduler: self.shared.scheduler.clone(), state }),
+            shared: Rc::new(Shared {
+                scheduler: self.shared.scheduler.clone(),
+                state,
+                held: RefCell::default(),
+            }),
         }
     }
 
@@ -285,7 +301,12 @@ impl SimulatedStorage {
 
     fn complete_after(&self, number: u64, duration: Duration) {
         let storage = self.clone();
-        self.shared.scheduler.call_after(duration, move || storage.complete(number));
+        self.shared.scheduler.call_after(duration, move || {
+            match &mut *storage.shared.held.borrow_mut() {
+                Some(held) => held.push(number),
+                None => storage.complete(number),
+            }
+        });
     }
 
     fn complete(&self, number: u64) {

@@ -84,7 +84,8 @@ impl Transport for SimulatedTransport {
         self.travel(self.host, address.ip()).await;
         let connection = {
             let mut state = self.network.state();
-            if state.listeners.contains_key(&address) {
+            let is_refused = address.ip() != self.host && state.refusing.contains(&address.ip());
+            if state.listeners.contains_key(&address) && !is_refused {
                 let client = SocketAddr::new(self.host, state.take_port());
                 let link = state.add_link(client, address);
                 let listening = state.listeners.get_mut(&address).expect("just found");
