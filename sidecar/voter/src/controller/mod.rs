@@ -27,6 +27,7 @@ pub(crate) use grant_set::{chunk_grants, split_chunks};
 pub use input::ElectorRules;
 pub(crate) use lease_table::Presence;
 pub use lease_table::{DRIFT_PER_MILLE, Decision, LeaseRules, LeaseTable, NotRenewed, Run};
+pub(crate) use reassign::next_withdrawals;
 pub(crate) use replica_health::ReplicaHealth;
 pub(crate) use stray_replicas::is_stray;
 pub use term_recovery::{ReportedTerm, ReportedTerms};

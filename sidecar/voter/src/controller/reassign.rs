@@ -5,7 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use palisade_sidecar_metadata::state::{Duty, Moved, NodeId, ReplicaSet, View, replacement};
+use palisade_sidecar_metadata::state::{
+    Command, Duty, Moved, NodeId, ReplicaSet, View, replacement,
+};
 
 /// The number of partitions that may be reassigned at once.
 const MOVING_MAX: usize = 64;
@@ -96,10 +98,33 @@ pub(crate) fn next_rejoins(view: &View, is_live: impl Fn(NodeId) -> bool) -> Vec
     moves
 }
 
+/// Withdraws the changes whose new set can never settle, because too many of its directories have
+/// been replaced. No other change, not even a rejoin, is allowed until then (`PROTOCOL.md` 20).
+pub(crate) fn next_withdrawals(view: &View) -> Vec<Command> {
+    if !view.has_replaced_directories() {
+        return Vec::new();
+    }
+    let can_settle = |(set, ack_quorum): &ReplicaSet| {
+        set.iter().filter(|member| view.is_present(**member)).count() >= usize::from(*ack_quorum)
+    };
+    let changing = view
+        .partitions()
+        .filter(|(_, _, it)| !it.is_settled && it.joining.is_none() && it.must_ask.is_none());
+    let withdrawals = changing.filter_map(|(id, _, partition)| {
+        let [old, new] = &partition.open_sets()[..] else { return None };
+        (can_settle(old) && !can_settle(new)).then(|| Command::ChangeReplicas {
+            partition: id,
+            replicas: old.0.iter().map(|(node, _)| *node).collect(),
+            expected_epoch: Some(partition.epoch),
+        })
+    });
+    withdrawals.take(MOVING_MAX).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use palisade_sidecar_metadata::state::{
-        Command, CreateStream, DirectoryCommand, DirectoryHistory, Epoch, OperationId, Outcome,
+        CreateStream, DirectoryCommand, DirectoryHistory, Epoch, OperationId, Outcome, PartitionId,
         Policy, Proposal, RegisterNode, StorageId, StreamKind, StreamSettings, Won,
     };
     use uuid::Uuid;
@@ -141,9 +166,8 @@ mod tests {
         apply(view, Command::NodeGone { node: N1, incarnation });
     }
 
-    #[test]
-    fn rejoin_is_cancelled_when_the_old_directory_returns_and_is_then_given_up() {
-        let view = &mut View::default();
+    /// Creates a partition on n1, n2 and n3 that n2 owns, and a spare node.
+    fn owned_partition(view: &mut View) -> (PartitionId, Epoch) {
         let voters = vec![("v1".to_owned(), StorageId(Uuid::from_u128(1)))];
         apply(view, Command::FormCluster { cluster: Uuid::from_u128(99), voters });
         start_n1(view, 1, Some(N1), directory(1));
@@ -164,6 +188,29 @@ mod tests {
         let (epoch, evidence) = (Epoch::named(1, NodeId(2)), "told".to_owned());
         let won = Won { partition: id, epoch, incarnation: 1, start: None, evidence };
         apply(view, Command::RecordOwners(vec![won]));
+        (id, epoch)
+    }
+
+    #[test]
+    fn change_is_withdrawn_once_its_quorum_needs_a_replaced_directory() {
+        let view = &mut View::default();
+        let (partition, _) = owned_partition(view);
+        let replicas = vec![N1, NodeId(2)];
+        apply(view, Command::ChangeReplicas { partition, replicas, expected_epoch: None });
+        declare_n1_gone(view);
+        assert_eq!(next_withdrawals(view), []);
+        start_n1(view, 1, None, directory(2));
+
+        next_withdrawals(view).into_iter().for_each(|command| apply(view, command));
+
+        assert_eq!(view.partition(partition).unwrap().descriptor.replica_set.len(), 3);
+        assert_eq!(next_withdrawals(view), []);
+    }
+
+    #[test]
+    fn rejoin_is_cancelled_when_the_old_directory_returns_and_is_then_given_up() {
+        let view = &mut View::default();
+        let (id, epoch) = owned_partition(view);
         declare_n1_gone(view);
         start_n1(view, 1, None, directory(2));
         let moved = Moved { partition: id, expected_epoch: epoch, from: N1, to: N1 };

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 
 use super::convert::{key_of, terms_of};
 use super::server::SessionContext;
-use crate::controller::{Decisions, Reading, chunk_grants, split_chunks};
+use crate::controller::{Decisions, Reading, chunk_grants, next_withdrawals, split_chunks};
 
 /// The number of terms in one command, which is limited to 256 KiB.
 const TERMS_MAX: usize = 4096;
@@ -87,7 +87,7 @@ async fn act(
     if !elect.is_empty() || !record.is_empty() {
         tracing::info!(terms = elect.len(), owners = record.len(), "elections");
     }
-    let mut commands = Vec::new();
+    let mut commands = next_withdrawals(view);
     commands.extend(elect.chunks(TERMS_MAX).map(|part| Command::ElectOwners(part.to_vec())));
     commands.extend(record.chunks(OWNERS_MAX).map(|part| Command::RecordOwners(part.to_vec())));
     commands.extend(settle.chunks(TERMS_MAX).map(|part| Command::SettleTerms(part.to_vec())));
