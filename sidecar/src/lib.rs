@@ -122,6 +122,13 @@ pub use palisade_sidecar_voter::member::{StartError, VoterConfig, VoterOptions};
 #[doc(inline)]
 pub use voter::Voter;
 
+/// Returns a random UUID from the operating system. Under `palisade-testkit` it comes from the
+/// seed, so a broker that takes its ids from here can be replayed.
+#[must_use]
+pub fn random_uuid() -> uuid::Uuid {
+    palisade_sidecar_metadata::host::random_uuid()
+}
+
 // The example in the guide to queues is a doctest of this crate.
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/QUEUES.md")]

@@ -20,7 +20,7 @@ pub(crate) struct ConsumerSession {
 
 impl ConsumerSession {
     pub(crate) fn new() -> ConsumerSession {
-        let id = uuid::Uuid::new_v4().as_u64_pair().1;
+        let id = palisade_sidecar::random_uuid().as_u64_pair().1;
         ConsumerSession { id, topic_ids: Mutex::default() }
     }
 

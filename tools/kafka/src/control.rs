@@ -194,7 +194,7 @@ fn init_producer_id(request: &InitProducerIdRequest) -> InitProducerIdResponse {
         return InitProducerIdResponse { error_code, ..Default::default() };
     }
     // The low half of a version 4 uuid has 62 random bits.
-    let random = uuid::Uuid::new_v4().as_u64_pair().1 & (u64::MAX >> 2);
+    let random = palisade_sidecar::random_uuid().as_u64_pair().1 & (u64::MAX >> 2);
     InitProducerIdResponse {
         producer_id: random.cast_signed(),
         producer_epoch: 0,

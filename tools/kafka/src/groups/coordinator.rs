@@ -1,7 +1,7 @@
 //! The group coordinators of this broker: one task for each partition of the coordinators' stream
 //! that it owns. A task applies calls to its groups one at a time, and stores before it responds.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ enum Call {
     List(oneshot::Sender<Vec<ListedGroup>>),
 }
 
-type Inboxes = HashMap<u32, mpsc::Sender<Call>>;
+type Inboxes = BTreeMap<u32, mpsc::Sender<Call>>;
 
 #[derive(Debug, Default)]
 pub(super) struct Coordinators(Mutex<Inboxes>);
@@ -87,7 +87,7 @@ impl Coordinators {
     /// Follows the node's ownerships until its engine closes.
     pub(super) async fn run(self: Arc<Self>, cluster: Arc<Cluster>) {
         let (mut events, mut tasks) = (cluster.engine.ownership_events(), JoinSet::new());
-        let mut running = HashMap::new();
+        let mut running = BTreeMap::new();
         while let Some(event) = events.next().await {
             match event {
                 OwnershipEvent::Gained { partition: id, .. } => {
@@ -173,7 +173,7 @@ async fn serve(
     let (mut store, stored) = Store::open(partition.clone()).await?;
     report.withdraw();
     let group = |stored| Group::new(stored, cluster.config.initial_rebalance_delay, cluster.now());
-    let mut groups: HashMap<_, _> =
+    let mut groups: BTreeMap<_, _> =
         stored.into_iter().map(|(name, it)| (name, group(Some(it)))).collect();
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -39,7 +39,7 @@ impl Member {
     pub(super) fn new_id(request: &JoinGroupRequest, client: &Client) -> String {
         let prefix = request.group_instance_id.as_ref().unwrap_or(&client.id);
         let prefix = &prefix[..prefix.floor_char_boundary(ID_PREFIX_BYTES_MAX)];
-        format!("{prefix}-{}", uuid::Uuid::new_v4())
+        format!("{prefix}-{}", palisade_sidecar::random_uuid())
     }
 
     /// Takes over the settings of a JoinGroup request.

@@ -88,6 +88,8 @@ impl FetchSession {
                 changed.extend(known.tokens.values().copied());
             }
         }
+        // The order of a hash table would differ in the replay of a simulation.
+        changed.sort_unstable();
         changed.iter().for_each(|token| self.entries[*token].cursor.forget_partition());
         // A partition that the client has not moved gets its last batches, or its error, again.
         for token in previous.into_iter().chain(changed) {
@@ -111,7 +113,7 @@ impl FetchSession {
         self.session = match (epoch, self.session) {
             (NO_SESSION, _) => None,
             (NEW_SESSION, _) => {
-                Some(((uuid::Uuid::new_v4().as_fields().0 >> 1 | 1).cast_signed(), 1))
+                Some(((palisade_sidecar::random_uuid().as_fields().0 >> 1 | 1).cast_signed(), 1))
             }
             (_, Some(known)) if known == (id, epoch) => {
                 Some((id, epoch.checked_add(1).unwrap_or(1)))

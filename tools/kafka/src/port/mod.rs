@@ -16,15 +16,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use palisade_engine::ShardIndex;
-use palisade_engine::io::blocking::{BlockingDisk, TokioTransport};
+use palisade_engine::error::SpawnError;
 use palisade_engine::io::disk::Disk;
-use palisade_engine::io::ring::{RingDisk, RingTransport};
 use palisade_engine::io::tls::SecureConnection;
 use palisade_engine::io::transport::{
     Connection, DetachedConnection, Listener, SharedListener, Transport, TransportError,
 };
 use palisade_engine::io::{Environment, ShardMain};
+use palisade_engine::{Engine, ShardIndex};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 use self::connection::Session;
@@ -61,11 +60,7 @@ pub(crate) async fn open(
     let mut bound = Some(bound);
     for (index, inbox) in (0..).map(ShardIndex).zip(receivers) {
         let main = PortMain { port: port.clone(), index, inbox, bound: bound.take() };
-        // `spawn_main` would also compile the port for the simulated disk.
-        match cluster.engine.report().is_ring {
-            true => cluster.engine.spawn_main_as::<RingDisk, RingTransport>(index, main)?,
-            false => cluster.engine.spawn_main_as::<BlockingDisk, TokioTransport>(index, main)?,
-        }
+        main.spawn(&cluster.engine)?;
     }
     Ok(address.await.or(Err(StartError::NodeStopped))??)
 }
@@ -77,6 +72,24 @@ struct PortMain {
     inbox: mpsc::UnboundedReceiver<Arrival>,
     /// The first shard binds the socket, and reports here.
     bound: Option<Bound>,
+}
+
+impl PortMain {
+    #[cfg(feature = "simulation")]
+    fn spawn(self, engine: &Engine) -> Result<(), SpawnError> {
+        engine.spawn_main(self.index, self)
+    }
+
+    /// `spawn_main` would also compile the port for the simulated disk.
+    #[cfg(not(feature = "simulation"))]
+    fn spawn(self, engine: &Engine) -> Result<(), SpawnError> {
+        use palisade_engine::io::blocking::{BlockingDisk, TokioTransport};
+        use palisade_engine::io::ring::{RingDisk, RingTransport};
+        match engine.report().is_ring {
+            true => engine.spawn_main_as::<RingDisk, RingTransport>(self.index, self),
+            false => engine.spawn_main_as::<BlockingDisk, TokioTransport>(self.index, self),
+        }
+    }
 }
 
 impl ShardMain for PortMain {
@@ -114,8 +127,12 @@ async fn bind<T: Transport>(port: &Port, transport: &T) -> Result<T::Listener, T
     let listener = transport.listen(port.cluster.config.listen).await?;
     port.cluster.set_bound_address(listener.local_address());
     for inbox in &port.inboxes[1..] {
-        // A shard that has ended needs no socket.
-        drop(inbox.send(Arrival::Listener(listener.share()?)));
+        match listener.share() {
+            // This shard then accepts all connections.
+            Err(TransportError::Io { source, .. }) if source.kind() == ErrorKind::Unsupported => {}
+            // A shard that has ended needs no socket.
+            shared => drop(inbox.send(Arrival::Listener(shared?))),
+        }
     }
     Ok(listener)
 }
