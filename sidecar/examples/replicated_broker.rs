@@ -22,7 +22,8 @@ use palisade_engine::io::disk::Disk;
 use palisade_engine::io::transport::{Connection, Listener, Transport};
 use palisade_engine::io::{ByteStream, Environment, ShardMain};
 use palisade_engine::{
-    AppendOptions, Engine, Epoch, Offset, OwnershipEvent, Partition, Read, RecordBatch, ShardIndex,
+    AppendOptions, Engine, Epoch, Freshness, Offset, OwnershipEvent, Partition, Read, RecordBatch,
+    ShardIndex,
 };
 use palisade_sidecar::admin::{AdminAnswer, AdminClient, CreateStreamRequest};
 use palisade_sidecar::{NodeAgent, NodeConfig, NodeOptions, Routes, Timings, Voter, VoterConfig};
@@ -62,16 +63,20 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Error> {
 
     let voters = peers.iter().map(|(_, address)| address.clone()).collect();
     let config = NodeConfig::new(name, Path::new(directory).join("node"), voters);
+    let broker = run_broker(NodeConfig { pin_shards: false, ..config }, address.parse()?);
+    tokio::try_join!(broker, create_stream(&voter, peers.len())).map(drop)
+}
+
+/// Runs the node and the protocol. `docs/TESTKIT.md` tests this function.
+pub(crate) async fn run_broker(config: NodeConfig, address: SocketAddr) -> Result<(), Error> {
     let mut options = NodeOptions::default();
-    options.labels = Some([(ADDRESS_LABEL.to_owned(), address.clone())].into());
+    options.labels = Some([(ADDRESS_LABEL.to_owned(), address.to_string())].into());
     options.refuses_clients = true;
-    let node = NodeAgent::start_with(NodeConfig { pin_shards: false, ..config }, options).await?;
+    let node = NodeAgent::start_with(config, options).await?;
     node.ready(TIMEOUT).await?;
-    create_stream(&voter, node.routes(), peers.len()).await?;
 
     let (engine, (ended, outcome)) = (node.engine().ok_or("no engine")?, oneshot::channel());
-    let server =
-        Server { address: address.parse()?, engine: engine.clone(), routes: node.routes(), ended };
+    let server = Server { address, engine: engine.clone(), routes: node.routes(), ended };
     engine.spawn_main(ShardIndex(0), server)?;
     tokio::select! {
         outcome = outcome => outcome?,
@@ -80,9 +85,11 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Error> {
 }
 
 /// Creates the stream once every broker has registered. All of them try, and one succeeds.
-async fn create_stream(voter: &Voter, mut routes: Routes, brokers: usize) -> Result<(), Error> {
-    routes.wait_for(|table| table.nodes().count() >= brokers).await.ok_or("the node stopped")?;
+async fn create_stream(voter: &Voter, brokers: usize) -> Result<(), Error> {
     let admin = AdminClient::new(vec![format!("http://{}", voter.admin_address())]);
+    while admin.nodes(TIMEOUT).await?.len() < brokers {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
     let replicas = u8::try_from(brokers.min(3))?;
     let stream = CreateStreamRequest { name: STREAM.to_owned(), replicas, ..Default::default() };
     match admin.create_stream(&stream, TIMEOUT).await? {
@@ -160,7 +167,8 @@ async fn answer(line: &[u8], log: &Partition, epoch: Epoch) -> Result<Vec<u8>, E
     }
     let offset = line.strip_prefix(b"GET ").ok_or("expected PUT text or GET offset")?;
     let from = Offset(std::str::from_utf8(offset)?.parse()?);
-    let read = log.read_fenced(epoch, Read::from(from)).await?;
+    let latest = Read { freshness: Freshness::Latest, ..Read::from(from) };
+    let read = log.read_fenced(epoch, latest).await?;
     let mut reply = format!("OK {}\n", read.next_offset.0 - from.0).into_bytes();
     for (_, record) in read.batches.iter().flatten().filter(|(offset, _)| *offset >= from) {
         reply.extend_from_slice(record);

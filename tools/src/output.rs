@@ -3,10 +3,6 @@
 use palisade_engine::Record;
 use serde_json::{Value, json};
 
-pub(crate) fn escape_html(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
-}
-
 /// Formats a record for `--json`. All commands that print records use this format.
 pub(crate) fn record_to_json(
     partition: u32,
@@ -48,10 +44,5 @@ mod tests {
 
         assert_eq!(text["record"], "one");
         assert_eq!((&bytes["record_bytes"], &bytes["record"]), (&json!([255, 0]), &Value::Null));
-    }
-
-    #[test]
-    fn text_cannot_become_markup() {
-        assert_eq!(escape_html("<b>&"), "&lt;b&gt;&amp;");
     }
 }

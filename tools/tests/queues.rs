@@ -1,6 +1,6 @@
 //! `palisade queue`, `palisade group` and `consume --group` against real processes.
 
-mod faults;
+mod full_disk;
 mod workers;
 
 use std::io::Write;

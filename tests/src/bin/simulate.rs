@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 use std::num::NonZeroUsize;
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,6 +10,7 @@ use std::time::Duration;
 
 use clap::Parser;
 use palisade_engine::replica::rules::Rule as EngineRule;
+use palisade_testkit::{Check, Fault};
 use palisade_tests::simulation::mutations::{Mutation, Rule, mutate_abstract, mutate_engine};
 use palisade_tests::simulation::{
     Coverage, FaultCounts, Outcome, REPLICATED, simulate, simulate_queues,
@@ -48,6 +50,15 @@ struct Arguments {
     /// Run real voters, node agents and clients instead of stand-ins.
     #[arg(long, conflicts_with_all = ["copied", "queues"])]
     full: bool,
+    /// With --full, injects only these kinds of fault [default: all].
+    #[arg(long, requires = "full", value_delimiter = ',', value_parser = parse_fault)]
+    faults: Vec<Fault>,
+    /// With --full, checks neither liveness nor truth.
+    #[arg(long, requires = "full")]
+    safety_only: bool,
+    /// With --full, writes the timeline of each failed seed to DIRECTORY/SEED.html.
+    #[arg(long, requires = "full", value_name = "DIRECTORY")]
+    timelines: Option<PathBuf>,
     /// How many seeds run at once [default: one per core].
     #[arg(long, value_name = "N")]
     threads: Option<NonZeroUsize>,
@@ -150,7 +161,7 @@ fn run_seeds(arguments: &Arguments, threads: usize) -> Total {
     let (total, started) = (Mutex::new(Total::default()), AtomicU64::new(0));
     let run = |seed| match arguments.queues {
         true => simulate_queues(seed, None),
-        false if arguments.full => simulate_full(seed),
+        false if arguments.full => simulate_full(seed, arguments),
         false => simulate(seed, arguments.copied),
     };
     let work = || {
@@ -162,9 +173,9 @@ fn run_seeds(arguments: &Arguments, threads: usize) -> Total {
             let mut total = total.lock().expect("no thread panics with the lock");
             total.replayed += u64::from(replay.is_some());
             total.differed.extend(replay.filter(|it| *it != outcome.fingerprint).map(|_| seed));
-            for (what, trace) in &outcome.failures {
-                eprintln!("seed {seed}: {what}");
-                trace.iter().for_each(|line| eprintln!("  {line}"));
+            for failures in outcome.failures.chunk_by(|one, next| one.1 == next.1) {
+                failures.iter().for_each(|(what, _)| eprintln!("seed {seed}: {what}"));
+                failures[0].1.iter().for_each(|line| eprintln!("  {line}"));
             }
             total.add(outcome);
         }
@@ -180,22 +191,50 @@ fn run_seeds(arguments: &Arguments, threads: usize) -> Total {
     total
 }
 
-fn simulate_full(seed: u64) -> Outcome {
-    let report = palisade_testkit::simulate(seed);
-    let mut trace = report.events;
-    trace.push(format!("replay: simulate --full --seeds 1 --first-seed {seed}"));
+fn parse_fault(name: &str) -> Result<Fault, String> {
+    let found = Fault::ALL.iter().copied().find(|fault| fault.name() == name);
+    found.ok_or_else(|| format!("the faults are {}", list_faults(Fault::ALL)))
+}
+
+fn list_faults(faults: &[Fault]) -> String {
+    faults.iter().map(|fault| fault.name()).collect::<Vec<_>>().join(",")
+}
+
+fn simulate_full(seed: u64, arguments: &Arguments) -> Outcome {
+    let Arguments { faults, safety_only, timelines, .. } = arguments;
+    let enabled = if faults.is_empty() { Fault::ALL } else { faults };
+    let (mut report, reached) = palisade_full_simulation::simulate(seed, enabled, *safety_only);
+    let mut replay = format!("replay: simulate --full --seeds 1 --first-seed {seed}");
+    if !faults.is_empty() {
+        replay += &format!(" --faults {}", list_faults(faults));
+    }
+    if *safety_only {
+        replay += " --safety-only";
+        report.violations.retain(|violation| violation.check != Check::Liveness);
+    }
+    if let Some(directory) = timelines.as_ref().filter(|_| !report.violations.is_empty())
+        && let Err(error) =
+            std::fs::write(directory.join(format!("{seed}.html")), report.timeline())
+    {
+        eprintln!("cannot write a timeline to {}: {error}", directory.display());
+    }
+    report.events.push(replay);
     Outcome {
         seed,
         virtual_time: report.virtual_time,
-        operations: report.acknowledged as u64,
-        faults: report.faults,
+        operations: (report.acknowledged + reached.acknowledged) as u64,
+        faults: report.faults.iter().map(|(fault, count)| (fault.name(), *count)).collect(),
         reached: Coverage {
-            self_elections: report.self_elections,
-            redelivered_by_successors: report.redelivered_by_successors,
-            dead_letters: report.dead_letters,
+            self_elections: reached.self_elections,
+            redelivered_by_successors: reached.redelivered_by_successors,
+            dead_letters: reached.dead_letters,
             ..Coverage::default()
         },
-        failures: report.violations.into_iter().map(|what| (what, trace.clone())).collect(),
+        failures: report
+            .violations
+            .iter()
+            .map(|it| (it.to_string(), report.events.clone()))
+            .collect(),
         fingerprint: report.fingerprint,
     }
 }

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use anyhow::Context;
+use palisade_workload::timeline::escape_html;
 use plotters::prelude::{
     ChartBuilder, Color, IntoDrawingArea, LineSeries, Palette, Palette99, PathElement, SVGBackend,
     SeriesLabelPosition, WHITE,
@@ -11,7 +12,6 @@ use plotters::prelude::{
 use plotters::style::BLACK;
 
 use super::meter::Point;
-use crate::output::escape_html;
 
 const SIZE: (u32, u32) = (960, 360);
 

@@ -6,7 +6,6 @@ mod certificates;
 mod cluster;
 mod faults;
 mod network;
-mod timeline;
 mod verdict;
 
 use std::fs::File;
@@ -17,14 +16,15 @@ use std::time::Duration;
 use anyhow::Context;
 use palisade_cli::TortureArgs;
 use palisade_sidecar::client::Durability;
-use palisade_workload::clients::Clients;
+use palisade_workload::clients::{Clients, Plan};
+use palisade_workload::pace::Pace;
+use palisade_workload::timeline::Timeline;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 use self::cluster::Cluster;
 use self::faults::{Fault, Injector};
 use self::network::PrivateNetwork;
-use self::timeline::Timeline;
 use self::verdict::Verdict;
 use crate::local::Scratch;
 use crate::outcome::Outcome;
@@ -32,6 +32,9 @@ use crate::signals::StopSignals;
 
 /// The pause between two appends of one writer. The history of the whole run stays in memory.
 const PACE: Duration = Duration::from_millis(5);
+
+const SAMPLES_MAX: u32 = 4_000;
+const SAMPLE_INTERVAL_MIN: Duration = Duration::from_millis(200);
 
 pub(crate) fn run(args: &TortureArgs, json: bool) -> anyhow::Result<Outcome> {
     // This may replace the process, so it comes before anything is started.
@@ -76,7 +79,8 @@ async fn torture(
                 (first.take().unwrap_or_else(|| injector.choose()), started.elapsed());
             let text = injector.inject(fault).await?;
             eprintln!("{:7.1} s  {text}", began.as_secs_f64());
-            faults.push((fault, text.clone(), began..started.elapsed()));
+            *verdict.faults_by_kind.entry(fault).or_default() += 1;
+            faults.push((text.clone(), began..started.elapsed()));
             let recovered = clients.wait_for_recovery(injector.cluster()).await;
             recovered.with_context(|| format!("after \"{text}\""))?;
         }
@@ -84,8 +88,9 @@ async fn torture(
     };
     let sampling = async {
         loop {
-            timeline.sample(started.elapsed(), clients.logs());
-            sleep(timeline::interval(args.runtime)).await;
+            let samples = clients.logs().iter().flat_map(|log| log.samples());
+            timeline.sample(started.elapsed(), samples.collect());
+            sleep((args.runtime / SAMPLES_MAX).max(SAMPLE_INTERVAL_MIN)).await;
         }
     };
     let injected = tokio::select! {
@@ -95,9 +100,6 @@ async fn torture(
     verdict.violations.extend(injected.err().map(|error| format!("{error:#}")));
     verdict.runtime_s = started.elapsed().as_secs();
     verdict.faults = faults.len();
-    for (fault, ..) in &faults {
-        *verdict.faults_by_kind.entry(*fault).or_default() += 1;
-    }
     verdict.add(clients.finish_and_check(&cluster).await);
     drop(cluster);
 
@@ -106,7 +108,7 @@ async fn torture(
         keep_evidence(scratch);
     }
     if let Some(path) = &args.html {
-        std::fs::write(path, timeline.page(&verdict, &faults))
+        std::fs::write(path, timeline.page("palisade torture", &verdict.lines(), &faults))
             .with_context(|| format!("writing {}", path.display()))?;
     }
     match json {
@@ -150,7 +152,8 @@ async fn start(
     let timeline = Timeline::new(cluster.node_names().await?);
     cluster.create_user().await?;
     let durability = if args.break_rule { Durability::Local } else { Durability::Committed };
-    let clients = Clients::start(&mut cluster, durability, PACE, seed).await?;
+    let plan = Plan { durability, ..Plan::new(Pace::new(PACE), seed) };
+    let clients = Clients::start(&mut cluster, &plan).await?;
     Ok((cluster, timeline, clients))
 }
 

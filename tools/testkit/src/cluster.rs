@@ -1,165 +1,251 @@
-//! Three voters and three nodes with default timings, each on a simulated machine.
+//! The running cluster, as a script sees it.
 
-use std::cell::Cell;
-use std::net::SocketAddr;
-use std::ops::Range;
+use std::cell::{Cell, RefCell, RefMut};
+use std::collections::BTreeMap;
+use std::fmt;
 use std::rc::Rc;
+use std::time::Duration;
 
-use anyhow::bail;
-use futures_util::FutureExt as _;
-use palisade_engine_io::simulated::SimulatedMachine;
+use palisade_engine_io::runtime::Runtime as _;
 use palisade_sidecar::admin::AdminClient;
-use palisade_sidecar::client::{DataClient, DataClientConfig};
-use palisade_sidecar::{NodeAgent, NodeConfig, Timings, Voter, VoterConfig};
-use palisade_workload::target::Target;
+use tokio::sync::Notify;
+use tokio::time::sleep;
 
-use crate::process::Process;
+use crate::fault_mix::{FaultMix, WITNESSED_WITHIN, random_pause};
+use crate::machine::Machine;
+use crate::member::VOTERS;
+use crate::report::SharedReport;
+use crate::workload::Workload;
 use crate::world::World;
+use crate::{Check, Error, Fault, Member};
 
-/// Indexes into [`NAMES`] and [`Cluster::members`].
-pub(crate) const VOTERS: Range<usize> = 0..3;
-pub(crate) const NODES: Range<usize> = 3..6;
-pub(crate) const NAMES: [&str; 6] = ["v1", "v2", "v3", "n1", "n2", "n3"];
+const ROUNDS: usize = 3;
+const SUPERVISE_EVERY: Duration = Duration::from_millis(500);
 
-const PORT: u16 = 7400;
-const ADMIN_PORT: u16 = 7401;
-const DIRECTORY: &str = "/simulated/data";
-const ARENA_BYTES: usize = 16 << 20;
+/// About the time that a replicated append takes.
+const IN_FLIGHT_US: u64 = 3_000;
 
-pub(crate) struct Member {
-    pub(crate) machine: SimulatedMachine,
-    pub(crate) process: Option<Process>,
-    /// Why a process has ended by itself.
-    ended: Rc<Cell<Option<String>>>,
-}
-
-impl Member {
-    fn address(&self, port: u16) -> SocketAddr {
-        SocketAddr::new(self.machine.host(), port)
-    }
-}
-
-pub(crate) struct Cluster {
-    pub(crate) members: Vec<Member>,
+/// The machines of one run. The kit's clients keep working while a [script] uses it.
+///
+/// Each method that takes a [`Member`] panics if the cluster does not have it.
+///
+/// [script]: crate::Simulation::script
+pub struct Cluster {
+    world: Rc<World>,
+    machines: RefCell<BTreeMap<Member, Machine>>,
+    mix: FaultMix,
+    workload: Rc<Workload>,
+    report: SharedReport,
     admin: AdminClient,
+    before_fault: Notify,
+    /// When a voter or the victim of the mix was last healed.
+    witnesses_healed_at: Cell<Duration>,
 }
 
 impl Cluster {
-    pub(crate) fn start(world: &World) -> Cluster {
-        let member =
-            |number| Member { machine: world.machine(number), process: None, ended: Rc::default() };
-        let members: Vec<_> = (1..).take(NAMES.len()).map(member).collect();
-        let urls = members[VOTERS].iter().map(|it| format!("http://{}", it.address(ADMIN_PORT)));
-        let mut cluster = Cluster { admin: AdminClient::new(urls.collect()), members };
-        cluster.start_missing();
-        cluster
+    pub(crate) fn new(
+        world: Rc<World>,
+        machines: BTreeMap<Member, Machine>,
+        mix: FaultMix,
+        workload: Rc<Workload>,
+        report: SharedReport,
+    ) -> Cluster {
+        let admin =
+            AdminClient::new(VOTERS.map(|it| format!("http://{}", it.admin_address())).into());
+        let (before_fault, witnesses_healed_at) = Default::default();
+        let machines = RefCell::new(machines);
+        Cluster { world, machines, mix, workload, report, admin, before_fault, witnesses_healed_at }
     }
 
-    /// Starts a process on each machine that has none.
-    pub(crate) fn start_missing(&mut self) {
-        for (index, name) in NAMES.into_iter().enumerate() {
-            if self.members[index].process.is_some() {
-                continue;
-            }
-            let main = match VOTERS.contains(&index) {
-                true => run_voter(self.voter_config(index)).boxed_local(),
-                false => run_node(self.node_config(index)).boxed_local(),
-            };
-            let Member { machine, process, ended } = &mut self.members[index];
-            let ended = ended.clone();
-            *process =
-                Some(Process::start(machine, name, main.map(move |why| ended.set(Some(why)))));
-        }
+    /// Returns the voters, and then the nodes.
+    pub fn members(&self) -> Vec<Member> {
+        self.machines.borrow().keys().copied().collect()
     }
 
-    fn addresses(&self, members: Range<usize>) -> Vec<String> {
-        self.members[members].iter().map(|member| member.address(PORT).to_string()).collect()
+    /// Returns the node that has acknowledged the latest append.
+    pub fn owner(&self) -> Member {
+        Member::Node(self.workload.owner().unwrap_or(1))
     }
 
-    fn voter_config(&self, index: usize) -> VoterConfig {
-        VoterConfig {
-            name: NAMES[index].to_owned(),
-            data_directory: DIRECTORY.into(),
-            listen: self.members[index].address(PORT),
-            admin_listen: self.members[index].address(ADMIN_PORT),
-            peers: self.names().into_iter().zip(self.addresses(VOTERS)).collect(),
-            failure_domain: NAMES[index].to_owned(),
-            timings: Timings::default(),
-        }
-    }
-
-    /// Each start chooses a shard count.
-    fn node_config(&self, index: usize) -> NodeConfig {
-        NodeConfig {
-            listen: self.members[index].address(PORT),
-            admin_listen: self.members[index].address(ADMIN_PORT),
-            shards: fastrand::usize(1..=2),
-            arena_bytes: ARENA_BYTES,
-            ..NodeConfig::new(NAMES[index], DIRECTORY.into(), self.addresses(VOTERS))
-        }
-    }
-}
-
-impl Target for Cluster {
-    fn admin(&self) -> &AdminClient {
+    /// Returns a client of the voters' admin API.
+    pub fn admin(&self) -> &AdminClient {
         &self.admin
     }
 
-    fn new_client(&self) -> DataClient {
-        DataClient::new(DataClientConfig::new(self.addresses(NODES)))
+    /// Returns the faults that last now.
+    pub fn faults(&self) -> Vec<(Fault, Member)> {
+        let machines = self.machines.borrow();
+        machines.iter().flat_map(|(member, it)| it.faults().map(|fault| (fault, *member))).collect()
     }
 
-    fn names(&self) -> Vec<String> {
-        NAMES.map(str::to_owned).into()
+    /// Returns the kinds from which this seed draws its random faults.
+    pub fn enabled_faults(&self) -> &[Fault] {
+        self.mix.enabled()
     }
 
-    fn check_running(&mut self) -> anyhow::Result<()> {
-        for (member, name) in self.members.iter().zip(NAMES) {
-            if let Some(why) = member.ended.take() {
-                bail!("{name} has ended: {why}");
-            }
+    /// Makes the clients send their next requests, and begins a fault while those are in flight.
+    pub async fn inject(&self, fault: Fault, member: Member) {
+        self.workload.hurry();
+        self.before_fault.notify_waiters();
+        self.world.runtime.sleep(Duration::from_micros(fastrand::u64(..IN_FLIGHT_US))).await;
+        self.inject_now(fault, member);
+    }
+
+    /// Returns just before the next fault, so that a script's own clients can send requests too.
+    pub async fn before_fault(&self) {
+        self.before_fault.notified().await;
+    }
+
+    /// Kills two of the three voters.
+    pub async fn lose_majority(&self) {
+        for voter in fastrand::choose_multiple(VOTERS, 2) {
+            self.inject(Fault::Kill, voter).await;
         }
-        Ok(())
+    }
+
+    /// Blocks the packets in one direction, until `from` is healed.
+    pub fn cut(&self, from: Member, to: Member) {
+        drop(self.machine(to));
+        self.machine(from).cut(from, to);
+        self.note(format!("nothing passes from {from} to {to}"));
+    }
+
+    /// Takes a snapshot of a member's disk, for [`Fault::Restore`].
+    pub fn back_up(&self, member: Member) {
+        self.machine(member).back_up();
+        self.note(format!("{member} is backed up"));
+    }
+
+    /// Ends the faults of a member, and starts its process if it has none.
+    pub fn heal(&self, member: Member) {
+        let (ended, now) = (self.machine(member).heal(), self.world.runtime.now());
+        self.machines.borrow().values().for_each(Machine::impair_links);
+        if ended.is_empty() {
+            return;
+        }
+        self.note(format!("{member} is healed"));
+        if self.affects_witnesses(member) {
+            self.witnesses_healed_at.set(now);
+        }
+        let span = |(fault, began): (Fault, _)| (format!("{}: {member}", fault.name()), began..now);
+        self.report.lock().healed.extend(ended.into_iter().map(span));
+    }
+
+    /// Ends all faults.
+    pub fn heal_all(&self) {
+        self.members().into_iter().for_each(|member| self.heal(member));
+    }
+
+    /// Injects one fault that the seed chooses.
+    pub async fn inject_random(&self) {
+        self.prepare_restores().await;
+        let has_witnesses =
+            !self.faults().iter().any(|(_, member)| self.affects_witnesses(*member));
+        let Some((fault, member)) = self.mix.choose(self.owner(), has_witnesses) else { return };
+        if fault != Fault::Restore {
+            return self.inject(fault, member).await;
+        }
+        let ready_at = self.witnesses_healed_at.get() + WITNESSED_WITHIN;
+        sleep(ready_at.saturating_sub(self.world.runtime.now())).await;
+        self.inject(fault, member).await;
+        // The node asks its witnesses before the next fault can hit them.
+        sleep(SUPERVISE_EVERY).await;
+    }
+
+    /// Injects and heals a few rounds of overlapping faults that the seed chooses, including a lost
+    /// majority and a power cut of all machines. The faults of the last round are not healed.
+    pub async fn inject_rounds(&self) {
+        let is_enabled = |fault| self.enabled_faults().contains(&fault);
+        for _ in 0..ROUNDS {
+            self.heal_all();
+            for _ in 0..fastrand::u8(1..=3) {
+                sleep(random_pause()).await;
+                match fastrand::u8(..8) {
+                    0 | 1 if is_enabled(Fault::Kill) && self.members().contains(&VOTERS[0]) => {
+                        self.lose_majority().await
+                    }
+                    2 if is_enabled(Fault::PowerCut) => self.black_out().await,
+                    _ => self.inject_random().await,
+                }
+            }
+            sleep(2 * random_pause()).await;
+        }
+    }
+
+    /// Waits until the log acknowledges a record that was sent after this call.
+    ///
+    /// # Errors
+    ///
+    /// It has not done so `within` that time. The error has each broker's last answer.
+    pub async fn wait_until_served(&self, within: Duration) -> Result<(), Error> {
+        self.workload.wait_until_served(within).await
+    }
+
+    /// Adds an event to the report.
+    pub fn note(&self, event: impl fmt::Display) {
+        self.report.note(self.world.runtime.now(), event);
+    }
+
+    /// Adds a violation to the report. The run continues.
+    pub fn fail(&self, check: Check, text: impl fmt::Display) {
+        self.report.lock().fail(check, text);
+    }
+
+    /// Takes the backup for random restores. Some seeds have none, and use an empty disk.
+    async fn prepare_restores(&self) {
+        if self.mix.needs_backup() && self.faults().is_empty() {
+            self.back_up(self.mix.victim());
+            sleep(WITNESSED_WITHIN).await;
+        }
+    }
+
+    /// Restarts processes that have ended, and samples the run. Returns if one has failed.
+    pub(crate) async fn supervise(&self) -> String {
+        loop {
+            for member in self.members() {
+                match self.machine(member).supervise() {
+                    Some(Ok(event)) => self.note(event),
+                    Some(Err(failure)) => return failure,
+                    None => {}
+                }
+            }
+            self.sample();
+            sleep(SUPERVISE_EVERY).await;
+        }
+    }
+
+    fn sample(&self) {
+        let (now, mut report) = (self.world.runtime.now(), self.report.lock());
+        let log = ("log".to_owned(), report.acknowledged, self.workload.owner().map(u32::from));
+        report.timeline.sample(now, vec![log]);
+        report.checkpoints.push((now, self.world.runtime.fingerprint()));
+    }
+
+    async fn black_out(&self) {
+        let members = self.members();
+        self.inject(Fault::PowerCut, members[0]).await;
+        members[1..].iter().for_each(|member| self.inject_now(Fault::PowerCut, *member));
+    }
+
+    fn inject_now(&self, fault: Fault, member: Member) {
+        let details = self.machine(member).inject(fault).map(|details| format!(" ({details})"));
+        self.note(format!("{}: {member}{}", fault.name(), details.unwrap_or_default()));
+        *self.report.lock().faults.entry(fault).or_default() += 1;
+    }
+
+    fn affects_witnesses(&self, member: Member) -> bool {
+        member.is_voter() || member == self.mix.victim()
+    }
+
+    fn machine(&self, member: Member) -> RefMut<'_, Machine> {
+        RefMut::map(self.machines.borrow_mut(), |machines| {
+            machines.get_mut(&member).unwrap_or_else(|| panic!("the cluster has no {member}"))
+        })
     }
 }
 
-async fn run_voter(config: VoterConfig) -> String {
-    match Voter::start(config).await {
-        Ok(voter) => voter.failed().await,
-        Err(error) => error.to_string(),
-    }
-}
-
-async fn run_node(config: NodeConfig) -> String {
-    match NodeAgent::start(config).await {
-        Ok(node) => node.failed().await.to_string(),
-        Err(error) => error.to_string(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use palisade_engine_io::simulated::PowerLoss;
-
-    use super::*;
-
-    /// The voters record a node's storage id before its engine opens and syncs anything.
-    #[test]
-    fn identity_of_a_new_node_survives_a_power_cut() {
-        let files = World::run(1, |world| {
-            let mut cluster = Cluster::start(world);
-            cluster.members[VOTERS].iter_mut().for_each(|voter| voter.process = None);
-            world.runtime.run_for(Duration::from_secs(1));
-            let Member { machine, process, .. } = &mut cluster.members[NODES.start];
-            let before = machine.storage().files(DIRECTORY.as_ref());
-            process.take().unwrap().lose_power(PowerLoss::LoseUnsynced);
-            (before, machine.storage().files(DIRECTORY.as_ref()))
-        });
-
-        let (before, after) = files.unwrap();
-        assert!(!before.is_empty());
-        assert_eq!(before, after);
+impl fmt::Debug for Cluster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Cluster").field("faults", &self.faults()).finish_non_exhaustive()
     }
 }

@@ -1,15 +1,37 @@
-//! Runs real voters, node agents and clients on simulated machines, in virtual time. One build and
-//! one seed give one history.
+//! Tests a broker that is built on Palisade, under faults and in virtual time.
 //!
-//! This crate is internal to the project's tests. Its API may change.
+//! You supply a function that runs your broker, and a [`Client`]. A [`Simulation`] runs them with
+//! real voters on simulated machines, injects each kind of [`Fault`], and checks what the clients
+//! have seen. One build and one seed give one history. `docs/TESTKIT.md` has a complete test.
+//!
+//! The build needs `--cfg tokio_unstable` in its `rustflags`, because tokio cannot be seeded
+//! otherwise.
 
 #![deny(unsafe_code)]
+#![warn(missing_docs)]
 
+mod client;
 mod cluster;
-mod faults;
-mod operator;
+mod confinement;
+mod fault;
+mod fault_mix;
+mod io;
+mod machine;
+mod member;
 mod process;
+mod report;
 mod run;
+mod simulation;
+mod workload;
 mod world;
 
-pub use run::{Report, simulate};
+pub use client::{Client, Outcome};
+pub use cluster::Cluster;
+pub use fault::Fault;
+pub use io::{Listener, Socket, open_engine};
+pub use member::Member;
+pub use report::{Check, Failure, Report, Violation};
+pub use simulation::Simulation;
+
+/// Any error of a broker, a client or a script.
+pub type Error = Box<dyn std::error::Error + Send + Sync>;

@@ -1,220 +1,194 @@
-//! One seeded run: clients work through rounds of faults, and their histories are checked.
+//! One seed from start to end: the cluster forms, the script runs, and the log is checked.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
-use palisade_engine::Epoch;
-use palisade_sidecar::admin::{AdminAnswer, AdminClient, ChangeRequest};
-use palisade_sidecar::client::Durability;
+use futures_util::future::LocalBoxFuture;
+use palisade_sidecar::admin::{AdminAnswer, CreateStreamRequest};
 use palisade_sidecar::types::Policy;
-use palisade_workload::clients::Clients;
-use palisade_workload::log_history::LogHistory;
-use palisade_workload::target::{ADMIN_DEADLINE, Target as _, until};
-use tokio::time::{Instant, sleep};
+use palisade_sidecar::{NodeConfig, Timings, Voter, VoterConfig};
+use palisade_workload::target::ADMIN_DEADLINE;
+use palisade_workload::timeline::Timeline;
+use tokio::time::{sleep, timeout};
 
-use crate::cluster::{Cluster, NODES};
-use crate::faults::{self, Fault, Served};
-use crate::operator;
+use crate::fault_mix::FaultMix;
+use crate::machine::{DIRECTORY, Machine, Main};
+use crate::member::VOTERS;
+use crate::report::SharedReport;
+use crate::workload::{self, Workload};
 use crate::world::World;
+use crate::{Check, Cluster, Error, Fault, Member, Report};
 
-const ROUNDS: usize = 3;
-const CLIENT_MACHINE: u8 = 100;
+const CLIENT_HOST: [u8; 4] = [127, 0, 3, 1];
+const ARENA_BYTES: usize = 8 << 20;
 
-/// The pause between two appends of one writer.
-const PACE: Duration = Duration::from_millis(100);
+/// How long a cluster without faults may take to form or to recover.
+const RECOVERY_WAIT: Duration = Duration::from_secs(60);
 
-/// A failover takes up to a lease, and a client may first wait out one request's deadline.
-const SERVED_WITHIN: Duration = Duration::from_secs(20);
+/// A failover takes up to a lease and an election, to which the clients' timeouts are added.
+const FAILOVER_WAIT: Duration = Duration::from_secs(10);
 
-/// The result of one seed.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Report {
-    pub virtual_time: Duration,
-    pub acknowledged: usize,
-    /// The operator's changes that were admitted.
-    pub changes: usize,
-    /// The epochs in which a self-elected successor has acknowledged a record.
-    pub self_elections: usize,
-    pub redelivered_by_successors: usize,
-    pub dead_letters: usize,
-    pub faults: BTreeMap<&'static str, u64>,
-    /// The faults and changes, with their times.
-    pub events: Vec<String>,
-    pub violations: Vec<String>,
-    /// A hash of every step and its time.
-    pub fingerprint: u64,
-}
+/// The time in which all replicas of a new stream learn of it.
+const SETTLING_TIME: Duration = Duration::from_secs(1);
 
-/// Runs one seed. A panic, or a cluster that never serves, is a violation too.
-#[must_use]
-pub fn simulate(seed: u64) -> Report {
-    simulate_with(seed, Durability::Committed, |_| true)
-}
+const SCRIPT_TIME_MAX: Duration = Duration::from_hours(1);
 
-fn simulate_with(seed: u64, durability: Durability, may_inject: fn(Fault) -> bool) -> Report {
-    let report = World::run(seed, move |world| {
-        let mut cluster = Cluster::start(world);
-        let report = world.block_on(&world.machine(CLIENT_MACHINE), async move {
-            let run = Run::new(may_inject);
-            let failure = run.drive(&mut cluster, durability).await.err();
-            let mut report = run.report.into_inner();
-            report.violations.extend(failure.map(|error| format!("{error:#}")));
-            report
-        });
-        Report {
-            virtual_time: world.runtime.now(),
-            fingerprint: world.runtime.fingerprint(),
-            ..report
-        }
-    });
-    report.unwrap_or_else(|panic| Report { violations: vec![panic], ..Report::default() })
-}
+const REAL_IO_ADVICE: &str = "A simulated process cannot use real sockets, files or threads. If \
+    it has tried to, use the shard's `Transport`, or the kit's `Socket`, `Listener` and `open_engine`";
 
-struct Run {
-    started: Instant,
-    /// Each seed has a subset of the faults, so that none always masks another.
-    enabled: Vec<(Fault, &'static str, Served)>,
-    has_operator: bool,
-    report: RefCell<Report>,
+pub(crate) type Script = dyn Fn(&Cluster) -> LocalBoxFuture<'_, Result<(), Error>> + Send + Sync;
+
+/// All that decides a run, except for its seed.
+#[derive(Clone)]
+pub(crate) struct Run {
+    pub(crate) broker: Arc<dyn Fn(NodeConfig) -> Main + Send + Sync>,
+    pub(crate) clients: workload::Settings,
+    pub(crate) has_voters: bool,
+    pub(crate) stream: Option<(String, Policy)>,
+    pub(crate) faults: Vec<Fault>,
+    pub(crate) script: Option<Arc<Script>>,
 }
 
 impl Run {
-    fn new(may_inject: fn(Fault) -> bool) -> Run {
-        let faults = Fault::ALL.into_iter().filter(|(fault, ..)| may_inject(*fault));
-        Run {
-            started: Instant::now(),
-            enabled: fastrand::choose_multiple(faults, fastrand::usize(2..=Fault::ALL.len())),
-            has_operator: fastrand::bool(),
-            report: RefCell::default(),
-        }
-    }
-
-    fn note(&self, event: &str) {
-        tracing::warn!("{event}");
-        let seconds = self.started.elapsed().as_secs_f64();
-        self.report.borrow_mut().events.push(format!("{seconds:7.3} s  {event}"));
-    }
-
-    async fn drive(&self, cluster: &mut Cluster, durability: Durability) -> anyhow::Result<()> {
-        let formed = until(async || {
-            let nodes = cluster.admin().nodes(ADMIN_DEADLINE).await?.len();
-            ensure!(nodes == NODES.len(), "only {nodes} nodes have registered");
-            Ok(())
+    pub(crate) fn execute(self, seed: u64) -> Report {
+        let names = (1..=self.clients.nodes).map(|it| (it.into(), Member::Node(it).to_string()));
+        let shared = SharedReport::default();
+        *shared.lock() =
+            Report { seed, timeline: Timeline::new(names.collect()), ..Report::default() };
+        let report = shared.clone();
+        let ended = World::run(seed, move |world| {
+            world.block_on(&world.machine(CLIENT_HOST.into()), self.drive(world.clone(), report));
+            (world.runtime.now(), world.runtime.fingerprint())
         });
-        let formed = formed.await;
-        cluster.check_running().and(formed)?;
-        let clients = Clients::start(cluster, durability, PACE, fastrand::u64(..)).await?;
-        let survived = self.run_rounds(cluster, &clients).await;
-        self.report.borrow_mut().self_elections = count_self_elections(&clients);
-        let checked = clients.finish_and_check(cluster).await;
-        let report = &mut *self.report.borrow_mut();
-        [_, report.redelivered_by_successors, report.dead_letters] = checked.queue_coverage;
-        (report.acknowledged, report.violations) = (checked.acknowledged, checked.violations);
-        survived.and(cluster.check_running())
+        let mut report = std::mem::take(&mut *shared.lock());
+        match ended {
+            Ok(ended) => (report.virtual_time, report.fingerprint) = ended,
+            Err(panic) => report.fail(Check::Run, format!("{panic}. {REAL_IO_ADVICE}")),
+        }
+        report
     }
 
-    /// The first round has a single fault, because only a settled cluster must serve through one.
-    async fn run_rounds(&self, cluster: &mut Cluster, clients: &Clients) -> anyhow::Result<()> {
-        let served = self.check_liveness(cluster, clients).await;
-        self.heal(cluster);
-        served.context("while the first fault lasts")?;
-        let admin = cluster.admin().clone();
-        for _ in 0..ROUNDS {
+    async fn drive(self, world: Rc<World>, report: SharedReport) {
+        let voters = VOTERS.into_iter().filter(|_| self.has_voters);
+        let members: Vec<_> = voters.chain((1..=self.clients.nodes).map(Member::Node)).collect();
+        let start = |it: &Member| (*it, Machine::start(&world, *it, &members, self.main(*it)));
+        let machines = members.iter().map(start).collect();
+        let mix = FaultMix::new(&self.faults, &members, self.clients.nodes);
+        let workload = Rc::new(Workload::new(self.clients.clone(), world.clone(), report.clone()));
+        let cluster = Cluster::new(world, machines, mix, workload.clone(), report);
+        let test = async {
+            self.form(&cluster).await?;
             tokio::select! {
-                () = self.overlap_faults(cluster) => self.heal(cluster),
-                () = self.operate(&admin), if self.has_operator => {}
+                tested = self.test(&cluster) => tested?,
+                () = workload.run() => unreachable!("the clients do not end"),
             }
-            sleep(random_pause()).await;
-        }
-        clients.wait_for_recovery(cluster).await.context("after the last fault")
-    }
-
-    async fn check_liveness(&self, cluster: &mut Cluster, clients: &Clients) -> anyhow::Result<()> {
-        let only = match self.begin_fault(cluster, SERVED_WITHIN) {
-            Served::All => None,
-            Served::SelfElect => Some(Policy::SelfElect),
-            Served::Unchecked => return Ok(()),
+            workload.check(RECOVERY_WAIT).await;
+            Ok::<(), Error>(())
         };
-        let deadline = Instant::now() + SERVED_WITHIN;
+        let failure = tokio::select! {
+            tested = test => tested.err().map(|error| error.to_string()),
+            failure = cluster.supervise() => Some(failure),
+        };
+        if let Some(failure) = failure {
+            cluster.fail(Check::Run, format!("{failure}. {REAL_IO_ADVICE}"));
+        }
+    }
+
+    fn main(&self, member: Member) -> Box<dyn Fn() -> Main> {
+        if member.is_voter() {
+            return Box::new(move || Box::pin(run_voter(member)));
+        }
+        let voters = VOTERS.iter().filter(|_| self.has_voters).map(|it| it.address().to_string());
+        let mut config = NodeConfig::new(&member.to_string(), DIRECTORY.into(), voters.collect());
+        (config.listen, config.admin_listen) = (member.address(), member.admin_address());
+        config.arena_bytes = ARENA_BYTES;
+        let broker = self.broker.clone();
+        Box::new(move || {
+            let config = NodeConfig { shards: fastrand::usize(1..=2), ..config.clone() };
+            // The user's function must be called inside its own process.
+            let broker = broker.clone();
+            Box::pin(async move { broker(config).await })
+        })
+    }
+
+    /// Waits until all nodes have registered, and creates the stream.
+    async fn form(&self, cluster: &Cluster) -> Result<(), Error> {
+        if !self.has_voters {
+            return Ok(());
+        }
+        let (admin, nodes) = (cluster.admin(), usize::from(self.clients.nodes));
+        let registered = async {
+            while !admin.nodes(ADMIN_DEADLINE).await.is_ok_and(|found| found.len() == nodes) {
+                sleep(Duration::from_millis(100)).await;
+            }
+        };
+        timeout(RECOVERY_WAIT, registered).await.or(Err(
+            "the nodes have not registered: start a `NodeAgent` with the given `NodeConfig`, or \
+             call `Simulation::without_voters`",
+        ))?;
+        let Some((name, policy)) = self.stream.clone() else { return Ok(()) };
+        let request = CreateStreamRequest { name, policy, replicas: 3, ..Default::default() };
+        match admin.create_stream(&request, RECOVERY_WAIT).await? {
+            AdminAnswer::Admitted { .. } => Ok(()),
+            answer => Err(format!("the stream was not created: {answer:?}").into()),
+        }
+    }
+
+    async fn test(&self, cluster: &Cluster) -> Result<(), Error> {
+        cluster.wait_until_served(RECOVERY_WAIT).await.map_err(|error| {
+            format!(
+                "nothing was acknowledged, even without faults: {error}. Check the name in \
+                 `Simulation::stream`, and that the broker listens on the IP of `NodeConfig::listen`"
+            )
+        })?;
+        match &self.script {
+            Some(script) => match timeout(SCRIPT_TIME_MAX, script(cluster)).await {
+                Ok(Ok(())) => {}
+                Ok(Err(error)) => cluster.fail(Check::Run, format!("the script failed: {error:#}")),
+                Err(_) => cluster.fail(Check::Run, "the script did not end in a virtual hour"),
+            },
+            None => {
+                self.serve_through_one_fault(cluster).await;
+                cluster.inject_rounds().await;
+            }
+        }
+        cluster.heal_all();
+        if let Err(error) = cluster.wait_until_served(RECOVERY_WAIT).await {
+            cluster.fail(Check::Liveness, format!("after all faults have ended, {error}"));
+        }
+        Ok(())
+    }
+
+    async fn serve_through_one_fault(&self, cluster: &Cluster) {
+        sleep(SETTLING_TIME).await;
+        let elects_itself = self.has_voters && matches!(self.stream, Some((_, Policy::SelfElect)));
+        if elects_itself && self.faults.contains(&Fault::Kill) && fastrand::bool() {
+            cluster.lose_majority().await;
+        }
+        cluster.inject_random().await;
         // The leases from before the fault would hide a cluster that cannot renew them.
-        sleep(palisade_sidecar::Timings::default().lease).await;
-        let before = clients.progress();
-        while clients.check_progress(&before, only).is_err() && Instant::now() < deadline {
-            sleep(PACE).await;
-        }
-        clients.check_progress(&before, only)
-    }
-
-    async fn overlap_faults(&self, cluster: &mut Cluster) {
-        for _ in 0..fastrand::u8(1..=3) {
-            sleep(random_pause()).await;
-            self.begin_fault(cluster, 2 * random_pause());
-        }
-        sleep(2 * random_pause()).await;
-    }
-
-    fn begin_fault(&self, cluster: &mut Cluster, longest: Duration) -> Served {
-        let (fault, name, served) = self.enabled[fastrand::usize(..self.enabled.len())];
-        self.note(&format!("{name}: {}", fault.begin(cluster, longest).join(", ")));
-        *self.report.borrow_mut().faults.entry(name).or_default() += 1;
-        served
-    }
-
-    fn heal(&self, cluster: &mut Cluster) {
-        self.note("the faults end");
-        faults::heal(cluster);
-    }
-
-    async fn operate(&self, admin: &AdminClient) {
-        loop {
-            let (pause, change) = operator::next_change();
-            sleep(pause).await;
-            self.note(&format!("{change:?}"));
-            let answer = admin.change(&ChangeRequest::new(change), ADMIN_DEADLINE).await;
-            tracing::info!(?answer, "the operator's change has ended");
-            self.report.borrow_mut().changes +=
-                usize::from(matches!(answer, Ok(AdminAnswer::Admitted { .. })));
+        sleep(Timings::default().lease).await;
+        let served = cluster.wait_until_served(FAILOVER_WAIT + 2 * self.clients.request_timeout);
+        match served.await {
+            Err(error) if cluster.faults().iter().all(|(fault, _)| fault.is_tolerated()) => {
+                cluster.fail(Check::Liveness, format!("while the first fault lasted, {error}"));
+            }
+            Err(error) => cluster.note(error),
+            Ok(()) => {}
         }
     }
 }
 
-fn count_self_elections(clients: &Clients) -> usize {
-    let count = |history: &LogHistory| {
-        let epochs = history.acknowledged.chunk_by(|one, next| one.1 == next.1);
-        epochs.filter(|records| Epoch::from_packed(records[0].1).ballot() > 0).count()
+async fn run_voter(member: Member) -> Result<(), Error> {
+    let config = VoterConfig {
+        name: member.to_string(),
+        data_directory: DIRECTORY.into(),
+        listen: member.address(),
+        admin_listen: member.admin_address(),
+        peers: VOTERS.map(|voter| (voter.to_string(), voter.address().to_string())).into(),
+        failure_domain: member.to_string(),
+        timings: Timings::default(),
     };
-    clients.logs().iter().map(|log| log.histories().iter().map(count).sum::<usize>()).sum()
-}
-
-/// Short pauses hit a failover in progress, and long ones let it finish.
-fn random_pause() -> Duration {
-    Duration::from_millis(fastrand::u64(..[30, 1_000, 4_000][fastrand::usize(..3)]))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn seeds_pass_and_replay_after_other_seeds() {
-        let reports = [1, 2, 3].map(simulate);
-
-        assert!(
-            reports.iter().all(|it| it.violations.is_empty() && it.acknowledged > 100),
-            "{reports:#?}"
-        );
-        assert!(reports.iter().any(|report| report.changes > 0));
-        assert_ne!(reports[0].fingerprint, reports[1].fingerprint);
-        assert_eq!(simulate(1), reports[0]);
-    }
-
-    #[test]
-    fn acknowledging_after_a_local_sync_is_caught() {
-        let run = |seed| simulate_with(seed, Durability::Local, |fault| fault == Fault::Isolation);
-
-        assert!((0..20).flat_map(|seed| run(seed).violations).any(|text| text.contains("is lost")));
-    }
+    Err(Voter::start(config).await?.failed().await.into())
 }

@@ -1,7 +1,8 @@
 //! The virtual time and the network of one seed, on a thread of their own.
 
 use std::fmt;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
+use std::rc::Rc;
 
 use palisade_engine_io::clock::Clock as _;
 use palisade_engine_io::simulated::network::with_byte_streams;
@@ -13,7 +14,7 @@ use tracing::subscriber::DefaultGuard;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
 
-use crate::process::Process;
+use crate::process::{Process, seeded};
 
 /// A filter such as `info`. With it, the processes log to standard error.
 const LOG_VARIABLE: &str = "PALISADE_SIMULATION_LOG";
@@ -30,13 +31,18 @@ impl World {
     /// A panic becomes an error.
     pub(crate) fn run<T: Send + 'static>(
         seed: u64,
-        main: impl FnOnce(&World) -> T + Send + 'static,
+        main: impl FnOnce(&Rc<World>) -> T + Send + 'static,
     ) -> Result<T, String> {
         let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(move || {
             let runtime = SimulatedRuntime::new(seed);
             fastrand::seed(runtime.fork_random().u64(..));
             let _log = start_log(SimulatedClock::new(&runtime));
-            main(&World { network: with_byte_streams(&runtime), runtime })
+            seeded::with_thread_seed(|| {
+                if let Err(error) = crate::confinement::confine_thread() {
+                    eprintln!("real sockets, files and threads will not be detected: {error}");
+                }
+                main(&Rc::new(World { network: with_byte_streams(&runtime), runtime }))
+            })
         });
         thread.map_err(|error| format!("cannot start a thread: {error}"))?.join().map_err(|panic| {
             let text = panic.downcast_ref::<String>().map(String::as_str);
@@ -44,9 +50,8 @@ impl World {
         })
     }
 
-    /// The addresses are on loopback, so a stray real socket could reach no other host.
-    pub(crate) fn machine(&self, number: u8) -> SimulatedMachine {
-        SimulatedMachine::new(&self.runtime, &self.network, Ipv4Addr::new(127, 0, 1, number).into())
+    pub(crate) fn machine(&self, host: IpAddr) -> SimulatedMachine {
+        SimulatedMachine::new(&self.runtime, &self.network, host)
     }
 
     /// Runs the simulation until `main` has ended, in a new process.

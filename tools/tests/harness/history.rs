@@ -15,6 +15,7 @@ use palisade_sidecar::client::{
 };
 use palisade_workload::log_history::Log;
 use palisade_workload::log_workload::{LogWorkload, read_all};
+use palisade_workload::pace::Pace;
 
 use crate::harness::{Cluster, TIMEOUT};
 
@@ -35,7 +36,8 @@ impl Load {
         let nodes: Vec<String> = names.map(|name| cluster.address(&name)).collect();
         let work = Arc::new(LogWorkload::new(stream, partitions));
         let (of_thread, client) = (work.clone(), client_of(&nodes));
-        let run = move || block_on(of_thread.run(&client, AppendOptions::default(), PACE));
+        let run =
+            move || block_on(of_thread.run(&client, AppendOptions::default(), &Pace::new(PACE)));
         let load = Load { nodes, work, thread: std::thread::spawn(run) };
         load.wait_for_progress(cluster);
         load

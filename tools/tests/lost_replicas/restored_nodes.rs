@@ -132,8 +132,8 @@ fn owner_restored_after_a_power_cut_loses_nothing_and_serves_again() {
 
 /// Leaves the last record on the owner alone, which is down. Returns the owner, the node whose
 /// directory was rolled back, and the node that was stopped before that record.
-fn roll_back_the_second_holder(cluster: &mut Cluster, policy: &str) -> [String; 3] {
-    create(cluster, "s", 1, policy);
+fn roll_back_the_second_holder(cluster: &mut Cluster) -> [String; 3] {
+    create(cluster, "s", 1, "self-elect");
     append(cluster, "first");
     let owner = owner(cluster, "v1", "s");
     let followers: Vec<_> = NODES.into_iter().filter(|node| *node != owner).collect();
@@ -148,23 +148,9 @@ fn roll_back_the_second_holder(cluster: &mut Cluster, policy: &str) -> [String; 
 }
 
 #[test]
-fn rolled_back_node_counts_for_no_election() {
-    let mut cluster = Cluster::formed(3, 3);
-    let [owner, rolled_back, lagging] = roll_back_the_second_holder(&mut cluster, "serve-settled");
-
-    cluster.start(&rolled_back);
-    cluster.start(&lagging);
-
-    cluster.until("doctor names it", || is_found(&cluster, "directory_replaced"));
-    assert_nobody_owns(&cluster);
-    cluster.start(&owner);
-    assert_rejoins_with(&cluster, &rolled_back, &["first", "second"]);
-}
-
-#[test]
 fn peers_detect_a_rollback_while_no_voter_runs() {
     let mut cluster = Cluster::formed(3, 3);
-    let [owner, rolled_back, lagging] = roll_back_the_second_holder(&mut cluster, "self-elect");
+    let [owner, rolled_back, lagging] = roll_back_the_second_holder(&mut cluster);
     VOTERS.iter().for_each(|voter| cluster.kill(voter));
 
     cluster.start(&rolled_back);

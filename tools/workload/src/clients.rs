@@ -1,4 +1,4 @@
-//! The streams of a run and their clients: one stream for each policy, and a queue.
+//! The streams of a run and their clients: logs, a consumer group and a queue.
 
 #![expect(clippy::missing_errors_doc, reason = "every error fails the run")]
 
@@ -8,34 +8,65 @@ use std::time::Duration;
 use anyhow::{bail, ensure};
 use palisade_sidecar::admin::{AdminAnswer, CreateQueueRequest, CreateStreamRequest};
 use palisade_sidecar::client::{AppendOptions, Durability, QueueClient};
-use palisade_sidecar::types::{Policy, QueueConfig};
+use palisade_sidecar::types::{GROUPS_SUFFIX, Policy, QueueConfig};
 use tokio::task::JoinSet;
 
+use crate::group_workload::GroupWorkload;
 use crate::log_history::LogFault;
 use crate::log_workload::{LogWorkload, read_all};
+use crate::pace::Pace;
 use crate::queue_history::QueueRule;
 use crate::queue_workload::QueueWorkload;
 use crate::target::{ADMIN_DEADLINE, RECOVERY_WAIT, Target, check_redundant, until};
 
-pub const STREAMS: [(&str, Policy); 3] = [
+const STREAMS: [(&str, Policy); 3] = [
     ("fail-closed", Policy::FailClosed),
     ("serve-settled", Policy::ServeSettled),
     ("self-elect", Policy::SelfElect),
 ];
 pub const QUEUE: &str = "jobs";
 const DEAD_LETTERS: &str = "dead-jobs";
-pub const PARTITIONS: u32 = 2;
+const PARTITIONS: u32 = 2;
 const CONSUMERS: u64 = 4;
 const VISIBILITY_MS: u64 = 1_000;
 const DELIVERIES_MAX: u32 = 4;
 
-/// The shortest pause between two batches of the queue's producer.
-const QUEUE_PACE_MIN: Duration = Duration::from_millis(50);
+/// The shortest pause of the queue's producer and of the group's consumer.
+const SLOW_PACE_MIN: Duration = Duration::from_millis(50);
+
+/// What the clients do.
+#[derive(Clone, Debug)]
+pub struct Plan {
+    pub logs: Vec<CreateStreamRequest>,
+    /// Whether a group reads the first log.
+    pub has_group: bool,
+    pub has_queue: bool,
+    pub durability: Durability,
+    pub pace: Pace,
+    pub seed: u64,
+}
+
+impl Plan {
+    /// Returns the plan with a log for each policy, a group and a queue.
+    #[must_use]
+    pub fn new(pace: Pace, seed: u64) -> Plan {
+        let logs = STREAMS.map(|(name, policy)| stream(name, policy)).into();
+        Plan {
+            logs,
+            has_group: true,
+            has_queue: true,
+            durability: Durability::Committed,
+            pace,
+            seed,
+        }
+    }
+}
 
 /// How far the clients had got at one moment.
 #[derive(Debug)]
 pub struct Progress {
     acknowledged: Vec<Vec<usize>>,
+    commits: u64,
     settled: u64,
 }
 
@@ -59,7 +90,7 @@ impl Checked {
                 LogFault::Lost => self.lost += 1,
                 LogFault::Duplicated => self.duplicated += 1,
                 LogFault::Reordered => self.reordered += 1,
-                LogFault::Unexpected => {}
+                LogFault::Unexpected | LogFault::ShortRead => {}
             }
             self.violations.push(format!("{partition}: {text}"));
         }
@@ -76,26 +107,47 @@ impl Checked {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Clients {
     logs: Vec<Arc<LogWorkload>>,
-    queue: Arc<QueueWorkload>,
+    group: Option<Arc<GroupWorkload>>,
+    queue: Option<Arc<QueueWorkload>>,
     producers: JoinSet<()>,
     consumers: JoinSet<String>,
 }
 
 impl Clients {
-    /// Creates the streams, and returns once all of them are in use. A writer pauses for `pace`
-    /// between two appends.
-    pub async fn start(
-        cluster: &mut dyn Target,
-        durability: Durability,
-        pace: Duration,
-        seed: u64,
-    ) -> anyhow::Result<Clients> {
-        for (name, policy) in STREAMS.into_iter().chain([(DEAD_LETTERS, Policy::SelfElect)]) {
-            admitted(cluster.admin().create_stream(&stream(name, policy), RECOVERY_WAIT).await?)?;
+    /// Creates the streams, and returns once all of them are in use.
+    pub async fn start(cluster: &mut dyn Target, plan: &Plan) -> anyhow::Result<Clients> {
+        let mut clients = Clients::default();
+        let options = AppendOptions { durability: plan.durability, ..Default::default() };
+        for request in &plan.logs {
+            admitted(cluster.admin().create_stream(request, RECOVERY_WAIT).await?)?;
+            let log = Arc::new(LogWorkload::new(&request.name, request.partitions));
+            let (client, pace) = (cluster.new_client(), plan.pace.clone());
+            clients.logs.push(log.clone());
+            clients.producers.spawn(async move { log.run(&client, options, &pace).await });
         }
+        let pace = plan.pace.at_least(SLOW_PACE_MIN);
+        if plan.has_group {
+            let group = GroupWorkload::new(cluster.new_client(), &plan.logs[0].name, pace.clone());
+            clients.consumers.spawn(clients.group.insert(group).clone().consume());
+        }
+        if plan.has_queue {
+            clients.start_queue(cluster, pace, plan.seed).await?;
+        }
+        clients.wait_for_recovery(cluster).await?;
+        Ok(clients)
+    }
+
+    async fn start_queue(
+        &mut self,
+        cluster: &dyn Target,
+        pace: Pace,
+        seed: u64,
+    ) -> anyhow::Result<()> {
+        let letters = stream(DEAD_LETTERS, Policy::SelfElect);
+        admitted(cluster.admin().create_stream(&letters, RECOVERY_WAIT).await?)?;
         let mut config = QueueConfig::default();
         (config.visibility_ms, config.max_deliveries) = (VISIBILITY_MS, DELIVERIES_MAX);
         (config.retry_backoff_ms, config.dead_letter) = (50, Some(DEAD_LETTERS.to_owned()));
@@ -103,21 +155,12 @@ impl Clients {
         // The voters refuse a queue until they have learned each other's releases.
         until(async || admitted(cluster.admin().create_queue(&request, ADMIN_DEADLINE).await?))
             .await?;
-
-        let (mut producers, mut consumers) = (JoinSet::new(), JoinSet::new());
-        let logs = STREAMS.map(|(name, _)| Arc::new(LogWorkload::new(name, PARTITIONS)));
-        for log in logs.clone() {
-            let (client, options) =
-                (cluster.new_client(), AppendOptions { durability, ..Default::default() });
-            producers.spawn(async move { log.run(&client, options, pace).await });
+        let queue = self.queue.insert(QueueWorkload::new(cluster.new_client(), QUEUE));
+        for number in 0..CONSUMERS {
+            self.consumers.spawn(queue.clone().consume(seed ^ number, pace.clone()));
         }
-        let queue = QueueWorkload::new(cluster.new_client(), QUEUE);
-        producers.spawn(queue.clone().produce(PARTITIONS, pace.max(QUEUE_PACE_MIN)));
-        (0..CONSUMERS)
-            .for_each(|number| drop(consumers.spawn(queue.clone().consume(seed ^ number))));
-        let clients = Clients { logs: logs.into(), queue, producers, consumers };
-        clients.wait_for_recovery(cluster).await?;
-        Ok(clients)
+        self.producers.spawn(queue.clone().produce(PARTITIONS, pace));
+        Ok(())
     }
 
     pub fn logs(&self) -> &[Arc<LogWorkload>] {
@@ -126,22 +169,29 @@ impl Clients {
 
     pub fn progress(&self) -> Progress {
         let acknowledged = self.logs.iter().map(|log| log.acknowledged()).collect();
-        Progress { acknowledged, settled: self.queue.settled() }
+        let commits = self.group.as_ref().map_or(0, |group| group.commits());
+        let settled = self.queue.as_ref().map_or(0, |queue| queue.settled());
+        Progress { acknowledged, commits, settled }
     }
 
-    /// Fails unless all partitions have been served since `before`, or `only` those of one policy.
-    pub fn check_progress(&self, before: &Progress, only: Option<Policy>) -> anyhow::Result<()> {
-        let is_checked = |policy| only.is_none_or(|only| only == policy);
-        for ((log, before), (name, policy)) in
-            self.logs.iter().zip(&before.acknowledged).zip(STREAMS)
-        {
-            // The first acknowledgement may be for a record that was in flight already.
-            let is_served = log.acknowledged().iter().zip(before).all(|(now, it)| *now > it + 1);
-            ensure!(is_served || !is_checked(policy), "a partition of {name} takes no appends");
+    /// For each client that has not been served since `before`, returns the partitions it needs.
+    pub fn unserved(&self, before: &Progress) -> Vec<Vec<String>> {
+        // A client's first answer may be for a request that was in flight already.
+        let mut unserved = Vec::new();
+        for (log, before) in self.logs.iter().zip(&before.acknowledged) {
+            for (index, (now, before)) in log.acknowledged().iter().zip(before).enumerate() {
+                if *now <= before + 1 {
+                    unserved.push(vec![format!("{}/{index}", log.stream)]);
+                }
+            }
         }
-        let is_served = self.queue.settled() > before.settled + CONSUMERS;
-        ensure!(is_served || !is_checked(Policy::SelfElect), "the queue is not served");
-        Ok(())
+        if let Some(group) = self.group.as_ref().filter(|it| it.commits() <= before.commits + 1) {
+            unserved.push([GROUPS_SUFFIX, ""].map(|it| format!("{}{it}/0", group.stream)).into());
+        }
+        if self.queue.as_ref().is_some_and(|it| it.settled() <= before.settled + CONSUMERS) {
+            unserved.push((0..PARTITIONS).map(|index| format!("{QUEUE}/{index}")).collect());
+        }
+        unserved
     }
 
     /// Waits until all clients make progress, and the cluster could survive the next fault.
@@ -151,7 +201,8 @@ impl Clients {
             if let Err(ended) = cluster.check_running() {
                 return Ok(Err(ended));
             }
-            self.check_progress(&before, None)?;
+            let unserved = self.unserved(&before).concat();
+            ensure!(unserved.is_empty(), "not served: {}", unserved.join(", "));
             check_redundant(cluster).await.map(Ok)
         });
         recovered.await?
@@ -161,15 +212,15 @@ impl Clients {
     pub async fn finish_and_check(mut self, cluster: &dyn Target) -> Checked {
         let mut checked = Checked::default();
         self.logs.iter().for_each(|log| log.stop());
-        self.queue.stop_producing();
+        self.queue.iter().for_each(|queue| queue.stop_producing());
         while let Some(ended) = self.producers.join_next().await {
             checked.violations.extend(ended.err().map(|error| error.to_string()));
         }
         let client = cluster.new_client();
         for log in &self.logs {
-            for index in 0..PARTITIONS {
+            for (index, acknowledged) in (0..).zip(log.acknowledged()) {
                 let name = format!("{}/{index}", log.stream);
-                checked.acknowledged += log.acknowledged()[index as usize];
+                checked.acknowledged += acknowledged;
                 match read_all(&client, &log.stream, index, RECOVERY_WAIT).await {
                     Ok(stored) => {
                         checked.add(&name, log.histories()[index as usize].check(&stored))
@@ -180,34 +231,33 @@ impl Clients {
                 }
             }
         }
-        let drained = until(async || self.check_drained(cluster).await).await;
-        checked.violations.extend(drained.err().map(|error| format!("{error:#}")));
+        if let Some(queue) = &self.queue {
+            let drained = until(async || check_drained(queue, cluster).await).await;
+            checked.violations.extend(drained.err().map(|error| format!("{error:#}")));
+            let history = queue.history();
+            checked.add_queue(history.coverage(), history.check(lock(), DELIVERIES_MAX));
+        }
         while let Some(ended) = self.consumers.try_join_next() {
             checked.violations.push(ended.unwrap_or_else(|error| error.to_string()));
         }
-        let history = self.queue.history();
-        checked.add_queue(history.coverage(), history.check(lock(), DELIVERIES_MAX));
         checked
     }
+}
 
-    /// Fails while the queue holds a record, including a dead letter that is not forwarded yet.
-    async fn check_drained(&self, cluster: &dyn Target) -> anyhow::Result<()> {
-        let client = cluster.new_client();
-        let counts = QueueClient::new(client.clone(), QUEUE).status().await?.counts;
-        let left = counts.ready + counts.in_flight + counts.delayed;
-        ensure!(left == 0, "the queue still has {left} records");
-        let letters = read_all(&client, DEAD_LETTERS, 0, RECOVERY_WAIT).await?;
-        let mut history = self.queue.history();
-        for (_, letter) in letters.into_values() {
-            history.dead_lettered(letter.parse()?);
-        }
-        let violations = history.check(lock(), DELIVERIES_MAX);
-        ensure!(
-            violations.iter().all(|it| it.0 != QueueRule::Finished),
-            "the queue has lost records"
-        );
-        Ok(())
+/// Fails while the queue holds a record, including a dead letter that is not forwarded yet.
+async fn check_drained(queue: &QueueWorkload, cluster: &dyn Target) -> anyhow::Result<()> {
+    let client = cluster.new_client();
+    let counts = QueueClient::new(client.clone(), QUEUE).status().await?.counts;
+    let left = counts.ready + counts.in_flight + counts.delayed;
+    ensure!(left == 0, "the queue still has {left} records");
+    let letters = read_all(&client, DEAD_LETTERS, 0, RECOVERY_WAIT).await?;
+    let mut history = queue.history();
+    for (_, letter) in letters.into_values() {
+        history.dead_lettered(letter.parse()?);
     }
+    let violations = history.check(lock(), DELIVERIES_MAX);
+    ensure!(violations.iter().all(|it| it.0 != QueueRule::Finished), "the queue has lost records");
+    Ok(())
 }
 
 fn lock() -> Duration {

@@ -4,11 +4,14 @@
 //! This crate is internal to those. Its API may change.
 
 pub mod clients;
+pub mod group_workload;
 pub mod log_history;
 pub mod log_workload;
+pub mod pace;
 pub mod queue_history;
 pub mod queue_workload;
 pub mod target;
+pub mod timeline;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

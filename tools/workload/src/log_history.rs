@@ -5,6 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The packed epoch and the record at each offset. The writer's records are rising numbers.
 pub type Log = BTreeMap<u64, (u64, String)>;
 
+/// Returns the record with this number. Some are padded, so that they exceed one packet.
+#[must_use]
+pub fn padded(number: u64) -> String {
+    format!("{number:.<width$}", width = if number % 8 == 7 { 2_000 } else { 0 })
+}
+
+/// Returns a record as a history stores it.
+#[must_use]
+pub fn unpadded(record: &[u8]) -> String {
+    String::from_utf8_lossy(record).trim_end_matches('.').to_owned()
+}
+
 /// A way in which a log can break its promises.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogFault {
@@ -16,6 +28,8 @@ pub enum LogFault {
     Reordered,
     /// The log has a record that was refused, or that no writer has sent.
     Unexpected,
+    /// A read to the end has missed a record that was acknowledged before the read began.
+    ShortRead,
 }
 
 /// The events of one partition.
@@ -27,9 +41,26 @@ pub struct LogHistory {
     pub refused: BTreeSet<String>,
     /// The offset of each record that the reader has received, and the record.
     pub read: Vec<(u64, String)>,
+    /// Unanswered records that no producer id keeps in order. They may land after later ones.
+    pub abandoned: BTreeSet<String>,
+    /// The end that the first short read has found, and the end that it had to reach.
+    short_read: Option<(u64, u64)>,
 }
 
 impl LogHistory {
+    /// Returns the offset after the last acknowledged record.
+    pub fn acknowledged_end(&self) -> u64 {
+        self.acknowledged.last().map_or(0, |(offset, ..)| offset + 1)
+    }
+
+    /// Notes that a reader has found the log's end. `expected` is the acknowledged end from before
+    /// its request.
+    pub fn found_end(&mut self, end: u64, expected: u64) {
+        if end < expected {
+            self.short_read.get_or_insert((end, expected));
+        }
+    }
+
     /// Compares the history with the whole log at the end.
     #[must_use]
     pub fn check(&self, log: &Log) -> Vec<(LogFault, String)> {
@@ -58,6 +89,10 @@ impl LogHistory {
                     .push((LogFault::Lost, format!("{record} was read at {offset}, and is gone")));
             }
         }
+        if let Some((end, expected)) = self.short_read {
+            let text = format!("a stale read ended at {end}, after {expected} were acknowledged");
+            faults.push((LogFault::ShortRead, text));
+        }
         let (mut seen, mut last, mut expected) = (BTreeSet::new(), (0, 0), 0);
         for (offset, (epoch, record)) in log {
             let mut report =
@@ -73,6 +108,7 @@ impl LogHistory {
                 Ok(number) if !seen.insert(number) => {
                     report(LogFault::Duplicated, "is a duplicate")
                 }
+                Ok(_) if self.abandoned.contains(record) => {}
                 Ok(number) => {
                     if *epoch < last.0 || number < last.1 {
                         report(LogFault::Reordered, "follows a later record or epoch");
@@ -95,6 +131,8 @@ mod tests {
             acknowledged: vec![(0, 1, "0".into()), (1, 1, "1".into())],
             refused: ["5".into()].into(),
             read: vec![(0, "0".into())],
+            abandoned: ["6".into()].into(),
+            short_read: None,
         };
         let log = log.iter().map(|it| (it.0, (it.1, it.2.to_owned()))).collect();
         history.check(&log).into_iter().map(|(fault, _)| fault).collect()
@@ -111,7 +149,19 @@ mod tests {
         assert_eq!(after(&[(3, 1, "2")]), [Lost]);
         assert_eq!(after(&[(2, 1, "1")]), [Duplicated]);
         assert_eq!(after(&[(2, 1, "3"), (3, 1, "2")]), [Reordered]);
+        assert_eq!(after(&[(2, 1, "7"), (3, 1, "6"), (4, 1, "6")]), [Duplicated]);
         assert_eq!(after(&[(2, 0, "2")]), [Reordered]);
         assert_eq!(after(&[(2, 1, "5"), (3, 1, "junk")]), [Unexpected; 2]);
+    }
+
+    #[test]
+    fn only_an_end_before_the_acknowledged_one_is_a_short_read() {
+        let mut history = LogHistory::default();
+        history.found_end(2, 2);
+        assert_eq!(history.check(&Log::new()), []);
+
+        history.found_end(1, 2);
+
+        assert_eq!(history.check(&Log::new())[0].0, LogFault::ShortRead);
     }
 }

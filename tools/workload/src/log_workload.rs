@@ -1,14 +1,18 @@
-//! One writer of numbered records and one tailing reader for each partition of a stream.
+//! The clients of each partition of a stream: a writer of numbered records, a tailing reader, and
+//! a reader that asks for the end.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use palisade_engine::Epoch;
 use palisade_sidecar::client::{AppendOptions, ClientError, DataClient, DataError, ProducerClient};
 use tokio::time::{Instant, sleep};
 
-use crate::log_history::{Log, LogHistory};
+use crate::log_history::{Log, LogHistory, padded, unpadded};
+use crate::pace::Pace;
+use crate::timeline::Sample;
 use crate::{batch_of, lock};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
@@ -42,18 +46,28 @@ impl LogWorkload {
         self.histories().iter().map(|history| history.acknowledged.len()).collect()
     }
 
+    /// Returns the state of each partition for a timeline.
+    pub fn samples(&self) -> Vec<Sample> {
+        let sample = |(index, LogHistory { acknowledged, .. }): (usize, &LogHistory)| {
+            let owner = acknowledged.last().and_then(|it| Epoch::from_packed(it.1).node());
+            (format!("{}/{index}", self.stream), acknowledged.len(), owner.map(|it| it.get()))
+        };
+        self.histories().iter().enumerate().map(sample).collect()
+    }
+
     /// Makes [`run`](Self::run) return after the calls in flight.
     pub fn stop(&self) {
         self.is_over.store(true, Ordering::Relaxed);
     }
 
     /// Runs all clients. `pace` is the pause between two appends of one writer.
-    pub async fn run(&self, client: &DataClient, options: AppendOptions, pace: Duration) {
+    pub async fn run(&self, client: &DataClient, options: AppendOptions, pace: &Pace) {
         let partitions = self.histories().len();
         let both = (0..).take(partitions).map(|partition| async move {
             tokio::join!(
                 self.write(client, partition, options, pace),
-                self.follow(client, partition)
+                self.follow(client, partition, pace),
+                self.find_ends(client, partition, pace)
             )
         });
         join_all(both).await;
@@ -65,12 +79,12 @@ impl LogWorkload {
         client: &DataClient,
         partition: u32,
         options: AppendOptions,
-        pace: Duration,
+        pace: &Pace,
     ) {
         let mut producer = ProducerClient::new(client.clone(), &self.stream, partition);
         for number in (0_u64..).take_while(|_| !self.is_over.load(Ordering::Relaxed)) {
             let record = number.to_string();
-            let appended = producer.append(batch_of([&record]), options).await;
+            let appended = producer.append(batch_of([padded(number)]), options).await;
             self.note(partition, |history| match appended {
                 Ok(at) => history.acknowledged.push((at.base_offset, at.epoch, record)),
                 Err(
@@ -80,34 +94,41 @@ impl LogWorkload {
                 ) => {}
                 Err(_) => drop(history.refused.insert(record)),
             });
-            sleep(pace).await;
+            pace.wait().await;
         }
     }
 
-    async fn follow(&self, client: &DataClient, partition: u32) {
-        let mut next = 0;
+    async fn follow(&self, client: &DataClient, partition: u32, pace: &Pace) {
+        let (mut next, wait) = (0, READ_WAIT.max(2 * pace.interval()));
         while !self.is_over.load(Ordering::Relaxed) {
             // Errors are expected during a fault. The check finds a record that stays unreadable.
-            let Ok(read) = client.read(&self.stream, partition, next, READ_BYTES, READ_WAIT).await
+            let Ok(read) = client.read(&self.stream, partition, next, READ_BYTES, wait).await
             else {
                 sleep(RETRY_PAUSE).await;
                 continue;
             };
             let records = read.batches.iter().flat_map(|batch| batch.records());
             self.note(partition, |history| {
-                history.read.extend(records.map(|(at, it)| (at, text(it))))
+                history.read.extend(records.map(|(at, it)| (at, unpadded(it))))
             });
             next = read.next_offset;
+        }
+    }
+
+    async fn find_ends(&self, client: &DataClient, partition: u32, pace: &Pace) {
+        let pace = pace.at_least(READ_WAIT);
+        while !self.is_over.load(Ordering::Relaxed) {
+            let expected = self.histories()[partition as usize].acknowledged_end();
+            if let Ok(found) = client.watermarks(&self.stream, partition).await {
+                self.note(partition, |history| history.found_end(found.committed, expected));
+            }
+            pace.wait().await;
         }
     }
 
     fn note(&self, partition: u32, change: impl FnOnce(&mut LogHistory)) {
         change(&mut self.histories()[partition as usize]);
     }
-}
-
-fn text(record: &[u8]) -> String {
-    String::from_utf8_lossy(record).into_owned()
 }
 
 /// Reads all committed records of a partition. For up to `repair_wait`, it retries a corrupt range,
@@ -135,7 +156,7 @@ pub async fn read_all(
         };
         for batch in &read.batches {
             log.extend(
-                batch.records().map(|(offset, it)| (offset, (batch.head().epoch, text(it)))),
+                batch.records().map(|(offset, it)| (offset, (batch.head().epoch, unpadded(it)))),
             );
         }
         if read.next_offset >= read.watermarks.committed {

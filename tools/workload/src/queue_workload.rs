@@ -8,11 +8,12 @@ use std::time::Duration;
 use palisade_sidecar::client::{AppendOptions, DataClient, QueueClient, Settlement};
 use tokio::time::{Instant, sleep};
 
+use crate::pace::Pace;
 use crate::queue_history::QueueHistory;
 use crate::{batch_of, lock};
 
 const BATCH_RECORDS: u64 = 5;
-const RECEIVE_WAIT: Duration = Duration::from_millis(100);
+const RECEIVE_WAIT_MIN: Duration = Duration::from_millis(100);
 
 /// The clients of one queue, and what they have seen.
 #[derive(Debug)]
@@ -51,7 +52,7 @@ impl QueueWorkload {
 
     /// Sends a few records at each `pace`, to the partitions in turn. Each is sent only once, so
     /// that a duplicate can only come from the queue.
-    pub async fn produce(self: Arc<Self>, partitions: u32, pace: Duration) {
+    pub async fn produce(self: Arc<Self>, partitions: u32, pace: Pace) {
         let turns = (0..).zip((0..partitions).cycle());
         for (turn, partition) in turns.take_while(|_| self.is_producing.load(Ordering::Relaxed)) {
             let numbers = turn * BATCH_RECORDS..(turn + 1) * BATCH_RECORDS;
@@ -64,18 +65,19 @@ impl QueueWorkload {
             {
                 numbers.for_each(|number| self.history().sent(number));
             }
-            sleep(pace).await;
+            pace.wait().await;
         }
     }
 
     /// Consumes until the task is dropped. Returns only if a record came from no producer.
-    pub async fn consume(self: Arc<Self>, seed: u64) -> String {
+    pub async fn consume(self: Arc<Self>, seed: u64, pace: Pace) -> String {
+        let wait = RECEIVE_WAIT_MIN.max(pace.interval());
         let mut queue = QueueClient::new(self.client.clone(), &self.queue);
         let mut random = fastrand::Rng::with_seed(seed);
         loop {
             let asked = self.started.elapsed();
-            let Ok(records) = queue.receive(4, RECEIVE_WAIT).await else {
-                sleep(RECEIVE_WAIT).await;
+            let Ok(records) = queue.receive(4, wait).await else {
+                sleep(wait).await;
                 continue;
             };
             let (during, mut received) = (asked..self.started.elapsed(), Vec::new());

@@ -14,13 +14,17 @@ pub const RECOVERY_WAIT: Duration = Duration::from_secs(120);
 
 pub const ADMIN_DEADLINE: Duration = Duration::from_secs(2);
 
+const POLL_MIN: Duration = Duration::from_millis(50);
+
 pub trait Target {
     fn admin(&self) -> &AdminClient;
     fn new_client(&self) -> DataClient;
-    /// The names of the voters and nodes.
+    /// The voters and nodes that the cluster must be able to lose once it has recovered.
     fn names(&self) -> Vec<String>;
-    /// Fails if a process has ended by itself.
-    fn check_running(&mut self) -> anyhow::Result<()>;
+    /// Fails if a process has ended by itself, and nothing else would notice that.
+    fn check_running(&mut self) -> anyhow::Result<()> {
+        Ok(())
+    }
 }
 
 /// Fails unless the cluster could lose any one process.
@@ -35,10 +39,12 @@ pub(crate) async fn check_redundant(cluster: &dyn Target) -> anyhow::Result<()> 
 
 /// Polls `attempt` until it succeeds. After [`RECOVERY_WAIT`], returns its last error.
 pub async fn until<T>(mut attempt: impl AsyncFnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
-    let deadline = Instant::now() + RECOVERY_WAIT;
+    let started = Instant::now();
     loop {
         match attempt().await {
-            Err(_) if Instant::now() < deadline => sleep(Duration::from_millis(50)).await,
+            Err(_) if started.elapsed() < RECOVERY_WAIT => {
+                sleep(POLL_MIN.max(started.elapsed() / 10)).await
+            }
             ended => return ended.with_context(|| format!("gave up after {RECOVERY_WAIT:?}")),
         }
     }

@@ -4,6 +4,8 @@ use std::fmt::Debug;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use palisade_engine::error::OpenError;
+use palisade_engine::id::StorageId;
 use palisade_engine::io::StorageFinding;
 use palisade_engine::io::disk::DiskSpace;
 
@@ -54,6 +56,13 @@ pub trait FileSystem {
     fn findings(&self, directory: &Path) -> io::Result<Vec<StorageFinding>>;
     /// Counts an engine's files of kept records.
     fn count_kept_files(&self, data_directory: &Path) -> io::Result<usize>;
+    /// See [`palisade_engine::Engine::change_storage_id`].
+    fn change_storage_id(
+        &self,
+        directory: &Path,
+        from: StorageId,
+        to: StorageId,
+    ) -> Result<(), OpenError>;
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
         match self.is_directory(path) {

@@ -5,7 +5,9 @@ use std::io;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
-use palisade_engine::engine::LockedFile;
+use palisade_engine::engine::{Engine, LockedFile};
+use palisade_engine::error::OpenError;
+use palisade_engine::id::StorageId;
 use palisade_engine::io::disk::DiskSpace;
 use palisade_engine::io::{StorageFinding, probe_storage};
 use palisade_engine::offline::kept_files;
@@ -87,6 +89,15 @@ impl FileSystem for SystemFiles {
 
     fn findings(&self, directory: &Path) -> io::Result<Vec<StorageFinding>> {
         probe_storage(directory)
+    }
+
+    fn change_storage_id(
+        &self,
+        directory: &Path,
+        from: StorageId,
+        to: StorageId,
+    ) -> Result<(), OpenError> {
+        Engine::change_storage_id(directory, from, to)
     }
 
     fn count_kept_files(&self, data_directory: &Path) -> io::Result<usize> {

@@ -7,7 +7,6 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use palisade_engine::engine::Engine;
 use palisade_engine::id::StorageId;
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::host::files::FileLock;
@@ -198,8 +197,11 @@ impl IdentityFile {
         if storage_id == before {
             return Ok(());
         }
-        let changed =
-            Engine::change_storage_id(&self.directory, StorageId(before), StorageId(storage_id));
+        let changed = host::files().change_storage_id(
+            &self.directory,
+            StorageId(before),
+            StorageId(storage_id),
+        );
         changed.map_err(NodeError::Open)?;
         self.replace(NodeIdentity { storage_id, ..self.identity.clone() })?;
         tracing::error!(

@@ -2,7 +2,7 @@
 //!
 //! The runtime has a paused clock, a seed and no I/O driver. Each step moves its clock to the
 //! virtual time and runs its ready tasks. A step follows every input, every poll of the process's
-//! other tasks, and every virtual millisecond, because tokio does not reveal its next timer.
+//! other tasks, and a tick of random length, because tokio does not reveal its next timer.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -18,11 +18,12 @@ use palisade_engine_io::runtime::{LocalFuture, Runtime, Turn};
 use palisade_engine_io::simulated::{SimulatedClock, TaskGroup};
 use palisade_sidecar_metadata::host::{self, HostFuture, SimulatedHost};
 use send_wrapper::SendWrapper;
-use tokio::task::coop::unconstrained;
 use tracing::Span;
 
-/// The resolution of tokio's timers.
-const TICK: Duration = Duration::from_millis(1);
+use super::seeded;
+
+/// The longest tick, and thus the most by which a timer is late.
+const TICK_MS_MAX: u64 = 20;
 
 /// The rounds of ready tasks at one instant after which a process counts as spinning.
 const ROUNDS_MAX: usize = 100_000;
@@ -51,7 +52,7 @@ impl Executor {
         span: Span,
     ) -> Executor {
         let (runtime, input) = (RefCell::new(Some(seeded::runtime())), Input::default());
-        let (stepped_at, mut tick) = (Cell::new(clock.now().monotonic_raw), group.sleep(TICK));
+        let stepped_at = Cell::new(clock.now().monotonic_raw);
         let state = State {
             runtime,
             group: group.clone(),
@@ -62,12 +63,13 @@ impl Executor {
             span,
         };
         let executor = Executor(Rc::new(state));
-        executor.spawn(Box::pin(poll_fn(move |context| {
+        let (ticking, mut tick) = (executor.clone(), group.sleep(Duration::ZERO));
+        executor.0.group.spawn(Box::pin(poll_fn(move |context| {
             input.0.register(context.waker());
             while tick.poll_unpin(context).is_ready() {
-                tick = group.sleep(TICK);
+                tick = group.sleep(Duration::from_millis(fastrand::u64(1..=TICK_MS_MAX)));
             }
-            Poll::Pending
+            ticking.step(true, || Poll::Pending)
         })));
         executor
     }
@@ -85,16 +87,22 @@ impl Executor {
         runtime.shutdown_background();
     }
 
-    fn step(&self, poll: impl FnOnce() -> Poll<()>) -> Poll<()> {
+    fn step(&self, fires_timers: bool, poll: impl FnOnce() -> Poll<()>) -> Poll<()> {
         let State { runtime, host, clock, stepped_at, span, .. } = &*self.0;
         let (Some(runtime), Some(host)) = (&*runtime.borrow(), host.upgrade()) else {
             return Poll::Ready(());
         };
-        let (_context, now) = ((host::enter(host), span.enter()), clock.now().monotonic_raw);
-        runtime.block_on(unconstrained(async {
-            // The first poll moves the clock. The rest is a yield, which follows anyway.
+        let _context = (host::enter(host), span.enter(), runtime.enter());
+        let now = clock.now().monotonic_raw;
+        if now > stepped_at.get() {
+            // The first poll moves the clock. The rest is only a yield.
             tokio::time::advance(now - stepped_at.replace(now)).now_or_never();
-            let polled = poll();
+        }
+        let polled = poll();
+        if !fires_timers && !seeded::has_ready_tasks(runtime) {
+            return polled;
+        }
+        runtime.block_on(async {
             for _ in 0..ROUNDS_MAX {
                 tokio::task::yield_now().await;
                 if !seeded::has_ready_tasks(runtime) {
@@ -102,16 +110,16 @@ impl Executor {
                 }
             }
             panic!("a task spins without waiting, so the virtual time cannot advance");
-        }))
+        })
     }
 }
 
 impl Runtime for Executor {
     fn spawn(&self, mut task: LocalFuture<()>) {
         let executor = self.clone();
-        self.0
-            .group
-            .spawn(Box::pin(poll_fn(move |context| executor.step(|| task.poll_unpin(context)))));
+        self.0.group.spawn(Box::pin(poll_fn(move |context| {
+            executor.step(false, || task.poll_unpin(context))
+        })));
     }
 
     fn sleep(&self, duration: Duration) -> LocalFuture<()> {
@@ -150,35 +158,5 @@ impl Wake for InputWaker {
     fn wake(self: Arc<Self>) {
         self.0.wake_by_ref();
         self.1.wake();
-    }
-}
-
-#[cfg(tokio_unstable)]
-mod seeded {
-    use tokio::runtime::{Builder, RngSeed, Runtime, UnhandledPanic};
-
-    pub(super) fn runtime() -> Runtime {
-        let mut builder = Builder::new_current_thread();
-        builder.enable_time().start_paused(true).unhandled_panic(UnhandledPanic::ShutdownRuntime);
-        builder.rng_seed(RngSeed::from_bytes(&fastrand::u64(..).to_le_bytes()));
-        builder.build().expect("a runtime without I/O needs nothing from the system")
-    }
-
-    pub(super) fn has_ready_tasks(runtime: &Runtime) -> bool {
-        let metrics = runtime.metrics();
-        metrics.global_queue_depth() + metrics.worker_local_queue_depth(0) > 0
-    }
-}
-
-#[cfg(not(tokio_unstable))]
-mod seeded {
-    use tokio::runtime::Runtime;
-
-    pub(super) fn runtime() -> Runtime {
-        panic!("tokio cannot be seeded in this build; add `--cfg tokio_unstable` to RUSTFLAGS")
-    }
-
-    pub(super) fn has_ready_tasks(_: &Runtime) -> bool {
-        unreachable!("no runtime can be built")
     }
 }

@@ -10,8 +10,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
-use palisade_engine::id::{BLOCK_BYTES, Position};
+use palisade_engine::error::OpenError;
+use palisade_engine::id::{BLOCK_BYTES, Position, StorageId};
 use palisade_engine::offline::KeptFile;
+use palisade_engine_format::identity::{IDENTITY, Identity};
 use palisade_engine_io::StorageFinding;
 use palisade_engine_io::arena::Extent;
 use palisade_engine_io::disk::{
@@ -138,6 +140,22 @@ impl FileSystem for Files {
         Ok(Vec::new())
     }
 
+    /// Leaves a missing, damaged or foreign identity to the engine's next open.
+    fn change_storage_id(
+        &self,
+        directory: &Path,
+        from: StorageId,
+        to: StorageId,
+    ) -> Result<(), OpenError> {
+        let path = directory.join(IDENTITY);
+        let found = self.storage.read_file(&path).ok().and_then(|it| Identity::decode(&it).ok());
+        if let Some(found) = found.filter(|found| found.storage == from) {
+            let changed = Identity { storage: to, ..found }.encode_shared();
+            self.storage.corrupt(&path, Position(0), &changed).expect("the file was just read");
+        }
+        Ok(())
+    }
+
     fn count_kept_files(&self, data_directory: &Path) -> io::Result<usize> {
         Ok(self.storage.files(data_directory).iter().filter_map(|it| KeptFile::at(it)).count())
     }
@@ -152,10 +170,18 @@ struct OpenFile {
 impl OpenFile {
     /// Reads the blocks around `bytes` at `position`, with zeros beyond the end of the file.
     /// Returns their position, their content, and where those bytes are in it.
-    fn blocks(&self, position: u64, bytes: usize) -> io::Result<(Position, Extent, Range<usize>)> {
+    fn blocks(
+        &self,
+        position: u64,
+        bytes: usize,
+        is_overwrite: bool,
+    ) -> io::Result<(Position, Extent, Range<usize>)> {
         let skipped = usize::try_from(position).map_err(io::Error::other)? % BLOCK_BYTES;
         let start = Position(position - skipped as u64);
         let mut blocks = self.device.buffer((skipped + bytes).next_multiple_of(BLOCK_BYTES));
+        if is_overwrite && blocks.len() == bytes {
+            return Ok((start, blocks, 0..bytes));
+        }
         let found = self.device.call(self.file.read(self.device.buffer(blocks.len()), start))?;
         let (within, beyond) = blocks.as_mut_slice().split_at_mut(found.len());
         within.copy_from_slice(found.as_slice());
@@ -178,7 +204,7 @@ impl File for OpenFile {
             return Err(ErrorKind::UnexpectedEof.into());
         }
         for (piece, at) in buffer.chunks_mut(PIECE_BYTES).zip((position..).step_by(PIECE_BYTES)) {
-            let (_, blocks, range) = self.blocks(at, piece.len())?;
+            let (_, blocks, range) = self.blocks(at, piece.len(), false)?;
             piece.copy_from_slice(&blocks.as_slice()[range]);
         }
         Ok(())
@@ -187,7 +213,7 @@ impl File for OpenFile {
     fn write(&self, bytes: &[u8], position: u64) -> io::Result<()> {
         let length = self.length()?.max(position + bytes.len() as u64);
         for (piece, at) in bytes.chunks(PIECE_BYTES).zip((position..).step_by(PIECE_BYTES)) {
-            let (start, mut blocks, range) = self.blocks(at, piece.len())?;
+            let (start, mut blocks, range) = self.blocks(at, piece.len(), true)?;
             blocks.as_mut_slice()[range].copy_from_slice(piece);
             self.device.call(self.file.write(blocks.freeze(), start, WriteMode::Written))?;
         }

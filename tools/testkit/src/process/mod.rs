@@ -2,6 +2,7 @@
 
 mod executor;
 mod files;
+pub(crate) mod seeded;
 mod socket;
 #[cfg(test)]
 mod tests;

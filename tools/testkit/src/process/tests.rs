@@ -19,7 +19,8 @@ const SECOND: Duration = Duration::from_secs(1);
 #[test]
 fn paused_process_runs_no_timer_and_its_clock_jumps() {
     let slept = World::run(1, |world| {
-        let (machine, slept) = (world.machine(1), Rc::new(Cell::new(Duration::ZERO)));
+        let (machine, slept) =
+            (world.machine([127, 0, 1, 1].into()), Rc::new(Cell::new(Duration::ZERO)));
         let seen = slept.clone();
         let _process = Process::start(&machine, "p", async move {
             let started = Instant::now();
@@ -47,7 +48,7 @@ fn power_cut_loses_unsynced_bytes_and_no_destructor_saves_them() {
         }
     }
     let content = World::run(2, |world| {
-        let machine = world.machine(1);
+        let machine = world.machine([127, 0, 1, 1].into());
         let process = Process::start(&machine, "p", async {
             let file = SyncOnDrop(host::files().open("/f".as_ref(), Mode::Update).unwrap());
             file.0.write(b"synced", 4_093).unwrap();
@@ -68,7 +69,7 @@ fn socket_exchanges_frames_larger_than_the_window_with_a_transport() {
     let sent = Bytes::from([(3_u32 << 20).to_le_bytes().to_vec(), b"abc".repeat(1 << 20)].concat());
     let frame = sent.clone();
     let echoed = World::run(3, |world| {
-        let server = world.machine(1);
+        let server = world.machine([127, 0, 1, 1].into());
         let (address, transport) =
             (SocketAddr::new(server.host(), 1), server.environment(1).transport);
         world.runtime.spawn(Box::pin(async move {
@@ -84,7 +85,9 @@ fn socket_exchanges_frames_larger_than_the_window_with_a_transport() {
             stream.shutdown().await?;
             stream.read_to_end(&mut echoed).await.map(|_| echoed)
         };
-        world.block_on(&world.machine(2), async { tokio::spawn(client).await.unwrap().unwrap() })
+        world.block_on(&world.machine([127, 0, 1, 2].into()), async {
+            tokio::spawn(client).await.unwrap().unwrap()
+        })
     });
 
     assert!(echoed.unwrap() == sent);
@@ -93,7 +96,7 @@ fn socket_exchanges_frames_larger_than_the_window_with_a_transport() {
 #[test]
 fn real_socket_in_a_detached_task_fails_the_run() {
     let run = World::run(4, |world| {
-        world.block_on(&world.machine(1), async {
+        world.block_on(&world.machine([127, 0, 1, 1].into()), async {
             tokio::spawn(tokio::net::TcpListener::bind("127.0.0.1:0"));
             sleep(SECOND).await;
         });

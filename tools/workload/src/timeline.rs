@@ -4,38 +4,35 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::Arc;
 use std::time::Duration;
-
-use palisade_engine::Epoch;
-use palisade_workload::log_workload::LogWorkload;
-
-use super::faults::Fault;
-use super::verdict::Verdict;
-use crate::output::escape_html;
 
 const LABEL_WIDTH: f64 = 150.0;
 const ROW_HEIGHT: f64 = 24.0;
 const PLOT_HEIGHT: f64 = 140.0;
 /// The colours of the nodes. People with red-green colour blindness can tell them apart.
-const COLOURS: [&str; 3] = ["#0072b2", "#e69f00", "#009e73"];
+const COLOURS: [&str; 7] =
+    ["#0072b2", "#e69f00", "#009e73", "#cc79a7", "#56b4e9", "#d55e00", "#f0e442"];
 
-/// A fault, its description, and when it was in effect.
-pub(super) type Injected = (Fault, String, Range<Duration>);
+/// The description of a fault, and when it was in effect.
+pub type Injected = (String, Range<Duration>);
 
-/// The time between two samples.
-pub(super) fn interval(runtime: Duration) -> Duration {
-    (runtime / 4_000).max(Duration::from_millis(200))
+/// A partition's name, its count of acknowledged records, and the node that acknowledged the last.
+pub type Sample = (String, usize, Option<u32>);
+
+#[must_use]
+pub fn escape_html(text: &str) -> String {
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
-#[derive(Default)]
+#[derive(Clone, Debug, Default)]
 struct Row {
     acknowledged: usize,
     /// The spans in which a node has acknowledged records, in seconds.
     owners: Vec<(Range<f64>, u32)>,
 }
 
-pub(super) struct Timeline {
+#[derive(Clone, Debug, Default)]
+pub struct Timeline {
     node_names: BTreeMap<u32, String>,
     rows: BTreeMap<String, Row>,
     /// The end of each sample, and its records per second.
@@ -43,44 +40,39 @@ pub(super) struct Timeline {
 }
 
 impl Timeline {
-    pub(super) fn new(node_names: BTreeMap<u32, String>) -> Timeline {
+    pub fn new(node_names: BTreeMap<u32, String>) -> Timeline {
         Timeline { node_names, rows: BTreeMap::new(), rates: Vec::new() }
     }
 
-    pub(super) fn sample(&mut self, now: Duration, logs: &[Arc<LogWorkload>]) {
+    pub fn sample(&mut self, now: Duration, samples: Vec<Sample>) {
         let (before, now, mut records) =
             (self.rates.last().map(|last| last.0), now.as_secs_f64(), 0);
-        for log in logs {
-            for (index, history) in log.histories().iter().enumerate() {
-                let row = self.rows.entry(format!("{}/{index}", log.stream)).or_default();
-                let news = &history.acknowledged[row.acknowledged..];
-                (row.acknowledged, records) = (history.acknowledged.len(), records + news.len());
-                let owner = news.last().and_then(|(_, epoch, _)| Epoch::from_packed(*epoch).node());
-                let (Some(owner), Some(before)) = (owner, before) else { continue };
-                match row.owners.last_mut() {
-                    Some((span, node)) if *node == owner.get() && span.end >= before => {
-                        span.end = now
-                    }
-                    _ => row.owners.push((before..now, owner.get())),
-                }
+        for (name, acknowledged, owner) in samples {
+            let row = self.rows.entry(name).or_default();
+            let added = acknowledged - std::mem::replace(&mut row.acknowledged, acknowledged);
+            records += added;
+            let (Some(owner), Some(before), 1..) = (owner, before, added) else { continue };
+            match row.owners.last_mut() {
+                Some((span, node)) if *node == owner && span.end >= before => span.end = now,
+                _ => row.owners.push((before..now, owner)),
             }
         }
         self.rates.push((now, before.map_or(0.0, |before| records as f64 / (now - before))));
     }
 
-    pub(super) fn page(&self, verdict: &Verdict, faults: &[Injected]) -> String {
+    pub fn page(&self, title: &str, verdict: &[String], faults: &[Injected]) -> String {
         let lines: String =
-            verdict.lines().iter().map(|it| format!("<p>{}</p>", escape_html(it))).collect();
+            verdict.iter().map(|it| format!("<p>{}</p>", escape_html(it))).collect();
         let key =
             |(name, colour): (&String, _)| format!("<b style=\"color:{colour}\">■ {name}</b> ");
         let keys: String = self.node_names.values().zip(COLOURS).map(key).collect();
-        let item = |(_, text, during): &Injected| {
+        let item = |(text, during): &Injected| {
             format!("<li>{:.1} s: {}</li>", during.start.as_secs_f64(), escape_html(text))
         };
         format!(
-            "<!DOCTYPE html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><title>palisade \
-             torture</title>\n<style>body{{font:15px sans-serif;margin:2em}}text{{font-size:13px}}\
-             </style></head>\n<body><h1>palisade torture</h1>{lines}\n<p>The node that has \
+            "<!DOCTYPE html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><title>{title}\
+             </title>\n<style>body{{font:15px sans-serif;margin:2em}}text{{font-size:13px}}\
+             </style></head>\n<body><h1>{title}</h1>{lines}\n<p>The node that has \
              acknowledged each partition's appends: {keys}. A gap is an outage, and a grey band a \
              numbered fault.</p>\n<div style=\"overflow-x:auto\">{}</div>\n\
              <ol>{}</ol></body></html>\n",
@@ -106,7 +98,7 @@ impl Timeline {
             )
         };
         let mut parts = vec![label(0.0, 16.0, "fault")];
-        for ((_, text, during), number) in faults.iter().zip(1..) {
+        for ((text, during), number) in faults.iter().zip(1..) {
             let span = during.start.as_secs_f64()..during.end.as_secs_f64();
             parts.push(bar(&span, (0.0, bottom), "#e4e4e4", text));
             parts.push(label(x(span.start) + 1.0, 16.0, &number.to_string()));
@@ -134,5 +126,15 @@ impl Timeline {
             "<svg width=\"{width:.0}\" height=\"{height}\" role=\"img\">{}</svg>",
             parts.join("\n")
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_cannot_become_markup() {
+        assert_eq!(escape_html("<b>&"), "&lt;b&gt;&amp;");
     }
 }

@@ -1,0 +1,39 @@
+//! A connection to one Kafka broker, with one request in flight.
+
+use std::net::IpAddr;
+
+use palisade_kafka::protocol::{ErrorCode, Request, decode_response, encode_request};
+use palisade_testkit::{Error, Socket};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+#[derive(Default)]
+pub(super) struct Connection(Option<(IpAddr, Socket)>);
+
+impl Connection {
+    /// Connects first, unless the previous call to the same broker has been answered.
+    pub(super) async fn call<R: Request>(
+        &mut self,
+        broker: IpAddr,
+        request: &R,
+    ) -> Result<R::Response, Error> {
+        let version = *R::API.versions().end();
+        let response = self.exchange(broker, &encode_request(request, version, 0).concat()).await?;
+        Ok(decode_response::<R>(response.into(), version)?.1)
+    }
+
+    async fn exchange(&mut self, broker: IpAddr, request: &[u8]) -> Result<Vec<u8>, Error> {
+        let mut socket = match self.0.take() {
+            Some((connected, socket)) if connected == broker => socket,
+            _ => Socket::connect((broker, super::PORT)).await?,
+        };
+        socket.write_all(request).await?;
+        let mut response = vec![0; socket.read_u32().await? as usize];
+        socket.read_exact(&mut response).await?;
+        self.0 = Some((broker, socket));
+        Ok(response)
+    }
+}
+
+pub(super) fn check(code: ErrorCode) -> Result<(), Error> {
+    if code == ErrorCode::NONE { Ok(()) } else { Err(format!("Kafka error {}", code.0).into()) }
+}

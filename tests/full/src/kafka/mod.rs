@@ -1,0 +1,11 @@
+//! Clients of the Kafka port.
+
+mod connection;
+mod group;
+mod log_client;
+
+pub(crate) use group::consume_in_group;
+pub(crate) use log_client::LogClient;
+
+pub(crate) const PORT: u16 = 9092;
+pub(crate) const TOPIC: &str = "kafka";

@@ -1,0 +1,47 @@
+//! The main function of a node with a Kafka broker, and the signal that stops it.
+
+use palisade_kafka::{Broker, BrokerConfig};
+use palisade_sidecar::client::{DataClient, DataClientConfig};
+use palisade_sidecar::{NodeAgent, NodeConfig};
+use palisade_testkit::{Cluster, Error, Member};
+use tokio::sync::watch;
+
+use crate::kafka;
+
+thread_local! {
+    /// The node that is to stop. Each seed has its own thread.
+    static STOP: watch::Sender<String> = watch::Sender::default();
+}
+
+/// Stops a node gracefully, as SIGTERM does. The kit restarts it.
+pub(crate) fn stop(node: Member) {
+    STOP.with(|stop| stop.send_replace(node.to_string()));
+}
+
+pub(crate) fn all(cluster: &Cluster) -> Vec<Member> {
+    cluster.members().into_iter().filter(|it| matches!(it, Member::Node(_))).collect()
+}
+
+pub(crate) fn new_client(cluster: &Cluster) -> DataClient {
+    let addresses = all(cluster).into_iter().map(|node| node.address().to_string());
+    DataClient::new(DataClientConfig::new(addresses.collect()))
+}
+
+pub(crate) async fn run(config: NodeConfig) -> Result<(), Error> {
+    let mut kafka = BrokerConfig::default();
+    (kafka.listen, kafka.creates_topics) = ((config.listen.ip(), kafka::PORT).into(), false);
+    let (name, mut stop) = (config.name.clone(), STOP.with(watch::Sender::subscribe));
+    let node = NodeAgent::start(config).await?;
+    let serving = async {
+        let _broker = Broker::start(&node, kafka).await?;
+        while stop.changed().await.is_ok() && *stop.borrow() != name {}
+        Ok::<(), Error>(())
+    };
+    tokio::select! {
+        biased;
+        error = node.failed() => return Err(error.into()),
+        served = serving => served?,
+    }
+    node.stop().await?;
+    Ok(())
+}

@@ -1,0 +1,180 @@
+//! An operator who changes the cluster during faults. A change may be refused or go unanswered.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use palisade_sidecar::admin::{
+    AdminAnswer, AdminChange, AdminClient, ChangeRequest, PartitionEntry,
+};
+use palisade_sidecar::types::{Duty, Policy, VoterChange};
+use palisade_testkit::{Cluster, Member};
+use palisade_workload::target::ADMIN_DEADLINE;
+use tokio::time::sleep;
+
+use crate::{node, scratch};
+
+/// The stream that has one replica.
+pub(crate) const SINGLE: &str = "single";
+
+#[derive(Clone, Copy, Debug)]
+enum Action {
+    Settings,
+    Move,
+    Replicas,
+    Drain,
+    Restart,
+    Voters,
+    Inspect,
+}
+
+pub(crate) struct Operator<'a> {
+    cluster: &'a Cluster,
+    /// Each seed has a subset of the actions.
+    actions: Vec<Action>,
+    partitions: Vec<PartitionEntry>,
+    /// The only node that is ever drained, so that others can always own partitions.
+    drained: Member,
+    admitted: Cell<usize>,
+}
+
+impl Operator<'_> {
+    pub(crate) async fn new(cluster: &Cluster) -> anyhow::Result<Operator<'_>> {
+        use Action::{Drain, Inspect, Move, Replicas, Restart, Settings, Voters};
+        let all = [Settings, Move, Replicas, Drain, Restart, Voters, Inspect];
+        let actions = fastrand::choose_multiple(all, fastrand::usize(..=4));
+        let mut partitions = cluster.admin().partitions(None, ADMIN_DEADLINE).await?;
+        // Kafka's many coordinator partitions would otherwise get most of the changes.
+        partitions.retain(|it| it.index < 2 && !it.name.starts_with(scratch::STREAM));
+        let drained = Member::Node(fastrand::u8(1..=3));
+        Ok(Operator { cluster, actions, partitions, drained, admitted: Cell::new(0) })
+    }
+
+    pub(crate) fn admitted(&self) -> usize {
+        self.admitted.get()
+    }
+
+    /// Works until it is dropped.
+    pub(crate) async fn run(&self) {
+        loop {
+            tokio::select! {
+                () = sleep(Duration::from_millis(fastrand::u64(..2_000))) => {}
+                () = self.cluster.before_fault() => {}
+            }
+            if let Some(action) = fastrand::choice(&self.actions)
+                && let Err(error) = self.act(*action).await
+            {
+                self.cluster.note(format!("the operator's {action:?} has failed: {error}"));
+            }
+        }
+    }
+
+    /// Undoes the changes that weaken the cluster until it is dropped, because a change with an
+    /// unknown outcome may take effect late.
+    pub(crate) async fn keep_undoing(&self) {
+        for seconds in 1.. {
+            if let Err(error) = self.undo().await {
+                self.cluster.note(format!("the operator cannot undo a change: {error}"));
+            }
+            sleep(Duration::from_secs(seconds)).await;
+        }
+    }
+
+    async fn undo(&self) -> anyhow::Result<()> {
+        let (admin, mut changes) = (self.cluster.admin(), Vec::new());
+        let status = admin.status(ADMIN_DEADLINE).await?;
+        if status.nodes.iter().any(|node| node.duty != Duty::Serving) {
+            changes.push(self.set_duty(Duty::Serving));
+        }
+        for voter in status.voters.into_iter().filter(|voter| voter.in_maintenance) {
+            changes
+                .push(AdminChange::Voters(VoterChange::Maintain { name: voter.name, on: false }));
+        }
+        for partition in admin.partitions(None, ADMIN_DEADLINE).await? {
+            if partition.replicas.len() < 3 && !partition.name.starts_with(SINGLE) {
+                changes.push(self.change_replicas(partition.name, 3));
+            }
+        }
+        for change in changes {
+            self.change(admin, change).await?;
+        }
+        Ok(())
+    }
+
+    async fn act(&self, action: Action) -> anyhow::Result<()> {
+        let partition = fastrand::choice(&self.partitions).context("no partition")?.name.clone();
+        let node = fastrand::choice(node::all(self.cluster)).context("no node")?;
+        // Every member has the admin API, and passes changes on to the leader.
+        let asked = fastrand::choice(self.cluster.members()).context("no member")?;
+        let admin = AdminClient::new(vec![format!("http://{}", asked.admin_address())]);
+        let change = match action {
+            Action::Settings => AdminChange::AlterStream {
+                name: partition.split_once('/').context("no index")?.0.to_owned(),
+                expected_version: None,
+                policy: fastrand::choice([
+                    Policy::FailClosed,
+                    Policy::ServeSettled,
+                    Policy::SelfElect,
+                ]),
+                segment_bytes: Some(1 << fastrand::u32(16..22)),
+                retention_bytes: None,
+                retention_ms: None,
+            },
+            Action::Move => {
+                AdminChange::MovePartition { partition, to: node.to_string(), expected_epoch: None }
+            }
+            Action::Replicas if partition.starts_with(SINGLE) => self.change_replicas(partition, 1),
+            Action::Replicas => self.change_replicas(partition, fastrand::usize(2..=3)),
+            Action::Drain => {
+                self.set_duty([Duty::Serving, Duty::Drained, Duty::Emptying][fastrand::usize(..3)])
+            }
+            Action::Voters => {
+                let name = Member::Voter(fastrand::u8(1..=3)).to_string();
+                AdminChange::Voters(match fastrand::bool() {
+                    true => VoterChange::Transfer { name },
+                    false => VoterChange::Maintain { name, on: fastrand::bool() },
+                })
+            }
+            Action::Restart => {
+                self.cluster.note(format!("{node} is told to stop"));
+                node::stop(node);
+                return Ok(());
+            }
+            Action::Inspect => return inspect(&admin, asked, node).await,
+        };
+        self.change(&admin, change).await
+    }
+
+    fn set_duty(&self, duty: Duty) -> AdminChange {
+        AdminChange::SetDuty { node: self.drained.to_string(), duty, expected_version: None }
+    }
+
+    fn change_replicas(&self, partition: String, count: usize) -> AdminChange {
+        let names = node::all(self.cluster).into_iter().map(|node| node.to_string());
+        let replicas = fastrand::choose_multiple(names, count);
+        AdminChange::ChangeReplicas { partition, replicas, expected_epoch: None }
+    }
+
+    async fn change(&self, admin: &AdminClient, change: AdminChange) -> anyhow::Result<()> {
+        self.cluster.note(format!("{change:?}"));
+        match admin.change(&ChangeRequest::new(change), ADMIN_DEADLINE).await? {
+            AdminAnswer::Admitted { .. } => self.admitted.set(self.admitted() + 1),
+            AdminAnswer::Refused { reason, .. } => self.cluster.note(format!("refused: {reason}")),
+            _ => self.cluster.note("the outcome of that change is unknown"),
+        }
+        Ok(())
+    }
+}
+
+/// Makes the calls that only read, so that they meet every state of the cluster.
+async fn inspect(admin: &AdminClient, asked: Member, node: Member) -> anyhow::Result<()> {
+    admin.cluster_status(ADMIN_DEADLINE).await?;
+    admin.partition_health(None, None, ADMIN_DEADLINE).await?;
+    if let Member::Node(_) = asked {
+        admin.node(ADMIN_DEADLINE).await?;
+    } else {
+        admin.explain(&[node.to_string(), asked.to_string()], ADMIN_DEADLINE).await?;
+        admin.snapshot(ADMIN_DEADLINE).await?;
+    }
+    Ok(())
+}
