@@ -32,7 +32,7 @@ pub(crate) async fn check(cluster: &Cluster, clients: &Clients) -> anyhow::Resul
     };
     let admin = AdminClient::new(vec![format!("http://{}", voter.admin_address())]);
     let before = clients.progress();
-    if faults.iter().filter(|it| matches!(it, (Fault::Kill, Member::Voter(_)))).count() > 1 {
+    if (1..=3).filter(|it| faults.contains(&(Fault::Kill, Member::Voter(*it)))).count() > 1 {
         check_closed(cluster, clients, &admin).await?;
     }
     let topic = cluster.wait_until_served(2 * SERVED_WITHIN).map(|it| it.is_ok()).shared();
@@ -52,7 +52,13 @@ pub(crate) async fn check(cluster: &Cluster, clients: &Clients) -> anyhow::Resul
             if is_late || untrue.is_none() {
                 untrue.into_iter().for_each(|text| cluster.fail(Check::Truth, text));
                 if !unserved.is_empty() {
-                    let (names, faults) = (unserved.concat().join(", "), truth::describe(&faults));
+                    let (names, faults) = (
+                        BTreeSet::from_iter(unserved.concat())
+                            .into_iter()
+                            .collect::<Vec<_>>()
+                            .join(", "),
+                        truth::describe(&faults),
+                    );
                     cluster.fail(Check::Liveness, format!("during {faults}, not served: {names}"));
                 }
                 return Ok(());

@@ -42,10 +42,16 @@ impl Operator<'_> {
     pub(crate) async fn new(cluster: &Cluster) -> anyhow::Result<Operator<'_>> {
         use Action::{Drain, Inspect, Move, Replicas, Restart, Settings, Voters};
         let all = [Settings, Move, Replicas, Drain, Restart, Voters, Inspect];
-        let actions = fastrand::choose_multiple(all, fastrand::usize(..=4));
+        let actions = fastrand::choose_multiple(all, fastrand::usize(1..=4));
         let mut partitions = cluster.admin().partitions(None, ADMIN_DEADLINE).await?;
         // Kafka's many coordinator partitions would otherwise get most of the changes.
         partitions.retain(|it| it.index < 2 && !it.name.starts_with(scratch::STREAM));
+        // Changes that pile up on few partitions meet each other, and a single replica is fragile.
+        if fastrand::bool() {
+            fastrand::shuffle(&mut partitions);
+            partitions.sort_by_key(|partition| partition.replicas.len());
+            partitions.truncate(2);
+        }
         let drained = Member::Node(fastrand::u8(1..=3));
         Ok(Operator { cluster, actions, partitions, drained, admitted: Cell::new(0) })
     }

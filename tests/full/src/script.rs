@@ -110,19 +110,17 @@ impl Script<'_> {
             cluster.inject_random().await;
             self.let_faults_last(clients).await?;
         }
+        let rounds = async {
+            cluster.inject_rounds().await;
+            if !lasts_first {
+                leave_one_faulty(cluster).await;
+            }
+        };
         tokio::select! {
-            () = cluster.inject_rounds() => {}
-            () = operator.run() => unreachable!("the operator does not end"),
+        () = rounds => {}
+        () = operator.run() => unreachable!("the operator does not end"),
         }
-        if !lasts_first && let Some((_, lasting)) = fastrand::choice(cluster.faults()) {
-            cluster
-                .members()
-                .into_iter()
-                .filter(|it| *it != lasting)
-                .for_each(|it| cluster.heal(it));
-            self.let_faults_last(clients).await?;
-        }
-        Ok(())
+        if lasts_first { Ok(()) } else { self.let_faults_last(clients).await }
     }
 
     async fn let_faults_last(&self, clients: &Clients) -> anyhow::Result<()> {
@@ -165,6 +163,20 @@ impl Target for &Script<'_> {
             .filter(|it| !has_single || matches!(it, Member::Voter(_)))
             .map(|it| it.to_string())
             .collect()
+    }
+}
+
+/// Heals all members but one. Some seeds then restart the other nodes, which forces elections.
+async fn leave_one_faulty(cluster: &Cluster) {
+    let lasting = fastrand::choice(cluster.faults()).map(|(_, member)| member);
+    let is_healthy = |member: &Member| Some(*member) != lasting;
+    cluster.members().into_iter().filter(is_healthy).for_each(|member| cluster.heal(member));
+    if cluster.enabled_faults().contains(&Fault::Kill) && one_in(2) {
+        for node in node::all(cluster).into_iter().filter(is_healthy) {
+            tokio::time::sleep(PACE).await;
+            cluster.inject(Fault::Kill, node).await;
+            cluster.heal(node);
+        }
     }
 }
 

@@ -60,9 +60,11 @@ fn names(finding: &str, fault: Fault, member: Member) -> bool {
         Fault::FullDisk => &["full", "space"],
         Fault::HungDisk => &["disk", "fsync"],
         Fault::LostFiles | Fault::Restore => &["directory", "missing", "deleted", "storage"],
-        _ => &["gone", "silent", "answer", "reach", "connect", "round trip"],
+        _ => &["reach", "connect", "round trip"],
     };
-    finding.contains(&member.to_string()) && words.iter().any(|word| finding.contains(word))
+    // Any fault can keep a process from running at all.
+    let mut words = words.iter().chain(&["is gone", "is silent", "does not answer"]);
+    finding.contains(&member.to_string()) && words.any(|word| finding.contains(word))
 }
 
 async fn findings(admin: &AdminClient) -> anyhow::Result<Vec<Finding>> {
