@@ -51,21 +51,29 @@ pub(crate) async fn check(cluster: &Cluster, clients: &Clients) -> anyhow::Resul
             let untrue = truth::check_outage(&admin, &faults, !unserved.is_empty()).await?;
             if is_late || untrue.is_none() {
                 untrue.into_iter().for_each(|text| cluster.fail(Check::Truth, text));
-                if !unserved.is_empty() {
-                    let (names, faults) = (
-                        BTreeSet::from_iter(unserved.concat())
-                            .into_iter()
-                            .collect::<Vec<_>>()
-                            .join(", "),
-                        truth::describe(&faults),
-                    );
-                    cluster.fail(Check::Liveness, format!("during {faults}, not served: {names}"));
-                }
-                return Ok(());
+                return report_outage(cluster, &admin, &unserved.concat()).await;
             }
         }
         sleep(POLL).await;
     }
+}
+
+async fn report_outage(
+    cluster: &Cluster,
+    admin: &AdminClient,
+    unserved: &[String],
+) -> anyhow::Result<()> {
+    let faults = truth::describe(&cluster.faults());
+    for partition in admin.partitions(None, ADMIN_DEADLINE).await? {
+        let PartitionEntry { name, owner, replicas, joining, .. } = partition;
+        if unserved.contains(&name) {
+            let owner = owner.as_deref().unwrap_or("none");
+            let state = format!("owner {owner}, replicas {replicas:?}, joining {joining:?}");
+            cluster
+                .fail(Check::Liveness, format!("during {faults}, {name} is not served: {state}"));
+        }
+    }
+    Ok(())
 }
 
 /// One lease after the loss of the majority, a `fail-closed` stream acknowledges nothing.
@@ -93,8 +101,9 @@ async fn promised(admin: &AdminClient, faulty: &BTreeSet<Member>) -> anyhow::Res
     let is_healthy = |name: &String| faulty.iter().all(|member| member.to_string() != *name);
     let streams = admin.streams(ADMIN_DEADLINE).await?;
     let is_promised = |partition: &PartitionEntry| {
-        // A replica that is still joining must not be needed.
-        let replicas = partition.replicas.iter().filter(|it| !partition.joining.contains(it));
+        // The target of a single replica's move is in the set already, but must not be needed.
+        let is_target = |name| partition.ack_quorum == 1 && partition.joining.contains(name);
+        let replicas = partition.replicas.iter().filter(|name| !is_target(name));
         let (count, quorum) = (replicas.clone().count(), usize::from(partition.ack_quorum));
         let needed = quorum.max((count + 1).saturating_sub(quorum));
         let is_allowed =

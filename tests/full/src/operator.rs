@@ -8,7 +8,7 @@ use palisade_sidecar::admin::{
     AdminAnswer, AdminChange, AdminClient, ChangeRequest, PartitionEntry,
 };
 use palisade_sidecar::types::{Duty, Policy, VoterChange};
-use palisade_testkit::{Cluster, Member};
+use palisade_testkit::{Check, Cluster, Member};
 use palisade_workload::target::ADMIN_DEADLINE;
 use tokio::time::sleep;
 
@@ -16,6 +16,9 @@ use crate::{node, scratch};
 
 /// The stream that has one replica.
 pub(crate) const SINGLE: &str = "single";
+
+/// These take about 45 s, after which a partition that lacks replicas counts as stuck.
+const UNDO_ATTEMPTS: u64 = 9;
 
 #[derive(Clone, Copy, Debug)]
 enum Action {
@@ -79,14 +82,14 @@ impl Operator<'_> {
     /// unknown outcome may take effect late.
     pub(crate) async fn keep_undoing(&self) {
         for seconds in 1.. {
-            if let Err(error) = self.undo().await {
+            if let Err(error) = self.undo(seconds > UNDO_ATTEMPTS).await {
                 self.cluster.note(format!("the operator cannot undo a change: {error}"));
             }
             sleep(Duration::from_secs(seconds)).await;
         }
     }
 
-    async fn undo(&self) -> anyhow::Result<()> {
+    async fn undo(&self, is_stuck: bool) -> anyhow::Result<()> {
         let (admin, mut changes) = (self.cluster.admin(), Vec::new());
         let status = admin.status(ADMIN_DEADLINE).await?;
         if status.nodes.iter().any(|node| node.duty != Duty::Serving) {
@@ -98,6 +101,9 @@ impl Operator<'_> {
         }
         for partition in admin.partitions(None, ADMIN_DEADLINE).await? {
             if partition.replicas.len() < 3 && !partition.name.starts_with(SINGLE) {
+                if is_stuck {
+                    changes.extend(self.recover(&partition));
+                }
                 changes.push(self.change_replicas(partition.name, 3));
             }
         }
@@ -105,6 +111,14 @@ impl Operator<'_> {
             self.change(admin, change).await?;
         }
         Ok(())
+    }
+
+    /// Continues a stuck partition from its owner, so that its records can still be checked.
+    fn recover(&self, stuck: &PartitionEntry) -> Option<AdminChange> {
+        let PartitionEntry { name, owner, epoch, .. } = stuck.clone();
+        self.cluster
+            .fail(Check::Liveness, format!("after all faults, a change of {name} is stuck"));
+        Some(AdminChange::AcceptLoss { partition: name, replica: owner?, expected_epoch: epoch })
     }
 
     async fn act(&self, action: Action) -> anyhow::Result<()> {

@@ -228,6 +228,9 @@ impl Cluster {
     }
 
     fn inject_now(&self, fault: Fault, member: Member) {
+        if fault == Fault::Kill && !self.machine(member).is_running() {
+            return;
+        }
         let details = self.machine(member).inject(fault).map(|details| format!(" ({details})"));
         self.note(format!("{}: {member}{}", fault.name(), details.unwrap_or_default()));
         *self.report.lock().faults.entry(fault).or_default() += 1;

@@ -16,6 +16,7 @@ pub(crate) struct FaultMix {
     /// The only node that may lose data.
     victim: Member,
     needs_backup: Cell<bool>,
+    is_first: Cell<bool>,
 }
 
 impl FaultMix {
@@ -26,6 +27,7 @@ impl FaultMix {
         FaultMix {
             enabled,
             needs_backup,
+            is_first: Cell::new(true),
             members: members.into(),
             victim: Member::Node(fastrand::u8(1..=nodes)),
         }
@@ -47,10 +49,12 @@ impl FaultMix {
     /// Chooses a fault for any member, and more often for the log's `owner`. A restore becomes a
     /// power cut unless the victim `has_witnesses`.
     pub(crate) fn choose(&self, owner: Member, has_witnesses: bool) -> Option<(Fault, Member)> {
+        // The first fault lasts longest, so it has the best chance to leave a stale owner behind.
+        let hits_owner = fastrand::u8(..3) <= u8::from(self.is_first.take());
         Some(match *fastrand::choice(&self.enabled)? {
             Fault::Restore if !has_witnesses => (Fault::PowerCut, self.victim),
             fault if fault.destroys_data() => (fault, self.victim),
-            fault if fastrand::u8(..3) == 0 => (fault, owner),
+            fault if hits_owner => (fault, owner),
             fault => (fault, *fastrand::choice(&self.members)?),
         })
     }

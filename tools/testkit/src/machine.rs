@@ -69,6 +69,10 @@ impl Machine {
         self.faults.iter().map(|(fault, _)| *fault)
     }
 
+    pub(crate) fn is_running(&self) -> bool {
+        self.process.is_some()
+    }
+
     pub(crate) fn back_up(&mut self) {
         self.backup = Some(self.hardware.snapshot(&self.world.runtime));
     }

@@ -107,7 +107,7 @@ impl Report {
         let text = format!(
             "the run is not deterministic: a replay differs soon after {seconds:.1} s. Look for \
              the order of a HashMap, a system clock, a real file, a static variable, or random \
-             values that are not from `fastrand`. Compare two logs to find the first difference"
+             values that are not from `fastrand`"
         );
         self.violations.insert(0, Violation { check: Check::Run, text });
     }
@@ -155,9 +155,9 @@ impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Failure { report, test } = self;
         writeln!(f, "seed {} has failed", report.seed)?;
-        for line in report.verdict().iter().chain(&report.events) {
-            writeln!(f, "  {line}")?;
-        }
+        report.verdict().iter().try_for_each(|line| writeln!(f, "  {line}"))?;
+        writeln!(f, "events:")?;
+        report.events.iter().try_for_each(|line| writeln!(f, "  {line}"))?;
         writeln!(f, "replay: PALISADE_SIMULATION_SEED={} cargo test {test}", report.seed)?;
         f.write_str("PALISADE_SIMULATION_LOG=info adds logs, ")?;
         f.write_str("and PALISADE_SIMULATION_TIMELINE=FILE.html a timeline")

@@ -34,9 +34,6 @@ const SETTLING_TIME: Duration = Duration::from_secs(1);
 
 const SCRIPT_TIME_MAX: Duration = Duration::from_hours(1);
 
-const REAL_IO_ADVICE: &str = "A simulated process cannot use real sockets, files or threads. If \
-    it has tried to, use the shard's `Transport`, or the kit's `Socket`, `Listener` and `open_engine`";
-
 pub(crate) type Script = dyn Fn(&Cluster) -> LocalBoxFuture<'_, Result<(), Error>> + Send + Sync;
 
 /// All that decides a run, except for its seed.
@@ -64,7 +61,7 @@ impl Run {
         let mut report = std::mem::take(&mut *shared.lock());
         match ended {
             Ok(ended) => (report.virtual_time, report.fingerprint) = ended,
-            Err(panic) => report.fail(Check::Run, format!("{panic}. {REAL_IO_ADVICE}")),
+            Err(panic) => report.fail(Check::Run, with_advice(&panic)),
         }
         report
     }
@@ -91,7 +88,7 @@ impl Run {
             failure = cluster.supervise() => Some(failure),
         };
         if let Some(failure) = failure {
-            cluster.fail(Check::Run, format!("{failure}. {REAL_IO_ADVICE}"));
+            cluster.fail(Check::Run, with_advice(&failure));
         }
     }
 
@@ -131,6 +128,7 @@ impl Run {
         let request = CreateStreamRequest { name, policy, replicas: 3, ..Default::default() };
         match admin.create_stream(&request, RECOVERY_WAIT).await? {
             AdminAnswer::Admitted { .. } => Ok(()),
+            AdminAnswer::Refused { message, .. } => Err(format!("no stream: {message}").into()),
             answer => Err(format!("the stream was not created: {answer:?}").into()),
         }
     }
@@ -139,7 +137,8 @@ impl Run {
         cluster.wait_until_served(RECOVERY_WAIT).await.map_err(|error| {
             format!(
                 "nothing was acknowledged, even without faults: {error}. Check the name in \
-                 `Simulation::stream`, and that the broker listens on the IP of `NodeConfig::listen`"
+                 `Simulation::stream`, and that the broker listens on the client's port, and not \
+                 on a real socket"
             )
         })?;
         match &self.script {
@@ -178,6 +177,22 @@ impl Run {
             Ok(()) => {}
         }
     }
+}
+
+/// Adds what to do, if a failure looks like a call that a simulated process must not make.
+fn with_advice(failure: &str) -> String {
+    let advice = if ["not permitted", "IO is disabled", "a spawned task panicked"]
+        .iter()
+        .any(|it| failure.contains(it))
+    {
+        ". A simulated process cannot use real sockets, files or threads. If it has tried to, use \
+         the shard's `Transport`, or the kit's `Socket`, `Listener` and `open_engine`"
+    } else if failure.contains("address not available") {
+        ". Listen on the IP of `NodeConfig::listen`"
+    } else {
+        ""
+    };
+    format!("{failure}{advice}")
 }
 
 async fn run_voter(member: Member) -> Result<(), Error> {

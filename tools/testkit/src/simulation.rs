@@ -128,7 +128,9 @@ impl Simulation {
     /// If there are no seeds, or the variable is not a number or a range.
     pub fn run(&self, seeds: Range<u64>) -> Result<Vec<Report>, Failure> {
         let seeds = std::env::var(SEED_VARIABLE).map_or(seeds, |text| {
-            parse_seeds(&text).unwrap_or_else(|| panic!("{SEED_VARIABLE} must be like 7 or 1..100"))
+            parse_seeds(&text).unwrap_or_else(|| {
+                panic!("{SEED_VARIABLE} is {text:?}, but must be like 7 or 1..100")
+            })
         });
         assert!(!seeds.is_empty(), "the range {seeds:?} has no seeds");
         let (mut reports, mut failovers) = (Vec::new(), 0);

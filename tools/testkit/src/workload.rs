@@ -110,11 +110,22 @@ impl Workload {
             let outcome =
                 self.call(&mut client, async |it| it.append(broker.host(), &record).await).await;
             if let Err(error) = self.note_append(node, number.to_string(), outcome) {
+                self.note_failure(broker, number, &error);
                 self.append_errors.borrow_mut()[usize::from(node - 1)] =
                     format!("{broker}: {error}");
                 node = node % self.settings.nodes + 1;
             }
             self.pace.wait().await;
+        }
+    }
+
+    /// Marks the start of each outage, so that a violation's record can be matched to a fault.
+    fn note_failure(&self, broker: Member, number: u64, error: &Error) {
+        let last =
+            self.history.borrow().acknowledged.last().and_then(|it| it.2.parse::<u64>().ok());
+        if last.is_some_and(|last| last + 1 == number) {
+            let event = format!("{broker} does not acknowledge record {number}: {error}");
+            self.report.note(self.world.runtime.now(), event);
         }
     }
 
@@ -162,7 +173,7 @@ impl Workload {
                     Some((_, earlier)) if *earlier == record => {}
                     Some((_, earlier)) => {
                         let text =
-                            format!("{broker} has {record} at {next}, where {earlier} was read");
+                            format!("{broker} has record {record} at offset {next}, not {earlier}");
                         self.report.lock().fail(Check::Safety, text);
                     }
                 }
@@ -180,8 +191,11 @@ impl Workload {
     ) -> Result<Vec<String>, Error> {
         let expected = self.history.borrow().acknowledged_end();
         let records = self.call(client, async |it| it.read(broker.host(), from).await).await?;
-        if records.is_empty() && !self.settings.allows_stale_reads {
-            self.history.borrow_mut().found_end(from, expected);
+        if records.is_empty()
+            && !self.settings.allows_stale_reads
+            && self.history.borrow_mut().found_end(from, expected)
+        {
+            self.report.note(self.world.runtime.now(), format!("{broker} serves a stale read"));
         }
         Ok(records.iter().map(|record| unpadded(record.as_bytes())).collect())
     }

@@ -37,6 +37,7 @@ impl World {
             let runtime = SimulatedRuntime::new(seed);
             fastrand::seed(runtime.fork_random().u64(..));
             let _log = start_log(SimulatedClock::new(&runtime));
+            tracing::warn!("a run of seed {seed} begins");
             seeded::with_thread_seed(|| {
                 if let Err(error) = crate::confinement::confine_thread() {
                     eprintln!("real sockets, files and threads will not be detected: {error}");
@@ -67,7 +68,9 @@ impl World {
 }
 
 fn start_log(clock: SimulatedClock) -> Option<DefaultGuard> {
-    let log = tracing_subscriber::fmt().with_env_filter(std::env::var(LOG_VARIABLE).ok()?);
+    // Openraft logs real times, so its lines differ in every run.
+    let filter = format!("warn,openraft=off,{}", std::env::var(LOG_VARIABLE).ok()?);
+    let log = tracing_subscriber::fmt().with_env_filter(filter);
     let log = log.with_timer(VirtualTime(clock)).with_ansi(false).with_writer(std::io::stderr);
     Some(tracing::subscriber::set_default(log.finish()))
 }

@@ -54,11 +54,13 @@ impl LogHistory {
     }
 
     /// Notes that a reader has found the log's end. `expected` is the acknowledged end from before
-    /// its request.
-    pub fn found_end(&mut self, end: u64, expected: u64) {
-        if end < expected {
-            self.short_read.get_or_insert((end, expected));
+    /// its request. Returns whether this is the first short read.
+    pub fn found_end(&mut self, end: u64, expected: u64) -> bool {
+        let is_first = end < expected && self.short_read.is_none();
+        if is_first {
+            self.short_read = Some((end, expected));
         }
+        is_first
     }
 
     /// Compares the history with the whole log at the end.
@@ -90,23 +92,27 @@ impl LogHistory {
             }
         }
         if let Some((end, expected)) = self.short_read {
-            let text = format!("a stale read ended at {end}, after {expected} were acknowledged");
+            let text = format!(
+                "a stale read found the end at offset {end}, but offset {} had been acknowledged",
+                expected - 1
+            );
             faults.push((LogFault::ShortRead, text));
         }
         let (mut seen, mut last, mut expected) = (BTreeSet::new(), (0, 0), 0);
         for (offset, (epoch, record)) in log {
-            let mut report =
-                |fault, text| faults.push((fault, format!("{record} at {offset} {text}")));
+            let mut report = |fault, text| {
+                faults.push((fault, format!("record {record} at offset {offset} {text}")))
+            };
             if std::mem::replace(&mut expected, offset + 1) != *offset {
                 report(LogFault::Lost, "follows a gap");
             }
             match record.parse::<u64>() {
                 Err(_) => report(LogFault::Unexpected, "came from no writer"),
                 Ok(_) if self.refused.contains(record) => {
-                    report(LogFault::Unexpected, "was refused")
+                    report(LogFault::Unexpected, "was refused, but is in the log")
                 }
                 Ok(number) if !seen.insert(number) => {
-                    report(LogFault::Duplicated, "is a duplicate")
+                    report(LogFault::Duplicated, "is a duplicate of an earlier offset")
                 }
                 Ok(_) if self.abandoned.contains(record) => {}
                 Ok(number) => {

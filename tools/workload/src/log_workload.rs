@@ -120,7 +120,7 @@ impl LogWorkload {
         while !self.is_over.load(Ordering::Relaxed) {
             let expected = self.histories()[partition as usize].acknowledged_end();
             if let Ok(found) = client.watermarks(&self.stream, partition).await {
-                self.note(partition, |history| history.found_end(found.committed, expected));
+                self.histories()[partition as usize].found_end(found.committed, expected);
             }
             pace.wait().await;
         }

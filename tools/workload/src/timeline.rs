@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 const LABEL_WIDTH: f64 = 150.0;
+const DIGIT_WIDTH: f64 = 7.0;
 const ROW_HEIGHT: f64 = 24.0;
 const PLOT_HEIGHT: f64 = 140.0;
 /// The colours of the nodes. People with red-green colour blindness can tell them apart.
@@ -67,7 +68,8 @@ impl Timeline {
             |(name, colour): (&String, _)| format!("<b style=\"color:{colour}\">■ {name}</b> ");
         let keys: String = self.node_names.values().zip(COLOURS).map(key).collect();
         let item = |(text, during): &Injected| {
-            format!("<li>{:.1} s: {}</li>", during.start.as_secs_f64(), escape_html(text))
+            let (start, end) = (during.start.as_secs_f64(), during.end.as_secs_f64());
+            format!("<li>{start:.1} to {end:.1} s: {}</li>", escape_html(text))
         };
         format!(
             "<!DOCTYPE html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><title>{title}\
@@ -97,11 +99,13 @@ impl Timeline {
                  fill=\"{colour}\"><title>{title}</title></rect>"
             )
         };
-        let mut parts = vec![label(0.0, 16.0, "fault")];
+        let (mut parts, mut free_x) = (vec![label(0.0, 16.0, "fault")], 0.0_f64);
         for ((text, during), number) in faults.iter().zip(1..) {
             let span = during.start.as_secs_f64()..during.end.as_secs_f64();
-            parts.push(bar(&span, (0.0, bottom), "#e4e4e4", text));
-            parts.push(label(x(span.start) + 1.0, 16.0, &number.to_string()));
+            parts.push(bar(&span, (0.0, bottom), "#0000001b", text));
+            let (number, at) = (format!("{number} "), free_x.max(x(span.start) + 1.0));
+            parts.push(label(at, 16.0, &number));
+            free_x = at + DIGIT_WIDTH * number.len() as f64;
         }
         for ((name, row), y) in self.rows.iter().zip((1..).map(|it| f64::from(it) * ROW_HEIGHT)) {
             parts.push(label(0.0, y + 14.0, name));
@@ -118,7 +122,10 @@ impl Timeline {
         parts.push(format!("<polyline points=\"{points}\" fill=\"none\" stroke=\"black\"/>"));
         parts.push(label(0.0, bottom - PLOT_HEIGHT + 5.0, &format!("{top:.0} records/s")));
         parts.push(label(0.0, bottom, "0 records/s"));
-        let ticks = (0..).step_by(10).map(f64::from).take_while(|seconds| *seconds <= end_s);
+        let ticks = (0..)
+            .step_by(if end_s < 40.0 { 2 } else { 10 })
+            .map(f64::from)
+            .take_while(|seconds| *seconds <= end_s);
         parts
             .extend(ticks.map(|seconds| label(x(seconds), bottom + 18.0, &format!("{seconds} s"))));
         let (width, height) = (x(end_s) + 50.0, bottom + ROW_HEIGHT);
