@@ -45,10 +45,11 @@ impl Operator<'_> {
     pub(crate) async fn new(cluster: &Cluster) -> anyhow::Result<Operator<'_>> {
         use Action::{Drain, Inspect, Move, Replicas, Restart, Settings, Voters};
         let all = [Settings, Move, Replicas, Drain, Restart, Voters, Inspect];
-        let actions = fastrand::choose_multiple(all, fastrand::usize(1..=4));
+        let mut actions = fastrand::choose_multiple(all, fastrand::usize(1..=4));
         let mut partitions = cluster.admin().partitions(None, ADMIN_DEADLINE).await?;
         // Kafka's many coordinator partitions would otherwise get most of the changes.
         partitions.retain(|it| it.index < 2 && !it.name.starts_with(scratch::STREAM));
+        actions.extend(partitions.iter().any(|it| it.name.starts_with(SINGLE)).then_some(Replicas));
         // Changes that pile up on few partitions meet each other, and a single replica is fragile.
         if fastrand::bool() {
             fastrand::shuffle(&mut partitions);
@@ -65,9 +66,10 @@ impl Operator<'_> {
 
     /// Works until it is dropped.
     pub(crate) async fn run(&self) {
+        let pause_ms_max = if fastrand::bool() { 400 } else { 2_000 };
         loop {
             tokio::select! {
-                () = sleep(Duration::from_millis(fastrand::u64(..2_000))) => {}
+                () = sleep(Duration::from_millis(fastrand::u64(..pause_ms_max))) => {}
                 () = self.cluster.before_fault() => {}
             }
             if let Some(action) = fastrand::choice(&self.actions)

@@ -173,7 +173,7 @@ async fn leave_one_faulty(cluster: &Cluster) {
     cluster.members().into_iter().filter(is_healthy).for_each(|member| cluster.heal(member));
     if cluster.enabled_faults().contains(&Fault::Kill) && one_in(2) {
         for node in node::all(cluster).into_iter().filter(is_healthy) {
-            tokio::time::sleep(PACE).await;
+            tokio::time::sleep(Duration::from_secs(1)).await;
             cluster.inject(Fault::Kill, node).await;
             cluster.heal(node);
         }

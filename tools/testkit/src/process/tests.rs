@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use bytes::Bytes;
+use palisade_engine_io::simulated::network::set_dropping_large;
 use palisade_engine_io::transport::{Connection as _, Listener as _};
 use palisade_sidecar_metadata::host::files::Mode;
 use palisade_sidecar_metadata::host::{self, net};
@@ -103,4 +104,33 @@ fn real_socket_in_a_detached_task_fails_the_run() {
     });
 
     assert!(run.unwrap_err().contains("a spawned task panicked"));
+}
+
+#[test]
+fn dropped_large_packet_blocks_its_connection_until_the_link_is_healed() {
+    let received = World::run(5, |world| {
+        let server = world.machine([127, 0, 1, 1].into());
+        let (address, received) = ((server.host(), 1), Rc::new(Cell::new(0)));
+        let count = received.clone();
+        let _process = Process::start(&server, "p", async move {
+            let (mut socket, _) = crate::Listener::bind(address).unwrap().accept().await.unwrap();
+            while socket.read_u8().await.is_ok() {
+                count.set(count.get() + 1);
+            }
+        });
+        set_dropping_large(server.network(), server.host(), true);
+        world.block_on(&world.machine([127, 0, 1, 2].into()), async move {
+            let mut socket = crate::Socket::connect(address).await.unwrap();
+            for bytes in [1_400, 1_401, 1] {
+                socket.write_all(&vec![0; bytes]).await.unwrap();
+            }
+            sleep(SECOND).await;
+            let during = received.get();
+            set_dropping_large(server.network(), server.host(), false);
+            sleep(SECOND).await;
+            (during, received.get())
+        })
+    });
+
+    assert_eq!(received, Ok((1_400, 2_802)));
 }
