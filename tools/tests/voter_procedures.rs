@@ -103,6 +103,8 @@ fn a_voter_whose_metadata_differs_under_equal_log_ids_halts_and_stays_halted() {
 
     group.until("v3 halts", || has_metric(&group, 3, "voter_halted 1"));
     group.until_held(&[1, 2], 2);
+    // A voter halts first, and records that afterwards.
+    group.until("v3 has recorded it", || group.directory(3).join("halted").exists());
     group.kill(&[1, 2, 3]);
     group.start(3);
     group.until("alone, it still knows", || has_metric(&group, 3, "voter_halted 1"));
