@@ -181,10 +181,8 @@ impl Run {
 
 /// Adds what to do, if a failure looks like a call that a simulated process must not make.
 fn with_advice(failure: &str) -> String {
-    let advice = if ["not permitted", "IO is disabled", "a spawned task panicked"]
-        .iter()
-        .any(|it| failure.contains(it))
-    {
+    let signs = ["the real machine", "Operation canceled", "IO is disabled", "task panicked"];
+    let advice = if signs.iter().any(|it| failure.contains(it)) {
         ". A simulated process cannot use real sockets, files or threads. If it has tried to, use \
          the shard's `Transport`, or the kit's `Socket`, `Listener` and `open_engine`"
     } else if failure.contains("address not available") {

@@ -21,6 +21,7 @@ use send_wrapper::SendWrapper;
 use tracing::Span;
 
 use super::seeded;
+use crate::confinement::assert_nothing_refused;
 
 /// The longest tick, and thus the most by which a timer is late.
 const TICK_MS_MAX: u64 = 20;
@@ -99,12 +100,14 @@ impl Executor {
             tokio::time::advance(now - stepped_at.replace(now)).now_or_never();
         }
         let polled = poll();
+        assert_nothing_refused();
         if !fires_timers && !seeded::has_ready_tasks(runtime) {
             return polled;
         }
         runtime.block_on(async {
             for _ in 0..ROUNDS_MAX {
                 tokio::task::yield_now().await;
+                assert_nothing_refused();
                 if !seeded::has_ready_tasks(runtime) {
                     return polled;
                 }

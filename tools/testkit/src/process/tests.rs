@@ -103,7 +103,7 @@ fn real_socket_in_a_detached_task_fails_the_run() {
         });
     });
 
-    assert!(run.unwrap_err().contains("a spawned task panicked"));
+    assert!(run.unwrap_err().contains("has used the real machine"));
 }
 
 #[test]
