@@ -8,7 +8,7 @@ pub enum Fault {
     Kill,
     /// The machine loses power, and with it any part of its unsynced writes.
     PowerCut,
-    /// The process stands still while its clocks run.
+    /// The process is suspended, as by SIGSTOP. Its clocks keep running.
     Pause,
     /// No packet passes between the machine and the other members. Clients still reach it.
     Isolation,
