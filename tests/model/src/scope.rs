@@ -48,6 +48,8 @@ pub struct Scope {
     pub(crate) pushes_descriptors: bool,
     /// The metadata may withdraw a change that has not settled (rule 20).
     pub(crate) withdraws_changes: bool,
+    /// The metadata may replace a set that has not settled with a third one (rule 20).
+    pub(crate) falls_back: bool,
     /// An owner syncs in the step that appends. Fewer states, for scopes with many epochs.
     pub(crate) syncs_at_once: bool,
     /// No witness remembers a generation, so no copy is detected as stale (rule 33). Records can
@@ -70,7 +72,7 @@ pub enum ScopeError {
 type Layout = (&'static str, &'static [(u8, u32)], &'static [(SetId, SetId)]);
 
 /// Name, sets as (members, `w`), and changes.
-const LAYOUTS: [Layout; 16] = [
+const LAYOUTS: [Layout; 20] = [
     ("2w2", &[(A | B, 2)], &[]),
     ("3w2", &[(A | B | C, 2)], &[]),
     ("3w3", &[(A | B | C, 3)], &[]),
@@ -81,6 +83,10 @@ const LAYOUTS: [Layout; 16] = [
     ("grow-raise", &[(A | B, 2), (A | B | C, 2), (A | B | C, 3)], &[(0, 1), (1, 2), (1, 0)]),
     ("shrink", &[(A | B | C, 2), (A | B, 2)], &[(0, 1), (1, 0)]),
     ("drop-owner", &[(A | B | C, 3), (B | C, 2)], &[(0, 1)]),
+    ("pair-alone", &[(A | B, 2), (A, 1), (B, 1)], &[(0, 1), (0, 2), (1, 0), (2, 0)]),
+    ("move-single", &[(A, 1), (A | B, 2), (B, 1)], &[(0, 1), (1, 2), (1, 0)]),
+    ("swap-alone", &[(A | B, 2), (A | C, 2), (C, 1)], &[(0, 1), (1, 2)]),
+    ("swap-twice", &[(A | B, 2), (A | C, 2), (A | D, 2)], &[(0, 1), (1, 2)]),
     ("swap", &[(A | B | C, 2), (A | B | D, 2)], &[(0, 1)]),
     ("swap-shrink", &[(A | B | C, 2), (A | B | D, 2), (A | B, 2)], &[(0, 1), (1, 2)]),
     ("raise-w", &[(A | B | C, 2), (A | B | C, 3)], &[(0, 1), (1, 0)]),
@@ -90,7 +96,7 @@ const LAYOUTS: [Layout; 16] = [
 ];
 
 const LIMITS: &str = "terms, epochs, appends, crashes, wipes, starts, self-elections, reads, \
-    states; and, as 0 or 1, pushes, withdrawals, sync-at-once, unwitnessed";
+    states; and, as 0 or 1, pushes, withdrawals, fallbacks, sync-at-once, unwitnessed";
 
 impl Scope {
     pub(crate) fn set(&self, id: SetId) -> ReplicaSet {
@@ -117,6 +123,7 @@ impl Scope {
             limits: Counts { appends: 1, deletions: 1, ..Counts::default() },
             pushes_descriptors: false,
             withdraws_changes: false,
+            falls_back: false,
             syncs_at_once: false,
             is_unwitnessed: false,
             states_max: 20_000_000,
@@ -141,6 +148,7 @@ impl Scope {
             "reads" => self.limits.reads = number,
             "pushes" => self.pushes_descriptors = number != 0,
             "withdrawals" => self.withdraws_changes = number != 0,
+            "fallbacks" => self.falls_back = number != 0,
             "sync-at-once" => self.syncs_at_once = number != 0,
             "unwitnessed" => self.is_unwitnessed = number != 0,
             _ => return None,

@@ -60,6 +60,16 @@ fn elections_crashes_and_changes_of_set_break_no_invariant() {
 }
 
 #[test]
+fn continuing_with_fewer_replicas_breaks_no_invariant() {
+    for name in ["pair-alone", "move-single"] {
+        assert_eq!(violation(&format!("{name} terms=3 fallbacks=1"), None), None, "{name}");
+    }
+
+    let without_the_first_set = Some(Mutation::OverlappingChanges);
+    assert!(violation("swap-alone terms=3", without_the_first_set).is_some());
+}
+
+#[test]
 fn restored_and_cloned_directories_break_no_invariant() {
     for scope in [
         "new-owner-disk starts=1",

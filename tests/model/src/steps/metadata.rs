@@ -13,6 +13,7 @@ pub(super) fn steps(next: &mut Successors) {
         elect(next);
         change_set(next);
         withdraw_change(next);
+        fall_back(next);
     }
     settle(next);
     name_owner(next);
@@ -60,6 +61,21 @@ fn withdraw_change(next: &mut Successors) {
         let mut state = with_term(next.from, old, &[old, new]);
         state.open_sets = List::of(&[new, old]);
         next.add(Step::Withdraw { term: state.current_term(), set: old }, state);
+    }
+}
+
+fn fall_back(next: &mut Successors) {
+    let (from, scope) = (next.from, next.scope);
+    if !scope.falls_back || from.open_sets.len() == 1 {
+        return;
+    }
+    for &(_, set) in &scope.changes {
+        let mut state = with_term(from, set, &from.open_sets);
+        state.open_sets.retain(|open| *open != set);
+        if !state.open_sets.is_full() {
+            state.open_sets.push(set);
+            next.add(Step::NewTerm { term: state.current_term(), set }, state);
+        }
     }
 }
 
