@@ -198,9 +198,7 @@ impl Leader {
         true
     }
 
-    /// Records that a node has disconnected. Returns `true` if the ack quorum is now unreachable
-    /// and the caller must start watching it.
-    pub fn disconnect(&mut self, node: NodeId) -> bool {
+    pub fn disconnect(&mut self, node: NodeId) {
         // A node whose disk was replaced appears twice: as the old member and as a learner.
         for replica in
             self.progress.replicas.iter_mut().filter(|replica| replica.member.node == node)
@@ -209,6 +207,10 @@ impl Leader {
                 replica.stage = Stage::Unreachable;
             }
         }
+    }
+
+    /// Returns `true` if the ack quorum is unreachable, and the caller must start watching it.
+    pub fn begin_watch(&mut self) -> bool {
         self.is_ready
             && !self.progress.reaches_quorum()
             && !std::mem::replace(&mut self.is_watched, true)
@@ -348,7 +350,8 @@ mod tests {
         assert!(leader.connect(member(2).node, member(2).storage));
         leader.mark_ready();
 
-        assert!(leader.disconnect(member(2).node));
-        assert!(!leader.disconnect(member(2).node));
+        leader.disconnect(member(2).node);
+assert!(leader.begin_watch());
+assert!(!leader.begin_watch());
     }
 }

@@ -344,8 +344,8 @@ impl Gate {
     ///
     /// # Errors
     ///
-    /// [`GrantError::NotOwner`] means that this node does not own the epoch, or that the replica
-    /// set has only one member.
+    /// [`GrantError::NotOwner`] means that this node does not own the epoch, or that the only
+    /// member of a set has never been given a learner in it.
     pub async fn set_learners(
         &self,
         partition: PartitionId,

@@ -97,6 +97,13 @@ impl Partition {
         self.record.status.served()
     }
 
+    /// Returns whether this owner has reached too few replicas for its ack quorum for two seconds.
+    /// An append would then be written, and wait for their return. A broker can refuse it instead.
+    #[must_use]
+    pub fn lacks_quorum(&self) -> bool {
+        self.record.status.has_lost_quorum() && self.serving_epoch().is_some()
+    }
+
     /// Returns the I/O error that stopped the partition, if any.
     /// [`Engine::reopen_partition`](super::Engine::reopen_partition) puts a stopped partition back
     /// in service.

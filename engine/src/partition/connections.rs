@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
+use std::time::Duration;
 
 use palisade_engine_format::id::{NodeId, PartitionId};
 use palisade_engine_format::{DirectoryMode, Identity};
@@ -18,6 +19,7 @@ use crate::replica::environment::{Connector, Introduction, ShardEnvironment};
 const QUEUED_BYTES_MAX: usize = 8 << 20;
 
 const QUEUED_ARENA_SHARE: usize = 16;
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// One shard's replication connections.
 pub(crate) struct Connections {
@@ -35,6 +37,8 @@ pub(crate) struct Connections {
     blocked: RefCell<Vec<Weak<PartitionLog>>>,
     /// The partitions whose followers may not know the committed point.
     announcers: RefCell<Vec<Weak<PartitionLog>>>,
+    /// When the last warning about each node was logged, on CLOCK_BOOTTIME.
+    warned_at: RefCell<BTreeMap<NodeId, Duration>>,
 }
 
 impl Connections {
@@ -58,6 +62,7 @@ impl Connections {
             senders: RefCell::default(),
             blocked: RefCell::default(),
             announcers: RefCell::default(),
+            warned_at: RefCell::default(),
         }
     }
 
@@ -79,6 +84,13 @@ impl Connections {
 
     pub(crate) fn close(&self) {
         self.by_node.borrow().values().for_each(|connection| connection.close());
+    }
+
+    pub(crate) fn is_warning_due(&self, node: NodeId, now: Duration) -> bool {
+        let mut warned_at = self.warned_at.borrow_mut();
+        let is_due = warned_at.get(&node).is_none_or(|at| now >= *at + WARNING_INTERVAL);
+        warned_at.extend(is_due.then_some((node, now)));
+        is_due
     }
 
     /// Returns whether a connection applies backpressure: nothing more may be queued on it.

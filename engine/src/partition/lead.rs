@@ -21,6 +21,7 @@ use super::api::append::AppendError;
 use super::api::grant::GrantError;
 use super::context::LogContext;
 use super::gate::events::GateEvent;
+use super::grant::grant_error;
 use super::log::{LogState, PartitionLog};
 use super::schedule::task_flags::Task;
 use super::schedule::watch_lists::Duty;
@@ -105,7 +106,7 @@ impl PartitionLog {
 
     /// Sets the learners, which receive the log but do not count for the quorum. Returns the
     /// progress of all replicas.
-    pub(crate) fn set_learners(
+    pub(crate) async fn set_learners(
         self: &Rc<Self>,
         epoch: Epoch,
         learners: &[Member],
@@ -113,6 +114,9 @@ impl PartitionLog {
         let own = self.context.identity.storage;
         let learners: Vec<_> =
             learners.iter().filter(|learner| learner.storage != own).copied().collect();
+        if !learners.is_empty() {
+            self.lead_if_sole(epoch).await?;
+        }
         let (status, unreached) = {
             let mut state = self.state.borrow_mut();
             let leader = state.role.leader_in(epoch).ok_or(GrantError::NotOwner { epoch })?;
@@ -132,6 +136,30 @@ impl PartitionLog {
         Ok(status)
     }
 
+    /// Makes a sole replica replicate its log from now on. Its ack quorum is its own storage, so it
+    /// is ready again before it admits the next append.
+    async fn lead_if_sole(self: &Rc<Self>, epoch: Epoch) -> Result<(), GrantError> {
+        let start_if_sole = || {
+            let state = self.state.borrow();
+            let is_serving = state.role.owns(epoch)
+                && state.fence.promised() == epoch
+                && state.sequencer.committed_point().epoch == epoch;
+            let start = state.sequencer.epochs().last()?.start;
+            (is_serving && state.role.is_sole() && !state.role.is_leader()).then_some(start)
+        };
+        if start_if_sole().is_none() {
+            return Ok(());
+        }
+        let _changing = self.stored.changing.lock().await;
+        let _paused = self.stored.pause();
+        self.stored.drain().await.map_err(grant_error)?;
+        if let Some(start) = start_if_sole() {
+            self.lead(start, false);
+            self.process_reports();
+        }
+        Ok(())
+    }
+
     /// Handles a new connection to a node. If its storage is the expected replica, asks it to start
     /// the epoch.
     pub(crate) fn peer_connected(self: &Rc<Self>, node: NodeId, storage: StorageId) {
@@ -147,9 +175,9 @@ impl PartitionLog {
             } else if leader.awaits_former(Member { node, storage }) {
                 leader.sealing_epoch()
             } else {
-                let node = self.context.gate.name_of(node);
-                tracing::warn!(partition = %self.id, node, %storage,
-                    "the node's storage is not the one in the replica set");
+                if leader.progress().replicas.iter().any(|it| it.member.node == node) {
+                    self.warn_about(node, "the node's storage is not the one in the replica set");
+                }
                 return;
             };
             Message { epoch, ..self.begin_message(&state) }
@@ -160,15 +188,28 @@ impl PartitionLog {
     pub(crate) fn peer_disconnected(self: &Rc<Self>, node: NodeId) {
         self.stored.progress.notify_waiters();
         self.note_changed();
+        if let Some(leader) = self.state.borrow_mut().role.leader_mut() {
+            leader.disconnect(node);
+        }
+        self.watch_quorum();
+    }
+
+    /// Starts the task that reports a lost ack quorum, if the quorum is unreachable now.
+    fn watch_quorum(self: &Rc<Self>) {
         let mut state = self.state.borrow_mut();
-        let Some(leader) = state.role.leader_mut() else { return };
-        if leader.disconnect(node) {
-            let (log, epoch) = (Rc::downgrade(self), leader.epoch());
-            self.context.runtime.spawn(Box::pin(watch_lost_quorum(
-                log,
-                self.context.clone(),
-                epoch,
-            )));
+        if let Some(leader) = state.role.leader_mut()
+            && leader.begin_watch()
+        {
+            let task = watch_lost_quorum(Rc::downgrade(self), self.context.clone(), leader.epoch());
+            self.context.runtime.spawn(Box::pin(task));
+        }
+    }
+
+    /// A node's fault usually affects all its replicas, so only the first one is logged.
+    fn warn_about(&self, node: NodeId, problem: &str) {
+        if self.context.connections.is_warning_due(node, self.context.clock.now().boottime) {
+            let node = self.context.gate.name_of(node);
+            tracing::warn!(partition = %self.id, node, "{problem}");
         }
     }
 
@@ -214,8 +255,8 @@ impl PartitionLog {
             Received::Offline => {
                 let task = watch_offline(Rc::downgrade(self), self.context.clone(), epoch, from);
                 self.context.runtime.spawn(Box::pin(task));
-                let node = self.context.gate.name_of(node);
-                tracing::warn!(partition = %self.id, node, "a replica is offline");
+                self.warn_about(node, "a replica is offline");
+                self.watch_quorum();
             }
         }
         self.process_reports();

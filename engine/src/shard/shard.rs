@@ -492,7 +492,7 @@ impl Shard {
             Request::Terms { partitions, reply } => drop(reply.send(self.terms(&partitions))),
             Request::Learners { slot, epoch, learners, reply } => {
                 self.start(reply, GrantError::Closed, slot, move |log| async move {
-                    log.set_learners(epoch, &learners)
+                    log.set_learners(epoch, &learners).await
                 });
             }
             Request::SelfElect { slot, reply } => {
