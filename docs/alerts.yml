@@ -184,13 +184,17 @@ groups:
         annotations:
           summary: "This node does not know the cluster time, and expires no records by age."
       - alert: PalisadeCertificateExpires
-        expr: palisade_certificate_valid_seconds < 30 * 86400
+        expr: >-
+          palisade_certificate_valid_seconds < 30 * 86400
+          unless palisade_certificate_renewal_overdue == 0
         labels: { severity: warning }
         annotations:
           summary: "The certificate of this process, or its authority, expires within 30 days."
           action: "Renew it with `palisade cert issue --renew`. No restart is needed."
       - alert: PalisadeCertificateExpiresSoon
-        expr: palisade_certificate_valid_seconds < 2 * 86400
+        expr: >-
+          palisade_certificate_valid_seconds < 2 * 86400
+          unless palisade_certificate_renewal_overdue == 0
         labels: { severity: critical }
         annotations:
           summary: "New connections to and from this process fail within two days, or already do."

@@ -26,6 +26,10 @@ tests:
         values: "1x30"
       - series: 'palisade_certificate_valid_seconds{job="a", instance="v1"}'
         values: "3000000x30"
+      - series: 'palisade_certificate_valid_seconds{job="a", instance="n1"}'
+        values: "80000x30"
+      - series: 'palisade_certificate_renewal_overdue{job="a", instance="n1"}'
+        values: "0x30"
       - series: 'palisade_certificate_files_usable{job="a", instance="v1"}'
         values: "1x9 0 1x20"
       - series: 'palisade_voter_halted{job="a", instance="v1"}'

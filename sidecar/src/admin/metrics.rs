@@ -186,6 +186,8 @@ pub(super) fn of_certificate(tls: &Tls, text: &mut MetricsText) {
     if let Some(left) = tls.valid_for() {
         let help = "Time until the certificate or its authority expires";
         text.gauge("certificate_valid_seconds", help, left.as_secs());
+        let help = "1 if the certificate or its authority should have been renewed by now";
+        text.gauge("certificate_renewal_overdue", help, u8::from(tls.is_renewal_overdue()));
     }
     let help = "1 if the TLS files can be loaded, as a restart requires";
     text.gauge("certificate_files_usable", help, u8::from(tls.reload_error().is_none()));

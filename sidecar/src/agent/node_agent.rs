@@ -10,6 +10,7 @@ use futures_util::future::BoxFuture;
 use palisade_engine::engine::{CloseReport, Engine, EngineMetrics};
 use palisade_sidecar_metadata::host::net::DetachedListener;
 use palisade_sidecar_metadata::host::task::{Thread, spawn_blocking};
+use palisade_sidecar_metadata::net::descriptors::Descriptors;
 use palisade_sidecar_metadata::security::Access;
 use palisade_sidecar_metadata::state::{LabelChange, LabelTarget};
 use palisade_sidecar_metadata::status::Majority;
@@ -317,6 +318,13 @@ impl NodeAgent {
     #[must_use]
     pub fn forwarded_requests(&self) -> u64 {
         self.running.node.connections.forwarded()
+    }
+
+    /// Returns how many connections the program's own port may keep open, so that the limit on open
+    /// files leaves enough for the node's storage and ports.
+    #[must_use]
+    pub fn spare_connections(&self) -> usize {
+        Descriptors::of_process().for_embedder()
     }
 
     /// Makes `palisade doctor` report a problem of your program. A finding replaces the previous

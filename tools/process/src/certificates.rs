@@ -78,8 +78,10 @@ impl Certified {
     /// Returns the key and its certificate. While a cluster changes its authority, there are
     /// several certificates.
     fn signer(&self) -> anyhow::Result<(CertificateDetails, KeyPair)> {
+        // `openssl ecparam -genkey` writes the curve's parameters before the key.
+        let key = self.key.split_once("-----END EC PARAMETERS-----").map_or(&*self.key, |it| it.1);
         // The parser's error may quote a part of the key.
-        let Ok(key) = KeyPair::from_pem(&self.key) else {
+        let Ok(key) = KeyPair::from_pem(key) else {
             anyhow::bail!("the authority's key is not an unencrypted private key in PEM format");
         };
         let own = CertificateDetails::all_in(self.certificate.as_bytes())

@@ -13,7 +13,7 @@ use crate::advertised::{advertised, advertised_admin};
 use crate::args::{Io, NodeRunArgs, SidecarRunArgs};
 use crate::outcome::{self, Outcome, Refusal, UsageError};
 use crate::security::{admin_url, warn_if_open};
-use crate::signals::{StopSignals, end_with_parent};
+use crate::signals::{StopSignals, end_with_parent, ignore_hangups};
 use crate::timings::timings_of;
 use crate::{configuration, required, sidecar};
 
@@ -37,6 +37,7 @@ pub async fn run_with(
     serve: impl AsyncFn(&NodeAgent) -> anyhow::Error,
 ) -> anyhow::Result<Outcome> {
     let mut signals = StopSignals::listen()?;
+    ignore_hangups()?;
     if args.ends_with_parent {
         end_with_parent()?;
     }

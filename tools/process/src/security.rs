@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use clap::{Args, ValueEnum};
-use palisade_sidecar::security::{Credentials, Security, Tls, TlsFiles, TlsMode, Token};
+use palisade_sidecar::security::{Credentials, Security, Tls, TlsError, TlsFiles, TlsMode, Token};
 use serde::Deserialize;
 
 use crate::outcome::UsageError;
@@ -39,7 +39,7 @@ pub(crate) struct MemberSettings<'a> {
 }
 
 impl MemberSettings<'_> {
-    pub(crate) fn load(&self) -> Result<Security, UsageError> {
+    pub(crate) fn load(&self) -> anyhow::Result<Security> {
         let files = match self.files {
             [Some(ca), Some(cert), Some(key)] => TlsFiles::new(ca).with_certificate(cert, key),
             [None, None, None] if self.mode.is_none() && !self.allows_anonymous => {
@@ -48,7 +48,7 @@ impl MemberSettings<'_> {
             _ => {
                 let what = "TLS needs all of --tls-ca, --tls-cert and --tls-key, but a flag, a \
                             PALISADE_ variable or the configuration file sets only a part of it";
-                return Err(UsageError(what.to_owned()));
+                return Err(UsageError(what.to_owned()).into());
             }
         };
         let mode = match self.mode {
@@ -56,7 +56,12 @@ impl MemberSettings<'_> {
             Some(Mode::Prefer) => TlsMode::Prefer,
             Some(Mode::Require) | None => TlsMode::Require,
         };
-        let security = Security::new(load(files, mode)?);
+        let security = match Tls::load(files, mode) {
+            Ok(tls) => Security::new(tls),
+            // A certificate agent may write the files later, so a supervisor should try again.
+            Err(error @ TlsError::Read { .. }) => return Err(error.into()),
+            Err(error) => return Err(UsageError(error.to_string()).into()),
+        };
         Ok(if self.allows_anonymous { security.allow_anonymous() } else { security })
     }
 }
@@ -115,7 +120,8 @@ impl CredentialArgs {
                 );
             }
         };
-        let credentials = Credentials::new(load(files, TlsMode::Require)?);
+        let tls = Tls::load(files, TlsMode::Require);
+        let credentials = Credentials::new(tls.map_err(|error| UsageError(error.to_string()))?);
         Ok(token.into_iter().fold(credentials, Credentials::with_token))
     }
 }
@@ -136,10 +142,6 @@ fn read_token(path: &Path) -> anyhow::Result<Token> {
 
 fn parse_token(text: &str, source: &str) -> Result<Token, UsageError> {
     text.parse().map_err(|error| UsageError(format!("{source}: {error}")))
-}
-
-fn load(files: TlsFiles, mode: TlsMode) -> Result<Tls, UsageError> {
-    Tls::load(files, mode).map_err(|error| UsageError(error.to_string()))
 }
 
 /// Warns about a port that other machines can use without credentials.

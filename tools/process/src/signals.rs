@@ -98,6 +98,12 @@ pub(crate) fn end_with_parent() -> anyhow::Result<()> {
     dying.context("setting the parent-death signal")
 }
 
+/// Renewal hooks send SIGHUP, which a member does not need: it reloads its TLS files by itself.
+pub(crate) fn ignore_hangups() -> anyhow::Result<()> {
+    // Tokio never removes a handler.
+    signal(SignalKind::hangup()).map(drop).context("listening for SIGHUP")
+}
+
 fn is_another(last: Option<Instant>, now: Instant) -> bool {
     last.is_none_or(|last| now.duration_since(last) > DEBOUNCE)
 }

@@ -2,6 +2,7 @@
 
 use std::io::{self, BufRead, IoSlice, Write};
 use std::net::Ipv4Addr;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,6 +22,8 @@ use rustls::{
 use super::files::{Contents, PemFile, TlsError};
 use super::{MEMBER_UNIT, MemberError, PeerIdentity, Tls};
 
+const EXPIRY_NOTICE_MAX: Duration = Duration::from_hours(30 * 24);
+
 const BEGIN: &[u8] = b"-----BEGIN CERTIFICATE-----";
 
 /// The configurations for one content of the files.
@@ -30,8 +33,8 @@ pub(super) struct Configs {
     /// `None` without an own certificate.
     server: Option<Arc<ServerConfig>>,
     identity: PeerIdentity,
-    /// When the own certificate or one of its issuers expires, in seconds since the Unix epoch.
-    expires_s: Option<u64>,
+    /// When the own certificate and each issuer are valid, in seconds since the Unix epoch.
+    validities_s: Vec<Range<u64>>,
 }
 
 impl Configs {
@@ -50,7 +53,7 @@ impl Configs {
                 client,
                 server: None,
                 identity: PeerIdentity::Anonymous,
-                expires_s: None,
+                validities_s: Vec::new(),
             });
         };
         let chain = certificates(chain_file)?;
@@ -71,7 +74,7 @@ impl Configs {
             .build()
             .map_err(|error| contents.authorities.invalid(format!("is unusable: {error}")))?;
         let identity = identity_of(&chain[0]);
-        let expires_s = first_expiry_s(&chain, &certificates(&contents.authorities)?);
+        let validities_s = validities_s(&chain, &certificates(&contents.authorities)?);
         if matches!(identity, PeerIdentity::Member(_)) {
             // Every peer would refuse such a certificate, and only their logs would say why.
             let (own, rest, now) = (&chain[0], &chain[1..], UnixTime::now());
@@ -95,7 +98,7 @@ impl Configs {
             client: without_resumption(client),
             server: Some(server.into()),
             identity,
-            expires_s,
+            validities_s,
         })
     }
 
@@ -104,7 +107,15 @@ impl Configs {
     }
 
     pub(super) fn valid_for(&self) -> Option<Duration> {
-        Some(Duration::from_secs(self.expires_s?.saturating_sub(UnixTime::now().as_secs())))
+        let expires_s = self.validities_s.iter().map(|it| it.end).min()?;
+        Some(Duration::from_secs(expires_s.saturating_sub(UnixTime::now().as_secs())))
+    }
+
+    pub(super) fn is_renewal_overdue(&self) -> bool {
+        self.validities_s.iter().any(|Range { start, end }| {
+            let notice_s = (end.saturating_sub(*start) / 4).min(EXPIRY_NOTICE_MAX.as_secs());
+            UnixTime::now().as_secs() + notice_s > *end
+        })
     }
 
     pub(super) fn connect(&self) -> io::Result<Session> {
@@ -305,16 +316,20 @@ fn roots(file: &PemFile) -> Result<RootCertStore, TlsError> {
 
 /// rustls ignores an authority's dates, but OpenSSL does not. If the authority was renewed under
 /// the same name, its latest certificate counts.
-fn first_expiry_s(chain: &[CertificateDer<'_>], authorities: &[CertificateDer<'_>]) -> Option<u64> {
+fn validities_s(
+    chain: &[CertificateDer<'_>],
+    authorities: &[CertificateDer<'_>],
+) -> Vec<Range<u64>> {
     let [chain, authorities] = [chain, authorities].map(|all| {
         let parsed = all.iter().filter_map(|it| x509_parser::parse_x509_certificate(it).ok());
         parsed.map(|(_, certificate)| certificate).collect::<Vec<_>>()
     });
-    let issuer = chain.last()?.issuer();
-    let issuers = authorities.iter().filter(|it| it.subject() == issuer);
+    let issuer = chain.last().map(|it| it.issuer());
+    let issuers = authorities.iter().filter(|it| Some(it.subject()) == issuer);
     let authority = issuers.max_by_key(|it| it.validity().not_after);
-    let ends = chain.iter().chain(authority).map(|it| it.validity().not_after.timestamp());
-    ends.min()?.try_into().ok()
+    let seconds = |time: x509_parser::time::ASN1Time| time.timestamp().max(0).unsigned_abs();
+    let validities = chain.iter().chain(authority).map(|it| it.validity());
+    validities.map(|it| seconds(it.not_before)..seconds(it.not_after)).collect()
 }
 
 fn identity_of(certificate: &CertificateDer<'_>) -> PeerIdentity {

@@ -29,6 +29,10 @@ impl Configs {
         match self.0 {}
     }
 
+    pub(super) fn is_renewal_overdue(&self) -> bool {
+        match self.0 {}
+    }
+
     pub(super) fn connect(&self) -> io::Result<Session> {
         match self.0 {}
     }

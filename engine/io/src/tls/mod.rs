@@ -139,6 +139,13 @@ impl Tls {
         self.configs().valid_for()
     }
 
+    /// Returns whether the own certificate or an issuer is in the last quarter of its lifetime, and
+    /// in its last 30 days. Automatic issuers renew when a third is left.
+    #[must_use]
+    pub fn is_renewal_overdue(&self) -> bool {
+        self.configs().is_renewal_overdue()
+    }
+
     /// Returns why the files cannot be loaded now, if they cannot. Their earlier content stays in
     /// use, but a restart would fail.
     #[must_use]

@@ -38,6 +38,12 @@ impl Descriptors {
         slots(self.0 / 4, slots_max)
     }
 
+    /// Returns the slots for the port of a program that embeds a node.
+    #[must_use]
+    pub fn for_embedder(self) -> usize {
+        slots(self.0 / 6, usize::MAX)
+    }
+
     /// Returns the slots for the clients of a node that stores `partitions`: at most half of the
     /// descriptors. A quarter is reserved for other ports, replication and reads of closed
     /// segments.

@@ -1,14 +1,10 @@
 //! One result of `palisade doctor`.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::security::Security;
-
-/// How long before its end a certificate is reported.
-const EXPIRY_NOTICE: Duration = Duration::from_hours(30 * 24);
 
 /// A problem that an operator should fix.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,12 +39,8 @@ impl Finding {
     }
 
     fn of_expiry(name: &str, security: &Security) -> Option<Finding> {
-        let hours = security
-            .tls()?
-            .valid_for()
-            .filter(|left| *left < EXPIRY_NOTICE)?
-            .as_secs()
-            .div_ceil(3600);
+        let tls = security.tls().filter(|tls| tls.is_renewal_overdue())?;
+        let hours = tls.valid_for()?.as_secs().div_ceil(3600);
         let which = format!("the certificate of {name}, or its authority,");
         let what = match hours {
             0 => format!("{which} has expired, so new connections can fail"),

@@ -54,7 +54,7 @@ pub(crate) async fn open(
 ) -> Result<SocketAddr, StartError> {
     let (inboxes, receivers): (_, Vec<_>) =
         (0..cluster.engine.shards()).map(|_| mpsc::unbounded_channel()).unzip();
-    let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let slots = Arc::new(Semaphore::new(connections_max(cluster)));
     let port = Arc::new(Port { cluster: cluster.clone(), control, inboxes, slots, stopping });
     let (bound, address) = oneshot::channel();
     let mut bound = Some(bound);
@@ -63,6 +63,10 @@ pub(crate) async fn open(
         main.spawn(&cluster.engine)?;
     }
     Ok(address.await.or(Err(StartError::NodeStopped))??)
+}
+
+fn connections_max(cluster: &Cluster) -> usize {
+    CONNECTIONS_MAX.min(cluster.node.spare_connections())
 }
 
 /// The port's task on one shard.
@@ -140,6 +144,7 @@ async fn bind<T: Transport>(port: &Port, transport: &T) -> Result<T::Listener, T
 async fn accept(shard: Rc<Shard>, listener: impl Listener) {
     let mut has_warned = false;
     while let Some(accepted) = shard.until_stop(listener.accept()).await {
+        let has_failed = accepted.is_err();
         let problem = match (accepted, shard.port.slots.clone().try_acquire_owned()) {
             (Ok(connection), Ok(slot)) => {
                 shard.spawn(Session::accept(shard.clone(), connection, slot));
@@ -148,7 +153,8 @@ async fn accept(shard: Rc<Shard>, listener: impl Listener) {
             }
             (Ok(connection), Err(_)) => {
                 connection.close();
-                format!("it has {CONNECTIONS_MAX} already")
+                let open = connections_max(&shard.port.cluster);
+                format!("it has {open} already; a higher limit on open files may allow more")
             }
             // Another shard has closed the socket, because the broker is stopping.
             (Err(TransportError::Io { source, .. }), _)
@@ -161,6 +167,8 @@ async fn accept(shard: Rc<Shard>, listener: impl Listener) {
         if !std::mem::replace(&mut has_warned, true) {
             tracing::warn!(problem, "the Kafka port cannot accept connections");
         }
-        shard.runtime.sleep(ACCEPT_PAUSE).await;
+        if has_failed {
+            shard.runtime.sleep(ACCEPT_PAUSE).await;
+        }
     }
 }
