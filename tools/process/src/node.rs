@@ -11,6 +11,7 @@ use palisade_sidecar::{StartError, VoterConfig, VoterOptions};
 
 use crate::advertised::{advertised, advertised_admin};
 use crate::args::{Io, NodeRunArgs, SidecarRunArgs};
+use crate::inner_voter::InnerVoter;
 use crate::outcome::{self, Outcome, Refusal, UsageError};
 use crate::security::{admin_url, warn_if_open};
 use crate::signals::{StopSignals, end_with_parent, ignore_hangups};
@@ -54,9 +55,9 @@ pub async fn run_with(
     }
     options.security = security;
     options.other_ports.extend(port.map(|(_, address)| address));
-    let voter = match own_voter {
+    let mut voter = match own_voter {
         Some((config, options)) => {
-            Some(sidecar::start(config, options, json).await.map_err(explain_voter_error)?)
+            Some(InnerVoter::start(config, options, json).await.map_err(explain_voter_error)?)
         }
         None => None,
     };
@@ -70,7 +71,7 @@ pub async fn run_with(
     announce(&config, &options, &agent, json);
     let failed = loop {
         let reason = tokio::select! {
-            reason = wait_for_stop(&name, &agent, voter.as_ref(), &mut signals) => reason,
+            reason = wait_for_stop(&name, &agent, voter.as_mut(), &mut signals) => reason,
             error = serve(&agent) => StopReason::Ended(Some(error)),
         };
         match reason {
@@ -86,7 +87,7 @@ pub async fn run_with(
         // Stop the node first, because it needs the voters to hand over its partitions.
         let stopped = agent.stop().await.with_context(|| format!("stopping node {name}"));
         if let Some(voter) = voter {
-            sidecar::stop(voter).await?;
+            voter.stop().await?;
         }
         stopped
     };
@@ -145,39 +146,37 @@ enum StopReason {
     DirectoryBehind,
 }
 
-/// Waits until the node has to restart or the process has to exit. If only the node or only its
-/// voter fails, the other keeps running: a node can serve without its voter, and a voter can vote
-/// without its node.
+/// Waits for a signal or for the node to fail. A voter outlives a failed node until the signal.
 async fn wait_for_stop(
     name: &str,
     agent: &NodeAgent,
-    voter: Option<&Voter>,
+    voter: Option<&mut InnerVoter>,
     signals: &mut StopSignals,
 ) -> StopReason {
-    let voter_failure = async {
-        match voter {
-            Some(voter) => anyhow::Error::msg(voter.failed().await)
-                .context(format!("voter {name} has stopped")),
-            None => std::future::pending().await,
+    let has_voter = voter.is_some();
+    let stopping = async {
+        let failed = tokio::select! {
+            () = signals.next() => return StopReason::Ended(None),
+            error = agent.failed() => error,
+        };
+        if matches!(failed, NodeError::DirectoryBehind { .. }) {
+            return StopReason::DirectoryBehind;
         }
-    };
-    let failed = tokio::select! {
-        () = signals.next() => return StopReason::Ended(None),
-        error = agent.failed() => {
-            if matches!(error, NodeError::DirectoryBehind { .. }) {
-                return StopReason::DirectoryBehind;
-            }
-            anyhow::Error::new(error).context(format!("node {name} gave up"))
+        let failed = anyhow::Error::new(failed).context(format!("node {name} gave up"));
+        if has_voter {
+            eprintln!(
+                "palisade: {failed:#}; the rest of this process keeps running until SIGTERM or \
+                 SIGINT"
+            );
+            signals.next().await;
         }
-        error = voter_failure => error,
+        StopReason::Ended(Some(failed))
     };
-    if voter.is_some() {
-        eprintln!(
-            "palisade: {failed:#}; the rest of this process keeps running until SIGTERM or SIGINT"
-        );
-        signals.next().await;
+    let Some(voter) = voter else { return stopping.await };
+    tokio::select! {
+        reason = stopping => reason,
+        never = voter.keep_open(agent) => match never {},
     }
-    StopReason::Ended(Some(failed))
 }
 
 /// Returns the configuration of this node's voter, if the node is listed in `--voters`.
