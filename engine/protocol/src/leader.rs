@@ -351,7 +351,7 @@ mod tests {
         leader.mark_ready();
 
         leader.disconnect(member(2).node);
-assert!(leader.begin_watch());
-assert!(!leader.begin_watch());
+        assert!(leader.begin_watch());
+        assert!(!leader.begin_watch());
     }
 }

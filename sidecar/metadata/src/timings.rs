@@ -64,4 +64,11 @@ impl Timings {
             retry_after: Duration::from_millis(500),
         }
     }
+
+    /// Returns how long a member may fail to serve before it gives way to another. Shorter leases
+    /// do not lower it below 3 s, because a busy disk or core can take nearly that long.
+    #[must_use]
+    pub fn unresponsive(&self) -> Duration {
+        (self.lease * 3 / 4).max(Duration::from_secs(3))
+    }
 }

@@ -202,6 +202,14 @@ pub(super) fn of_health(role: &MetadataRole, text: &mut MetricsText) {
     let stalled =
         view.nodes().map(|node| (node.name.clone(), u8::from(health.is_stalled(node.id))));
     text.gauges("node_disk_stalled", "1 if the node reports a stalled disk", "node", stalled);
+    let unreachable =
+        view.nodes().map(|node| (node.name.clone(), u8::from(health.is_unreachable(node.id))));
+    text.gauges(
+        "node_unreachable",
+        "1 if the node runs, but probes of it fail",
+        "node",
+        unreachable,
+    );
     let help =
         "Partitions with a replica that is unreachable, failed, stalled or persistently behind";
     text.gauge("partitions_under_replicated", help, health.under_replicated());

@@ -37,19 +37,19 @@ pub(crate) struct Stalled {
 struct ShardActivity(BTreeMap<usize, (u64, ClockReading)>);
 
 impl Stalls {
-    /// Finds the shards that have waited for longer than `limit`. `probe_age` is how long the disk
-    /// probe has been in flight, which also covers idle shards and hung file creations.
+    /// Finds the shards that have waited for longer than `limit`. A node that `gives_way` for
+    /// another reason yields all its partitions.
     pub(crate) fn check(
         &self,
         engine: &Engine,
-        probe_age: Duration,
+        gives_way: bool,
         now: ClockReading,
         limit: Duration,
     ) {
         let mut activity = lock(&self.activity);
         let shards = activity.check(&engine.metrics().shards, now, limit);
         let is_cut_off = activity.is_stalled(0, now, limit);
-        let is_total = is_cut_off || probe_age > limit;
+        let is_total = is_cut_off || gives_way;
         let mut yielded = BTreeSet::new();
         if is_total || !shards.is_empty() {
             let electing = engine.partitions().into_iter().filter(|it| !it.successors.is_empty());

@@ -106,6 +106,8 @@ impl Components {
     pub(crate) fn health_monitor(&self) -> HealthMonitor {
         HealthMonitor {
             context: self.context.clone(),
+            peers: self.peers.clone(),
+            load: self.load.clone(),
             health: self.health.clone(),
             assignments: self.assignments.clone(),
             quorum: self.quorum.clone(),
@@ -125,6 +127,7 @@ impl Components {
     fn data_service(&self) -> DataService {
         DataService {
             context: self.context.clone(),
+            health: self.health.clone(),
             session: self.session.clone(),
             quorum: self.quorum.clone(),
             assignments: self.assignments.clone(),

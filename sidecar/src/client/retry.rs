@@ -54,7 +54,7 @@ pub(super) fn after(error: &DataError, repeat: Repeat) -> Next {
         DataError::Unknown if repeat == Repeat::Idempotent => Next::FindOwner,
         DataError::Corrupt { may_be_mended: true, .. } => Next::RetrySameOwner,
         DataError::LeaseExpired => Next::AwaitMajority,
-        DataError::Stopped { .. } => Next::FindOther(STOPPED_WAIT),
+        DataError::Stopped { .. } | DataError::DiskFull { .. } => Next::FindOther(STOPPED_WAIT),
         _ => Next::GiveUp,
     }
 }

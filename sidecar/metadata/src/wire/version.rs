@@ -24,8 +24,10 @@ pub const VERSION_12: u8 = 12;
 pub const VERSION_13: u8 = 13;
 /// The version of stale reads, and of reads that notice a loss.
 pub const VERSION_14: u8 = 14;
+/// The version of probes, hosts, and the replicas that are out of sync.
+pub const VERSION_15: u8 = 15;
 /// The newest version that this build supports.
-pub const NEWEST_VERSION: u8 = VERSION_14;
+pub const NEWEST_VERSION: u8 = VERSION_15;
 
 /// A message of either version on one connection.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -63,6 +63,9 @@ pub(crate) fn write(node: &Components, text: &mut MetricsText) {
     text.counter("read_bytes_total", "Bytes of batches sent to clients", read);
     let shards = node.context.engine().map(Engine::metrics).unwrap_or_default().shards;
     of_shards(&shards, text);
+    let refused =
+        shards.iter().map(|it| it.disk_full).sum::<u64>() + node.load.queue_reserve.refusals();
+    text.counter("appends_disk_full_total", "Appends rejected for lack of disk space", refused);
     of_packs(&node.context.engine().map(Engine::pack_metrics).unwrap_or_default(), text);
     of_health(node, text);
 }
@@ -94,7 +97,7 @@ type Counter = fn(&ShardMetrics) -> u64;
 /// Writes the shards' metrics: the sum for counts, and the maximum for latencies.
 fn of_shards(shards: &[ShardMetrics], text: &mut MetricsText) {
     let sum = |of: fn(&ShardMetrics) -> u64| shards.iter().map(of).sum::<u64>();
-    let counters: [(&str, &str, Counter); 18] = [
+    let counters: [(&str, &str, Counter); 17] = [
         ("append_batches_total", "Batches assigned an offset", |s| s.appends),
         ("append_records_total", "Records assigned an offset", |s| s.records),
         ("append_bytes_total", "Bytes of batches assigned an offset", |s| s.append_bytes),
@@ -102,7 +105,6 @@ fn of_shards(shards: &[ShardMetrics], text: &mut MetricsText) {
         ("appends_withheld_total", "Acknowledgements the gate withheld", |s| s.withheld),
         ("appends_busy_total", "Appends rejected by backpressure", |s| s.busy),
         ("appends_refused_total", "Appends rejected for another reason", |s| s.refused),
-        ("appends_disk_full_total", "Appends rejected by a full disk", |s| s.disk_full),
         ("groups_total", "Group commits written", |s| s.groups),
         ("group_bytes_total", "Bytes of group commits written", |s| s.group_bytes),
         ("tail_reads_total", "Reads answered from memory", |s| s.tail_reads),

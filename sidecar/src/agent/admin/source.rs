@@ -111,6 +111,11 @@ impl AdminSource for NodeAdmin {
             Phase::Serving | Phase::Waiting { .. } if let Some(stalled_s) = stalled_s => {
                 Ready::No { reason: format!("its disk has not answered for {stalled_s} s") }
             }
+            Phase::Serving | Phase::Waiting { .. }
+                if self.node.health.reachability().is_unreachable() =>
+            {
+                Ready::No { reason: "no other node can reach its data port".to_owned() }
+            }
             Phase::Serving => self.readiness_of_owner(),
             // Without voters, the node keeps serving the partitions that it owns.
             Phase::Waiting { .. } if self.can_acknowledge(self.owned()) => Ready::Yes,

@@ -1,16 +1,16 @@
 //! Reports offline replicas to the leader, so that the cluster does not rely on them.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use palisade_engine::PartitionId;
 use palisade_engine::engine::Engine;
 use palisade_engine::status::ReplicaFault as EngineFault;
-use palisade_engine_format::order::CollectTree as _;
+
 use palisade_sidecar_metadata::state::ReplicaFault;
 use palisade_sidecar_metadata::wire::session::{FailedCopy, FromNode, PartitionKey};
 use tokio::sync::mpsc;
 
+use super::reopener::Reopener;
 use super::state::Assignments;
 use crate::agent::context::NodeContext;
 
@@ -22,10 +22,11 @@ pub(crate) async fn run(
     engine: Engine,
     outbox: mpsc::Sender<FromNode>,
 ) {
-    let (mut reported, mut attempted) = (None, BTreeSet::new());
+    let mut reopener = Reopener::new(engine.clone(), assignments.clone(), outbox.clone());
+    let mut reported = None;
     loop {
         let faults = engine.failed_copies();
-        reopen_for_repair(&engine, &faults, &mut attempted);
+        reopener.reopen_due(&faults);
         let mut failed: Vec<FailedCopy> = faults.into_iter().map(wire_fault).collect();
         // If the disk was too full for the promise, the log never tried to write, so the engine
         // reports no fault.
@@ -43,27 +44,6 @@ pub(crate) async fn run(
         }
         tokio::time::sleep(context.timings().renew).await;
     }
-}
-
-/// Reopens each replica that a lost file has stopped, once. It then fetches the records again.
-fn reopen_for_repair(
-    engine: &Engine,
-    faults: &[(PartitionId, EngineFault)],
-    attempted: &mut BTreeSet<PartitionId>,
-) {
-    let has_stopped =
-        |id: &PartitionId| engine.partition(id).is_some_and(|it| it.stopped().is_some());
-    let lost = faults.iter().filter(|(_, fault)| *fault == EngineFault::FilesLost);
-    let stopped: BTreeSet<_> = lost.map(|(id, _)| *id).filter(has_stopped).collect_tree();
-    for &partition in stopped.difference(attempted) {
-        let engine = engine.clone();
-        tokio::spawn(async move {
-            if let Err(error) = engine.reopen_partition(partition).await {
-                tracing::error!(%partition, %error, "cannot reopen a replica that has lost a file");
-            }
-        });
-    }
-    *attempted = stopped;
 }
 
 fn wire_fault((id, fault): (PartitionId, EngineFault)) -> FailedCopy {

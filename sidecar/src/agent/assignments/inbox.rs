@@ -103,6 +103,11 @@ impl PushInbox {
         self.held.get(&partition).map(|grant| grant.replicas.len())
     }
 
+    /// Returns the epoch in which a partition is granted.
+    pub(crate) fn epoch_of(&self, partition: PartitionKey) -> Option<u64> {
+        self.held.get(&partition).map(|grant| grant.epoch)
+    }
+
     /// Records that a grant was not applied, so the next push offers it again. The previous grant
     /// is still held, and may have to be revoked.
     pub(crate) fn mark_unapplied(&mut self, partition: PartitionKey) {

@@ -10,11 +10,13 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use palisade_engine::engine::Engine;
 use palisade_engine::partition::GateEvent;
+use palisade_sidecar_metadata::rare_warning::RareWarning;
 use palisade_sidecar_metadata::wire::session::{
     FromNode, GrantReport, GrantReportOutcome, PartitionKey,
 };
 use tokio::sync::mpsc;
 
+use super::apply::partition_id;
 use super::state::Assignments;
 
 /// The pause after each message, during which events are batched. When a node fails, the other
@@ -36,11 +38,19 @@ pub(crate) async fn run(
         }
     }
     drop(retained);
-    let events = engine.gate().events();
+    let (events, warning) = (engine.gate().events(), RareWarning::default());
     while let Some(event) = events.next().await {
         let reports = batch_events(event, || events.next().now_or_never().flatten());
         if reports.is_empty() {
             continue;
+        }
+        let cut_off = reports.iter().find(|it| it.outcome == GrantReportOutcome::CutOff);
+        if let Some(first) = cut_off.filter(|_| warning.is_due()) {
+            let partition = partition_id(first.partition);
+            tracing::warn!(
+                %partition,
+                "too few replicas are reachable; appends are not acknowledged"
+            );
         }
         assignments.retain_reports(&reports);
         if outbox.send(FromNode::Reports(reports)).await.is_err() {
@@ -67,13 +77,7 @@ fn report_of(event: GateEvent) -> Option<GrantReport> {
         GateEvent::Fenced { epoch, promised, .. } | GateEvent::Refused { epoch, promised, .. } => {
             (epoch, GrantReportOutcome::Fenced { promised: promised.packed() })
         }
-        GateEvent::CutOff { epoch, .. } => {
-            tracing::warn!(
-                partition = %id, %epoch,
-                "too few replicas are reachable; appends are not acknowledged"
-            );
-            (epoch, GrantReportOutcome::CutOff)
-        }
+        GateEvent::CutOff { epoch, .. } => (epoch, GrantReportOutcome::CutOff),
         GateEvent::Stopped { epoch, reason, .. } | GateEvent::NotBegun { epoch, reason, .. } => {
             (epoch, GrantReportOutcome::Failed { reason })
         }

@@ -30,6 +30,7 @@ use super::shard_port::ShardPort;
 use crate::agent::assignments::state::Assignments;
 use crate::agent::consumers::ConsumerHost;
 use crate::agent::context::NodeContext;
+use crate::agent::health::Health;
 use crate::agent::load::LoadMeter;
 use crate::agent::peers::PeerTable;
 use crate::agent::session::quorum_view::QuorumView;
@@ -56,6 +57,7 @@ pub(crate) struct DataService {
     pub(crate) consumers: Arc<ConsumerHost>,
     pub(crate) lookups: OwnerLookups,
     pub(crate) access: Access,
+    pub(crate) health: Arc<Health>,
 }
 
 /// The data port's task on one shard.

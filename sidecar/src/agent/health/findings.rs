@@ -9,8 +9,8 @@ use palisade_engine::partition::LeaseState;
 use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::millis::millis;
-use palisade_sidecar_metadata::status::Finding;
-use palisade_sidecar_metadata::wire::session::health::CLOCKS_AGREE_WITHIN;
+use palisade_sidecar_metadata::status::{Finding, NodeLoad};
+use palisade_sidecar_metadata::wire::session::health::{CLOCKS_AGREE_WITHIN, DiskCondition};
 
 use super::{Health, blocking};
 use crate::agent::context::NodeContext;
@@ -41,11 +41,13 @@ impl Findings {
         context: &NodeContext,
         health: &Health,
         stalled: Option<Duration>,
+        of_space: [Option<Finding>; 2],
         now: Duration,
     ) -> Vec<Finding> {
         let mut found = Vec::from_iter(self.check_wall_clock(context, health, now));
         found.extend(self.check_lease_clocks(context, now));
         found.extend(check_disk(context, health, stalled));
+        found.extend(of_space.into_iter().flatten());
         let (name, addresses) = (&context.config().name, context.addresses());
         found.extend(Finding::of_security(name, context.security(), addresses.listening()));
         if let Some(engine) = context.engine() {
@@ -118,6 +120,17 @@ fn check_disk(
     let error = health.disk().error()?;
     let what = format!("the data directory of node {name} cannot be written: {error}");
     Some(Finding::new("disk_failing", what, advice))
+}
+
+pub(super) fn check_space(name: &str, disk: DiskCondition, load: &NodeLoad) -> Option<Finding> {
+    let (code, state) = match disk {
+        DiskCondition::NearlyFull => ("disk_nearly_full", "nearly full"),
+        DiskCondition::Full => ("disk_full", "full, and rejects appends"),
+        DiskCondition::Good | DiskCondition::Failing => return None,
+    };
+    let (free, size) = (load.disk_free_bytes >> 20, load.disk_bytes >> 20);
+    let what = format!("the disk of node {name} is {state}: {free} of {size} MiB are free");
+    Some(Finding::new(code, what, "free space, lower a retention limit, or move replicas away"))
 }
 
 fn check_journals(name: &str, engine: &Engine) -> Option<Finding> {

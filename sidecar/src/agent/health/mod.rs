@@ -6,6 +6,8 @@ mod cluster_clock;
 mod disk_watch;
 mod findings;
 mod lags;
+mod prober;
+mod reachability;
 mod state;
 mod voter_connections;
 
@@ -18,14 +20,16 @@ use std::time::Duration;
 
 use palisade_engine::engine::Engine;
 use palisade_engine::io::clock::Clock;
+use palisade_engine::status::ReplicaFault;
 use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::host::task::spawn_blocking;
 use palisade_sidecar_metadata::millis::millis;
+use palisade_sidecar_metadata::status::NodeLoad;
 use palisade_sidecar_metadata::stop_flag::raised;
-use palisade_sidecar_metadata::wire::session::health::HealthReport;
+use palisade_sidecar_metadata::wire::session::health::{DiskCondition, HealthReport};
 use serde_json::{Value, json};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use self::cluster_clock::BootedAt;
 use self::findings::Findings;
@@ -35,11 +39,14 @@ use super::consumers::ConsumerHost;
 use super::context::NodeContext;
 use super::peers::PeerTable;
 use super::session::quorum_view::QuorumView;
+use crate::agent::load::LoadMeter;
 
 /// A node reports at each renewal, but no more often than this.
 const REPORT_EVERY_MIN: Duration = Duration::from_millis(250);
 /// How often the disk is probed.
 const PROBE_EVERY: Duration = Duration::from_secs(2);
+/// A disk with less free space is nearly full.
+const FREE_PERCENT_MIN: u64 = 5;
 
 /// The components that the health monitor uses.
 #[derive(Clone, Debug)]
@@ -49,6 +56,8 @@ pub(crate) struct HealthMonitor {
     pub(crate) assignments: Arc<Assignments>,
     pub(crate) quorum: Arc<QuorumView>,
     pub(crate) consumers: Arc<ConsumerHost>,
+    pub(crate) peers: Arc<PeerTable>,
+    pub(crate) load: Arc<LoadMeter>,
 }
 
 /// Measures and reports until the node stops.
@@ -66,6 +75,7 @@ pub(crate) async fn run(monitor: HealthMonitor) {
         () = keep_reporting(&monitor) => {}
         () = keep_checking_stalls(&monitor) => {}
         () = keep_probing(&monitor) => {}
+        () = prober::run(&monitor.context, &monitor.health, &monitor.peers) => {}
         () = keep_examining_files(&monitor) => {}
         () = keep_time_stored(&monitor, stored) => {}
         () = raised(&mut stopping) => {}
@@ -76,8 +86,12 @@ pub(crate) async fn run(monitor: HealthMonitor) {
 async fn keep_reporting(monitor: &HealthMonitor) {
     let mut connections = VoterConnections::default();
     let mut findings = Findings::new(monitor.context.now().boottime);
+    let mut opened_at = None;
     while !monitor.context.lifecycle().has_failed() {
-        monitor.health.publish(measure(monitor, &mut findings));
+        opened_at = opened_at.or(monitor.context.addresses().bound_data().map(|_| Instant::now()));
+        let is_starting =
+            opened_at.is_none_or(|at| at.elapsed() < monitor.context.timings().unresponsive());
+        monitor.health.publish(measure(monitor, &mut findings, is_starting));
         connections.follow_voters(&monitor.context, &monitor.health, &monitor.quorum);
         tokio::select! {
             () = sleep(monitor.context.timings().renew.max(REPORT_EVERY_MIN)) => {}
@@ -86,25 +100,46 @@ async fn keep_reporting(monitor: &HealthMonitor) {
     }
 }
 
-fn measure(monitor: &HealthMonitor, findings: &mut Findings) -> HealthReport {
+fn measure(monitor: &HealthMonitor, findings: &mut Findings, is_starting: bool) -> HealthReport {
     // Read first: the lags below then cover every grant up to this point.
     let applied = monitor.assignments.applied();
     let shards = monitor.context.engine().map(Engine::metrics).unwrap_or_default().shards;
     let now = monitor.context.now().boottime;
     let stalled = monitor.health.disk().stalled(&shards, now);
     let lags = monitor.context.engine().map(|engine| lags::list(&monitor.assignments, engine));
+    let (name, load) = (&monitor.context.config().name, monitor.load.latest());
+    let disk = disk_condition(monitor, &load);
+    let of_space =
+        [findings::check_space(name, disk, &load), monitor.load.queue_reserve.finding(name)];
     HealthReport {
         applied,
+        disk,
+        is_starting,
+        probes: monitor.health.reachability().results(),
         data_address: monitor.context.addresses().advertised_data(),
         admin_address: monitor.context.addresses().advertised_admin(),
         disk_stalled_ms: stalled.map(millis),
         lagging: lags::by_peer(lags.unwrap_or_default()),
         findings: findings
-            .examine(&monitor.context, &monitor.health, stalled, now)
+            .examine(&monitor.context, &monitor.health, stalled, of_space, now)
             .into_iter()
             .chain(monitor.consumers.finding())
             .collect(),
         consumers: monitor.consumers.measured().worst(),
+    }
+}
+
+fn disk_condition(monitor: &HealthMonitor, load: &NodeLoad) -> DiskCondition {
+    let faults = monitor.context.engine().map(Engine::failed_copies).unwrap_or_default();
+    let is_full = faults.iter().any(|(_, fault)| *fault == ReplicaFault::DiskFull)
+        || !monitor.assignments.disk_full_partitions().is_empty();
+    match monitor.health.disk().error() {
+        Some(_) => DiskCondition::Failing,
+        None if is_full => DiskCondition::Full,
+        None if load.disk_free_bytes < load.disk_bytes / 100 * FREE_PERCENT_MIN => {
+            DiskCondition::NearlyFull
+        }
+        None => DiskCondition::Good,
     }
 }
 
@@ -115,7 +150,13 @@ async fn keep_checking_stalls(monitor: &HealthMonitor) {
         let Some(engine) = context.engine() else { continue };
         let now = context.now();
         let probe_age = monitor.health.disk().probe_age(now.boottime);
-        context.stalls().check(engine, probe_age, now, context.timings().lease);
+        let limit = context.timings().lease.min(context.timings().unresponsive());
+        let (disk, reachability) = (monitor.health.report().disk, monitor.health.reachability());
+        // If no disk has space, the owner stays and serves reads.
+        let gives_way = probe_age > limit
+            || reachability.is_unreachable()
+            || (disk >= DiskCondition::Full && reachability.has_writable_neighbour());
+        context.stalls().check(engine, gives_way, now, limit);
     }
 }
 

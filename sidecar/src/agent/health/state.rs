@@ -13,6 +13,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::cluster_clock::{BootedAt, ClusterClock};
 use super::disk_watch::DiskWatch;
+use super::reachability::Reachability;
 use crate::agent::sync::lock;
 
 /// The most findings of the embedding program in one report.
@@ -23,6 +24,7 @@ const PROGRAM_FINDINGS_MAX: usize = 16;
 pub(crate) struct Health {
     clock: Arc<ClusterClock>,
     disk: DiskWatch,
+    reachability: Reachability,
     /// Files with records that a replica dropped after an accepted loss.
     kept_files: AtomicUsize,
     /// Properties of the data directory's file system that put records at risk.
@@ -54,6 +56,15 @@ impl Health {
         self.kept_files.load(Ordering::Relaxed)
     }
 
+    pub(crate) fn reachability(&self) -> &Reachability {
+        &self.reachability
+    }
+
+    /// Sends the next report at once.
+    pub(super) fn request_report(&self) {
+        self.report_now.notify_one();
+    }
+
     /// The latest report.
     pub(crate) fn report(&self) -> Arc<HealthReport> {
         Arc::clone(&self.report.borrow())
@@ -68,7 +79,7 @@ impl Health {
             return;
         }
         let until = *self.grants_wait_until.get_or_init(|| Instant::now() + timeout);
-        self.report_now.notify_one();
+        self.request_report();
         if timeout_at(until, learnt).await.is_err() {
             tracing::debug!("applying grants although the cluster's time is unknown");
         }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use palisade_sidecar_metadata::state::{NodeId, View};
 
+use super::Conditions;
 use super::clock_reading::Reading;
 
 /// The timeouts of the elector.
@@ -35,6 +36,7 @@ pub(crate) struct NodeSession {
 #[derive(Clone, Copy)]
 pub(crate) struct ElectorInput<'s> {
     pub(crate) view: &'s View,
+    pub(crate) conditions: &'s Conditions,
     pub(crate) silent: &'s BTreeSet<NodeId>,
     pub(crate) now: Reading,
     pub(crate) rules: ElectorRules,
@@ -63,5 +65,9 @@ impl ElectorInput<'_> {
         self.view.node(id).is_none_or(|node| node.gone)
             || self.silent.contains(&id)
             || sessions.get(&id).is_some_and(is_away)
+    }
+
+    pub(crate) fn is_impaired(self, id: NodeId) -> bool {
+        self.conditions.impaired.contains(&id)
     }
 }

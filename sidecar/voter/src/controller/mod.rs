@@ -8,6 +8,7 @@
 //! a clock [`Reading`], and carries out the decisions. The simulator drives the same code.
 
 mod clock_reading;
+mod conditions;
 mod election;
 mod elector;
 mod grant_set;
@@ -21,6 +22,7 @@ mod stray_replicas;
 mod term_recovery;
 
 pub use clock_reading::Reading;
+pub(crate) use conditions::Conditions;
 pub use elector::{Decisions, Elector, EpochEvent, HANDED_OVER_MAX, Promise};
 pub use grant_set::GrantSet;
 pub(crate) use grant_set::{chunk_grants, split_chunks};

@@ -197,7 +197,16 @@ fn note_reports(context: &SessionContext, run: Run, reports: &[GrantReport]) {
                 EpochEvent::Ready
             }
             GrantReportOutcome::Released => EpochEvent::Released,
-            GrantReportOutcome::Fenced { .. } => EpochEvent::Fenced,
+            GrantReportOutcome::Fenced { promised } => {
+                // The replica was reopened, or a learner has rejected the epoch.
+                let (id, view) = (id_of(report.partition), context.role.view());
+                if *promised == report.epoch
+                    || view.partition(id).is_some_and(|it| it.joining.is_some())
+                {
+                    context.elector().request_term(id, Epoch(report.epoch));
+                }
+                EpochEvent::Fenced
+            }
             GrantReportOutcome::Failed { .. } | GrantReportOutcome::DiskFull => EpochEvent::Failed,
             GrantReportOutcome::CutOff => EpochEvent::CutOff,
             GrantReportOutcome::Taken => continue,
@@ -219,7 +228,9 @@ fn note_promises(context: &SessionContext, run: Run, answers: Vec<PromiseReport>
             PromiseOutcome::Refused { promised } => Promise::Refused { promised: Epoch(promised) },
             PromiseOutcome::Unable { reason } => {
                 let (node, partition) = (context.name_of(run), answer.partition);
-                tracing::warn!(node, ?partition, reason, "a replica cannot promise");
+                if context.unable_warning.is_due() {
+                    tracing::warn!(node, ?partition, reason, "a replica cannot promise");
+                }
                 Promise::Unable
             }
         };

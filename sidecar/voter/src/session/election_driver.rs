@@ -13,7 +13,9 @@ use tokio::sync::watch;
 
 use super::convert::{key_of, terms_of};
 use super::server::SessionContext;
-use crate::controller::{Decisions, Reading, chunk_grants, next_withdrawals, split_chunks};
+use crate::controller::{
+    Conditions, Decisions, Reading, chunk_grants, next_withdrawals, split_chunks,
+};
 
 /// The number of terms in one command, which is limited to 256 KiB.
 const TERMS_MAX: usize = 4096;
@@ -28,6 +30,7 @@ const PASS_PAUSE: Duration = Duration::from_millis(2);
 /// from a node, and periodically.
 pub(super) async fn run(context: Arc<SessionContext>, mut stopped: watch::Receiver<bool>) {
     let mut applied = context.role.applied();
+    let (mut conditions, mut examined) = (Conditions::default(), Reading::now());
     loop {
         tokio::select! {
             () = context.elector_wakeup.notified() => {}
@@ -41,10 +44,14 @@ pub(super) async fn run(context: Arc<SessionContext>, mut stopped: watch::Receiv
         let view = context.role.view();
         let now = Reading::now();
         let silent = context.leases().silent(now);
+        if now.since(examined) >= context.timings.heartbeat {
+            conditions = context.role.health().conditions(context.timings.unresponsive());
+            examined = now;
+        }
         let decisions = {
             let mut elector = context.elector();
             elector.expect_leases(context.longest_wait());
-            elector.look(&view, &silent, now)
+            elector.look_with(&view, &silent, &conditions, now)
         };
         // With ten thousand partitions a pass is slow and reports arrive constantly, so pause for
         // at least as long as the pass took.

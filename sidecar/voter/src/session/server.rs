@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use palisade_engine_format::order::IndirectSort as _;
 use palisade_sidecar_metadata::host::HashMap;
+use palisade_sidecar_metadata::rare_warning::RareWarning;
 use palisade_sidecar_metadata::state::{Command, Duty, NodeId, PartitionId, View};
 use palisade_sidecar_metadata::status::{
     Confirmed, DataLoad, NodeLoad, NotLeading as RoleNotLeading,
@@ -126,6 +127,7 @@ pub(super) struct SessionContext {
     pub(super) stamps: ReportedStamps,
     pub(super) leading: watch::Sender<bool>,
     pub(super) counters: Counters,
+    pub(super) unable_warning: RareWarning,
     is_doubting: std::sync::atomic::AtomicBool,
 }
 
@@ -175,6 +177,7 @@ impl SessionServer {
             stamps: ReportedStamps::default(),
             leading: watch::channel(false).0,
             counters: Counters::default(),
+            unable_warning: RareWarning::default(),
             is_doubting: false.into(),
         });
         let (stop, stopped) = watch::channel(false);

@@ -5,6 +5,7 @@
 
 #![expect(missing_docs, reason = "internal to the sidecar")]
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
@@ -58,6 +59,34 @@ pub struct HealthReport {
     pub findings: Vec<Finding>,
     /// The queues and consumer groups that the node hosts.
     pub consumers: Consumers,
+    pub disk: DiskCondition,
+    /// Whether the last probe of each neighbouring node has succeeded.
+    pub probes: BTreeMap<u32, bool>,
+    /// Whether the data port has opened so recently that failed probes of it may be older.
+    pub is_starting: bool,
+}
+
+/// The state of a disk that responds, from best to worst.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum DiskCondition {
+    #[default]
+    Good,
+    /// It should receive no further replicas.
+    NearlyFull,
+    /// A replica rejects appends for lack of space.
+    Full,
+    /// A write or an fsync has failed.
+    Failing,
+}
+
+impl HealthReport {
+    /// Returns whether the node's disk completes durable writes `within` that time.
+    #[must_use]
+    pub fn can_write(&self, within: Duration) -> bool {
+        self.disk < DiskCondition::Full
+            && self.disk_stalled_ms.is_none_or(|ms| Duration::from_millis(ms) < within)
+    }
 }
 
 /// The replicas on one other node that are not in sync with the reporting owner.

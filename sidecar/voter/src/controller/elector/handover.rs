@@ -61,7 +61,7 @@ impl Elector {
         owner: NodeId,
         input: ElectorInput,
     ) -> bool {
-        let has_failed = |node| self.has_failed(id, node, input.view);
+        let has_failed = |node| self.has_failed(id, node, input);
         let is_serving =
             |node| input.view.node(node).is_some_and(|node| node.duty == Duty::Serving);
         let mut others = partition.descriptor.replica_set.iter().map(|(node, _)| *node);
@@ -87,9 +87,10 @@ impl Elector {
 
     /// Returns whether a replica has failed in its node's current incarnation, as owner or
     /// otherwise.
-    pub(super) fn has_failed(&self, id: PartitionId, node: NodeId, view: &View) -> bool {
-        let incarnation = view.node(node).map_or(0, |node| node.incarnation);
-        view.copy_fault(node, id).is_some()
+    pub(super) fn has_failed(&self, id: PartitionId, node: NodeId, input: ElectorInput) -> bool {
+        let incarnation = input.view.node(node).map_or(0, |node| node.incarnation);
+        input.is_impaired(node)
+            || input.view.copy_fault(node, id).is_some()
             || self.failed_replicas.contains(&(id, Run { node: node.0, incarnation }))
     }
 }

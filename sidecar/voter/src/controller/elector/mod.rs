@@ -20,6 +20,7 @@ use palisade_sidecar_metadata::state::{
 };
 
 use self::pending_owners::PendingOwners;
+use super::Conditions;
 use super::clock_reading::Reading;
 use super::election::{Election, choose, last_owned, member_of, members, point_of, won};
 use super::input::{ElectorInput, ElectorRules, NodeSession};
@@ -130,6 +131,8 @@ pub struct Elector {
     failed_replicas: BTreeSet<(PartitionId, Run)>,
     /// The failed replicas that only took too long to start serving, while no member was drained.
     slow_replicas: BTreeSet<(PartitionId, Run)>,
+    /// The epochs of sole replicas that have ended on their node, and that a new term would revive.
+    ended: BTreeMap<PartitionId, Epoch>,
 }
 
 impl Elector {
@@ -155,6 +158,7 @@ impl Elector {
             new_sessions: BTreeSet::new(),
             failed_replicas: BTreeSet::new(),
             slow_replicas: BTreeSet::new(),
+            ended: BTreeMap::new(),
         }
     }
 
@@ -226,6 +230,11 @@ impl Elector {
         }
     }
 
+    /// Records that the owner of an epoch needs a new term, even if it is the only replica.
+    pub(crate) fn request_term(&mut self, id: PartitionId, epoch: Epoch) {
+        self.ended.insert(id, epoch);
+    }
+
     /// Records an event about an epoch that a node was granted or elected itself in. Nodes repeat
     /// their current state in every new session, so an event about an older epoch must not replace
     /// another node's event about a newer one.
@@ -259,12 +268,23 @@ impl Elector {
     /// Runs one pass over all partitions and returns the actions to take. `silent` lists the nodes
     /// whose lease renewals are overdue.
     pub fn look(&mut self, view: &View, silent: &BTreeSet<NodeId>, now: Reading) -> Decisions {
+        self.look_with(view, silent, &Conditions::default(), now)
+    }
+
+    /// Like [`look`](Self::look), with the results of the nodes' probes.
+    pub(crate) fn look_with(
+        &mut self,
+        view: &View,
+        silent: &BTreeSet<NodeId>,
+        conditions: &Conditions,
+        now: Reading,
+    ) -> Decisions {
         let mut decisions = Decisions::default();
         if self.began.is_none() {
             self.began = Some(now);
             self.await_known_owners(view, now);
         }
-        let input = ElectorInput { view, silent, now, rules: self.rules };
+        let input = ElectorInput { view, conditions, silent, now, rules: self.rules };
         let is_electing =
             |id: &PartitionId| view.partition(*id).is_some_and(|found| found.owner().is_none());
         self.elections.retain(|id, _| is_electing(id));
@@ -277,6 +297,7 @@ impl Elector {
         self.announce_replicas(input, &mut decisions);
         self.handle_events(input, &mut decisions);
         decisions.unseen = self.find_unseen(view);
+        self.replace_impaired_owners(input, &mut decisions);
         self.replace_isolated_owners(input, &mut decisions);
         self.replace_stopping_owners(input, &mut decisions);
         self.replace_unready_owners(input, &mut decisions);
@@ -384,7 +405,10 @@ impl Elector {
         if !is_released && election.waits_for_release(partition, &self.sessions, input) {
             return;
         }
-        let cut_off = self.cut_off.get(&id).and_then(|(epoch, _)| epoch.node());
+        let mut members = partition.descriptor.replica_set.iter().map(|(node, _)| *node);
+        let cut_off = members
+            .find(|node| input.is_impaired(*node))
+            .or_else(|| self.cut_off.get(&id)?.0.node());
         for node in election.nodes_to_ask(partition, cut_off, &self.sessions, input) {
             election.asked.put(node, input.now);
             decisions.ask.entry(node).or_default().push(id);
@@ -406,7 +430,7 @@ impl Elector {
             return;
         }
         let (election, sessions) = (&self.elections[&id], &self.sessions);
-        let has_failed = |node| self.has_failed(id, node, input.view);
+        let has_failed = |node| self.has_failed(id, node, input);
         let able = |node: NodeId| {
             let has_promised = election.has_promised(node);
             let is_fit = has_promised || !(has_failed(node) || election.unable.contains(&node));

@@ -58,16 +58,43 @@ impl Elector {
             // Even a sole replica may need to start from the records of a previous set.
             let has_others =
                 partition.descriptor.replica_set.len() > 1 || partition.open_sets().len() > 1;
-            if has_others && propose(proposed, *id, partition.epoch, input) {
+            if (has_others || self.ended.get(id) == Some(epoch))
+                && propose(proposed, *id, partition.epoch, input)
+            {
                 let (partition, expected_epoch) = (*id, partition.epoch);
                 let reason = Reason::OwnerFailed;
                 decisions.elect.push(ElectOwner { partition, expected_epoch, reason });
             }
             true
         });
+        self.ended.retain(|id, epoch| view.partition(*id).is_some_and(|it| it.epoch == *epoch));
         self.proposed.retain(|id, (epoch, _)| {
             view.partition(*id).is_some_and(|partition| partition.epoch == *epoch)
         });
+    }
+
+    /// Replaces owners whose node cannot serve, if the replicas on healthy nodes can continue.
+    /// An overload that affects all nodes therefore moves nothing.
+    pub(super) fn replace_impaired_owners(
+        &mut self,
+        input: ElectorInput,
+        decisions: &mut Decisions,
+    ) {
+        for id in input.conditions.impaired.iter().flat_map(|node| input.view.owned(*node)) {
+            let Some(partition) = input.view.partition(id) else { continue };
+            let is_healthy = |node| {
+                input.is_live(&self.sessions, node)
+                    && !input.is_impaired(node)
+                    && input.view.copy_fault(node, id).is_none()
+            };
+            if partition.can_go_on(is_healthy, true)
+                && propose(&mut self.proposed, id, partition.epoch, input)
+            {
+                self.preferred_owners.postpone(id, input.now);
+                let (expected_epoch, reason) = (partition.epoch, Reason::OwnerFailed);
+                decisions.elect.push(ElectOwner { partition: id, expected_epoch, reason });
+            }
+        }
     }
 
     /// Replaces owners that reach too few replicas to acknowledge appends, if the others can
@@ -101,6 +128,7 @@ impl Elector {
             let live = |other: NodeId| {
                 other != owner
                     && !is_isolated(other)
+                    && !input.is_impaired(other)
                     && input.is_live(sessions, other)
                     && input.view.copy_fault(other, *id).is_none_or(ReplicaFault::may_promise)
             };

@@ -3,12 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
+use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::state::{Duty, Node, NodeId, Partition, PartitionId, View};
 use palisade_sidecar_metadata::status::PolicyShape;
 use palisade_sidecar_metadata::wire::session::MetadataPoint;
-use palisade_sidecar_metadata::wire::session::health::{HealthReport, PartitionLag, PeerLag};
+use palisade_sidecar_metadata::wire::session::health::{
+    DiskCondition, HealthReport, PartitionLag, PeerLag,
+};
 use serde::{Deserialize, Serialize};
+
+use crate::controller::Conditions;
 
 /// Lag of this duration counts as a fault. Shorter lag follows every election and every restart.
 pub(super) const LASTING_LAG_MS: u64 = 4000;
@@ -96,6 +102,8 @@ pub struct ClusterHealth {
     silent: BTreeSet<NodeId>,
     /// The silent nodes whose silence cannot be explained by this voter being isolated.
     down: BTreeSet<NodeId>,
+    /// For each node, the probes of it that have failed minus those that have succeeded.
+    failed_probes: BTreeMap<NodeId, i32>,
     /// Whether any fault is known of a replica that the metadata considers in service.
     has_faults: bool,
 }
@@ -111,18 +119,29 @@ impl ClusterHealth {
 
     /// Starts from the metadata alone, without reports.
     pub fn new(view: Arc<View>) -> ClusterHealth {
-        let (reports, restarted, silent, down) = Default::default();
-        ClusterHealth { view, reports, restarted, silent, down, has_faults: false }
+        let (reports, restarted, silent, down, failed_probes) = Default::default();
+        ClusterHealth { view, reports, restarted, silent, down, failed_probes, has_faults: false }
     }
 
     pub(super) fn note_report(&mut self, node: NodeId, report: Arc<HealthReport>) {
         self.has_faults |= report.disk_stalled_ms.is_some() || !report.lagging.is_empty();
+        self.note_probes(&report);
         self.reports.insert(node, report);
     }
 
     pub(super) fn note_restarted(&mut self, node: NodeId, report: Arc<HealthReport>) {
         self.has_faults |= report.disk_stalled_ms.is_some();
+        self.note_probes(&report);
         self.restarted.insert(node, report);
+    }
+
+    fn note_probes(&mut self, report: &HealthReport) {
+        for (node, is_reached) in &report.probes {
+            *self.failed_probes.entry(NodeId(*node)).or_default() +=
+                if *is_reached { -1 } else { 1 };
+            self.has_faults |=
+                !is_reached && self.view.node(NodeId(*node)).is_some_and(|it| !it.gone);
+        }
     }
 
     pub(super) fn note_silent(&mut self, node: NodeId) {
@@ -163,6 +182,45 @@ impl ClusterHealth {
         self.report(node).is_some_and(|report| report.disk_stalled_ms.is_some())
     }
 
+    fn has_started(&self, node: NodeId) -> bool {
+        self.report(node).is_some_and(|report| !report.is_starting)
+    }
+
+    /// Returns whether a node runs, but most of the nodes that probe it cannot reach it.
+    #[must_use]
+    pub fn is_unreachable(&self, node: NodeId) -> bool {
+        self.failed_probes.get(&node) > Some(&0) && self.has_started(node)
+    }
+
+    /// Returns the pairs of running nodes whose first cannot reach the second.
+    pub(super) fn broken_links(&self) -> impl Iterator<Item = (NodeId, NodeId)> {
+        let links = self.reports.iter().chain(&self.restarted).flat_map(|(from, report)| {
+            report
+                .probes
+                .iter()
+                .filter(|(_, is_reached)| !**is_reached)
+                .map(|(to, _)| (*from, NodeId(*to)))
+        });
+        links.filter(|(_, to)| self.has_started(*to))
+    }
+
+    /// A node is impaired if a write takes longer than `unresponsive`.
+    pub(crate) fn conditions(&self, unresponsive: Duration) -> Conditions {
+        let nodes = |is: &dyn Fn(NodeId, &HealthReport) -> bool| {
+            self.reports
+                .iter()
+                .filter(|(node, report)| is(**node, report))
+                .map(|(node, _)| *node)
+                .collect_tree()
+        };
+        Conditions {
+            impaired: nodes(&|node, it| self.is_unreachable(node) || !it.can_write(unresponsive)),
+            short_of_space: nodes(&|_, it| it.disk != DiskCondition::Good),
+            damaged: nodes(&|_, it| it.findings.iter().any(|it| it.code == "records_damaged")),
+            broken_links: self.broken_links().collect_tree(),
+        }
+    }
+
     /// Returns the owners' reports of replicas that are not in sync.
     pub(super) fn peer_lags(&self) -> impl Iterator<Item = &PeerLag> {
         self.reports.values().flat_map(|report| &report.lagging)
@@ -199,6 +257,9 @@ impl ClusterHealth {
         }
         if self.is_stalled(node) {
             return ReplicaState::DiskStalled;
+        }
+        if self.is_unreachable(node) {
+            return ReplicaState::Unreachable;
         }
         let is_known = || {
             self.reports.contains_key(&node)
@@ -248,6 +309,7 @@ impl ClusterHealth {
         }
         match self.state(id, partition, node) {
             ReplicaState::InSync | ReplicaState::Unknown => true,
+            ReplicaState::Unreachable if self.is_unreachable(node) => false,
             ReplicaState::Behind | ReplicaState::Unreachable => {
                 self.lag(id, partition, node).is_none_or(|lag| lag.lag_ms < LASTING_LAG_MS)
             }

@@ -11,14 +11,18 @@ use super::cluster_health::{ClusterHealth, ReplicaState};
 
 /// A node is reported only if it is at least this many replicas short of its share.
 const SHORTFALL_MIN: u64 = 2;
+const NETWORK_ADVICE: &str =
+    "check the firewall, the advertised address, the path's MTU and the certificates";
 
 /// Checks each node, and then the replicas.
 pub(super) fn examine(health: &ClusterHealth) -> Vec<Finding> {
     let mut findings = Vec::new();
     for node in health.view().nodes() {
         findings.extend(check_presence(health, node));
+        findings.extend(check_port(health, node));
         findings.extend(health.report(node.id).into_iter().flat_map(|it| it.findings.clone()));
     }
+    findings.extend(check_links(health));
     findings.extend(check_lag(health));
     findings.extend(check_replication(health));
     findings.extend(check_losses(health.view()));
@@ -63,6 +67,24 @@ fn check_presence(health: &ClusterHealth, node: &Node) -> Option<Finding> {
                       at its old address";
         Finding::new("node_address_unregistered", what, advice)
     })
+}
+
+fn check_port(health: &ClusterHealth, node: &Node) -> Option<Finding> {
+    health.is_unreachable(node.id).then(|| {
+        let Node { name, data_address, .. } = node;
+        let what = format!("node {name} runs, but other nodes cannot reach it at {data_address}");
+        Finding::new("node_unreachable", what, NETWORK_ADVICE)
+    })
+}
+
+/// Reports the failed probes that no unreachable node explains.
+fn check_links(health: &ClusterHealth) -> Option<Finding> {
+    let mut links = health
+        .broken_links()
+        .filter(|(from, to)| !health.is_unreachable(*from) && !health.is_unreachable(*to));
+    let [from, to] = <[NodeId; 2]>::from(links.next()?).map(|node| health.view().node_name(node));
+    let what = format!("node {from} cannot reach node {to}; such links: {}", 1 + links.count());
+    Some(Finding::new("link_broken", what, NETWORK_ADVICE))
 }
 
 fn check_lag(health: &ClusterHealth) -> Vec<Finding> {

@@ -1,7 +1,7 @@
 //! The health of nodes and replicas, and the cluster's time, as one voter knows them.
 //!
 //! Every node reports to every voter, so a voter needs neither a leader nor a majority for this.
-//! Reports are never persisted and never decide ownership.
+//! Reports are never persisted. They can start an election, but never affect its safety.
 
 mod board;
 mod cluster_health;
@@ -113,6 +113,13 @@ impl VoterContext {
             }
         }
         health
+    }
+
+    /// Returns the nodes whose reports still arrive.
+    pub(super) fn reporting_nodes(&self) -> Vec<NodeId> {
+        let (reports, fresh_for) =
+            (self.health_reports.all(), self.config.timings.unresponsive() / 2);
+        reports.iter().filter(|(_, it)| it.is_current(fresh_for)).map(|(node, _)| *node).collect()
     }
 
     /// Returns the cluster's time. `asker` is the name and the clock of a node that may not be

@@ -1,0 +1,27 @@
+//! The messages of wire version 15 with which a node probes another node's data port.
+//!
+//! A [`Probe`] is the first frame of a connection, and gets a [`ProbeAnswer`]. The prober then
+//! sends a frame of [`PADDING_BYTES`], which is sent back.
+
+use serde::{Deserialize, Serialize};
+
+/// More than a jumbo frame, so that a path that drops full packets fails the probe.
+pub const PADDING_BYTES: usize = 10_000;
+
+/// Opens a probe. A node closes the connection if the probe is meant for another.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "internal to the sidecar")]
+pub struct Probe {
+    pub cluster: u128,
+    pub from: u32,
+    pub to: u32,
+}
+
+/// What the probed node knows.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct ProbeAnswer {
+    /// Whether its own probes of the prober succeed, or `None` if it has made none.
+    pub reaches_you: Option<bool>,
+    /// Whether its disk completes durable writes.
+    pub can_write: bool,
+}

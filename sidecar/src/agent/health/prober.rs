@@ -1,0 +1,127 @@
+//! Probes the neighbouring nodes as a client would: on a new connection to the advertised address,
+//! and with a large frame. Each node probes a fixed number of others, whatever the cluster's size.
+
+use std::sync::OnceLock;
+
+use futures_util::future::join_all;
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use palisade_sidecar_metadata::wire::frame::{HELLO_BYTES_MAX, read_frame, send_encoded};
+use palisade_sidecar_metadata::wire::probe::{PADDING_BYTES, Probe, ProbeAnswer};
+use palisade_sidecar_metadata::wire::session::Peer;
+use palisade_sidecar_metadata::wire::version::VERSION_15;
+use palisade_sidecar_metadata::wire::{WIRE_VERSION, WireError, decode_as, encode_as};
+use tokio::time::{sleep, timeout};
+
+use super::Health;
+use crate::agent::context::NodeContext;
+use crate::agent::peers::{PeerTable, Peers};
+
+/// A node probes this many nodes on either side of its id, so that its neighbours probe it too.
+const NEIGHBOURS_PER_SIDE: usize = 4;
+/// A probe fails after this many attempts. A deadline would also count a pause of this process.
+const ATTEMPTS: u32 = 5;
+
+pub(super) async fn run(context: &NodeContext, health: &Health, peers: &PeerTable) {
+    let mut peers = peers.watch();
+    let own = loop {
+        match context.directory().identity().membership {
+            Some(own) => break own,
+            None => sleep(context.timings().renew).await,
+        }
+    };
+    loop {
+        let probed = neighbours(&peers.borrow(), own.node);
+        health.reachability().clear();
+        let probing = probed.iter().map(|peer| {
+            let request = Probe { cluster: own.cluster, from: own.node, to: peer.node };
+            keep_probing(context, health, peer, request)
+        });
+        tokio::select! {
+            _ = join_all(probing), if !probed.is_empty() => {}
+            _ = peers.wait_for(|peers| neighbours(peers, own.node) != probed) => {}
+        }
+    }
+}
+
+fn neighbours(peers: &Peers, own: u32) -> Vec<Peer> {
+    let mut ring = peers.range(own + 1..).chain(peers.range(..own)).map(|(_, peer)| peer.clone());
+    let mut neighbours: Vec<_> = ring.by_ref().take(NEIGHBOURS_PER_SIDE).collect();
+    neighbours.extend(ring.rev().take(NEIGHBOURS_PER_SIDE));
+    neighbours
+}
+
+async fn keep_probing(context: &NodeContext, health: &Health, peer: &Peer, request: Probe) {
+    loop {
+        let answer = OnceLock::new();
+        let is_reached = probe(context, peer, request, &answer).await;
+        if health.reachability().record(peer.node, is_reached, answer.into_inner()) {
+            health.request_report();
+        }
+        if is_reached {
+            sleep(context.timings().unresponsive() / 3).await;
+        }
+    }
+}
+
+/// Attempts overlap, so that neither a lost packet nor a slow node fails the probe.
+async fn probe(
+    context: &NodeContext,
+    peer: &Peer,
+    request: Probe,
+    answer: &OnceLock<ProbeAnswer>,
+) -> bool {
+    let mut attempts = FuturesUnordered::new();
+    for _ in 0..ATTEMPTS {
+        attempts.push(attempt(context, peer, request, answer));
+        let succeeded = async {
+            while let Some(result) = attempts.next().await {
+                let Err(error) = result else { return };
+                tracing::debug!(peer = peer.name, %error, "a probe has failed");
+            }
+            std::future::pending::<()>().await;
+        };
+        if timeout(context.timings().unresponsive() / (ATTEMPTS + 1), succeeded).await.is_ok() {
+            return true;
+        }
+    }
+    false
+}
+
+async fn attempt(
+    context: &NodeContext,
+    peer: &Peer,
+    request: Probe,
+    answer: &OnceLock<ProbeAnswer>,
+) -> Result<(), WireError> {
+    let mut stream = context.connector().connect(&peer.address).await?;
+    stream.check_server(&peer.name)?;
+    send_encoded(&mut stream, &encode_as(VERSION_15, &request)).await?;
+    let frame = read_frame(&mut stream, HELLO_BYTES_MAX).await?.ok_or(WireError::Closed)?;
+    // An earlier release refuses the version, which shows that it is reachable.
+    if frame.first() == Some(&WIRE_VERSION) {
+        return Ok(());
+    }
+    let decoded = decode_as(VERSION_15, &frame)?;
+    answer.get_or_init(|| decoded);
+    send_encoded(&mut stream, &[0; PADDING_BYTES]).await?;
+    read_frame(&mut stream, PADDING_BYTES).await?.map(drop).ok_or(WireError::Closed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn neighbours_are_few_and_mutual() {
+        for count in 1..20 {
+            let peer = |node| (node, Peer { node, address: String::new(), name: String::new() });
+            let peers: Peers = (1..=count).map(peer).collect();
+            for own in 1..=count {
+                let probed = neighbours(&peers, own);
+
+                assert_eq!(probed.len(), (peers.len() - 1).min(2 * NEIGHBOURS_PER_SIDE));
+                assert!(probed.iter().all(|it| neighbours(&peers, it.node).contains(&peers[&own])));
+            }
+        }
+    }
+}

@@ -1,0 +1,17 @@
+//! What the nodes' probes and disk checks have shown. It is never stored, and never affects safety.
+
+use std::collections::BTreeSet;
+
+use palisade_sidecar_metadata::state::NodeId;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Conditions {
+    /// The nodes that run but cannot serve: they are unreachable, or cannot write.
+    pub(crate) impaired: BTreeSet<NodeId>,
+    /// The nodes that should receive no further replicas.
+    pub(crate) short_of_space: BTreeSet<NodeId>,
+    /// The nodes that have records which they cannot read.
+    pub(crate) damaged: BTreeSet<NodeId>,
+    /// The first node of each pair cannot reach the second.
+    pub(crate) broken_links: BTreeSet<(NodeId, NodeId)>,
+}
