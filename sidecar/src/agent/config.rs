@@ -100,6 +100,8 @@ pub struct NodeOptions {
     pub other_ports: Vec<SocketAddr>,
     /// Replaces the default of [`Engine::set_polling`](palisade_engine::Engine::set_polling).
     pub polling_gap: Option<std::time::Duration>,
+    /// The machine, if it runs one node for each disk. Two replicas of a partition never share it.
+    pub host: Option<String>,
 }
 
 /// The reason why a node could not start, is not ready, or has stopped.

@@ -6,13 +6,14 @@ use anyhow::Context;
 use comfy_table::Table;
 use comfy_table::presets::UTF8_FULL_CONDENSED;
 use palisade_cli::{
-    AdminArgs, StreamCommand, StreamCreateArgs, StreamDeleteArgs, StreamGrowArgs, StreamSetArgs,
-    StreamShowArgs,
+    AdminArgs, ChangeArgs, StreamCommand, StreamCreateArgs, StreamDeleteArgs, StreamGrowArgs,
+    StreamSetArgs, StreamShowArgs,
 };
 use palisade_process::outcome::{Outcome, UsageError};
 use palisade_process::quantities::counted;
 use palisade_sidecar::admin::{
-    AdminChange, CreateQueueRequest, CreateStreamRequest, PartitionEntry, StreamEntry,
+    AdminChange, ConfigureRequest, CreateQueueRequest, CreateStreamRequest, PartitionEntry,
+    StreamEntry,
 };
 use palisade_sidecar::state::{OperationId, QueueConfig, StreamKind};
 use serde::de::IntoDeserializer;
@@ -49,6 +50,10 @@ async fn create(args: &StreamCreateArgs, json: bool) -> anyhow::Result<Outcome> 
         || args.max_deliveries.is_some()
         || args.dead_letter.is_some();
     match request.kind {
+        StreamKind::Queue if args.min_replicas.is_some() => {
+            let text = "create the queue first, and then run `palisade stream set --min-replicas`";
+            Err(UsageError(text.to_owned()).into())
+        }
         StreamKind::Queue => create_queue(request, args, json).await,
         StreamKind::Log if has_queue_flags => {
             let text = "--visibility, --max-deliveries, --retry-backoff and --dead-letter need \
@@ -56,7 +61,9 @@ async fn create(args: &StreamCreateArgs, json: bool) -> anyhow::Result<Outcome> 
             Err(UsageError(text.to_owned()).into())
         }
         StreamKind::Log => {
-            submit_and_print(AdminChange::CreateStream(request), &args.change, json).await
+            let mut request = ConfigureRequest::new(AdminChange::CreateStream(request));
+            request.min_replicas = args.min_replicas;
+            configure(request, &args.change, json).await
         }
     }
 }
@@ -174,7 +181,24 @@ async fn set(args: &StreamSetArgs, json: bool) -> anyhow::Result<Outcome> {
         retention_bytes: args.retention_bytes,
         retention_ms: args.retention_ms,
     };
-    submit_and_print(change, &args.change, json).await
+    let mut request = ConfigureRequest::new(change);
+    (request.replicas, request.ack_quorum, request.min_replicas) =
+        (args.replicas, args.ack_quorum, args.min_replicas);
+    configure(request, &args.change, json).await
+}
+
+async fn configure(
+    mut request: ConfigureRequest,
+    args: &ChangeArgs,
+    json: bool,
+) -> anyhow::Result<Outcome> {
+    // Voters of earlier releases have only the plain route.
+    if request.replicas.or(request.ack_quorum).or(request.min_replicas).is_none() {
+        return submit_and_print(request.change, args, json).await;
+    }
+    (request.dry_run, request.operation_id) = (args.dry_run, args.operation_id.map(OperationId));
+    let answer = args.admin.client()?.configure(&request, args.admin.deadline).await;
+    print_answer(&answer.map_err(classify)?, json)
 }
 
 async fn grow(args: &StreamGrowArgs, json: bool) -> anyhow::Result<Outcome> {

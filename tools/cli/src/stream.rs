@@ -37,6 +37,10 @@ pub struct StreamCreateArgs {
     /// How many replicas must sync a batch before it is acknowledged [default: a majority].
     #[arg(long)]
     pub ack_quorum: Option<u8>,
+    /// If too few replicas are left for the ack quorum, continue with as few as this many. New
+    /// records then have only that many copies. 0 turns this off.
+    #[arg(long, value_name = "M")]
+    pub min_replicas: Option<u8>,
     /// What the stream does while the voters have no majority.
     ///
     /// `fail-closed`: each owner stops serving when its lease expires.
@@ -94,6 +98,16 @@ pub struct StreamSetArgs {
     /// `self-elect` (see `stream create --help`).
     #[arg(long, group = "settings")]
     pub policy: Option<String>,
+    /// The number of replicas of each partition. They are added or dropped in the background.
+    #[arg(long, value_name = "N", group = "settings")]
+    pub replicas: Option<u8>,
+    /// How many replicas must sync a batch before it is acknowledged [default: a majority stays one].
+    #[arg(long, value_name = "W", group = "settings")]
+    pub ack_quorum: Option<u8>,
+    /// If too few replicas are left for the ack quorum, continue with as few as this many. New
+    /// records then have only that many copies. 0 turns this off.
+    #[arg(long, value_name = "M", group = "settings")]
+    pub min_replicas: Option<u8>,
     /// How much data each partition keeps, for example `10G`. 0 means no limit.
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes, group = "settings")]
     pub retention_bytes: Option<u64>,

@@ -172,6 +172,13 @@ pub struct NodeRunArgs {
     /// racks.
     #[arg(long, env = "PALISADE_RACK", value_name = "R")]
     pub rack: Option<String>,
+    /// The machine of this node, if it runs one node for each disk. Two replicas of a partition
+    /// never share a host.
+    #[arg(long, env = "PALISADE_HOST", value_name = "NAME")]
+    pub host: Option<String>,
+    /// The cores that this process runs on, for example `0-3,8` [default: all].
+    #[arg(long, env = "PALISADE_CORES", value_name = "LIST")]
+    pub cores: Option<String>,
     /// The number of shards (engine threads) [default: that of the data directory; for a new one,
     /// one per core within the memory limit].
     #[arg(long, env = "PALISADE_SHARDS", value_name = "N")]
@@ -289,6 +296,8 @@ impl NodeRunArgs {
             voter_advertise_admin: self.voter_advertise_admin.or(file.voter_advertise_admin),
             voter_join: self.voter_join || file.voter_join,
             rack: self.rack.or(file.rack),
+            host: self.host.or(file.host),
+            cores: self.cores.or(file.cores),
             shards: self.shards.or(file.shards),
             unpinned: self.unpinned || file.unpinned,
             no_polling: self.no_polling || file.no_polling,

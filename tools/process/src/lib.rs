@@ -9,6 +9,7 @@ pub mod advertised;
 pub mod args;
 pub mod certificate_details;
 pub mod certificates;
+mod cores;
 mod inner_voter;
 pub mod manuals;
 pub mod node;

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use anyhow::Context;
 use palisade_engine::EngineConfig;
-use palisade_sidecar::Voter;
+
 use palisade_sidecar::security::Security;
 use palisade_sidecar::{IdentityError, NodeAgent, NodeConfig, NodeError, NodeOptions};
 use palisade_sidecar::{StartError, VoterConfig, VoterOptions};
@@ -16,7 +16,7 @@ use crate::outcome::{self, Outcome, Refusal, UsageError};
 use crate::security::{admin_url, warn_if_open};
 use crate::signals::{StopSignals, end_with_parent, ignore_hangups};
 use crate::timings::timings_of;
-use crate::{configuration, required, sidecar};
+use crate::{configuration, cores, required, sidecar};
 
 /// The default address of the data port.
 const LISTEN: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 7410);
@@ -44,6 +44,7 @@ pub async fn run_with(
     }
     let file = configuration(args.config.as_deref())?;
     let args = args.over(file);
+    args.cores.as_deref().map_or(Ok(()), cores::restrict_to)?;
     let stop_within = args.stop_within;
     let security = args.security().load()?;
     let own_voter = voter_of(&args, &security)?;
@@ -231,6 +232,7 @@ fn config_of(args: NodeRunArgs) -> anyhow::Result<(NodeConfig, NodeOptions)> {
     options.advertise = advertised(config.listen, advertise)?;
     options.advertise_admin = advertised_admin(config.admin_listen, advertise_admin, advertise)?;
     config.rack = args.rack.unwrap_or_default();
+    options.host = args.host.filter(|host| !host.is_empty());
     config.shards = args.shards.unwrap_or_else(|| EngineConfig::new(&config.data_directory).shards);
     config.pin_shards = !args.unpinned;
     options.polling_gap = args.no_polling.then_some(std::time::Duration::ZERO);

@@ -6,7 +6,7 @@
 //! | first | second | layout |
 //! |---|---|---|
 //! | operation id: a length, then 16 bytes | [`Command`] | 2 |
-//! | no id: a length of 0 | [`DirectoryCommand`] | 3 to 7 |
+//! | no id: a length of 0 | [`DirectoryCommand`] | 3 to 8 |
 
 use std::fmt;
 
@@ -35,6 +35,7 @@ impl AnyProposal {
     pub fn is_change(&self) -> bool {
         match self {
             AnyProposal::Public(proposal) => proposal.command != Command::Noop,
+            AnyProposal::Directory(DirectoryCommand::Reconcile(changes)) => !changes.is_empty(),
             AnyProposal::Directory(command) => !matches!(command, DirectoryCommand::NoteStamps(_)),
         }
     }

@@ -4,7 +4,8 @@
 //! Layout 2 is released, and golden files pin its bytes. Layout 3 only extends it, with a new kind
 //! of log item (`any_proposal.rs`) and a table after the view (`View::encode`). Layout 4 adds one
 //! more command and table, for labels, layout 5 does so for queues and consumer groups, and layout
-//! 6 for users. Layout 7 adds only a command (`configuration.rs`). `version1.rs` reads layout 1.
+//! 6 for users. Layout 7 adds only a command (`configuration.rs`), and layout 8 commands and a
+//! table (`replication.rs`). `version1.rs` reads layout 1.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -23,8 +24,10 @@ pub const QUEUES_LAYOUT: u8 = 5;
 pub const USERS_LAYOUT: u8 = 6;
 /// The layout that changes a stream together with its labels.
 pub const CONFIGURATION_LAYOUT: u8 = 7;
+/// The layout in which streams declare their replication, and nodes their hosts.
+pub const REPLICATION_LAYOUT: u8 = 8;
 /// The newest layout that this program reads.
-pub const NEWEST_LAYOUT: u8 = CONFIGURATION_LAYOUT;
+pub const NEWEST_LAYOUT: u8 = REPLICATION_LAYOUT;
 
 /// An error from decoding a stored value.
 #[derive(Debug, thiserror::Error)]

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::command::{AlterStream, CreateStream};
 use super::id::OperationId;
+use super::{CONFIGURATION_LAYOUT, REPLICATION_LAYOUT, ReplicationChange};
 
 /// Takes effect as a whole or not at all. Its outcome is recorded under its operation id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,4 +23,20 @@ pub struct Configuration {
 pub enum StreamChange {
     Create(CreateStream),
     Alter { alter: AlterStream, ack_quorum: Option<u8> },
+    CreateDeclared { create: CreateStream, min_replicas: u8 },
+    Declare { alter: AlterStream, replication: ReplicationChange },
+}
+
+impl Configuration {
+    /// Returns the layout that every voter must read.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn layout(&self) -> u8 {
+        match self.stream {
+            StreamChange::Create(_) | StreamChange::Alter { .. } => CONFIGURATION_LAYOUT,
+            StreamChange::CreateDeclared { .. } | StreamChange::Declare { .. } => {
+                REPLICATION_LAYOUT
+            }
+        }
+    }
 }

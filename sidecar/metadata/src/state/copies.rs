@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::id::{NodeId, PartitionId};
 use super::node::{Duty, Node};
 use super::outcome::Done;
+use super::replication::Replication;
 use super::stream::Partition;
 use super::view::View;
 
@@ -183,7 +184,11 @@ impl View {
         });
         let mut kept: Vec<Kept> = kept.take(LISTED_MAX).collect();
         if node.duty == Duty::Emptying {
-            let stuck = self.partitions().filter(|(_, _, it)| self.is_stuck(it, node.id));
+            let stuck = self.partitions().filter(|(id, stream, it)| {
+                let has_surplus = |wanted: Replication| it.target().len() > wanted.replicas.into();
+                self.is_stuck(it, node.id)
+                    && !self.replication(*id, stream).is_some_and(has_surplus)
+            });
             let stuck = stuck.map(|(id, _, _)| Kept {
                 partition: self.partition_name(id),
                 reason: KeptBecause::NoOtherNode,
@@ -196,7 +201,11 @@ impl View {
     /// Returns whether the replica must leave `node` but no other node can receive it.
     fn is_stuck(&self, partition: &Partition, node: NodeId) -> bool {
         let can_take = |other: &Node| {
-            !other.gone && other.duty == Duty::Serving && !partition.has_replica(other.id)
+            let staying = partition.descriptor.replica_set.iter().filter(|it| it.0 != node);
+            !other.gone
+                && other.duty == Duty::Serving
+                && !partition.has_replica(other.id)
+                && self.location(other.id).crowding(staying.map(|it| self.location(it.0))).is_some()
         };
         partition.has_replica(node) && partition.joining.is_none() && !self.nodes().any(can_take)
     }

@@ -12,6 +12,7 @@ use super::directory_history::{DirectoryHistory, Stamp};
 use super::id::{NodeId, PartitionId, StorageId};
 use super::labels::LabelChange;
 use super::queues::Creation;
+use super::replication::SetChange;
 use super::shared_map::SharedMap;
 use super::view::View;
 
@@ -36,6 +37,10 @@ pub enum DirectoryCommand {
     ChangeUser(UserCommand),
     /// Every voter must read layout 7.
     Configure(Configuration),
+    /// Like `Register`, with the node's host, which may be empty (layout 8).
+    RegisterOnHost(RegisterNode, DirectoryHistory, String),
+    /// Changes replica sets for the reconciler. Even an empty list puts layout 8 in force.
+    Reconcile(Vec<SetChange>),
 }
 
 /// The last stamp of each storage id of each node. The most recently used id comes last.

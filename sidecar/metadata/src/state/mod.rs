@@ -31,6 +31,7 @@ mod queues;
 mod refusal;
 #[cfg(test)]
 mod replica_tests;
+mod replication;
 mod setting;
 mod shared_map;
 mod stream;
@@ -45,7 +46,7 @@ pub use apply::{
 };
 pub use codec::{
     CONFIGURATION_LAYOUT, DIRECTORIES_LAYOUT, DecodeError, LABELS_LAYOUT, NEWEST_LAYOUT,
-    QUEUES_LAYOUT, STATE_VERSION, USERS_LAYOUT, decode, encode,
+    QUEUES_LAYOUT, REPLICATION_LAYOUT, STATE_VERSION, USERS_LAYOUT, decode, encode,
 };
 pub use command::{
     Adopted, AlterStream, Command, CreateStream, ElectOwner, GrowStream, Moved, Proposal,
@@ -66,13 +67,14 @@ pub use labels::LabelChange;
 pub use labels::{LABEL_BYTES_MAX, LabelTarget, Labelled};
 pub use node::{Duty, Node};
 pub use outcome::{Done, Operation, Outcome};
-pub use placement::replacement;
+pub use placement::Location;
 #[doc(hidden)]
 pub use queues::Creation;
 pub use queues::{
     GROUPS_SUFFIX, KAFKA_GROUPS_STREAM, LETTERS_PARTITION, NewStream, QueueConfig, StreamRole,
 };
 pub use refusal::Refusal;
+pub use replication::{OPEN_SETS_MAX, Replication, ReplicationChange, SetChange, SetStep};
 pub use setting::{ADMISSION, CANARY_INTERVAL, MANUAL, SETTINGS, Setting};
 pub use stream::{
     Deposed, Descriptor, Election, FIRST_EVIDENCE, HISTORY_MAX, LogPoint, Partition, Policy,

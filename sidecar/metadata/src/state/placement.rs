@@ -1,13 +1,11 @@
 //! Deterministic placement of owners and replicas.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 use palisade_engine_format::order::CollectTree as _;
 
 use super::id::NodeId;
-use super::node::Duty;
-use super::view::View;
 
 /// Chooses an owner for each of `partitions`. `nodes` yields each node with the number of
 /// partitions that it already owns. The least loaded node wins, then the lowest id. The result is
@@ -24,12 +22,51 @@ pub(crate) fn spread(partitions: u32, nodes: impl Iterator<Item = (NodeId, usize
         .collect()
 }
 
+/// A node's failure domains. An empty name is a domain that no other node shares.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct Location<'a> {
+    /// The node's machine.
+    pub host: &'a str,
+    /// The node's rack.
+    pub rack: &'a str,
+}
+
+impl<'a> Location<'a> {
+    /// Returns the location with these names.
+    #[must_use]
+    pub fn new(host: &'a str, rack: &'a str) -> Location<'a> {
+        Location { host, rack }
+    }
+
+    /// The placement rule. Returns how many of a partition's other replicas share this rack, which
+    /// should be few, or `None` if one shares this host, which is not allowed.
+    pub fn crowding(self, others: impl IntoIterator<Item = Location<'a>>) -> Option<usize> {
+        let shares = |own: &str, other: &str| !own.is_empty() && own == other;
+        others.into_iter().try_fold(0, |count, other| {
+            (!shares(self.host, other.host))
+                .then(|| count + usize::from(shares(self.rack, other.rack)))
+        })
+    }
+}
+
+/// Counts the distinct hosts, up to `enough`.
+pub(super) fn count_hosts<'a>(locations: impl Iterator<Item = Location<'a>>, enough: u8) -> u8 {
+    let mut seen = BTreeSet::new();
+    locations
+        .filter(|it| it.host.is_empty() || seen.insert(it.host))
+        .take(enough.into())
+        .map(|_| 1)
+        .sum()
+}
+
 /// A node that may receive replicas.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Candidate<'r> {
     pub(crate) node: NodeId,
-    /// The node's failure domain. A node without a rack is its own domain.
-    pub(crate) rack: &'r str,
+    pub(crate) location: Location<'r>,
+    /// The node is down or drained, and is chosen only if no other can be.
+    pub(crate) is_away: bool,
     /// The number of partitions that the node owns.
     pub(crate) owned: usize,
     /// The number of replicas on the node.
@@ -41,10 +78,12 @@ pub(crate) struct Candidate<'r> {
 /// fewest replicas. Ties break differently for each partition, so that one node's partitions fail
 /// over to many nodes.
 ///
-/// A set is shorter than `replicas` only if there are too few candidates.
+/// A set is shorter than `replicas` only if there are too few hosts.
 pub(crate) fn place(partitions: u32, replicas: u8, candidates: &[Candidate]) -> Vec<Vec<NodeId>> {
-    let owners =
-        spread(partitions, candidates.iter().map(|eligible| (eligible.node, eligible.owned)));
+    let owners = spread(
+        partitions,
+        candidates.iter().filter(|it| !it.is_away).map(|it| (it.node, it.owned)),
+    );
     let places: BTreeMap<NodeId, usize> = candidates
         .iter()
         .enumerate()
@@ -57,41 +96,20 @@ pub(crate) fn place(partitions: u32, replicas: u8, candidates: &[Candidate]) -> 
         load[places[&owner]] += 1;
         while chosen.len() < usize::from(replicas) {
             let free = (0..candidates.len()).filter(|place| !chosen.contains(place));
-            let best = free.min_by_key(|place| {
-                let eligible = &candidates[*place];
-                let shares = |other: &&usize| {
-                    !eligible.rack.is_empty() && candidates[**other].rack == eligible.rack
-                };
+            let ranked = free.filter_map(|place| {
+                let eligible = &candidates[place];
+                let crowding =
+                    eligible.location.crowding(chosen.iter().map(|it| candidates[*it].location))?;
                 let tie = mix64(number << 32 | u64::from(eligible.node.0));
-                (chosen.iter().filter(shares).count(), load[*place], tie)
+                Some((eligible.is_away, crowding, load[place], tie, place))
             });
-            let Some(best) = best else { break };
+            let Some((.., best)) = ranked.min() else { break };
             load[best] += 1;
             chosen.push(best);
         }
         sets.push(chosen.into_iter().map(|place| candidates[place].node).collect());
     }
     sets
-}
-
-/// Chooses the node that replaces `leaving` in a replica set: the one that shares a rack with the
-/// fewest of `staying`, then the one with the fewest replicas.
-pub fn replacement(
-    view: &View,
-    staying: &[NodeId],
-    leaving: NodeId,
-    has_room: impl Fn(NodeId) -> bool,
-) -> Option<NodeId> {
-    let rack_of = |id: &NodeId| view.node(*id).map_or("", |node| node.rack.as_str());
-    let eligible = view.nodes().filter(|node| {
-        let is_free = node.id != leaving && !staying.contains(&node.id);
-        is_free && !node.gone && node.duty == Duty::Serving && has_room(node.id)
-    });
-    let best = eligible.min_by_key(|node| {
-        let shares = |other: &&NodeId| !node.rack.is_empty() && rack_of(other) == node.rack;
-        (staying.iter().filter(shares).count(), view.replica_count(node.id), node.id)
-    });
-    best.map(|node| node.id)
 }
 
 /// The finaliser of SplitMix64: a bijection that spreads every bit.
@@ -103,7 +121,6 @@ pub(super) fn mix64(value: u64) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
 
     use proptest::prelude::*;
 
@@ -136,7 +153,8 @@ mod tests {
             let candidates: Vec<Candidate> = (1..)
                 .zip(&racks)
                 .map(|(id, rack)| {
-                    Candidate { node: NodeId(id), rack: names[*rack], owned: 0, replicas: 0 }
+                    let location = Location::new("", names[*rack]);
+                Candidate { node: NodeId(id), location, is_away: false, owned: 0, replicas: 0 }
                 })
                 .collect();
             // A node without a rack is its own failure domain.
@@ -162,7 +180,13 @@ mod tests {
 
     #[test]
     fn partitions_of_one_node_fail_over_to_all_other_nodes() {
-        let eligible = |id| Candidate { node: NodeId(id), rack: "", owned: 0, replicas: 0 };
+        let eligible = |id| Candidate {
+            node: NodeId(id),
+            location: Location::default(),
+            is_away: false,
+            owned: 0,
+            replicas: 0,
+        };
         let candidates: Vec<_> = (1..=6).map(eligible).collect();
 
         let sets = place(120, 3, &candidates);

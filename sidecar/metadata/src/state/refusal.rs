@@ -110,7 +110,7 @@ pub enum Refusal {
         partitions_max: u32,
     },
     /// Too few nodes are up for the change.
-    #[error("{needed} live nodes are needed and {live} are registered")]
+    #[error("{needed} live nodes are needed and {live} are available")]
     TooFewNodes {
         /// The number of nodes required.
         needed: u32,
@@ -376,6 +376,36 @@ pub enum Refusal {
         /// The rule that was broken.
         rule: String,
     },
+    /// Each replica of a partition needs a host of its own.
+    #[error("{replicas} replicas need as many hosts, and the cluster has {hosts}")]
+    TooFewHosts {
+        /// The requested number of replicas.
+        replicas: u8,
+        /// The number of hosts. A node without a named host counts as one.
+        hosts: u8,
+    },
+    /// Two of the named nodes are on one host.
+    #[error("two replicas of a partition cannot share the host {host:?}")]
+    SharedHost {
+        /// The host.
+        host: String,
+    },
+    /// Every replica that would stay has failed.
+    #[error("none of the remaining replicas is intact, so the change would lose records")]
+    NoIntactReplica,
+    /// So few replicas may lack acknowledged records, or the minimum is above the ack quorum.
+    #[error(
+        "min-replicas {min_replicas} is neither 0 nor between {least} and {ack_quorum}; a lower \
+         minimum needs a higher ack quorum"
+    )]
+    BadMinReplicas {
+        /// The requested minimum.
+        min_replicas: u8,
+        /// The fewest replicas that are sure to have every acknowledged record.
+        least: u8,
+        /// The stream's ack quorum.
+        ack_quorum: u8,
+    },
 }
 
 /// Explains why a node cannot be retired, and what to do about it.
@@ -449,6 +479,10 @@ impl Refusal {
             Refusal::UserNotFound { .. } => "user_not_found",
             Refusal::BadUser { .. } => "bad_user",
             Refusal::BadChange { .. } => "bad_change",
+            Refusal::TooFewHosts { .. } => "too_few_hosts",
+            Refusal::SharedHost { .. } => "shared_host",
+            Refusal::NoIntactReplica => "no_intact_replica",
+            Refusal::BadMinReplicas { .. } => "bad_min_replicas",
         }
     }
 }

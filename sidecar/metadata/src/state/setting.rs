@@ -20,12 +20,16 @@ pub const MANUAL: &str = "manual";
 
 /// The setting for when partitions return to their preferred owners.
 pub(super) const OWNERS_RETURN: &str = "owners.return";
-/// The value of [`OWNERS_RETURN`] that disables the return.
+/// The value of a delay that never ends.
 pub(super) const NEVER: &str = "never";
 /// The default of [`OWNERS_RETURN`].
 pub(super) const RETURN_AFTER: Duration = Duration::from_secs(60);
-/// The minimum of [`OWNERS_RETURN`].
-const RETURN_MIN: Duration = Duration::from_secs(1);
+/// The setting for when the replicas of a gone node are rebuilt on other nodes.
+pub(super) const REPLICAS_REPLACE: &str = "replicas.replace";
+/// The default of [`REPLICAS_REPLACE`].
+pub(super) const REPLACE_AFTER: Duration = Duration::from_mins(15);
+/// The minimum of both delays.
+const DELAY_MIN: Duration = Duration::from_secs(1);
 
 /// One cluster setting.
 #[derive(Clone, Copy, Debug)]
@@ -74,9 +78,15 @@ pub const SETTINGS: &[Setting] = &[
                default",
         default: "60s",
         rule: "a time from 1s, or never",
-        is_allowed: |value| {
-            value == NEVER || parse_duration(value).is_some_and(|time| time >= RETURN_MIN)
-        },
+        is_allowed: is_delay,
+    },
+    Setting {
+        key: REPLICAS_REPLACE,
+        help: "how long a node must be gone before its replicas are rebuilt on other nodes; 15m \
+               by default",
+        default: "15m",
+        rule: "a time from 1s, or never",
+        is_allowed: is_delay,
     },
     Setting {
         key: "voters.maintenance",
@@ -111,6 +121,10 @@ pub(super) fn rule_of(key: &str) -> String {
 
 fn find(key: &str) -> Option<&'static Setting> {
     SETTINGS.iter().find(|setting| setting.key == key)
+}
+
+fn is_delay(value: &str) -> bool {
+    value == NEVER || parse_duration(value).is_some_and(|time| time >= DELAY_MIN)
 }
 
 #[cfg(test)]

@@ -287,6 +287,13 @@ impl Partition {
     pub fn has_replica(&self, node: NodeId) -> bool {
         self.descriptor.replica_set.iter().any(|(member, _)| *member == node)
     }
+
+    /// Returns the members that the partition has once its change, if any, is complete.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn target(&self) -> &[(NodeId, StorageId)] {
+        self.joining.as_ref().map_or(&self.descriptor.replica_set, |(set, _)| set)
+    }
 }
 
 /// The reason why a term was started.

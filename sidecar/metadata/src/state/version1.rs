@@ -295,6 +295,7 @@ impl From<View> for view::View {
             queues: None,
             users: None,
             log_layout: None,
+            declarations: None,
             derived: view::Derived::default(),
         }
     }

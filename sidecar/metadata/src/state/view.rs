@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::apply::Recovery;
 use super::codec::{
     self, CONFIGURATION_LAYOUT, DIRECTORIES_LAYOUT, DecodeError, LABELS_LAYOUT, QUEUES_LAYOUT,
-    STATE_VERSION, USERS_LAYOUT,
+    REPLICATION_LAYOUT, STATE_VERSION, USERS_LAYOUT,
 };
 use super::copies::ReplicaFault;
 use super::directories::Directories;
@@ -21,7 +21,8 @@ use super::name::parse_duration;
 use super::node::Node;
 use super::outcome::Operation;
 use super::queues::QueueConfig;
-use super::setting::{NEVER, OWNERS_RETURN, RETURN_AFTER};
+use super::replication::Declarations;
+use super::setting::{NEVER, OWNERS_RETURN, REPLACE_AFTER, REPLICAS_REPLACE, RETURN_AFTER};
 use super::shared_map::SharedMap;
 use super::stream::{Descriptor, LogPoint, Partition, Policy, ReplicaSet, Stream, StreamSettings};
 use crate::security::Users;
@@ -72,6 +73,9 @@ pub struct View {
     /// The layout that the log needs, if no table shows it. Stored as the version byte.
     #[serde(skip)]
     pub(super) log_layout: Option<u8>,
+    /// `None` before layout 8.
+    #[serde(skip)]
+    pub(super) declarations: Option<Declarations>,
     #[serde(skip)]
     pub(super) derived: Derived,
 }
@@ -139,7 +143,10 @@ impl View {
             ),
             layout => {
                 let tables = (&self.directories, &self.labels, &self.queues, &self.users);
-                codec::encode_as(layout, &(self, tables))
+                match &self.declarations {
+                    Some(declarations) => codec::encode_as(layout, &(self, tables, declarations)),
+                    None => codec::encode_as(layout, &(self, tables)),
+                }
             }
         }
     }
@@ -149,6 +156,7 @@ impl View {
     #[doc(hidden)]
     pub fn layout(&self) -> u8 {
         match (self.labels.is_some(), self.directories.is_empty()) {
+            _ if self.is_reconciled() => REPLICATION_LAYOUT,
             _ if let Some(layout) = self.log_layout => layout,
             _ if self.users.is_some() => USERS_LAYOUT,
             _ if self.queues.is_some() => QUEUES_LAYOUT,
@@ -181,6 +189,17 @@ impl View {
     /// [`DecodeError`] if the bytes are not a view in a supported version.
     pub fn decode(bytes: &[u8]) -> Result<View, DecodeError> {
         let mut view: View = match bytes.split_first() {
+            Some((&REPLICATION_LAYOUT, rest)) => {
+                let (view, directories, labels, queues, users, declarations) = codec::take(rest)?;
+                View {
+                    directories,
+                    labels,
+                    queues,
+                    users,
+                    declarations: Some(declarations),
+                    ..view
+                }
+            }
             Some((&layout @ (USERS_LAYOUT | CONFIGURATION_LAYOUT), rest)) => {
                 let (view, directories, labels, queues, users) = codec::take(rest)?;
                 let log_layout = (layout > USERS_LAYOUT).then_some(layout);
@@ -301,8 +320,18 @@ impl View {
     /// if they never return.
     #[must_use]
     pub fn owners_return_after(&self) -> Option<Duration> {
-        match self.config.get(OWNERS_RETURN) {
-            None => Some(RETURN_AFTER),
+        self.delay(OWNERS_RETURN, RETURN_AFTER)
+    }
+
+    /// Returns how long a node must be gone before its replicas are rebuilt, or `None` for never.
+    #[must_use]
+    pub fn replicas_replace_after(&self) -> Option<Duration> {
+        self.delay(REPLICAS_REPLACE, REPLACE_AFTER)
+    }
+
+    fn delay(&self, key: &str, default: Duration) -> Option<Duration> {
+        match self.config.get(key) {
+            None => Some(default),
             Some(entry) if entry.value == NEVER => None,
             Some(entry) => parse_duration(&entry.value),
         }

@@ -22,6 +22,8 @@ pub enum DirectoryRequest {
     Register(Registration, DirectoryHistory),
     /// The directory has made this stamp durable.
     Advanced(Stamp),
+    /// Like `Register`, with the host, which may be empty. Only for voters of version 15.
+    RegisterOnHost(Registration, DirectoryHistory, String),
 }
 
 /// A voter's response to a [`DirectoryRequest`].

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use palisade_sidecar_metadata::state::{
-    Command, Configuration, OperationId, Refusal, StreamChange,
+    Command, Configuration, OperationId, Refusal, ReplicationChange, StreamChange,
 };
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +21,14 @@ pub struct ConfigureRequest {
     /// The new ack quorum of an altered stream and its consumer groups. It starts a new term.
     #[serde(default)]
     pub ack_quorum: Option<u8>,
+    /// The new number of replicas of every partition. They are added or dropped in the background.
+    /// An ack quorum that was a majority stays one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replicas: Option<u8>,
+    /// If too few replicas are left for the ack quorum, the voters let this many continue alone.
+    /// 0 turns that off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub min_replicas: Option<u8>,
     /// Each label's new value, or `None` to remove it. The stream keeps its other labels.
     #[serde(default)]
     pub labels: BTreeMap<String, Option<String>>,
@@ -37,7 +45,15 @@ impl ConfigureRequest {
     #[must_use]
     pub fn new(change: AdminChange) -> ConfigureRequest {
         let labels = BTreeMap::new();
-        ConfigureRequest { change, ack_quorum: None, labels, dry_run: false, operation_id: None }
+        ConfigureRequest {
+            change,
+            ack_quorum: None,
+            replicas: None,
+            min_replicas: None,
+            labels,
+            dry_run: false,
+            operation_id: None,
+        }
     }
 
     /// Combines `command`, the translation of `change`, with the rest of the request.
@@ -46,11 +62,24 @@ impl ConfigureRequest {
         operation: OperationId,
         command: Command,
     ) -> Result<Configuration, Refusal> {
-        let stream = match (command, self.ack_quorum) {
-            (Command::CreateStream(create), None) => StreamChange::Create(create),
-            (Command::AlterStream(alter), ack_quorum) => StreamChange::Alter { alter, ack_quorum },
+        let ConfigureRequest { replicas, ack_quorum, min_replicas, .. } = self;
+        let stream = match command {
+            Command::CreateStream(create) if replicas.or(ack_quorum).is_none() => {
+                match min_replicas {
+                    Some(min_replicas) => StreamChange::CreateDeclared { create, min_replicas },
+                    None => StreamChange::Create(create),
+                }
+            }
+            Command::AlterStream(alter) if replicas.or(min_replicas).is_none() => {
+                StreamChange::Alter { alter, ack_quorum }
+            }
+            Command::AlterStream(alter) => StreamChange::Declare {
+                alter,
+                replication: ReplicationChange { replicas, ack_quorum, min_replicas },
+            },
             _ => {
-                let rule = "expected alter_stream, or create_stream without a second ack_quorum";
+                let rule = "expected alter_stream, or create_stream without a second ack_quorum \
+                            or replicas";
                 return Err(Refusal::BadChange { rule: rule.to_owned() });
             }
         };

@@ -80,7 +80,8 @@ async fn follow(
     let asked = gate.set_learners(id, Epoch::from_packed(epoch), learners);
     let is_stalled = GrantError::Busy { retry_after: Duration::ZERO };
     let replicas = unless_stalled(gate, &id, asked).await.ok_or(is_stalled)??;
-    let following = replicas.iter().filter(|replica| replica.is_following);
+    let following =
+        replicas.iter().filter(|it| it.is_following && it.matched.epoch.packed() == epoch);
     let following = following.map(|replica| replica.member.node.get()).collect();
     Ok(CopiesReport { partition, epoch, following })
 }

@@ -12,6 +12,7 @@ use palisade_sidecar_metadata::wire::hello::{Hello, Lane};
 use palisade_sidecar_metadata::wire::session::{
     FromNode, FromVoter, Registered, Registration, RegistrationRefusal,
 };
+use palisade_sidecar_metadata::wire::version::VERSION_15;
 use palisade_sidecar_metadata::wire::version::Versioned::{V9, V10};
 
 use super::connect;
@@ -68,8 +69,16 @@ pub(crate) async fn register(
         connect::open(context.connector(), voter, &hello, timings.lease / 4).await?;
     let own = registration(context, &identity);
     let (data_address, supports_stamps) = (own.data_address.clone(), welcome.speaks_v10());
+    let (history, host) =
+        (context.directory().history().history(), context.addresses().options().host.clone());
     let request: NodeMessage = match supports_stamps {
-        true => V10(DirectoryRequest::Register(own, context.directory().history().history())),
+        _ if welcome.version >= VERSION_15 => {
+            V10(DirectoryRequest::RegisterOnHost(own, history, host.unwrap_or_default()))
+        }
+        _ if host.is_some() => {
+            return Err(WireError::Unexpected { expected: "a voter that knows hosts" }.into());
+        }
+        true => V10(DirectoryRequest::Register(own, history)),
         false => V9(FromNode::Register(own)),
     };
     let sent = context.now();

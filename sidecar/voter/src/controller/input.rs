@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use palisade_sidecar_metadata::state::{NodeId, View};
+use palisade_sidecar_metadata::state::{NodeId, PartitionId, View};
 
 use super::Conditions;
 use super::clock_reading::Reading;
@@ -69,5 +69,18 @@ impl ElectorInput<'_> {
 
     pub(crate) fn is_impaired(self, id: NodeId) -> bool {
         self.conditions.impaired.contains(&id)
+    }
+
+    /// Returns whether a node's current directory is known to be unable to acknowledge a partition's
+    /// appends. A node that has not yet found a new leader is neither that nor live.
+    pub(crate) fn is_unable(
+        self,
+        sessions: &BTreeMap<NodeId, NodeSession>,
+        node: NodeId,
+        id: PartitionId,
+    ) -> bool {
+        let has_fault =
+            self.view.copy_fault(node, id).is_some() && !self.view.is_replaced(node, id);
+        has_fault || self.is_lost(sessions, node) || self.is_impaired(node)
     }
 }

@@ -11,7 +11,7 @@ use palisade_sidecar_metadata::host::net::Listener;
 use palisade_sidecar_metadata::security::Security;
 use palisade_sidecar_metadata::state::{
     AnyProposal, Command, Configuration, Creation, DIRECTORIES_LAYOUT, DirectoryCommand,
-    LABELS_LAYOUT, NodeId, OperationId, Outcome, Proposal, UserCommand, View,
+    LABELS_LAYOUT, NodeId, OperationId, Outcome, Proposal, REPLICATION_LAYOUT, UserCommand, View,
 };
 use palisade_sidecar_metadata::status::{
     Answer, Confirmed, DataLoad, NotLeading, QuorumStatus, VoterHint, VoterRequest,
@@ -209,6 +209,10 @@ impl MetadataRole {
     /// layout 4.
     pub(crate) fn stores_labels(&self) -> bool {
         self.view().layout().max(self.layout_read_by_all()) >= LABELS_LAYOUT
+    }
+
+    pub(crate) fn stores_hosts(&self) -> bool {
+        self.view().layout().max(self.layout_read_by_all()) >= REPLICATION_LAYOUT
     }
 
     /// Returns the newest metadata layout that every voter and learner can read. An unreachable

@@ -8,8 +8,8 @@ use futures_util::future::BoxFuture;
 use openraft::ServerState;
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::state::{
-    AnyProposal, CONFIGURATION_LAYOUT, Command, Configuration, Creation, DirectoryCommand,
-    OperationId, Outcome, Proposal, QUEUES_LAYOUT, Refusal, USERS_LAYOUT, UserCommand, encode,
+    AnyProposal, Command, Configuration, Creation, DirectoryCommand, OperationId, Outcome,
+    Proposal, QUEUES_LAYOUT, Refusal, USERS_LAYOUT, UserCommand, encode,
 };
 use palisade_sidecar_metadata::status::{Answer, VoterChange, VoterRequest};
 use tokio::sync::Semaphore;
@@ -131,7 +131,7 @@ impl VoterContext {
         deadline: Duration,
     ) -> Answer {
         match self
-            .check_layout(CONFIGURATION_LAYOUT)
+            .check_layout(configuration.layout())
             .and_then(|()| self.checked_size(&configuration))
         {
             Ok(bytes) => {

@@ -40,9 +40,14 @@ pub(super) async fn serve(
     hello: Hello,
 ) -> Result<(), WireError> {
     let first = NodeMessage::receive(&mut stream, RENEWAL_BYTES_MAX);
-    let (registration, history) = match within(context.timings.lease, first).await? {
-        V9(FromNode::Register(registration)) => (registration, None),
-        V10(DirectoryRequest::Register(registration, history)) => (registration, Some(history)),
+    let (registration, history, host) = match within(context.timings.lease, first).await? {
+        V9(FromNode::Register(registration)) => (registration, None, None),
+        V10(DirectoryRequest::Register(registration, history)) => {
+            (registration, Some(history), None)
+        }
+        V10(DirectoryRequest::RegisterOnHost(registration, history, host)) => {
+            (registration, Some(history), Some(host))
+        }
         V10(DirectoryRequest::Check(history)) => {
             let answer =
                 match context.role.view().is_behind(&hello.name, hello.incarnation, &history) {
@@ -56,7 +61,7 @@ pub(super) async fn serve(
     if registration.name != hello.name || registration.incarnation != hello.incarnation {
         return Err(WireError::Unexpected { expected: "a registration that matches the hello" });
     }
-    let applicant = Applicant { registration, known_as: hello.node.map(NodeId), history };
+    let applicant = Applicant { registration, known_as: hello.node.map(NodeId), history, host };
     let (run, registered) = match registration::register(&context, &applicant).await {
         Ok(admitted) => admitted,
         Err(refusal) => return refusal.send(&mut stream).await,

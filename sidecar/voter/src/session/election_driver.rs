@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use palisade_sidecar_metadata::state::{Adopted, Command, CopiesTold, View, encode};
+use palisade_sidecar_metadata::state::{
+    Adopted, Command, CopiesTold, DirectoryCommand, SetStep, View, encode,
+};
 use palisade_sidecar_metadata::status::Answer;
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::wire::session::{FromVoter, GRANTS_PER_PUSH_MAX};
@@ -13,9 +15,7 @@ use tokio::sync::watch;
 
 use super::convert::{key_of, terms_of};
 use super::server::SessionContext;
-use crate::controller::{
-    Conditions, Decisions, Reading, chunk_grants, next_withdrawals, split_chunks,
-};
+use crate::controller::{Conditions, Decisions, Reading, chunk_grants, split_chunks};
 
 /// The number of terms in one command, which is limited to 256 KiB.
 const TERMS_MAX: usize = 4096;
@@ -59,6 +59,7 @@ pub(super) async fn run(context: Arc<SessionContext>, mut stopped: watch::Receiv
         note_stranded(&context, decisions.stranded);
         let replica_faults = context.replica_health().pending_changes(&view);
         act(&context, &view, decisions, replica_faults).await;
+        change_sets(&context).await;
         tokio::time::sleep(pause).await;
     }
 }
@@ -70,6 +71,19 @@ fn note_stranded(context: &SessionContext, stranded: usize) {
             partitions = stranded,
             "too few replicas answer to elect an owner; waiting for one to come back"
         );
+    }
+}
+
+async fn change_sets(context: &SessionContext) {
+    let changes = context.elector().take_set_changes();
+    let term = context.leases().leading_term();
+    let Some(term) = term.filter(|_| !changes.is_empty()) else { return };
+    let fallbacks = changes.iter().filter(|it| matches!(it.step, SetStep::FallBack(_))).count();
+    tracing::info!(partitions = changes.len(), fallbacks, "changing replica sets");
+    let (command, deadline) = (DirectoryCommand::Reconcile(changes), context.timings.lease / 4);
+    let answer = context.role.propose_directory_in(term, command, deadline).await;
+    if !matches!(answer, Answer::Admitted { .. }) {
+        tracing::debug!(?answer, "a change of replica sets was not admitted");
     }
 }
 
@@ -94,7 +108,7 @@ async fn act(
     if !elect.is_empty() || !record.is_empty() {
         tracing::info!(terms = elect.len(), owners = record.len(), "elections");
     }
-    let mut commands = next_withdrawals(view);
+    let mut commands = Vec::new();
     commands.extend(elect.chunks(TERMS_MAX).map(|part| Command::ElectOwners(part.to_vec())));
     commands.extend(record.chunks(OWNERS_MAX).map(|part| Command::RecordOwners(part.to_vec())));
     commands.extend(settle.chunks(TERMS_MAX).map(|part| Command::SettleTerms(part.to_vec())));

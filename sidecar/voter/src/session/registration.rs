@@ -32,6 +32,8 @@ pub(super) struct Applicant {
     pub(super) known_as: Option<NodeId>,
     /// `None` from a node that speaks wire version 9 only.
     pub(super) history: Option<DirectoryHistory>,
+    /// `None` from a node of an earlier release.
+    pub(super) host: Option<String>,
 }
 
 /// Admits the node's incarnation, and returns it with the parameters of its session.
@@ -45,14 +47,21 @@ pub(super) async fn register(
     let history = applicant.history.as_ref().filter(|_| context.role.tracks_directories());
     let registration = &applicant.registration;
     let view = context.role.view();
+    let host = applicant.host.as_deref().filter(|_| context.role.stores_hosts());
+    if host.is_none() && applicant.host.as_ref().is_some_and(|host| !host.is_empty()) {
+        return Err(refuse_later(
+            "a node's host needs every voter to run this release",
+            context.timings.retry_after,
+        ));
+    }
     let is_registered_start =
         |view: &View| history.is_none_or(|it| view.is_registered_start(&registration.name, it));
     if !is_registered_start(&view) {
         check_name_is_free(context, &view, registration)?;
     }
     let is_current = MetadataPoint { lineage: view.lineage, index: view.index } >= at;
-    if !(is_current && is_registered_start(&view) && is_unchanged(&view, registration)) {
-        at.index = at.index.max(propose(context, applicant, history, confirmed.term).await?);
+    if !(is_current && is_registered_start(&view) && is_unchanged(&view, registration, host)) {
+        at.index = at.index.max(propose(context, applicant, history, host, confirmed.term).await?);
     }
     let view = context.role.view();
     let node = view.node_by_name(&registration.name).filter(|_| is_registered_start(&view));
@@ -99,7 +108,7 @@ fn check_name_is_free(
 
 /// Returns whether the metadata already has this registration, as when a node has only switched
 /// voters.
-fn is_unchanged(view: &View, registration: &Registration) -> bool {
+fn is_unchanged(view: &View, registration: &Registration, host: Option<&str>) -> bool {
     view.node_by_name(&registration.name).is_some_and(|node| {
         !node.gone
             && node.incarnation == registration.incarnation
@@ -107,6 +116,7 @@ fn is_unchanged(view: &View, registration: &Registration) -> bool {
             && node.data_address == registration.data_address
             && node.admin_address == registration.admin_address
             && node.rack == registration.rack
+            && view.host(node.id) == host
     })
 }
 
@@ -115,6 +125,7 @@ async fn propose(
     context: &SessionContext,
     applicant: &Applicant,
     history: Option<&DirectoryHistory>,
+    host: Option<&str>,
     term: u64,
 ) -> Result<u64, NoSession> {
     let registration = &applicant.registration;
@@ -130,7 +141,12 @@ async fn propose(
     let timings = context.timings;
     let answer = match history {
         Some(history) => {
-            let command = DirectoryCommand::Register(register, history.clone());
+            let command = match host {
+                Some(host) => {
+                    DirectoryCommand::RegisterOnHost(register, history.clone(), host.to_owned())
+                }
+                None => DirectoryCommand::Register(register, history.clone()),
+            };
             context.role.propose_directory_in(term, command, timings.lease / 2).await
         }
         None => {

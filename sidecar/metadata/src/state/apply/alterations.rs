@@ -101,7 +101,11 @@ impl View {
         Ok(Done::Nothing)
     }
 
-    fn existing(&self, uuid: uuid::Uuid, expected: Option<u64>) -> Result<Arc<Stream>, Refusal> {
+    pub(super) fn existing(
+        &self,
+        uuid: uuid::Uuid,
+        expected: Option<u64>,
+    ) -> Result<Arc<Stream>, Refusal> {
         let stream = self.streams.get(&uuid).cloned();
         let stream = stream.ok_or_else(|| Refusal::StreamNotFound { name: uuid.to_string() })?;
         check_version(expected, stream.version)?;

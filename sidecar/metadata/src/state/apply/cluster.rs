@@ -7,7 +7,7 @@ use crate::state::id::StorageId;
 use crate::state::name;
 use crate::state::outcome::Done;
 use crate::state::refusal::Refusal;
-use crate::state::setting::check_setting;
+use crate::state::setting::{REPLICAS_REPLACE, check_setting};
 use crate::state::view::{ConfigEntry, View};
 
 impl View {
@@ -34,6 +34,10 @@ impl View {
         expected: Option<u64>,
     ) -> Result<Done, Refusal> {
         check_setting(key, value)?;
+        if key == REPLICAS_REPLACE && !self.is_reconciled() {
+            // Earlier releases do not know the key, and store this refusal.
+            return Err(Refusal::BadConfig { key: key.to_owned(), value: name::shorten(value) });
+        }
         check_version(expected, self.config.get(key).map_or(0, |entry| entry.version))?;
         let entry = ConfigEntry { value: value.to_owned(), version: self.index };
         self.config.insert(key.to_owned(), entry);

@@ -12,11 +12,15 @@ use crate::state::outcome::{Done, Outcome};
 use crate::state::refusal::Refusal;
 use crate::state::stream::Reason;
 use crate::state::view::View;
+use crate::state::{AlterStream, ReplicationChange};
 
 impl View {
     pub(super) fn apply_configuration(&mut self, configuration: &Configuration) -> Outcome {
-        // Even a refused change is in the log, which only a voter with layout 7 can read.
-        self.log_layout = Some(CONFIGURATION_LAYOUT);
+        // Even a refused change is in the log, which only a voter with its layout can read.
+        match configuration.layout().max(self.layout()) {
+            CONFIGURATION_LAYOUT => self.log_layout = Some(CONFIGURATION_LAYOUT),
+            _ => _ = self.begin_reconciling(),
+        }
         self.recorded(configuration.operation, &codec::encode(configuration), |view| {
             let mut trial = view.clone();
             (trial.configure(configuration).inspect(|_| *view = trial), None)
@@ -33,6 +37,20 @@ impl View {
     fn configure(&mut self, configuration: &Configuration) -> Result<Done, Refusal> {
         let (name, done) = match &configuration.stream {
             StreamChange::Create(create) => (create.name.clone(), self.create_stream(create)?),
+            StreamChange::CreateDeclared { create, min_replicas } => {
+                let done = self.create_stream(create)?;
+                let uuid = self.stream_by_name(&create.name).expect("it was just created").uuid;
+                let min_replicas = Some(*min_replicas);
+                self.declare(uuid, ReplicationChange { min_replicas, ..Default::default() })?;
+                (create.name.clone(), done)
+            }
+            StreamChange::Declare { alter, replication } => {
+                self.alter_declared(alter, *replication)?
+            }
+            StreamChange::Alter { alter, ack_quorum } if self.is_reconciled() => {
+                let change = ReplicationChange { ack_quorum: *ack_quorum, ..Default::default() };
+                self.alter_declared(alter, change)?
+            }
             StreamChange::Alter { alter, ack_quorum } => {
                 let missing = || Refusal::StreamNotFound { name: alter.stream.to_string() };
                 let stream = self.streams.get(&alter.stream).cloned().ok_or_else(missing)?;
@@ -52,9 +70,22 @@ impl View {
         Ok(done)
     }
 
+    /// Returns the stream's name with the result.
+    fn alter_declared(
+        &mut self,
+        alter: &AlterStream,
+        change: ReplicationChange,
+    ) -> Result<(String, Done), Refusal> {
+        let name = self.existing(alter.stream, alter.expected_version)?.name.clone();
+        if change != ReplicationChange::default() {
+            self.declare(alter.stream, change)?;
+        }
+        Ok((name, self.alter_with_groups(alter)?))
+    }
+
     /// The ack quorum is part of a replica set. Each partition therefore starts a term that seals
     /// its set under the old quorum, as for any other change of the set (`PROTOCOL.md` 20).
-    fn set_ack_quorum(&mut self, uuid: Uuid, ack_quorum: u8) -> Result<(), Refusal> {
+    pub(super) fn set_ack_quorum(&mut self, uuid: Uuid, ack_quorum: u8) -> Result<(), Refusal> {
         let stream = Arc::make_mut(self.streams.get_mut(&uuid).expect("the caller looked it up"));
         stream.ack_quorum = ack_quorum;
         let created_with = stream.replicas;

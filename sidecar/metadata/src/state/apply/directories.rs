@@ -6,6 +6,7 @@ use crate::state::command::RegisterNode;
 use crate::state::directories::DirectoryCommand;
 use crate::state::directory_history::{DirectoryHistory, Stamp};
 use crate::state::id::{NodeId, PartitionId, StorageId};
+use crate::state::name;
 use crate::state::node::{Duty, Node};
 use crate::state::outcome::{Done, Outcome};
 use crate::state::refusal::Refusal;
@@ -15,7 +16,14 @@ use crate::state::view::View;
 impl View {
     pub(super) fn run_directory(&mut self, command: &DirectoryCommand) -> Result<Done, Refusal> {
         match command {
-            DirectoryCommand::Register(register, history) => self.register_start(register, history),
+            DirectoryCommand::Register(register, history) => {
+                self.register_start(register, history, None)
+            }
+            DirectoryCommand::RegisterOnHost(register, history, host) => {
+                self.begin_reconciling();
+                self.register_start(register, history, Some(host))
+            }
+            DirectoryCommand::Reconcile(changes) => Ok(self.reconcile(changes)),
             DirectoryCommand::SetLabels(change) => self.set_labels(change),
             DirectoryCommand::Create(creation) => result_of(self.apply_creation(creation)),
             DirectoryCommand::ChangeUser(command) => result_of(self.apply_user_command(command)),
@@ -36,9 +44,11 @@ impl View {
         &mut self,
         register: &RegisterNode,
         history: &DirectoryHistory,
+        host: Option<&str>,
     ) -> Result<Done, Refusal> {
         let mut register = RegisterNode { storage: history.storage(), ..register.clone() };
         register.check()?;
+        host.map_or(Ok(()), name::check_rack)?;
         if self.is_behind(&register.name, register.incarnation, history) {
             return Err(Refusal::DirectoryBehind { name: register.name });
         }
@@ -54,6 +64,12 @@ impl View {
         let done = self.register_node(&register)?;
         let node = self.node_by_name(&register.name).expect("it has just registered").id;
         self.directories.note(node, register.storage, history.stamp());
+        if let Some(declarations) = &mut self.declarations {
+            match host {
+                Some(host) => declarations.hosts.insert(node, host.to_owned()),
+                None => declarations.hosts.remove(&node),
+            };
+        }
         Ok(done)
     }
 

@@ -9,6 +9,7 @@ mod elections;
 mod labels;
 mod nodes;
 mod queues;
+mod reconciliation;
 mod recovery;
 mod replicas;
 mod streams;

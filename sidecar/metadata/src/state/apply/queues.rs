@@ -10,6 +10,7 @@ use crate::state::command::{AlterStream, CreateStream};
 use crate::state::outcome::{Done, Outcome};
 use crate::state::queues::{Creation, GROUPS_SUFFIX, NewStream, QueueConfig, StreamRole};
 use crate::state::refusal::Refusal;
+use crate::state::replication::majority_of;
 use crate::state::stream::{Stream, StreamKind, StreamSettings};
 use crate::state::view::View;
 use crate::state::{codec, name};
@@ -64,7 +65,7 @@ impl View {
         Ok(uuid)
     }
 
-    /// The new stream starts on the replicas of the first partition, so both fail together.
+    /// The new stream starts on the replicas of the first partition, unless it gets more than that.
     fn create_groups(&mut self, name: &str) -> Result<Uuid, Refusal> {
         let missing = || Refusal::StreamNotFound { name: name::shorten(name) };
         let stream = self.stream_by_name(name).ok_or_else(missing)?;
@@ -83,7 +84,7 @@ impl View {
         let first = &stream.partitions[0];
         let mut set: Vec<_> = first.descriptor.replica_set.iter().map(|(node, _)| *node).collect();
         set.sort_indirect_by_key(|node| Some(*node) != first.owner());
-        let create = CreateStream {
+        let mut create = CreateStream {
             name: format!("{name}{GROUPS_SUFFIX}"),
             kind: StreamKind::Log,
             partitions: 1,
@@ -93,8 +94,24 @@ impl View {
             settings: StreamSettings::default(),
         };
         self.check_create(&create)?;
-        let partitions = vec![Arc::new(self.first_term(&set, &create))];
-        Ok(self.insert_stream(&create, partitions, StreamRole::Groups))
+        let mut partitions = vec![Arc::new(self.first_term(&set, &create))];
+        if self.is_reconciled() {
+            (create.replicas, create.ack_quorum, create.policy) =
+                (stream.replicas, stream.ack_quorum, stream.policy);
+            let replicas = self.group_replicas(stream.replicas);
+            let wider =
+                CreateStream { replicas, ack_quorum: majority_of(replicas), ..create.clone() };
+            // If too few nodes are up, the reconciler adds the replicas later.
+            if usize::from(replicas) > set.len()
+                && let Ok(placed) = self.first_terms(&wider)
+            {
+                partitions = placed;
+            }
+        }
+        let min_replicas = self.min_replicas(stream.uuid);
+        let uuid = self.insert_stream(&create, partitions, StreamRole::Groups);
+        self.set_min_replicas(uuid, min_replicas);
+        Ok(uuid)
     }
 
     /// Returns the stream that stores the consumer groups of `stream`.

@@ -62,6 +62,7 @@ impl View {
     ) -> Result<Done, Refusal> {
         let done = self.change_set(id, expected, replicas)?;
         self.prefer(id, None);
+        self.keep_replica_count(id);
         Ok(done)
     }
 
@@ -79,11 +80,17 @@ impl View {
         let is_named = |(set, _): &ReplicaSet| set.iter().map(|(node, _)| node).eq(replicas);
         let open = partition.open_sets();
         if let Some(joining) = &partition.joining {
-            return match open.last().is_some_and(is_named) {
-                true => Ok(self.stop_joining(id)),
-                false if is_named(joining) => Ok(Done::OwnerElected { epoch: partition.epoch }),
-                false => Err(Refusal::ChangeUnderWay),
-            };
+            if open.last().is_some_and(is_named) {
+                return Ok(self.stop_joining(id));
+            }
+            if is_named(joining) {
+                return Ok(Done::OwnerElected { epoch: partition.epoch });
+            }
+            // The move of a sole replica passes through a pair, and can be cancelled there too.
+            let is_member = |node: &NodeId| partition.has_replica(*node);
+            if !self.is_reconciled() || !replicas.iter().all(is_member) {
+                return Err(Refusal::ChangeUnderWay);
+            }
         }
         let before = &open[..open.len() - 1];
         // Reverting the last change is always allowed (`PROTOCOL.md` 20).
@@ -102,15 +109,23 @@ impl View {
             }
         };
         let mut next = self.next_term(id)?;
+        next.joining = None;
         (next.descriptor.replica_set, next.descriptor.ack_quorum) = set;
         let epoch = self.begin_term(id, next, Reason::ReplicasChanged, None);
         Ok(Done::OwnerElected { epoch })
     }
 
     /// Makes the owner catch new members up before a term depends on them.
-    fn begin_joining(&mut self, id: PartitionId, target: ReplicaSet) -> Result<Done, Refusal> {
+    pub(super) fn begin_joining(
+        &mut self,
+        id: PartitionId,
+        target: ReplicaSet,
+    ) -> Result<Done, Refusal> {
         let partition = self.partition(id).expect("callers looked it up");
-        let [alone] = partition.descriptor.replica_set[..] else {
+        let members = &partition.descriptor.replica_set[..];
+        let Some(&alone) =
+            members.first().filter(|it| members.len() == 1 && self.host(it.0).is_none())
+        else {
             let owner = partition.owner();
             let (joining, version) = (Some(target), self.index);
             let next = Partition { joining, version, ..partition.clone() };
@@ -119,8 +134,8 @@ impl View {
             owner.into_iter().for_each(|owner| self.touch_grants(owner));
             return Ok(Done::OwnerElected { epoch });
         };
-        // A sole replica does not replicate its log, so add one follower first. The ack quorum
-        // stays 1, because the follower has no records yet.
+        // A sole replica of an earlier release takes no learners, so add one follower first. The
+        // ack quorum stays 1, because the follower has no records yet.
         let first = target.0.iter().copied().find(|member| *member != alone);
         let mut next = self.next_term(id)?;
         next.descriptor.replica_set = std::iter::once(alone).chain(first).collect();
@@ -131,7 +146,7 @@ impl View {
         Ok(Done::OwnerElected { epoch })
     }
 
-    fn stop_joining(&mut self, id: PartitionId) -> Done {
+    pub(super) fn stop_joining(&mut self, id: PartitionId) -> Done {
         let partition = self.partition(id).expect("callers looked it up");
         let next = Partition { joining: None, version: self.index, ..partition.clone() };
         let epoch = next.epoch;
@@ -166,15 +181,22 @@ impl View {
             }
             self.check_can_elect(partition, Some(&joining))?;
             let mut next = self.next_term(*id)?;
-            next.joining = None;
-            (next.descriptor.replica_set, next.descriptor.ack_quorum) = joining;
+            let set = match (&partition.descriptor.replica_set[..], &joining.0[..]) {
+                // A direct change would need both nodes until it has settled. Either seals a pair.
+                (&[old], &[new]) if self.is_reconciled() && old.0 != new.0 => (vec![old, new], 2),
+                _ => {
+                    next.joining = None;
+                    joining
+                }
+            };
+            (next.descriptor.replica_set, next.descriptor.ack_quorum) = set;
             let epoch = self.begin_term(*id, next, Reason::ReplicasChanged, None);
             Ok(Done::OwnerElected { epoch })
         }))
     }
 
     /// Validates the nodes of a new replica set and pairs each with its storage id.
-    fn new_set(
+    pub(super) fn new_set(
         &self,
         partition_id: PartitionId,
         partition: &Partition,
@@ -185,8 +207,12 @@ impl View {
             .map_or((1, 1, Policy::ServeSettled), |s| (s.replicas, s.ack_quorum, s.policy));
         let distinct = replicas.iter().collect_tree::<BTreeSet<_>>().len();
         let copies = u8::try_from(distinct).unwrap_or(REPLICAS_MAX);
-        // A single-replica stream had no choice of ack quorum, so use the default: a majority.
-        let ack_quorum = if created_with == 1 { copies / 2 + 1 } else { chosen };
+        let ack_quorum = match self.stream(partition_id.stream) {
+            Some(stream) if self.is_reconciled() => stream.ack_quorum_for(copies),
+            // A single-replica stream had no choice of ack quorum, so use the default: a majority.
+            _ if created_with == 1 => copies / 2 + 1,
+            _ => chosen,
+        };
         let allowed = usize::from(ack_quorum.max(1))..=usize::from(REPLICAS_MAX);
         if distinct != replicas.len() || !allowed.contains(&distinct) {
             return Err(Refusal::BadReplicas {
@@ -195,7 +221,12 @@ impl View {
                 most: REPLICAS_MAX.into(),
             });
         }
-        if policy == Policy::SelfElect && !allows_self_elect(copies, ack_quorum) {
+        // Dropping a failed member takes away no successor.
+        let mut dropped =
+            partition.descriptor.replica_set.iter().filter(|it| !replicas.contains(&it.0));
+        let is_repair =
+            self.is_reconciled() && dropped.any(|it| self.copy_fault(it.0, partition_id).is_some());
+        if policy == Policy::SelfElect && !allows_self_elect(copies, ack_quorum) && !is_repair {
             return Err(Refusal::SelfElectNotAllowed { replicas: copies, ack_quorum });
         }
         let mut set = Vec::with_capacity(replicas.len());
@@ -212,12 +243,35 @@ impl View {
             }
             set.push((*id, node.storage));
         }
+        if self.is_reconciled() {
+            self.check_members(partition_id, partition, &set)?;
+        }
         // Only an owner can catch new members up. Without one, enough of the old set must stay.
         let needed = ack_quorum.min(partition.descriptor.ack_quorum);
         if partition.owner().is_none() && staying < u32::from(needed) {
             return Err(Refusal::TooFewNodes { needed: needed.into(), live: staying });
         }
         Ok((set, ack_quorum))
+    }
+
+    /// Refuses a newcomer on the host of another member, and a set of failed members only.
+    fn check_members(
+        &self,
+        id: PartitionId,
+        partition: &Partition,
+        set: &[(NodeId, StorageId)],
+    ) -> Result<(), Refusal> {
+        for (node, _) in set.iter().filter(|(node, _)| !partition.has_replica(*node)) {
+            let others = set.iter().filter(|it| it.0 != *node).map(|it| self.location(it.0));
+            if self.location(*node).crowding(others).is_none() {
+                return Err(Refusal::SharedHost { host: self.location(*node).host.to_owned() });
+            }
+        }
+        let has_failed = |member: &(NodeId, StorageId)| {
+            partition.descriptor.replica_set.contains(member)
+                && self.copy_fault(member.0, id).is_some_and(|fault| !fault.may_promise())
+        };
+        if set.iter().all(has_failed) { Err(Refusal::NoIntactReplica) } else { Ok(()) }
     }
 
     /// Seals only the named replica's log. Records that only other replicas have are discarded,
@@ -247,6 +301,8 @@ impl View {
         descriptor.loss_generation = descriptor.loss_generation.saturating_add(1);
         let evidence = format!("an operator went on from {name}; what only others had is given up");
         let epoch = self.begin_term(id, next, Reason::LossAccepted, Some(evidence));
+        // A returning replica would drop the records that the operator may want to salvage.
+        self.keep_replica_count(id);
         Ok(Done::OwnerElected { epoch })
     }
 

@@ -20,7 +20,7 @@ use crate::state::stream::{
     Descriptor, Election, FIRST_EVIDENCE, Partition, Policy, Reason, Stream, StreamKind,
 };
 use crate::state::view::View;
-use crate::state::{name, placement};
+use crate::state::{Node, name, placement};
 
 impl View {
     pub(super) fn create_stream(&mut self, create: &CreateStream) -> Result<Done, Refusal> {
@@ -86,13 +86,7 @@ impl View {
 
     /// Chooses the replicas of every partition. The first replica of each is its owner.
     fn place(&self, create: &CreateStream) -> Result<Vec<Vec<NodeId>>, Refusal> {
-        if !(1..=REPLICAS_MAX).contains(&create.replicas) {
-            return Err(Refusal::BadReplicas {
-                replicas: create.replicas.into(),
-                least: 1,
-                most: REPLICAS_MAX.into(),
-            });
-        }
+        check_replica_count(create.replicas)?;
         let ceiling = self.config.get("node.replicas").and_then(|entry| entry.value.parse().ok());
         if create.replicas == 1 && ceiling.is_none() && !self.derived.by_load.is_empty() {
             // Only the least loaded `partitions` nodes can be chosen, and there may be thousands of
@@ -102,18 +96,29 @@ impl View {
                 placement::spread(create.partitions, least.map(|(owned, id)| (*id, *owned)));
             return Ok(owners.into_iter().map(|owner| vec![owner]).collect());
         }
-        let eligible = self.nodes().filter(|node| !node.gone && node.duty == Duty::Serving);
+        let is_away = |node: &Node| node.gone || node.duty != Duty::Serving;
+        let eligible = self.lasting_nodes().filter(|node| self.is_reconciled() || !is_away(node));
         let candidates: Vec<_> = eligible
             .map(|node| Candidate {
                 node: node.id,
-                rack: &node.rack,
+                location: self.location(node.id),
+                is_away: is_away(node),
                 owned: self.owned_count(node.id),
                 replicas: self.replica_count(node.id),
             })
             .collect();
+        let present = candidates.iter().filter(|it| !it.is_away).map(|it| it.location);
+        let live = placement::count_hosts(present, create.replicas);
+        let too_few =
+            |needed: u8| Refusal::TooFewNodes { needed: needed.into(), live: live.into() };
         if candidates.len() < usize::from(create.replicas) {
-            let live = u32::try_from(candidates.len()).unwrap_or(u32::MAX);
-            return Err(Refusal::TooFewNodes { needed: create.replicas.into(), live });
+            return Err(too_few(create.replicas));
+        }
+        self.check_hosts(create.replicas)?;
+        // The other members catch up when they return.
+        let needed = create.ack_quorum.max(create.replicas + 1 - create.ack_quorum);
+        if live < needed {
+            return Err(too_few(needed));
         }
         let sets = placement::place(create.partitions, create.replicas, &candidates);
         if let Some(value) = ceiling {
@@ -129,6 +134,14 @@ impl View {
             }
         }
         Ok(sets)
+    }
+
+    pub(super) fn check_hosts(&self, replicas: u8) -> Result<(), Refusal> {
+        let hosts = placement::count_hosts(
+            self.lasting_nodes().map(|node| self.location(node.id)),
+            replicas,
+        );
+        if hosts < replicas { Err(Refusal::TooFewHosts { replicas, hosts }) } else { Ok(()) }
     }
 
     pub(super) fn first_term(&self, set: &[NodeId], create: &CreateStream) -> Partition {
@@ -192,6 +205,9 @@ impl View {
         for (index, partition) in (0u32..).zip(&stream.partitions) {
             let id = PartitionId { stream: uuid, index };
             self.derived.remove(id, partition);
+            if let Some(declarations) = &mut self.declarations {
+                declarations.counts.remove(&id);
+            }
             for node in partition.holders() {
                 self.failed_copies.remove(&(node, id));
             }
@@ -200,6 +216,7 @@ impl View {
         self.derived.partition_count -= stream.partitions.len() as u64;
         self.derived.stream_by_name.remove(&stream.name);
         self.streams.remove(&uuid);
+        self.set_min_replicas(uuid, None);
         if let Some(labels) = &mut self.labels {
             labels.set(Labelled::Stream(uuid), BTreeMap::new());
         }
@@ -257,6 +274,13 @@ pub(super) fn check_shape(create: &CreateStream) -> Result<(), Refusal> {
         return Err(Refusal::SelfElectNotAllowed { replicas, ack_quorum });
     }
     Ok(())
+}
+
+pub(super) fn check_replica_count(replicas: u8) -> Result<(), Refusal> {
+    if (1..=REPLICAS_MAX).contains(&replicas) {
+        return Ok(());
+    }
+    Err(Refusal::BadReplicas { replicas: replicas.into(), least: 1, most: REPLICAS_MAX.into() })
 }
 
 /// Enough replicas must remain after one is lost (`PROTOCOL.md` 24).

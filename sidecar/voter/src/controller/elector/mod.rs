@@ -16,7 +16,7 @@ use std::time::Duration;
 use palisade_engine::replica::seal::Answer;
 use palisade_sidecar_metadata::state::{
     Adopted, Duty, ElectOwner, Epoch, LogPoint, Moved, NodeId, Partition, PartitionId, Policy,
-    Reason, ReplicaFault, StorageId, View, Won,
+    Reason, ReplicaFault, SetChange, StorageId, View, Won,
 };
 
 use self::pending_owners::PendingOwners;
@@ -26,7 +26,7 @@ use super::election::{Election, choose, last_owned, member_of, members, point_of
 use super::input::{ElectorInput, ElectorRules, NodeSession};
 use super::lease_table::Run;
 use super::preferred_owner::PreferredOwners;
-use super::reassign::{next_moves, next_rejoins};
+use super::reconciler::Reconciler;
 use super::term_recovery::{Inquiry, ReportedTerms};
 
 /// The number of partitions that are handed over at once because their node is drained.
@@ -120,8 +120,9 @@ pub struct Elector {
     /// The replicas that follow the owner, for partitions whose replica set is changing.
     following: BTreeMap<PartitionId, (Epoch, BTreeSet<NodeId>)>,
     preferred_owners: PreferredOwners,
-    /// When reassignments were last computed.
-    moved: Option<Reading>,
+    reconciler: Reconciler,
+    /// When stale entries were last removed from `failed_replicas`.
+    pruned: Option<Reading>,
     /// The owners that have not yet reported that they serve.
     awaited: PendingOwners,
     /// The nodes whose session has just begun. They may not know all the replicas assigned to them.
@@ -153,7 +154,8 @@ impl Elector {
             released: BTreeMap::new(),
             following: BTreeMap::new(),
             preferred_owners: PreferredOwners::default(),
-            moved: None,
+            reconciler: Reconciler::default(),
+            pruned: None,
             awaited: PendingOwners::default(),
             new_sessions: BTreeSet::new(),
             failed_replicas: BTreeSet::new(),
@@ -312,19 +314,22 @@ impl Elector {
             decisions.elect = self.preferred_owners.look(input, &self.sessions);
             self.clear_owner_failures(&decisions.elect, view);
         }
-        if self.moved.is_none_or(|moved| input.is_due(moved)) {
-            self.moved = Some(now);
+        if self.pruned.is_none_or(|pruned| input.is_due(pruned)) {
+            self.pruned = Some(now);
             // Stale entries match no lookup, and there may be too many to visit in every pass.
             self.failed_replicas.retain(|(id, run)| {
                 let node = view.node(NodeId(run.node));
                 let is_same_run = node.is_some_and(|node| node.incarnation == run.incarnation);
                 is_same_run && view.partition(*id).is_some()
             });
-            let is_live = |node| input.is_live(&self.sessions, node);
-            decisions.moved = next_moves(view, is_live);
-            decisions.moved.extend(next_rejoins(view, is_live));
         }
+        decisions.moved = self.reconciler.look(input, &self.sessions);
         decisions
+    }
+
+    /// Returns the last pass's changes of replica sets for which [`Decisions`] has no field.
+    pub(crate) fn take_set_changes(&mut self) -> Vec<SetChange> {
+        self.reconciler.take_changes()
     }
 
     /// Counts the elections that may finish soon. A stranded one may wait for days for a node.
@@ -405,10 +410,8 @@ impl Elector {
         if !is_released && election.waits_for_release(partition, &self.sessions, input) {
             return;
         }
-        let mut members = partition.descriptor.replica_set.iter().map(|(node, _)| *node);
-        let cut_off = members
-            .find(|node| input.is_impaired(*node))
-            .or_else(|| self.cut_off.get(&id)?.0.node());
+        let impaired = input.conditions.impaired.iter().find(|it| members(partition).contains(it));
+        let cut_off = impaired.copied().or_else(|| self.cut_off.get(&id)?.0.node());
         for node in election.nodes_to_ask(partition, cut_off, &self.sessions, input) {
             election.asked.put(node, input.now);
             decisions.ask.entry(node).or_default().push(id);
@@ -480,7 +483,11 @@ impl Elector {
             else {
                 return false;
             };
-            let is_online = |node: &NodeId| epoch.node() == Some(*node) || following.contains(node);
+            let is_online = |node: &NodeId| {
+                let follows =
+                    following.contains(node) && !input.is_unable(&self.sessions, *node, *id);
+                follows || epoch.node() == Some(*node)
+            };
             let (there, away): (Vec<_>, Vec<_>) =
                 joining.iter().map(|(node, _)| *node).partition(is_online);
             // The first replica that is added to a sole replica is already a member, but is awaited

@@ -9,7 +9,8 @@ use openraft::ServerState;
 use openraft::error::{InitializeError, RaftError};
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::state::{
-    ADMISSION, CANARY_INTERVAL, Command, MANUAL, OperationId, Proposal, StorageId,
+    ADMISSION, AnyProposal, CANARY_INTERVAL, Command, DirectoryCommand, MANUAL, OperationId,
+    Proposal, REPLICATION_LAYOUT, StorageId,
 };
 use palisade_sidecar_metadata::status::Answer;
 use tokio::time::{Instant, sleep};
@@ -86,6 +87,16 @@ pub(crate) async fn run_leader_duties(voter: Arc<VoterContext>) {
                     tracing::info!(term, "this voter leads the metadata role");
                     voter.leadership.record_barrier(term);
                 } else {
+                    sleep(timings.heartbeat).await;
+                }
+            }
+            Some(term)
+                if !voter.node.view().is_reconciled()
+                    && voter.layout_read_by_all() >= REPLICATION_LAYOUT =>
+            {
+                let adoption = AnyProposal::Directory(DirectoryCommand::Reconcile(Vec::new()));
+                let answer = voter.propose_in(term, adoption, timings.lease).await;
+                if !matches!(answer, Answer::Admitted { .. }) {
                     sleep(timings.heartbeat).await;
                 }
             }

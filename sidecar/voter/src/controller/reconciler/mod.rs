@@ -1,0 +1,136 @@
+//! Brings every partition to the replica set that its stream declares, a few at a time.
+//!
+//! The metadata holds the target of each change, so any leader can continue it. Only the time for
+//! which a node has been gone is counted anew.
+
+mod planner;
+mod targets;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use palisade_engine_format::order::CollectTree as _;
+use palisade_sidecar_metadata::state::{
+    Duty, Moved, Node, NodeId, PartitionId, ReplicaFault, SetChange, View,
+};
+
+use self::planner::{Action, Planner};
+use super::clock_reading::Reading;
+use super::input::{ElectorInput, NodeSession};
+
+/// The most changes of one pass. They must fit into a command of 256 KiB.
+const CHANGES_MAX: usize = 512;
+/// A pass visits every partition, so passes are further apart for each of this many.
+const PARTITIONS_PER_INTERVAL: u64 = 50_000;
+
+#[derive(Debug, Default)]
+pub(crate) struct Reconciler {
+    last_pass: Option<Reading>,
+    /// The version of each gone node's record, and when this leader first saw it.
+    gone_since: BTreeMap<NodeId, (u64, Reading)>,
+    /// When this leader first saw each replica that is missing or stopped, or cannot be opened.
+    offline_since: BTreeMap<(NodeId, PartitionId), Reading>,
+    /// The changes of the last pass that need metadata layout 8.
+    changes: Vec<SetChange>,
+}
+
+impl Reconciler {
+    /// Runs a pass if one is due, and returns its moves.
+    pub(crate) fn look(
+        &mut self,
+        input: ElectorInput,
+        sessions: &BTreeMap<NodeId, NodeSession>,
+    ) -> Vec<Moved> {
+        let intervals = 1 + input.view.partition_count() / PARTITIONS_PER_INTERVAL;
+        let pause = input.rules.retry * u32::try_from(intervals).expect("partitions are bounded");
+        if self.last_pass.is_some_and(|last| input.now.since(last) <= pause) {
+            return Vec::new();
+        }
+        self.last_pass = Some(input.now);
+        self.changes.clear();
+        let (mut planner, mut moves) = (
+            Planner::new(input, sessions, self.leaving(input), self.given_up(input, sessions)),
+            Vec::new(),
+        );
+        let planned = input.view.partitions().filter_map(|(id, stream, partition)| {
+            Some((id, partition.epoch, planner.plan(id, stream, partition)?))
+        });
+        for (partition, expected_epoch, action) in planned.take(CHANGES_MAX) {
+            match action {
+                Action::Move { from, to } => {
+                    moves.push(Moved { partition, expected_epoch, from, to })
+                }
+                Action::Change(step) => {
+                    self.changes.push(SetChange { partition, expected_epoch, step })
+                }
+            }
+        }
+        moves
+    }
+
+    pub(crate) fn take_changes(&mut self) -> Vec<SetChange> {
+        std::mem::take(&mut self.changes)
+    }
+
+    /// Returns the nodes that should hold no replicas: they are being emptied, or gone for too long.
+    fn leaving(&mut self, ElectorInput { view, now, .. }: ElectorInput) -> BTreeSet<NodeId> {
+        self.gone_since
+            .retain(|id, (version, _)| view.node(*id).is_some_and(|it| it.version == *version));
+        for node in view.lasting_nodes().filter(|node| node.gone) {
+            self.gone_since.entry(node.id).or_insert((node.version, now));
+        }
+        let delay = replace_delay(view);
+        let overdue = self.gone_since.iter().filter(|(_, (_, since))| now.since(*since) >= delay);
+        let emptying = view.nodes().filter(|node| node.duty == Duty::Emptying);
+        overdue.map(|(id, _)| *id).chain(emptying.map(|node| node.id)).collect_tree()
+    }
+
+    /// Returns the replicas that have been offline for too long, and whose partition is intact
+    /// without them. A halted replica is left to the operator.
+    fn given_up(
+        &mut self,
+        input: ElectorInput,
+        sessions: &BTreeMap<NodeId, NodeSession>,
+    ) -> BTreeSet<(NodeId, PartitionId)> {
+        let ElectorInput { view, now, conditions, .. } = input;
+        let offline = view
+            .failed_copies()
+            .filter(|(.., fault)| !fault.may_promise() && *fault != ReplicaFault::Halted);
+        let since = |key| (key, self.offline_since.get(&key).copied().unwrap_or(now));
+        self.offline_since = offline.map(|(node, id, _)| since((node, id))).collect_tree();
+        let is_dispensable = |&(node, id): &(NodeId, PartitionId)| {
+            let Some(partition) = view.partition(id) else { return false };
+            // A damaged replica is being repaired, and may have records that another one has lost.
+            let is_intact = |member: &(NodeId, _)| {
+                !conditions.damaged.contains(&member.0)
+                    && (member.0 == node
+                        || (view.is_present(*member) && !input.is_unable(sessions, member.0, id)))
+            };
+            partition.owner() != Some(node)
+                && partition.descriptor.replica_set.iter().all(is_intact)
+        };
+        let delay = replace_delay(view);
+        let overdue = self.offline_since.iter().filter(|(_, since)| now.since(**since) >= delay);
+        overdue.map(|(key, _)| *key).filter(is_dispensable).collect_tree()
+    }
+}
+
+/// Returns the numbers of hosts with a gone node and of all hosts, if several and at least a third
+/// are affected. They will probably return, and rebuilding them would overload the others.
+pub(crate) fn mass_outage(view: &View) -> Option<(usize, usize)> {
+    let hosts = |counts: &dyn Fn(&Node) -> bool| {
+        let named = view
+            .lasting_nodes()
+            .filter(|node| counts(node))
+            .map(|node| view.host(node.id).filter(|host| !host.is_empty()).ok_or(node.id));
+        named.collect_tree::<BTreeSet<_>>().len()
+    };
+    let is_missing = |node: &Node| node.gone && view.replica_count(node.id) > 0;
+    let (gone, all) = (hosts(&is_missing), hosts(&|node| !node.gone || is_missing(node)));
+    (gone > 1 && gone * 3 >= all).then_some((gone, all))
+}
+
+fn replace_delay(view: &View) -> Duration {
+    let may_replace = view.is_reconciled() && mass_outage(view).is_none();
+    view.replicas_replace_after().filter(|_| may_replace).unwrap_or(Duration::MAX)
+}
