@@ -282,6 +282,15 @@ impl LeaseTable {
         lease.is_some_and(|lease| now.since(lease.heard) <= self.rules.node_silent)
     }
 
+    pub(crate) fn renewing(&self, now: Reading) -> BTreeSet<NodeId> {
+        self.nodes
+            .keys()
+            .copied()
+            .map(NodeId)
+            .filter(|node| self.is_renewing(*node, now))
+            .collect_tree()
+    }
+
     pub(crate) fn presence(&self, node: NodeId, now: Reading) -> Presence {
         match self.nodes.get(&node.0).filter(|_| self.is_renewing(node, now)) {
             Some(lease) if lease.is_connected => Presence::Connected,

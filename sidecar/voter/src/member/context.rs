@@ -27,6 +27,7 @@ use super::membership::contacts::{Contact, Contacts};
 use super::membership::digest_log::DigestLog;
 use super::membership::liveness::Liveness;
 use super::membership::members::{Members, Quorum};
+use super::membership::progress::Progress;
 use super::membership::roster::Roster;
 use super::proposal_queue::ProposalQueue;
 use super::raft_node::RaftNode;
@@ -48,6 +49,7 @@ pub(crate) struct VoterContext {
     pub(super) roster: Roster,
     pub(super) contacts: Contacts,
     pub(super) digests: DigestLog,
+    pub(super) progress: Progress,
 
     // The leader's work.
     pub(super) leadership: Leadership,

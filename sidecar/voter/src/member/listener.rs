@@ -227,6 +227,9 @@ async fn answer_to(voter: &Arc<VoterContext>, caller: &Caller, request: Request)
             Response::Understood
         }
         Request::WouldVote { last_log } => Response::WouldVote(voter.would_vote(last_log).await),
+        Request::Probe { padding } => {
+            Response::Probe { nodes: voter.reporting_nodes().len(), padding }
+        }
         Request::Follows => Response::Follows(voter.node.vote().await),
     }
 }

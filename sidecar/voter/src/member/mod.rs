@@ -27,6 +27,7 @@ mod start;
 pub use config::{StartError, VoterConfig, VoterOptions};
 pub use diagnostics::examine::DRILL_MAX;
 pub use health::{ClusterHealth, ReplicaState, ReplicaStatus};
+pub(crate) use leadership::fitness;
 pub(crate) use membership::safety::{VoterState, VoterStates};
 pub use metadata_role::MetadataRole;
 pub(crate) use session_queue::IncomingSessions;

@@ -34,6 +34,7 @@ use super::lifecycle::Lifecycle;
 use super::membership::contacts::Contacts;
 use super::membership::digest_log::DigestLog;
 use super::membership::members::Members;
+use super::membership::progress::Progress;
 use super::membership::roster::Roster;
 use super::membership::{change, divergence, pings};
 use super::proposal_queue::{ProposalBatches, ProposalQueue};
@@ -117,6 +118,7 @@ async fn open_and_spawn(
         roster: Roster::new(config.peers.clone()),
         contacts: Contacts::new(),
         digests: DigestLog::default(),
+        progress: Progress::default(),
         leadership: Leadership::new(Instant::now()),
         proposals,
         leader_checks,
@@ -174,6 +176,7 @@ fn spawn_tasks(
     tasks.spawn(duties::run_joining(Arc::clone(voter)).boxed());
     tasks.spawn(duties::run_rate_sampler(Arc::clone(voter)).boxed());
     tasks.spawn(pings::run_pings(Arc::clone(voter)).boxed());
+    tasks.spawn(pings::run_progress_samples(Arc::clone(voter)).boxed());
     tasks.spawn(change::run_promotion(Arc::clone(voter)).boxed());
     tasks.spawn(divergence::run_digests(Arc::clone(voter)).boxed());
     if let Some(reason) = voter.directory.halt_reason() {

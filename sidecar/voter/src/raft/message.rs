@@ -132,6 +132,10 @@ pub(crate) enum Request {
         configuration: Configuration,
         deadline_ms: u64,
     },
+    /// The leader compares itself with a follower. Only for voters that read metadata layout 8.
+    Probe {
+        padding: String,
+    },
 }
 
 /// The response to a [`Request`].
@@ -148,6 +152,11 @@ pub(crate) enum Response {
     Follows(Option<Vote<RaftId>>),
     WouldVote(bool),
     Inquire(PeerReport, Box<PingDetails>),
+    /// The number of nodes that report to this voter, and the padding of the request.
+    Probe {
+        nodes: usize,
+        padding: String,
+    },
 }
 
 /// The caller-specific part of the response to a ping.

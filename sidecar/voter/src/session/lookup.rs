@@ -14,7 +14,9 @@ use palisade_sidecar_metadata::wire::session::health::{
 use palisade_sidecar_metadata::wire::session::{
     Lookup, LookupAnswer, MetadataPoint, PartitionOwner, StreamOwners,
 };
-use palisade_sidecar_metadata::wire::version::{VERSION_11, VERSION_12, VERSION_13, Versioned};
+use palisade_sidecar_metadata::wire::version::{
+    VERSION_10, VERSION_11, VERSION_12, VERSION_13, Versioned,
+};
 use palisade_sidecar_metadata::wire::{WireError, decode_as, encode_as};
 
 use super::server::SessionContext;
@@ -52,8 +54,9 @@ async fn answer(
 ) -> Result<(), WireError> {
     let frame = within(IDLE_TIMEOUT, read_frame(stream, REPORT_BYTES_MAX)).await?;
     let frame = frame.ok_or(WireError::Closed)?;
-    // A halted voter's metadata may differ from the cluster's.
-    if context.role.halted().is_some() {
+    // The node then asks another voter. A stalled voter still takes health reports.
+    let is_report = frame.first() == Some(&VERSION_10);
+    if context.role.halted().is_some() || (context.role.is_outdated() && !is_report) {
         return Err(WireError::Closed);
     }
     if let Some(node) = hello.node {

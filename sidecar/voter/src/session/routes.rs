@@ -71,8 +71,7 @@ async fn set_labels(context: &SessionContext, change: LabelChange) -> LabelAnswe
 /// Sends the whole table and then its changes, until the connection ends.
 async fn feed(context: &SessionContext, stream: &mut net::stream::Stream) -> Result<(), WireError> {
     let (mut applied, mut sent) = (context.role.applied(), Arc::new(View::default()));
-    // A halted voter's metadata may differ from the cluster's.
-    while context.role.halted().is_none() {
+    while !context.role.is_outdated() {
         applied.borrow_and_update();
         let (view, began) = (context.role.view(), Instant::now());
         for updates in updates(&sent, &view).chunks(UPDATES_PER_MESSAGE_MAX) {

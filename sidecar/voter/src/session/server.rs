@@ -34,7 +34,7 @@ use super::{accept, election_driver, stamps};
 use crate::controller::{
     Elector, ElectorRules, LeaseRules, LeaseTable, Reading, ReplicaHealth, Run, is_stray,
 };
-use crate::member::MetadataRole;
+use crate::member::{MetadataRole, fitness};
 use crate::side_runtime::SideRuntime;
 
 /// Changes that commit within this time after a push are batched into the next push.
@@ -184,6 +184,7 @@ impl SessionServer {
         let mut tasks = JoinSet::new();
         tasks.spawn(accept::run(context.clone(), connections, stopped.clone()).boxed());
         tasks.spawn(watch_leases(context.clone(), stopped.clone()).boxed());
+        tasks.spawn(watch_fitness(context.clone(), stopped.clone()).boxed());
         tasks.spawn_on(
             election_driver::run(context.clone(), stopped.clone()).boxed(),
             side.handle(),
@@ -508,6 +509,13 @@ async fn watch_leases(context: Arc<SessionContext>, mut stopped: watch::Receiver
             tracing::warn!(node, incarnation = run.incarnation, "a node is silent");
         }
         declare_gone(&context).await;
+    }
+}
+
+async fn watch_fitness(context: Arc<SessionContext>, mut stopped: watch::Receiver<bool>) {
+    tokio::select! {
+        () = fitness::run(&context.role, || context.leases().renewing(Reading::now())) => {}
+        () = raised(&mut stopped) => {}
     }
 }
 

@@ -37,6 +37,9 @@ impl VoterContext {
                 );
             }
         }
+        let members = self.members();
+        let names = members.voters().into_iter().map(|member| member.name.as_str());
+        findings.extend(names.filter(|name| self.progress.is_stalled(name)).map(stalled));
         let is_led = self.quorum().is_held() && self.leader().is_some();
         if is_led && !self.drill.is_active() && !self.has_admitted_recently() {
             let what =
@@ -54,6 +57,11 @@ impl MetadataRole {
     #[doc(hidden)]
     pub fn halted(&self) -> Option<&str> {
         self.voter.directory.halt_reason()
+    }
+
+    /// Returns whether this voter's metadata has stopped following the cluster's.
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.halted().is_some() || self.voter.progress.is_stalled(self.name())
     }
 
     /// Counts the members that answer but have diverged from this voter or lost entries.
@@ -77,6 +85,14 @@ fn halted(name: &str, reason: &str) -> Finding {
         format!("voter {name} has stopped voting permanently: {reason}"),
         advice,
     )
+}
+
+fn stalled(name: &str) -> Finding {
+    let what = format!(
+        "voter {name} answers, but applies no changes: its disk hangs, or the leader's entries do \
+         not reach it"
+    );
+    finding("voter_stalled", what, "check its disk and its network, and stop no other voter")
 }
 
 fn differing(own: &str, other: &str, index: u64) -> Finding {

@@ -2,6 +2,7 @@
 
 pub(super) mod check_queue;
 pub(super) mod duties;
+pub(crate) mod fitness;
 pub(super) mod leader_check;
 pub(super) mod pre_vote;
 pub(super) mod state;

@@ -8,5 +8,6 @@ pub(super) mod handshake;
 pub(super) mod liveness;
 pub(super) mod members;
 pub(super) mod pings;
+pub(super) mod progress;
 pub(super) mod roster;
 pub(super) mod safety;

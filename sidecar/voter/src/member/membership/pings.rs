@@ -12,6 +12,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::contacts::Pong;
+use super::progress::SAMPLES;
 use crate::member::context::VoterContext;
 use crate::member::diagnostics::host_info;
 use crate::raft::{CallError, Connection, HelloRefusal, Member};
@@ -53,6 +54,19 @@ pub(crate) async fn run_pings(voter: Arc<VoterContext>) {
                 return;
             }
         }
+    }
+}
+
+/// Samples the applied indexes from the pings. Without a leader, no voter is expected to advance.
+pub(crate) async fn run_progress_samples(voter: Arc<VoterContext>) {
+    let timings = voter.config.timings;
+    loop {
+        sleep(timings.unresponsive() / SAMPLES).await;
+        let live =
+            voter.contacts.all().into_iter().filter(|(_, it)| it.is_live(timings.voter_silent));
+        let mut applied: Vec<_> = live.map(|(name, it)| (name, it.report.applied_index)).collect();
+        applied.push((voter.name().to_owned(), voter.node.view().index));
+        voter.progress.sample(if voter.leader().is_some() { applied } else { Vec::new() });
     }
 }
 
