@@ -143,6 +143,18 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} partitions lack a replica. `palisade partition list` shows which."
+      - alert: PalisadeStreamsAtRisk
+        expr: max by (job, cluster) (palisade_streams_at_risk{failure="host"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "One more failure can stop {{ $value }} streams. `palisade status` names them."
+      - alert: PalisadeNodeUnreachable
+        expr: max by (job, cluster, node) (palisade_node_unreachable) == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.node }} runs, but other nodes cannot reach its data port."
       - alert: PalisadeReplicaLags
         expr: max by (job, cluster, node) (palisade_replica_lag_seconds) > 30
         for: 2m

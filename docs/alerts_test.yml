@@ -272,6 +272,23 @@ tests:
         exp_samples:
           - labels: '{alertname="PalisadeRecordsKeptAside", job="a"}'
             value: 1
+  - name: a node is unreachable, so one more failure stops a stream
+    interval: 1m
+    input_series:
+      - series: 'palisade_majority_held{job="a", instance="v1"}'
+        values: "1x30"
+      - series: 'palisade_node_unreachable{job="a", instance="v1", node="n1"}'
+        values: "1x30"
+      - series: 'palisade_streams_at_risk{job="a", instance="v1", failure="host"}'
+        values: "1x30"
+    promql_expr_test:
+      - expr: count by (alertname, job, cluster, node) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - labels: '{alertname="PalisadeNodeUnreachable", job="a", node="n1"}'
+            value: 1
+          - labels: '{alertname="PalisadeStreamsAtRisk", job="a"}'
+            value: 1
   - name: two certificates expire, and the files of a third are unusable
     interval: 1m
     input_series:

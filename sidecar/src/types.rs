@@ -12,8 +12,8 @@
 #[doc(inline)]
 pub use palisade_sidecar_metadata::state::{
     Duty, FailedCopies, FailedCopy, GROUPS_SUFFIX, KAFKA_GROUPS_STREAM, Kept, KeptBecause,
-    LABEL_BYTES_MAX, OperationId, Policy, Progress, QueueConfig, Reason, Refusal, ReplicaFault,
-    Stage, StreamKind,
+    LABEL_BYTES_MAX, Location, OperationId, Policy, Progress, QueueConfig, Reason, Refusal,
+    ReplicaFault, Stage, StreamKind,
 };
 #[doc(inline)]
 pub use palisade_sidecar_metadata::status::node::{
@@ -32,7 +32,7 @@ pub use palisade_sidecar_metadata::wire::{
     session::MetadataPoint,
 };
 #[doc(inline)]
-pub use palisade_sidecar_voter::member::{ReplicaState, ReplicaStatus};
+pub use palisade_sidecar_voter::member::{ReplicaState, ReplicaStatus, Tolerance};
 
 #[doc(hidden)]
 pub use crate::compat::state::CopyFault;

@@ -3,6 +3,7 @@
 //! It makes one pass over the addresses and never retries. A refusal for lack of a majority is
 //! returned once the other addresses have been tried.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -22,7 +23,7 @@ use super::error::AdminError;
 use super::http::{Failure, Reply, SNAPSHOT_PATH, read, send_request};
 use super::messages::{
     AdminAnswer, CanStop, ClusterStatus, ConfigEntry, CreateStreamRequest, DrillAnswer, NodeEntry,
-    OperationEntry, PartitionEntry, PartitionHealth, StatusReport, StreamEntry,
+    OperationEntry, PartitionEntry, PartitionHealth, StatusReport, StreamEntry, StreamHealth,
 };
 use super::source::Page;
 use super::users::{USERS_PATH, UserEntry, UserRequest};
@@ -191,6 +192,37 @@ impl AdminClient {
         deadline: Duration,
     ) -> Result<Option<StreamEntry>, AdminError> {
         found(self.get_json(&format!("/v1/streams/{}", escape(name)), deadline).await)
+    }
+
+    /// Like [`stream`](AdminClient::stream), with the failures that the stream survives.
+    ///
+    /// # Errors
+    ///
+    /// As [`status`](AdminClient::status).
+    pub async fn stream_health(
+        &self,
+        name: &str,
+        deadline: Duration,
+    ) -> Result<Option<StreamHealth>, AdminError> {
+        found(self.get_json(&format!("/v1/streams/{}", escape(name)), deadline).await)
+    }
+
+    /// Returns the names of the nodes on each named host.
+    ///
+    /// # Errors
+    ///
+    /// As [`status`](AdminClient::status).
+    pub async fn hosts(
+        &self,
+        deadline: Duration,
+    ) -> Result<BTreeMap<String, Vec<String>>, AdminError> {
+        match self.get_json("/v1/hosts", deadline).await {
+            // An earlier release has neither the route nor hosts.
+            Err(AdminError::Refused { answer, .. }) if matches!(&*answer, AdminAnswer::Refused { reason, .. } if reason == "not_found") => {
+                Ok(BTreeMap::new())
+            }
+            hosts => hosts,
+        }
     }
 
     /// Returns the outcome of an operation, or `None` if the answering process does not know it.

@@ -12,7 +12,7 @@ use palisade_sidecar_metadata::state::{
 use palisade_sidecar_metadata::status::{
     Answer, Load, Majority, Membership, PolicyShape, QuorumStatus, VoterStatus,
 };
-use palisade_sidecar_voter::member::ReplicaStatus;
+use palisade_sidecar_voter::member::{ReplicaStatus, Tolerance};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -250,6 +250,22 @@ pub struct ClusterStatus {
     /// The queues and the consumer groups. A node lists only those that it hosts.
     #[serde(flatten)]
     pub consumers: palisade_sidecar_metadata::status::Consumers,
+    /// The failures that the weakest 1,000 streams survive. Empty if no voter can be asked.
+    #[serde(default)]
+    pub survives: Vec<Tolerance>,
+}
+
+/// All keys of `GET /v1/streams/NAME`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StreamHealth {
+    /// The stream's settings.
+    #[serde(flatten)]
+    pub entry: StreamEntry,
+    /// The fewest replicas with which the stream continues, if that is below its ack quorum.
+    pub min_replicas: Option<u8>,
+    /// The failures that the stream survives, unless the voter's release does not report them.
+    pub survives: Option<Tolerance>,
 }
 
 /// One node of `GET /v1/nodes`.

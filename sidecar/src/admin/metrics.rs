@@ -6,7 +6,7 @@ use std::fmt::{Display, Write as _};
 use palisade_sidecar_metadata::security::Tls;
 use palisade_sidecar_metadata::status::{Consumers, GroupSummary, Job, PolicyShape};
 use palisade_sidecar_metadata::wire::consumers::QueueCounts;
-use palisade_sidecar_voter::member::MetadataRole;
+use palisade_sidecar_voter::member::{MetadataRole, Tolerance};
 
 use super::messages::StatusReport;
 use super::source::{Readiness, Ready};
@@ -213,6 +213,17 @@ pub(super) fn of_health(role: &MetadataRole, text: &mut MetricsText) {
     let help =
         "Partitions with a replica that is unreachable, failed, stalled or persistently behind";
     text.gauge("partitions_under_replicated", help, health.under_replicated());
+    let replicated = health.tolerances(view.streams().filter(|stream| stream.replicas > 1));
+    let at_risk = |kind: &str, survives: fn(&Tolerance) -> usize| {
+        (kind.to_owned(), replicated.iter().filter(|it| survives(it) == 0).count())
+    };
+    let at_risk = [
+        at_risk("node", |it| it.nodes),
+        at_risk("host", |it| it.hosts),
+        at_risk("rack", |it| it.racks),
+    ];
+    let help = "Replicated streams that one more failure of this kind can stop";
+    text.gauges("streams_at_risk", help, "failure", at_risk);
     // On a voter that is still replaying its log, this value would rise as if losses were being
     // accepted now.
     if role.quorum_status().majority.held {

@@ -28,7 +28,7 @@ pub use error::AdminError;
 pub use messages::{
     AdminAnswer, CanStop, ClusterStatus, ConfigEntry, CreateStreamRequest, DrillAnswer,
     ElectionEntry, LatestElection, NodeEntry, OperationEntry, PartitionEntry, PartitionHealth,
-    StatusReport, StreamEntry,
+    StatusReport, StreamEntry, StreamHealth,
 };
 #[doc(hidden)]
 pub use metrics::{MetricKind, MetricsText, seconds};

@@ -1,22 +1,23 @@
 //! The `GET` routes of the admin API. They return this process's local view, which may be stale.
 
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::{BTreeMap, BinaryHeap};
+use std::time::Duration;
 
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Path, Query, Request, State};
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{Html, IntoResponse, Json, Response};
-use palisade_sidecar_metadata::state::{OperationId, Refusal, View};
+use palisade_sidecar_metadata::state::{Duty, OperationId, Refusal, View};
 use palisade_sidecar_metadata::status::node::NodeStatus;
-use palisade_sidecar_voter::member::{ClusterHealth, MetadataRole};
+use palisade_sidecar_voter::member::{ClusterHealth, MetadataRole, Tolerance};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::messages::{
     ClusterStatus, ConfigEntry, LatestElection, OperationEntry, PartitionEntry, PartitionHealth,
-    StreamEntry,
+    StreamEntry, StreamHealth,
 };
 use super::metrics::{self, MetricsText};
 use super::server::{Source, bad_request, problem};
@@ -26,6 +27,10 @@ use super::source::{AGE_HEADER, Ready};
 const ELECTIONS_LISTED_MAX: usize = 20;
 /// The most partitions in one response.
 const PARTITIONS_LISTED_MAX: usize = 10_000;
+const TOLERANCES_LISTED_MAX: usize = 1_000;
+pub(super) const SURVIVES_PATH: &str = "/v1/survives";
+/// A node's status must not depend on the voters, so it waits only briefly for their part.
+const VOTER_WAIT: Duration = Duration::from_millis(200);
 
 /// The status page is self-contained, and may not load anything from other origins.
 const PAGE_POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; \
@@ -37,8 +42,43 @@ pub(super) async fn page() -> impl IntoResponse {
 }
 
 pub(super) async fn status(State(source): State<Source>) -> Response {
-    Json(ClusterStatus { report: source.status(), consumers: source.consumers().worst() })
-        .into_response()
+    let (report, consumers) = (source.status(), source.consumers().worst());
+    let survives = match weakest_streams(&source) {
+        Some(survives) => survives,
+        None => weakest_streams_by_voter(&source).await.unwrap_or_default(),
+    };
+    Json(ClusterStatus { report, consumers, survives }).into_response()
+}
+
+pub(super) async fn list_tolerances(State(source): State<Source>) -> Response {
+    weakest_streams(&source).map_or_else(no_metadata, |it| Json(it).into_response())
+}
+
+fn weakest_streams(source: &Source) -> Option<Vec<Tolerance>> {
+    let health = source.view().and(source.role())?.health();
+    let mut all = health.tolerances(health.view().streams());
+    all.truncate(TOLERANCES_LISTED_MAX);
+    Some(all)
+}
+
+async fn weakest_streams_by_voter(source: &Source) -> Option<Vec<Tolerance>> {
+    let page = tokio::time::timeout(VOTER_WAIT, source.elsewhere(SURVIVES_PATH.to_owned()))
+        .await
+        .ok()??;
+    // A voter of an earlier release answers with a refusal.
+    serde_json::from_slice(&page.body).ok()
+}
+
+pub(super) async fn list_hosts(State(source): State<Source>) -> Response {
+    listed(&source, |view| {
+        let mut hosts = BTreeMap::<String, Vec<String>>::new();
+        for node in view.nodes().filter(|node| node.duty != Duty::Retired) {
+            if let Some(host) = view.host(node.id).filter(|host| !host.is_empty()) {
+                hosts.entry(host.to_owned()).or_default().push(node.name.clone());
+            }
+        }
+        hosts
+    })
 }
 
 pub(super) async fn list_streams(State(source): State<Source>) -> Response {
@@ -128,7 +168,11 @@ pub(super) async fn list_elections(State(source): State<Source>) -> Response {
 pub(super) async fn stream(State(source): State<Source>, Path(name): Path<String>) -> Response {
     let Some(view) = source.view() else { return no_metadata() };
     match view.stream_by_name(&name) {
-        Some(stream) => Json(StreamEntry::from(stream)).into_response(),
+        Some(stream) => {
+            let survives = source.role().and_then(|role| role.health().tolerances([stream]).pop());
+            let min_replicas = view.min_replicas(stream.uuid);
+            Json(StreamHealth { entry: stream.into(), min_replicas, survives }).into_response()
+        }
         None => {
             let message = Refusal::StreamNotFound {
                 name: palisade_sidecar_metadata::state::name::shorten(&name),

@@ -114,6 +114,8 @@ fn router(source: Source, bound: SocketAddr) -> Router {
         .route("/v1/drill", post(voter_routes::drill))
         .route("/v1/snapshot", get(voter_routes::snapshot))
         .route("/v1/nodes", get(queries::list_nodes))
+        .route("/v1/hosts", get(queries::list_hosts))
+        .route(queries::SURVIVES_PATH, get(queries::list_tolerances))
         .route("/v1/partitions", get(queries::list_partitions))
         .route("/v1/elections", get(queries::list_elections))
         .route("/v1/config", get(queries::list_config))

@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use palisade_engine_format::order::{CollectTree as _, IndirectSort as _};
 use palisade_sidecar_metadata::state::{
-    NodeId, Partition, PartitionId, Policy, Refusal, View, name,
+    Node, NodeId, Partition, PartitionId, Policy, Refusal, View, name,
 };
 use palisade_sidecar_metadata::status::{
-    MajorityView, QuorumStatus, describe_impact, partitions_of,
+    MajorityView, QuorumStatus, VoterStatus, describe_impact, partitions_of,
 };
 use serde::{Deserialize, Serialize};
 
-use crate::member::{ClusterHealth, ReplicaState, VoterState, VoterStates};
+use crate::member::{ClusterHealth, ReplicaState, VoterState, VoterStates, replicas_needed};
 
 /// The maximum age of metadata from which conclusions are drawn.
 const AGE_MS_MAX: u64 = 5000;
@@ -100,23 +100,24 @@ fn explain_by(
     lost: &[String],
     is_sound: impl Fn(PartitionId, &Partition, NodeId) -> bool,
 ) -> Result<Outlook, Refusal> {
-    let is_lost = |name: &str| lost.iter().any(|lost| lost == name);
     for name in lost {
         let is_voter = quorum.voters.iter().any(|voter| voter.name == *name);
-        if !is_voter && view.node_by_name(name).is_none() {
+        if !is_voter && nodes_named(view, name).next().is_none() {
             return Err(Refusal::NodeNotFound { name: name::shorten(name) });
         }
     }
+    let is_lost = |voter| lost.iter().any(|name| is_voter_named(view, voter, name));
     let voters = quorum.voters.iter().filter(|voter| !voter.learner);
-    let live = voters.filter(|voter| voter.live && !is_lost(&voter.name)).count();
+    let live = voters.filter(|voter| voter.live && !is_lost(*voter)).count();
     let needed = quorum.majority.needed;
     let majority_held = live >= needed;
     let nodes_lost: BTreeSet<NodeId> =
-        view.nodes().filter(|node| is_lost(&node.name)).map(|node| node.id).collect_tree();
+        lost.iter().flat_map(|name| nodes_named(view, name)).map(|node| node.id).collect_tree();
     let mut fates: BTreeMap<uuid::Uuid, BTreeMap<Fate, u32>> = BTreeMap::new();
     for (id, stream, partition) in view.partitions() {
         let serves = |node| is_sound(id, partition, node) && !nodes_lost.contains(&node);
-        let fate = fate(partition, stream.policy, serves, majority_held);
+        let needed = replicas_needed(view, id, stream, partition);
+        let fate = fate(partition, needed, stream.policy, serves, majority_held);
         *fates.entry(id.stream).or_default().entry(fate).or_default() += 1;
     }
     let streams = view.streams().map(|stream| StreamOutlook {
@@ -171,6 +172,7 @@ fn describe_effects(
 /// `serves` says whether a node's replica is available.
 fn fate(
     partition: &Partition,
+    needed: usize,
     policy: Policy,
     serves: impl Fn(NodeId) -> bool,
     majority_held: bool,
@@ -180,15 +182,18 @@ fn fate(
     let acknowledge = usize::from(partition.descriptor.ack_quorum);
     if partition.owner().is_some_and(&serves) {
         return match (live >= acknowledge, majority_held, policy) {
+            (false, true, _) if live >= needed => Fate::GoesOn,
             (false, _, _) => Fate::Stops,
             (true, false, Policy::FailClosed) => Fate::UntilLeaseEnds,
             (true, _, _) => Fate::GoesOn,
         };
     }
-    match (live >= partition.replicas_to_elect(), majority_held, policy) {
+    match (live >= needed, majority_held, policy) {
         (false, _, _) => Fate::Stops,
         (true, true, _) => Fate::Moves,
-        (true, false, Policy::SelfElect) => Fate::ElectsItself,
+        (true, false, Policy::SelfElect) if live >= partition.replicas_to_elect() => {
+            Fate::ElectsItself
+        }
         (true, false, _) => Fate::Waits,
     }
 }
@@ -255,9 +260,9 @@ pub fn can_stop_now(
 
 /// Checks that the name is known and the metadata current, and that a voter of that name may stop.
 fn may_stop_voter(view: &View, quorum: &QuorumStatus, name: &str) -> Result<(), Refusal> {
-    let node = view.node_by_name(name);
-    let is_voter = quorum.voters.iter().any(|voter| voter.name == name && !voter.learner);
-    if node.is_none() && !is_voter {
+    let mut voters =
+        quorum.voters.iter().filter(|it| !it.learner && is_voter_named(view, it, name)).peekable();
+    if nodes_named(view, name).next().is_none() && voters.peek().is_none() {
         return Err(Refusal::NodeNotFound { name: name::shorten(name) });
     }
     if !quorum.majority.held {
@@ -269,21 +274,38 @@ fn may_stop_voter(view: &View, quorum: &QuorumStatus, name: &str) -> Result<(), 
             format!("what would continue: this voter's metadata is {} ms old", quorum.age_ms);
         return Err(Refusal::CannotKnow { what });
     }
-    if is_voter {
-        voter_states(quorum).may_stop(name)?;
+    let mut states = voter_states(quorum);
+    for voter in voters {
+        states.may_stop(&voter.name)?;
+        states.0.iter_mut().filter(|it| it.name == voter.name).for_each(|it| it.live = Some(false));
     }
     Ok(())
 }
 
 fn voter_states(quorum: &QuorumStatus) -> VoterStates {
     let voters = quorum.voters.iter().filter(|voter| !voter.learner);
-    let voter = |voter: &palisade_sidecar_metadata::status::VoterStatus| VoterState {
+    let voter = |voter: &VoterStatus| VoterState {
         name: voter.name.clone(),
         live: (voter.live || voter.last_contact_ms.is_some()).then_some(voter.live),
         applied_index: voter.applied_index,
         in_maintenance: voter.in_maintenance,
     };
     VoterStates(voters.map(voter).collect())
+}
+
+/// Returns the node with this name, or else the nodes of the host with this name.
+fn nodes_named<'v>(view: &'v View, name: &'v str) -> impl Iterator<Item = &'v Node> {
+    let is_host = view.node_by_name(name).is_none() && !name.is_empty();
+    view.nodes().filter(move |it| it.name == name || (is_host && view.host(it.id) == Some(name)))
+}
+
+/// A voter is on a host if it has the name of the host or of one of its nodes, or if the host is its
+/// failure domain.
+fn is_voter_named(view: &View, voter: &VoterStatus, name: &str) -> bool {
+    let is_beside = |node: &Node| {
+        node.name == voter.name || (node.name != name && voter.failure_domain == name)
+    };
+    voter.name == name || nodes_named(view, name).any(is_beside)
 }
 
 /// A node may stop if each of its partitions can continue or fail over with in-sync replicas.
@@ -333,14 +355,14 @@ fn first_stopped<'v>(
     name: &str,
     counted_on: impl Fn(PartitionId, &Partition, NodeId) -> bool,
 ) -> Option<Stopped<'v>> {
-    let stopping = view.node_by_name(name)?.id;
+    let stopping: BTreeSet<_> = nodes_named(view, name).map(|node| node.id).collect_tree();
     let mut stopped = view.partitions().filter(|(id, stream, partition)| {
         let serves = |node| view.serves(node, *id);
-        let will_serve = |node| node != stopping && counted_on(*id, partition, node);
-        partition.has_replica(stopping)
-            && serves(stopping)
-            && fate(partition, stream.policy, serves, true) != Fate::Stops
-            && fate(partition, stream.policy, will_serve, true) == Fate::Stops
+        let will_serve = |node| !stopping.contains(&node) && counted_on(*id, partition, node);
+        let needed = replicas_needed(view, *id, stream, partition);
+        stopping.iter().any(|node| partition.has_replica(*node) && serves(*node))
+            && fate(partition, needed, stream.policy, serves, true) != Fate::Stops
+            && fate(partition, needed, stream.policy, will_serve, true) == Fate::Stops
     });
     let (id, stream, partition) = stopped.next()?;
     let name = format!("{}/{}", stream.name, id.index);
@@ -418,8 +440,8 @@ mod tests {
             let gone: BTreeSet<_> = gone.into_iter().map(NodeId).collect();
             let serves = |node| !gone.contains(&node);
             for (policy, (held, lost)) in policies.into_iter().zip(expected) {
-                assert_eq!(fate(partition, policy, serves, true), held, "{policy:?} {gone:?}");
-                assert_eq!(fate(partition, policy, serves, false), lost, "{policy:?} {gone:?}");
+                assert_eq!(fate(partition, 2, policy, serves, true), held, "{policy:?} {gone:?}");
+                assert_eq!(fate(partition, 2, policy, serves, false), lost, "{policy:?} {gone:?}");
             }
         }
     }

@@ -21,6 +21,7 @@ mod recover;
 mod status;
 mod status_page;
 mod stream;
+mod tolerance_page;
 mod user;
 mod voter;
 mod watch_page;

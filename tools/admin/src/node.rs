@@ -5,12 +5,12 @@ use std::io::{Write as _, stdout};
 use comfy_table::Table;
 use comfy_table::presets::UTF8_FULL_CONDENSED;
 use palisade_cli::{AdminArgs, NodeAdminCommand, NodeDutyArgs, NodeShowArgs};
-use palisade_process::outcome::Outcome;
-use palisade_sidecar::admin::{AdminChange, NodeEntry};
+use palisade_process::outcome::{Outcome, UsageError};
+use palisade_sidecar::admin::{AdminAnswer, AdminChange, NodeEntry};
 use palisade_sidecar::state::Duty;
 
 use super::status_page::kept;
-use super::{api_name, classify, not_found, show, submit_and_print};
+use super::{api_name, classify, not_found, print_answer, show, submit};
 
 pub(crate) async fn run(command: &NodeAdminCommand, json: bool) -> anyhow::Result<Outcome> {
     match command {
@@ -37,12 +37,38 @@ async fn show_one(args: &NodeShowArgs, json: bool) -> anyhow::Result<Outcome> {
     show(&node, json, |node| table(std::slice::from_ref(node)))
 }
 
+/// Sets the duty of a node, or else of every node on the host with that name.
 async fn set_duty(args: &NodeDutyArgs, duty: Duty, json: bool) -> anyhow::Result<Outcome> {
-    let (node, expected_version) = (args.name.clone(), args.expected_version);
+    let answer = submit_duty(&args.name, args, duty).await?;
+    let admin = &args.change.admin;
+    let on_host = match answer.is_not_found() {
+        true => admin.client()?.hosts(admin.deadline).await.map_err(classify)?.remove(&args.name),
+        false => None,
+    };
+    let Some(nodes) = on_host else { return print_duty(&answer, &args.name, duty, json) };
+    if args.expected_version.is_some() || args.change.operation_id.is_some() {
+        let text = "--expected-version and --operation-id need the name of a node, not of a host";
+        return Err(UsageError(text.to_owned()).into());
+    }
+    for node in nodes {
+        match print_duty(&submit_duty(&node, args, duty).await?, &node, duty, json)? {
+            Outcome::Done => {}
+            failed => return Ok(failed),
+        }
+    }
+    Ok(Outcome::Done)
+}
+
+async fn submit_duty(node: &str, args: &NodeDutyArgs, duty: Duty) -> anyhow::Result<AdminAnswer> {
+    let (node, expected_version) = (node.to_owned(), args.expected_version);
     let change = AdminChange::SetDuty { node, duty, expected_version };
-    let outcome = submit_and_print(change, &args.change, json).await?;
-    if outcome == Outcome::Done && !json && !args.change.dry_run {
-        writeln!(stdout(), "  {}", describe_duty(&args.name, duty))?;
+    submit(change, &args.change).await
+}
+
+fn print_duty(answer: &AdminAnswer, node: &str, duty: Duty, json: bool) -> anyhow::Result<Outcome> {
+    let outcome = print_answer(answer, json)?;
+    if !json && matches!(answer, AdminAnswer::Admitted { dry_run: false, .. }) {
+        writeln!(stdout(), "  {}", describe_duty(node, duty))?;
     }
     Ok(outcome)
 }

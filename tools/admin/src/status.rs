@@ -13,6 +13,7 @@ use super::consumers_page::consumers_page;
 use super::status_page::page;
 use super::watch_page::{WatchPage, redraw};
 use super::{classify, show, terminal_size};
+use crate::tolerance_page::tolerance_page;
 
 /// The refresh interval of `--watch`.
 const WATCH_EVERY: Duration = Duration::from_secs(1);
@@ -96,7 +97,9 @@ fn write(text: &str) -> std::io::Result<()> {
 }
 
 fn whole_page(status: &ClusterStatus, is_terminal: bool) -> String {
-    page(&status.report, is_terminal) + &consumers_page(&status.consumers)
+    page(&status.report, is_terminal)
+        + &tolerance_page(&status.survives)
+        + &consumers_page(&status.consumers)
 }
 
 fn line(status: &ClusterStatus) -> anyhow::Result<String> {

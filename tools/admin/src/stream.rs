@@ -13,7 +13,7 @@ use palisade_process::outcome::{Outcome, UsageError};
 use palisade_process::quantities::counted;
 use palisade_sidecar::admin::{
     AdminChange, ConfigureRequest, CreateQueueRequest, CreateStreamRequest, PartitionEntry,
-    StreamEntry,
+    StreamHealth,
 };
 use palisade_sidecar::state::{OperationId, QueueConfig, StreamKind};
 use serde::de::IntoDeserializer;
@@ -21,6 +21,7 @@ use serde::de::value::{Error as ValueError, StrDeserializer};
 use serde::{Deserialize, Serialize};
 
 use super::{api_name, classify, not_found, print_answer, show, submit_and_print};
+use crate::tolerance_page;
 
 pub(crate) async fn run(command: &StreamCommand, json: bool) -> anyhow::Result<Outcome> {
     match command {
@@ -122,21 +123,24 @@ async fn list(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {
 #[derive(Debug, Serialize)]
 struct StreamDetails {
     #[serde(flatten)]
-    stream: StreamEntry,
+    stream: StreamHealth,
     owners: Vec<PartitionEntry>,
 }
 
 async fn show_one(args: &StreamShowArgs, json: bool) -> anyhow::Result<Outcome> {
     let client = args.admin.client()?;
     let deadline = args.admin.deadline / 2;
-    let stream = client.stream(&args.name, deadline).await.map_err(classify)?;
+    let stream = client.stream_health(&args.name, deadline).await.map_err(classify)?;
     let stream = stream.ok_or_else(|| not_found("stream", &args.name))?;
     let owners = client.partitions(Some(&args.name), deadline).await.map_err(classify)?;
     show(&StreamDetails { stream, owners }, json, text_of)
 }
 
 fn text_of(details: &StreamDetails) -> String {
-    let stream = &details.stream;
+    let StreamHealth { entry: stream, min_replicas, survives, .. } = &details.stream;
+    let fewer =
+        min_replicas.map_or_else(String::new, |min| format!(", or by {min} after failures"));
+    let survives = survives.as_ref().map_or_else(|| "unknown".to_owned(), tolerance_page::describe);
     let bytes = |bytes, none: &str| match bytes {
         0 => none.to_owned(),
         bytes => format!("{bytes} bytes"),
@@ -149,7 +153,8 @@ fn text_of(details: &StreamDetails) -> String {
         format!("stream {} ({}), version {}", stream.name, api_name(&stream.kind), stream.version),
         format!("  uuid        {}", stream.uuid),
         format!("  partitions  {}", stream.partitions),
-        format!("  replicas    {}, acknowledged by {}", stream.replicas, stream.ack_quorum),
+        format!("  replicas    {}, acknowledged by {}{fewer}", stream.replicas, stream.ack_quorum),
+        format!("  survives    {survives}"),
         format!("  policy      {}", api_name(&stream.policy)),
         format!("  segments    {}", bytes(stream.segment_bytes, "of the default size")),
         format!("  keeps       {}, {age}", bytes(stream.retention_bytes, "any size")),

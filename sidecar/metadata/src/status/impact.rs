@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::state::{NodeId, Partition, PartitionId, Policy, View};
+use crate::state::{NodeId, Partition, PartitionId, Policy, Stream, View};
 
 /// The number of streams per policy that are listed by name. The rest are only counted.
 const NAMES_MAX: usize = 3;
@@ -55,52 +55,91 @@ impl PolicyShape {
         serves: impl Fn(PartitionId, &Partition, NodeId) -> bool,
         has_restarted: impl Fn(NodeId) -> bool,
     ) -> Vec<PolicyShape> {
-        let policies = [Policy::FailClosed, Policy::ServeSettled, Policy::SelfElect];
-        let shapes =
-            policies.map(|policy| PolicyShape::of(view, policy, heard, &serves, &has_restarted));
-        shapes.into_iter().filter(|shape| shape.streams > 0).collect()
+        PolicyShape::count_by_state(view, heard, serves, has_restarted).0
+    }
+
+    /// Like [`count`](Self::count). Also returns the same counts with one entry for each policy and
+    /// state, which names only the streams that have partitions in that state.
+    #[doc(hidden)]
+    pub fn count_by_state(
+        view: &View,
+        heard: Option<&BTreeMap<NodeId, u64>>,
+        serves: impl Fn(PartitionId, &Partition, NodeId) -> bool,
+        has_restarted: impl Fn(NodeId) -> bool,
+    ) -> (Vec<PolicyShape>, Vec<PolicyShape>) {
+        let (mut by_policy, mut by_state) = (Vec::new(), Vec::new());
+        for policy in [Policy::FailClosed, Policy::ServeSettled, Policy::SelfElect] {
+            let empty = || PolicyShape::empty(policy);
+            let (mut all, mut states) = (empty(), [empty(), empty(), empty()]);
+            for stream in view.streams().filter(|stream| stream.policy == policy) {
+                let own = PolicyShape::of(stream, heard, &serves, &has_restarted);
+                let PolicyShape { partitions, replaceable, without_quorum, without_owner, .. } =
+                    own;
+                all.add(&stream.name, &own);
+                states[0].add(&stream.name, &PolicyShape { partitions, replaceable, ..empty() });
+                states[1].add(&stream.name, &PolicyShape { without_quorum, ..empty() });
+                states[2].add(&stream.name, &PolicyShape { without_owner, ..empty() });
+            }
+            by_policy.extend(Some(all).filter(|shape| shape.streams > 0));
+            by_state.extend(states.into_iter().filter(|shape| shape.streams > 0));
+        }
+        (by_policy, by_state)
+    }
+
+    fn empty(policy: Policy) -> PolicyShape {
+        PolicyShape {
+            policy,
+            streams: 0,
+            names: Vec::new(),
+            partitions: 0,
+            without_quorum: 0,
+            without_owner: 0,
+            replaceable: 0,
+        }
+    }
+
+    fn total(&self) -> u64 {
+        self.partitions + self.without_quorum + self.without_owner
+    }
+
+    fn add(&mut self, stream: &str, counts: &PolicyShape) {
+        if counts.total() == 0 {
+            return;
+        }
+        self.streams += 1;
+        if self.names.len() < NAMES_MAX {
+            self.names.push(stream.to_owned());
+        }
+        self.partitions += counts.partitions;
+        self.without_quorum += counts.without_quorum;
+        self.without_owner += counts.without_owner;
+        self.replaceable += counts.replaceable;
     }
 
     fn of(
-        view: &View,
-        policy: Policy,
+        stream: &Stream,
         heard: Option<&BTreeMap<NodeId, u64>>,
         serves: impl Fn(PartitionId, &Partition, NodeId) -> bool,
         has_restarted: impl Fn(NodeId) -> bool,
     ) -> PolicyShape {
         let is_online = |node| heard.is_none_or(|heard| heard.contains_key(&node));
-        let none = Vec::new();
-        let mut shape = PolicyShape {
-            policy,
-            streams: 0,
-            names: none,
-            partitions: 0,
-            without_quorum: 0,
-            without_owner: 0,
-            replaceable: 0,
-        };
-        for stream in view.streams().filter(|stream| stream.policy == policy) {
-            shape.streams += 1;
-            if shape.names.len() < NAMES_MAX {
-                shape.names.push(stream.name.clone());
-            }
-            for (index, partition) in (0u32..).zip(&stream.partitions) {
-                let id = PartitionId { stream: stream.uuid, index };
-                let is_live = |node| is_online(node) && serves(id, partition, node);
-                // A restarted owner still has its replica, but no longer owns the partition.
-                let is_same = |node| {
-                    !has_restarted(node)
-                        && heard.is_none_or(|it| it.get(&node) == Some(&partition.incarnation))
-                };
-                let is_owned = partition.owner().is_some_and(|node| is_live(node) && is_same(node));
-                let set = partition.descriptor.replica_set.iter();
-                let live = set.filter(|(node, _)| is_live(*node)).count();
-                let has_quorum = live >= usize::from(partition.descriptor.ack_quorum);
-                shape.partitions += u64::from(is_owned && has_quorum);
-                shape.without_quorum += u64::from(is_owned && !has_quorum);
-                shape.without_owner += u64::from(!is_owned);
-                shape.replaceable += u64::from(is_owned && is_replaceable(partition, is_live));
-            }
+        let mut shape = PolicyShape::empty(stream.policy);
+        for (index, partition) in (0u32..).zip(&stream.partitions) {
+            let id = PartitionId { stream: stream.uuid, index };
+            let is_live = |node| is_online(node) && serves(id, partition, node);
+            // A restarted owner still has its replica, but no longer owns the partition.
+            let is_same = |node| {
+                !has_restarted(node)
+                    && heard.is_none_or(|it| it.get(&node) == Some(&partition.incarnation))
+            };
+            let is_owned = partition.owner().is_some_and(|node| is_live(node) && is_same(node));
+            let set = partition.descriptor.replica_set.iter();
+            let live = set.filter(|(node, _)| is_live(*node)).count();
+            let has_quorum = live >= usize::from(partition.descriptor.ack_quorum);
+            shape.partitions += u64::from(is_owned && has_quorum);
+            shape.without_quorum += u64::from(is_owned && !has_quorum);
+            shape.without_owner += u64::from(!is_owned);
+            shape.replaceable += u64::from(is_owned && is_replaceable(partition, is_live));
         }
         shape
     }
@@ -112,7 +151,11 @@ impl PolicyShape {
             Policy::ServeSettled => "serve-settled",
             Policy::SelfElect => "self-elect",
         };
-        format!("{} ({policy})", partitions_of(partitions, &self.names, self.streams))
+        match self.streams > 1 && partitions < self.total() {
+            // The counts do not say which of the streams these partitions belong to.
+            true => format!("{partitions} of {} partitions ({policy})", self.total()),
+            false => format!("{} ({policy})", partitions_of(partitions, &self.names, self.streams)),
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 //!
 //! The public types are sent as they are, so a new field needs a new wire version.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -17,6 +17,8 @@ pub enum LookupV11 {
     WatchRoutes,
     /// The response is a [`LabelAnswer`].
     SetLabels(LabelChange),
+    /// Like `WatchRoutes`, with the replicas that are out of sync. Only for voters of version 15.
+    WatchRoutesAndReplicas,
 }
 
 /// A voter's response to [`LookupV11::SetLabels`].
@@ -50,6 +52,29 @@ pub enum RouteUpdate {
     },
     /// The table is now that of this point. A voter repeats this when nothing changes.
     Complete(MetadataPoint),
+    /// Replaces the last such update.
+    OutOfSync(OutOfSync),
+}
+
+/// The replicas that are known not to be in sync. Its size does not grow with the partitions.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OutOfSync {
+    /// The nodes on which no replica counts.
+    pub nodes: BTreeSet<u32>,
+    /// Each node with an owner behind which it has too many replicas to list.
+    pub followers: BTreeSet<(u32, u32)>,
+    /// Single replicas, as node, stream and index.
+    pub replicas: BTreeSet<(u32, u128, u32)>,
+}
+
+impl OutOfSync {
+    /// Returns whether this covers the node's replica of a partition.
+    #[must_use]
+    pub fn contains(&self, node: u32, (stream, index): (u128, u32), owner: Option<u32>) -> bool {
+        self.nodes.contains(&node)
+            || owner.is_some_and(|owner| self.followers.contains(&(node, owner)))
+            || self.replicas.contains(&(node, stream, index))
+    }
 }
 
 /// A node in the routing table.

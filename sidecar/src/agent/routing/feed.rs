@@ -6,11 +6,11 @@ use std::time::Duration;
 use palisade_sidecar_metadata::rare_warning::RareWarning;
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::wire::routes::{LookupV11, RouteUpdate};
-use palisade_sidecar_metadata::wire::version::VERSION_11;
+use palisade_sidecar_metadata::wire::version::{VERSION_11, VERSION_15};
 use tokio::sync::{Notify, watch};
 
 use super::table::RoutingTable;
-use super::{RETRY_PAUSE, ask_as, receive_as};
+use super::{RETRY_PAUSE, ask_by_version, receive_as};
 use crate::agent::context::NodeContext;
 use crate::agent::session::connect::ConnectError;
 use crate::agent::session::quorum_view::QuorumView;
@@ -92,7 +92,14 @@ impl RouteFeed {
         quorum: &QuorumView,
         voter: &str,
     ) -> Result<(), ConnectError> {
-        let mut stream = ask_as(VERSION_11, context, voter, &LookupV11::WatchRoutes).await?;
+        let request = |supported| {
+            if supported >= VERSION_15 {
+                LookupV11::WatchRoutesAndReplicas
+            } else {
+                LookupV11::WatchRoutes
+            }
+        };
+        let mut stream = ask_by_version(VERSION_11, context, voter, request).await?;
         let (mut table, mut has_changed) = (RoutingTable::default(), true);
         loop {
             for update in

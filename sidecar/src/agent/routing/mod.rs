@@ -25,12 +25,23 @@ pub(super) async fn ask_as(
     voter: &str,
     request: &(impl serde::Serialize + Sync),
 ) -> Result<Stream, ConnectError> {
+    ask_by_version(version, context, voter, |_| request).await
+}
+
+/// Like [`ask_as`], for a request that depends on the newest version that the voter supports.
+async fn ask_by_version<R: serde::Serialize>(
+    version: u8,
+    context: &NodeContext,
+    voter: &str,
+    request: impl FnOnce(u8) -> R,
+) -> Result<Stream, ConnectError> {
     let (mut stream, welcome) =
         connect::open(context.connector(), voter, &hello_of(context), CONNECT_TIMEOUT).await?;
     if welcome.version < version {
         return Err(WireError::Version { found: welcome.version, supported: version }.into());
     }
-    within(CONNECT_TIMEOUT, send_encoded(&mut stream, &encode_as(version, request))).await?;
+    let encoded = encode_as(version, &request(welcome.version));
+    within(CONNECT_TIMEOUT, send_encoded(&mut stream, &encoded)).await?;
     Ok(stream)
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use palisade_sidecar_metadata::state::{STREAM_PARTITIONS_MAX, StreamRole};
-use palisade_sidecar_metadata::wire::routes::{NodeRoute, PartitionRoute, RouteUpdate};
+use palisade_sidecar_metadata::wire::routes::{NodeRoute, OutOfSync, PartitionRoute, RouteUpdate};
 use palisade_sidecar_metadata::wire::session::MetadataPoint;
 
 /// The cluster's nodes, streams, owners and replicas at one point of the metadata.
@@ -16,6 +16,7 @@ pub struct RoutingTable {
     pub(super) at: MetadataPoint,
     nodes: BTreeMap<u32, Arc<NodeRoute>>,
     streams: BTreeMap<String, Arc<StreamRoute>>,
+    out_of_sync: Arc<OutOfSync>,
 }
 
 /// A stream in the routing table.
@@ -77,6 +78,16 @@ impl RoutingTable {
         self.node(self.stream(stream)?.partitions.get(partition as usize)?.owner?)
     }
 
+    /// Returns whether a node has a replica of the partition that is not known to lag or to have
+    /// failed. This follows the nodes' reports within about a second.
+    #[must_use]
+    pub fn is_in_sync(&self, stream: &StreamRoute, partition: u32, node: u32) -> bool {
+        stream.partitions.get(partition as usize).is_some_and(|route| {
+            route.replicas.contains(&node)
+                && !self.out_of_sync.contains(node, (stream.id, partition), route.owner)
+        })
+    }
+
     pub(super) fn apply(&mut self, update: RouteUpdate) {
         match update {
             RouteUpdate::Node(node) => drop(self.nodes.insert(node.id, Arc::new(node))),
@@ -92,6 +103,7 @@ impl RoutingTable {
                 }
             }
             RouteUpdate::StreamDeleted { name } => drop(self.streams.remove(&name)),
+            RouteUpdate::OutOfSync(replicas) => self.out_of_sync = Arc::new(replicas),
             RouteUpdate::Complete(at) => self.at = at,
         }
     }

@@ -11,7 +11,7 @@ use palisade_sidecar_metadata::state::{
 use palisade_sidecar_metadata::status::Answer;
 use palisade_sidecar_metadata::wire::frame::{send_encoded, within};
 use palisade_sidecar_metadata::wire::routes::{
-    LabelAnswer, LookupV11, NodeRoute, PartitionRoute, RouteUpdate,
+    LabelAnswer, LookupV11, NodeRoute, OutOfSync, PartitionRoute, RouteUpdate,
 };
 use palisade_sidecar_metadata::wire::session::MetadataPoint;
 use palisade_sidecar_metadata::wire::version::VERSION_11;
@@ -35,7 +35,10 @@ pub(super) async fn serve(
     request: LookupV11,
 ) -> Result<(), WireError> {
     match request {
-        LookupV11::WatchRoutes => feed(context, stream).await,
+        LookupV11::WatchRoutes => feed(context, stream, None).await,
+        LookupV11::WatchRoutesAndReplicas => {
+            feed(context, stream, Some(OutOfSync::default())).await
+        }
         LookupV11::SetLabels(change) => {
             send_encoded(stream, &encode_as(VERSION_11, &set_labels(context, change).await)).await
         }
@@ -69,12 +72,24 @@ async fn set_labels(context: &SessionContext, change: LabelChange) -> LabelAnswe
 }
 
 /// Sends the whole table and then its changes, until the connection ends.
-async fn feed(context: &SessionContext, stream: &mut net::stream::Stream) -> Result<(), WireError> {
+async fn feed(
+    context: &SessionContext,
+    stream: &mut net::stream::Stream,
+    mut out_of_sync: Option<OutOfSync>,
+) -> Result<(), WireError> {
     let (mut applied, mut sent) = (context.role.applied(), Arc::new(View::default()));
     while !context.role.is_outdated() {
         applied.borrow_and_update();
         let (view, began) = (context.role.view(), Instant::now());
-        for updates in updates(&sent, &view).chunks(UPDATES_PER_MESSAGE_MAX) {
+        let mut updates = updates(&sent, &view);
+        if let Some(sent) = &mut out_of_sync
+            && let now = context.role.health().out_of_sync()
+            && now != *sent
+        {
+            updates.insert(0, RouteUpdate::OutOfSync(now.clone()));
+            *sent = now;
+        }
+        for updates in updates.chunks(UPDATES_PER_MESSAGE_MAX) {
             within(SEND_TIMEOUT, send_encoded(stream, &encode_as(VERSION_11, &updates))).await?;
         }
         sent = view;

@@ -75,9 +75,12 @@ pub(crate) async fn run(args: &RebalanceArgs, json: bool) -> anyhow::Result<Outc
 
 async fn make_plan(admin: &AdminClient, deadline: Duration) -> Result<Plan, AdminError> {
     let nodes = admin.nodes(deadline).await?;
+    let hosts = admin.hosts(deadline).await?;
+    let host_of = |name: &String| hosts.iter().find(|(_, nodes)| nodes.contains(name));
     let nodes = nodes.into_iter().filter(|node| node.duty != Duty::Retired).map(|node| Node {
         is_live: !node.gone && !node.silent,
         is_serving: node.duty == Duty::Serving,
+        host: host_of(&node.name).map(|(host, _)| host.clone()).unwrap_or_default(),
         name: node.name,
         rack: node.rack,
     });

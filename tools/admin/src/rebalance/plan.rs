@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use palisade_sidecar::types::Location;
 use serde::Serialize;
 
 /// The planner's view of a node.
@@ -14,6 +15,7 @@ pub(super) struct Node {
     pub(super) name: String,
     /// If this is empty, the node is its own failure domain.
     pub(super) rack: String,
+    pub(super) host: String,
     pub(super) is_live: bool,
     /// The node is not drained, retired or waiting for admission.
     pub(super) is_serving: bool,
@@ -148,11 +150,13 @@ impl Loads<'_> {
         (total / count, total.div_ceil(count))
     }
 
-    /// Counts the partition's replicas in the rack of `node`, excluding the one on `leaving`.
+    /// Counts the replicas, other than `leaving`, in the rack of `node`. One on its host counts as
+    /// more than any number.
     fn rack_mates(&self, placement: &Placement, leaving: usize, node: usize) -> usize {
-        let rack = &self.nodes[node].rack;
+        let location =
+            |node: &usize| Location::new(&self.nodes[*node].host, &self.nodes[*node].rack);
         let staying = placement.replicas.iter().filter(|other| **other != leaving);
-        staying.filter(|other| !rack.is_empty() && self.nodes[**other].rack == *rack).count()
+        location(&node).crowding(staying.map(location)).unwrap_or(usize::MAX)
     }
 
     /// Among the replica moves that `is_wanted` allows, makes the one that evens out the load most.
@@ -165,7 +169,9 @@ impl Loads<'_> {
         let sources = placement.replicas.iter().copied().filter(|node| self.is_available(*node));
         let pairs = sources.flat_map(|from| self.available().map(move |to| (from, to)));
         let allowed = pairs.filter(|(from, to)| {
-            !placement.replicas.contains(to) && is_wanted(self, placement, *from, *to)
+            !placement.replicas.contains(to)
+                && is_wanted(self, placement, *from, *to)
+                && self.rack_mates(placement, *from, *to) < usize::MAX
         });
         // Prefer moving a follower, because moving the owner briefly interrupts the partition.
         let best = allowed.min_by_key(|(from, to)| {

@@ -7,6 +7,7 @@ fn nodes(racks: &[&str]) -> Vec<Node> {
     let node = |(number, rack): (usize, &&str)| Node {
         name: format!("n{number}"),
         rack: (*rack).to_owned(),
+        host: String::new(),
         is_live: true,
         is_serving: true,
     };

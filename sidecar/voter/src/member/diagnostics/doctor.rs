@@ -61,7 +61,7 @@ pub(crate) fn check_streams<'s>(
         "acknowledged by one replica: {name}{more}; if the owner fails, all {replicas} replicas \
          must answer before a new owner can be elected"
     );
-    let advice = "recreate such streams with a larger `--ack-quorum`, a majority of the replicas";
+    let advice = "`palisade stream set --ack-quorum` raises it to a majority of the replicas";
     Some(Finding::new("single_acknowledgement", what, advice))
 }
 
@@ -81,8 +81,7 @@ pub(crate) fn check_single_replicas<'s>(
         "partitions with one replica: {name}{more}; while its node is down, such a partition \
          cannot be written or read"
     );
-    let advice = "`palisade partition replicas` adds replicas to a partition; create new streams \
-                  with `stream create --replicas 3`";
+    let advice = "`palisade stream set NAME --replicas 3` adds replicas";
     Some(Finding::new("single_copy", what, advice))
 }
 
@@ -102,6 +101,9 @@ pub(crate) fn check_failed_replicas(failed: &FailedCopies) -> Option<Finding> {
              partition recover`",
             halted.partition, halted.node
         ),
+        None if first.fault == ReplicaFault::DiskFull => {
+            "free space on its node; the replica then catches up by itself".to_owned()
+        }
         None => "see the log of its node; a restart checks the replica again, and `palisade \
              partition replicas` replaces it"
             .to_owned(),

@@ -2,11 +2,12 @@
 
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::status::{
-    Load, Majority, MajorityView, Membership, MetadataLoad, PolicyShape, QuorumStatus, VoterStatus,
+    Load, Majority, MajorityView, Membership, MetadataLoad, QuorumStatus, VoterStatus,
     describe_impact,
 };
 use tokio::time::Instant;
 
+use super::stats::Policies;
 use crate::member::context::VoterContext;
 use crate::member::membership::members::Quorum;
 use crate::raft::Member;
@@ -24,9 +25,9 @@ impl VoterContext {
         let leader_since = self.leadership.leader_since(leader.as_deref()).unwrap_or(now);
         let admitted = self.leadership.last_admitted();
         let age = now.saturating_duration_since(self.leadership.last_led());
-        let (policies, counted) = self.counts_by_policy();
+        let ((policies, by_state), counted) = self.counts_by_policy();
         let seen = MajorityView { held, live, needed, age, lease: self.config.timings.lease };
-        let (continues, mut stops) = describe_impact(&seen, &policies);
+        let (continues, mut stops) = describe_impact(&seen, &by_state);
         stops.extend(self.peer_findings().into_iter().map(|finding| finding.what));
         QuorumStatus {
             majority: Majority {
@@ -52,7 +53,7 @@ impl VoterContext {
     }
 
     /// Counts streams and partitions. With very many of them the result may be slightly stale.
-    fn counts_by_policy(&self) -> (Vec<PolicyShape>, MetadataLoad) {
+    fn counts_by_policy(&self) -> (Policies, MetadataLoad) {
         let (view, heard) = (self.node.view(), self.live_nodes());
         self.stats.counts(view.index, heard.as_ref(), self.config.timings.renew, || {
             (self.health().policies(heard.as_ref()), MetadataLoad::counted(&view))

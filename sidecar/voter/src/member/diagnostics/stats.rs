@@ -13,6 +13,9 @@ use tokio::time::Instant;
 /// streams and the rate of status requests.
 const COUNTING_SHARE: u32 = 50;
 
+/// The partitions by policy, and by policy and state.
+pub(crate) type Policies = (Vec<PolicyShape>, Vec<PolicyShape>);
+
 /// The statistics of one voter.
 #[derive(Debug, Default)]
 pub(crate) struct Stats {
@@ -28,7 +31,7 @@ struct Counted {
     index: u64,
     /// The live nodes, if the metadata was not current about them.
     heard: Option<BTreeMap<NodeId, u64>>,
-    policies: Vec<PolicyShape>,
+    policies: Policies,
     metadata: MetadataLoad,
     /// The counts are not refreshed before this time.
     next: Instant,
@@ -72,8 +75,8 @@ impl Stats {
         index: u64,
         heard: Option<&BTreeMap<NodeId, u64>>,
         age_max: Duration,
-        count: impl FnOnce() -> (Vec<PolicyShape>, MetadataLoad),
-    ) -> (Vec<PolicyShape>, MetadataLoad) {
+        count: impl FnOnce() -> (Policies, MetadataLoad),
+    ) -> (Policies, MetadataLoad) {
         let mut counted = lock(&self.counted);
         let began = Instant::now();
         if let Some(last) = &*counted {
@@ -109,7 +112,7 @@ mod tests {
         let stats = Stats::default();
         let age_max = Duration::from_secs(3600);
         let load = MetadataLoad { streams: 4, ..MetadataLoad::default() };
-        stats.counts(7, None, age_max, || (Vec::new(), load.clone()));
+        stats.counts(7, None, age_max, || (Policies::default(), load.clone()));
 
         let (_, cached) = stats.counts(7, None, age_max, || panic!("counted again"));
 

@@ -6,14 +6,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use palisade_engine_format::order::CollectTree as _;
-use palisade_sidecar_metadata::state::{Duty, Node, NodeId, Partition, PartitionId, View};
+use palisade_engine_format::order::IndirectSort as _;
+use palisade_sidecar_metadata::state::{Duty, Node, NodeId, Partition, PartitionId, Stream, View};
 use palisade_sidecar_metadata::status::PolicyShape;
+use palisade_sidecar_metadata::wire::routes::OutOfSync;
 use palisade_sidecar_metadata::wire::session::MetadataPoint;
 use palisade_sidecar_metadata::wire::session::health::{
     DiskCondition, HealthReport, PartitionLag, PeerLag,
 };
 use serde::{Deserialize, Serialize};
 
+use super::tolerance::{Calculator, Tolerance};
 use crate::controller::Conditions;
 
 /// Lag of this duration counts as a fault. Shorter lag follows every election and every restart.
@@ -21,6 +24,8 @@ pub(super) const LASTING_LAG_MS: u64 = 4000;
 /// For this long after an election, a replica that has acknowledged nothing is not reported as
 /// behind.
 const ELECTION_GRACE_MS: u64 = 2000;
+/// Beyond this many single replicas, [`OutOfSync`] names their nodes.
+const OUT_OF_SYNC_MAX: usize = 8192;
 
 /// Whether a replica could acknowledge an append now, and if not, why.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,6 +107,8 @@ pub struct ClusterHealth {
     silent: BTreeSet<NodeId>,
     /// The silent nodes whose silence cannot be explained by this voter being isolated.
     down: BTreeSet<NodeId>,
+    /// The nodes that keep their lease, but whose reports have stopped arriving.
+    unreported: BTreeSet<NodeId>,
     /// For each node, the probes of it that have failed minus those that have succeeded.
     failed_probes: BTreeMap<NodeId, i32>,
     /// Whether any fault is known of a replica that the metadata considers in service.
@@ -112,15 +119,27 @@ pub struct ClusterHealth {
 impl ClusterHealth {
     /// Like [`PolicyShape::all`], but does not count replicas that are on a stalled disk or that
     /// their owner cannot reach.
-    pub(crate) fn policies(&self, heard: Option<&BTreeMap<NodeId, u64>>) -> Vec<PolicyShape> {
+    pub(crate) fn policies(
+        &self,
+        heard: Option<&BTreeMap<NodeId, u64>>,
+    ) -> (Vec<PolicyShape>, Vec<PolicyShape>) {
         let serves = |id, partition: &Partition, node| self.is_replicating(id, partition, node);
-        PolicyShape::count(self.view(), heard, serves, |node| self.has_restarted(node))
+        PolicyShape::count_by_state(self.view(), heard, serves, |node| self.has_restarted(node))
     }
 
     /// Starts from the metadata alone, without reports.
     pub fn new(view: Arc<View>) -> ClusterHealth {
-        let (reports, restarted, silent, down, failed_probes) = Default::default();
-        ClusterHealth { view, reports, restarted, silent, down, failed_probes, has_faults: false }
+        let (reports, restarted, silent, down, unreported, failed_probes) = Default::default();
+        ClusterHealth {
+            view,
+            reports,
+            restarted,
+            silent,
+            down,
+            unreported,
+            failed_probes,
+            has_faults: false,
+        }
     }
 
     pub(super) fn note_report(&mut self, node: NodeId, report: Arc<HealthReport>) {
@@ -146,6 +165,10 @@ impl ClusterHealth {
 
     pub(super) fn note_silent(&mut self, node: NodeId) {
         self.silent.insert(node);
+    }
+
+    pub(super) fn note_unreported(&mut self, node: NodeId) {
+        self.unreported.insert(node);
     }
 
     pub(super) fn note_down(&mut self, node: NodeId) {
@@ -183,7 +206,8 @@ impl ClusterHealth {
     }
 
     fn has_started(&self, node: NodeId) -> bool {
-        self.report(node).is_some_and(|report| !report.is_starting)
+        self.unreported.contains(&node)
+            || self.report(node).is_some_and(|report| !report.is_starting)
     }
 
     /// Returns whether a node runs, but most of the nodes that probe it cannot reach it.
@@ -206,17 +230,19 @@ impl ClusterHealth {
 
     /// A node is impaired if a write takes longer than `unresponsive`.
     pub(crate) fn conditions(&self, unresponsive: Duration) -> Conditions {
-        let nodes = |is: &dyn Fn(NodeId, &HealthReport) -> bool| {
+        let nodes = |is: &dyn Fn(&HealthReport) -> bool| {
             self.reports
                 .iter()
-                .filter(|(node, report)| is(**node, report))
+                .filter(|(_, report)| is(report))
                 .map(|(node, _)| *node)
                 .collect_tree()
         };
+        let mut impaired: BTreeSet<_> = nodes(&|it| !it.can_write(unresponsive));
+        impaired.extend(self.failed_probes.keys().filter(|node| self.is_unreachable(**node)));
         Conditions {
-            impaired: nodes(&|node, it| self.is_unreachable(node) || !it.can_write(unresponsive)),
-            short_of_space: nodes(&|_, it| it.disk != DiskCondition::Good),
-            damaged: nodes(&|_, it| it.findings.iter().any(|it| it.code == "records_damaged")),
+            impaired,
+            short_of_space: nodes(&|it| it.disk != DiskCondition::Good),
+            damaged: nodes(&|it| it.findings.iter().any(|it| it.code == "records_damaged")),
             broken_links: self.broken_links().collect_tree(),
         }
     }
@@ -252,14 +278,8 @@ impl ClusterHealth {
         if self.view.copy_fault(node, id).is_some() {
             return ReplicaState::Failed;
         }
-        if !self.view.serves(node, id) || self.down.contains(&node) {
-            return ReplicaState::NodeAway;
-        }
-        if self.is_stalled(node) {
-            return ReplicaState::DiskStalled;
-        }
-        if self.is_unreachable(node) {
-            return ReplicaState::Unreachable;
+        if let Some(state) = self.state_of_all(node) {
+            return state;
         }
         let is_known = || {
             self.reports.contains_key(&node)
@@ -267,14 +287,63 @@ impl ClusterHealth {
                 && self.peer_lag(partition, node).is_none_or(|peer| peer.unlisted() == 0)
         };
         match self.lag(id, partition, node) {
-            Some(lag) if lag.lag_records.is_none() && lag.lag_ms < ELECTION_GRACE_MS => {
-                ReplicaState::Unknown
-            }
+            Some(lag) if is_starting(lag) => ReplicaState::Unknown,
             Some(lag) if lag.is_reached => ReplicaState::Behind,
             Some(_) => ReplicaState::Unreachable,
             None if is_known() => ReplicaState::InSync,
             None => ReplicaState::Unknown,
         }
+    }
+
+    /// Returns the state of all replicas on a node that has a fault.
+    fn state_of_all(&self, id: NodeId) -> Option<ReplicaState> {
+        let is_open = self.view.node(id).is_some_and(|it| !it.gone && it.opened == it.incarnation);
+        if !is_open || self.down.contains(&id) {
+            return Some(ReplicaState::NodeAway);
+        }
+        if self.is_stalled(id) {
+            return Some(ReplicaState::DiskStalled);
+        }
+        self.is_unreachable(id).then_some(ReplicaState::Unreachable)
+    }
+
+    /// Sums up the replicas whose [state](Self::state) shows a fault or a lag.
+    pub(crate) fn out_of_sync(&self) -> OutOfSync {
+        let mut out = OutOfSync::default();
+        let faulty = self.view.nodes().filter(|node| self.state_of_all(node.id).is_some());
+        out.nodes.extend(faulty.map(|node| node.id.0));
+        let mut single: Vec<_> =
+            self.view.failed_copies().map(|(node, id, _)| (node.0, id)).collect();
+        for (owner, report) in &self.reports {
+            let is_owned = |id| self.view.partition(id).and_then(Partition::owner) == Some(*owner);
+            for peer in &report.lagging {
+                let lags =
+                    peer.listed.iter().filter(|it| !is_starting(it) && is_owned(it.partition));
+                if peer.unlisted() > 0 && lags.clone().next().is_some() {
+                    out.followers.insert((peer.node, owner.0));
+                }
+                single.extend(lags.map(|lag| (peer.node, lag.partition)));
+            }
+        }
+        for (node, id) in single {
+            if out.nodes.contains(&node) || out.replicas.len() == OUT_OF_SYNC_MAX {
+                out.nodes.insert(node);
+            } else {
+                out.replicas.insert((node, id.stream.as_u128(), id.index));
+            }
+        }
+        out
+    }
+
+    /// Returns the tolerances of some streams. Replicated streams come first, the weakest leading.
+    pub fn tolerances<'s>(&self, streams: impl IntoIterator<Item = &'s Stream>) -> Vec<Tolerance> {
+        let mut calculator = Calculator::new(self.view(), self.out_of_sync());
+        let mut all: Vec<_> = streams.into_iter().map(|it| calculator.of_stream(it)).collect();
+        let rank = |it: &Tolerance| (it.replicas == 1, it.nodes, it.hosts, it.racks);
+        all.sort_indirect_by(|one, other| {
+            (rank(one), &one.stream).cmp(&(rank(other), &other.stream))
+        });
+        all
     }
 
     /// All replicas of a partition, in the order of its set.
@@ -342,4 +411,9 @@ impl ClusterHealth {
             && !self.down.contains(&id)
             && !self.is_stalled(id)
     }
+}
+
+/// Returns whether a replica has had no time yet to confirm anything to a new owner.
+fn is_starting(lag: &PartitionLag) -> bool {
+    lag.lag_records.is_none() && lag.lag_ms < ELECTION_GRACE_MS
 }

@@ -45,9 +45,9 @@ fn check_presence(health: &ClusterHealth, node: &Node) -> Option<Finding> {
         let replicas = health.view().replica_count(node.id);
         let what = format!("node {name} is gone; replicas on it: {replicas}");
         let advice = format!(
-            "start it again; if it is permanently lost, run `palisade node drain {name} \
-             --replicas`, which needs a node to take the replicas, and then `palisade node \
-             retire {name}`"
+            "start it again; otherwise other nodes, if there are any, rebuild its replicas after \
+             `replicas.replace`, or at once after `palisade node drain {name} --replicas`; then \
+             drain it and run `palisade node retire {name}`"
         );
         return Some(Finding::new("node_gone", what, &advice));
     }

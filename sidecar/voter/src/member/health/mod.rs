@@ -7,8 +7,10 @@ mod board;
 mod cluster_health;
 mod cluster_time;
 mod findings;
+mod placement_findings;
 #[cfg(test)]
 mod tests;
+mod tolerance;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,6 +23,8 @@ pub(crate) use self::board::HealthBoard;
 use self::board::Received;
 pub use self::cluster_health::ClusterHealth;
 pub use self::cluster_health::{ReplicaState, ReplicaStatus};
+pub use self::tolerance::Tolerance;
+pub(crate) use self::tolerance::replicas_needed;
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::state::{Duty, NodeId};
 use palisade_sidecar_metadata::status::Finding;
@@ -71,7 +75,12 @@ impl MetadataRole {
 
     /// Returns the findings of `doctor` about nodes, replicas and this voter's clock.
     pub(super) fn examine_health(&self) -> Vec<Finding> {
-        let mut found = findings::examine(&self.health());
+        let health = self.health();
+        let (view, conditions) = (health.view(), health.conditions(self.timings().unresponsive()));
+        let short_of_space = conditions.short_of_space.first().map(|node| view.node_name(*node));
+        let mut found = findings::examine(&health);
+        found.extend(placement_findings::examine(view));
+        found.extend(placement_findings::check_rebuild(view, short_of_space.as_deref()));
         found.extend(findings::check_voter_clock(self.name(), self.clock_ahead_ms()));
         found
     }
@@ -98,6 +107,14 @@ impl VoterContext {
             match received.filter(|received| received.is_current(fresh_for)) {
                 Some(received) if received.is_of(node) => {
                     health.note_report(node.id, Arc::clone(&received.report));
+                }
+                // A dead node has been declared gone by this time.
+                None if is_led
+                    && received.is_some_and(|it| {
+                        it.is_of(node) && it.at.elapsed() > fresh_for * 5 / 4
+                    }) =>
+                {
+                    health.note_unreported(node.id)
                 }
                 _ if is_led => {}
                 Some(received) => health.note_restarted(node.id, Arc::clone(&received.report)),

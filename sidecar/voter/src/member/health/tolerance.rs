@@ -1,0 +1,126 @@
+//! Answers "what does the next failure stop?" from the replicas that are in sync. No I/O.
+
+use std::collections::BTreeMap;
+
+use palisade_engine_format::order::IndirectSort as _;
+use palisade_sidecar_metadata::state::{NodeId, Partition, PartitionId, Stream, View};
+use palisade_sidecar_metadata::wire::routes::OutOfSync;
+use serde::{Deserialize, Serialize};
+
+/// How many further failures of each kind every partition of a stream survives, while the voters
+/// have a majority. A node without a named host or rack counts as one of its own.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Tolerance {
+    /// The stream's name.
+    pub stream: String,
+    /// The number of replicas that the stream declares.
+    pub replicas: u8,
+    /// Any this many nodes may fail.
+    pub nodes: usize,
+    /// Any this many hosts may fail.
+    pub hosts: usize,
+    /// Any this many racks may fail.
+    pub racks: usize,
+}
+
+/// A failure domain. A node's wider domains default to its narrower ones.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Domain<'v> {
+    Node(NodeId),
+    Host(&'v str),
+    Rack(&'v str),
+}
+
+/// Calculates tolerances for one state of the cluster.
+pub(super) struct Calculator<'v> {
+    view: &'v View,
+    out_of_sync: OutOfSync,
+    /// The result for each list of replicas and number needed. Partitions share few such lists.
+    known: BTreeMap<(Vec<NodeId>, usize), [usize; 3]>,
+}
+
+impl<'v> Calculator<'v> {
+    pub(super) fn new(view: &'v View, out_of_sync: OutOfSync) -> Calculator<'v> {
+        Calculator { view, out_of_sync, known: BTreeMap::new() }
+    }
+
+    pub(super) fn of_stream(&mut self, stream: &Stream) -> Tolerance {
+        let mut least = [usize::MAX; 3];
+        for (index, partition) in (0..).zip(&stream.partitions) {
+            let own =
+                self.of_partition(PartitionId { stream: stream.uuid, index }, stream, partition);
+            least = std::array::from_fn(|kind| least[kind].min(own[kind]));
+        }
+        let [nodes, hosts, racks] = least;
+        Tolerance { stream: stream.name.clone(), replicas: stream.replicas, nodes, hosts, racks }
+    }
+
+    /// Returns the failures of nodes, of hosts and of racks that a partition survives.
+    pub(super) fn of_partition(
+        &mut self,
+        id: PartitionId,
+        stream: &Stream,
+        partition: &Partition,
+    ) -> [usize; 3] {
+        let (view, key, owner) =
+            (self.view, (id.stream.as_u128(), id.index), partition.owner().map(|it| it.0));
+        let present = partition.descriptor.replica_set.iter().filter(|it| view.is_present(**it));
+        let in_sync =
+            present.map(|it| it.0).filter(|it| !self.out_of_sync.contains(it.0, key, owner));
+        let entry =
+            self.known.entry((in_sync.collect(), replicas_needed(view, id, stream, partition)));
+        *entry.or_insert_with_key(|(nodes, needed)| {
+            std::array::from_fn(|kind| {
+                survived(nodes.iter().map(|it| domains(view, *it)[kind]), *needed)
+            })
+        })
+    }
+}
+
+/// Returns how many replicas the voters need to give a partition an owner that acknowledges: enough
+/// to seal its set, and the lowest ack quorum that its stream allows.
+pub(crate) fn replicas_needed(
+    view: &View,
+    id: PartitionId,
+    stream: &Stream,
+    partition: &Partition,
+) -> usize {
+    let ack_quorum = partition.descriptor.ack_quorum;
+    let least =
+        view.replication(id, stream).map_or(ack_quorum, |it| it.min_replicas.min(ack_quorum));
+    (partition.descriptor.replica_set.len() + 1).saturating_sub(ack_quorum.into()).max(least.into())
+}
+
+fn domains(view: &View, node: NodeId) -> [Domain<'_>; 3] {
+    let location = view.location(node);
+    let host =
+        if location.host.is_empty() { Domain::Node(node) } else { Domain::Host(location.host) };
+    [
+        Domain::Node(node),
+        host,
+        if location.rack.is_empty() { host } else { Domain::Rack(location.rack) },
+    ]
+}
+
+/// Counts the domains that can fail, the largest first, before fewer than `needed` replicas remain.
+fn survived<'v>(replicas: impl Iterator<Item = Domain<'v>>, needed: usize) -> usize {
+    let mut sizes = BTreeMap::<_, usize>::new();
+    replicas.for_each(|domain| *sizes.entry(domain).or_default() += 1);
+    let mut sizes = Vec::from_iter(sizes.into_values());
+    sizes.sort_indirect_by_key(|size| *size);
+    (1..sizes.len()).filter(|left| sizes[..*left].iter().sum::<usize>() >= needed).count()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn largest_domains_fail_first() {
+        let survives = |racks: &str, needed| survived(racks.split(' ').map(Domain::Rack), needed);
+
+        assert_eq!([survives("a b c", 2), survives("a a b", 2), survives("a", 2)], [1, 0, 0]);
+        assert_eq!([survives("a b c d e", 3), survives("a a b b c", 3)], [2, 1]);
+    }
+}
