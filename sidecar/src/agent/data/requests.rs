@@ -15,7 +15,7 @@ use palisade_sidecar_metadata::security::{AUDIT_TARGET, Action, Caller};
 use palisade_sidecar_metadata::state::GROUPS_SUFFIX;
 use palisade_sidecar_metadata::wire::consumers::{ConsumerCall, ConsumerRequest, QueueCall};
 use palisade_sidecar_metadata::wire::data::{
-    AppendRequest, DataError, PREFIX_BYTES, ReadRequest, Request, Response, split_as,
+    AppendRequest, DataError, Durability, PREFIX_BYTES, ReadRequest, Request, Response, split_as,
 };
 use palisade_sidecar_metadata::wire::discovery::FromClient;
 use palisade_sidecar_metadata::wire::encoded::{Reply, RequestV11, split_request};
@@ -218,6 +218,10 @@ impl<'a, C: Connection> Requests<'a, C> {
     ) -> Result<(Rc<Partition>, Encoding), DataError> {
         self.check_access(ticket, request.partition, |stream| Action::Produce(stream))?;
         let partition = self.port.find_to_append(request.partition)?;
+        if request.durability == Durability::Committed && partition.lacks_quorum() {
+            let reason = "the owner reaches too few replicas, so nothing was appended".to_owned();
+            return Err(DataError::Unavailable { reason });
+        }
         let encoding = Encoding::from_byte(encoding).map_err(batch_refused)?;
         match self.port.check_role(&partition, encoding, payload_bytes) {
             // A client of the first release cannot decode this refusal.

@@ -36,7 +36,7 @@ pub(crate) async fn describe_all(
     for ConfigResource { resource_type, resource_name, configuration_keys } in request.resources {
         let described = match resource_type {
             TOPIC => load(cluster, &resource_name).await.map(|config| describe_topic(&config)),
-            BROKER => describe_broker(cluster, &resource_name),
+            BROKER => describe_broker(cluster, &resource_name).await,
             _ => Err(ErrorCode::INVALID_REQUEST.because("only topics and brokers have configs")),
         };
         let (error_code, error_message) = Failure::fields_of(&described);
@@ -66,7 +66,7 @@ fn describe_topic(config: &TopicConfig) -> Vec<DescribedConfig> {
     config.values().into_iter().map(describe).collect()
 }
 
-fn describe_broker(cluster: &Cluster, id: &str) -> Result<Vec<DescribedConfig>, Failure> {
+async fn describe_broker(cluster: &Cluster, id: &str) -> Result<Vec<DescribedConfig>, Failure> {
     // The empty name stands for the defaults that were set for all brokers.
     if id.is_empty() {
         return Ok(Vec::new());
@@ -79,7 +79,7 @@ fn describe_broker(cluster: &Cluster, id: &str) -> Result<Vec<DescribedConfig>, 
         ("advertised.listeners", format!("PLAINTEXT://{}", cluster.address())),
         ("auto.create.topics.enable", config.creates_topics.to_string()),
         ("broker.id", id.to_owned()),
-        ("default.replication.factor", cluster.default_replicas().to_string()),
+        ("default.replication.factor", cluster.default_replicas().await.to_string()),
         ("delete.topic.enable", true.to_string()),
         (
             "group.initial.rebalance.delay.ms",
@@ -184,7 +184,7 @@ async fn alter_topic(
     if dry_run {
         return Ok(());
     }
-    let starts_term = (config.policy, config.ack_quorum) != (before.policy, before.ack_quorum);
+    let starts_term = (config.policy, config.ack_quorum()) != (before.policy, before.ack_quorum());
     let is_visible = |table: &RoutingTable| {
         table.stream(name).is_none_or(|stream| {
             request.labels.iter().all(|(key, value)| stream.labels.get(key) == value.as_ref())

@@ -7,7 +7,7 @@ pub(crate) mod topics;
 use std::time::Duration;
 
 use palisade_sidecar::admin::{
-    AdminAnswer, AdminChange, AdminError, ChangeRequest, ConfigureRequest, StreamEntry,
+    AdminAnswer, AdminChange, AdminError, ChangeRequest, ConfigureRequest, StreamHealth,
 };
 use tokio::time::sleep;
 
@@ -53,7 +53,8 @@ async fn configure_in_two_steps(
     request: &ConfigureRequest,
 ) -> Result<(), Failure> {
     if let Some(ack_quorum) = request.ack_quorum
-        && ack_quorum != stream_entry(cluster, name).await?.ack_quorum
+        && (request.min_replicas.is_some()
+            || ack_quorum != stream_entry(cluster, name).await?.entry.ack_quorum)
     {
         let rule = "min.insync.replicas can be changed once every voter is upgraded and running";
         return Err(ErrorCode::INVALID_CONFIG.because(rule));
@@ -67,8 +68,8 @@ async fn configure_in_two_steps(
     cluster.node.set_stream_labels(name, &labels, DEADLINE).await.map_err(unavailable)
 }
 
-async fn stream_entry(cluster: &Cluster, name: &str) -> Result<StreamEntry, Failure> {
-    let entry = cluster.admin.stream(name, DEADLINE).await.map_err(unavailable)?;
+async fn stream_entry(cluster: &Cluster, name: &str) -> Result<StreamHealth, Failure> {
+    let entry = cluster.admin.stream_health(name, DEADLINE).await.map_err(unavailable)?;
     entry.ok_or_else(|| unknown_topic(name))
 }
 
@@ -116,9 +117,13 @@ fn code_of(reason: &str) -> ErrorCode {
         "stream_not_found" => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
         "bad_name" => ErrorCode::INVALID_TOPIC_EXCEPTION,
         "bad_partition_count" | "partitions_only_grow" => ErrorCode::INVALID_PARTITIONS,
-        "too_few_nodes" | "replicas_not_served" => ErrorCode::INVALID_REPLICATION_FACTOR,
-        "bad_replicas" | "node_not_found" => ErrorCode::INVALID_REPLICA_ASSIGNMENT,
-        "bad_ack_quorum" | "self_elect_not_allowed" | "out_of_bounds" => ErrorCode::INVALID_CONFIG,
+        "too_few_nodes" | "too_few_hosts" | "replicas_not_served" => {
+            ErrorCode::INVALID_REPLICATION_FACTOR
+        }
+        "bad_replicas" | "shared_host" | "node_not_found" => ErrorCode::INVALID_REPLICA_ASSIGNMENT,
+        "bad_ack_quorum" | "bad_min_replicas" | "self_elect_not_allowed" | "out_of_bounds" => {
+            ErrorCode::INVALID_CONFIG
+        }
         _ => ErrorCode::POLICY_VIOLATION,
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use palisade_engine::{BATCH_BYTES_MAX, PartitionSettings, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 use palisade_sidecar::StreamRoute;
-use palisade_sidecar::admin::{AdminChange, ConfigureRequest, StreamEntry};
+use palisade_sidecar::admin::{AdminChange, ConfigureRequest, StreamHealth};
 use palisade_sidecar::types::Policy;
 
 use crate::protocol::{ErrorCode, Failure};
@@ -54,7 +54,9 @@ pub(super) struct TopicConfig {
     pub(super) segment_bytes: u64,
     pub(super) retention_bytes: u64,
     pub(super) retention_ms: u64,
-    pub(super) ack_quorum: u8,
+    min_in_sync: u8,
+    /// Whether the stream continues with fewer replicas than its ack quorum now.
+    has_minimum: bool,
     replicas: u8,
     labels: BTreeMap<String, String>,
 }
@@ -67,23 +69,36 @@ impl TopicConfig {
             segment_bytes: 0,
             retention_bytes: 0,
             retention_ms: 0,
-            ack_quorum: majority_of(replicas),
+            min_in_sync: majority_of(replicas),
+            has_minimum: false,
             replicas,
             labels: BTreeMap::new(),
         }
     }
 
     pub(super) fn defaults(&self) -> TopicConfig {
-        TopicConfig::new(self.replicas)
+        TopicConfig { has_minimum: self.has_minimum, ..TopicConfig::new(self.replicas) }
     }
 
-    pub(super) fn of(entry: &StreamEntry, route: &StreamRoute) -> TopicConfig {
+    pub(super) fn ack_quorum(&self) -> u8 {
+        self.min_in_sync.max(majority_of(self.replicas))
+    }
+
+    /// Both members of a pair acknowledge until one fails, as in Kafka.
+    pub(super) fn min_replicas(&self) -> Option<u8> {
+        Some(self.min_in_sync).filter(|min| *min < self.ack_quorum())
+    }
+
+    pub(super) fn of(stream: &StreamHealth, route: &StreamRoute) -> TopicConfig {
+        let entry = &stream.entry;
+
         TopicConfig {
             policy: entry.policy,
             segment_bytes: entry.segment_bytes,
             retention_bytes: entry.retention_bytes,
             retention_ms: entry.retention_ms,
-            ack_quorum: entry.ack_quorum,
+            min_in_sync: stream.min_replicas.unwrap_or(entry.ack_quorum),
+            has_minimum: stream.min_replicas.is_some(),
             replicas: entry.replicas,
             labels: own_labels(route),
         }
@@ -120,8 +135,8 @@ impl TopicConfig {
                     return Err(invalid(&format!("it exceeds the replication factor, {replicas}")));
                 }
                 // A smaller quorum needs more replicas for an election, so it tolerates no more
-                // failures. Only a pair gains: its owner can go on alone.
-                self.ack_quorum = if replicas == 2 { asked } else { asked.max(majority) };
+                // failures. Only a pair gains: either member can go on alone.
+                self.min_in_sync = if replicas == 2 { asked } else { asked.max(majority) };
             }
             "palisade.majority.policy" => {
                 let policy = POLICIES.iter().find(|it| it.0 == value.unwrap_or("serve-settled"));
@@ -191,7 +206,10 @@ impl TopicConfig {
             retention_bytes: names.contains("retention.bytes").then_some(self.retention_bytes),
             retention_ms: names.contains("retention.ms").then_some(self.retention_ms),
         });
-        request.ack_quorum = names.contains("min.insync.replicas").then_some(self.ack_quorum);
+        if names.contains("min.insync.replicas") {
+            request.ack_quorum = Some(self.ack_quorum());
+            request.min_replicas = self.min_replicas().or(self.has_minimum.then_some(0));
+        }
         let label = |name: &&str| (format!("{LABEL_PREFIX}{name}"), self.asked(name).cloned());
         request.labels = names.iter().map(label).collect();
         request
@@ -214,7 +232,7 @@ impl TopicConfig {
         values.extend(self.labels.iter().map(|(key, it)| (&key[LABEL_PREFIX.len()..], it.clone())));
         values.extend([
             ("max.message.bytes", batch_bytes_max(self.labels.get(BATCH_BYTES_LABEL)).to_string()),
-            ("min.insync.replicas", self.ack_quorum.to_string()),
+            ("min.insync.replicas", self.min_in_sync.to_string()),
             ("palisade.majority.policy", policy),
             ("retention.bytes", limit(self.retention_bytes)),
             ("retention.ms", limit(self.retention_ms)),

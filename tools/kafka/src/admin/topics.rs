@@ -98,14 +98,14 @@ async fn create(
         return Err(bad_assignment("the partitions must be numbered from 0, without gaps"));
     }
     let placement = placement(&cluster.table(), assignments.iter().map(|it| &it.broker_ids))?;
-    let (partitions, replicas) = size_of_topic(cluster, asked, &placement)?;
+    let (partitions, replicas) = size_of_topic(cluster, asked, &placement).await?;
     let mut config = TopicConfig::new(replicas);
     asked.configs.iter().try_for_each(|it| config.set(&it.name, it.value.as_deref()))?;
     let request = CreateStreamRequest {
         name: asked.name.clone(),
         partitions,
         replicas,
-        ack_quorum: Some(config.ack_quorum),
+        ack_quorum: Some(config.ack_quorum()),
         policy: config.policy,
         segment_bytes: config.segment_bytes,
         retention_bytes: config.retention_bytes,
@@ -113,6 +113,7 @@ async fn create(
         ..Default::default()
     };
     let mut request = ConfigureRequest::new(AdminChange::CreateStream(request));
+    request.min_replicas = config.min_replicas();
     (request.labels, request.dry_run) = (config.into_labels(), dry_run);
     configure(cluster, &asked.name, &request).await?;
     if dry_run {
@@ -123,7 +124,7 @@ async fn create(
     place(cluster, &asked.name, 0, placement).await
 }
 
-fn size_of_topic(
+async fn size_of_topic(
     cluster: &Cluster,
     asked: &CreatableTopic,
     placement: &[Vec<String>],
@@ -142,7 +143,7 @@ fn size_of_topic(
                     partitions.try_into().ok()
                 },
                 if replicas == -1 {
-                    Some(cluster.default_replicas())
+                    Some(cluster.default_replicas().await)
                 } else {
                     replicas.try_into().ok()
                 },

@@ -35,7 +35,7 @@ pub(crate) async fn describe(
     let describe = |name: String| match topic(&table, &name) {
         Some(stream) => MetadataTopic {
             name,
-            partitions: partitions(cluster, stream, &live),
+            partitions: partitions(cluster, &table, stream, &live),
             ..Default::default()
         },
         None => MetadataTopic { error_code: why_missing(&name), name, ..Default::default() },
@@ -52,6 +52,7 @@ pub(crate) async fn describe(
 
 fn partitions(
     cluster: &Cluster,
+    table: &RoutingTable,
     stream: &StreamRoute,
     live: &BTreeSet<i32>,
 ) -> Vec<MetadataPartition> {
@@ -59,7 +60,10 @@ fn partitions(
         let leader = cluster.leader(stream, index).map(u32::cast_signed);
         let leader = leader.filter(|id| live.contains(id)).ok_or(ErrorCode::LEADER_NOT_AVAILABLE);
         let replica_nodes: Vec<_> = route.replicas.iter().map(|id| id.cast_signed()).collect();
-        let (isr_nodes, offline_replicas) = replica_nodes.iter().partition(|id| live.contains(id));
+        let (mut isr_nodes, offline_replicas): (Vec<i32>, _) =
+            replica_nodes.iter().partition(|id| live.contains(id));
+        isr_nodes
+            .retain(|id| leader == Ok(*id) || table.is_in_sync(stream, index, id.cast_unsigned()));
         MetadataPartition {
             error_code: ErrorCode::of(&leader),
             partition_index: index.cast_signed(),

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use palisade_engine::id::{PartitionIndex, StreamId};
 use palisade_engine::{Engine, Epoch, Partition, PartitionId};
-use palisade_sidecar::admin::AdminClient;
+use palisade_sidecar::admin::{AdminAnswer, AdminClient, CreateStreamRequest};
 use palisade_sidecar::client::{DataClient, DataClientConfig};
 use palisade_sidecar::security::{Access, Credentials};
 use palisade_sidecar::types::KAFKA_GROUPS_STREAM;
@@ -121,7 +121,10 @@ impl Cluster {
     pub(crate) fn broker(&self, node: &NodeRoute) -> Option<MetadataBroker> {
         let address = match node.id == self.id {
             true => self.address(),
-            false => node.labels.get(ADDRESS_LABEL).filter(|_| !node.is_gone)?,
+            false => node
+                .labels
+                .get(ADDRESS_LABEL)
+                .filter(|_| !node.is_gone || self.successors.includes(node.id))?,
         };
         let (host, port) = address.rsplit_once(':')?;
         Some(MetadataBroker {
@@ -132,10 +135,31 @@ impl Cluster {
         })
     }
 
-    /// Returns the number of replicas of a topic whose creator names none.
-    pub(crate) fn default_replicas(&self) -> u8 {
-        let live = || self.table().nodes().filter(|node| !node.is_gone).take(3).map(|_| 1).sum();
-        self.config.replicas.unwrap_or_else(live).max(1)
+    /// The replication factor of a topic that names none. Brokers that are down count too, unless
+    /// the voters could not place that many replicas.
+    pub(crate) async fn default_replicas(&self) -> u8 {
+        if let Some(replicas) = self.config.replicas {
+            return replicas.max(1);
+        }
+        let mut replicas = self.table().nodes().take(3).map(|_| 1).sum();
+        while replicas > 1 && self.lacks_hosts_for(replicas).await {
+            replicas -= 1;
+        }
+        replicas.max(1)
+    }
+
+    /// Any other problem shows when the topic is created.
+    async fn lacks_hosts_for(&self, replicas: u8) -> bool {
+        let name = format!("{COORDINATOR_STREAM}.trial");
+        let trial = CreateStreamRequest {
+            name,
+            partitions: 1,
+            replicas,
+            dry_run: true,
+            ..Default::default()
+        };
+        let answer = self.admin.create_stream(&trial, CLIENT_DEADLINE).await;
+        matches!(answer, Ok(AdminAnswer::Refused { reason, .. }) if reason.starts_with("too_few_"))
     }
 
     /// Makes [`leader`](Self::leader) current for these streams, even without a majority.

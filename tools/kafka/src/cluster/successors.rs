@@ -32,6 +32,12 @@ impl Successors {
         (epoch > stream.partitions.get(index as usize)?.epoch).then_some(node)
     }
 
+    /// Returns whether a node has taken over any partition. It then runs, even if it was once
+    /// declared gone.
+    pub(super) fn includes(&self, node: u32) -> bool {
+        self.found().values().any(|(_, owner)| *owner == node)
+    }
+
     pub(super) fn clear(&self) {
         self.found().clear();
     }

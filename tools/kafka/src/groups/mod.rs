@@ -107,7 +107,7 @@ impl Groups {
         if self.cluster.table().stream(COORDINATOR_STREAM).is_some() {
             return Ok(());
         }
-        let replicas = self.cluster.default_replicas();
+        let replicas = self.cluster.default_replicas().await;
         let request = CreateStreamRequest {
             name: COORDINATOR_STREAM.to_owned(),
             partitions: PARTITIONS,

@@ -1,5 +1,5 @@
 //! Committed offsets. They are the positions of Palisade's own groups, which are stored beside each
-//! topic with its replicas and its policy.
+//! topic with its policy, and with three replicas or more if the cluster has the hosts.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};

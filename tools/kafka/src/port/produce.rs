@@ -139,6 +139,9 @@ impl Writer {
         let previous = self.appender.take();
         let partition =
             served.map_err(|code| code.because("this broker does not lead such a partition"))?;
+        if options.durability == Durability::Committed && partition.lacks_quorum() {
+            return Err(ErrorCode::NOT_ENOUGH_REPLICAS.because("too few replicas are reachable"));
+        }
         if let Some((_, mut appender)) = previous.filter(|(it, _)| it.id() == partition.id())
             && let Ok(append) = appender.append(batch.clone(), options).await
         {

@@ -28,6 +28,7 @@ impl ErrorCode {
     pub const COORDINATOR_NOT_AVAILABLE: ErrorCode = ErrorCode(15);
     pub const NOT_COORDINATOR: ErrorCode = ErrorCode(16);
     pub const INVALID_TOPIC_EXCEPTION: ErrorCode = ErrorCode(17);
+    pub const NOT_ENOUGH_REPLICAS: ErrorCode = ErrorCode(19);
     pub const INVALID_REQUIRED_ACKS: ErrorCode = ErrorCode(21);
     pub const ILLEGAL_GENERATION: ErrorCode = ErrorCode(22);
     pub const INCONSISTENT_GROUP_PROTOCOL: ErrorCode = ErrorCode(23);
