@@ -101,10 +101,8 @@ async fn promised(admin: &AdminClient, faulty: &BTreeSet<Member>) -> anyhow::Res
     let is_healthy = |name: &String| faulty.iter().all(|member| member.to_string() != *name);
     let streams = admin.streams(ADMIN_DEADLINE).await?;
     let is_promised = |partition: &PartitionEntry| {
-        // The target of a single replica's move is in the set already, but must not be needed.
-        let is_target = |name| partition.ack_quorum == 1 && partition.joining.contains(name);
-        let replicas = partition.replicas.iter().filter(|name| !is_target(name));
-        let (count, quorum) = (replicas.clone().count(), usize::from(partition.ack_quorum));
+        let replicas = partition.replicas.iter();
+        let (count, quorum) = (replicas.len(), usize::from(partition.ack_quorum));
         let needed = quorum.max((count + 1).saturating_sub(quorum));
         let is_allowed =
             match streams.iter().find(|it| it.uuid == partition.stream).map(|it| it.policy) {

@@ -2,7 +2,7 @@
 
 use palisade_kafka::{Broker, BrokerConfig};
 use palisade_sidecar::client::{DataClient, DataClientConfig};
-use palisade_sidecar::{NodeAgent, NodeConfig};
+use palisade_sidecar::{NodeAgent, NodeConfig, NodeOptions};
 use palisade_testkit::{Cluster, Error, Member};
 use tokio::sync::watch;
 
@@ -11,6 +11,8 @@ use crate::kafka;
 thread_local! {
     /// The node that is to stop. Each seed has its own thread.
     static STOP: watch::Sender<String> = watch::Sender::default();
+    /// Whether a fourth node is on the host of the first.
+    static SHARES_HOST: bool = fastrand::bool();
 }
 
 /// Stops a node gracefully, as SIGTERM does. The kit restarts it.
@@ -31,7 +33,10 @@ pub(crate) async fn run(config: NodeConfig) -> Result<(), Error> {
     let mut kafka = BrokerConfig::default();
     (kafka.listen, kafka.creates_topics) = ((config.listen.ip(), kafka::PORT).into(), false);
     let (name, mut stop) = (config.name.clone(), STOP.with(watch::Sender::subscribe));
-    let node = NodeAgent::start(config).await?;
+    let mut options = NodeOptions::default();
+    let shares_host = SHARES_HOST.with(bool::clone) && ["n1", "n4"].contains(&name.as_str());
+    options.host = shares_host.then(|| "h1".to_owned());
+    let node = NodeAgent::start_with(config, options).await?;
     let serving = async {
         let _broker = Broker::start(&node, kafka).await?;
         while stop.changed().await.is_ok() && *stop.borrow() != name {}

@@ -1,14 +1,15 @@
 //! An operator who changes the cluster during faults. A change may be refused or go unanswered.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use palisade_sidecar::admin::{
-    AdminAnswer, AdminChange, AdminClient, ChangeRequest, PartitionEntry,
+    AdminAnswer, AdminChange, AdminClient, ChangeRequest, ConfigureRequest, PartitionEntry,
 };
 use palisade_sidecar::types::{Duty, Policy, VoterChange};
-use palisade_testkit::{Check, Cluster, Member};
+use palisade_testkit::{Check, Cluster, Fault, Member};
 use palisade_workload::target::ADMIN_DEADLINE;
 use tokio::time::sleep;
 
@@ -26,6 +27,8 @@ enum Action {
     Move,
     Replicas,
     Drain,
+    Declare,
+    Replace,
     Restart,
     Voters,
     Inspect,
@@ -43,9 +46,9 @@ pub(crate) struct Operator<'a> {
 
 impl Operator<'_> {
     pub(crate) async fn new(cluster: &Cluster) -> anyhow::Result<Operator<'_>> {
-        use Action::{Drain, Inspect, Move, Replicas, Restart, Settings, Voters};
-        let all = [Settings, Move, Replicas, Drain, Restart, Voters, Inspect];
-        let mut actions = fastrand::choose_multiple(all, fastrand::usize(1..=4));
+        use Action::{Declare, Drain, Inspect, Move, Replace, Replicas, Restart, Settings, Voters};
+        let all = [Settings, Move, Replicas, Drain, Declare, Replace, Restart, Voters, Inspect];
+        let mut actions = fastrand::choose_multiple(all, fastrand::usize(1..=5));
         let mut partitions = cluster.admin().partitions(None, ADMIN_DEADLINE).await?;
         // Kafka's many coordinator partitions would otherwise get most of the changes.
         partitions.retain(|it| it.index < 2 && !it.name.starts_with(scratch::STREAM));
@@ -97,17 +100,25 @@ impl Operator<'_> {
         if status.nodes.iter().any(|node| node.duty != Duty::Serving) {
             changes.push(self.set_duty(Duty::Serving));
         }
+        // The seed cannot wait for the default delay.
+        changes.extend((status.failed_copies.count > 0).then(|| replace_after("3s")));
         for voter in status.voters.into_iter().filter(|voter| voter.in_maintenance) {
             changes
                 .push(AdminChange::Voters(VoterChange::Maintain { name: voter.name, on: false }));
         }
+        let mut weakened = BTreeSet::new();
         for partition in admin.partitions(None, ADMIN_DEADLINE).await? {
-            if partition.replicas.len() < 3 && !partition.name.starts_with(SINGLE) {
+            let is_weak = partition.replicas.len() < 3
+                || partition.replicas.len() == usize::from(partition.ack_quorum);
+            if is_weak && !partition.name.starts_with(SINGLE) {
                 if is_stuck {
                     changes.extend(self.recover(&partition));
                 }
-                changes.push(self.change_replicas(partition.name, 3));
+                weakened.insert(stream_of(&partition.name));
             }
+        }
+        for stream in weakened {
+            self.declare(admin, stream, (3, 2, 0)).await?;
         }
         for change in changes {
             self.change(admin, change).await?;
@@ -131,7 +142,7 @@ impl Operator<'_> {
         let admin = AdminClient::new(vec![format!("http://{}", asked.admin_address())]);
         let change = match action {
             Action::Settings => AdminChange::AlterStream {
-                name: partition.split_once('/').context("no index")?.0.to_owned(),
+                name: stream_of(&partition),
                 expected_version: None,
                 policy: fastrand::choice([
                     Policy::FailClosed,
@@ -147,6 +158,17 @@ impl Operator<'_> {
             }
             Action::Replicas if partition.starts_with(SINGLE) => self.change_replicas(partition, 1),
             Action::Replicas => self.change_replicas(partition, fastrand::usize(2..=3)),
+            Action::Declare => {
+                let shapes: &[_] = match partition.starts_with(SINGLE) {
+                    true => &[(1, 1, 0), (3, 2, 0)],
+                    // A replica that continues alone has the only copy of its new records.
+                    false if destroys_data(self.cluster) => &[(2, 2, 0), (3, 2, 0), (3, 3, 2)],
+                    false => &[(2, 2, 1), (2, 2, 1), (3, 2, 0), (3, 3, 1), (4, 3, 2)],
+                };
+                let shape = *fastrand::choice(shapes).context("no shape")?;
+                return self.declare(&admin, stream_of(&partition), shape).await;
+            }
+            Action::Replace => replace_after(["1s", "3s", "never"][fastrand::usize(..3)]),
             Action::Drain => {
                 self.set_duty([Duty::Serving, Duty::Drained, Duty::Emptying][fastrand::usize(..3)])
             }
@@ -177,14 +199,39 @@ impl Operator<'_> {
         AdminChange::ChangeReplicas { partition, replicas, expected_epoch: None }
     }
 
+    async fn declare(
+        &self,
+        admin: &AdminClient,
+        name: String,
+        (replicas, ack_quorum, min_replicas): (u8, u8, u8),
+    ) -> anyhow::Result<()> {
+        self.cluster.note(format!("{name} wants {ack_quorum} of {replicas}, min {min_replicas}"));
+        let mut request = ConfigureRequest::new(AdminChange::AlterStream {
+            name,
+            expected_version: None,
+            policy: None,
+            segment_bytes: None,
+            retention_bytes: None,
+            retention_ms: None,
+        });
+        (request.replicas, request.ack_quorum, request.min_replicas) =
+            (Some(replicas), Some(ack_quorum), Some(min_replicas));
+        self.count(admin.configure(&request, ADMIN_DEADLINE).await?);
+        Ok(())
+    }
+
     async fn change(&self, admin: &AdminClient, change: AdminChange) -> anyhow::Result<()> {
         self.cluster.note(format!("{change:?}"));
-        match admin.change(&ChangeRequest::new(change), ADMIN_DEADLINE).await? {
+        self.count(admin.change(&ChangeRequest::new(change), ADMIN_DEADLINE).await?);
+        Ok(())
+    }
+
+    fn count(&self, answer: AdminAnswer) {
+        match answer {
             AdminAnswer::Admitted { .. } => self.admitted.set(self.admitted() + 1),
             AdminAnswer::Refused { reason, .. } => self.cluster.note(format!("refused: {reason}")),
             _ => self.cluster.note("the outcome of that change is unknown"),
         }
-        Ok(())
     }
 }
 
@@ -199,4 +246,20 @@ async fn inspect(admin: &AdminClient, asked: Member, node: Member) -> anyhow::Re
         admin.snapshot(ADMIN_DEADLINE).await?;
     }
     Ok(())
+}
+
+pub(crate) fn destroys_data(cluster: &Cluster) -> bool {
+    cluster.enabled_faults().iter().any(|it| matches!(it, Fault::LostFiles | Fault::Restore))
+}
+
+fn stream_of(partition: &str) -> String {
+    partition.split_once('/').map_or(partition, |(stream, _)| stream).to_owned()
+}
+
+fn replace_after(delay: &str) -> AdminChange {
+    AdminChange::SetConfig {
+        key: "replicas.replace".to_owned(),
+        value: delay.to_owned(),
+        expected_version: None,
+    }
 }

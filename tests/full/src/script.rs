@@ -15,7 +15,7 @@ use palisade_workload::log_history::LogHistory;
 use palisade_workload::pace::Pace;
 use palisade_workload::target::{Target, until};
 
-use crate::operator::{Operator, SINGLE};
+use crate::operator::{Operator, SINGLE, destroys_data};
 use crate::scratch::Scratch;
 use crate::{kafka, liveness, node, truth};
 
@@ -195,10 +195,6 @@ fn choose_plan(cluster: &Cluster) -> Plan {
         });
     }
     plan
-}
-
-fn destroys_data(cluster: &Cluster) -> bool {
-    cluster.enabled_faults().iter().any(|it| matches!(it, Fault::LostFiles | Fault::Restore))
 }
 
 fn one_in(count: u8) -> bool {
