@@ -15,7 +15,7 @@ use palisade_workload::clients::QUEUE;
 use palisade_workload::target::{ADMIN_DEADLINE, Target, until};
 
 use super::certificates::Certificates;
-use super::network::PrivateNetwork;
+use super::network::{Filter, PrivateNetwork};
 use crate::local::own_command;
 
 /// The indexes of the processes.
@@ -72,11 +72,12 @@ impl Cluster {
     }
 
     /// Cuts one process off from the others, or none. Clients still reach it.
-    pub(super) fn cut_off(&self, index: Option<usize>) -> anyhow::Result<()> {
+    pub(super) fn cut_off(&self, cut: Option<(Filter, usize)>) -> anyhow::Result<()> {
         let ports =
             |index: usize| [self.members[index].listen.port(), self.members[index].admin.port()];
         let network = self.network.as_ref().context("there is no private network")?;
-        network.cut_off(index.map(|index| (index, ports(index))), self.members.len())
+        network
+            .cut_off(cut.map(|(filter, index)| (filter, index, ports(index))), self.members.len())
     }
 
     /// With TLS, creates the clients' user, and waits until every node knows it.

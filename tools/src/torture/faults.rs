@@ -9,6 +9,7 @@ use serde::Serialize;
 use tokio::time::sleep;
 
 use super::cluster::{Cluster, NODES, VOTERS};
+use super::network::Filter;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -25,10 +26,13 @@ pub(super) enum Fault {
     StrandNode,
     CutNode,
     CutLeader,
+    BlockNodePort,
+    BlockLeaderPort,
+    DropLargeFrames,
 }
 
 /// Those that need no privileges come first.
-const FAULTS: [Fault; 11] = [
+const FAULTS: [Fault; 14] = [
     Fault::KillNode,
     Fault::KillLeader,
     Fault::KillAll,
@@ -40,6 +44,9 @@ const FAULTS: [Fault; 11] = [
     Fault::StrandNode,
     Fault::CutNode,
     Fault::CutLeader,
+    Fault::BlockNodePort,
+    Fault::BlockLeaderPort,
+    Fault::DropLargeFrames,
 ];
 const UNPRIVILEGED: usize = 9;
 
@@ -47,6 +54,8 @@ const UNPRIVILEGED: usize = 9;
 const LASTS_MS: Range<u64> = 100..3_500;
 /// Long enough for the other nodes to take over.
 const TAKEOVER: Duration = Duration::from_secs(3);
+/// Long enough for the probes to detect a partial fault, and for the cluster to act.
+const PARTIAL_LASTS: Duration = Duration::from_secs(6);
 
 pub(super) struct Injector<'a> {
     cluster: &'a mut Cluster,
@@ -90,7 +99,7 @@ impl<'a> Injector<'a> {
         self.random.shuffle(&mut voters);
         let lasts = Duration::from_millis(self.random.u64(LASTS_MS));
         let target = match fault {
-            Fault::KillLeader | Fault::PauseLeader | Fault::CutLeader => {
+            Fault::KillLeader | Fault::PauseLeader | Fault::CutLeader | Fault::BlockLeaderPort => {
                 self.cluster.leader().await.unwrap_or(voters[0])
             }
             Fault::RestoreNode => self.restored,
@@ -123,10 +132,16 @@ impl<'a> Injector<'a> {
                 format!("pause {name} {time}")
             }
             Fault::CutNode | Fault::CutLeader => {
-                self.cluster.cut_off(Some(target))?;
-                sleep(lasts).await;
-                self.cluster.cut_off(None)?;
+                self.filter(Filter::Members, target, lasts).await?;
                 format!("cut off {name} {time}")
+            }
+            Fault::BlockNodePort | Fault::BlockLeaderPort => {
+                self.filter(Filter::Inbound, target, PARTIAL_LASTS).await?;
+                format!("block the port of {name}")
+            }
+            Fault::DropLargeFrames => {
+                self.filter(Filter::LargeFrames, target, PARTIAL_LASTS).await?;
+                format!("drop the large frames to {name}")
             }
             Fault::RestoreNode => {
                 self.restore(target).await?;
@@ -172,6 +187,12 @@ impl<'a> Injector<'a> {
             std::fs::remove_dir_all(&directory).and_then(|()| std::fs::rename(&backup, &directory));
         replaced.with_context(|| format!("replacing {}", directory.display()))?;
         self.restart(&[node], TAKEOVER).await
+    }
+
+    async fn filter(&self, filter: Filter, target: usize, lasts: Duration) -> anyhow::Result<()> {
+        self.cluster.cut_off(Some((filter, target)))?;
+        sleep(lasts).await;
+        self.cluster.cut_off(None)
     }
 
     async fn kill(&mut self, indexes: &[usize], then_wait: Duration) -> anyhow::Result<()> {

@@ -20,6 +20,17 @@ const TABLE: &str = "add table ip torture; \
 
 pub(super) struct PrivateNetwork(());
 
+/// The packets of one process that are dropped.
+#[derive(Clone, Copy)]
+pub(super) enum Filter {
+    /// All between it and the other members.
+    Members,
+    /// All to its port. Its own connections work.
+    Inbound,
+    /// The large ones to its port, as with a wrong MTU.
+    LargeFrames,
+}
+
 impl PrivateNetwork {
     /// Replaces this process with the same command in a new namespace, where this call returns.
     /// If that is not possible, it returns the reason.
@@ -40,7 +51,7 @@ impl PrivateNetwork {
         // Once inside, there is no way back, so try everything in a throwaway namespace first.
         let group = FIRST_GROUP.to_string();
         run("unshare", &["--net", "--setgid", &group, "ip", "link", "set", "lo", "up"])?;
-        run("unshare", &["--net", "nft", &rules(Some((0, [1, 2])), 1)])?;
+        run("unshare", &["--net", "nft", &rules(Some((Filter::Members, 0, [1, 2])), 1)])?;
         let mut again = Command::new("unshare");
         again.args(["--net", "--"]).arg(std::env::current_exe()?).args(std::env::args_os().skip(1));
         Err(again.env(LEFT_VARIABLE, own).exec()).context("running unshare")
@@ -53,7 +64,7 @@ impl PrivateNetwork {
     /// Drops the packets between the process with these ports and the other `processes`.
     pub(super) fn cut_off(
         &self,
-        cut: Option<(usize, [u16; 2])>,
+        cut: Option<(Filter, usize, [u16; 2])>,
         processes: usize,
     ) -> anyhow::Result<()> {
         run("nft", &[&rules(cut, processes)])
@@ -61,14 +72,20 @@ impl PrivateNetwork {
 }
 
 /// The first rule stops the connections that the process opens, and the second those to it.
-fn rules(cut: Option<(usize, [u16; 2])>, processes: usize) -> String {
-    let Some((index, [listen, admin])) = cut else { return TABLE.to_owned() };
+fn rules(cut: Option<(Filter, usize, [u16; 2])>, processes: usize) -> String {
+    let Some((filter, index, [listen, admin])) = cut else { return TABLE.to_owned() };
     let (own, end) = (PrivateNetwork::group_of(index), PrivateNetwork::group_of(processes));
-    let rule = "add rule ip torture cut meta skgid";
-    format!(
-        "{TABLE}; {rule} {own} tcp sport != {listen} tcp sport != {admin} drop; \
-         {rule} {FIRST_GROUP}-{end} tcp dport {{ {listen}, {admin} }} drop"
-    )
+    let rule = "add rule ip torture cut";
+    match filter {
+        Filter::Members => format!(
+            "{TABLE}; {rule} meta skgid {own} tcp sport != {listen} tcp sport != {admin} drop; \
+             {rule} meta skgid {FIRST_GROUP}-{end} tcp dport {{ {listen}, {admin} }} drop"
+        ),
+        Filter::Inbound => format!("{TABLE}; {rule} tcp dport {listen} drop"),
+        Filter::LargeFrames => {
+            format!("{TABLE}; {rule} tcp dport {listen} meta length > 1400 drop")
+        }
+    }
 }
 
 fn run(program: &str, arguments: &[&str]) -> anyhow::Result<()> {
