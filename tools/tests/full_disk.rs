@@ -15,7 +15,7 @@ use palisade_tests::real::files_below;
 use crate::harness::{Cluster, TIMEOUT};
 
 /// Fills all free space with one file.
-fn fill(path: &Path) {
+pub(crate) fn fill(path: &Path) {
     let mut file = File::create(path).unwrap();
     for length in [1 << 20, 4 << 10, 1] {
         while file.write_all(&vec![7; length]).and_then(|()| file.sync_data()).is_ok() {}

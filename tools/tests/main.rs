@@ -14,6 +14,7 @@ mod embedded;
 mod failures;
 mod full_disk;
 mod harness;
+mod healing;
 mod health;
 mod late_writes;
 mod launch;

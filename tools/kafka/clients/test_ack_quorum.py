@@ -63,3 +63,21 @@ def test_replacing_the_configs_keeps_the_quorum_of_a_stream(cluster: Cluster, na
     result(admin.alter_configs([api.ConfigResource("topic", name, {"segment.ms": "9"})]))
 
     assert reported(cluster.bootstrap, name) == "3"
+
+
+def test_one_lost_broker_stops_no_pair_and_no_new_topic(cluster: Cluster, name: str) -> None:
+    bootstrap = cluster.bootstrap
+    confluent.create_topic(bootstrap, name, replication_factor=2, config={KEY: "1"})
+    confluent.produce(bootstrap, name, RECORDS[:5])
+    admin = confluent.open_admin(bootstrap)
+    listing = admin.list_topics(name, DEADLINE_S)
+    leader = listing.brokers[listing.topics[name].partitions[0].leader]
+
+    cluster.brokers[f"{leader.host}:{leader.port}"].stop(SIGKILL)
+    wait_until("it is gone", lambda: len(admin.list_topics(name, DEADLINE_S).brokers) == 2)
+
+    confluent.produce(bootstrap, name, RECORDS[5:])
+    assert confluent.read_log(bootstrap, name) == RECORDS
+    confluent.produce(bootstrap, "meanwhile", RECORDS)
+    created = admin.list_topics("meanwhile", DEADLINE_S).topics["meanwhile"].partitions[0]
+    assert (len(created.replicas), len(created.isrs)) == (3, 2)

@@ -10,6 +10,7 @@ mod broker;
 mod example;
 mod lines;
 mod own_coordinator;
+mod partial_faults;
 mod scripts;
 
 #[test]

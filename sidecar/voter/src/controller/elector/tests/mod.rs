@@ -14,6 +14,7 @@ mod handover;
 mod history;
 mod isolated;
 mod reassign;
+mod reconciler;
 
 const RULES: ElectorRules = ElectorRules {
     reconnect: Duration::from_millis(100),
@@ -32,6 +33,7 @@ struct Cluster {
     stream: Uuid,
     /// Whether a recorded owner reports at once that it serves.
     owners_begin: bool,
+    conditions: Conditions,
 }
 
 impl Cluster {
@@ -43,6 +45,7 @@ impl Cluster {
             passed: Duration::ZERO,
             stream: Uuid::nil(),
             owners_begin: true,
+            conditions: Conditions::default(),
         };
         let voters = vec![("v1".to_owned(), StorageId(Uuid::from_u128(99)))];
         cluster.apply(Command::FormCluster { cluster: Uuid::from_u128(7), voters });
@@ -99,7 +102,8 @@ impl Cluster {
     }
 
     fn look(&mut self) -> Decisions {
-        let decisions = self.elector.look(&self.view, &BTreeSet::new(), self.now);
+        let decisions =
+            self.elector.look_with(&self.view, &BTreeSet::new(), &self.conditions, self.now);
         let Decisions { elect, record, settle, .. } = &decisions;
         if !elect.is_empty() {
             self.apply(Command::ElectOwners(elect.clone()));

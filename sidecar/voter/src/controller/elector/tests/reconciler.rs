@@ -1,0 +1,339 @@
+//! Tests the reconciler and the rules of metadata layout 8, with nodes that do all they are asked.
+
+use palisade_sidecar_metadata::state::{
+    Configuration, CopiesTold, Creation, DirectoryCommand, DirectoryHistory, NewStream, Refusal,
+    ReplicationChange, StreamChange,
+};
+
+use super::*;
+
+impl Cluster {
+    /// Has one node for each word of `places`: a letter for its host, and one for its rack if any.
+    fn located(places: &str) -> Cluster {
+        let mut cluster = Cluster::new(2, 2, 2, 1, Policy::ServeSettled);
+        cluster.apply(Command::DeleteStream { stream: cluster.stream, expected_version: None });
+        (1..).zip(places.split(' ')).for_each(|(node, place)| cluster.start(node, place));
+        cluster
+    }
+
+    fn start(&mut self, node: u32, place: &str) {
+        let (host, rack) = place.split_at(1);
+        let incarnation = self.view.node(NodeId(node)).map_or(1, |it| it.incarnation + 1);
+        let register = RegisterNode {
+            name: format!("n{node}"),
+            rack: rack.into(),
+            incarnation,
+            storage: storage(node),
+            data_address: "127.0.0.1:1".into(),
+            admin_address: "127.0.0.1:2".into(),
+            known_as: None,
+        };
+        let history = DirectoryHistory::new(storage(node), 1);
+        self.command(DirectoryCommand::RegisterOnHost(register, history, host.into())).unwrap();
+        self.elector.connect(Run { node, incarnation }, self.now);
+    }
+
+    fn kill(&mut self, node: u32) {
+        let incarnation = self.view.node(NodeId(node)).unwrap().incarnation;
+        self.apply(Command::NodeGone { node: NodeId(node), incarnation });
+    }
+
+    fn command(&mut self, command: DirectoryCommand) -> Result<Done, Refusal> {
+        match self.view.apply_directory(self.view.index + 1, &command) {
+            Outcome::Done(done) => Ok(done),
+            Outcome::Refused(refusal) => Err(refusal),
+        }
+    }
+
+    fn configure(&mut self, stream: StreamChange) -> Result<Done, Refusal> {
+        let operation = OperationId(Uuid::from_u64_pair(self.view.index, 0));
+        self.command(DirectoryCommand::Configure(Configuration {
+            operation,
+            stream,
+            labels: Vec::new(),
+        }))
+    }
+
+    fn create(&mut self, partitions: u32, replicas: u8) -> Result<(), Refusal> {
+        self.configure(StreamChange::Create(CreateStream {
+            name: "s".into(),
+            kind: StreamKind::Log,
+            partitions,
+            replicas,
+            ack_quorum: replicas / 2 + 1,
+            policy: Policy::ServeSettled,
+            settings: StreamSettings::default(),
+        }))?;
+        self.stream = self.view.stream_by_name("s").unwrap().uuid;
+        self.settle();
+        Ok(())
+    }
+
+    fn declare(&mut self, replicas: u8, ack_quorum: Option<u8>, min: u8) -> Result<Done, Refusal> {
+        let alter = AlterStream {
+            stream: self.stream,
+            expected_version: None,
+            policy: None,
+            segment_bytes: None,
+            retention_bytes: None,
+            retention_ms: None,
+        };
+        let replication =
+            ReplicationChange { replicas: Some(replicas), ack_quorum, min_replicas: Some(min) };
+        self.configure(StreamChange::Declare { alter, replication })
+    }
+
+    fn empty(&mut self, node: u32) {
+        self.apply(Command::SetDuty {
+            node: NodeId(node),
+            duty: Duty::Emptying,
+            expected_version: None,
+        });
+    }
+
+    /// Runs one pass. The nodes then promise, and their learners catch up.
+    fn step(&mut self) {
+        self.pass(1001);
+        for (node, ids) in self.look().ask {
+            ids.iter().for_each(|id| self.promise(node.0, id.index, (1, 3)));
+        }
+        let changes = self.elector.take_set_changes();
+        if !changes.is_empty() {
+            self.command(DirectoryCommand::Reconcile(changes)).unwrap();
+        }
+        for (id, _, partition) in self.view.partitions() {
+            let Some(owner) = partition.owner().filter(|it| !self.view.node(*it).unwrap().gone)
+            else {
+                continue;
+            };
+            let run = Run { node: owner.0, incarnation: partition.incarnation };
+            self.elector.tell(run, id, partition.epoch, EpochEvent::Ready);
+            self.elector.follow(id, partition.epoch, partition.holders().into_iter().collect());
+        }
+    }
+
+    /// Runs until nothing more is proposed.
+    fn settle(&mut self) {
+        for _ in 0..40 {
+            let before = self.view.index;
+            (0..5).for_each(|_| self.step());
+            if self.view.index == before {
+                return;
+            }
+        }
+        panic!("the elector keeps proposing: {:?}", self.partition(0));
+    }
+
+    /// Returns the distinct replica sets, each with its ack quorum.
+    fn sets(&self) -> Vec<(Vec<u32>, u8)> {
+        let sets = self.view.partitions().map(|(_, _, it)| {
+            let nodes = BTreeSet::from_iter(it.descriptor.replica_set.iter().map(|it| it.0.0));
+            (Vec::from_iter(nodes), it.descriptor.ack_quorum)
+        });
+        Vec::from_iter(BTreeSet::from_iter(sets))
+    }
+}
+
+#[test]
+fn stream_gets_its_declared_replicas_and_a_majority_stays_one() {
+    let mut cluster = Cluster::located("a b c d e");
+    cluster.create(10, 1).unwrap();
+
+    for (replicas, ack_quorum) in [(5, 3), (3, 2), (1, 1)] {
+        cluster.declare(replicas, None, 0).unwrap();
+        cluster.settle();
+
+        let sets = cluster.sets();
+        assert!(
+            sets.iter().all(|it| (it.0.len(), it.1) == (replicas.into(), ack_quorum)),
+            "{sets:?}"
+        );
+    }
+}
+
+#[test]
+fn partition_keeps_the_replicas_that_an_operator_has_named() {
+    let mut cluster = Cluster::located("a b c d e");
+    cluster.create(1, 3).unwrap();
+
+    let (partition, replicas) = (cluster.id(0), (1..=5).map(NodeId).collect());
+    cluster.apply(Command::ChangeReplicas { partition, expected_epoch: None, replicas });
+    cluster.settle();
+
+    assert_eq!(cluster.sets(), [(vec![1, 2, 3, 4, 5], 3)]);
+}
+
+#[test]
+fn impossible_declarations_change_nothing() {
+    let mut cluster = Cluster::located("a a b c");
+    assert_eq!(cluster.create(1, 4), Err(Refusal::TooFewHosts { replicas: 4, hosts: 3 }));
+    cluster.create(1, 3).unwrap();
+    let before = cluster.view.stream(cluster.stream).cloned();
+
+    let refused = [(4, None, 0), (0, None, 0), (3, Some(4), 0), (3, None, 1), (3, None, 3)]
+        .map(|(replicas, quorum, min)| cluster.declare(replicas, quorum, min).unwrap_err().code());
+    let on_one_host = cluster.view.check_target(cluster.id(0), &[1, 2, 3].map(NodeId));
+
+    assert_eq!(
+        refused,
+        ["too_few_hosts", "bad_replicas", "bad_ack_quorum", "bad_min_replicas", "bad_min_replicas"]
+    );
+    assert_eq!(on_one_host, Err(Refusal::SharedHost { host: "a".into() }));
+    assert_eq!(cluster.view.stream(cluster.stream).cloned(), before);
+}
+
+#[test]
+fn stream_that_is_created_during_a_restart_has_all_its_replicas() {
+    let mut cluster = Cluster::located("a b c");
+    cluster.kill(3);
+
+    cluster.create(6, 3).unwrap();
+
+    assert_eq!((cluster.sets(), cluster.view.electing().count()), (vec![(vec![1, 2, 3], 2)], 0));
+}
+
+#[test]
+fn groups_of_an_unreplicated_stream_have_three_replicas() {
+    let mut cluster = Cluster::located("a b c");
+    cluster.create(1, 1).unwrap();
+
+    let (operation, stream) = (OperationId(Uuid::nil()), NewStream::Groups { of: "s".into() });
+    cluster.command(DirectoryCommand::Create(Creation { operation, stream })).unwrap();
+
+    assert_eq!(cluster.sets(), [(vec![1], 1), (vec![1, 2, 3], 2)]);
+}
+
+#[test]
+fn drain_keeps_one_replica_in_each_rack() {
+    let mut cluster = Cluster::located("ax by cz dx ey fz");
+    cluster.create(24, 3).unwrap();
+
+    cluster.empty(1);
+    cluster.settle();
+
+    assert_eq!([1, 4].map(|node| cluster.view.replica_count(NodeId(node))), [0, 24]);
+}
+
+#[test]
+fn missing_replica_leaves_the_set_after_the_delay_and_joins_again() {
+    let mut cluster = Cluster::located("a b c");
+    cluster.create(1, 3).unwrap();
+    let (id, node) = (cluster.id(0), NodeId(3));
+    let report =
+        |failed, well| Command::NoteCopies(vec![CopiesTold { node, incarnation: 1, failed, well }]);
+
+    cluster.apply(report(vec![(id, ReplicaFault::Missing)], Vec::new()));
+    cluster.settle();
+    assert_eq!(cluster.sets(), [(vec![1, 2, 3], 2)]);
+    cluster.pass(15 * 60_000);
+    cluster.settle();
+    assert_eq!(cluster.view.replica_count(node), 0);
+    cluster.apply(report(Vec::new(), vec![id]));
+    cluster.settle();
+    assert_eq!(cluster.sets(), [(vec![1, 2, 3], 2)]);
+}
+
+#[test]
+fn gone_node_is_rebuilt_after_the_delay_unless_many_are_gone_or_space_is_short() {
+    let mut cluster = Cluster::located("a b c d e");
+    cluster.create(20, 3).unwrap();
+    let held = cluster.view.replica_count(NodeId(1));
+    let left_after = |cluster: &mut Cluster, minutes: u64| {
+        cluster.settle();
+        cluster.pass(minutes * 60_000);
+        cluster.settle();
+        cluster.view.replica_count(NodeId(1))
+    };
+
+    cluster.kill(1);
+    assert_eq!(left_after(&mut cluster, 14), held);
+    cluster.kill(2);
+    assert_eq!(left_after(&mut cluster, 20), held);
+    cluster.conditions.short_of_space.extend((2..=5).map(NodeId));
+    cluster.start(2, "b");
+    assert_eq!(left_after(&mut cluster, 20), held);
+    cluster.conditions.short_of_space.clear();
+    assert_eq!(left_after(&mut cluster, 0), 0);
+}
+
+#[test]
+fn move_of_a_sole_replica_goes_elsewhere_if_its_target_dies_before_it_owns() {
+    for steps in 1.. {
+        let mut cluster = Cluster::located("a b c");
+        cluster.create(1, 1).unwrap();
+        cluster.empty(1);
+        (0..steps).for_each(|_| cluster.step());
+        if cluster.sets() == [(vec![2], 1)] {
+            return assert!(steps > 3);
+        }
+
+        cluster.kill(2);
+        cluster.settle();
+
+        assert_eq!((cluster.sets(), cluster.owner(0)), (vec![(vec![3], 1)], Some(3)), "{steps}");
+    }
+}
+
+#[test]
+fn pair_continues_on_either_member_only_if_its_stream_allows_that() {
+    let mut cluster = Cluster::located("a b");
+    cluster.create(2, 2).unwrap();
+
+    cluster.kill(1);
+    cluster.settle();
+    assert_eq!(cluster.sets(), [(vec![1, 2], 2)]);
+    cluster.declare(2, None, 1).unwrap();
+    cluster.settle();
+    assert_eq!((cluster.sets(), cluster.view.owned_count(NodeId(2))), (vec![(vec![2], 1)], 2));
+    assert_eq!(cluster.declare(2, None, 0), Err(Refusal::ChangeUnderWay));
+    cluster.start(1, "a");
+    cluster.settle();
+    assert_eq!(cluster.sets(), [(vec![1, 2], 2)]);
+}
+
+#[test]
+fn impaired_owner_gives_way_only_to_healthy_replicas() {
+    let mut cluster = Cluster::located("a b c");
+    cluster.create(3, 3).unwrap();
+    let before = cluster.view.index;
+
+    cluster.conditions.impaired.extend([1, 2].map(NodeId));
+    cluster.settle();
+    assert_eq!(cluster.view.index, before);
+    cluster.conditions.impaired.remove(&NodeId(2));
+    cluster.settle();
+    assert_eq!((cluster.view.owned_count(NodeId(1)), cluster.view.electing().count()), (0, 0));
+}
+
+proptest! {
+    #[test]
+    fn any_history_ends_in_the_declared_replicas_on_distinct_hosts(
+        events in prop::collection::vec((0u8..6, 1u32..=5, 1u8..=4, 0u8..3, 0u8..5), 1..25),
+    ) {
+        let host = |node: u32| ["a", "a", "b", "c", "d"][node as usize - 1];
+        let mut cluster = Cluster::located("a a b c d");
+        cluster.create(3, 2).unwrap();
+
+        for (event, node, replicas, min, steps) in events {
+            match event {
+                0 => cluster.kill(node),
+                1 => cluster.start(node, host(node)),
+                2 => cluster.pass(1_000_000),
+                3 => cluster.empty(1),
+                4 => drop(cluster.declare(replicas, Some(replicas), min)),
+                _ => drop(cluster.declare(replicas, None, min)),
+            }
+            (0..steps).for_each(|_| cluster.step());
+        }
+        (1..=5).for_each(|node| cluster.start(node, host(node)));
+        cluster.settle();
+
+        let stream = cluster.view.stream(cluster.stream).unwrap();
+        for (nodes, ack_quorum) in cluster.sets() {
+            prop_assert_eq!((nodes.len(), ack_quorum), (stream.replicas.into(), stream.ack_quorum));
+            prop_assert!(!nodes.starts_with(&[1, 2]));
+        }
+        prop_assert_eq!(cluster.view.electing().count(), 0);
+        prop_assert_eq!(View::decode(&cluster.view.encode()).unwrap(), cluster.view);
+    }
+}

@@ -1,0 +1,116 @@
+//! A cluster of real processes repairs itself under load, and its status says what it survives.
+
+use std::os::unix::fs::symlink;
+
+use palisade_tests::mounted::{EXT4, FileSystem, Mounted};
+use serde_json::{Value, json};
+
+use crate::full_disk::fill;
+use crate::harness::Cluster;
+use crate::harness::history::{Load, append_one};
+use crate::harness::partitions::{NODES, change, create, owned, owner, partition};
+
+fn run(cluster: &Cluster, command: &str) {
+    change(cluster, &["v1"], &Vec::from_iter(command.split(' ')));
+}
+
+fn start(cluster: &mut Cluster) {
+    cluster.start_all();
+    cluster.until_held();
+    cluster.until_serving();
+}
+
+fn until_replicas(cluster: &Cluster, nodes: &[&str]) {
+    cluster.until(&format!("the replicas are {nodes:?}"), || {
+        let entry = partition(cluster, "v1", "s");
+        let is_in_sync =
+            |it: &Value| it["state"] == "in-sync" && nodes.iter().any(|node| it["node"] == *node);
+        let states = entry["replica_states"].as_array();
+        states.is_some_and(|it| it.len() == nodes.len() && it.iter().all(is_in_sync))
+    });
+}
+
+#[test]
+fn declared_replicas_are_built_on_distinct_hosts_and_rebuilt_after_a_loss() {
+    let mut cluster = Cluster::new(1, 4);
+    for (node, host) in [("n1", "a"), ("n2", "b"), ("n3", "c"), ("n4", "c")] {
+        cluster.add_flag(node, "--host", host);
+    }
+    start(&mut cluster);
+    run(&cluster, "node drain n4");
+    run(&cluster, "stream create s");
+    let load = Load::start(&cluster, "s", 1);
+    load.wait_for_progress(&cluster);
+
+    let refused = cluster.palisade(&["v1"], &["stream", "set", "s", "--replicas", "4"]);
+    assert_eq!((refused.code, &refused.json["reason"]), (3, &json!("too_few_hosts")));
+    run(&cluster, "stream set s --replicas 3");
+    until_replicas(&cluster, &["n1", "n2", "n3"]);
+    let survives = |hosts| json!([{ "stream": "s", "replicas": 3, "nodes": hosts, "hosts": hosts, "racks": hosts }]);
+    cluster.until("a node has the tolerance", || cluster.status("n1")["survives"] == survives(1));
+    cluster.kill("n3");
+    cluster.until("no failure is survived", || cluster.status("v1")["survives"] == survives(0));
+    assert_eq!(cluster.palisade(&["v1"], &["can-stop", "a"]).code, 3);
+    run(&cluster, "node admit n4");
+    run(&cluster, "config set replicas.replace 1s");
+
+    until_replicas(&cluster, &["n1", "n2", "n4"]);
+    cluster.until("the host can stop", || cluster.palisade(&["v1"], &["can-stop", "a"]).code == 0);
+    load.wait_for_progress(&cluster);
+    load.finish_and_check();
+}
+
+#[test]
+fn pair_with_a_minimum_of_one_survives_either_member() {
+    let mut cluster = Cluster::formed(1, 2);
+    run(&cluster, "stream create s --replicas 2 --min-replicas 1");
+    let load = Load::start(&cluster, "s", 1);
+
+    for (lost, left) in [("n1", "n2"), ("n2", "n1")] {
+        until_replicas(&cluster, &["n1", "n2"]);
+        cluster.until("it can stop", || cluster.palisade(&["v1"], &["can-stop", lost]).code == 0);
+        cluster.kill(lost);
+        until_replicas(&cluster, &[left]);
+        load.wait_for_progress(&cluster);
+        cluster.start(lost);
+    }
+
+    load.finish_and_check();
+}
+
+#[test]
+fn owner_with_a_full_disk_gives_way_and_later_catches_up() {
+    let kind = FileSystem { bytes: 64 << 20, ..EXT4 };
+    let Some(disk) = Mounted::make(kind, env!("CARGO_TARGET_TMPDIR")) else { return };
+    let mut cluster = Cluster::new(1, 3);
+    symlink(disk.path(), cluster.directory("n1")).unwrap();
+    start(&mut cluster);
+    create(&cluster, "s", 1, "serve-settled");
+    until_replicas(&cluster, &NODES);
+    run(&cluster, "partition move s/0 --to n1");
+    cluster.until("n1 owns it", || owned(&cluster, "n1", "s").is_string());
+    let (nodes, record) = (NODES.map(|node| cluster.address(node)), "x".repeat(500_000));
+
+    fill(&disk.path().join("filler"));
+    cluster.until("another node owns it", || {
+        append_one(&nodes, "s", &record);
+        owner(&cluster, "v1", "s") != "n1"
+    });
+
+    std::fs::remove_file(disk.path().join("filler")).unwrap();
+    until_replicas(&cluster, &NODES);
+}
+
+#[test]
+fn status_names_a_stream_only_under_its_own_state() {
+    let mut cluster = Cluster::formed(1, 2);
+    ["stream create lost", "stream create fine"].iter().for_each(|it| run(&cluster, it));
+
+    cluster.kill(&owner(&cluster, "v1", "lost"));
+
+    cluster.until("each stream is named once", || {
+        let status = cluster.status("v1");
+        let names = |key: &str| ["lost", "fine"].map(|it| status[key].to_string().contains(it));
+        (names("stops"), names("continues")) == ([true, false], [false, true])
+    });
+}
