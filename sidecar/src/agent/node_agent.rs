@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use palisade_engine::engine::{CloseReport, Engine, EngineMetrics};
+use palisade_engine::status::{SetAside, SetAsideReason};
 use palisade_sidecar_metadata::host::net::DetachedListener;
 use palisade_sidecar_metadata::host::task::{Thread, spawn_blocking};
 use palisade_sidecar_metadata::net::descriptors::Descriptors;
@@ -41,6 +42,9 @@ use crate::sync_future::SyncFuture;
 
 /// How long a stopping node waits for its clients to receive their responses.
 const RESPONSE_DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
+const RESTART_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// Twice the free space below which packed partitions reject appends.
+const RESTART_FREE_BYTES: u64 = 1 << 30;
 
 /// A running node. Cheap to clone; dropping the last clone stops it in the background.
 #[derive(Clone, Debug)]
@@ -216,6 +220,25 @@ impl NodeAgent {
         match phase.wait_for(|phase| matches!(phase, Phase::Failed(_))).await.as_deref() {
             Ok(Phase::Failed(error)) => error.clone(),
             _ => NodeError::Stopped,
+        }
+    }
+
+    /// Waits until a restart of the node would bring replicas back: their crash recovery has found
+    /// the disk full, and it has space now. This also waits for a majority of the voters, which the
+    /// node needs to own partitions again.
+    pub async fn restart_advised(&self) {
+        let has_lacked_space =
+            |it: &SetAside| matches!(&it.reason, SetAsideReason::Disk(error) if error.is_full());
+        loop {
+            tokio::time::sleep(RESTART_CHECK_INTERVAL).await;
+            let Components { context, load, quorum, .. } = &*self.running.node;
+            let load = load.latest();
+            if context.engine().is_some_and(|it| it.report().set_aside.iter().any(has_lacked_space))
+                && load.disk_free_bytes > RESTART_FREE_BYTES.min(load.disk_bytes / 4)
+                && quorum.is_held()
+            {
+                return;
+            }
         }
     }
 

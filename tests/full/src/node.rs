@@ -46,6 +46,7 @@ pub(crate) async fn run(config: NodeConfig) -> Result<(), Error> {
         biased;
         error = node.failed() => return Err(error.into()),
         served = serving => served?,
+        () = node.restart_advised() => {}
     }
     node.stop().await?;
     Ok(())

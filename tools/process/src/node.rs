@@ -1,6 +1,7 @@
 //! `palisade node run`: runs a node, and also a voter if the node is listed in `--voters`.
 
 use std::net::{Ipv4Addr, SocketAddr};
+use std::time::Duration;
 
 use anyhow::Context;
 use palisade_engine::EngineConfig;
@@ -22,6 +23,7 @@ use crate::{configuration, cores, required, sidecar};
 const LISTEN: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 7410);
 /// The default address of a node's admin API.
 const ADMIN_LISTEN: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 7411);
+const RESTART_PAUSE_MIN: Duration = Duration::from_secs(60);
 
 /// Runs a node until a signal arrives or the node fails.
 pub async fn run(args: NodeRunArgs, json: bool) -> anyhow::Result<Outcome> {
@@ -70,16 +72,27 @@ pub async fn run_with(
     };
     let mut agent = start().await?;
     announce(&config, &options, &agent, json);
+    let mut restart_pause = Duration::ZERO;
     let failed = loop {
+        let advised = async {
+            tokio::time::sleep(restart_pause).await;
+            agent.restart_advised().await;
+            eprintln!(
+                "palisade: restarting node {name}, whose disk has space for its recovery now"
+            );
+        };
         let reason = tokio::select! {
+            () = advised => StopReason::Restart,
             reason = wait_for_stop(&name, &agent, voter.as_mut(), &mut signals) => reason,
             error = serve(&agent) => StopReason::Ended(Some(error)),
         };
         match reason {
             StopReason::Ended(failed) => break failed,
-            StopReason::DirectoryBehind => {
+            StopReason::Restart => {
                 agent.stop().await.with_context(|| format!("stopping node {name}"))?;
                 drop(agent);
+                // A quota can fail the recovery again, although the disk has space.
+                restart_pause = RESTART_PAUSE_MIN.max(restart_pause.saturating_mul(2));
                 agent = start().await?;
             }
         }
@@ -142,9 +155,8 @@ fn classify_start_error(error: NodeError) -> anyhow::Error {
 enum StopReason {
     /// The process should exit. There is an error unless a signal asked for it.
     Ended(Option<anyhow::Error>),
-    /// The node stopped because its directory was rolled back to an older state. Restarting the
-    /// node handles that.
-    DirectoryBehind,
+    /// The directory was rolled back to an older state, or has space again for crash recovery.
+    Restart,
 }
 
 /// Waits for a signal or for the node to fail. A voter outlives a failed node until the signal.
@@ -161,7 +173,7 @@ async fn wait_for_stop(
             error = agent.failed() => error,
         };
         if matches!(failed, NodeError::DirectoryBehind { .. }) {
-            return StopReason::DirectoryBehind;
+            return StopReason::Restart;
         }
         let failed = anyhow::Error::new(failed).context(format!("node {name} gave up"));
         if has_voter {
@@ -235,7 +247,7 @@ fn config_of(args: NodeRunArgs) -> anyhow::Result<(NodeConfig, NodeOptions)> {
     options.host = args.host.filter(|host| !host.is_empty());
     config.shards = args.shards.unwrap_or_else(|| EngineConfig::new(&config.data_directory).shards);
     config.pin_shards = !args.unpinned;
-    options.polling_gap = args.no_polling.then_some(std::time::Duration::ZERO);
+    options.polling_gap = args.no_polling.then_some(Duration::ZERO);
     if let Some(rate) = args.scrub_bytes_per_second {
         config.scrub_bytes_per_second = rate;
     }
