@@ -46,7 +46,13 @@ impl Assignments {
 
     /// See [`PushInbox::take`].
     pub(crate) fn receive(&self, push: Push) -> Result<Option<Effect>, OutOfSequence> {
-        lock(&self.inbox).take(push)
+        let mut inbox = lock(&self.inbox);
+        let effect = inbox.take(push)?;
+        if effect.is_some() {
+            // A grant that was never applied ends without a revocation.
+            lock(&self.disk_full).retain(|partition| inbox.epoch_of(*partition).is_some());
+        }
+        Ok(effect)
     }
 
     /// See [`PushInbox::drop_stale`].
@@ -189,6 +195,7 @@ pub(crate) fn is_release(report: &GrantReport) -> bool {
 #[cfg(test)]
 mod tests {
     use GrantReportOutcome::{Fenced, Ready, ReadyWith, Released};
+    use palisade_sidecar_metadata::wire::session::GrantChange;
 
     use super::*;
 
@@ -244,5 +251,16 @@ mod tests {
         assignments.set_applied(MetadataPoint { lineage: 1, index: 9 });
 
         assignments.set_applied(MetadataPoint { lineage: 1, index: 8 });
+    }
+
+    #[test]
+    fn full_disk_is_forgotten_with_a_grant_that_was_never_applied() {
+        let assignments = Assignments::default();
+        assignments.mark_disk_full(PartitionKey { stream: 1, index: 0 });
+
+        let change = GrantChange::Full(Vec::new());
+        assignments.receive(Push { at: MetadataPoint::default(), change, more: false }).unwrap();
+
+        assert!(assignments.disk_full_partitions().is_empty());
     }
 }
