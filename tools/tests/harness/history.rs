@@ -14,6 +14,7 @@ use palisade_sidecar::client::{
     AppendOptions, DataClient, DataClientConfig, ProducerClient, RecordBatch,
 };
 use palisade_workload::log_history::Log;
+use palisade_workload::log_history::padded;
 use palisade_workload::log_workload::{LogWorkload, read_all};
 use palisade_workload::pace::Pace;
 
@@ -56,7 +57,7 @@ impl Load {
     /// Returns the offset and content of the last acknowledged record of the first partition.
     pub fn last_acknowledged(&self) -> (u64, String) {
         let (offset, _, record) = self.work.histories()[0].acknowledged.last().unwrap().clone();
-        (offset, record)
+        (offset, padded(record.parse().unwrap()))
     }
 
     /// Stops the workload and checks the logs against the history. Returns the epochs that occur in
