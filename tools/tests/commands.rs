@@ -291,7 +291,8 @@ fn alerts_and_dashboard_use_only_metrics_that_exist() {
     let mut known = metric_names(&printed);
     // Only a process with TLS prints these, which `security/certificates.rs` checks.
     known.extend(metric_names(
-        "palisade_certificate_valid_seconds palisade_certificate_files_usable",
+        "palisade_certificate_valid_seconds palisade_certificate_files_usable \
+         palisade_certificate_renewal_overdue",
     ));
     let docs = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/");
 

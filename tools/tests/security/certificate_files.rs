@@ -231,7 +231,9 @@ fn member_does_not_start_with_a_certificate_that_its_peers_would_refuse() {
             &format!("{run} --tls-ca ca.pem --tls-cert {certificate} --tls-key {key}"),
         );
 
-        assert!(code == 2 && output.contains(reason), "{certificate}: {code} {output}");
+        // A missing file may still be written, so a service manager should try again.
+        let expected = if key == "missing" { 1 } else { 2 };
+        assert!(code == expected && output.contains(reason), "{certificate}: {code} {output}");
     }
     for flag in ["--tls-mode require", "--allow-anonymous", "--tls-ca ca.pem"] {
         assert_eq!(palisade(&pki, &format!("{run} {flag}")).0, 2, "{flag}");

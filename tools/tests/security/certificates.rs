@@ -67,7 +67,12 @@ fn metrics_and_doctor_show_the_certificate_of_every_voter_and_node() {
         }
     }
 
-    assert_eq!(doctor().matches("certificate_expires").count(), 4);
+    let expiring = || doctor().matches("certificate_expires").count();
+    let overdue =
+        || ["v3", "n1"].map(|it| secured.metric(it, "certificate_renewal_overdue", &token));
+    assert_eq!((expiring(), overdue()), (0, [0, 0]));
+    secured.cluster.names().iter().for_each(|name| secured.issue_expiring(name));
+    secured.cluster.until("all four are reported", || (expiring(), overdue()) == (4, [1, 1]));
 }
 
 #[test]

@@ -137,7 +137,10 @@ fn running_cluster_moves_to_tls_by_rolling_restarts() {
     assert!(secured.done(As::Token("app"), "consume s", "").starts_with(&sent));
     assert_eq!(secured.run(As::Plaintext, "n1", "status", "").0, 3);
     secured.done(As::Token("app"), &format!("status --admin {}", secured.cluster.admin("n1")), "");
-    assert!(secured.run(MEMBER, "v1", "doctor --json", "").1.contains("certificate_expires"));
+    secured.issue_expiring("v1");
+    secured.cluster.until("doctor sees the certificate", || {
+        secured.run(MEMBER, "v1", "doctor --json", "").1.contains("certificate_expires")
+    });
     secured.cluster.until("no port is open", || !is_open(&secured, MEMBER));
 }
 

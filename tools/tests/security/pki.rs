@@ -3,7 +3,7 @@
 
 use std::net::TcpStream;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use palisade_process::certificates::{Certified, Holder, now};
 use palisade_sidecar::security::{Credentials, Tls, TlsFiles, TlsMode};
@@ -38,9 +38,14 @@ impl Pki {
         let (Holder::Member(name, _) | Holder::User(name)) = holder;
         let (later, earlier) = (now() + DAY, now() - Duration::from_mins(1));
         let foreign = Certified::authority(later).unwrap().issue(holder, later).unwrap();
-        self.save(name, &self.authority.issue(holder, later).unwrap());
-        self.save(&format!("{name}-expired"), &self.authority.issue(holder, earlier).unwrap());
+        self.issue_until(name, holder, later);
+        self.issue_until(&format!("{name}-expired"), holder, earlier);
         self.save(&format!("{name}-foreign"), &foreign);
+    }
+
+    /// Writes `STEM.pem` and `STEM.key`.
+    pub(crate) fn issue_until(&self, stem: &str, holder: Holder<'_>, end: SystemTime) {
+        self.save(stem, &self.authority.issue(holder, end).unwrap());
     }
 
     /// Returns the flags that present the certificate `STEM.pem`.
