@@ -18,6 +18,8 @@ use crate::agent::sync::lock;
 
 /// A disk is stalled once a write or a shard has waited this long.
 const STALLED_AFTER: Duration = Duration::from_secs(3);
+/// A probe that takes this long confirms that the whole disk is stalled.
+const PROBE_SLOW_AFTER: Duration = Duration::from_millis(500);
 /// The probe file's name until it is unlinked.
 const PROBE_NAME: &str = "disk-probe";
 
@@ -66,6 +68,15 @@ impl DiskWatch {
         let waits = turns.iter().map(|(_, since)| *since).chain(writes);
         let oldest = waits.chain(*lock(&self.probing_since)).min()?;
         Some(now.saturating_sub(oldest)).filter(|waited| *waited >= STALLED_AFTER)
+    }
+
+    /// Returns whether the probe and at least one shard make progress. Call it after `stalled`.
+    pub(super) fn serves_a_shard(&self, shards: &[ShardMetrics], now: Duration) -> bool {
+        let is_recent = |since: Duration| now.saturating_sub(since) < STALLED_AFTER;
+        self.probe_age(now) < PROBE_SLOW_AFTER
+            && lock(&self.turns).iter().zip(shards).any(|((_, since), shard)| {
+                is_recent(*since) && shard.oldest_write.is_none_or(is_recent)
+            })
     }
 }
 

@@ -119,6 +119,7 @@ fn measure(monitor: &HealthMonitor, findings: &mut Findings, is_starting: bool) 
         data_address: monitor.context.addresses().advertised_data(),
         admin_address: monitor.context.addresses().advertised_admin(),
         disk_stalled_ms: stalled.map(millis),
+        is_stall_partial: stalled.is_some() && monitor.health.disk().serves_a_shard(&shards, now),
         lagging: lags::by_peer(lags.unwrap_or_default()),
         findings: findings
             .examine(&monitor.context, &monitor.health, stalled, of_space, now)

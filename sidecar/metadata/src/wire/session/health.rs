@@ -60,6 +60,8 @@ pub struct HealthReport {
     /// The queues and consumer groups that the node hosts.
     pub consumers: Consumers,
     pub disk: DiskCondition,
+    /// Whether only some shards are stalled. They give up their partitions, and the others go on.
+    pub is_stall_partial: bool,
     /// Whether the last probe of each neighbouring node has succeeded.
     pub probes: BTreeMap<u32, bool>,
     /// Whether the data port has opened so recently that failed probes of it may be older.
@@ -84,8 +86,9 @@ impl HealthReport {
     /// Returns whether the node's disk completes durable writes `within` that time.
     #[must_use]
     pub fn can_write(&self, within: Duration) -> bool {
+        let stalled_ms = self.disk_stalled_ms.filter(|_| !self.is_stall_partial);
         self.disk < DiskCondition::Full
-            && self.disk_stalled_ms.is_none_or(|ms| Duration::from_millis(ms) < within)
+            && stalled_ms.is_none_or(|ms| Duration::from_millis(ms) < within)
     }
 }
 
@@ -160,7 +163,8 @@ mod tests {
         r#""findings":[{"code":"c","what":"w","advice":"a"}],"#,
         r#""consumers":{"queues":[{"name":"q","partitions_counted":1,"ready":2,"in_flight":3,"#,
         r#""delayed":4,"dead":5,"oldest_age_ms":6}],"#,
-        r#""groups":[{"stream":"s","group":"g","lag":7}]}}"#,
+        r#""groups":[{"stream":"s","group":"g","lag":7}]},"#,
+        r#""disk":"nearly-full","is_stall_partial":true,"probes":{"2":false},"is_starting":true}"#,
     );
 
     #[test]
