@@ -337,3 +337,30 @@ proptest! {
         prop_assert_eq!(View::decode(&cluster.view.encode()).unwrap(), cluster.view);
     }
 }
+
+#[test]
+fn change_to_a_pair_with_a_missing_replica_falls_back_and_can_be_corrected() {
+    let mut cluster = Cluster::located("a b c");
+    cluster.create(1, 3).unwrap();
+    let partition = cluster.id(0);
+    let change = |nodes: [u32; 2]| Command::ChangeReplicas {
+        partition,
+        expected_epoch: None,
+        replicas: nodes.map(NodeId).into(),
+    };
+    let (node, failed) = (NodeId(3), vec![(partition, ReplicaFault::Missing)]);
+    cluster.apply(Command::NoteCopies(vec![CopiesTold {
+        node,
+        incarnation: 1,
+        failed,
+        well: Vec::new(),
+    }]));
+
+    cluster.apply(change([1, 3]));
+    cluster.settle();
+    assert_eq!(cluster.sets(), [(vec![1, 2, 3], 2)]);
+
+    cluster.apply(change([1, 2]));
+    cluster.settle();
+    assert_eq!(cluster.sets(), [(vec![1, 2], 2)]);
+}
