@@ -48,7 +48,7 @@ pub struct NodeDrainArgs {
 
 #[derive(Debug, Args)]
 pub struct NodeDutyArgs {
-    /// The name of the node.
+    /// The name of the node, or of a host for all its nodes.
     pub name: String,
     /// Refuse the change unless the node still has this version (see `node show`).
     #[arg(long, value_name = "N")]

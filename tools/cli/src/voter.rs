@@ -136,7 +136,7 @@ pub struct VoterMaintenanceArgs {
 
 #[derive(Debug, Args)]
 pub struct CanStopArgs {
-    /// The name of a voter or node.
+    /// The name of a voter, a node or a host.
     pub name: String,
     #[command(flatten)]
     pub admin: AdminArgs,

@@ -72,7 +72,7 @@ struct KafkaArgs {
     #[arg(long, env = "PALISADE_KAFKA_PARTITIONS", value_name = "N")]
     kafka_partitions: Option<NonZeroU32>,
     /// The replicas of such a topic, and of the groups' coordinators [default: 3, or the number of
-    /// live brokers if that is less].
+    /// hosts with a broker if that is less].
     #[arg(long, env = "PALISADE_KAFKA_REPLICAS", value_name = "N")]
     kafka_replicas: Option<NonZeroU8>,
     /// How long the first rebalance of a group waits for more members [default: 500].

@@ -3,8 +3,9 @@
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
-use palisade_process::certificates::Holder;
+use palisade_process::certificates::{Holder, now};
 use palisade_sidecar::client::{DataClient, DataClientConfig};
 use palisade_sidecar::security::Token;
 
@@ -153,6 +154,11 @@ impl Secured {
     pub(super) fn until_ready(&self, name: &str, role: &str) {
         let is_ready = || self.http(name, &format!("GET /ready/{role}"), None) == 200;
         self.cluster.until(&format!("{name} is ready"), is_ready);
+    }
+
+    /// Gives a member a certificate in the last quarter of its lifetime, which began an hour ago.
+    pub(super) fn issue_expiring(&self, name: &str) {
+        self.pki.issue_until(name, Holder::Member(name, &[]), now() + Duration::from_mins(15));
     }
 }
 
