@@ -3,6 +3,7 @@
 use std::os::unix::fs::symlink;
 
 use palisade_tests::mounted::{EXT4, FileSystem, Mounted};
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::full_disk::fill;
@@ -113,4 +114,26 @@ fn status_names_a_stream_only_under_its_own_state() {
         let names = |key: &str| ["lost", "fine"].map(|it| status[key].to_string().contains(it));
         (names("stops"), names("continues")) == ([true, false], [false, true])
     });
+}
+
+#[test]
+fn replicas_reopen_once_writes_work_again_and_a_hangup_stops_nothing() {
+    for nodes in [&NODES[..1], &NODES] {
+        let cluster = Cluster::formed(1, nodes.len());
+        run(&cluster, &format!("stream create s --replicas {}", nodes.len()));
+        let load = Load::start(&cluster, "s", 1);
+        load.wait_for_progress(&cluster);
+        let faulty = owner(&cluster, "v1", "s");
+        cluster.names().iter().for_each(|it| cluster.process(it).signal(Signal::HUP).unwrap());
+
+        cluster.process(&faulty).set_writes_failing(true).unwrap();
+        cluster.until("doctor names the disk", || {
+            cluster.palisade(&["v1"], &["doctor"]).json.to_string().contains("disk_failing")
+        });
+        cluster.process(&faulty).set_writes_failing(false).unwrap();
+
+        until_replicas(&cluster, nodes);
+        load.wait_for_progress(&cluster);
+        load.finish_and_check();
+    }
 }

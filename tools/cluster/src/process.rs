@@ -1,10 +1,12 @@
 //! A child process that can be killed, paused, stopped and started again.
 
+use std::os::unix::fs::MetadataExt;
 use std::process::{Child, ChildStdout, Command, ExitStatus};
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Gid, Pid, Resource, Rlimit, Signal, getrlimit, kill_process, prlimit};
+use rustix::thread::set_thread_gid;
 use tokio::time::Instant;
 
 /// A process that takes longer than this to exit counts as hung.
@@ -79,6 +81,22 @@ impl Process {
     /// responses.
     pub fn set_paused(&self, is_paused: bool) -> anyhow::Result<()> {
         self.signal(if is_paused { Signal::STOP } else { Signal::CONT })
+    }
+
+    /// Makes every write of the process to a file fail, through its file size limit, or ends that.
+    pub fn set_writes_failing(&self, is_failing: bool) -> anyhow::Result<()> {
+        let inherited = getrlimit(Resource::Fsize);
+        let limit = if is_failing { Rlimit { current: Some(0), ..inherited } } else { inherited };
+        let child = self.child()?;
+        let (pid, group) =
+            (Pid::from_child(child), std::fs::metadata(format!("/proc/{}", child.id()))?.gid());
+        // The caller must be in the group of the process, which may have been given its own.
+        let setting = std::thread::spawn(move || {
+            set_thread_gid(Gid::from_raw(group))?;
+            prlimit(Some(pid), Resource::Fsize, limit)
+        });
+        let set = setting.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        set.map(drop).with_context(|| format!("limiting the file size of {}", self.name))
     }
 
     pub fn signal(&self, signal: Signal) -> anyhow::Result<()> {

@@ -15,7 +15,7 @@ use crate::args::{Io, NodeRunArgs, SidecarRunArgs};
 use crate::inner_voter::InnerVoter;
 use crate::outcome::{self, Outcome, Refusal, UsageError};
 use crate::security::{admin_url, warn_if_open};
-use crate::signals::{StopSignals, end_with_parent, ignore_hangups};
+use crate::signals::{StopSignals, end_with_parent, ignore_harmless_signals};
 use crate::timings::timings_of;
 use crate::{configuration, cores, required, sidecar};
 
@@ -40,7 +40,7 @@ pub async fn run_with(
     serve: impl AsyncFn(&NodeAgent) -> anyhow::Error,
 ) -> anyhow::Result<Outcome> {
     let mut signals = StopSignals::listen()?;
-    ignore_hangups()?;
+    ignore_harmless_signals()?;
     if args.ends_with_parent {
         end_with_parent()?;
     }

@@ -48,6 +48,8 @@ pub fn start_tracing(default: &str, json: bool) {
         .unwrap_or_else(|_| EnvFilter::new(format!("{default},{AUDIT_TARGET}=info,openraft=off")));
     let events = tracing_subscriber::fmt()
         .with_env_filter(filter)
+        // It would report a failed write to standard error there too, and panic.
+        .log_internal_errors(false)
         .with_ansi(std::io::stderr().is_terminal())
         .with_writer(std::io::stderr);
     if json { events.json().init() } else { events.init() }

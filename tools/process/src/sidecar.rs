@@ -11,7 +11,7 @@ use crate::advertised::{advertised, advertised_admin};
 use crate::args::SidecarRunArgs;
 use crate::outcome::{Outcome, Refusal, UsageError};
 use crate::security::{admin_url, warn_if_open};
-use crate::signals::{StopSignals, end_with_parent, ignore_hangups};
+use crate::signals::{StopSignals, end_with_parent, ignore_harmless_signals};
 use crate::timings::timings_of;
 use crate::{configuration, required};
 
@@ -21,7 +21,7 @@ const ADMIN_LISTEN: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 7401);
 /// Runs a voter until a signal arrives or the voter fails.
 pub async fn run(args: SidecarRunArgs, json: bool) -> anyhow::Result<Outcome> {
     let mut signals = StopSignals::listen()?;
-    ignore_hangups()?;
+    ignore_harmless_signals()?;
     if args.ends_with_parent {
         end_with_parent()?;
     }

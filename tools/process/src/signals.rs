@@ -99,9 +99,11 @@ pub(crate) fn end_with_parent() -> anyhow::Result<()> {
 }
 
 /// Renewal hooks send SIGHUP, which a member does not need: it reloads its TLS files by itself.
-pub(crate) fn ignore_hangups() -> anyhow::Result<()> {
+/// SIGXFSZ comes with a failed write, which is handled like any other.
+pub(crate) fn ignore_harmless_signals() -> anyhow::Result<()> {
     // Tokio never removes a handler.
-    signal(SignalKind::hangup()).map(drop).context("listening for SIGHUP")
+    let file_size = SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw());
+    signal(SignalKind::hangup()).and(signal(file_size)).map(drop).context("listening for signals")
 }
 
 fn is_another(last: Option<Instant>, now: Instant) -> bool {

@@ -24,6 +24,7 @@ pub(super) enum Fault {
     LoseMajority,
     /// A node loses both other replicas and is killed. They restart without it.
     StrandNode,
+    FailWrites,
     CutNode,
     CutLeader,
     BlockNodePort,
@@ -32,7 +33,7 @@ pub(super) enum Fault {
 }
 
 /// Those that need no privileges come first.
-const FAULTS: [Fault; 14] = [
+const FAULTS: [Fault; 15] = [
     Fault::KillNode,
     Fault::KillLeader,
     Fault::KillAll,
@@ -42,13 +43,14 @@ const FAULTS: [Fault; 14] = [
     Fault::RestoreNode,
     Fault::LoseMajority,
     Fault::StrandNode,
+    Fault::FailWrites,
     Fault::CutNode,
     Fault::CutLeader,
     Fault::BlockNodePort,
     Fault::BlockLeaderPort,
     Fault::DropLargeFrames,
 ];
-const UNPRIVILEGED: usize = 9;
+const UNPRIVILEGED: usize = 10;
 
 /// How long a fault lasts: from well within a lease to beyond it.
 const LASTS_MS: Range<u64> = 100..3_500;
@@ -130,6 +132,12 @@ impl<'a> Injector<'a> {
                 sleep(lasts).await;
                 self.cluster.members[target].process.set_paused(false)?;
                 format!("pause {name} {time}")
+            }
+            Fault::FailWrites => {
+                self.cluster.members[target].process.set_writes_failing(true)?;
+                sleep(lasts).await;
+                self.cluster.members[target].process.set_writes_failing(false)?;
+                format!("fail the writes of {name} {time}")
             }
             Fault::CutNode | Fault::CutLeader => {
                 self.filter(Filter::Members, target, lasts).await?;

@@ -27,7 +27,7 @@ use std::process::{Command, ExitStatus, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use palisade_cluster::{Member, Members};
+use palisade_cluster::{Member, Members, Process};
 use serde_json::Value;
 
 pub use http::Answer;
@@ -152,6 +152,10 @@ impl Cluster {
                 self.start(&name);
             }
         }
+    }
+
+    pub fn process(&self, name: &str) -> &Process {
+        &self.member(name).process
     }
 
     /// Kills a process with SIGKILL.

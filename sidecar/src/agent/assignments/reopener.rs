@@ -17,7 +17,7 @@ use super::state::Assignments;
 
 /// The wait before a replica is reopened. It doubles each time, because a device may fail again.
 const PAUSE_MIN: Duration = Duration::from_secs(5);
-const PAUSE_MAX: Duration = Duration::from_secs(160);
+const PAUSE_MAX: Duration = Duration::from_secs(20);
 
 pub(super) struct Reopener {
     engine: Engine,
