@@ -218,9 +218,7 @@ impl AdminClient {
     ) -> Result<BTreeMap<String, Vec<String>>, AdminError> {
         match self.get_json("/v1/hosts", deadline).await {
             // An earlier release has neither the route nor hosts.
-            Err(AdminError::Refused { answer, .. }) if matches!(&*answer, AdminAnswer::Refused { reason, .. } if reason == "not_found") => {
-                Ok(BTreeMap::new())
-            }
+            Err(AdminError::Refused { answer, .. }) if lacks_route(&answer) => Ok(BTreeMap::new()),
             hosts => hosts,
         }
     }
@@ -635,4 +633,8 @@ fn escape(name: &str) -> String {
         }
     }
     escaped
+}
+
+fn lacks_route(answer: &AdminAnswer) -> bool {
+    matches!(answer, AdminAnswer::Refused { reason, .. } if reason == "not_found")
 }

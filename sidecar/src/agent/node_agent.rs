@@ -13,6 +13,7 @@ use palisade_sidecar_metadata::host::net::DetachedListener;
 use palisade_sidecar_metadata::host::task::{Thread, spawn_blocking};
 use palisade_sidecar_metadata::net::descriptors::Descriptors;
 use palisade_sidecar_metadata::security::Access;
+use palisade_sidecar_metadata::state::name::check_node_name;
 use palisade_sidecar_metadata::state::{LabelChange, LabelTarget};
 use palisade_sidecar_metadata::status::Majority;
 use palisade_sidecar_metadata::status::node::NodeStatus;
@@ -403,6 +404,10 @@ fn cannot_listen(address: SocketAddr, error: &std::io::Error) -> NodeError {
 }
 
 fn check(config: &NodeConfig, options: &NodeOptions) -> Result<(), NodeError> {
+    if let Some(Err(why)) = options.host.as_deref().filter(|it| !it.is_empty()).map(check_node_name)
+    {
+        return Err(NodeError::Config { what: format!("host: {why}") });
+    }
     for address in [&options.advertise, &options.advertise_admin].into_iter().flatten() {
         let checked = palisade_sidecar_metadata::state::name::check_address(address);
         checked.map_err(|refusal| NodeError::Config { what: refusal.to_string() })?;

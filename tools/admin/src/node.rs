@@ -12,6 +12,14 @@ use palisade_sidecar::state::Duty;
 use super::status_page::kept;
 use super::{api_name, classify, not_found, print_answer, show, submit};
 
+#[derive(serde::Serialize)]
+struct ListedNode {
+    #[serde(flatten)]
+    entry: NodeEntry,
+    /// `None` if no voter answers. A node then still lists what it knows.
+    host: Option<String>,
+}
+
 pub(crate) async fn run(command: &NodeAdminCommand, json: bool) -> anyhow::Result<Outcome> {
     match command {
         NodeAdminCommand::List(args) => list(args, json).await,
@@ -26,13 +34,25 @@ pub(crate) async fn run(command: &NodeAdminCommand, json: bool) -> anyhow::Resul
 }
 
 async fn list(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {
-    let nodes = args.client()?.nodes(args.deadline).await.map_err(classify)?;
-    show(&nodes, json, |nodes| table(nodes))
+    show(&load(args).await?, json, |nodes| table(nodes))
+}
+
+async fn load(args: &AdminArgs) -> anyhow::Result<Vec<ListedNode>> {
+    let client = args.client()?;
+    let (nodes, hosts) = tokio::join!(client.nodes(args.deadline), client.hosts(args.deadline));
+    let (nodes, hosts) = (nodes.map_err(classify)?, hosts.ok());
+    let with_host = |entry: NodeEntry| {
+        let host = hosts.as_ref().map(|hosts| {
+            let own = hosts.iter().find(|(_, nodes)| nodes.contains(&entry.name));
+            own.map(|(host, _)| host.clone()).unwrap_or_default()
+        });
+        ListedNode { entry, host }
+    };
+    Ok(nodes.into_iter().map(with_host).collect())
 }
 
 async fn show_one(args: &NodeShowArgs, json: bool) -> anyhow::Result<Outcome> {
-    let nodes = args.admin.client()?.nodes(args.admin.deadline).await.map_err(classify)?;
-    let node = nodes.into_iter().find(|node| node.name == args.name);
+    let node = load(&args.admin).await?.into_iter().find(|node| node.entry.name == args.name);
     let node = node.ok_or_else(|| not_found("node", &args.name))?;
     show(&node, json, |node| table(std::slice::from_ref(node)))
 }
@@ -91,7 +111,7 @@ fn describe_duty(node: &str, duty: Duty) -> String {
     }
 }
 
-fn table(nodes: &[NodeEntry]) -> String {
+fn table(nodes: &[ListedNode]) -> String {
     let mut table = Table::new();
     table.load_preset(UTF8_FULL_CONDENSED);
     table.set_header([
@@ -104,8 +124,9 @@ fn table(nodes: &[NodeEntry]) -> String {
         "version",
         "address",
         "admin address",
+        "host",
     ]);
-    for node in nodes {
+    for ListedNode { entry: node, host } in nodes {
         let session = match (node.gone, node.silent) {
             (true, _) => "gone",
             (false, true) => "silent",
@@ -121,7 +142,8 @@ fn table(nodes: &[NodeEntry]) -> String {
             node.version.to_string(),
             node.data_address.clone(),
             node.admin_address.clone(),
+            host.as_deref().unwrap_or("unknown").to_owned(),
         ]);
     }
-    format!("{table}\n{}", kept(nodes))
+    format!("{table}\n{}", kept(&Vec::from_iter(nodes.iter().map(|it| it.entry.clone()))))
 }
