@@ -71,8 +71,8 @@ impl ElectorInput<'_> {
         self.conditions.impaired.contains(&id)
     }
 
-    /// Returns whether a node's current directory is known to be unable to acknowledge a partition's
-    /// appends. A node that has not yet found a new leader is neither that nor live.
+    /// Returns whether a node's current directory is known to be unable to acknowledge a
+    /// partition's appends. A node that has not yet found a new leader is neither that nor live.
     pub(crate) fn is_unable(
         self,
         sessions: &BTreeMap<NodeId, NodeSession>,

@@ -72,7 +72,8 @@ impl Reconciler {
         std::mem::take(&mut self.changes)
     }
 
-    /// Returns the nodes that should hold no replicas: they are being emptied, or gone for too long.
+    /// Returns the nodes that should hold no replicas: they are being emptied, or gone for too
+    /// long.
     fn leaving(&mut self, ElectorInput { view, now, .. }: ElectorInput) -> BTreeSet<NodeId> {
         self.gone_since
             .retain(|id, (version, _)| view.node(*id).is_some_and(|it| it.version == *version));

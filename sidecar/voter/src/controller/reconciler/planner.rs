@@ -96,6 +96,11 @@ impl<'a> Planner<'a> {
         }
         // Only an owner can catch a learner up.
         partition.owner().filter(|owner| self.input.is_live(self.sessions, *owner))?;
+        // Without a seal quorum, the new term would depose the owner and elect no other.
+        let up = members.iter().filter(|it| !self.input.is_lost(self.sessions, it.0)).count();
+        if up + usize::from(partition.descriptor.ack_quorum) <= members.len() {
+            return None;
+        }
         let is_possible = |nodes: &[NodeId]| {
             self.view.check_target(id, nodes).is_ok_and(|set| partition.open_sets() != [set])
         };
@@ -225,8 +230,8 @@ impl<'a> Planner<'a> {
         Some((nodes.collect(), Action::Move { from, to }))
     }
 
-    /// Drops a missing replica that no other node can take. Its node then starts an empty one, which
-    /// joins as the set grows again.
+    /// Drops a missing replica that no other node can take. Its node then starts an empty one,
+    /// which joins as the set grows again.
     fn without_missing(
         &self,
         id: PartitionId,

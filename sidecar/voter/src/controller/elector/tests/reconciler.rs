@@ -364,3 +364,20 @@ fn change_to_a_pair_with_a_missing_replica_falls_back_and_can_be_corrected() {
     cluster.settle();
     assert_eq!(cluster.sets(), [(vec![1, 2], 2)]);
 }
+
+#[test]
+fn set_does_not_shrink_while_it_cannot_be_sealed() {
+    let mut cluster = Cluster::located("a b c");
+    cluster.create(1, 3).unwrap();
+    let before = cluster.partition(0).clone();
+    for node in (1..=3).filter(|node| before.owner() != Some(NodeId(*node))) {
+        let incarnation = cluster.view.node(NodeId(node)).unwrap().incarnation;
+        cluster.elector.disconnect(Run { node, incarnation }, cluster.now);
+    }
+    cluster.pass(10_000);
+
+    cluster.declare(1, None, 0).unwrap();
+    cluster.settle();
+
+    assert_eq!(cluster.partition(0).epoch, before.epoch);
+}
