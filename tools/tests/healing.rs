@@ -38,6 +38,7 @@ fn declared_replicas_are_built_on_distinct_hosts_and_rebuilt_after_a_loss() {
         cluster.add_flag(node, "--host", host);
     }
     start(&mut cluster);
+    assert_eq!(cluster.palisade(&["n1"], &["node", "show", "n4"]).json["host"], "c");
     run(&cluster, "node drain n4");
     run(&cluster, "stream create s");
     let load = Load::start(&cluster, "s", 1);
@@ -47,7 +48,8 @@ fn declared_replicas_are_built_on_distinct_hosts_and_rebuilt_after_a_loss() {
     assert_eq!((refused.code, &refused.json["reason"]), (3, &json!("too_few_hosts")));
     run(&cluster, "stream set s --replicas 3");
     until_replicas(&cluster, &["n1", "n2", "n3"]);
-    let survives = |hosts| json!([{ "stream": "s", "replicas": 3, "nodes": hosts, "hosts": hosts, "racks": hosts }]);
+    let survives =
+        |n| json!([{ "stream": "s", "replicas": 3, "nodes": n, "hosts": n, "racks": n }]);
     cluster.until("a node has the tolerance", || cluster.status("n1")["survives"] == survives(1));
     cluster.kill("n3");
     cluster.until("no failure is survived", || cluster.status("v1")["survives"] == survives(0));
@@ -65,6 +67,12 @@ fn declared_replicas_are_built_on_distinct_hosts_and_rebuilt_after_a_loss() {
 fn pair_with_a_minimum_of_one_survives_either_member() {
     let mut cluster = Cluster::formed(1, 2);
     run(&cluster, "stream create s --replicas 2 --min-replicas 1");
+    cluster.until("the owner is replaceable", || {
+        cluster.status("v1")["continues"].to_string().contains("owners that fail are replaced")
+    });
+    ["stream set s --replicas 1", "stream set s --replicas 2"]
+        .iter()
+        .for_each(|it| run(&cluster, it));
     let load = Load::start(&cluster, "s", 1);
 
     for (lost, left) in [("n1", "n2"), ("n2", "n1")] {

@@ -14,7 +14,7 @@ use palisade_sidecar_metadata::status::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::member::{ClusterHealth, ReplicaState, VoterState, VoterStates, replicas_needed};
+use crate::member::{ClusterHealth, ReplicaState, VoterState, VoterStates};
 
 /// The maximum age of metadata from which conclusions are drawn.
 const AGE_MS_MAX: u64 = 5000;
@@ -116,7 +116,7 @@ fn explain_by(
     let mut fates: BTreeMap<uuid::Uuid, BTreeMap<Fate, u32>> = BTreeMap::new();
     for (id, stream, partition) in view.partitions() {
         let serves = |node| is_sound(id, partition, node) && !nodes_lost.contains(&node);
-        let needed = replicas_needed(view, id, stream, partition);
+        let needed = view.replicas_needed(id, stream, partition);
         let fate = fate(partition, needed, stream.policy, serves, majority_held);
         *fates.entry(id.stream).or_default().entry(fate).or_default() += 1;
     }
@@ -299,8 +299,8 @@ fn nodes_named<'v>(view: &'v View, name: &'v str) -> impl Iterator<Item = &'v No
     view.nodes().filter(move |it| it.name == name || (is_host && view.host(it.id) == Some(name)))
 }
 
-/// A voter is on a host if it has the name of the host or of one of its nodes, or if the host is its
-/// failure domain.
+/// A voter is on a host if it has the name of the host or of one of its nodes, or if the host is
+/// its failure domain.
 fn is_voter_named(view: &View, voter: &VoterStatus, name: &str) -> bool {
     let is_beside = |node: &Node| {
         node.name == voter.name || (node.name != name && voter.failure_domain == name)
@@ -359,7 +359,7 @@ fn first_stopped<'v>(
     let mut stopped = view.partitions().filter(|(id, stream, partition)| {
         let serves = |node| view.serves(node, *id);
         let will_serve = |node| !stopping.contains(&node) && counted_on(*id, partition, node);
-        let needed = replicas_needed(view, *id, stream, partition);
+        let needed = view.replicas_needed(*id, stream, partition);
         stopping.iter().any(|node| partition.has_replica(*node) && serves(*node))
             && fate(partition, needed, stream.policy, serves, true) != Fate::Stops
             && fate(partition, needed, stream.policy, will_serve, true) == Fate::Stops

@@ -15,7 +15,7 @@ pub enum StreamCommand {
     List(AdminArgs),
     /// Show the settings of a stream and the owners of its partitions.
     Show(StreamShowArgs),
-    /// Change the policy, segment size or retention of a stream.
+    /// Change the replicas, policy, segment size or retention of a stream.
     Set(StreamSetArgs),
     /// Add partitions to a stream. This cannot be undone, and most keys will hash to a different
     /// partition.
@@ -101,7 +101,8 @@ pub struct StreamSetArgs {
     /// The number of replicas of each partition. They are added or dropped in the background.
     #[arg(long, value_name = "N", group = "settings")]
     pub replicas: Option<u8>,
-    /// How many replicas must sync a batch before it is acknowledged [default: a majority stays one].
+    /// How many replicas must sync a batch before it is acknowledged. By default, a majority stays
+    /// a majority.
     #[arg(long, value_name = "W", group = "settings")]
     pub ack_quorum: Option<u8>,
     /// If too few replicas are left for the ack quorum, continue with as few as this many. New

@@ -144,8 +144,8 @@ pub struct CanStopArgs {
 
 #[derive(Debug, Args)]
 pub struct ExplainArgs {
-    /// The voters and nodes to assume lost, separated by commas. By default, the current state is
-    /// explained.
+    /// The voters, nodes and hosts to assume lost, separated by commas. By default, the current
+    /// state is explained.
     #[arg(long, value_delimiter = ',', value_name = "NAME")]
     pub if_lost: Vec<String>,
     #[command(flatten)]

@@ -192,8 +192,7 @@ pub enum Refusal {
     /// The replica set is invalid: it is empty, too large, smaller than the ack quorum, or lists a
     /// node twice.
     #[error(
-        "{replicas} distinct nodes were named; a replica set needs between {least} and {most}, \
-         each named once"
+        "a replica set needs between {least} and {most} nodes, each named once; got {replicas}"
     )]
     BadReplicas {
         /// The number of distinct nodes that were named.
@@ -395,8 +394,8 @@ pub enum Refusal {
     NoIntactReplica,
     /// So few replicas may lack acknowledged records, or the minimum is above the ack quorum.
     #[error(
-        "min-replicas {min_replicas} is neither 0 nor between {least} and {ack_quorum}; a lower \
-         minimum needs a higher ack quorum"
+        "min-replicas {min_replicas} does not fit: it must be at most the ack quorum, \
+         {ack_quorum}, and at least {least} to keep every acknowledged record; 0 turns it off"
     )]
     BadMinReplicas {
         /// The requested minimum.

@@ -9,8 +9,8 @@ use uuid::Uuid;
 use super::placement::{Location, count_hosts};
 use super::shared_map::SharedMap;
 use super::{
-    Duty, Epoch, KAFKA_GROUPS_STREAM, Node, NodeId, PartitionId, ReplicaSet, Stream, StreamRole,
-    View,
+    Duty, Epoch, KAFKA_GROUPS_STREAM, Node, NodeId, Partition, PartitionId, ReplicaSet, Stream,
+    StreamRole, View,
 };
 
 /// Group positions and coordinators get at least this many replicas if there are enough hosts.
@@ -24,11 +24,12 @@ pub(super) struct Declarations {
     pub(super) hosts: SharedMap<NodeId, String>,
     /// The streams that continue with fewer replicas than their ack quorum.
     pub(super) min_replicas: SharedMap<Uuid, u8>,
-    /// The partitions to which an operator has given another number of replicas than their stream's.
+    /// The partitions to which an operator has given another number of replicas than their
+    /// stream's.
     pub(super) counts: SharedMap<PartitionId, u8>,
 }
 
-/// A change to a stream's replication. `None` keeps a value, except that a majority stays one.
+/// A change to a stream's replication. `None` keeps a value, but a majority stays a majority.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "internal to the sidecar")]
 pub struct ReplicationChange {
@@ -78,7 +79,8 @@ impl Stream {
     /// Returns the ack quorum of a partition that has this many replicas.
     pub(super) fn ack_quorum_for(&self, replicas: u8) -> u8 {
         match self.has_majority_quorum() || (self.stores_groups() && replicas >= GROUP_REPLICAS) {
-            // A replicated stream is never acknowledged by one replica unless it has asked for that.
+            // A replicated stream is never acknowledged by one replica unless it has asked for
+            // that.
             true => majority_of(replicas).max(self.ack_quorum.min(2)),
             false => self.ack_quorum,
         }
@@ -123,6 +125,23 @@ impl View {
         let ack_quorum = stream.ack_quorum_for(replicas).min(replicas);
         let min_replicas = self.min_replicas(id.stream).unwrap_or(u8::MAX).min(ack_quorum);
         Some(Replication { replicas, ack_quorum, min_replicas })
+    }
+
+    /// Returns how many replicas the voters need to give a partition an owner that acknowledges:
+    /// enough to seal its set, and the lowest ack quorum that its stream allows.
+    #[must_use]
+    pub fn replicas_needed(
+        &self,
+        id: PartitionId,
+        stream: &Stream,
+        partition: &Partition,
+    ) -> usize {
+        let ack_quorum = partition.descriptor.ack_quorum;
+        let least =
+            self.replication(id, stream).map_or(ack_quorum, |it| it.min_replicas.min(ack_quorum));
+        (partition.descriptor.replica_set.len() + 1)
+            .saturating_sub(ack_quorum.into())
+            .max(least.into())
     }
 
     fn replicas_of(&self, stream: &Stream) -> u8 {

@@ -72,7 +72,7 @@ impl PolicyShape {
             let empty = || PolicyShape::empty(policy);
             let (mut all, mut states) = (empty(), [empty(), empty(), empty()]);
             for stream in view.streams().filter(|stream| stream.policy == policy) {
-                let own = PolicyShape::of(stream, heard, &serves, &has_restarted);
+                let own = PolicyShape::of(view, stream, heard, &serves, &has_restarted);
                 let PolicyShape { partitions, replaceable, without_quorum, without_owner, .. } =
                     own;
                 all.add(&stream.name, &own);
@@ -117,6 +117,7 @@ impl PolicyShape {
     }
 
     fn of(
+        view: &View,
         stream: &Stream,
         heard: Option<&BTreeMap<NodeId, u64>>,
         serves: impl Fn(PartitionId, &Partition, NodeId) -> bool,
@@ -139,7 +140,12 @@ impl PolicyShape {
             shape.partitions += u64::from(is_owned && has_quorum);
             shape.without_quorum += u64::from(is_owned && !has_quorum);
             shape.without_owner += u64::from(!is_owned);
-            shape.replaceable += u64::from(is_owned && is_replaceable(partition, is_live));
+            // A self-election cannot fall back to fewer replicas.
+            let needed = match stream.policy {
+                Policy::SelfElect => partition.replicas_to_elect(),
+                _ => view.replicas_needed(id, stream, partition),
+            };
+            shape.replaceable += u64::from(is_owned && live > needed);
         }
         shape
     }
@@ -157,13 +163,6 @@ impl PolicyShape {
             false => format!("{} ({policy})", partitions_of(partitions, &self.names, self.streams)),
         }
     }
-}
-
-/// Returns whether enough other replicas are live to elect a new owner.
-fn is_replaceable(partition: &Partition, is_live: impl Fn(NodeId) -> bool) -> bool {
-    let set = partition.descriptor.replica_set.iter();
-    let others = set.filter(|(node, _)| Some(*node) != partition.owner() && is_live(*node));
-    others.count() >= partition.replicas_to_elect()
 }
 
 /// Formats a count, such as `6 partitions of orders, payments, refunds and 2 more`. `names` are the

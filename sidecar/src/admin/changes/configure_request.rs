@@ -22,7 +22,7 @@ pub struct ConfigureRequest {
     #[serde(default)]
     pub ack_quorum: Option<u8>,
     /// The new number of replicas of every partition. They are added or dropped in the background.
-    /// An ack quorum that was a majority stays one.
+    /// An ack quorum that was a majority stays a majority.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replicas: Option<u8>,
     /// If too few replicas are left for the ack quorum, the voters let this many continue alone.

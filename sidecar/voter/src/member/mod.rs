@@ -26,7 +26,6 @@ mod start;
 
 pub use config::{StartError, VoterConfig, VoterOptions};
 pub use diagnostics::examine::DRILL_MAX;
-pub(crate) use health::replicas_needed;
 pub use health::{ClusterHealth, ReplicaState, ReplicaStatus, Tolerance};
 pub(crate) use leadership::fitness;
 pub(crate) use membership::safety::{VoterState, VoterStates};

@@ -1,5 +1,5 @@
-//! The commands of metadata layout 8: a stream declares its replication, and the leader's reconciler
-//! brings each partition there.
+//! The commands of metadata layout 8: a stream declares its replication, and the leader's
+//! reconciler brings each partition there.
 
 use std::sync::Arc;
 
@@ -42,11 +42,13 @@ impl View {
         if replicas > stream.replicas {
             self.check_hosts(replicas)?;
         }
-        let min_replicas = change.min_replicas.or(self.min_replicas(uuid));
-        let min_replicas = min_replicas.filter(|min| ![0, ack_quorum].contains(min));
+        let min_replicas = match change.min_replicas {
+            Some(min) => Some(min).filter(|min| ![0, ack_quorum].contains(min)),
+            None => self.min_replicas(uuid),
+        };
         // Fewer replicas than a seal quorum may lack acknowledged records.
         let least = (replicas + 1 - ack_quorum).min(ack_quorum);
-        if let Some(min_replicas) = min_replicas.filter(|min| !(least..ack_quorum).contains(min)) {
+        if let Some(min_replicas) = min_replicas.filter(|min| !(least..=ack_quorum).contains(min)) {
             return Err(Refusal::BadMinReplicas { min_replicas, least, ack_quorum });
         }
         // A higher minimum would not be in force on a partition that has already fallen below it.

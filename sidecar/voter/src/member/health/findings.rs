@@ -72,7 +72,12 @@ fn check_presence(health: &ClusterHealth, node: &Node) -> Option<Finding> {
 fn check_port(health: &ClusterHealth, node: &Node) -> Option<Finding> {
     health.is_unreachable(node.id).then(|| {
         let Node { name, data_address, .. } = node;
-        let what = format!("node {name} runs, but other nodes cannot reach it at {data_address}");
+        let state = if health.report(node.id).is_some() {
+            "runs, but"
+        } else {
+            "may be down: it sends no reports, and"
+        };
+        let what = format!("node {name} {state} other nodes cannot reach it at {data_address}");
         Finding::new("node_unreachable", what, NETWORK_ADVICE)
     })
 }

@@ -24,7 +24,6 @@ use self::board::Received;
 pub use self::cluster_health::ClusterHealth;
 pub use self::cluster_health::{ReplicaState, ReplicaStatus};
 pub use self::tolerance::Tolerance;
-pub(crate) use self::tolerance::replicas_needed;
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::state::{Duty, NodeId};
 use palisade_sidecar_metadata::status::Finding;

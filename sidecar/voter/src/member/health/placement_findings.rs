@@ -19,8 +19,8 @@ type Weakness = (&'static str, &'static str, &'static str);
 const MISSING: Weakness = (
     "replicas_missing",
     "have fewer replicas than their stream declares",
-    "they are added by themselves, on live nodes of other hosts that have disk space; start or \
-     add such nodes if this stays",
+    "they are added by themselves, on live nodes of other hosts that have disk space; a gone \
+     member is first awaited for `replicas.replace`",
 );
 const FRAGILE: Weakness = (
     "no_failure_tolerated",

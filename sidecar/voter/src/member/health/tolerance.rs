@@ -69,27 +69,13 @@ impl<'v> Calculator<'v> {
         let in_sync =
             present.map(|it| it.0).filter(|it| !self.out_of_sync.contains(it.0, key, owner));
         let entry =
-            self.known.entry((in_sync.collect(), replicas_needed(view, id, stream, partition)));
+            self.known.entry((in_sync.collect(), view.replicas_needed(id, stream, partition)));
         *entry.or_insert_with_key(|(nodes, needed)| {
             std::array::from_fn(|kind| {
                 survived(nodes.iter().map(|it| domains(view, *it)[kind]), *needed)
             })
         })
     }
-}
-
-/// Returns how many replicas the voters need to give a partition an owner that acknowledges: enough
-/// to seal its set, and the lowest ack quorum that its stream allows.
-pub(crate) fn replicas_needed(
-    view: &View,
-    id: PartitionId,
-    stream: &Stream,
-    partition: &Partition,
-) -> usize {
-    let ack_quorum = partition.descriptor.ack_quorum;
-    let least =
-        view.replication(id, stream).map_or(ack_quorum, |it| it.min_replicas.min(ack_quorum));
-    (partition.descriptor.replica_set.len() + 1).saturating_sub(ack_quorum.into()).max(least.into())
 }
 
 fn domains(view: &View, node: NodeId) -> [Domain<'_>; 3] {
