@@ -230,8 +230,8 @@ impl MetadataRole {
             (self.voter.contacts.changed(), self.voter.node.metrics());
         while self.voter.likely_leader().is_none() {
             tokio::select! {
-                _ = contacts.changed() => {}
-                _ = metrics.changed() => {}
+                Ok(()) = contacts.changed() => {}
+                Ok(()) = metrics.changed() => {}
                 () = sleep_until(until) => return,
             }
         }

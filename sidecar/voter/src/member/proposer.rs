@@ -201,8 +201,8 @@ impl VoterContext {
                     return if may_be_in_log { unknown } else { self.refuse(refusal) };
                 }
                 tokio::select! {
-                    _ = contacts.changed() => {}
-                    _ = metrics.changed() => {}
+                    Ok(()) = contacts.changed() => {}
+                    Ok(()) = metrics.changed() => {}
                     () = sleep_until(until.min(Instant::now() + POLL_INTERVAL)) => {}
                 }
             }

@@ -76,7 +76,7 @@ pub(crate) async fn run_leader_duties(voter: Arc<VoterContext>) {
             None => {
                 voter.leadership.clear_barrier();
                 tokio::select! {
-                    _ = metrics.changed() => {}
+                    Ok(()) = metrics.changed() => {}
                     () = sleep(timings.heartbeat) => {}
                 }
             }

@@ -77,7 +77,7 @@ pub(crate) async fn run_elections(voter: Arc<VoterContext>) {
             tokio::select! {
                 () = sleep(pause.min(timings.heartbeat)) => {}
                 // The connection to the leader may have closed.
-                _ = contacts.changed() => {}
+                Ok(()) = contacts.changed() => {}
             }
         } else if voter.pre_vote_and_stand().await {
             (jitter, has_stood) = (fastrand::f64(), true);
