@@ -575,6 +575,10 @@ pub struct PartitionHealth {
     /// it.
     #[serde(default)]
     pub replica_states: Vec<ReplicaStatus>,
+    /// Until a change of the set has settled: the nodes and the ack quorum of each earlier set. An
+    /// election fails if as many of those nodes are down as that quorum.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub previous_sets: Vec<(Vec<String>, u8)>,
 }
 
 /// The answer to `GET /v1/can-stop/NAME`.

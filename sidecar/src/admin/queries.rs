@@ -140,7 +140,14 @@ pub(super) async fn list_partitions(
     });
     let entries = partitions.take(PARTITIONS_LISTED_MAX).map(|(id, stream, partition)| {
         let entry = PartitionEntry::of(health.view(), id, stream, partition);
-        PartitionHealth { entry, replica_states: health.replicas(id, partition) }
+        let previous = partition.previous_sets().map(|(set, ack_quorum)| {
+            (set.iter().map(|(node, _)| health.view().node_name(*node)).collect(), *ack_quorum)
+        });
+        PartitionHealth {
+            entry,
+            replica_states: health.replicas(id, partition),
+            previous_sets: previous.collect(),
+        }
     });
     Json(entries.collect::<Vec<_>>()).into_response()
 }

@@ -180,15 +180,16 @@ fn fate(
     let set = &partition.descriptor.replica_set;
     let live = set.iter().filter(|(node, _)| serves(*node)).count();
     let acknowledge = usize::from(partition.descriptor.ack_quorum);
+    let can_elect = live >= needed && partition.can_seal_previous_sets(&serves);
     if partition.owner().is_some_and(&serves) {
         return match (live >= acknowledge, majority_held, policy) {
-            (false, true, _) if live >= needed => Fate::GoesOn,
+            (false, true, _) if can_elect => Fate::GoesOn,
             (false, _, _) => Fate::Stops,
             (true, false, Policy::FailClosed) => Fate::UntilLeaseEnds,
             (true, _, _) => Fate::GoesOn,
         };
     }
-    match (live >= needed, majority_held, policy) {
+    match (can_elect, majority_held, policy) {
         (false, _, _) => Fate::Stops,
         (true, true, _) => Fate::Moves,
         (true, false, Policy::SelfElect) if live >= partition.replicas_to_elect() => {
@@ -444,5 +445,18 @@ mod tests {
                 assert_eq!(fate(partition, 2, policy, serves, false), lost, "{policy:?} {gone:?}");
             }
         }
+    }
+
+    #[test]
+    fn sole_replica_is_needed_until_its_larger_set_has_settled() {
+        let mut grown = partition(&[1, 2, 3], 2, 1);
+        grown.descriptor.seal_sets = partition(&[1], 1, 1).open_sets();
+
+        let fates = [false, true].map(|is_settled| {
+            grown.is_settled = is_settled;
+            fate(&grown, 2, Policy::ServeSettled, |node| node != NodeId(1), true)
+        });
+
+        assert_eq!(fates, [Fate::Stops, Fate::Moves]);
     }
 }

@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use palisade_sidecar::Timings;
-use palisade_sidecar::admin::{AdminClient, PartitionEntry};
+use palisade_sidecar::admin::{AdminClient, PartitionEntry, PartitionHealth};
 use palisade_sidecar::types::Policy;
 use palisade_testkit::{Check, Cluster, Fault, Member};
 use palisade_workload::clients::Clients;
 use palisade_workload::target::ADMIN_DEADLINE;
 use tokio::time::{Instant, sleep};
 
+use crate::operator::stream_of;
 use crate::{kafka, truth};
 
 /// A failover takes up to a lease, and a client may first wait out one request's deadline.
@@ -43,7 +44,7 @@ pub(crate) async fn check(cluster: &Cluster, clients: &Clients) -> anyhow::Resul
         if unserved.is_empty() {
             return Ok(());
         }
-        let promised = promised(&admin, &faulty).await?;
+        let promised = promised(&admin, &unserved.concat(), &faulty).await?;
         unserved.retain(|needed| needed.iter().all(|partition| promised.contains(partition)));
         let is_late = Instant::now() >= deadline;
         if unserved.is_empty() || is_late {
@@ -95,25 +96,41 @@ async fn check_closed(
     Ok(())
 }
 
-/// Returns the partitions that must be served without the `faulty` members.
-async fn promised(admin: &AdminClient, faulty: &BTreeSet<Member>) -> anyhow::Result<Vec<String>> {
+/// Returns the `asked` partitions that must be served without the `faulty` members.
+async fn promised(
+    admin: &AdminClient,
+    asked: &[String],
+    faulty: &BTreeSet<Member>,
+) -> anyhow::Result<Vec<String>> {
     let has_majority = faulty.iter().filter(|it| matches!(it, Member::Voter(_))).count() < 2;
     let is_healthy = |name: &String| faulty.iter().all(|member| member.to_string() != *name);
-    let streams = admin.streams(ADMIN_DEADLINE).await?;
-    let is_promised = |partition: &PartitionEntry| {
-        let replicas = partition.replicas.iter();
-        let (count, quorum) = (replicas.len(), usize::from(partition.ack_quorum));
-        let needed = quorum.max((count + 1).saturating_sub(quorum));
-        let is_allowed =
-            match streams.iter().find(|it| it.uuid == partition.stream).map(|it| it.policy) {
-                Some(Policy::SelfElect) => true,
-                Some(Policy::ServeSettled) => {
-                    has_majority || partition.owner.iter().any(is_healthy)
-                }
-                _ => has_majority,
-            };
-        is_allowed && replicas.filter(|it| is_healthy(it)).count() >= needed
-    };
-    let partitions = admin.partitions(None, ADMIN_DEADLINE).await?;
-    Ok(partitions.into_iter().filter(is_promised).map(|partition| partition.name).collect())
+    let healthy = |nodes: &[String]| nodes.iter().filter(|it| is_healthy(it)).count();
+    let can_seal =
+        |nodes: &[String], quorum: u8| healthy(nodes) + usize::from(quorum) > nodes.len();
+    let mut promised = Vec::new();
+    for PartitionHealth { entry, previous_sets, .. } in
+        admin.partition_health(None, None, ADMIN_DEADLINE).await?
+    {
+        if !asked.contains(&entry.name) {
+            continue;
+        }
+        let Some(stream) = admin.stream_health(&stream_of(&entry.name), ADMIN_DEADLINE).await?
+        else {
+            continue;
+        };
+        let is_allowed = match stream.entry.policy {
+            Policy::SelfElect => true,
+            Policy::ServeSettled => has_majority || entry.owner.iter().any(is_healthy),
+            Policy::FailClosed => has_majority,
+        };
+        let fallback = stream.min_replicas.filter(|_| has_majority).unwrap_or(u8::MAX);
+        if is_allowed
+            && healthy(&entry.replicas) >= entry.ack_quorum.min(fallback).into()
+            && can_seal(&entry.replicas, entry.ack_quorum)
+            && previous_sets.iter().all(|(nodes, quorum)| can_seal(nodes, *quorum))
+        {
+            promised.push(entry.name);
+        }
+    }
+    Ok(promised)
 }

@@ -252,7 +252,7 @@ pub(crate) fn destroys_data(cluster: &Cluster) -> bool {
     cluster.enabled_faults().iter().any(|it| matches!(it, Fault::LostFiles | Fault::Restore))
 }
 
-fn stream_of(partition: &str) -> String {
+pub(crate) fn stream_of(partition: &str) -> String {
     partition.split_once('/').map_or(partition, |(stream, _)| stream).to_owned()
 }
 

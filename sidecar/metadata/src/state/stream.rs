@@ -205,13 +205,24 @@ impl Partition {
     #[must_use]
     pub fn open_sets(&self) -> Vec<ReplicaSet> {
         let own = (self.descriptor.replica_set.clone(), self.descriptor.ack_quorum);
-        let mut open = match self.is_settled {
-            true => Vec::new(),
-            false => self.descriptor.seal_sets.clone(),
-        };
-        open.retain(|set| *set != own);
-        open.push(own);
-        open
+        self.previous_sets().cloned().chain([own]).collect()
+    }
+
+    /// Returns the sets from before an unsettled change. An election must seal them too.
+    #[doc(hidden)]
+    pub fn previous_sets(&self) -> impl Iterator<Item = &ReplicaSet> {
+        let Descriptor { seal_sets, replica_set, ack_quorum, .. } = &self.descriptor;
+        seal_sets
+            .iter()
+            .filter(move |it| !self.is_settled && (&it.0, &it.1) != (replica_set, ack_quorum))
+    }
+
+    /// Returns whether an election that has only the `live` replicas can seal the previous sets.
+    #[doc(hidden)]
+    pub fn can_seal_previous_sets(&self, live: impl Fn(NodeId) -> bool) -> bool {
+        self.previous_sets().all(|(set, ack_quorum)| {
+            set.iter().filter(|(node, _)| !live(*node)).count() < usize::from(*ack_quorum)
+        })
     }
 
     /// Returns whether the live replicas can seal every open set and then acknowledge. If they

@@ -145,7 +145,9 @@ impl PolicyShape {
                 Policy::SelfElect => partition.replicas_to_elect(),
                 _ => view.replicas_needed(id, stream, partition),
             };
-            shape.replaceable += u64::from(is_owned && live > needed);
+            let can_seal =
+                partition.can_seal_previous_sets(|it| partition.owner() != Some(it) && is_live(it));
+            shape.replaceable += u64::from(is_owned && live > needed && can_seal);
         }
         shape
     }

@@ -50,6 +50,8 @@ pub(super) fn examine(view: &View) -> Vec<Finding> {
             _ if view.replication(id, stream).is_some_and(|it| members < it.replicas.into()) => {
                 MISSING
             }
+            // The weakness of a previous set ends by itself.
+            _ if partition.previous_sets().next().is_some() => continue,
             [0, ..] if members > 1 && members == usize::from(ack_quorum) => FRAGILE,
             [0, ..] => continue,
             [_, 0, _] => ON_ONE_HOST,

@@ -46,13 +46,10 @@ impl<'v> Calculator<'v> {
     }
 
     pub(super) fn of_stream(&mut self, stream: &Stream) -> Tolerance {
-        let mut least = [usize::MAX; 3];
-        for (index, partition) in (0..).zip(&stream.partitions) {
-            let own =
-                self.of_partition(PartitionId { stream: stream.uuid, index }, stream, partition);
-            least = std::array::from_fn(|kind| least[kind].min(own[kind]));
-        }
-        let [nodes, hosts, racks] = least;
+        let each = (0..).zip(&stream.partitions).map(|(index, partition)| {
+            self.of_partition(PartitionId { stream: stream.uuid, index }, stream, partition)
+        });
+        let [nodes, hosts, racks] = least(each);
         Tolerance { stream: stream.name.clone(), replicas: stream.replicas, nodes, hosts, racks }
     }
 
@@ -65,17 +62,24 @@ impl<'v> Calculator<'v> {
     ) -> [usize; 3] {
         let (view, key, owner) =
             (self.view, (id.stream.as_u128(), id.index), partition.owner().map(|it| it.0));
-        let present = partition.descriptor.replica_set.iter().filter(|it| view.is_present(**it));
-        let in_sync =
-            present.map(|it| it.0).filter(|it| !self.out_of_sync.contains(it.0, key, owner));
-        let entry =
-            self.known.entry((in_sync.collect(), view.replicas_needed(id, stream, partition)));
-        *entry.or_insert_with_key(|(nodes, needed)| {
-            std::array::from_fn(|kind| {
-                survived(nodes.iter().map(|it| domains(view, *it)[kind]), *needed)
+        let own = (&partition.descriptor.replica_set, view.replicas_needed(id, stream, partition));
+        let previous = partition.previous_sets().map(|(set, ack_quorum)| {
+            (set, (set.len() + 1).saturating_sub(usize::from(*ack_quorum)))
+        });
+        least(previous.chain([own]).map(|(set, needed)| {
+            let present = set.iter().filter(|it| view.is_present(**it)).map(|it| it.0);
+            let in_sync = present.filter(|it| !self.out_of_sync.contains(it.0, key, owner));
+            *self.known.entry((in_sync.collect(), needed)).or_insert_with_key(|(nodes, _)| {
+                std::array::from_fn(|kind| {
+                    survived(nodes.iter().map(|it| domains(view, *it)[kind]), needed)
+                })
             })
-        })
+        }))
     }
+}
+
+fn least(each: impl Iterator<Item = [usize; 3]>) -> [usize; 3] {
+    each.fold([usize::MAX; 3], |least, own| std::array::from_fn(|kind| least[kind].min(own[kind])))
 }
 
 fn domains(view: &View, node: NodeId) -> [Domain<'_>; 3] {
