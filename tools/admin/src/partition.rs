@@ -4,7 +4,7 @@ use comfy_table::Table;
 use comfy_table::presets::UTF8_FULL_CONDENSED;
 use palisade_cli::{PartitionCommand, PartitionListArgs, PartitionShowArgs};
 use palisade_process::outcome::Outcome;
-use palisade_sidecar::admin::{AdminChange, PartitionHealth};
+use palisade_sidecar::admin::{AdminChange, PartitionEntry, PartitionHealth};
 use palisade_sidecar::role::ReplicaState;
 use palisade_sidecar::state::{FIRST_EVIDENCE, HISTORY_MAX};
 
@@ -80,13 +80,21 @@ fn table(partitions: &[PartitionHealth]) -> String {
             partition.name.clone(),
             partition.owner.clone().unwrap_or_else(|| "(electing)".to_owned()),
             partition.epoch.clone(),
-            partition.replicas.join(", "),
+            describe_replicas(partition),
             partition.ack_quorum.to_string(),
             partition.loss_generation.to_string(),
             faulty,
         ]);
     }
     format!("{table}\n")
+}
+
+pub(crate) fn describe_replicas(partition: &PartitionEntry) -> String {
+    let replicas = partition.replicas.join(", ");
+    match partition.joining.is_empty() {
+        true => replicas,
+        false => format!("{replicas} (changing to {})", partition.joining.join(", ")),
+    }
 }
 
 fn table_of_elections(history: &[palisade_sidecar::admin::ElectionEntry]) -> String {

@@ -21,6 +21,7 @@ use serde::de::value::{Error as ValueError, StrDeserializer};
 use serde::{Deserialize, Serialize};
 
 use super::{api_name, classify, not_found, print_answer, show, submit_and_print};
+use crate::partition::describe_replicas;
 use crate::tolerance_page;
 
 pub(crate) async fn run(command: &StreamCommand, json: bool) -> anyhow::Result<Outcome> {
@@ -168,7 +169,7 @@ fn text_of(details: &StreamDetails) -> String {
             (Some(owner), false) => owner.clone(),
             (None, _) => "none".to_owned(),
         };
-        table.add_row([&partition.name, &owner, &partition.epoch, &partition.replicas.join(", ")]);
+        table.add_row([&partition.name, &owner, &partition.epoch, &describe_replicas(partition)]);
     }
     let more = match stream.partitions.saturating_sub(details.owners.len()) {
         0 => String::new(),

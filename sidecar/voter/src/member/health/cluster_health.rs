@@ -392,14 +392,17 @@ impl ClusterHealth {
         set.len() > 1 && set.iter().any(|(node, _)| !self.is_sound(id, partition, *node))
     }
 
-    /// Counts the under-replicated partitions. If owners count more lagging replicas than they
-    /// list, a partition with two unlisted replicas counts twice.
+    /// Counts the partitions with a faulty replica, or with fewer than their stream declares. If
+    /// owners count more lagging replicas than they list, a partition with two unlisted replicas
+    /// counts twice.
     pub fn under_replicated(&self) -> u64 {
-        let partitions = self.view.partitions();
-        let named = partitions.filter(|(id, _, it)| self.is_under_replicated(*id, it)).count();
+        let named = self.view.partitions().filter(|(id, stream, it)| {
+            let declared = self.view.replication(*id, stream).map_or(0, |it| it.replicas);
+            it.descriptor.replica_set.len() < declared.into() || self.is_under_replicated(*id, it)
+        });
         let unlisted = self.peer_lags().filter(|peer| self.is_only_lagging(peer));
         let unlisted = unlisted.fold(0, |sum: u64, peer| sum.saturating_add(peer.unlisted()));
-        unlisted.saturating_add(named as u64).min(self.view.partition_count())
+        unlisted.saturating_add(named.count() as u64).min(self.view.partition_count())
     }
 
     /// Returns whether a node has lasting lag that no fault of the whole node explains.
