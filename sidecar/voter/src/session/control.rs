@@ -295,10 +295,9 @@ async fn push<W: AsyncWrite + Unpin>(
     }
 }
 
-/// Returns the addresses of the other nodes that have changed since `peers_index`. Nodes need none
-/// while no stream is replicated.
+/// Returns the addresses of the other nodes that have changed since `peers_index`.
 fn next_peers(view: &View, run: Run, peers_index: &mut u64) -> Option<Vec<Peer>> {
-    if !view.is_replicated() || view.nodes_index() <= *peers_index {
+    if view.nodes_index() <= *peers_index {
         return None;
     }
     let changed = view.nodes().filter(|node| {

@@ -444,7 +444,6 @@ fn hint_of(not_leading: RoleNotLeading) -> NotLeading {
 async fn notify_changes(context: Arc<SessionContext>, mut stopped: watch::Receiver<bool>) {
     let mut applied = context.role.applied();
     let mut told = MetadataPoint::default();
-    let mut was_replicated = false;
     loop {
         tokio::select! {
             changed = applied.changed() => if changed.is_err() { return },
@@ -453,11 +452,8 @@ async fn notify_changes(context: Arc<SessionContext>, mut stopped: watch::Receiv
         let view = context.role.view();
         let is_other_history = view.lineage != told.lineage;
         let control = lock(&context.control);
-        // Replicas need each other's addresses.
-        let is_replicated = view.is_replicated();
-        let is_moved = is_replicated && (!was_replicated || view.nodes_index() > told.index);
-        let is_for_all = is_other_history || is_moved;
-        was_replicated = is_replicated;
+        // Nodes need each other's addresses, to replicate and to probe.
+        let is_for_all = is_other_history || view.nodes_index() > told.index;
         for node in view.nodes().filter(|n| is_for_all || n.grants_index > told.index) {
             if let Some(lane) = control.get(&node.id.0) {
                 lane.changed.send_replace(());
