@@ -24,6 +24,7 @@ use super::addresses::Addresses;
 use super::admin::source::NodeAdmin;
 use super::admin::status::node_status;
 use super::assignments::apply_loop;
+use super::assignments::reopener;
 use super::config::{NodeConfig, NodeError, NodeOptions};
 use super::context::NodeContext;
 use super::data::owner_lookup;
@@ -478,6 +479,7 @@ async fn run_session(
                 node.users.run(context, &node.quorum),
                 labels::publish(context, own_labels),
                 rollback::run(context.clone(), &node.peers),
+                reopener::run(context, node.assignments.clone()),
                 self_election::run(node.self_election())
             );
         };

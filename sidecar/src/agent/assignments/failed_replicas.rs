@@ -10,7 +10,6 @@ use palisade_sidecar_metadata::state::ReplicaFault;
 use palisade_sidecar_metadata::wire::session::{FailedCopy, FromNode, PartitionKey};
 use tokio::sync::mpsc;
 
-use super::reopener::Reopener;
 use super::state::Assignments;
 use crate::agent::context::NodeContext;
 
@@ -22,11 +21,13 @@ pub(crate) async fn run(
     engine: Engine,
     outbox: mpsc::Sender<FromNode>,
 ) {
-    let mut reopener = Reopener::new(engine.clone(), assignments.clone(), outbox.clone());
     let mut reported = None;
     loop {
+        let reopened = assignments.take_queued_reports();
+        if !reopened.is_empty() && outbox.send(FromNode::Reports(reopened)).await.is_err() {
+            return;
+        }
         let faults = engine.failed_copies();
-        reopener.reopen_due(&faults);
         let mut failed: Vec<FailedCopy> = faults.into_iter().map(wire_fault).collect();
         // If the disk was too full for the promise, the log never tried to write, so the engine
         // reports no fault.

@@ -8,7 +8,7 @@ pub(crate) mod failed_replicas;
 mod inbox;
 pub(crate) mod learners;
 pub(crate) mod promises;
-mod reopener;
+pub(crate) mod reopener;
 pub(crate) mod reports;
 pub(crate) mod state;
 pub(crate) mod stray_replicas;

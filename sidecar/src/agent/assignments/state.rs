@@ -24,6 +24,8 @@ pub(crate) struct Assignments {
     /// The newest report of each partition. Every new session sends them again, because the
     /// previous leader may have failed before it acted on them.
     retained: Mutex<BTreeMap<PartitionKey, GrantReport>>,
+    /// The partitions whose retained report was made outside a session, and is not sent yet.
+    queued: Mutex<BTreeSet<PartitionKey>>,
     /// Partitions whose grant could not be applied because the disk is full.
     disk_full: Mutex<BTreeSet<PartitionKey>>,
     /// Held while the replicas of deleted streams are being deleted.
@@ -98,6 +100,17 @@ impl Assignments {
                 retained.insert(report.partition, report.clone());
             }
         }
+    }
+
+    /// Retains a report, and has the open session send it, if there is one.
+    pub(super) fn queue_report(&self, report: GrantReport) {
+        self.retain_reports([&report]);
+        lock(&self.queued).insert(report.partition);
+    }
+
+    pub(super) fn take_queued_reports(&self) -> Vec<GrantReport> {
+        let queued = std::mem::take(&mut *lock(&self.queued));
+        queued.iter().filter_map(|partition| lock(&self.retained).get(partition).cloned()).collect()
     }
 
     /// Records the results of a push's revocations. A release is retained until its partition is
