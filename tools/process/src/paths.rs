@@ -22,6 +22,9 @@ pub fn expand_path_arguments(command: Command) -> Command {
 /// Replaces a leading `~`, `$HOME` or `${HOME}` with the home directory. Refuses `~user` and other
 /// variables, which would otherwise become the name of a new directory.
 pub fn expand_home(path: PathBuf) -> Result<PathBuf, String> {
+    if path.as_os_str().is_empty() {
+        return Err("the path is empty".to_owned());
+    }
     let Some(expanded) = expand(&path, std::env::home_dir().as_deref()) else { return Ok(path) };
     // There may already be data under the literal name. Ignoring it would look like a lost disk.
     if path.exists() {
@@ -67,5 +70,10 @@ mod tests {
             assert!(expanded(path).unwrap().unwrap_err().contains("full path"));
         }
         assert!(expand(Path::new("~/data"), None).unwrap().is_err());
+    }
+
+    #[test]
+    fn empty_path_is_refused() {
+        assert_eq!(expand_home(PathBuf::new()).unwrap_err(), "the path is empty");
     }
 }
