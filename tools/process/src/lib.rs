@@ -16,6 +16,7 @@ pub mod node;
 pub mod outcome;
 pub mod paths;
 pub mod quantities;
+mod repeat_filter;
 pub mod runtime;
 pub mod security;
 pub mod sidecar;

@@ -7,8 +7,11 @@ use anyhow::Context;
 use palisade_sidecar::security::AUDIT_TARGET;
 use tokio::runtime::{Builder, Runtime};
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
 
 use crate::outcome::Outcome;
+use crate::repeat_filter::RepeatFilter;
 
 /// A running command. It is boxed, because tokio compiles its event loops for each type of future.
 type Command<'a> = Pin<Box<dyn Future<Output = anyhow::Result<Outcome>> + 'a>>;
@@ -39,12 +42,15 @@ fn run(builder: &mut Builder, command: Command<'_>, stop: fn(Runtime)) -> anyhow
     outcome
 }
 
-/// Sends log events to standard error. `PALISADE_LOG` overrides the filter `default`.
+/// Sends log events to standard error. `PALISADE_LOG` overrides the filter `default`, and also
+/// shows the warnings that repeat for many partitions.
 ///
 /// openraft is silenced because it logs an error for every heartbeat that a stopped peer misses.
 /// The quorum status has the useful part of that.
 pub fn start_tracing(default: &str, json: bool) {
-    let filter = EnvFilter::try_from_env("PALISADE_LOG")
+    let chosen = EnvFilter::try_from_env("PALISADE_LOG");
+    let repeats = chosen.is_err().then(RepeatFilter::default);
+    let filter = chosen
         .unwrap_or_else(|_| EnvFilter::new(format!("{default},{AUDIT_TARGET}=info,openraft=off")));
     let events = tracing_subscriber::fmt()
         .with_env_filter(filter)
@@ -52,5 +58,9 @@ pub fn start_tracing(default: &str, json: bool) {
         .log_internal_errors(false)
         .with_ansi(std::io::stderr().is_terminal())
         .with_writer(std::io::stderr);
-    if json { events.json().init() } else { events.init() }
+    if json {
+        events.json().finish().with(repeats).init()
+    } else {
+        events.finish().with(repeats).init()
+    }
 }

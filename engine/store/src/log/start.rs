@@ -104,7 +104,8 @@ impl StoredLog {
     /// Rejects the queued appends, and further ones that need a segment, until the disk has space
     /// again.
     pub(crate) fn reject_for_disk_full(&self, no_space: NoSpace) {
-        tracing::warn!(partition = %self.id, ?no_space, "the disk is full: appends are refused");
+        let free_mib = no_space.available_bytes >> 20;
+        tracing::warn!(partition = %self.id, free_mib, "the disk is full: appends are refused");
         self.lifecycle.set_no_space(Some(no_space.clone()));
         self.state.borrow_mut().forget_wanted_space();
         // Wake a reconciliation in progress, so that it gives up.
