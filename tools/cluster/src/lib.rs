@@ -2,6 +2,7 @@
 //!
 //! [`Members`] gives each voter and node its name, directory and addresses. A [`Member`] then runs
 //! as a child [`Process`], which can be killed and paused, or on threads of this process.
+//! A [`PrivateNetwork`] drops its packets, and a [`Volume`] gives it a disk that hangs or fills.
 //!
 //! This crate is internal to the workspace. Its API may change.
 
@@ -10,11 +11,15 @@
 mod addresses;
 mod member;
 mod members;
+mod network;
 mod process;
 mod threads;
+mod volume;
 
 pub use addresses::{free_address, private_host};
 pub use member::{Member, Role};
 pub use members::Members;
+pub use network::{Filter, PrivateNetwork};
 pub use process::Process;
 pub use threads::{InProcess, VoterThreads};
+pub use volume::{Frozen, Volume};

@@ -170,3 +170,12 @@ impl Drop for Process {
         }
     }
 }
+
+/// Runs a system tool to its end.
+pub(crate) fn run(program: &str, arguments: &[&str]) -> anyhow::Result<()> {
+    let output = Command::new(program).args(arguments).output();
+    let output = output.with_context(|| format!("running {program}"))?;
+    let printed = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{program}: {}", printed.trim());
+    Ok(())
+}

@@ -7,20 +7,21 @@ use std::path::Path;
 
 use anyhow::{Context, bail, ensure};
 use palisade_cli::TortureArgs;
-use palisade_cluster::Members;
-use palisade_sidecar::admin::{AdminAnswer, AdminClient, UserRequest};
+use palisade_cluster::{Filter, Members, PrivateNetwork, Volume};
+use palisade_sidecar::admin::{AdminAnswer, AdminChange, AdminClient, ChangeRequest, UserRequest};
 use palisade_sidecar::client::{DataClient, DataClientConfig};
 use palisade_sidecar::security::UserChange;
 use palisade_workload::clients::QUEUE;
 use palisade_workload::target::{ADMIN_DEADLINE, Target, until};
 
 use super::certificates::Certificates;
-use super::network::{Filter, PrivateNetwork};
 use crate::local::own_command;
 
 /// The indexes of the processes.
 pub(super) const VOTERS: [usize; 3] = [0, 1, 2];
 pub(super) const NODES: [usize; 3] = [3, 4, 5];
+/// The node whose disk can hang and fill. The others use the disk under test directly.
+pub(super) const ON_VOLUME: usize = 5;
 
 /// Short enough for many faults a minute, and long enough for a slow disk.
 const TIMINGS: &str = "lease=2s,node-silent=1s,election-min=250ms,election-max=400ms";
@@ -28,6 +29,8 @@ const TIMINGS: &str = "lease=2s,node-silent=1s,election-min=250ms,election-max=4
 pub(super) struct Cluster {
     pub(super) members: Members,
     pub(super) admin: AdminClient,
+    /// The disk of [`ON_VOLUME`], or the reason why it has none of its own.
+    pub(super) volume: Result<Volume, String>,
     network: Option<PrivateNetwork>,
     certificates: Option<Certificates>,
 }
@@ -53,7 +56,10 @@ impl Cluster {
             members.admin_urls(),
             certificates.as_ref().map(|it| it.operator.clone()).unwrap_or_default(),
         );
-        let mut cluster = Cluster { members, admin, network, certificates };
+        let inside = network.as_ref().context("the run has no namespace of its own");
+        let volume = inside.and_then(|it| Volume::mount(it, &members[ON_VOLUME].directory));
+        let volume = volume.map_err(|error| format!("{error:#}"));
+        let mut cluster = Cluster { members, admin, volume, network, certificates };
         VOTERS.into_iter().chain(NODES).try_for_each(|index| cluster.restart(index))?;
         Ok(cluster)
     }
@@ -65,6 +71,31 @@ impl Cluster {
             command.gid(PrivateNetwork::group_of(index));
         }
         self.members[index].start(command)
+    }
+
+    /// Kills the processes, and puts the files of the volume in its place.
+    pub(super) fn end_and_keep_files(self) -> anyhow::Result<()> {
+        drop(self.members);
+        let Ok(volume) = self.volume else { return Ok(()) };
+        let (directory, copied) = (volume.path().to_owned(), volume.path().with_extension("copy"));
+        let copying = copy(&directory, &copied);
+        drop(volume);
+        let kept = copying.and_then(|()| std::fs::rename(&copied, &directory));
+        kept.with_context(|| format!("keeping {}", directory.display()))
+    }
+
+    /// Asks for a node to own the first partition of each stream. The cluster may refuse that.
+    pub(super) async fn move_partitions_to(&self, node: usize) -> anyhow::Result<()> {
+        for stream in until(async || Ok(self.admin.streams(ADMIN_DEADLINE).await?)).await? {
+            let (partition, to) = (format!("{}/0", stream.name), self.members[node].name.clone());
+            let request = ChangeRequest::new(AdminChange::MovePartition {
+                partition,
+                to,
+                expected_epoch: None,
+            });
+            until(async || Ok(self.admin.change(&request, ADMIN_DEADLINE).await?)).await?;
+        }
+        Ok(())
     }
 
     pub(super) fn can_cut(&self) -> bool {
@@ -146,4 +177,16 @@ impl Target for Cluster {
     fn check_running(&mut self) -> anyhow::Result<()> {
         self.members.iter_mut().try_for_each(|member| member.process.check_running())
     }
+}
+
+/// Copies a file or a directory tree.
+pub(super) fn copy(from: &Path, to: &Path) -> std::io::Result<()> {
+    if !from.is_dir() {
+        return std::fs::copy(from, to).map(drop);
+    }
+    std::fs::create_dir(to)?;
+    std::fs::read_dir(from)?.try_for_each(|entry| {
+        let name = entry?.file_name();
+        copy(&from.join(&name), &to.join(&name))
+    })
 }

@@ -1,15 +1,14 @@
 //! The faults, and the seeded choice among them. Each fault is over when its injection returns.
 
 use std::ops::Range;
-use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context;
+use palisade_cluster::Filter;
 use serde::Serialize;
 use tokio::time::sleep;
 
-use super::cluster::{Cluster, NODES, VOTERS};
-use super::network::Filter;
+use super::cluster::{Cluster, NODES, ON_VOLUME, VOTERS, copy};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -30,10 +29,11 @@ pub(super) enum Fault {
     BlockNodePort,
     BlockLeaderPort,
     DropLargeFrames,
+    HangDisk,
+    FillDisk,
 }
 
-/// Those that need no privileges come first.
-const FAULTS: [Fault; 15] = [
+const PROCESS_FAULTS: [Fault; 10] = [
     Fault::KillNode,
     Fault::KillLeader,
     Fault::KillAll,
@@ -44,18 +44,22 @@ const FAULTS: [Fault; 15] = [
     Fault::LoseMajority,
     Fault::StrandNode,
     Fault::FailWrites,
+];
+const NETWORK_FAULTS: [Fault; 5] = [
     Fault::CutNode,
     Fault::CutLeader,
     Fault::BlockNodePort,
     Fault::BlockLeaderPort,
     Fault::DropLargeFrames,
 ];
-const UNPRIVILEGED: usize = 10;
+const DISK_FAULTS: [Fault; 2] = [Fault::HangDisk, Fault::FillDisk];
 
 /// How long a fault lasts: from well within a lease to beyond it.
 const LASTS_MS: Range<u64> = 100..3_500;
 /// Long enough for the other nodes to take over.
 const TAKEOVER: Duration = Duration::from_secs(3);
+/// Long enough for a planned move.
+const HANDOVER: Duration = Duration::from_secs(1);
 /// Long enough for the probes to detect a partial fault, and for the cluster to act.
 const PARTIAL_LASTS: Duration = Duration::from_secs(6);
 
@@ -73,7 +77,8 @@ impl<'a> Injector<'a> {
         let mut random = fastrand::Rng::with_seed(seed);
         Injector {
             cluster,
-            restored: NODES[random.usize(..NODES.len())],
+            // A mount point cannot be replaced.
+            restored: random.usize(NODES[0]..ON_VOLUME),
             random,
             round: Vec::new(),
         }
@@ -88,8 +93,9 @@ impl<'a> Injector<'a> {
             if let Some(fault) = self.round.pop() {
                 return fault;
             }
-            self.round =
-                FAULTS[..if self.cluster.can_cut() { FAULTS.len() } else { UNPRIVILEGED }].into();
+            self.round = PROCESS_FAULTS.into();
+            self.round.extend(NETWORK_FAULTS.iter().filter(|_| self.cluster.can_cut()));
+            self.round.extend(DISK_FAULTS.iter().filter(|_| self.cluster.volume.is_ok()));
             self.random.shuffle(&mut self.round);
         }
     }
@@ -100,13 +106,7 @@ impl<'a> Injector<'a> {
         self.random.shuffle(&mut nodes);
         self.random.shuffle(&mut voters);
         let lasts = Duration::from_millis(self.random.u64(LASTS_MS));
-        let target = match fault {
-            Fault::KillLeader | Fault::PauseLeader | Fault::CutLeader | Fault::BlockLeaderPort => {
-                self.cluster.leader().await.unwrap_or(voters[0])
-            }
-            Fault::RestoreNode => self.restored,
-            _ => nodes[0],
-        };
+        let target = self.target_of(fault, nodes[0], voters[0]).await;
         let role = if VOTERS.contains(&target) { "the leader " } else { "" };
         let name = format!("{role}{}", self.cluster.members[target].name);
         let time = format!("for {:.1} s", lasts.as_secs_f64());
@@ -162,7 +162,31 @@ impl<'a> Injector<'a> {
                 format!("kill two voters, and then {name}")
             }
             Fault::StrandNode => self.strand().await?,
+            Fault::HangDisk | Fault::FillDisk => self.impair_disk(fault).await?,
         })
+    }
+
+    /// `node` and `voter` were drawn at random.
+    async fn target_of(&self, fault: Fault, node: usize, voter: usize) -> usize {
+        match fault {
+            Fault::KillLeader | Fault::PauseLeader | Fault::CutLeader | Fault::BlockLeaderPort => {
+                self.cluster.leader().await.unwrap_or(voter)
+            }
+            Fault::RestoreNode => self.restored,
+            _ => node,
+        }
+    }
+
+    async fn impair_disk(&self, fault: Fault) -> anyhow::Result<String> {
+        let volume = self.cluster.volume.as_ref().expect("only then are these faults chosen");
+        self.cluster.move_partitions_to(ON_VOLUME).await?;
+        sleep(HANDOVER).await;
+        let (verb, _frozen, _filler) = match fault {
+            Fault::HangDisk => ("hang", Some(volume.freeze()?), None),
+            _ => ("fill", None, Some(volume.fill()?)),
+        };
+        sleep(PARTIAL_LASTS).await;
+        Ok(format!("{verb} the disk of {}", self.cluster.members[ON_VOLUME].name))
     }
 
     /// Strands the node that owns the most partitions.
@@ -217,15 +241,4 @@ impl<'a> Injector<'a> {
         sleep(then_wait).await;
         Ok(())
     }
-}
-
-fn copy(from: &Path, to: &Path) -> std::io::Result<()> {
-    if !from.is_dir() {
-        return std::fs::copy(from, to).map(drop);
-    }
-    std::fs::create_dir(to)?;
-    std::fs::read_dir(from)?.try_for_each(|entry| {
-        let name = entry?.file_name();
-        copy(&from.join(&name), &to.join(&name))
-    })
 }

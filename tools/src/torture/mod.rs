@@ -5,7 +5,6 @@
 mod certificates;
 mod cluster;
 mod faults;
-mod network;
 mod verdict;
 
 use std::fs::File;
@@ -15,6 +14,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use palisade_cli::TortureArgs;
+use palisade_cluster::PrivateNetwork;
 use palisade_sidecar::client::Durability;
 use palisade_workload::clients::{Clients, Plan};
 use palisade_workload::pace::Pace;
@@ -24,7 +24,6 @@ use tokio::time::{Instant, sleep};
 
 use self::cluster::Cluster;
 use self::faults::{Fault, Injector};
-use self::network::PrivateNetwork;
 use self::verdict::Verdict;
 use crate::local::Scratch;
 use crate::outcome::Outcome;
@@ -67,6 +66,9 @@ async fn torture(
             return Err(error);
         }
     };
+    if let Err(reason) = &cluster.volume {
+        verdict.skipped.push(format!("hung and full disks: {reason}"));
+    }
     let (started, mut faults) = (Instant::now(), Vec::new());
     let injecting = async {
         let mut injector = Injector::new(&mut cluster, verdict.seed);
@@ -101,9 +103,13 @@ async fn torture(
     verdict.runtime_s = started.elapsed().as_secs();
     verdict.faults = faults.len();
     verdict.add(clients.finish_and_check(&cluster).await);
-    drop(cluster);
 
     verdict.conclude();
+    if verdict.passed && args.data_dir.is_none() {
+        drop(cluster);
+    } else if let Err(error) = cluster.end_and_keep_files() {
+        eprintln!("{error:#}");
+    }
     if !verdict.passed {
         keep_evidence(scratch);
     }
@@ -111,8 +117,12 @@ async fn torture(
         std::fs::write(path, timeline.page("palisade torture", &verdict.lines(), &faults))
             .with_context(|| format!("writing {}", path.display()))?;
     }
+    print(&verdict, json)
+}
+
+fn print(verdict: &Verdict, json: bool) -> anyhow::Result<Outcome> {
     match json {
-        true => writeln!(stdout(), "{}", serde_json::to_string(&verdict)?)?,
+        true => writeln!(stdout(), "{}", serde_json::to_string(verdict)?)?,
         false => writeln!(stdout(), "{}", verdict.lines().join("\n"))?,
     }
     Ok(if verdict.passed { Outcome::Done } else { Outcome::Failed })

@@ -1,5 +1,5 @@
 //! A network namespace that only this run uses, so that its firewall rules touch nothing else. The
-//! namespace has no name, and disappears with its last process.
+//! namespace has no name, and disappears with its last process. The run also gets its own mounts.
 //!
 //! All processes share its loopback. Each has a group id of its own, by which the rules tell who
 //! has sent a packet.
@@ -9,20 +9,24 @@ use std::process::Command;
 
 use anyhow::{Context, ensure};
 
+use crate::process::run;
+
 /// The namespace that this process has left, when it runs again inside a new one.
-const LEFT_VARIABLE: &str = "PALISADE_TORTURE_LEFT";
+const LEFT_VARIABLE: &str = "PALISADE_NAMESPACE_LEFT";
 
 /// Far above the ids that a machine's own groups have.
 const FIRST_GROUP: u32 = 64_900;
 
-const TABLE: &str = "add table ip torture; \
-    add chain ip torture cut { type filter hook output priority 0; }; flush chain ip torture cut";
+const TABLE: &str = "add table ip faults; \
+    add chain ip faults cut { type filter hook output priority 0; }; flush chain ip faults cut";
 
-pub(super) struct PrivateNetwork(());
+/// Shows that this process is in namespaces of its own.
+#[derive(Debug)]
+pub struct PrivateNetwork(());
 
 /// The packets of one process that are dropped.
-#[derive(Clone, Copy)]
-pub(super) enum Filter {
+#[derive(Clone, Copy, Debug)]
+pub enum Filter {
     /// All between it and the other members.
     Members,
     /// All to its port. Its own connections work.
@@ -34,7 +38,7 @@ pub(super) enum Filter {
 impl PrivateNetwork {
     /// Replaces this process with the same command in a new namespace, where this call returns.
     /// If that is not possible, it returns the reason.
-    pub(super) fn enter() -> Result<PrivateNetwork, String> {
+    pub fn enter() -> Result<PrivateNetwork, String> {
         PrivateNetwork::try_to_enter().map_err(|error| format!("{error:#}"))
     }
 
@@ -50,19 +54,27 @@ impl PrivateNetwork {
         }
         // Once inside, there is no way back, so try everything in a throwaway namespace first.
         let group = FIRST_GROUP.to_string();
-        run("unshare", &["--net", "--setgid", &group, "ip", "link", "set", "lo", "up"])?;
-        run("unshare", &["--net", "nft", &rules(Some((Filter::Members, 0, [1, 2])), 1)])?;
+        run("unshare", &["--net", "--mount", "--setgid", &group, "ip", "link", "set", "lo", "up"])?;
+        run(
+            "unshare",
+            &["--net", "--mount", "nft", &rules(Some((Filter::Members, 0, [1, 2])), 1)],
+        )?;
         let mut again = Command::new("unshare");
-        again.args(["--net", "--"]).arg(std::env::current_exe()?).args(std::env::args_os().skip(1));
+        again
+            .args(["--net", "--mount", "--"])
+            .arg(std::env::current_exe()?)
+            .args(std::env::args_os().skip(1));
         Err(again.env(LEFT_VARIABLE, own).exec()).context("running unshare")
     }
 
-    pub(super) fn group_of(index: usize) -> u32 {
+    /// Returns the group id that the process with this index must have.
+    #[expect(clippy::missing_panics_doc, reason = "there are few processes")]
+    pub fn group_of(index: usize) -> u32 {
         FIRST_GROUP + u32::try_from(index).expect("there are few processes")
     }
 
     /// Drops the packets between the process with these ports and the other `processes`.
-    pub(super) fn cut_off(
+    pub fn cut_off(
         &self,
         cut: Option<(Filter, usize, [u16; 2])>,
         processes: usize,
@@ -75,7 +87,7 @@ impl PrivateNetwork {
 fn rules(cut: Option<(Filter, usize, [u16; 2])>, processes: usize) -> String {
     let Some((filter, index, [listen, admin])) = cut else { return TABLE.to_owned() };
     let (own, end) = (PrivateNetwork::group_of(index), PrivateNetwork::group_of(processes));
-    let rule = "add rule ip torture cut";
+    let rule = "add rule ip faults cut";
     match filter {
         Filter::Members => format!(
             "{TABLE}; {rule} meta skgid {own} tcp sport != {listen} tcp sport != {admin} drop; \
@@ -86,12 +98,4 @@ fn rules(cut: Option<(Filter, usize, [u16; 2])>, processes: usize) -> String {
             format!("{TABLE}; {rule} tcp dport {listen} meta length > 1400 drop")
         }
     }
-}
-
-fn run(program: &str, arguments: &[&str]) -> anyhow::Result<()> {
-    let output = Command::new(program).args(arguments).output();
-    let output = output.with_context(|| format!("running {program}"))?;
-    let printed = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{program}: {}", printed.trim());
-    Ok(())
 }
