@@ -38,3 +38,18 @@ fn embedded_voters_serve_all_nodes() {
     start(&mut nodes, 1, 3);
     until_live(&nodes, 3, 4);
 }
+
+#[test]
+fn embedded_voter_reopens_once_its_writes_work_again() {
+    let mut nodes = Group::new();
+    (1..=4).for_each(|number| start(&mut nodes, number, 3));
+    until_live(&nodes, 3, 4);
+
+    nodes.set_writes_failing(1, true);
+    nodes.until("doctor names the voter", || nodes.finds(4, "inner_voter_stopped"));
+    nodes.set_writes_failing(1, false);
+
+    until_live(&nodes, 3, 4);
+    nodes.kill(&[2]);
+    nodes.admit(4, "7m");
+}

@@ -80,6 +80,7 @@ fn pair_with_a_minimum_of_one_survives_either_member() {
         cluster.until("it can stop", || cluster.palisade(&["v1"], &["can-stop", lost]).code == 0);
         cluster.kill(lost);
         until_replicas(&cluster, &[left]);
+        assert_eq!(cluster.metric("v1", "partitions_under_replicated"), Some(1));
         load.wait_for_progress(&cluster);
         cluster.start(lost);
     }
@@ -144,4 +145,40 @@ fn replicas_reopen_once_writes_work_again_and_a_hangup_stops_nothing() {
         load.wait_for_progress(&cluster);
         load.finish_and_check();
     }
+}
+
+#[test]
+fn replica_reopens_without_the_majority() {
+    let mut cluster = Cluster::formed(1, 3);
+    create(&cluster, "s", 1, "serve-settled");
+    until_replicas(&cluster, &NODES);
+    let (load, owner) = (Load::start(&cluster, "s", 1), owner(&cluster, "v1", "s"));
+    let followers: Vec<_> = NODES.into_iter().filter(|node| *node != owner).collect();
+    load.wait_for_progress(&cluster);
+    cluster.kill("v1");
+
+    cluster.process(followers[0]).set_writes_failing(true).unwrap();
+    cluster.until("the replica has stopped", || {
+        cluster.get(followers[0], "/v1/node").json["partitions"][0]["stopped"].is_string()
+    });
+    cluster.process(followers[0]).set_writes_failing(false).unwrap();
+    cluster.kill(followers[1]);
+
+    load.wait_for_progress(&cluster);
+    cluster.start("v1");
+    load.finish_and_check();
+}
+
+#[test]
+fn unreachable_node_is_a_finding_without_any_replicated_stream() {
+    let mut cluster = Cluster::new(1, 3);
+    let (listening, closed) = (cluster.address("n3"), 1);
+    let host = listening.rsplit_once(':').unwrap().0;
+    cluster.add_flag("n3", "--advertise", &format!("{host}:{closed}"));
+
+    start(&mut cluster);
+
+    cluster.until("doctor names the node", || {
+        cluster.palisade(&["v1"], &["doctor"]).json.to_string().contains("n3 runs, but")
+    });
 }

@@ -56,6 +56,10 @@ impl Group {
         self.peers = format!("v1={first},v2={second},v3={third}");
     }
 
+    pub fn set_writes_failing(&self, number: u16, is_failing: bool) {
+        self.running[&number].process.set_writes_failing(is_failing).unwrap();
+    }
+
     pub fn address(&self, number: u16) -> String {
         format!("{}:{}", self.host, 7100 + number)
     }
