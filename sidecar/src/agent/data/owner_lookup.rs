@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use palisade_engine::{Epoch, PartitionId};
 use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::wire::data::DataError;
@@ -96,12 +97,13 @@ impl Voters {
         quorum: &QuorumView,
         stream: String,
     ) -> Result<StreamOwners, DataError> {
-        let own = own_partitions(context, &stream);
+        let owned = context.engine().map(|engine| engine.owned(&stream)).unwrap_or_default();
+        let own = |reported| own_partitions(context, of_one_stream(&owned, reported));
         // Successors and clients that look for an owner must not wait for voters that are known to
         // be silent.
-        let must_answer_locally = own.is_some() && quorum.is_silent();
+        let must_answer_locally = !owned.is_empty() && quorum.is_silent();
         if must_answer_locally || self.down_until.is_some_and(|until| Instant::now() < until) {
-            return own.ok_or_else(no_voter_answers);
+            return own(None).ok_or_else(no_voter_answers);
         }
         // Prefer the voter that sees the most other voters.
         let voter = quorum.voter();
@@ -118,25 +120,44 @@ impl Voters {
                         context.directory().identity().membership.map(|position| position.node),
                     );
                 }
-                merge(answer, own)
+                let reported = match &answer {
+                    LookupAnswer::Stream(it) => Some(it.stream),
+                    _ => None,
+                };
+                merge(answer, own(reported))
             }
             None => {
                 self.down_until = Some(Instant::now() + LOCAL_ANSWER_PERIOD);
-                own.ok_or_else(no_voter_answers)
+                own(None).ok_or_else(no_voter_answers)
             }
         }
     }
 }
 
-/// Returns the partitions of a stream that this node owns itself, if there are any. Stalled ones
+/// Selects among the owned partitions with one name. A node that has missed a deletion can elect
+/// itself in the deleted stream, and clients would keep those epochs for the new one. The stream
+/// that a voter has `reported` is preferred, and then one with a granted epoch.
+fn of_one_stream(
+    owned: &[(PartitionId, Epoch)],
+    reported: Option<u128>,
+) -> Vec<(PartitionId, Epoch)> {
+    let best =
+        owned.iter().max_by_key(|(id, epoch)| (Some(id.stream.0) == reported, epoch.ballot() == 0));
+    owned
+        .iter()
+        .filter(|(id, _)| best.is_some_and(|it| it.0.stream == id.stream))
+        .copied()
+        .collect()
+}
+
+/// Describes the partitions of a stream that this node owns itself, if there are any. Stalled ones
 /// are left out, so that their successors take over.
-fn own_partitions(context: &NodeContext, stream: &str) -> Option<StreamOwners> {
-    let engine = context.engine()?;
+fn own_partitions(context: &NodeContext, owned: Vec<(PartitionId, Epoch)>) -> Option<StreamOwners> {
     let node = context.directory().identity().membership?.node;
     let address = context.addresses().advertised_data_if_open()?;
     let mut owners =
         StreamOwners { stream: 0, at: MetadataPoint::default(), partitions: 0, owners: Vec::new() };
-    let (owned, stalled) = (engine.owned(stream), context.stalls().latest());
+    let stalled = context.stalls().latest();
     if owned.is_empty() {
         return None;
     }
@@ -208,6 +229,8 @@ fn no_voter_answers() -> DataError {
 
 #[cfg(test)]
 mod tests {
+    use palisade_engine::id::{NodeId, PartitionIndex, StreamId};
+
     use super::*;
 
     fn owners(index: u64, epoch: u64, address: &str) -> StreamOwners {
@@ -251,5 +274,17 @@ mod tests {
         let merged = merge(reported, Some(owners(0, 4, "mine"))).unwrap();
 
         assert_eq!(merged.owners[0].address, "new");
+    }
+
+    #[test]
+    fn streams_of_the_same_name_are_never_mixed() {
+        let (id, node) = (
+            |stream| PartitionId { stream: StreamId(stream), index: PartitionIndex(0) },
+            NodeId::new(1).unwrap(),
+        );
+        let owned = [(id(1), Epoch::named(1, node)), (id(2), Epoch::self_elected(1, 1, node))];
+
+        assert_eq!(of_one_stream(&owned, None), owned[..1]);
+        assert_eq!(of_one_stream(&owned, Some(2)), owned[1..]);
     }
 }
