@@ -68,7 +68,10 @@ pub enum SetStep {
 }
 
 impl Stream {
-    fn stores_groups(&self) -> bool {
+    /// Returns whether the stream holds the positions or the coordinators of groups.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stores_groups(&self) -> bool {
         self.role() == StreamRole::Groups || self.name == KAFKA_GROUPS_STREAM
     }
 

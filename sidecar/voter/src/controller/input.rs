@@ -71,6 +71,22 @@ impl ElectorInput<'_> {
         self.conditions.impaired.contains(&id)
     }
 
+    /// Returns whether a partition stores groups, and `node` and another working node cannot reach
+    /// each other. The owner of such a partition calls other owners, so a quorum is not enough.
+    pub(crate) fn lacks_link(
+        self,
+        sessions: &BTreeMap<NodeId, NodeSession>,
+        node: NodeId,
+        id: PartitionId,
+    ) -> bool {
+        let links = &self.conditions.broken_links;
+        links.range((node, NodeId(0))..=(node, NodeId(u32::MAX))).any(|&(_, other)| {
+            links.contains(&(other, node))
+                && self.is_live(sessions, other)
+                && !self.is_impaired(other)
+        }) && self.view.stream(id.stream).is_some_and(|stream| stream.stores_groups())
+    }
+
     /// Returns whether a node's current directory is known to be unable to acknowledge a
     /// partition's appends. A node that has not yet found a new leader is neither that nor live.
     pub(crate) fn is_unable(

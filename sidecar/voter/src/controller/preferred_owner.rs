@@ -59,7 +59,11 @@ impl PreferredOwners {
                 let pause = after.saturating_mul(2u32.saturating_pow(*tries)).min(RETRY_DELAY_MAX);
                 input.now.since(*tried) > pause
             });
-            let can_own = |node| is_back(node) && input.view.copy_fault(node, id).is_none();
+            let can_own = |node| {
+                is_back(node)
+                    && !input.lacks_link(sessions, node, id)
+                    && input.view.copy_fault(node, id).is_none()
+            };
             let is_wanted =
                 partition.joining.is_none() && partition.preferred_owner().is_some_and(can_own);
             if !is_due || !is_wanted {

@@ -73,11 +73,19 @@ impl Elector {
         })
     }
 
-    /// If a drained node won because other replicas could not promise, marks those as failed.
-    /// Otherwise the next term would start at once and end the same way.
-    pub(super) fn demote_unable_replicas(&mut self, id: PartitionId, winner: NodeId, view: &View) {
+    /// If a node that is drained or lacks a link won because other replicas could not promise,
+    /// marks those as failed. Otherwise the next term would start at once and end the same way.
+    pub(super) fn demote_unable_replicas(
+        &mut self,
+        id: PartitionId,
+        winner: NodeId,
+        input: ElectorInput,
+    ) {
+        let view = input.view;
         let Some(election) = self.elections.get(&id) else { return };
-        if view.node(winner).is_some_and(|node| node.duty == Duty::Serving) {
+        if view.node(winner).is_some_and(|node| node.duty == Duty::Serving)
+            && !input.lacks_link(&self.sessions, winner, id)
+        {
             return;
         }
         let unable = election.unable.iter().filter_map(|node| view.node(*node));
@@ -90,6 +98,7 @@ impl Elector {
     pub(super) fn has_failed(&self, id: PartitionId, node: NodeId, input: ElectorInput) -> bool {
         let incarnation = input.view.node(node).map_or(0, |node| node.incarnation);
         input.is_impaired(node)
+            || input.lacks_link(&self.sessions, node, id)
             || input.view.copy_fault(node, id).is_some()
             || self.failed_replicas.contains(&(id, Run { node: node.0, incarnation }))
     }

@@ -301,6 +301,7 @@ impl Elector {
         decisions.unseen = self.find_unseen(view);
         self.replace_impaired_owners(input, &mut decisions);
         self.replace_isolated_owners(input, &mut decisions);
+        self.replace_unlinked_owners(input, &mut decisions);
         self.replace_stopping_owners(input, &mut decisions);
         self.replace_unready_owners(input, &mut decisions);
         self.retry_slow_replicas(view);
@@ -452,7 +453,7 @@ impl Elector {
             let won = won(id, partition, election, winner, start, input.view);
             self.awaited.insert(id, won.epoch, input.now);
             decisions.record.push(won);
-            self.demote_unable_replicas(id, winner, input.view);
+            self.demote_unable_replicas(id, winner, input);
         }
     }
 

@@ -97,6 +97,32 @@ impl Elector {
         }
     }
 
+    /// Moves the partitions that store groups from the ends of a broken link to another replica.
+    pub(super) fn replace_unlinked_owners(
+        &mut self,
+        input: ElectorInput,
+        decisions: &mut Decisions,
+    ) {
+        let ends: BTreeSet<_> = input.conditions.broken_links.iter().map(|it| it.0).collect_tree();
+        for owner in ends {
+            for id in
+                input.view.owned(owner).filter(|id| input.lacks_link(&self.sessions, owner, *id))
+            {
+                let Some(partition) = input.view.partition(id) else { continue };
+                let is_better =
+                    |node| input.is_live(&self.sessions, node) && !self.has_failed(id, node, input);
+                if partition.previous_sets().next().is_none()
+                    && partition.can_go_on(is_better, false)
+                    && propose(&mut self.proposed, id, partition.epoch, input)
+                {
+                    self.preferred_owners.postpone(id, input.now);
+                    let (expected_epoch, reason) = (partition.epoch, Reason::OwnerFailed);
+                    decisions.elect.push(ElectOwner { partition: id, expected_epoch, reason });
+                }
+            }
+        }
+    }
+
     /// Replaces owners that reach too few replicas to acknowledge appends, if the others can
     /// continue without them.
     pub(super) fn replace_isolated_owners(

@@ -1,8 +1,8 @@
 //! Tests the reconciler and the rules of metadata layout 8, with nodes that do all they are asked.
 
 use palisade_sidecar_metadata::state::{
-    Configuration, CopiesTold, Creation, DirectoryCommand, DirectoryHistory, NewStream, Refusal,
-    ReplicationChange, StreamChange,
+    Configuration, CopiesTold, Creation, DirectoryCommand, DirectoryHistory, KAFKA_GROUPS_STREAM,
+    NewStream, Refusal, ReplicationChange, StreamChange,
 };
 
 use super::*;
@@ -55,8 +55,12 @@ impl Cluster {
     }
 
     fn create(&mut self, partitions: u32, replicas: u8) -> Result<(), Refusal> {
+        self.create_named("s", partitions, replicas)
+    }
+
+    fn create_named(&mut self, name: &str, partitions: u32, replicas: u8) -> Result<(), Refusal> {
         self.configure(StreamChange::Create(CreateStream {
-            name: "s".into(),
+            name: name.into(),
             kind: StreamKind::Log,
             partitions,
             replicas,
@@ -64,7 +68,7 @@ impl Cluster {
             policy: Policy::ServeSettled,
             settings: StreamSettings::default(),
         }))?;
-        self.stream = self.view.stream_by_name("s").unwrap().uuid;
+        self.stream = self.view.stream_by_name(name).unwrap().uuid;
         self.settle();
         Ok(())
     }
@@ -303,6 +307,21 @@ fn impaired_owner_gives_way_only_to_healthy_replicas() {
     cluster.conditions.impaired.remove(&NodeId(2));
     cluster.settle();
     assert_eq!((cluster.view.owned_count(NodeId(1)), cluster.view.electing().count()), (0, 0));
+}
+
+#[test]
+fn only_groups_leave_the_ends_of_a_broken_link() {
+    for (name, expected) in [("s", [1, 1, 1]), (KAFKA_GROUPS_STREAM, [0, 0, 3])] {
+        let mut cluster = Cluster::located("a b c");
+        cluster.create_named(name, 3, 3).unwrap();
+
+        cluster.conditions.broken_links.extend([(NodeId(1), NodeId(2)), (NodeId(2), NodeId(1))]);
+        cluster.settle();
+        cluster.pass(1_000_000);
+        cluster.settle();
+
+        assert_eq!([1, 2, 3].map(|node| cluster.view.owned_count(NodeId(node))), expected);
+    }
 }
 
 proptest! {
