@@ -38,7 +38,9 @@ impl InnerVoter {
             };
             let what = format!("voter {name} has stopped: {reason}");
             if let Ok(failed) = std::mem::replace(&mut self.voter, Err(reason)) {
-                eprintln!("palisade: {what}; the node keeps running, and tries to reopen it");
+                print_to_stderr!(
+                    "palisade: {what}; the node keeps running, and tries to reopen it"
+                );
                 failed.stop().await;
             }
             let advice = "remove the cause; the voter then reopens by itself".to_owned();
@@ -47,7 +49,7 @@ impl InnerVoter {
             let reopened = Voter::start_with(self.config.clone(), self.options.clone()).await;
             self.voter = reopened.map_err(|error| error.to_string());
             if self.voter.is_ok() {
-                eprintln!("palisade: voter {name} has reopened");
+                print_to_stderr!("palisade: voter {name} has reopened");
                 node.set_finding(FINDING, None);
             }
         }

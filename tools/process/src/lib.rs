@@ -5,6 +5,15 @@
 
 #![expect(clippy::missing_errors_doc, reason = "every error here is a message for the user")]
 
+/// Like `eprintln!`, which panics if the log is on a full or failed disk. A server must outlive
+/// that, and has nowhere to report it.
+macro_rules! print_to_stderr {
+    ($($text:tt)*) => {{
+        use std::io::Write as _;
+        drop(writeln!(std::io::stderr(), $($text)*));
+    }};
+}
+
 pub mod advertised;
 pub mod args;
 pub mod certificate_details;

@@ -77,7 +77,7 @@ pub async fn run_with(
         let advised = async {
             tokio::time::sleep(restart_pause).await;
             agent.restart_advised().await;
-            eprintln!(
+            print_to_stderr!(
                 "palisade: restarting node {name}, whose disk has space for its recovery now"
             );
         };
@@ -177,7 +177,7 @@ async fn wait_for_stop(
         }
         let failed = anyhow::Error::new(failed).context(format!("node {name} gave up"));
         if has_voter {
-            eprintln!(
+            print_to_stderr!(
                 "palisade: {failed:#}; the rest of this process keeps running until SIGTERM or \
                  SIGINT"
             );

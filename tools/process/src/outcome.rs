@@ -140,9 +140,9 @@ pub fn report(error: &anyhow::Error, json: bool) -> Outcome {
     if json {
         println!("{}", to_json(outcome, answered, &error_chain(error)));
     } else {
-        eprintln!("palisade: {}", error_chain(error));
+        print_to_stderr!("palisade: {}", error_chain(error));
         if let Some(hint) = answered.and_then(AnsweredRefusal::hint) {
-            eprintln!("{hint}");
+            print_to_stderr!("{hint}");
         }
     }
     outcome

@@ -28,7 +28,7 @@ pub fn expand_home(path: PathBuf) -> Result<PathBuf, String> {
     let Some(expanded) = expand(&path, std::env::home_dir().as_deref()) else { return Ok(path) };
     // There may already be data under the literal name. Ignoring it would look like a lost disk.
     if path.exists() {
-        eprintln!(
+        print_to_stderr!(
             "palisade: {0} exists literally in the current directory, so it is not expanded; write \
              ./{0} to silence this warning",
             path.display()

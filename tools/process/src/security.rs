@@ -148,7 +148,7 @@ fn parse_token(text: &str, source: &str) -> Result<Token, UsageError> {
 pub fn warn_if_open(what: &str, address: SocketAddr, security: &Security) {
     if security.is_open_at(address) {
         let lacks = if security.requires_tls() { "" } else { " or encryption" };
-        eprintln!(
+        print_to_stderr!(
             "palisade: WARNING: the {what} listens on {address}, where other machines may reach \
              it. It has no authentication{lacks}, so anyone who can connect has full access. See \
              --tls-cert and --tls-mode."

@@ -69,9 +69,11 @@ impl StopSignals {
             () = self.next() => "received a second signal".to_owned(),
         };
         if let Some(error) = failed {
-            eprintln!("palisade: {error:#}");
+            print_to_stderr!("palisade: {error:#}");
         }
-        eprintln!("palisade: {why}: exiting immediately; the next start will run crash recovery");
+        print_to_stderr!(
+            "palisade: {why}: exiting immediately; the next start will run crash recovery"
+        );
         std::process::exit(1)
     }
 
@@ -84,7 +86,7 @@ impl StopSignals {
             // The receiver is gone if the command is already finishing.
             let _ = notify.send(());
             self.next().await;
-            eprintln!("palisade: received a second signal: exiting immediately");
+            print_to_stderr!("palisade: received a second signal: exiting immediately");
             std::process::exit(1);
         });
         signalled
