@@ -164,10 +164,11 @@ enum Step {
 }
 
 fn step() -> impl Strategy<Value = Step> {
+    // A uniform choice would rarely be zero or a whole number of blocks.
+    let bytes = || prop_oneof![0..20 * BLOCK_BYTES, (0..20_usize).prop_map(|it| it * BLOCK_BYTES)];
     prop_oneof![
-        3 => (0..20 * BLOCK_BYTES).prop_map(Step::Allocate),
-        1 => (any::<usize>(), 0..20 * BLOCK_BYTES)
-            .prop_map(|(which, to)| Step::Truncate(which, to)),
+        3 => bytes().prop_map(Step::Allocate),
+        1 => (any::<usize>(), bytes()).prop_map(|(which, to)| Step::Truncate(which, to)),
         2 => any::<usize>().prop_map(Step::Free),
     ]
 }
@@ -200,7 +201,9 @@ proptest! {
                 Step::Truncate(..) | Step::Free(_) => {}
             }
 
-            let live_bytes: usize = live.iter().map(|(_, extent)| extent.block_bytes()).sum();
+            // An empty extent holds one block.
+            let held = live.iter().map(|(_, extent)| extent.block_bytes().max(BLOCK_BYTES));
+            let live_bytes: usize = held.sum();
             prop_assert_eq!(arena.available_bytes() + live_bytes, arena.capacity_bytes());
             for (stamp, extent) in &live {
                 prop_assert!(extent.as_slice().iter().all(|byte| byte == stamp));
