@@ -95,11 +95,11 @@ pub(crate) async fn recover(
     if is_shared {
         mark_lost_tail(&recovery, &mut checkpoint, end);
     }
+    let end = reconcile_with_start(&mut checkpoint, end, store.is_standalone());
     checkpoint = Checkpoint { journal: None, boot: None, active: None, next: None, ..checkpoint };
     checkpoint.clean = true;
     checkpoint.sequence = writer.next_sequence();
     checkpoint.epochs = epochs_up_to(end, &checkpoint.epochs, &epochs, store.is_standalone());
-    checkpoint.log_start = checkpoint.log_start.min(end);
     checkpoint.committed = checkpoint.committed.min(end);
     checkpoint.next_offset = end;
     // If a file was truncated externally, the log ends below some of the checkpoint's producer
@@ -206,6 +206,25 @@ pub(super) async fn is_end_damaged(
              lost acknowledged records");
     }
     Ok(is_damaged)
+}
+
+/// Handles a log whose surviving records end below its start, and returns its new end.
+///
+/// In a cluster the log stays empty at its start. The trim has dropped the earlier epochs, so no
+/// owner could match a lower end.
+pub(super) fn reconcile_with_start(
+    row: &mut Checkpoint,
+    end: Offset,
+    is_standalone: bool,
+) -> Offset {
+    if is_standalone || end >= row.log_start {
+        row.log_start = row.log_start.min(end);
+        return end;
+    }
+    row.closed.clear();
+    row.quarantined.clear();
+    row.active = None;
+    row.log_start
 }
 
 /// Sets the lost-tail flag if a replicated log may have extended beyond `end`. The other replicas

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use palisade_engine::cluster::{PromiseError, UnknownLog};
-use palisade_engine::id::Position;
+use palisade_engine::id::{Offset, Position};
 use palisade_engine::partition::ReplicaFault;
 use palisade_engine::replica::rules::Rules;
 use palisade_tests::Cluster;
@@ -65,6 +65,31 @@ fn journals_that_are_gone_with_their_markers_are_a_loss() {
         cluster.start(1);
 
         assert_eq!(abstention(&cluster), Some(UnknownLog::EndLost));
+    }
+}
+
+#[test]
+fn replica_that_loses_its_journal_keeps_its_log_start() {
+    for cluster in [Cluster::packed(1, 3), Cluster::crowded(2, 3, Rules::default())] {
+        let (set, start, end) = (cluster.set(&[0, 1, 2], 2), RECORDS + 5, RECORDS + 10);
+        fill(&cluster);
+        cluster.run(async {
+            cluster.elect_and_wait(1, &set).await;
+            append_all(&cluster.replica(1), RECORDS..end).await;
+            cluster.replica(1).trim(Offset(start)).await.expect("no fault occurs");
+        });
+        cluster.kill(1);
+
+        cluster.storage(1).move_away(Path::new("/data/journals"), Path::new("/gone")).unwrap();
+        cluster.start(1);
+
+        assert_eq!(cluster.replica(1).watermarks().log_start, Offset(start));
+        cluster.run(async {
+            let elected = cluster.elect(0, &set, &[0, 2]).await.expect("the grant is the newest");
+            cluster.ready(0, elected.epoch).await;
+            cluster.committed_on(&[0, 1, 2], end).await;
+        });
+        assert_eq!(cluster.engine(1).failed_copies(), []);
     }
 }
 
