@@ -101,8 +101,12 @@ impl<'a> Planner<'a> {
         if up + usize::from(partition.descriptor.ack_quorum) <= members.len() {
             return None;
         }
+        // The next pass would cancel a change that waits for such a learner.
+        let is_hopeless = |it: &Member| !members.contains(it) && self.is_given_up(id, it.0);
         let is_possible = |nodes: &[NodeId]| {
-            self.view.check_target(id, nodes).is_ok_and(|set| partition.open_sets() != [set])
+            self.view
+                .check_target(id, nodes)
+                .is_ok_and(|set| !set.0.iter().any(is_hopeless) && partition.open_sets() != [set])
         };
         let resized = reshaped.and_then(|it| self.resized(id, partition, it.replicas.into()));
         let (nodes, action) = match resized.filter(|nodes| is_possible(nodes)) {
@@ -180,6 +184,12 @@ impl<'a> Planner<'a> {
         Some((replaced.collect(), ack_quorum.max(wanted.min_replicas))).filter(can_acknowledge)
     }
 
+    /// Returns whether a replica is no longer expected to return.
+    fn is_given_up(&self, id: PartitionId, node: NodeId) -> bool {
+        self.given_up.contains(&(node, id))
+            || (self.leaving.contains(&node) && self.view.node(node).is_none_or(|it| it.gone))
+    }
+
     /// Returns a node for which a change in progress should wait no longer.
     fn obstacle(&self, id: PartitionId, partition: &Partition) -> Option<NodeId> {
         let is_gone = |node: &NodeId| self.view.node(*node).is_none_or(|node| node.gone);
@@ -194,9 +204,7 @@ impl<'a> Planner<'a> {
             .any(|node| partition.target().iter().all(|it| it.0 != node));
         let newcomers =
             learners(partition).filter(|node| is_gone(node) || !partition.has_replica(*node));
-        let given_up = awaited(partition).into_iter().find(|it| {
-            (is_gone(it) && self.leaving.contains(it)) || self.given_up.contains(&(*it, id))
-        });
+        let given_up = awaited(partition).into_iter().find(|it| self.is_given_up(id, *it));
         given_up.or_else(|| newcomers.filter(|_| is_own_move).find(is_unfit))
     }
 

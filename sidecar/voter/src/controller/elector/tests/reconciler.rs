@@ -17,18 +17,22 @@ impl Cluster {
     }
 
     fn start(&mut self, node: u32, place: &str) {
+        self.start_with(node, place, storage(node));
+    }
+
+    fn start_with(&mut self, node: u32, place: &str, storage: StorageId) {
         let (host, rack) = place.split_at(1);
         let incarnation = self.view.node(NodeId(node)).map_or(1, |it| it.incarnation + 1);
         let register = RegisterNode {
             name: format!("n{node}"),
             rack: rack.into(),
             incarnation,
-            storage: storage(node),
+            storage,
             data_address: "127.0.0.1:1".into(),
             admin_address: "127.0.0.1:2".into(),
             known_as: None,
         };
-        let history = DirectoryHistory::new(storage(node), 1);
+        let history = DirectoryHistory::new(storage, 1);
         self.command(DirectoryCommand::RegisterOnHost(register, history, host.into())).unwrap();
         self.elector.connect(Run { node, incarnation }, self.now);
     }
@@ -112,7 +116,11 @@ impl Cluster {
             };
             let run = Run { node: owner.0, incarnation: partition.incarnation };
             self.elector.tell(run, id, partition.epoch, EpochEvent::Ready);
-            self.elector.follow(id, partition.epoch, partition.holders().into_iter().collect());
+            let intact = partition
+                .holders()
+                .into_iter()
+                .filter(|it| self.view.copy_fault(*it, id).is_none());
+            self.elector.follow(id, partition.epoch, intact.collect());
         }
     }
 
@@ -235,6 +243,30 @@ fn missing_replica_leaves_the_set_after_the_delay_and_joins_again() {
     cluster.apply(report(Vec::new(), vec![id]));
     cluster.settle();
     assert_eq!(cluster.sets(), [(vec![1, 2, 3], 2)]);
+}
+
+#[test]
+fn growing_set_does_not_wait_for_a_new_directory_that_has_lost_the_replica() {
+    let mut cluster = Cluster::located("a b");
+    cluster.create(1, 2).unwrap();
+    cluster.start(3, "c");
+    cluster.kill(2);
+    cluster.start_with(2, "b", storage(9));
+    let (node, failed) = (NodeId(2), vec![(cluster.id(0), ReplicaFault::Missing)]);
+    let incarnation = cluster.view.node(node).unwrap().incarnation;
+    cluster.apply(Command::NoteCopies(vec![CopiesTold {
+        node,
+        incarnation,
+        failed,
+        well: Vec::new(),
+    }]));
+
+    cluster.declare(3, Some(2), 0).unwrap();
+    cluster.settle();
+    cluster.pass(15 * 60_000);
+    cluster.settle();
+
+    assert_eq!(cluster.sets(), [(vec![1, 3], 2)]);
 }
 
 #[test]
