@@ -196,6 +196,10 @@ impl ClusterHealth {
         self.silent.contains(&node)
     }
 
+    pub(super) fn is_unreported(&self, node: NodeId) -> bool {
+        self.unreported.contains(&node)
+    }
+
     /// Returns whether a node is gone although the cluster still depends on it.
     pub fn is_missing(&self, node: &Node) -> bool {
         node.gone && (node.duty == Duty::Serving || self.view.replica_count(node.id) > 0)

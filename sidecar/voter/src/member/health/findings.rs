@@ -19,7 +19,7 @@ pub(super) fn examine(health: &ClusterHealth) -> Vec<Finding> {
     let mut findings = Vec::new();
     for node in health.view().nodes() {
         findings.extend(check_presence(health, node));
-        findings.extend(check_port(health, node));
+        findings.extend(check_port(health, node).or_else(|| check_reports(health, node)));
         findings.extend(health.report(node.id).into_iter().flat_map(|it| it.findings.clone()));
     }
     findings.extend(check_links(health));
@@ -79,6 +79,17 @@ fn check_port(health: &ClusterHealth, node: &Node) -> Option<Finding> {
         };
         let what = format!("node {name} {state} other nodes cannot reach it at {data_address}");
         Finding::new("node_unreachable", what, NETWORK_ADVICE)
+    })
+}
+
+fn check_reports(health: &ClusterHealth, node: &Node) -> Option<Finding> {
+    health.is_unreported(node.id).then(|| {
+        let what = format!(
+            "the reports of node {} do not reach this voter, so its faults are unknown here",
+            node.name
+        );
+        let advice = "check the network between them, and ask another voter about the node";
+        Finding::new("node_unreported", what, advice)
     })
 }
 

@@ -154,6 +154,15 @@ fn can_stop_refuses_when_it_cannot_know() {
 }
 
 #[test]
+fn node_whose_reports_have_stopped_is_a_finding() {
+    let mut health = reported(|reports, _| reports.truncate(2));
+
+    health.note_unreported(NodeId(3));
+
+    assert_eq!(codes(&health), ["node_unreported"]);
+}
+
+#[test]
 fn gone_node_and_its_partitions_are_findings() {
     let (mut view, _) = cluster(&[""; 3], 12);
 
