@@ -20,6 +20,7 @@
 //! # }
 //! ```
 
+mod commit_order;
 mod stored_group;
 mod stream_view;
 
@@ -39,6 +40,7 @@ use crate::keyed::table::Table;
 use crate::keyed::transaction::{Transaction, Transactions};
 use crate::partition::Freshness;
 
+pub use self::commit_order::CommitOrder;
 pub use self::stream_view::StreamView;
 
 /// The most bytes of metadata in one position. Source: Kafka's `offset.metadata.max.bytes`.
@@ -61,6 +63,7 @@ const STEP_SCANNED_MAX: usize = 8_192;
 pub struct Groups {
     state: Transactions,
     view: Arc<StreamView>,
+    order: Option<CommitOrder>,
 }
 
 /// The result of [`Groups::join`].
@@ -125,7 +128,7 @@ impl Groups {
     /// As for [`KeyedState::open`](crate::keyed::KeyedState::open).
     pub async fn open(partition: Partition) -> Result<Groups, StateError> {
         let state = Transactions::open(&partition, Purpose::Groups).await?;
-        Ok(Groups { state, view: Arc::default() })
+        Ok(Groups { state, view: Arc::default(), order: None })
     }
 
     /// Returns a handle whose calls compare the positions with the stream.
@@ -135,7 +138,17 @@ impl Groups {
     /// its consumer is fenced.
     #[must_use]
     pub fn against(&self, view: StreamView) -> Groups {
-        Groups { state: self.state.clone(), view: Arc::new(view) }
+        Groups { state: self.state.clone(), view: Arc::new(view), order: self.order }
+    }
+
+    /// Returns a handle for a commit that may arrive after later ones, such as one that has timed
+    /// out on a network.
+    ///
+    /// The commit skips each position that a later one of its epoch has set. It fails with
+    /// [`GroupError::Fenced`] if a later epoch has set one.
+    #[must_use]
+    pub fn in_order(self, order: CommitOrder) -> Groups {
+        Groups { order: Some(order), ..self }
     }
 
     /// Makes the caller the group's consumer of `partitions`, and fences their previous consumers.
@@ -317,23 +330,29 @@ impl Groups {
         group: &str,
         decide: impl FnOnce(&StoredGroup<'_>, u64) -> Decision<T> + Send + 'static,
     ) -> Result<T, GroupError> {
-        let (name, view) = (checked_name(group)?, self.view.clone());
+        let (name, view, order) = (checked_name(group)?, self.view.clone(), self.order);
         let change = move |transaction: &mut Transaction| {
             let stored = StoredGroup::new(&name, transaction.table(), &view);
             // Generations are compared only for equality, so any stored counter has a successor.
             let last = transaction.table().get(GENERATION_KEY).map_or(0, |last| decode(last).0);
             let (generation, positions, answer) = decide(&stored, last.wrapping_add(1))?;
-            let (mut changes, mut checks) = (Vec::new(), Vec::new());
+            let (mut changes, mut checks, mut orders) = (Vec::new(), Vec::new(), Vec::new());
             if generation == last.wrapping_add(1) {
                 changes.push((GENERATION_KEY.to_vec(), Some(encode(generation, None))));
             }
             checks.extend(stored.create().filter(|_| !positions.is_empty()));
             for (at, position) in positions {
+                if let Some(order) = order {
+                    if stored.is_overtaken(at, order)? {
+                        continue;
+                    }
+                    orders.push(stored.put_order(at, order));
+                }
                 checks.extend(position.as_ref().and_then(|it| stored.set_bookmark(at, it.0)));
                 let value = position.map(|it| [&encode(generation, it.0)[..], &it.1].concat());
                 changes.push((position_key(&name, at), value));
             }
-            write_checked(transaction, changes, checks)?;
+            write_checked(transaction, changes, checks, orders)?;
             Ok(answer)
         };
         self.state.run(change).await?
@@ -366,17 +385,20 @@ fn bare(partition: u32, offset: Option<Offset>) -> NewPosition {
 }
 
 /// The limits on a batch and on the state are promised to the positions, so `checks` are left to
-/// [`Groups::catch_up`] if they do not fit as well.
+/// [`Groups::catch_up`] if they do not fit as well. `orders` are left out before them.
 fn write_checked(
     transaction: &mut Transaction,
     mut changes: Vec<Change>,
     checks: Vec<Change>,
+    orders: Vec<Change>,
 ) -> Result<(), StateError> {
     let (replaced, added): (Vec<Change>, Vec<Change>) =
         checks.into_iter().partition(|(key, _)| transaction.table().get(key).is_some());
     let (required, without_added) = (changes.len(), changes.len() + replaced.len());
     changes.extend(replaced.into_iter().chain(added));
-    for count in [changes.len(), without_added] {
+    let without_orders = changes.len();
+    changes.extend(orders);
+    for count in [changes.len(), without_orders, without_added] {
         match transaction.write(&changes[..count]) {
             Err(StateError::TooLarge { .. } | StateError::Full { .. }) => {}
             written => return written,

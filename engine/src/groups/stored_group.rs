@@ -1,24 +1,26 @@
 //! The keys and values of one group, and the rules that keep its positions valid. No I/O.
 //!
-//! Values are little-endian `u64`s. A key is a letter, the group's name and a zero. `p` and `b`
-//! keys end with a big-endian `u32` partition. Release 0.2.0 neither reads nor writes `b` and `c`.
+//! Values are little-endian `u64`s. A key is a letter, the group's name and a zero. All but `c`
+//! end with a big-endian `u32` partition. Release 0.2.0 reads and writes only `p`.
 //!
 //! | key | value |
 //! |---|---|
 //! | `p` | the position: the generation; then any offset, and bytes of metadata |
 //! | `b` | its bookmark: an offset, the epoch below it, that epoch's start, the loss generation |
+//! | `o` | the order of its last ordered commit: writer, epoch, sequence |
 //! | `c` | the number of partitions that the group knows of |
 
 use bytes::{Buf, Bytes};
 use palisade_engine_format::EpochStart;
 use palisade_engine_format::id::{Epoch, Offset, StreamName};
 
-use super::{GroupError, Position, StreamView};
+use super::{CommitOrder, GroupError, Position, StreamView};
 use crate::keyed::table::Table;
 use crate::partition::Bookmark;
 
 pub(super) const POSITION: u8 = b'p';
 const BOOKMARK: u8 = b'b';
+const ORDER: u8 = b'o';
 const COUNT: u8 = b'c';
 
 /// A key with its new value, or `None` to delete it.
@@ -81,6 +83,24 @@ impl<'a> StoredGroup<'a> {
         }
     }
 
+    /// Returns whether a later commit of the same epoch has set the position.
+    pub(super) fn is_overtaken(
+        &self,
+        partition: u32,
+        order: CommitOrder,
+    ) -> Result<bool, GroupError> {
+        match self.order(partition).filter(|last| last.writer == order.writer) {
+            Some(last) if last.epoch > order.epoch => Err(GroupError::Fenced { partition }),
+            Some(last) => Ok(last.epoch == order.epoch && last.sequence > order.sequence),
+            None => Ok(false),
+        }
+    }
+
+    pub(super) fn put_order(&self, partition: u32, order: CommitOrder) -> Change {
+        let words = [order.writer, order.epoch, order.sequence];
+        (key(ORDER, self.name, partition), Some(words.map(u64::to_le_bytes).concat()))
+    }
+
     /// Returns the partition count for a group that is about to get its first position.
     pub(super) fn create(&self) -> Option<Change> {
         let count = self.view.partitions.filter(|_| self.keys(POSITION).next().is_none())?;
@@ -116,7 +136,8 @@ impl<'a> StoredGroup<'a> {
                 .is_some_and(|(name, at)| self.table.get(&position_key(name, at)).is_some())
         };
         let count = self.keys(COUNT).filter(|_| self.keys(POSITION).next().is_none());
-        let unused = count.chain(self.keys(BOOKMARK).filter(|key| !has_position(key)));
+        let unused = count
+            .chain(self.keys(BOOKMARK).chain(self.keys(ORDER)).filter(|key| !has_position(key)));
         unused.take(count_max).map(|key| (key.to_vec(), None)).collect()
     }
 
@@ -127,6 +148,12 @@ impl<'a> StoredGroup<'a> {
             last = Some(next.clone());
             Some(next)
         })
+    }
+
+    fn order(&self, partition: u32) -> Option<CommitOrder> {
+        let mut value = &self.table.get(&key(ORDER, self.name, partition))?[..];
+        let mut next = || value.try_get_u64_le().ok();
+        Some(CommitOrder::new(next()?, next()?, next()?))
     }
 
     fn bookmark(&self, partition: u32) -> Option<Bookmark> {
@@ -193,6 +220,8 @@ mod tests {
         let bookmark = group.put_bookmark(3, Bookmark { end: Offset(9), last, loss_generation: 1 });
 
         assert_eq!(bookmark, (b"bg\0\0\0\0\x03".to_vec(), Some(words(&[9, 5, 6, 1]))));
+        let order = group.put_order(3, CommitOrder::new(7, 8, 9));
+        assert_eq!(order, (b"og\0\0\0\0\x03".to_vec(), Some(words(&[7, 8, 9]))));
         assert_eq!(group.put_count(4), (b"cg\0".to_vec(), Some(words(&[4]))));
         assert_eq!(position_key("g", 3), b"pg\0\0\0\0\x03");
         assert_eq!(split_key(b"pg\0\0\0\0\x03"), Some(("g", 3)));

@@ -24,8 +24,8 @@ pub const BATCH_BYTES_MAX: usize = 2 << 20;
 /// The maximum size of all keys and values, counted as for a batch.
 pub const STATE_BYTES_MAX: usize = 64 << 20;
 
-/// The limit for consumer groups: [`STATE_BYTES_MAX`] of positions, and room for their bookmarks.
-const GROUPS_BYTES_MAX: usize = 4 * STATE_BYTES_MAX;
+/// The limit for consumer groups: [`STATE_BYTES_MAX`] of positions, and room for their other keys.
+const GROUPS_BYTES_MAX: usize = 6 * STATE_BYTES_MAX;
 /// A snapshot is due once the changes exceed both this size and that of the table.
 const SNAPSHOT_AFTER_BYTES_MIN: usize = 512 << 10;
 /// The most transactions between two writes.

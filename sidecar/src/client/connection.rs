@@ -220,7 +220,7 @@ impl Connection {
                 }
                 RequestV14::Read { request, .. } => Outgoing::Data(Request::Read(request)),
                 request @ RequestV14::ReadShared(_) => Outgoing::V14(request),
-                RequestV14::InSession { request, .. } => Outgoing::Consumer(request),
+                RequestV14::WithOrigin { request, .. } => Outgoing::Consumer(request),
             },
             request => request,
         }

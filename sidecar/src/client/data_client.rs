@@ -14,7 +14,7 @@ use palisade_sidecar_metadata::wire::data::{
     Response, Watermarks,
 };
 use palisade_sidecar_metadata::wire::encoded::{BatchFormat, Reply};
-use palisade_sidecar_metadata::wire::reads::{Bounds, Guarantee, RequestV14};
+use palisade_sidecar_metadata::wire::reads::{Bounds, Guarantee, Origin, RequestV14};
 use palisade_sidecar_metadata::wire::records::{ReceivedBatch, RecordBatch};
 use palisade_sidecar_metadata::wire::session::{PartitionKey, StreamOwners};
 use tokio::time::Instant;
@@ -523,25 +523,26 @@ impl DataClient {
         call: &ConsumerCall,
         wait: Duration,
     ) -> Result<(ConsumerResponse, Bytes), ClientError> {
-        self.consume_in(None, stream, partition, call, wait).await
+        self.consume_from(Origin::default(), stream, partition, call, wait).await
     }
 
-    /// Like [`consume`](Self::consume), on behalf of a broker's session if there is one.
+    /// Like [`consume`](Self::consume), for a call that may have a session or an order.
     #[inline(never)]
-    pub(super) fn consume_in<'a>(
+    pub(super) fn consume_from<'a>(
         &'a self,
-        session: Option<u64>,
+        origin: Origin,
         stream: &'a str,
         partition: u32,
         call: &'a ConsumerCall,
         wait: Duration,
     ) -> BoxFuture<'a, Result<(ConsumerResponse, Bytes), ClientError>> {
         Box::pin(async move {
-            let make = |partition| match (session, ConsumerRequest { partition, call }) {
-                (Some(session), request) => {
-                    Outgoing::V14(RequestV14::InSession { session, request })
+            let make = |partition| {
+                let request = ConsumerRequest { partition, call };
+                match origin == Origin::default() {
+                    true => Outgoing::Consumer(request),
+                    false => Outgoing::V14(RequestV14::WithOrigin { origin, request }),
                 }
-                (None, request) => Outgoing::Consumer(request),
             };
             match self.ask(stream, partition, make, wait).await? {
                 (Reply::Consumer(response), payload) => Ok((response, payload.bytes)),

@@ -1,15 +1,19 @@
 //! [`GroupClient`] and [`GroupMember`], which store the positions of consumer groups.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use palisade_engine::groups::CommitOrder;
 use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::state::{GROUPS_SUFFIX, StreamRole};
 use palisade_sidecar_metadata::wire::consumers::{
     ConsumerCall, ConsumerResponse, GroupCall, GroupPosition, LIST_MAX, StoredOffset,
 };
 use palisade_sidecar_metadata::wire::data::DataError;
+use palisade_sidecar_metadata::wire::reads::Origin;
 
 use super::data_client::{DataClient, unexpected};
 use super::error::ClientError;
@@ -27,7 +31,7 @@ pub struct GroupClient {
     stream: String,
     /// The name of the stream that stores the positions.
     storage: String,
-    session: Option<u64>,
+    origin: Origin,
 }
 
 /// A consumer that holds some partitions of a group, until another one joins for them.
@@ -37,6 +41,8 @@ pub struct GroupMember {
     group: String,
     generation: u64,
     positions: BTreeMap<u32, Option<u64>>,
+    /// The number of commits that this member and its clones have begun.
+    commits: Arc<AtomicU64>,
 }
 
 impl GroupClient {
@@ -47,7 +53,7 @@ impl GroupClient {
             client,
             stream: stream.to_owned(),
             storage: format!("{stream}{GROUPS_SUFFIX}"),
-            session: None,
+            origin: Origin::default(),
         }
     }
 
@@ -57,8 +63,17 @@ impl GroupClient {
     /// Once a partition has lost records, [`store`](Self::store) fails there with
     /// [`DataError::GroupFenced`] until the same session has called [`load`](Self::load).
     #[must_use]
-    pub fn in_session(self, session: u64) -> GroupClient {
-        GroupClient { session: Some(session), ..self }
+    pub fn in_session(mut self, session: u64) -> GroupClient {
+        self.origin.session = Some(session);
+        self
+    }
+
+    /// Returns a client whose [`store`](Self::store) cannot overwrite a later one, even if it times
+    /// out and still arrives. It fails with [`DataError::GroupFenced`] after a later epoch's store.
+    #[must_use]
+    pub fn in_order(mut self, order: CommitOrder) -> GroupClient {
+        self.origin.set_order(order);
+        self
     }
 
     /// Becomes the group's consumer of `partitions`, and fences their previous consumers. The group
@@ -84,6 +99,7 @@ impl GroupClient {
                     group: group.to_owned(),
                     generation,
                     positions,
+                    commits: Arc::default(),
                 })
             }
             _ => Err(unexpected("a position for each partition")),
@@ -239,7 +255,13 @@ impl GroupClient {
     async fn call(&self, call: GroupCall) -> Result<ConsumerResponse, ClientError> {
         Ok(self
             .client
-            .consume_in(self.session, &self.storage, 0, &ConsumerCall::Groups(call), Duration::ZERO)
+            .consume_from(
+                self.origin,
+                &self.storage,
+                0,
+                &ConsumerCall::Groups(call),
+                Duration::ZERO,
+            )
             .await?
             .0)
     }
@@ -268,6 +290,8 @@ impl GroupMember {
     /// - Any other error: the offsets may have been stored. The call is safe to repeat.
     pub async fn commit(&mut self, offsets: &[(u32, u64)]) -> Result<(), ClientError> {
         let (group, generation) = (self.group.clone(), self.generation);
+        let sequence = self.commits.fetch_add(1, Ordering::Relaxed);
+        self.groups.origin.set_order(CommitOrder::new(generation, 0, sequence));
         self.groups
             .call(GroupCall::Commit { group, generation, offsets: offsets.to_vec() })
             .await?;

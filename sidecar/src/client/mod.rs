@@ -38,6 +38,8 @@ pub use data_client::{AppendOptions, DataClient, PendingAppend, ReadOutcome, par
 pub use error::ClientError;
 pub use group_client::{GroupClient, GroupMember};
 #[doc(no_inline)]
+pub use palisade_engine::groups::CommitOrder;
+#[doc(no_inline)]
 pub use palisade_engine::queue::{DELAY_HEADER, Receipt, Settlement};
 #[doc(no_inline)]
 pub use palisade_engine::{Compression, Record, RecordLayout, WallTime, error::BatchError};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use palisade_engine::format::EpochStart;
-use palisade_engine::groups::{GroupError, Groups, StreamView};
+use palisade_engine::groups::{CommitOrder, GroupError, Groups, StreamView};
 use palisade_engine::{Epoch, LogBounds, Offset, Watermarks};
 use palisade_tests::{RealWorld, World};
 
@@ -165,4 +165,31 @@ fn positions_without_epochs_are_adopted() {
         assert!(matches!(unaware, Err(GroupError::Fenced { partition: 0 })));
         Ok(())
     });
+}
+
+#[test]
+fn commits_take_effect_in_their_order_however_they_arrive() {
+    let world = RealWorld::new(TARGET);
+    let engine = world.open();
+    let partition = world.partition(&engine);
+    for writer in 0..5 {
+        let (mut random, mut newest) = (fastrand::Rng::with_seed(writer), 0);
+        for step in 0..20 {
+            // The order must outlast the owner that has stored it.
+            let groups = world.run(Groups::open(partition.clone())).expect("the groups open");
+            let number = step + random.u64(..8);
+            let ordered = groups.clone().in_order(CommitOrder::new(writer, number / 8, number % 8));
+            let position = (0, Some((Offset(number), Bytes::new())));
+
+            let stored = world.run(ordered.store("g", vec![position]));
+
+            match number / 8 < newest / 8 {
+                true => assert!(matches!(stored, Err(GroupError::Fenced { partition: 0 }))),
+                false => stored.expect("its epoch is the newest"),
+            }
+            newest = newest.max(number);
+            assert_eq!(world.run(offsets(&groups, "g")).unwrap(), [(0, newest)], "seed {writer}");
+            world.run(groups.close());
+        }
+    }
 }

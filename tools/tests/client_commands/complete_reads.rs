@@ -7,7 +7,7 @@ use std::process::Child;
 use std::time::Duration;
 
 use palisade_sidecar::client::{
-    ClientError, DataClient, DataClientConfig, DataError, GroupClient, StoredOffset,
+    ClientError, CommitOrder, DataClient, DataClientConfig, DataError, GroupClient, StoredOffset,
 };
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -105,6 +105,24 @@ fn group_counts_and_reads_new_partitions_from_their_start() {
     cluster.until("the status has the lag", || cluster.status("v1")["groups"][0]["lag"] == 1);
     assert_eq!(run(&cluster, "consume s --group g --from end", ""), "new\n");
     assert_eq!(run(&cluster, "consume s --group later --from end", ""), "");
+}
+
+#[test]
+fn late_commit_does_not_move_a_group_back() {
+    let cluster = Cluster::formed(1, 1);
+    change(&cluster, "stream create s");
+    let config = DataClientConfig::new(vec![cluster.address("n1")]);
+    let groups =
+        GroupClient::new(DataClient::new(DataClientConfig { deadline: TIMEOUT, ..config }), "s");
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+
+    for number in [15, 12] {
+        let ordered = groups.clone().in_order(CommitOrder::new(1, 1, number));
+        let offsets = vec![(0, Some(StoredOffset::new(number, Vec::new())))];
+        runtime.block_on(ordered.store("g", offsets)).unwrap();
+    }
+
+    assert_eq!(runtime.block_on(groups.load("g")).unwrap()[&0].offset, 15);
 }
 
 /// The only replica loses its disk twice. Each time, the new log outgrows the consumers' offsets

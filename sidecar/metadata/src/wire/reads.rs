@@ -7,6 +7,7 @@
 #![expect(missing_docs, reason = "internal to the sidecar")]
 
 use palisade_engine::format::EpochStart;
+use palisade_engine::groups::CommitOrder;
 use palisade_engine::{Epoch, LogBounds, Offset};
 use serde::{Deserialize, Serialize};
 
@@ -30,12 +31,29 @@ pub enum RequestV14<C = ConsumerCall> {
         request: ReadRequest,
         guarantee: Guarantee,
     },
-    /// A call that a broker makes for the consumer whose session has this id.
-    InSession {
-        session: u64,
+    /// A call on groups that says where it comes from.
+    WithOrigin {
+        origin: Origin,
         request: ConsumerRequest<C>,
     },
     ReadShared(SharedRead),
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Origin {
+    /// The session of the consumer for which a broker makes the call.
+    pub session: Option<u64>,
+    order: Option<[u64; 3]>,
+}
+
+impl Origin {
+    pub fn set_order(&mut self, order: CommitOrder) {
+        self.order = Some([order.writer, order.epoch, order.sequence]);
+    }
+
+    pub fn order(self) -> Option<CommitOrder> {
+        self.order.map(|[writer, epoch, sequence]| CommitOrder::new(writer, epoch, sequence))
+    }
 }
 
 /// Changes the connection's subscription, and waits for its next batches. A connection subscribes
@@ -137,11 +155,14 @@ mod tests {
         let requests = [
             RequestV14::Bounds { partition, is_stale: true },
             RequestV14::Read { request, guarantee: Guarantee::InEpoch(9) },
-            RequestV14::InSession { session: 8, request: call },
+            RequestV14::WithOrigin {
+                origin: Origin { session: Some(8), order: Some([4, 5, 6]) },
+                request: call,
+            },
         ];
 
         let expected: [&[u8]; 3] =
-            [&[14, 0, 7, 3, 1], &[14, 1, 7, 3, 4, 5, 6, 1, 9], &[14, 2, 8, 7, 3, 2]];
+            [&[14, 0, 7, 3, 1], &[14, 1, 7, 3, 4, 5, 6, 1, 9], &[14, 2, 1, 8, 1, 4, 5, 6, 7, 3, 2]];
         assert_eq!(requests.map(|request| encode_as(14, &request)), expected);
         assert_eq!(Bounds::of(&bounds.to_log()), bounds);
         assert_eq!(encode_as(14, &ResponseV14::Bounds(bounds)), [14, 0, 1, 3, 2, 4, 1, 5, 6, 7]);

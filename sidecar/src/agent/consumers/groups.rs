@@ -18,6 +18,7 @@ use palisade_sidecar_metadata::state::GROUPS_SUFFIX;
 use palisade_sidecar_metadata::status::{Consumers, GroupSummary};
 use palisade_sidecar_metadata::wire::consumers::{LIST_MAX, StoredOffset};
 use palisade_sidecar_metadata::wire::data::DataError;
+use palisade_sidecar_metadata::wire::reads::Origin;
 use tokio::time::sleep;
 
 use self::informed::Informed;
@@ -57,9 +58,10 @@ impl GroupService {
         group: &str,
         generation: u64,
         offsets: &[(u32, u64)],
+        origin: Origin,
     ) -> Result<(), DataError> {
         let (groups, offsets) = self.checked(offsets).await?;
-        groups.commit(group, generation, offsets).await.map_err(group_failed)
+        in_order(groups, origin).commit(group, generation, offsets).await.map_err(group_failed)
     }
 
     pub(crate) async fn reset(&self, group: &str, offsets: &[(u32, u64)]) -> Result<(), DataError> {
@@ -68,13 +70,14 @@ impl GroupService {
         groups.reset(group, offsets).await.map_err(group_failed)
     }
 
-    /// Stores a consumer's progress in a `session`. Without one, it sets the offsets like a reset.
+    /// Stores a consumer's progress in a session. Without one, it sets the offsets like a reset.
     pub(crate) async fn store(
         &self,
         group: &str,
         offsets: Vec<(u32, Option<StoredOffset>)>,
-        session: Option<u64>,
+        origin: Origin,
     ) -> Result<(), DataError> {
+        let session = origin.session;
         let (mut stored, mut unknown) = (BTreeSet::new(), BTreeSet::new());
         for (partition, new) in &offsets {
             let Some(new) = new else { continue };
@@ -92,8 +95,7 @@ impl GroupService {
         });
         let convert = |it: StoredOffset| (Offset(it.offset), it.metadata.into());
         let offsets = offsets.into_iter().map(|(at, it)| (at, it.map(convert))).collect();
-        self.groups
-            .against(view)
+        in_order(self.groups.against(view), origin)
             .store_unless_lost(group, offsets, stored)
             .await
             .map_err(group_failed)
@@ -220,6 +222,13 @@ impl GroupService {
             GroupSummary::new(self.stream.name().to_owned(), group[0].group.clone(), total)
         };
         positions.chunk_by(|one, next| one.group == next.group).map(summary).collect()
+    }
+}
+
+fn in_order(groups: Groups, origin: Origin) -> Groups {
+    match origin.order() {
+        Some(order) => groups.in_order(order),
+        None => groups,
     }
 }
 

@@ -12,6 +12,7 @@ use palisade_sidecar_metadata::wire::consumers::{
     LIST_MAX, QueueCall, QueueCounts, StoredOffset,
 };
 use palisade_sidecar_metadata::wire::data::DataError;
+use palisade_sidecar_metadata::wire::reads::Origin;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::outbox::Batches;
@@ -30,7 +31,7 @@ const LOADED_MAX: usize = READ_BYTES_MAX / METADATA_BYTES_MAX;
 pub(super) async fn serve(
     port: &ShardPort,
     ConsumerRequest { partition: key, call }: ConsumerRequest,
-    session: Option<u64>,
+    origin: Origin,
     budget: Arc<Semaphore>,
 ) -> Result<(ConsumerResponse, Batches), DataError> {
     let partition = port.find_to_read(key)?;
@@ -42,9 +43,7 @@ pub(super) async fn serve(
         },
         (ConsumerCall::Queue(_), _) => Err(DataError::NotAQueue),
         (ConsumerCall::Groups(call), StreamRole::Groups) => match hosted(port, &partition)? {
-            Hosted::Groups(service) => {
-                Box::pin(serve_groups(&service, call, session, budget)).await
-            }
+            Hosted::Groups(service) => Box::pin(serve_groups(&service, call, origin, budget)).await,
             Hosted::Queue(_) => Err(DataError::NotALog),
         },
         (ConsumerCall::Groups(_), _) => {
@@ -154,7 +153,7 @@ fn delivered(deliveries: &[Delivery]) -> (ConsumerResponse, Batches) {
 async fn serve_groups(
     service: &GroupService,
     call: GroupCall,
-    session: Option<u64>,
+    origin: Origin,
     budget: Arc<Semaphore>,
 ) -> Result<(ConsumerResponse, Batches), DataError> {
     let (done, mut permit) = (|()| ConsumerResponse::Done, None);
@@ -166,7 +165,7 @@ async fn serve_groups(
             })
         }
         GroupCall::Commit { group, generation, offsets } => {
-            service.commit(&group, generation, &offsets).await.map(done)
+            service.commit(&group, generation, &offsets, origin).await.map(done)
         }
         GroupCall::Reset { group, offsets } => service.reset(&group, &offsets).await.map(done),
         GroupCall::Delete { group } => service.delete(&group).await.map(done),
@@ -182,12 +181,12 @@ async fn serve_groups(
             })
         }
         GroupCall::Store { group, offsets } => {
-            service.store(&group, offsets, session).await.map(done)
+            service.store(&group, offsets, origin).await.map(done)
         }
         GroupCall::Load { group, after } => {
             permit = reserve(budget, READ_BYTES_MAX).await;
             let after = after.map(|partition| (group.as_str(), partition));
-            service.positions(Some(&group), after, LOADED_MAX, session).await.map(loaded)
+            service.positions(Some(&group), after, LOADED_MAX, origin.session).await.map(loaded)
         }
     };
     Ok((response?, Batches { permit, ..Batches::default() }))

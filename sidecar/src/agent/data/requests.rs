@@ -19,7 +19,7 @@ use palisade_sidecar_metadata::wire::data::{
 };
 use palisade_sidecar_metadata::wire::discovery::FromClient;
 use palisade_sidecar_metadata::wire::encoded::{Reply, RequestV11, split_request};
-use palisade_sidecar_metadata::wire::reads::{Bounds, Guarantee, RequestV14, SharedRead};
+use palisade_sidecar_metadata::wire::reads::{Bounds, Guarantee, Origin, RequestV14, SharedRead};
 use palisade_sidecar_metadata::wire::session::PartitionKey;
 use palisade_sidecar_metadata::wire::version::{VERSION_10, VERSION_11, VERSION_12, VERSION_14};
 use palisade_sidecar_metadata::wire::{WireError, decode_as};
@@ -112,7 +112,7 @@ impl<'a, C: Connection> Requests<'a, C> {
                 let (number, request, _) = split_as(VERSION_12, frame)?;
                 self.discard(unread_bytes).await?;
                 let ticket = Ticket { number, is_v11: true };
-                if let Err(error) = self.start_consumer_call(ticket, request, None) {
+                if let Err(error) = self.start_consumer_call(ticket, request, Origin::default()) {
                     self.responses.respond(ticket, Response::Failed(error));
                 }
                 continue;
@@ -317,8 +317,8 @@ impl<'a, C: Connection> Requests<'a, C> {
             }
             RequestV14::Read { request, guarantee } => self.start_read(ticket, request, guarantee),
             RequestV14::ReadShared(request) => self.start_shared_read(ticket, request),
-            RequestV14::InSession { session, request } => {
-                self.start_consumer_call(ticket, request, Some(session))
+            RequestV14::WithOrigin { origin, request } => {
+                self.start_consumer_call(ticket, request, origin)
             }
         };
         if let Err(error) = started {
@@ -347,7 +347,7 @@ impl<'a, C: Connection> Requests<'a, C> {
         &self,
         ticket: Ticket,
         request: ConsumerRequest,
-        session: Option<u64>,
+        origin: Origin,
     ) -> Result<(), DataError> {
         self.check_access(ticket, request.partition, |stream| match request.call {
             ConsumerCall::Queue(QueueCall::Status) => Action::Describe(stream),
@@ -369,7 +369,7 @@ impl<'a, C: Connection> Requests<'a, C> {
         let (port, budget) = (self.port.clone(), self.read_budget.clone());
         let work = async move {
             let _slot = slot;
-            match consumer_calls::serve(&port, request, session, budget).await {
+            match consumer_calls::serve(&port, request, origin, budget).await {
                 Ok((response, batches)) => (Reply::Consumer(response), batches),
                 Err(error) => (Response::Failed(error).into(), Batches::default()),
             }

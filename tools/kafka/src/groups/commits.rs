@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use futures_util::stream::{self, StreamExt};
-use palisade_engine::groups::METADATA_BYTES_MAX;
+use palisade_engine::groups::{CommitOrder, METADATA_BYTES_MAX};
 use palisade_sidecar::client::StoredOffset;
 
 use super::coordinator::Coordinators;
@@ -45,7 +45,7 @@ impl Commits<'_> {
                 let generation = request.generation_id_or_member_epoch;
                 group.check_commit(Caller { member_id, instance_id, generation }, now)
             };
-            self.coordinators.call(&name, check).await.map(|()| name)
+            self.coordinators.call_in_order(&name, check).await.map(|((), order)| (name, order))
         };
         let group = checking.await;
         let change = |it: CommitPartition| {
@@ -75,7 +75,7 @@ impl Commits<'_> {
 
     async fn change(
         self,
-        group: &Result<GroupName, ErrorCode>,
+        group: &Result<(GroupName, CommitOrder), ErrorCode>,
         name: String,
         changes: Vec<Change>,
         member: Option<&ConsumerSession>,
@@ -88,8 +88,8 @@ impl Commits<'_> {
             results.push((index, checked));
         }
         let stored = match (group, stream) {
-            (Ok(group), Some(stream)) if !valid.is_empty() => {
-                self.positions.store(group, stream, valid, member).await
+            (Ok((group, order)), Some(stream)) if !valid.is_empty() => {
+                self.positions.store(group, stream, valid, *order, member).await
             }
             _ => Ok(()),
         };
@@ -152,12 +152,13 @@ impl Commits<'_> {
         let checking = async {
             let name = GroupName::of(&request.group_id)?;
             let inspect = |group: &mut Group, _| Ok((group.exists(), subscribed_topics(group)?));
-            let (exists, subscribed) = self.coordinators.call(&name, inspect).await?;
+            let ((exists, subscribed), order) =
+                self.coordinators.call_in_order(&name, inspect).await?;
             if !exists && self.positions.load(&name, self.positions.all_topics()).await?.is_empty()
             {
                 return Err(ErrorCode::GROUP_ID_NOT_FOUND);
             }
-            Ok((Ok(name), subscribed))
+            Ok((Ok((name, order)), subscribed))
         };
         let (group, subscribed) = match checking.await {
             Ok(checked) => checked,

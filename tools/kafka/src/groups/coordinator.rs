@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use palisade_engine::groups::CommitOrder;
 use palisade_engine::keyed::StateError;
-use palisade_engine::{OwnershipEvent, Partition};
+use palisade_engine::{Epoch, OwnershipEvent, Partition};
 use palisade_sidecar::NodeAgent;
 use palisade_sidecar::types::Finding;
 use tokio::sync::{mpsc, oneshot};
@@ -28,7 +29,7 @@ const CALLS_QUEUED_MAX: usize = 1_024;
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 const TICK: Duration = Duration::from_millis(100);
 
-type Work = Box<dyn FnOnce(&mut Group, Duration) + Send>;
+type Work = Box<dyn FnOnce(&mut Group, Duration, CommitOrder) + Send>;
 
 enum Call {
     Group(GroupName, Work),
@@ -47,9 +48,18 @@ impl Coordinators {
         name: &GroupName,
         work: impl FnOnce(&mut Group, Duration) -> Result<T, ErrorCode> + Send + 'static,
     ) -> Result<T, ErrorCode> {
+        Ok(self.call_in_order(name, work).await?.0)
+    }
+
+    /// Like [`call`](Self::call), and also returns the call's place among all calls on the group.
+    pub(super) async fn call_in_order<T: Send + 'static>(
+        &self,
+        name: &GroupName,
+        work: impl FnOnce(&mut Group, Duration) -> Result<T, ErrorCode> + Send + 'static,
+    ) -> Result<(T, CommitOrder), ErrorCode> {
         let call = |sender| {
-            let work = move |group: &mut Group, now| {
-                let result = work(group, now);
+            let work = move |group: &mut Group, now, order| {
+                let result = work(group, now).map(|it| (it, order));
                 group.effects.respond(Some(sender), result);
             };
             Call::Group(name.clone(), Box::new(work))
@@ -90,13 +100,15 @@ impl Coordinators {
         let mut running = BTreeMap::new();
         while let Some(event) = events.next().await {
             match event {
-                OwnershipEvent::Gained { partition: id, .. } => {
+                OwnershipEvent::Gained { partition: id, epoch } => {
                     let is_ours = |it: &Partition| it.name().stream.as_str() == COORDINATOR_STREAM;
                     if let Some(partition) = cluster.engine.partition(&id).filter(is_ours) {
                         let (inbox, calls) = mpsc::channel(CALLS_QUEUED_MAX);
                         self.inboxes().insert(id.index.0, inbox);
-                        running
-                            .insert(id, tasks.spawn(coordinate(cluster.clone(), partition, calls)));
+                        running.insert(
+                            id,
+                            tasks.spawn(coordinate(cluster.clone(), partition, epoch, calls)),
+                        );
                     }
                 }
                 OwnershipEvent::Lost { partition: id, .. } => {
@@ -113,9 +125,14 @@ impl Coordinators {
     }
 }
 
-async fn coordinate(cluster: Arc<Cluster>, partition: Partition, mut calls: mpsc::Receiver<Call>) {
+async fn coordinate(
+    cluster: Arc<Cluster>,
+    partition: Partition,
+    epoch: Epoch,
+    mut calls: mpsc::Receiver<Call>,
+) {
     let (mut pause, report) = (TICK, FailureReport(&cluster.node, partition.name().to_string()));
-    while let Err(error) = serve(&cluster, &partition, &report, &mut calls).await {
+    while let Err(error) = serve(&cluster, &partition, epoch, &report, &mut calls).await {
         match error {
             StateError::InUse | StateError::NotOwner | StateError::Closed => {}
             // Release 0.2.0 has let clients append to the stream, and retention trim it.
@@ -167,6 +184,7 @@ impl Drop for FailureReport<'_> {
 async fn serve(
     cluster: &Cluster,
     partition: &Partition,
+    epoch: Epoch,
     report: &FailureReport<'_>,
     calls: &mut mpsc::Receiver<Call>,
 ) -> Result<(), StateError> {
@@ -175,6 +193,7 @@ async fn serve(
     let group = |stored| Group::new(stored, cluster.config.initial_rebalance_delay, cluster.now());
     let mut groups: BTreeMap<_, _> =
         stored.into_iter().map(|(name, it)| (name, group(Some(it)))).collect();
+    let mut order = first_order(partition, epoch, cluster.now());
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -211,12 +230,20 @@ async fn serve(
             Some(Call::Group(name, work)) => {
                 let mut called = groups.remove(&name).unwrap_or_else(|| group(None));
                 called.tick(cluster.now());
-                work(&mut called, cluster.now());
+                order.sequence += 1;
+                work(&mut called, cluster.now(), order);
                 apply_effects(&mut store, &name, &mut called).await?;
                 groups.extend(called.exists().then_some((name, called)));
             }
         }
     }
+}
+
+/// The epochs start again if the stream is recreated, so its id names the writer. A broker can
+/// restart within an epoch, so the sequence starts at the clock, which rises faster.
+fn first_order(partition: &Partition, epoch: Epoch, now: Duration) -> CommitOrder {
+    let low = |it: u128| u64::try_from(it & u128::from(u64::MAX)).expect("it was masked");
+    CommitOrder::new(low(partition.id().stream.0), epoch.packed(), low(now.as_nanos()))
 }
 
 async fn apply_effects(

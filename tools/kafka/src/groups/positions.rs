@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use futures_util::stream::{self, StreamExt, TryStreamExt};
-use palisade_sidecar::client::{ClientError, DataClient, DataError, GroupClient, StoredOffset};
+use palisade_sidecar::client::{
+    ClientError, CommitOrder, DataClient, DataError, GroupClient, StoredOffset,
+};
 use palisade_sidecar::types::GROUPS_SUFFIX;
 use palisade_sidecar::{RoutingTable, StreamRoute};
 
@@ -69,6 +71,7 @@ impl Positions {
         group: &GroupName,
         topic: &StreamRoute,
         offsets: Vec<(u32, Option<StoredOffset>)>,
+        order: CommitOrder,
         member: Option<&ConsumerSession>,
     ) -> Result<(), ErrorCode> {
         if member.is_some_and(|session| session.has_offsets_of_predecessor(topic)) {
@@ -76,7 +79,9 @@ impl Positions {
         }
         let storing = async {
             self.prepare(topic).await?;
-            in_session(self.client(topic), member).store(group.as_str(), offsets).await
+            in_session(self.client(topic).in_order(order), member)
+                .store(group.as_str(), offsets)
+                .await
         };
         storing.await.map_err(|error| match error {
             ClientError::Data(DataError::Invalid { .. }) => {
@@ -87,7 +92,8 @@ impl Positions {
                     group = group.as_str(),
                     topic.name,
                     partition,
-                    "the partition has lost records; its consumer must fetch its offset again"
+                    "the partition has lost records, or the group has a new coordinator; its \
+                     consumer must fetch its offset again"
                 );
                 ErrorCode::ILLEGAL_GENERATION
             }
