@@ -7,6 +7,7 @@
 use std::cell::RefCell;
 use std::path::Path;
 
+use palisade_engine_format::entries::Reset;
 use palisade_engine_format::epoch_history::EpochHistory;
 use palisade_engine_format::id::{Epoch, Offset, PartitionId};
 use palisade_engine_format::producers::Producers;
@@ -25,6 +26,7 @@ use super::rewrite_tail::rewrite_tail_groups;
 use super::spare_segment::SpareSegment;
 use crate::journal::{DamagedRange, has_failed};
 use crate::segment::{Tail, close_segment, segment_id_of_name, segment_path};
+use crate::segment_set::drop_plan::DropPlan;
 use crate::segment_set::orphans::{Removal, remove_or_set_aside};
 use crate::store::Store;
 use crate::table::row_writer::RowWriter;
@@ -95,16 +97,17 @@ pub(crate) async fn recover(
     if is_shared {
         mark_lost_tail(&recovery, &mut checkpoint, end);
     }
-    let end = reconcile_with_start(&mut checkpoint, end, store.is_standalone());
     checkpoint = Checkpoint { journal: None, boot: None, active: None, next: None, ..checkpoint };
     checkpoint.clean = true;
     checkpoint.sequence = writer.next_sequence();
     checkpoint.epochs = epochs_up_to(end, &checkpoint.epochs, &epochs, store.is_standalone());
+    checkpoint.log_start = checkpoint.log_start.min(end);
     checkpoint.committed = checkpoint.committed.min(end);
     checkpoint.next_offset = end;
     // If a file was truncated externally, the log ends below some of the checkpoint's producer
     // entries.
     checkpoint.producers = producers.into_inner().entries_below(end);
+    reset_if_unmatchable(&mut checkpoint);
     let is_checkpointed = checkpoint_recovered(writer, &mut checkpoint, &spare).await;
     if !is_checkpointed.map_err(|error| failed(directory, error))? {
         return Ok(Recovered { checkpoint, recovery, set_aside: Vec::new() });
@@ -208,23 +211,14 @@ pub(super) async fn is_end_damaged(
     Ok(is_damaged)
 }
 
-/// Handles a log whose surviving records end below its start, and returns its new end.
-///
-/// In a cluster the log stays empty at its start. The trim has dropped the earlier epochs, so no
-/// owner could match a lower end.
-pub(super) fn reconcile_with_start(
-    row: &mut Checkpoint,
-    end: Offset,
-    is_standalone: bool,
-) -> Offset {
-    if is_standalone || end >= row.log_start {
-        row.log_start = row.log_start.min(end);
-        return end;
+/// Restarts a replica at offset 0 if it has lost its tail back to an epoch that a trim has dropped.
+/// No owner could match its end. It cannot stay at its former start, which may be inside a batch.
+pub(super) fn reset_if_unmatchable(row: &mut Checkpoint) {
+    let is_trimmed = row.log_start == row.next_offset && row.log_start > Offset::ZERO;
+    if is_trimmed && row.epochs.is_empty() && row.doubt.lost_end.is_some() {
+        *row =
+            DropPlan::Reset(Reset::default()).shorten(Checkpoint { active: None, ..row.clone() });
     }
-    row.closed.clear();
-    row.quarantined.clear();
-    row.active = None;
-    row.log_start
 }
 
 /// Sets the lost-tail flag if a replicated log may have extended beyond `end`. The other replicas

@@ -16,7 +16,7 @@ use palisade_engine_format::{
 use palisade_engine_io::disk::DiskError;
 
 use super::error::OpenLogError;
-use super::recover::{epochs_up_to, is_end_damaged, mark_lost_tail, reconcile_with_start};
+use super::recover::{epochs_up_to, is_end_damaged, mark_lost_tail, reset_if_unmatchable};
 use super::replay_journal::{Gap, note_lost};
 use super::report::{LostRecords, Recovery};
 use crate::journal::{Replay, ReplayItem, ReplayedTail};
@@ -202,14 +202,14 @@ impl RecoveredLog<'_> {
         if row.descriptor.as_ref().is_some_and(|known| known.set.members.len() > 1) {
             mark_lost_tail(report, row, end);
         }
-        let end = reconcile_with_start(row, end, is_standalone);
         row.epochs = epochs_up_to(end, &row.epochs, &seen.epochs, is_standalone);
         if seen.producers.is_some() || end < row.next_offset {
             let known = || Producers::from_entries(&row.producers, producers_max);
             row.producers = seen.producers.unwrap_or_else(known).entries_below(end);
         }
         (row.clean, row.journal, row.boot, row.next) = (true, None, None, None);
-        row.committed = row.committed.min(end);
+        (row.log_start, row.committed) = (row.log_start.min(end), row.committed.min(end));
         row.next_offset = end;
+        reset_if_unmatchable(row);
     }
 }

@@ -9,6 +9,7 @@ use palisade_engine::partition::ReplicaFault;
 use palisade_engine::replica::rules::Rules;
 use palisade_tests::Cluster;
 
+use crate::journals::stored_checkpoint;
 use crate::{append_all, check_log};
 
 const RECORDS: u64 = 60;
@@ -69,13 +70,18 @@ fn journals_that_are_gone_with_their_markers_are_a_loss() {
 }
 
 #[test]
-fn replica_that_loses_its_journal_keeps_its_log_start() {
+fn replica_that_falls_back_into_a_trimmed_epoch_rejoins() {
     for cluster in [Cluster::packed(1, 3), Cluster::crowded(2, 3, Rules::default())] {
-        let (set, start, end) = (cluster.set(&[0, 1, 2], 2), RECORDS + 5, RECORDS + 10);
+        let (set, start, end) = (cluster.set(&[0, 1, 2], 2), RECORDS + 7, RECORDS + 10);
         fill(&cluster);
+        // Recovery moves these records out of the journal.
+        cluster.kill(1);
+        cluster.start(1);
         cluster.run(async {
+            cluster.elect_and_wait(0, &set).await;
+            append_all(&cluster.replica(0), RECORDS..RECORDS + 5).await;
             cluster.elect_and_wait(1, &set).await;
-            append_all(&cluster.replica(1), RECORDS..end).await;
+            append_all(&cluster.replica(1), RECORDS + 5..end).await;
             cluster.replica(1).trim(Offset(start)).await.expect("no fault occurs");
         });
         cluster.kill(1);
@@ -83,7 +89,8 @@ fn replica_that_loses_its_journal_keeps_its_log_start() {
         cluster.storage(1).move_away(Path::new("/data/journals"), Path::new("/gone")).unwrap();
         cluster.start(1);
 
-        assert_eq!(cluster.replica(1).watermarks().log_start, Offset(start));
+        let row = stored_checkpoint(&cluster, 1);
+        assert!(row.next_offset == Offset::ZERO || !row.epochs.is_empty(), "{row:?}");
         cluster.run(async {
             let elected = cluster.elect(0, &set, &[0, 2]).await.expect("the grant is the newest");
             cluster.ready(0, elected.epoch).await;
