@@ -207,7 +207,15 @@ impl View {
             .map_or((1, 1, Policy::ServeSettled), |s| (s.replicas, s.ack_quorum, s.policy));
         let distinct = replicas.iter().collect_tree::<BTreeSet<_>>().len();
         let copies = u8::try_from(distinct).unwrap_or(REPLICAS_MAX);
+        let mut dropped =
+            partition.descriptor.replica_set.iter().filter(|it| !replicas.contains(&it.0));
+        let is_repair =
+            self.is_reconciled() && dropped.any(|it| self.copy_fault(it.0, partition_id).is_some());
         let ack_quorum = match self.stream(partition_id.stream) {
+            // A raised quorum that the partition has not reached yet must not prevent its repair.
+            Some(stream) if is_repair && copies >= partition.descriptor.ack_quorum => {
+                stream.ack_quorum_for(copies).min(copies)
+            }
             Some(stream) if self.is_reconciled() => stream.ack_quorum_for(copies),
             // A single-replica stream had no choice of ack quorum, so use the default: a majority.
             _ if created_with == 1 => copies / 2 + 1,
@@ -222,10 +230,6 @@ impl View {
             });
         }
         // Dropping a failed member takes away no successor.
-        let mut dropped =
-            partition.descriptor.replica_set.iter().filter(|it| !replicas.contains(&it.0));
-        let is_repair =
-            self.is_reconciled() && dropped.any(|it| self.copy_fault(it.0, partition_id).is_some());
         if policy == Policy::SelfElect && !allows_self_elect(copies, ack_quorum) && !is_repair {
             return Err(Refusal::SelfElectNotAllowed { replicas: copies, ack_quorum });
         }

@@ -228,21 +228,25 @@ fn drain_keeps_one_replica_in_each_rack() {
 
 #[test]
 fn missing_replica_leaves_the_set_after_the_delay_and_joins_again() {
-    let mut cluster = Cluster::located("a b c");
-    cluster.create(1, 3).unwrap();
-    let (id, node) = (cluster.id(0), NodeId(3));
-    let report =
-        |failed, well| Command::NoteCopies(vec![CopiesTold { node, incarnation: 1, failed, well }]);
+    for ack_quorum in [2, 3] {
+        let mut cluster = Cluster::located("a b c");
+        cluster.create(1, 3).unwrap();
+        let (id, node) = (cluster.id(0), NodeId(3));
+        let report = |failed, well| {
+            Command::NoteCopies(vec![CopiesTold { node, incarnation: 1, failed, well }])
+        };
 
-    cluster.apply(report(vec![(id, ReplicaFault::Missing)], Vec::new()));
-    cluster.settle();
-    assert_eq!(cluster.sets(), [(vec![1, 2, 3], 2)]);
-    cluster.pass(15 * 60_000);
-    cluster.settle();
-    assert_eq!(cluster.view.replica_count(node), 0);
-    cluster.apply(report(Vec::new(), vec![id]));
-    cluster.settle();
-    assert_eq!(cluster.sets(), [(vec![1, 2, 3], 2)]);
+        cluster.apply(report(vec![(id, ReplicaFault::Missing)], Vec::new()));
+        cluster.declare(3, Some(ack_quorum), 0).unwrap();
+        cluster.settle();
+        assert_eq!(cluster.sets(), [(vec![1, 2, 3], 2)]);
+        cluster.pass(15 * 60_000);
+        cluster.settle();
+        assert_eq!(cluster.view.replica_count(node), 0);
+        cluster.apply(report(Vec::new(), vec![id]));
+        cluster.settle();
+        assert_eq!(cluster.sets(), [(vec![1, 2, 3], ack_quorum)]);
+    }
 }
 
 #[test]
