@@ -101,12 +101,10 @@ impl<'a> Planner<'a> {
         if up + usize::from(partition.descriptor.ack_quorum) <= members.len() {
             return None;
         }
-        // The next pass would cancel a change that waits for such a learner.
-        let is_hopeless = |it: &Member| !members.contains(it) && self.is_given_up(id, it.0);
         let is_possible = |nodes: &[NodeId]| {
-            self.view
-                .check_target(id, nodes)
-                .is_ok_and(|set| !set.0.iter().any(is_hopeless) && partition.open_sets() != [set])
+            self.view.check_target(id, nodes).is_ok_and(|set| {
+                self.needed_in_vain(id, partition, &set).is_none() && partition.open_sets() != [set]
+            })
         };
         let resized = reshaped.and_then(|it| self.resized(id, partition, it.replicas.into()));
         let (nodes, action) = match resized.filter(|nodes| is_possible(nodes)) {
@@ -190,6 +188,20 @@ impl<'a> Planner<'a> {
             || (self.leaving.contains(&node) && self.view.node(node).is_none_or(|it| it.gone))
     }
 
+    /// Returns a replica that was given up, if `target` needs it as a learner or for its quorum.
+    fn needed_in_vain(
+        &self,
+        id: PartitionId,
+        partition: &Partition,
+        (target, ack_quorum): &ReplicaSet,
+    ) -> Option<NodeId> {
+        let mut given_up = target.iter().filter(|it| self.is_given_up(id, it.0));
+        let lacks_quorum = target.len() - given_up.clone().count() < usize::from(*ack_quorum);
+        given_up
+            .find(|it| lacks_quorum || !partition.descriptor.replica_set.contains(it))
+            .map(|it| it.0)
+    }
+
     /// Returns a node for which a change in progress should wait no longer.
     fn obstacle(&self, id: PartitionId, partition: &Partition) -> Option<NodeId> {
         let is_gone = |node: &NodeId| self.view.node(*node).is_none_or(|node| node.gone);
@@ -205,7 +217,9 @@ impl<'a> Planner<'a> {
         let newcomers =
             learners(partition).filter(|node| is_gone(node) || !partition.has_replica(*node));
         let given_up = awaited(partition).into_iter().find(|it| self.is_given_up(id, *it));
-        given_up.or_else(|| newcomers.filter(|_| is_own_move).find(is_unfit))
+        given_up
+            .or_else(|| self.needed_in_vain(id, partition, partition.joining.as_ref()?))
+            .or_else(|| newcomers.filter(|_| is_own_move).find(is_unfit))
     }
 
     /// Returns the members that are leaving or given up, or that share a host with an earlier one.

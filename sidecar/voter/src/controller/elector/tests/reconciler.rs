@@ -274,6 +274,28 @@ fn growing_set_does_not_wait_for_a_new_directory_that_has_lost_the_replica() {
 }
 
 #[test]
+fn change_is_cancelled_if_its_quorum_needs_a_member_that_was_given_up() {
+    let mut cluster = Cluster::located("a b c");
+    cluster.create(1, 3).unwrap();
+    cluster.start(4, "d");
+    let (partition, node) = (cluster.id(0), NodeId(3));
+    let (replicas, failed) = (vec![node, NodeId(4)], vec![(partition, ReplicaFault::Missing)]);
+
+    cluster.apply(Command::ChangeReplicas { partition, expected_epoch: None, replicas });
+    cluster.apply(Command::NoteCopies(vec![CopiesTold {
+        node,
+        incarnation: 1,
+        failed,
+        well: Vec::new(),
+    }]));
+    cluster.settle();
+    cluster.pass(15 * 60_000);
+    cluster.settle();
+
+    assert_eq!((cluster.view.replica_count(node), &cluster.partition(0).joining), (0, &None));
+}
+
+#[test]
 fn gone_node_is_rebuilt_after_the_delay_unless_many_are_gone_or_space_is_short() {
     let mut cluster = Cluster::located("a b c d e");
     cluster.create(20, 3).unwrap();
