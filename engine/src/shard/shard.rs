@@ -359,13 +359,15 @@ impl Shard {
         self.is_closing.set(true);
         self.context.store.begin_closing();
         self.setup.mailbox.end();
-        // Wait for creations in progress, which may carry a promise. No new one starts after this
-        // point.
-        self.claims.all_freed().await;
-        let logs = self.logs();
         let mut report = ShardReport::default();
-        let closes = stream::iter(logs).map(|log| async move { (log.id(), log.close().await) });
-        let closes = closes.buffer_unordered(CLOSED_AT_ONCE).collect::<Vec<_>>();
+        let closes = async {
+            // Wait for the creations in progress, which may carry a promise, and for deletions,
+            // which drain their logs. No new one starts after this point.
+            self.claims.all_freed().await;
+            let closes =
+                stream::iter(self.logs()).map(|log| async move { (log.id(), log.close().await) });
+            closes.buffer_unordered(CLOSED_AT_ONCE).collect::<Vec<_>>().await
+        };
         let closed = match select(pin!(closes), pin!(self.context.store.run_alone())).await {
             Either::Left((closed, _)) => closed,
             Either::Right((never, _)) => match never {},

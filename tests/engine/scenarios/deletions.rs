@@ -11,8 +11,10 @@ use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::{AppendOptions, Engine, Offset, Partition};
 use palisade_tests::world::name;
 use palisade_tests::{
-    SimulatedWorld, Workload, World, batch, crash_everywhere, crash_in, read_log,
+    SimulatedWorld, SlowPartitions, Workload, World, batch, crash_everywhere, crash_in, read_log,
 };
+
+use crate::packs::fill;
 
 async fn append_all(partition: &Partition, records: &[bytes::Bytes]) {
     for record in records {
@@ -138,6 +140,29 @@ fn deletion_that_is_not_awaited_frees_the_name() {
     let append = partition.append(batch(&["new".into()]), AppendOptions::default());
     assert_eq!(world.run(append).expect("the partition is new").base_offset, Offset(0));
     world.close(engine);
+}
+
+#[test]
+fn engine_closes_during_a_deletion_that_waits_for_appends() {
+    for seed in 0..60 {
+        let world = SimulatedWorld::new(seed);
+        let (engine, partitions) = fill(&world, &SlowPartitions::new(3, 100), 2);
+        for _ in 0..=seed {
+            world.runtime().run_for(Duration::from_micros(seed * 7));
+            for partition in &partitions {
+                drop(partition.append(batch(&["record".into()]), AppendOptions::default()));
+            }
+        }
+        assert!(pin!(engine.delete_partition(partitions[0].id())).now_or_never().is_none());
+        world.runtime().run_for(Duration::from_micros(seed % 3));
+
+        let mut closing = pin!(engine.close());
+        assert!(closing.as_mut().now_or_never().is_none());
+        world.runtime().run_for(Duration::from_secs(10));
+
+        let report = closing.now_or_never().expect("the close ends").expect("no fault occurs");
+        assert_eq!(report.unclean, []);
+    }
 }
 
 /// Deleting frees space, so it must not need any.
