@@ -121,8 +121,11 @@ impl Store {
                 let lock = shared.compaction.lock.lock().await;
                 let compacted = store.compact().await;
                 drop(lock);
+                let was_failing = shared.is_compaction_failing.replace(compacted.is_err());
                 if let Err(error) = compacted {
-                    tracing::warn!(%error, "cannot compact packs; retrying later");
+                    if !was_failing {
+                        tracing::warn!(%error, "cannot compact packs; retrying later");
+                    }
                     shared.table.state_mut().note_garbage();
                     store.runtime.sleep(TICK).await;
                 }

@@ -57,6 +57,7 @@ pub(crate) struct SharedStore {
     pub(super) collections: CollectionSchedule,
     pub(super) shares: RefCell<TrafficShares>,
     pub(super) is_maintained: Cell<bool>,
+    pub(super) is_compaction_failing: Cell<bool>,
     pub(crate) lacked_packs_at_open: Cell<bool>,
     next_sequence: Cell<u64>,
     /// The number of flushes that have failed for lack of space or descriptors, and the last error
@@ -87,6 +88,7 @@ impl SharedStore {
             collections: CollectionSchedule::default(),
             shares: RefCell::default(),
             is_maintained: Cell::new(false),
+            is_compaction_failing: Cell::new(false),
             lacked_packs_at_open: Cell::new(false),
             next_sequence: Cell::new(1),
             flush_failure: RefCell::default(),
