@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::millis::millis;
-use palisade_sidecar_metadata::state::{Node, NodeId};
+use palisade_sidecar_metadata::state::{Node, NodeId, View};
 use palisade_sidecar_metadata::wire::session::health::HealthReport;
 use tokio::time::Instant;
 
@@ -46,10 +47,37 @@ impl Received {
 #[derive(Debug, Default)]
 pub(crate) struct HealthBoard {
     reports: Mutex<BTreeMap<NodeId, Received>>,
+    registrations: Mutex<Registrations>,
     counted_time: Mutex<Option<(Instant, u64)>>,
 }
 
+/// The incarnations that should report, and when this voter first knew of each.
+#[derive(Debug, Default)]
+struct Registrations {
+    nodes_index: u64,
+    since: BTreeMap<(NodeId, u64), Instant>,
+}
+
 impl HealthBoard {
+    /// Starts to wait for the reports of newly registered incarnations. A node without a host entry
+    /// may be of a release that sends none.
+    pub(super) fn expect_reports(&self, view: &View) {
+        let mut known = lock(&self.registrations);
+        if std::mem::replace(&mut known.nodes_index, view.nodes_index()) != view.nodes_index() {
+            let expected = view.nodes().filter(|it| !it.gone && view.host(it.id).is_some());
+            let since = |key| (key, known.since.get(&key).copied().unwrap_or_else(Instant::now));
+            known.since = expected.map(|it| since((it.id, it.incarnation))).collect_tree();
+        }
+    }
+
+    /// Returns for how long a node's registered incarnation has sent no report.
+    pub(super) fn silence(&self, node: &Node) -> Duration {
+        let reported =
+            lock(&self.reports).get(&node.id).filter(|it| it.is_of(node)).map(|it| it.at);
+        let registered = lock(&self.registrations).since.get(&(node.id, node.incarnation)).copied();
+        reported.max(registered).map_or(Duration::ZERO, |at| at.elapsed())
+    }
+
     /// Stores a report. A current report from the registered incarnation is never replaced by one
     /// from another process with the same name.
     pub(super) fn post(&self, node: &Node, received: Received, fresh_for: Duration) {

@@ -46,6 +46,7 @@ impl MetadataRole {
         report: Arc<HealthReport>,
     ) -> Option<u64> {
         let (voter, view) = (&self.voter, self.view());
+        voter.health_reports.expect_reports(&view);
         if let Some(node) = hello.node.and_then(|node| view.node(NodeId(node))) {
             let (incarnation, at) = (hello.incarnation, Instant::now());
             let received = Received { report, incarnation, wall_ms, at, is_closed: false };
@@ -108,11 +109,7 @@ impl VoterContext {
                     health.note_report(node.id, Arc::clone(&received.report));
                 }
                 // A dead node has been declared gone by this time.
-                None if is_led
-                    && received.is_some_and(|it| {
-                        it.is_of(node) && it.at.elapsed() > fresh_for * 5 / 4
-                    }) =>
-                {
+                None if is_led && self.health_reports.silence(node) > fresh_for * 5 / 4 => {
                     health.note_unreported(node.id)
                 }
                 _ if is_led => {}

@@ -3,15 +3,16 @@
 use std::sync::Arc;
 
 use palisade_sidecar_metadata::state::{
-    Command, CopiesTold, CreateStream, Epoch, NodeId, OperationId, Outcome, PartitionId, Policy,
-    Proposal, Refusal, RegisterNode, StorageId, StreamKind, StreamSettings, View, Won,
+    Command, CopiesTold, CreateStream, DirectoryCommand, DirectoryHistory, Epoch, NodeId,
+    OperationId, Outcome, PartitionId, Policy, Proposal, Refusal, RegisterNode, StorageId,
+    StreamKind, StreamSettings, View, Won,
 };
 use palisade_sidecar_metadata::wire::session::MetadataPoint;
 use palisade_sidecar_metadata::wire::session::health::{HealthReport, PartitionLag, PeerLag};
 use uuid::Uuid;
 
 use super::findings::examine;
-use super::{ClusterHealth, ReplicaState};
+use super::{ClusterHealth, HealthBoard, ReplicaState};
 use crate::what_if::may_stop_node;
 
 const ADDRESS: &str = "127.0.0.1:1";
@@ -22,9 +23,8 @@ fn apply(view: &mut View, command: Command) {
     assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
 }
 
-fn add_node(view: &mut View, rack: &str) {
-    let node = NodeId(u32::try_from(view.nodes().count()).unwrap() + 1);
-    let register = RegisterNode {
+fn registration(node: NodeId, rack: &str) -> RegisterNode {
+    RegisterNode {
         name: format!("n{}", node.0),
         rack: rack.to_owned(),
         incarnation: 1,
@@ -32,8 +32,12 @@ fn add_node(view: &mut View, rack: &str) {
         data_address: ADDRESS.to_owned(),
         admin_address: "127.0.0.1:2".to_owned(),
         known_as: None,
-    };
-    apply(view, Command::RegisterNode(register));
+    }
+}
+
+fn add_node(view: &mut View, rack: &str) {
+    let node = NodeId(u32::try_from(view.nodes().count()).unwrap() + 1);
+    apply(view, Command::RegisterNode(registration(node, rack)));
     let opened = CopiesTold { node, incarnation: 1, failed: Vec::new(), well: Vec::new() };
     apply(view, Command::NoteCopies(vec![opened]));
 }
@@ -202,4 +206,23 @@ fn nodes_of_a_large_rack_are_not_named_for_having_fewer_replicas() {
     let (view, _) = cluster(&["a", "b", "c", "c", "c", "c", "c", "c", "c", "c"], 240);
 
     assert_eq!(examine(&ClusterHealth::new(Arc::new(view))), []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn node_that_has_never_reported_is_silent_since_its_registration() {
+    let ((mut view, _), board) = (cluster(&["", "", ""], 1), HealthBoard::default());
+
+    for node in [4, 5].map(NodeId) {
+        let register = registration(node, "");
+        let history = DirectoryHistory::new(register.storage, 1);
+        let command = DirectoryCommand::RegisterOnHost(register, history, String::new());
+        assert!(matches!(view.apply_directory(view.index + 1, &command), Outcome::Done(_)));
+        board.expect_reports(&view);
+        tokio::time::advance(std::time::Duration::from_secs(10)).await;
+    }
+
+    assert_eq!(
+        Vec::from_iter(view.nodes().map(|it| board.silence(it).as_secs())),
+        [0, 0, 0, 20, 10]
+    );
 }
