@@ -247,10 +247,12 @@ impl View {
         FailedCopies { first: named.collect(), count: failed().count() as u64 }
     }
 
-    /// Returns whether a member of the replica set has failed in its node's current incarnation.
+    /// Returns whether a member or a learner has failed in its node's current incarnation.
     fn is_failed_member(&self, node: NodeId, id: PartitionId) -> bool {
         self.copy_fault(node, id).is_some()
-            && self.partition(id).is_some_and(|partition| partition.has_replica(node))
+            && self.partition(id).is_some_and(|partition| {
+                partition.has_replica(node) || partition.target().iter().any(|it| it.0 == node)
+            })
     }
 
     fn partition_name(&self, id: PartitionId) -> String {

@@ -102,8 +102,8 @@ impl Election {
         Some(LogPoint { epoch: Epoch(start.epoch.packed()), end: start.end.0 })
     }
 
-    /// Returns the nodes whose promises are missing and that can be asked now. `cut_off` is an
-    /// owner that the others cannot reach. No replica could fetch records that only it has, so it
+    /// Returns the nodes whose promises are missing and that can be asked now. `cut_off` is a
+    /// node that the others cannot reach. No replica could fetch records that only it has, so it
     /// is left out as long as the others suffice.
     pub(crate) fn nodes_to_ask(
         &self,

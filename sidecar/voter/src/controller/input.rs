@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use palisade_sidecar_metadata::state::{NodeId, PartitionId, View};
+use palisade_sidecar_metadata::state::{NodeId, Partition, PartitionId, View};
 
 use super::Conditions;
 use super::clock_reading::Reading;
@@ -85,6 +85,15 @@ impl ElectorInput<'_> {
                 && self.is_live(sessions, other)
                 && !self.is_impaired(other)
         }) && self.view.stream(id.stream).is_some_and(|stream| stream.stores_groups())
+    }
+
+    /// Returns a node that has left a partition's set, and from which a member cannot fetch.
+    pub(crate) fn unreached_former_member(self, partition: &Partition) -> Option<NodeId> {
+        let (members, links) = (&partition.descriptor.replica_set, &self.conditions.broken_links);
+        let mut former = partition.previous_sets().flat_map(|(set, _)| set).map(|it| it.0);
+        former.find(|node| {
+            !partition.has_replica(*node) && members.iter().any(|it| links.contains(&(it.0, *node)))
+        })
     }
 
     /// Returns whether a node's current directory is known to be unable to acknowledge a

@@ -132,6 +132,8 @@ pub struct Elector {
     failed_replicas: BTreeSet<(PartitionId, Run)>,
     /// The failed replicas that only took too long to start serving, while no member was drained.
     slow_replicas: BTreeSet<(PartitionId, Run)>,
+    /// The nodes that were impaired or could not reach another node in the last pass.
+    troubled: BTreeSet<NodeId>,
     /// The epochs of sole replicas that have ended on their node, and that a new term would revive.
     ended: BTreeMap<PartitionId, Epoch>,
 }
@@ -160,6 +162,7 @@ impl Elector {
             new_sessions: BTreeSet::new(),
             failed_replicas: BTreeSet::new(),
             slow_replicas: BTreeSet::new(),
+            troubled: BTreeSet::new(),
             ended: BTreeMap::new(),
         }
     }
@@ -295,6 +298,7 @@ impl Elector {
         });
         self.inquiries
             .retain(|id, _| view.partition(*id).is_some_and(|found| found.must_ask.is_some()));
+        self.forget_past_failures(input);
         self.hold_elections(input, &mut decisions);
         self.announce_replicas(input, &mut decisions);
         self.handle_events(input, &mut decisions);
@@ -412,7 +416,10 @@ impl Elector {
             return;
         }
         let impaired = input.conditions.impaired.iter().find(|it| members(partition).contains(it));
-        let cut_off = impaired.copied().or_else(|| self.cut_off.get(&id)?.0.node());
+        let cut_off = impaired
+            .copied()
+            .or_else(|| self.cut_off.get(&id)?.0.node())
+            .or_else(|| input.unreached_former_member(partition));
         for node in election.nodes_to_ask(partition, cut_off, &self.sessions, input) {
             election.asked.put(node, input.now);
             decisions.ask.entry(node).or_default().push(id);

@@ -97,6 +97,25 @@ impl Elector {
         }
     }
 
+    /// Gives the failed replicas of working nodes another chance whenever a fault begins or ends.
+    /// Their failure may have ended with an earlier fault, and they may be needed now.
+    pub(super) fn forget_past_failures(&mut self, input: ElectorInput) {
+        let unlinked = input.conditions.broken_links.iter().map(|(from, _)| from);
+        let troubled = unlinked.chain(&input.conditions.impaired).copied().collect_tree();
+        let before = std::mem::replace(&mut self.troubled, troubled);
+        if before == self.troubled {
+            return;
+        }
+        self.failed_replicas.retain(|(id, run)| {
+            let node = NodeId(run.node);
+            let is_being_replaced = self.proposed.contains_key(id)
+                || self.failed.contains_key(id)
+                || self.elections.contains_key(id)
+                || self.awaited.contains(id);
+            self.troubled.contains(&node) || (is_being_replaced && !before.contains(&node))
+        });
+    }
+
     /// Moves the partitions that store groups from the ends of a broken link to another replica.
     pub(super) fn replace_unlinked_owners(
         &mut self,

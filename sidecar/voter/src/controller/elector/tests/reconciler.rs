@@ -382,6 +382,53 @@ fn only_groups_leave_the_ends_of_a_broken_link() {
     }
 }
 
+#[test]
+fn replica_that_failed_with_its_node_takes_over_once_the_node_works() {
+    let mut cluster = Cluster::located("a b c");
+    cluster.create_named(KAFKA_GROUPS_STREAM, 1, 3).unwrap();
+    let (id, epoch) = (cluster.id(0), cluster.partition(0).epoch);
+    cluster.conditions.broken_links.extend([(NodeId(1), NodeId(2)), (NodeId(2), NodeId(1))]);
+    cluster.conditions.impaired.insert(NodeId(3));
+    cluster.elector.tell(Run { node: 3, incarnation: 1 }, id, epoch, EpochEvent::Failed);
+    cluster.settle();
+    assert_eq!(cluster.owner(0), Some(1));
+
+    cluster.conditions.impaired.clear();
+    cluster.settle();
+
+    assert_eq!(cluster.owner(0), Some(3));
+}
+
+#[test]
+fn former_member_that_the_new_set_cannot_reach_is_not_asked() {
+    let mut cluster = Cluster::located("a b c");
+    cluster.create(1, 3).unwrap();
+    cluster.conditions.broken_links.insert((NodeId(1), NodeId(3)));
+    let (partition, replicas) = (cluster.id(0), vec![NodeId(1), NodeId(2)]);
+    let (run, epoch) = (Run { node: 1, incarnation: 2 }, cluster.partition(0).epoch);
+
+    cluster.apply(Command::ChangeReplicas { partition, expected_epoch: None, replicas });
+    cluster.elector.tell(run, partition, epoch, EpochEvent::Released);
+
+    assert_eq!(Vec::from_iter(cluster.look().ask.into_keys()), [NodeId(1), NodeId(2)]);
+}
+
+#[test]
+fn status_names_a_failed_learner() {
+    let mut cluster = Cluster::located("a b");
+    cluster.create(1, 2).unwrap();
+    cluster.start(3, "c");
+    let (partition, replicas) = (cluster.id(0), [1, 2, 3].map(NodeId).into());
+    let failed = vec![(partition, ReplicaFault::Missing)];
+    let told = CopiesTold { node: NodeId(3), incarnation: 1, failed, well: Vec::new() };
+    cluster.apply(Command::NoteCopies(vec![told]));
+    assert_eq!(cluster.view.name_failed_copies().count, 0);
+
+    cluster.apply(Command::ChangeReplicas { partition, expected_epoch: None, replicas });
+
+    assert_eq!(cluster.view.name_failed_copies().count, 1);
+}
+
 proptest! {
     #[test]
     fn any_history_ends_in_the_declared_replicas_on_distinct_hosts(
