@@ -12,10 +12,17 @@ use palisade_engine::partition::GrantError;
 use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::wire::session::{CopiesReport, FromNode, GrantFrame, PartitionKey};
 use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::apply::{partition_id, unless_stalled};
 use super::state::Assignments;
 use crate::agent::context::NodeContext;
+
+/// The shortest pause between two polls of the learners' progress.
+const PAUSE_MIN: Duration = Duration::from_millis(25);
+/// The pause grows with the age of the newest change, and delays its end by at most this fraction
+/// (1/n). A change that waits for a node is polled once for each renewal.
+const PAUSE_SHARE: u32 = 16;
 
 /// Manages the learners of this node's partitions until the session ends.
 pub(crate) async fn run(
@@ -27,8 +34,18 @@ pub(crate) async fn run(
     let gate = engine.gate();
     // The partitions whose engine was given learners, with the epoch.
     let mut watched: BTreeMap<PartitionKey, u64> = BTreeMap::new();
+    let (mut granted_at, mut polled_at) = (Instant::now(), Instant::now());
     loop {
-        tokio::time::sleep(context.timings().renew).await;
+        let renew = context.timings().renew;
+        // Thousands of changes make a poll slow.
+        let rest = (polled_at.elapsed() * PAUSE_SHARE).max(PAUSE_MIN).min(renew);
+        let pause =
+            if watched.is_empty() { renew } else { renew.min(granted_at.elapsed() / PAUSE_SHARE) };
+        if timeout(pause.saturating_sub(rest), assignments.change_granted()).await.is_ok() {
+            granted_at = Instant::now();
+        }
+        sleep(rest).await;
+        polled_at = Instant::now();
         let changing: BTreeMap<PartitionKey, GrantFrame> = {
             let inbox = assignments.inbox();
             let changing = inbox.held().filter(|grant| !grant.joining.is_empty());

@@ -31,6 +31,7 @@ pub(crate) struct Assignments {
     /// Held while the replicas of deleted streams are being deleted.
     deletion: tokio::sync::Mutex<()>,
     revoked: Notify,
+    change_granted: Notify,
     /// How many epochs were released because the node stopped or failed.
     released: AtomicUsize,
 }
@@ -54,7 +55,15 @@ impl Assignments {
             // A grant that was never applied ends without a revocation.
             lock(&self.disk_full).retain(|partition| inbox.epoch_of(*partition).is_some());
         }
+        if effect.iter().flat_map(|it| &it.granted).any(|grant| !grant.joining.is_empty()) {
+            self.change_granted.notify_one();
+        }
         Ok(effect)
+    }
+
+    /// Waits for a grant whose replica set is changing.
+    pub(super) async fn change_granted(&self) {
+        self.change_granted.notified().await;
     }
 
     /// See [`PushInbox::drop_stale`].

@@ -7,7 +7,7 @@ use palisade_sidecar_metadata::state::{Location, NodeId, PartitionId, View};
 /// The number of partitions that may be reassigned at once.
 const MOVING_MAX: usize = 64;
 /// The number of new replicas that may catch up on one node at once.
-const MOVING_TO_ONE_MAX: usize = 4;
+const MOVING_TO_ONE_MAX: usize = 8;
 
 pub(super) struct Targets<'v> {
     view: &'v View,
