@@ -210,10 +210,11 @@ impl Catalog {
     }
 
     /// Lists the offline replicas, each with its fault.
-    pub(super) fn failed(&self) -> Vec<(PartitionId, ReplicaFault)> {
+    pub(super) fn failed(&self, includes_open: bool) -> Vec<(PartitionId, ReplicaFault)> {
         let offline = self.offline.iter().filter(|(id, _)| !self.missing.contains(id));
         let offline = offline.map(|(id, _)| (*id, ReplicaFault::SetAside));
-        let open = self.records().filter_map(|record| Some((record.id, record.status.fault()?)));
+        let open = includes_open.then(|| self.records()).into_iter().flatten();
+        let open = open.filter_map(|record| Some((record.id, record.status.fault()?)));
         let missing = self.missing().iter().map(|id| (*id, ReplicaFault::Missing));
         offline.chain(missing).chain(open).collect()
     }

@@ -256,7 +256,10 @@ impl Engine {
     /// be opened.
     #[must_use]
     pub fn failed_copies(&self) -> Vec<(PartitionId, ReplicaFault)> {
-        self.shared.catalog(|catalog| catalog.failed())
+        self.shared.catalog(|catalog| {
+            catalog
+                .failed(self.shared.gate.has_had_fault.load(std::sync::atomic::Ordering::Acquire))
+        })
     }
 
     /// Returns the gate, through which a coordinator controls ownership.

@@ -59,12 +59,13 @@ impl PartitionLog {
     /// Builds a log on a store that was just created or opened.
     pub(crate) fn new(context: Rc<LogContext>, opened: OpenedLog) -> Rc<PartitionLog> {
         let OpenedLog { stored, summary, last_time } = opened;
+        let status = Arc::new(SharedStatus::new(context.gate.has_had_fault.clone()));
         let log = Rc::new_cyclic(|log| PartitionLog {
             state: RefCell::new(LogState::restore(&context, summary, last_time)),
             context,
             id: stored.id,
             stored,
-            status: Arc::default(),
+            status,
             tasks: TaskFlags::default(),
             listing: Listing::new(log.clone()),
             expiry: Cell::new(None),

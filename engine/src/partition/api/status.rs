@@ -66,10 +66,23 @@ pub(crate) struct SharedStatus {
     has_lost_files: AtomicBool,
     is_repairable: AtomicBool,
     stopped: OnceLock<Arc<DiskError>>,
+    /// The engine's flag, which is raised before any fault is published.
+    has_had_fault: Arc<AtomicBool>,
 }
 
 impl SharedStatus {
     pub(crate) const APPEND_BYTES: usize = std::mem::offset_of!(Self, truncation_watches);
+
+    pub(crate) fn new(has_had_fault: Arc<AtomicBool>) -> SharedStatus {
+        SharedStatus { has_had_fault, ..SharedStatus::default() }
+    }
+
+    fn set_fault(&self, flag: &AtomicBool, is_set: bool) {
+        if is_set {
+            self.has_had_fault.store(true, Ordering::Release);
+        }
+        flag.store(is_set, Ordering::Release);
+    }
 
     /// Publishes the promised and owned epochs. Returns whether this ends the node's ownership.
     pub(crate) fn set_epochs(&self, promised: Epoch, owned: Option<Epoch>) -> bool {
@@ -141,7 +154,7 @@ impl SharedStatus {
     }
 
     pub(crate) fn set_lost_files(&self, has_lost_files: bool) {
-        self.has_lost_files.store(has_lost_files, Ordering::Release);
+        self.set_fault(&self.has_lost_files, has_lost_files);
     }
 
     /// Sets whether the log has stopped for a lost file whose records other replicas have.
@@ -150,7 +163,7 @@ impl SharedStatus {
     }
 
     pub(crate) fn set_disk_full(&self, is_full: bool) {
-        self.disk_full.store(is_full, Ordering::Release);
+        self.set_fault(&self.disk_full, is_full);
     }
 
     pub(crate) fn set_closed(&self) {
@@ -163,16 +176,17 @@ impl SharedStatus {
 
     /// Sets whether the replica has halted because it was asked to truncate committed records.
     pub(crate) fn set_halted(&self, is_halted: bool) {
-        self.halted.store(is_halted, Ordering::Release);
+        self.set_fault(&self.halted, is_halted);
     }
 
     /// Records that a batch from the owner does not fit in the arena.
     pub(crate) fn set_lacks_memory(&self) {
-        self.lacks_memory.store(true, Ordering::Release);
+        self.set_fault(&self.lacks_memory, true);
     }
 
     /// Records the error that stopped the log. Later errors are only consequences, and are ignored.
     pub(crate) fn stop(&self, error: &Arc<DiskError>) {
+        self.has_had_fault.store(true, Ordering::Release);
         self.stopped.get_or_init(|| error.clone());
     }
 

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use palisade_engine_format::id::NodeId;
@@ -37,6 +37,8 @@ pub(crate) struct GateState {
     pub(crate) retention: CommittedRetention,
     pub(crate) events: EventQueue,
     pub(crate) ownership: OwnershipFeed,
+    /// Whether any open replica has ever had a fault. Until then, nobody needs to look for one.
+    pub(crate) has_had_fault: Arc<AtomicBool>,
     /// The safety rules in force. Only tests turn any off.
     pub(crate) rules: Rules,
     peers: RwLock<BTreeMap<NodeId, SocketAddr>>,

@@ -2,20 +2,49 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use palisade_engine::engine::Engine;
 use palisade_engine::id::{Epoch, PartitionId as EngineId};
 use palisade_engine_format::order::IndirectSort as _;
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::state::PartitionId;
+use palisade_sidecar_metadata::wire::session::MetadataPoint;
 use palisade_sidecar_metadata::wire::session::health::{LISTED_LAGS_MAX, PartitionLag, PeerLag};
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::agent::assignments::apply::partition_id;
 use crate::agent::assignments::state::Assignments;
 
+/// A sample is reused for this many times as long as it took, up to [`REUSED_FOR_MAX`]. It visits
+/// every partition, and would slow down the failover of tens of thousands.
+const REUSE_FACTOR: u32 = 20;
+const REUSED_FOR_MAX: Duration = Duration::from_millis(1500);
+
+/// The lags of all grants up to a metadata point.
+#[derive(Default)]
+pub(super) struct LagSample {
+    pub(super) applied: MetadataPoint,
+    pub(super) lagging: Vec<PeerLag>,
+    expires_at: Option<Instant>,
+}
+
+impl LagSample {
+    pub(super) fn refresh(&mut self, assignments: &Assignments, engine: Option<&Engine>) {
+        let began = Instant::now();
+        if self.expires_at.is_some_and(|at| began < at) {
+            return;
+        }
+        // Read first: the lags then cover every grant up to this point.
+        self.applied = assignments.applied();
+        self.lagging = by_peer(engine.map(|it| list(assignments, it)).unwrap_or_default());
+        self.expires_at = Some(began + REUSED_FOR_MAX.min(began.elapsed() * REUSE_FACTOR));
+    }
+}
+
 /// Returns every replica that is not known to be in sync, with its node.
-pub(super) fn list(assignments: &Assignments, engine: &Engine) -> Vec<(u32, PartitionLag)> {
+fn list(assignments: &Assignments, engine: &Engine) -> Vec<(u32, PartitionLag)> {
     // The engine measures nothing until it owns a partition, and a replica that the report leaves
     // out would count as in sync. These come first, so that a new owner is in one of the lists.
     let own = engine.config().coordinator.map(|coordinator| coordinator.node.get());
@@ -38,7 +67,7 @@ pub(super) fn list(assignments: &Assignments, engine: &Engine) -> Vec<(u32, Part
 }
 
 /// Sums the lags up by node, and lists the longest ones.
-pub(super) fn by_peer(mut lags: Vec<(u32, PartitionLag)>) -> Vec<PeerLag> {
+fn by_peer(mut lags: Vec<(u32, PartitionLag)>) -> Vec<PeerLag> {
     lags.sort_indirect_by_key(|(_, lag)| Reverse(lag.lag_ms));
     let mut peers: BTreeMap<u32, PeerLag> = BTreeMap::new();
     // Each node gets its part of the list, so that a dead one does not crowd the others out.

@@ -33,6 +33,7 @@ use tokio::time::{Instant, sleep};
 
 use self::cluster_clock::BootedAt;
 use self::findings::Findings;
+use self::lags::LagSample;
 use self::voter_connections::VoterConnections;
 use super::assignments::state::Assignments;
 use super::consumers::ConsumerHost;
@@ -86,12 +87,13 @@ pub(crate) async fn run(monitor: HealthMonitor) {
 async fn keep_reporting(monitor: &HealthMonitor) {
     let mut connections = VoterConnections::default();
     let mut findings = Findings::new(monitor.context.now().boottime);
-    let mut opened_at = None;
+    let (mut opened_at, mut lags) = (None, LagSample::default());
     while !monitor.context.lifecycle().has_failed() {
         opened_at = opened_at.or(monitor.context.addresses().bound_data().map(|_| Instant::now()));
         let is_starting =
             opened_at.is_none_or(|at| at.elapsed() < monitor.context.timings().unresponsive());
-        monitor.health.publish(measure(monitor, &mut findings, is_starting));
+        lags.refresh(&monitor.assignments, monitor.context.engine());
+        monitor.health.publish(measure(monitor, &lags, &mut findings, is_starting));
         connections.follow_voters(&monitor.context, &monitor.health, &monitor.quorum);
         tokio::select! {
             () = sleep(monitor.context.timings().renew.max(REPORT_EVERY_MIN)) => {}
@@ -100,19 +102,21 @@ async fn keep_reporting(monitor: &HealthMonitor) {
     }
 }
 
-fn measure(monitor: &HealthMonitor, findings: &mut Findings, is_starting: bool) -> HealthReport {
-    // Read first: the lags below then cover every grant up to this point.
-    let applied = monitor.assignments.applied();
+fn measure(
+    monitor: &HealthMonitor,
+    lags: &LagSample,
+    findings: &mut Findings,
+    is_starting: bool,
+) -> HealthReport {
     let shards = monitor.context.engine().map(Engine::metrics).unwrap_or_default().shards;
     let now = monitor.context.now().boottime;
     let stalled = monitor.health.disk().stalled(&shards, now);
-    let lags = monitor.context.engine().map(|engine| lags::list(&monitor.assignments, engine));
     let (name, load) = (&monitor.context.config().name, monitor.load.latest());
     let disk = disk_condition(monitor, &load);
     let of_space =
         [findings::check_space(name, disk, &load), monitor.load.queue_reserve.finding(name)];
     HealthReport {
-        applied,
+        applied: lags.applied,
         disk,
         is_starting,
         probes: monitor.health.reachability().results(),
@@ -120,7 +124,7 @@ fn measure(monitor: &HealthMonitor, findings: &mut Findings, is_starting: bool) 
         admin_address: monitor.context.addresses().advertised_admin(),
         disk_stalled_ms: stalled.map(millis),
         is_stall_partial: stalled.is_some() && monitor.health.disk().serves_a_shard(&shards, now),
-        lagging: lags::by_peer(lags.unwrap_or_default()),
+        lagging: lags.lagging.clone(),
         findings: findings
             .examine(&monitor.context, &monitor.health, stalled, of_space, now)
             .into_iter()

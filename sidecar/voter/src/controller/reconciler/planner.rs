@@ -35,6 +35,8 @@ pub(super) struct Planner<'a> {
     given_up: BTreeSet<(NodeId, PartitionId)>,
     /// The storages about which nothing is wrong. Most partitions have only such members.
     sound: BTreeSet<Member>,
+    /// The host of each node that is not alone on it.
+    shared_hosts: BTreeMap<NodeId, &'a str>,
     targets: Targets<'a>,
 }
 
@@ -64,7 +66,16 @@ impl<'a> Planner<'a> {
                 targets.count(learners(partition), false);
             }
         }
-        Planner { input, view, sessions, leaving, given_up, sound, targets }
+        Planner {
+            input,
+            view,
+            sessions,
+            leaving,
+            given_up,
+            sound,
+            shared_hosts: shared_hosts(view),
+            targets,
+        }
     }
 
     pub(super) fn plan(
@@ -75,11 +86,13 @@ impl<'a> Planner<'a> {
     ) -> Option<Action> {
         let (members, wanted) =
             (&partition.descriptor.replica_set, self.view.replication(id, stream));
-        let is_sound = members.iter().all(|member| self.sound.contains(member));
+        let suspects = || members.iter().filter(|member| !self.sound.contains(member));
+        let has_quorum =
+            members.len() - suspects().count() >= partition.descriptor.ack_quorum.into();
         if partition.must_ask.is_some() {
             return None;
         }
-        if !is_sound && let Some(set) = wanted.and_then(|it| self.fallback(id, partition, it)) {
+        if !has_quorum && let Some(set) = wanted.and_then(|it| self.fallback(id, partition, it)) {
             self.targets
                 .count(set.0.iter().map(|it| it.0).filter(|it| !partition.has_replica(*it)), true);
             return Some(Action::Change(SetStep::FallBack(set)));
@@ -90,7 +103,9 @@ impl<'a> Planner<'a> {
         let shape = (members.len(), partition.descriptor.ack_quorum);
         let reshaped = wanted.filter(|it| (it.replicas.into(), it.ack_quorum) != shape);
         if !self.targets.has_capacity()
-            || (is_sound && reshaped.is_none() && self.misplaced(id, members).next().is_none())
+            || (reshaped.is_none()
+                && suspects().all(|it| self.view.is_present(*it))
+                && self.misplaced(id, members).next().is_none())
         {
             return None;
         }
@@ -224,7 +239,7 @@ impl<'a> Planner<'a> {
 
     /// Returns the members that are leaving or given up, or that share a host with an earlier one.
     fn misplaced(&self, id: PartitionId, members: &[Member]) -> impl Iterator<Item = NodeId> {
-        let host = |member: &Member| self.view.host(member.0).filter(|host| !host.is_empty());
+        let host = |member: &Member| self.shared_hosts.get(&member.0);
         let misplaced = members.iter().enumerate().filter(move |(index, member)| {
             self.leaving.contains(&member.0)
                 || self.given_up.contains(&(member.0, id))
@@ -307,6 +322,18 @@ impl<'a> Planner<'a> {
             nodes.len() > members.len() || !members.iter().any(|it| self.has_failed(id, *it));
         (can_finish && nodes.len() >= replicas.min(PARTIAL_REPLICAS_MIN)).then_some(nodes)
     }
+}
+
+fn shared_hosts(view: &View) -> BTreeMap<NodeId, &str> {
+    let (mut seen, mut shared) = (BTreeMap::new(), BTreeMap::new());
+    for node in view.nodes() {
+        if let Some(host) = view.host(node.id).filter(|host| !host.is_empty())
+            && let Some(other) = seen.insert(host, node.id)
+        {
+            shared.extend([(other, host), (node.id, host)]);
+        }
+    }
+    shared
 }
 
 /// A member that rejoins with a new directory is also a learner.
