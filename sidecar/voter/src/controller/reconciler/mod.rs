@@ -30,6 +30,8 @@ pub(crate) struct Reconciler {
     gone_since: BTreeMap<NodeId, (u64, Reading)>,
     /// When this leader first saw each replica that is missing or stopped, or cannot be opened.
     offline_since: BTreeMap<(NodeId, PartitionId), Reading>,
+    /// Since when each impaired node has been so without a break.
+    impaired_since: BTreeMap<NodeId, Reading>,
     /// The changes of the last pass that need metadata layout 8.
     changes: Vec<SetChange>,
 }
@@ -86,6 +88,30 @@ impl Reconciler {
         overdue.map(|(id, _)| *id).chain(emptying.map(|node| node.id)).collect_tree()
     }
 
+    /// Returns the replicas and learners on nodes that have been unreachable or unable to write for
+    /// too long. If many nodes are, the cause is probably one that a rebuild would make worse.
+    fn on_impaired_nodes(&mut self, input: ElectorInput) -> Vec<(NodeId, PartitionId)> {
+        let ElectorInput { view, now, conditions, .. } = input;
+        let since = |node: &NodeId| (*node, self.impaired_since.get(node).copied().unwrap_or(now));
+        self.impaired_since = conditions.impaired.iter().map(since).collect_tree();
+        if conditions.impaired.is_empty()
+            || outage(view, &|node| node.gone || input.is_impaired(node.id)).is_some()
+        {
+            return Vec::new();
+        }
+        let (delay, mut replicas) = (replace_delay(view), Vec::new());
+        for (&node, _) in
+            self.impaired_since.iter().filter(|(_, since)| now.since(**since) >= delay)
+        {
+            let held = view.partitions().filter(|(_, _, partition)| {
+                partition.has_replica(node) || partition.target().iter().any(|it| it.0 == node)
+            });
+            replicas.extend(held.map(|(id, ..)| (node, id)));
+        }
+        replicas.retain(|&(node, id)| view.copy_fault(node, id) != Some(ReplicaFault::Halted));
+        replicas
+    }
+
     /// Returns the replicas that have been offline for too long, and whose partition is intact
     /// without them. A halted replica is left to the operator.
     fn given_up(
@@ -94,6 +120,7 @@ impl Reconciler {
         sessions: &BTreeMap<NodeId, NodeSession>,
     ) -> BTreeSet<(NodeId, PartitionId)> {
         let ElectorInput { view, now, conditions, .. } = input;
+        let impaired = self.on_impaired_nodes(input);
         let offline = view
             .failed_copies()
             .filter(|(.., fault)| !fault.may_promise() && *fault != ReplicaFault::Halted);
@@ -112,13 +139,17 @@ impl Reconciler {
         };
         let delay = replace_delay(view);
         let overdue = self.offline_since.iter().filter(|(_, since)| now.since(**since) >= delay);
-        overdue.map(|(key, _)| *key).filter(is_dispensable).collect_tree()
+        overdue.map(|(key, _)| *key).chain(impaired).filter(is_dispensable).collect_tree()
     }
 }
 
 /// Returns the numbers of hosts with a gone node and of all hosts, if several and at least a third
 /// are affected. They will probably return, and rebuilding them would overload the others.
 pub(crate) fn mass_outage(view: &View) -> Option<(usize, usize)> {
+    outage(view, &|node| node.gone)
+}
+
+fn outage(view: &View, has_failed: &dyn Fn(&Node) -> bool) -> Option<(usize, usize)> {
     let hosts = |counts: &dyn Fn(&Node) -> bool| {
         let named = view
             .lasting_nodes()
@@ -126,7 +157,7 @@ pub(crate) fn mass_outage(view: &View) -> Option<(usize, usize)> {
             .map(|node| view.host(node.id).filter(|host| !host.is_empty()).ok_or(node.id));
         named.collect_tree::<BTreeSet<_>>().len()
     };
-    let is_missing = |node: &Node| node.gone && view.replica_count(node.id) > 0;
+    let is_missing = |node: &Node| has_failed(node) && view.replica_count(node.id) > 0;
     let (gone, all) = (hosts(&is_missing), hosts(&|node| !node.gone || is_missing(node)));
     (gone > 1 && gone * 3 >= all).then_some((gone, all))
 }

@@ -429,10 +429,31 @@ fn status_names_a_failed_learner() {
     assert_eq!(cluster.view.name_failed_copies().count, 1);
 }
 
+#[test]
+fn replicas_of_a_node_that_stays_impaired_are_rebuilt() {
+    for (replicas, min, impaired, is_rebuilt) in
+        [(3, 0, &[1][..], true), (2, 1, &[1], true), (3, 0, &[1, 2], false)]
+    {
+        let mut cluster = Cluster::located("a b c d e");
+        cluster.create(5, replicas).unwrap();
+        cluster.declare(replicas, None, min).unwrap();
+        let before = cluster.view.replica_count(NodeId(1));
+        cluster.conditions.impaired.extend(impaired.iter().copied().map(NodeId));
+        cluster.settle();
+        assert_eq!(cluster.view.replica_count(NodeId(1)), before);
+
+        cluster.pass(1_000_000);
+        cluster.settle();
+
+        assert_eq!(cluster.view.replica_count(NodeId(1)), if is_rebuilt { 0 } else { before });
+        assert!(cluster.sets().iter().all(|(nodes, _)| nodes.len() == usize::from(replicas)));
+    }
+}
+
 proptest! {
     #[test]
     fn any_history_ends_in_the_declared_replicas_on_distinct_hosts(
-        events in prop::collection::vec((0u8..6, 1u32..=5, 1u8..=4, 0u8..3, 0u8..5), 1..25),
+        events in prop::collection::vec((0u8..7, 1u32..=5, 1u8..=4, 0u8..3, 0u8..5), 1..25),
     ) {
         let host = |node: u32| ["a", "a", "b", "c", "d"][node as usize - 1];
         let mut cluster = Cluster::located("a a b c d");
@@ -445,11 +466,13 @@ proptest! {
                 2 => cluster.pass(1_000_000),
                 3 => cluster.empty(1),
                 4 => drop(cluster.declare(replicas, Some(replicas), min)),
-                _ => drop(cluster.declare(replicas, None, min)),
+                5 => cluster.conditions.impaired = [NodeId(node)].into(),
+_ => drop(cluster.declare(replicas, None, min)),
             }
             (0..steps).for_each(|_| cluster.step());
         }
-        (1..=5).for_each(|node| cluster.start(node, host(node)));
+        cluster.conditions.impaired.clear();
+(1..=5).for_each(|node| cluster.start(node, host(node)));
         cluster.settle();
 
         let stream = cluster.view.stream(cluster.stream).unwrap();
