@@ -81,7 +81,8 @@ pub(crate) fn check_single_replicas<'s>(
         "partitions with one replica: {name}{more}; while its node is down, such a partition \
          cannot be written or read"
     );
-    let advice = "if a node is down, start it; otherwise `palisade stream set NAME --replicas 3`";
+    let advice = "if the stream declares more, repair the failed node; otherwise \
+                  `palisade stream set NAME --replicas 3`";
     Some(Finding::new("single_copy", what, advice))
 }
 

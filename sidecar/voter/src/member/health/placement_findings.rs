@@ -19,7 +19,7 @@ type Weakness = (&'static str, &'static str, &'static str);
 const MISSING: Weakness = (
     "replicas_missing",
     "have fewer replicas than their stream declares",
-    "they are added by themselves, on live nodes of other hosts that have disk space; a gone \
+    "they are added by themselves, on live nodes of other hosts that have disk space; a failed \
      member is first awaited for `replicas.replace`",
 );
 const FRAGILE: Weakness = (
@@ -35,7 +35,8 @@ const ON_ONE_HOST: Weakness = (
 const IN_ONE_RACK: Weakness = (
     "rack_holds_quorum",
     "stop if one rack fails",
-    "`palisade rebalance` spreads their replicas over the racks",
+    "`palisade rebalance` spreads their replicas over the racks; an even number of replicas may \
+     need a further rack",
 );
 
 pub(super) fn examine(view: &View) -> Vec<Finding> {

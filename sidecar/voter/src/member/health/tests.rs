@@ -226,3 +226,14 @@ async fn node_that_has_never_reported_is_silent_since_its_registration() {
         [0, 0, 0, 20, 10]
     );
 }
+
+#[test]
+fn tolerance_names_the_replica_that_lowers_it() {
+    let of = |health: ClusterHealth| health.tolerances(health.view().streams()).remove(0);
+
+    let whole = of(reported(|_, _| {}));
+    let lagging = of(reported(|reports, id| reports[0].lagging.push(behind(id, 9_000))));
+
+    assert_eq!((whole.nodes, whole.not_in_sync), (1, Vec::new()));
+    assert_eq!((lagging.nodes, lagging.not_in_sync), (0, vec!["n3".to_owned()]));
+}

@@ -1,11 +1,13 @@
 //! Answers "what does the next failure stop?" from the replicas that are in sync. No I/O.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use palisade_engine_format::order::IndirectSort as _;
 use palisade_sidecar_metadata::state::{NodeId, Partition, PartitionId, Stream, View};
 use palisade_sidecar_metadata::wire::routes::OutOfSync;
 use serde::{Deserialize, Serialize};
+
+const NAMED_NODES_MAX: usize = 16;
 
 /// How many further failures of each kind every partition of a stream survives, while the voters
 /// have a majority. A node without a named host or rack counts as one of its own.
@@ -22,6 +24,9 @@ pub struct Tolerance {
     pub hosts: usize,
     /// Any this many racks may fail.
     pub racks: usize,
+    /// The first 16 nodes with a replica that does not count, because it is not in sync.
+    #[serde(default)]
+    pub not_in_sync: Vec<String>,
 }
 
 /// A failure domain. A node's wider domains default to its narrower ones.
@@ -50,7 +55,30 @@ impl<'v> Calculator<'v> {
             self.of_partition(PartitionId { stream: stream.uuid, index }, stream, partition)
         });
         let [nodes, hosts, racks] = least(each);
-        Tolerance { stream: stream.name.clone(), replicas: stream.replicas, nodes, hosts, racks }
+        let not_in_sync = self.not_in_sync(stream);
+        Tolerance {
+            stream: stream.name.clone(),
+            replicas: stream.replicas,
+            nodes,
+            hosts,
+            racks,
+            not_in_sync,
+        }
+    }
+
+    fn not_in_sync(&self, stream: &Stream) -> Vec<String> {
+        let mut nodes = BTreeSet::new();
+        for (index, partition) in (0..).zip(&stream.partitions) {
+            let (key, owner) = ((stream.uuid.as_u128(), index), partition.owner().map(|it| it.0));
+            // A member that a fallback has left out is in the target.
+            let learners = partition.joining.iter().flat_map(|(set, _)| set);
+            for member @ (node, _) in partition.descriptor.replica_set.iter().chain(learners) {
+                if !self.view.is_present(*member) || self.out_of_sync.contains(node.0, key, owner) {
+                    nodes.insert(*node);
+                }
+            }
+        }
+        nodes.into_iter().take(NAMED_NODES_MAX).map(|node| self.view.node_name(node)).collect()
     }
 
     /// Returns the failures of nodes, of hosts and of racks that a partition survives.
