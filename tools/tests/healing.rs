@@ -48,11 +48,18 @@ fn declared_replicas_are_built_on_distinct_hosts_and_rebuilt_after_a_loss() {
     assert_eq!((refused.code, &refused.json["reason"]), (3, &json!("too_few_hosts")));
     run(&cluster, "stream set s --replicas 3");
     until_replicas(&cluster, &["n1", "n2", "n3"]);
-    let survives =
-        |n| json!([{ "stream": "s", "replicas": 3, "nodes": n, "hosts": n, "racks": n }]);
-    cluster.until("a node has the tolerance", || cluster.status("n1")["survives"] == survives(1));
+    let survives = |n, not_in_sync: &[&str]| {
+        json!([{
+            "stream": "s", "replicas": 3, "nodes": n, "hosts": n, "racks": n,
+            "not_in_sync": not_in_sync,
+        }])
+    };
+    cluster
+        .until("a node has the tolerance", || cluster.status("n1")["survives"] == survives(1, &[]));
     cluster.kill("n3");
-    cluster.until("no failure is survived", || cluster.status("v1")["survives"] == survives(0));
+    cluster.until("no failure is survived", || {
+        cluster.status("v1")["survives"] == survives(0, &["n3"])
+    });
     assert_eq!(cluster.palisade(&["v1"], &["can-stop", "a"]).code, 3);
     run(&cluster, "node admit n4");
     run(&cluster, "config set replicas.replace 1s");
