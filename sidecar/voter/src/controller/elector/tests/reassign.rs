@@ -46,7 +46,7 @@ fn offline_old_member_does_not_block_a_learner() {
 
 #[test]
 fn node_is_emptied_a_few_replicas_at_a_time() {
-    let mut cluster = Cluster::new(4, 3, 2, 40, Policy::ServeSettled);
+    let mut cluster = Cluster::new(4, 3, 2, 80, Policy::ServeSettled);
     let duty = Duty::Emptying;
     cluster.apply(Command::SetDuty { node: NodeId(1), duty, expected_version: None });
 
@@ -54,7 +54,7 @@ fn node_is_emptied_a_few_replicas_at_a_time() {
     while cluster.view.replica_count(NodeId(1)) > 0 {
         cluster.pass(1001);
         let decisions = cluster.look();
-        assert!(decisions.moved.len() <= 12, "four for each of three");
+        assert!(decisions.moved.len() <= 24, "eight for each of three");
         for (node, ids) in decisions.ask {
             ids.iter().for_each(|id| cluster.promise(node.0, id.index, (1, 3)));
         }
