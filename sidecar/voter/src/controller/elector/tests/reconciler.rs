@@ -467,12 +467,12 @@ proptest! {
                 3 => cluster.empty(1),
                 4 => drop(cluster.declare(replicas, Some(replicas), min)),
                 5 => cluster.conditions.impaired = [NodeId(node)].into(),
-_ => drop(cluster.declare(replicas, None, min)),
+                _ => drop(cluster.declare(replicas, None, min)),
             }
             (0..steps).for_each(|_| cluster.step());
         }
         cluster.conditions.impaired.clear();
-(1..=5).for_each(|node| cluster.start(node, host(node)));
+        (1..=5).for_each(|node| cluster.start(node, host(node)));
         cluster.settle();
 
         let stream = cluster.view.stream(cluster.stream).unwrap();
