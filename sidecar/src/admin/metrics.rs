@@ -2,6 +2,7 @@
 //! Times are in seconds, sizes are in bytes, and counter names end in `_total`.
 
 use std::fmt::{Display, Write as _};
+use std::time::Duration;
 
 use palisade_sidecar_metadata::security::Tls;
 use palisade_sidecar_metadata::status::{Consumers, GroupSummary, Job, PolicyShape};
@@ -18,6 +19,13 @@ pub enum MetricKind {
     Gauge,
     /// A value that only rises while the process runs.
     Counter,
+}
+
+/// The metrics of a program that embeds a node; see
+/// [`NodeAgent::add_metrics`](crate::NodeAgent::add_metrics).
+pub trait ProgramMetrics: Send + Sync {
+    /// Writes the current values. It must not block.
+    fn write(&self, text: &mut MetricsText);
 }
 
 /// A `/metrics` response under construction.
@@ -66,6 +74,45 @@ impl MetricsText {
         self.head(MetricKind::Gauge, name, help);
         for (of, value) in values {
             self.line(format_args!("palisade_{name}{{{label}=\"{}\"}} {value}", escaped(&of)));
+        }
+    }
+
+    /// Writes one counter sample for each combination of the labels' values.
+    pub fn counters<const N: usize>(
+        &mut self,
+        name: &str,
+        help: &str,
+        labels: [&str; N],
+        samples: impl IntoIterator<Item = ([String; N], u64)>,
+    ) {
+        self.head(MetricKind::Counter, name, help);
+        for (values, count) in samples {
+            let pair = |(label, value): (&&str, String)| format!("{label}=\"{}\"", escaped(&value));
+            let pairs: Vec<_> = labels.iter().zip(values).map(pair).collect();
+            self.line(format_args!("palisade_{name}{{{}}} {count}", pairs.join(",")));
+        }
+    }
+
+    /// Writes one histogram of times for each value of a label. A sample has that value, the count
+    /// of each bucket alone, and the sum. Its last bucket follows the last of the `bounds`.
+    pub fn histograms(
+        &mut self,
+        name: &str,
+        help: &str,
+        label: &str,
+        bounds: &[Duration],
+        samples: impl IntoIterator<Item = (String, Vec<u64>, Duration)>,
+    ) {
+        self.line(format_args!("# HELP palisade_{name} {help}\n# TYPE palisade_{name} histogram"));
+        for (value, counts, sum) in samples {
+            let (pair, mut total) = (format!("{label}=\"{}\"", escaped(&value)), 0);
+            let bounds = bounds.iter().map(|bound| bound.as_secs_f64().to_string());
+            for (bound, count) in bounds.chain(["+Inf".to_owned()]).zip(counts) {
+                total += count;
+                self.line(format_args!("palisade_{name}_bucket{{{pair},le=\"{bound}\"}} {total}"));
+            }
+            self.line(format_args!("palisade_{name}_sum{{{pair}}} {}", sum.as_secs_f64()));
+            self.line(format_args!("palisade_{name}_count{{{pair}}} {total}"));
         }
     }
 

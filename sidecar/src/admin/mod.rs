@@ -31,7 +31,7 @@ pub use messages::{
     StatusReport, StreamEntry, StreamHealth,
 };
 #[doc(hidden)]
-pub use metrics::{MetricKind, MetricsText, seconds};
+pub use metrics::{MetricKind, MetricsText, ProgramMetrics, seconds};
 #[doc(inline)]
 pub use palisade_sidecar_voter::what_if::{Fate, Outlook, StreamOutlook};
 #[doc(hidden)]

@@ -352,6 +352,17 @@ impl NodeAgent {
         Descriptors::of_process().for_embedder()
     }
 
+    /// Returns the data directory, as it was configured.
+    #[must_use]
+    pub fn data_directory(&self) -> &std::path::Path {
+        &self.running.node.context.config().data_directory
+    }
+
+    /// Adds your program's metrics to the node's `/metrics`, until you drop them.
+    pub fn add_metrics<M: crate::admin::ProgramMetrics + 'static>(&self, metrics: &Arc<M>) {
+        self.running.node.health.add_program_metrics(Arc::<M>::downgrade(metrics));
+    }
+
     /// Makes `palisade doctor` report a problem of your program. A finding replaces the previous
     /// one with the same `subject`, and `None` withdraws it. At most 16 are reported at once.
     pub fn set_finding(&self, subject: &str, finding: Option<crate::types::Finding>) {

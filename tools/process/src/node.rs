@@ -39,6 +39,16 @@ pub async fn run_with(
     json: bool,
     serve: impl AsyncFn(&NodeAgent) -> anyhow::Error,
 ) -> anyhow::Result<Outcome> {
+    run_with_ports(args, port.as_slice(), json, serve).await
+}
+
+/// Like [`run_with`], for a program that opens several ports.
+pub async fn run_with_ports(
+    args: NodeRunArgs,
+    ports: &[(&str, SocketAddr)],
+    json: bool,
+    serve: impl AsyncFn(&NodeAgent) -> anyhow::Error,
+) -> anyhow::Result<Outcome> {
     let mut signals = StopSignals::listen()?;
     ignore_harmless_signals()?;
     if args.ends_with_parent {
@@ -53,11 +63,11 @@ pub async fn run_with(
     let (config, mut options) = config_of(args)?;
     let (name, own) =
         (config.name.clone(), [("data port", config.listen), ("admin API", config.admin_listen)]);
-    for (what, address) in port.into_iter().chain(own) {
+    for (what, address) in ports.iter().copied().chain(own) {
         warn_if_open(what, address, &security);
     }
     options.security = security;
-    options.other_ports.extend(port.map(|(_, address)| address));
+    options.other_ports.extend(ports.iter().map(|(_, address)| *address));
     let mut voter = match own_voter {
         Some((config, options)) => {
             Some(InnerVoter::start(config, options, json).await.map_err(explain_voter_error)?)

@@ -137,6 +137,7 @@ impl AdminSource for NodeAdmin {
         let held_back = self.changes_held_back.load(Ordering::Relaxed);
         let help = "Changes refused locally because a voter had asked to retry later";
         text.counter("changes_held_back_total", help, held_back);
+        self.node.health.program_metrics().iter().for_each(|metrics| metrics.write(text));
     }
 
     fn elsewhere(&self, path: String) -> BoxFuture<'_, Option<Page>> {

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, Weak};
 
 use palisade_engine::Offset;
 use palisade_engine::groups::{GroupError, Groups, Joined, Position};
-use palisade_engine::keyed::StateError;
+use palisade_engine::keyed::{STATE_BYTES_MAX, StateError};
 use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::state::GROUPS_SUFFIX;
@@ -29,6 +29,10 @@ use crate::agent::sync::lock;
 
 /// Each time this many positions or partitions add one interval to the pause between measurements.
 const MEASURED_PER_INTERVAL: usize = 5_000;
+/// What a stored position takes beside its group's name and its metadata.
+const POSITION_BYTES: usize = 28;
+/// `doctor` warns once the positions take this much of the room that is promised to them.
+const CROWDED_BYTES: usize = STATE_BYTES_MAX / 4 * 3;
 
 /// The groups of one stream. A shard may call its methods.
 #[derive(Debug)]
@@ -268,6 +272,12 @@ async fn publish_lags(hosting: &Hosting, service: &GroupService) -> Infallible {
             tracing::debug!(stream = service.stream.name(), %error, "the lags are unknown");
             Vec::new()
         });
+        let bytes = positions.iter().map(|it| POSITION_BYTES + it.group.len() + it.metadata.len());
+        let (crowded, id) = (&hosting.host.crowded, hosting.partition.id());
+        match bytes.sum::<usize>() >= CROWDED_BYTES {
+            true => lock(crowded).insert(id, service.stream.name().to_owned()),
+            false => lock(crowded).remove(&id),
+        };
         let groups = service.lags(&positions);
         hosting.publish_measured(Consumers::new(Vec::new(), groups));
         let intervals = 1 + positions.len() / MEASURED_PER_INTERVAL;

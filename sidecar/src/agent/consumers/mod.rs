@@ -50,6 +50,8 @@ pub(crate) struct ConsumerHost {
     measured: Mutex<HashMap<PartitionId, Consumers>>,
     /// The queue partitions that deliver no new records.
     stalled: Mutex<BTreeMap<PartitionId, PartitionName>>,
+    /// The streams whose groups have little room for more positions, by the partition of those.
+    crowded: Mutex<BTreeMap<PartitionId, String>>,
     /// The runtime of the session thread, because a shard must never wait for another process.
     runtime: OnceLock<Handle>,
     pub(super) routes: Arc<super::routing::feed::RouteFeed>,
@@ -77,10 +79,27 @@ impl ConsumerHost {
     fn forget_measured(&self, id: &PartitionId) {
         lock(&self.measured).remove(id);
         lock(&self.stalled).remove(id);
+        lock(&self.crowded).remove(id);
+    }
+
+    pub(crate) fn findings(&self) -> impl Iterator<Item = Finding> {
+        self.stalled_queues().into_iter().chain(self.crowded_groups())
+    }
+
+    fn crowded_groups(&self) -> Option<Finding> {
+        let crowded = lock(&self.crowded);
+        let (first, count) = (crowded.values().next()?, crowded.len());
+        let what = format!(
+            "the consumer groups of {first} have nearly filled their storage, after which new \
+             groups cannot commit; such streams on its node: {count}"
+        );
+        let advice = "delete unused groups with `palisade group delete`, or lower the brokers' \
+                      --kafka-offsets-retention";
+        Some(Finding::new("groups_nearly_full", what, advice))
     }
 
     /// Reports the queues that deliver no new records.
-    pub(crate) fn finding(&self) -> Option<Finding> {
+    fn stalled_queues(&self) -> Option<Finding> {
         let stalled = lock(&self.stalled);
         let (first, count) = (stalled.values().next()?, stalled.len());
         let what = format!(

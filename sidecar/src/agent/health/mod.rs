@@ -128,7 +128,7 @@ fn measure(
         findings: findings
             .examine(&monitor.context, &monitor.health, stalled, of_space, now)
             .into_iter()
-            .chain(monitor.consumers.finding())
+            .chain(monitor.consumers.findings())
             .collect(),
         consumers: monitor.consumers.measured().worst(),
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use palisade_engine::io::clock::Clock;
@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout_at};
 use super::cluster_clock::{BootedAt, ClusterClock};
 use super::disk_watch::DiskWatch;
 use super::reachability::Reachability;
+use crate::admin::ProgramMetrics;
 use crate::agent::sync::lock;
 
 /// The most findings of the embedding program in one report.
@@ -31,6 +32,7 @@ pub(crate) struct Health {
     storage_findings: OnceLock<Vec<Finding>>,
     /// The findings of the program that embeds the node, by subject.
     program_findings: Mutex<BTreeMap<String, Finding>>,
+    program_metrics: Mutex<Vec<Weak<dyn ProgramMetrics>>>,
     report: watch::Sender<Arc<HealthReport>>,
     /// Asks for a report before the next one is due.
     report_now: Notify,
@@ -83,6 +85,16 @@ impl Health {
         if timeout_at(until, learnt).await.is_err() {
             tracing::debug!("applying grants although the cluster's time is unknown");
         }
+    }
+
+    pub(crate) fn add_program_metrics(&self, metrics: Weak<dyn ProgramMetrics>) {
+        let mut all = lock(&self.program_metrics);
+        all.retain(|it| it.strong_count() > 0);
+        all.push(metrics);
+    }
+
+    pub(crate) fn program_metrics(&self) -> Vec<Arc<dyn ProgramMetrics>> {
+        lock(&self.program_metrics).iter().filter_map(Weak::upgrade).collect()
     }
 
     /// Replaces the program's finding about `subject`, or withdraws it for `None`.

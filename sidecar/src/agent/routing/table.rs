@@ -16,6 +16,8 @@ pub struct RoutingTable {
     pub(super) at: MetadataPoint,
     nodes: BTreeMap<u32, Arc<NodeRoute>>,
     streams: BTreeMap<String, Arc<StreamRoute>>,
+    /// The name of each stream, by id.
+    names: Arc<BTreeMap<u128, Arc<str>>>,
     out_of_sync: Arc<OutOfSync>,
 }
 
@@ -72,6 +74,12 @@ impl RoutingTable {
         self.streams.get(name).map(Arc::as_ref)
     }
 
+    /// Returns a stream by id.
+    #[must_use]
+    pub fn stream_by_id(&self, id: u128) -> Option<&StreamRoute> {
+        self.stream(self.names.get(&id)?)
+    }
+
     /// Returns the owner of a partition, if the partition exists and has one.
     #[must_use]
     pub fn owner(&self, stream: &str, partition: u32) -> Option<&NodeRoute> {
@@ -93,6 +101,11 @@ impl RoutingTable {
             RouteUpdate::Node(node) => drop(self.nodes.insert(node.id, Arc::new(node))),
             RouteUpdate::Stream { id, name, labels, partition_count, partitions } => {
                 let stream = Arc::make_mut(self.streams.entry(name.clone()).or_default());
+                if !self.names.contains_key(&id) {
+                    let names = Arc::make_mut(&mut self.names);
+                    names.remove(&stream.id);
+                    names.insert(id, name.as_str().into());
+                }
                 (stream.id, stream.name, stream.labels) = (id, name, labels);
                 let count = partition_count.min(STREAM_PARTITIONS_MAX) as usize;
                 stream.partitions.resize_with(count, PartitionRoute::default);
@@ -102,7 +115,11 @@ impl RoutingTable {
                     }
                 }
             }
-            RouteUpdate::StreamDeleted { name } => drop(self.streams.remove(&name)),
+            RouteUpdate::StreamDeleted { name } => {
+                if let Some(stream) = self.streams.remove(&name) {
+                    Arc::make_mut(&mut self.names).remove(&stream.id);
+                }
+            }
             RouteUpdate::OutOfSync(replicas) => self.out_of_sync = Arc::new(replicas),
             RouteUpdate::Complete(at) => self.at = at,
         }
