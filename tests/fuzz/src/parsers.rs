@@ -94,6 +94,7 @@ pub(crate) fn kafka_request(input: &[u8]) {
         }
         is_own
     }
+    palisade_kafka::fuzzing::request(Bytes::copy_from_slice(input));
     let Ok((header, body)) = RequestHeader::split(Bytes::copy_from_slice(input)) else { return };
     macro_rules! each {
         ($($request:ident),*) => { [$(round_trip::<p::$request>(&header, body.clone())),*] };

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use palisade_kafka::protocol::Api;
+use palisade_kafka::fuzzing::served_versions;
 use palisade_kafka_records::BatchBuilder;
 
 type Seeds = Vec<Vec<u8>>;
@@ -77,10 +77,10 @@ pub(crate) fn member_files() -> Seeds {
 
 /// A header for each version of each API, before a body whose arrays have one item or none.
 pub(crate) fn kafka_requests() -> Seeds {
-    let request = |key: i16, version: i16| {
+    let request = |(key, version): (i16, i16)| {
         [&key.to_be_bytes()[..], &version.to_be_bytes(), &[0; 6], &[0, 0, 0, 1], &[0; 64]].concat()
     };
-    Api::ALL.iter().flat_map(|api| api.versions().map(|it| request(*api as i16, it))).collect()
+    served_versions().into_iter().map(request).collect()
 }
 
 pub(crate) fn kafka_batches() -> Seeds {

@@ -74,6 +74,10 @@ pub struct ProduceArgs {
     #[arg(long, value_name = "SEPARATOR", conflicts_with = "key",
         value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub key_separator: Option<String>,
+    /// How a key selects its partition. All producers of a stream must agree, or a key's records
+    /// lose their order.
+    #[arg(long, value_enum, default_value = "palisade", conflicts_with = "partition")]
+    pub partitioner: Partitioner,
     /// Add a header to every record. Repeat the flag for more.
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_header)]
     pub header: Vec<(String, String)>,
@@ -127,6 +131,17 @@ fn parse_header(text: &str) -> Result<(String, String), String> {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
         _ => Err("expected NAME=VALUE, such as `source=web`".to_owned()),
     }
+}
+
+/// The values of `--partitioner`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Partitioner {
+    /// As Palisade's Rust client does.
+    Palisade,
+    /// As Kafka's Java client does.
+    Murmur2,
+    /// As librdkafka does.
+    Crc32,
 }
 
 /// The values of `--compression` that this build has.

@@ -33,7 +33,7 @@ use palisade_process::quantities::parse_duration;
 use palisade_sidecar::admin::AdminClient;
 
 pub use cert::{CertCommand, CertIssueArgs};
-pub use client::{ClientArgs, ConsumeArgs, ProduceArgs, ProducerName};
+pub use client::{ClientArgs, ConsumeArgs, Partitioner, ProduceArgs, ProducerName};
 pub use config::{ConfigCommand, ConfigGetArgs, ConfigSetArgs};
 pub use group::{GroupArgs, GroupCommand, GroupListArgs, GroupResetArgs};
 pub use log::{

@@ -1,5 +1,6 @@
 //! Starts and stops the broker on a running node.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,14 +12,17 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::cluster::{ADDRESS_LABEL, Cluster};
+use crate::cluster::Cluster;
+use crate::cluster::listener::{ADDRESS_LABEL, ListenerConfig};
 use crate::control::Control;
-use crate::groups::Groups;
-use crate::port;
+use crate::lists::each;
+use crate::metrics::Metrics;
+use crate::{api, groups, port};
 
 /// How long the start waits until the other brokers can learn this one's address, and topics can be
 /// created. Without a majority, the broker serves all the same.
 const PUBLISH_WAIT: Duration = Duration::from_secs(2);
+const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The settings of a broker.
 #[derive(Clone, Debug)]
@@ -28,6 +32,8 @@ pub struct BrokerConfig {
     pub listen: SocketAddr,
     /// The `host:port` that clients use, if it is not `listen`. Port 0 stands for the bound port.
     pub advertise: Option<String>,
+    /// Further ports, each with its own advertised address and certificate.
+    pub listeners: Vec<ListenerConfig>,
     /// Whether a client that asks for a missing topic creates it.
     pub creates_topics: bool,
     /// The partitions of a topic whose creator names no number.
@@ -36,6 +42,10 @@ pub struct BrokerConfig {
     pub replicas: Option<u8>,
     /// How long the first rebalance of a group waits for more members.
     pub initial_rebalance_delay: Duration,
+    /// How long a silent member keeps its partitions under `group.protocol=consumer`.
+    pub session_timeout: Duration,
+    /// How long the offsets of a group without members and commits are kept. `None` is for ever.
+    pub offsets_retention: Option<Duration>,
 }
 
 impl Default for BrokerConfig {
@@ -43,11 +53,27 @@ impl Default for BrokerConfig {
         BrokerConfig {
             listen: ([127, 0, 0, 1], 9092).into(),
             advertise: None,
+            listeners: Vec::new(),
             creates_topics: true,
             partitions: 1,
             replicas: None,
             initial_rebalance_delay: Duration::from_millis(500),
+            session_timeout: Duration::from_secs(45),
+            offsets_retention: Some(Duration::from_secs(7 * 24 * 3600)),
         }
+    }
+}
+
+impl BrokerConfig {
+    /// Checks the settings, as [`Broker::start`] does.
+    ///
+    /// # Errors
+    ///
+    /// [`StartError::ListenerName`].
+    pub fn check(&self) -> Result<(), StartError> {
+        let mut names = BTreeSet::new();
+        let bad = self.listeners.iter().find(|it| !it.has_valid_name() || !names.insert(&it.name));
+        bad.map_or(Ok(()), |listener| Err(StartError::ListenerName(listener.name.clone())))
     }
 }
 
@@ -61,13 +87,14 @@ pub enum StartError {
     Spawn(#[from] SpawnError),
     #[error("the node has stopped")]
     NodeStopped,
+    #[error("the listener name {0:?} is repeated, or is not 1 to 32 of the characters a-z 0-9 -")]
+    ListenerName(String),
 }
 
 /// A running broker. Dropping it closes the port, after the responses in flight.
 #[derive(Debug)]
 pub struct Broker {
     cluster: Arc<Cluster>,
-    address: SocketAddr,
     _stop: watch::Sender<()>,
     _tasks: JoinSet<()>,
 }
@@ -77,14 +104,20 @@ impl Broker {
     ///
     /// # Errors
     ///
-    /// [`StartError`]: the address is in use, or the node has stopped.
+    /// [`StartError`]: a setting is invalid, an address is in use, or the node has stopped.
     pub async fn start(node: &NodeAgent, config: BrokerConfig) -> Result<Broker, StartError> {
-        let cluster = Arc::new(Cluster::join(node, config).await.ok_or(StartError::NodeStopped)?);
+        config.check()?;
+        let metrics = Arc::new(Metrics::new(api::SERVED, &[groups::CLASSIC, groups::CONSUMER]));
+        node.add_metrics(&metrics);
+        let cluster =
+            Arc::new(Cluster::join(node, config, metrics).await.ok_or(StartError::NodeStopped)?);
         let (stop, stopping) = watch::channel(());
         let mut tasks = JoinSet::new();
-        let groups = Groups::start(cluster.clone(), &mut tasks);
-        let control = Arc::new(Control::new(cluster.clone(), groups, stopping.clone()));
-        let address = port::open(&cluster, control, stopping).await?;
+        let control = Arc::new(Control::start(cluster.clone(), stopping.clone(), &mut tasks));
+        port::open(&cluster, control, stopping).await?;
+        if cluster.listeners.iter().any(|listener| listener.config.tls.is_some()) {
+            tasks.spawn(watch_certificates(cluster.clone()));
+        }
         tasks.spawn(publish_address(cluster.clone()));
         let settling = async {
             // Of the tasks, only the one that publishes the address ends.
@@ -94,7 +127,7 @@ impl Broker {
             }
         };
         drop(timeout(PUBLISH_WAIT, settling).await);
-        Ok(Broker { cluster, address, _stop: stop, _tasks: tasks })
+        Ok(Broker { cluster, _stop: stop, _tasks: tasks })
     }
 
     /// Returns the broker's id, which is that of its node.
@@ -104,21 +137,31 @@ impl Broker {
 
     /// Returns the address that the Kafka port has bound.
     pub fn address(&self) -> SocketAddr {
-        self.address
+        self.cluster.listeners[0].bound()
     }
 }
 
-/// Stores the broker's address as a label of its node, unless it is there already.
+/// Stores each listener's address as a label of the node, and removes those of former listeners.
 async fn publish_address(cluster: Arc<Cluster>) {
-    let address = cluster.address();
-    let table = cluster.table();
-    let stored = table.node(cluster.id).and_then(|node| node.labels.get(ADDRESS_LABEL));
-    if stored.is_some_and(|stored| stored == address) {
+    let stored = cluster.table().node(cluster.id).map(|it| it.labels.clone()).unwrap_or_default();
+    let former = stored.keys().filter(|key| key.starts_with(ADDRESS_LABEL)).map(|key| (key, None));
+    let current = cluster.listeners.iter().map(|it| (&it.label, Some(it.advertised())));
+    let wanted: BTreeMap<_, _> = former.chain(current).collect();
+    if wanted.iter().all(|(key, address)| stored.get(*key) == address.as_ref()) {
         return;
     }
-    let label = [(ADDRESS_LABEL, Some(address))];
-    while let Err(error) = cluster.node.set_node_labels(&label, 15 * PUBLISH_WAIT).await {
+    let labels = each(&wanted, |(key, address)| (key.as_str(), address.as_deref()));
+    while let Err(error) = cluster.node.set_node_labels(&labels, 15 * PUBLISH_WAIT).await {
         tracing::warn!(%error, "the other brokers do not know this one's address yet");
         sleep(PUBLISH_WAIT).await;
+    }
+}
+
+async fn watch_certificates(cluster: Arc<Cluster>) {
+    loop {
+        for listener in &cluster.listeners {
+            cluster.node.set_finding(&listener.label, listener.finding());
+        }
+        sleep(CERTIFICATE_CHECK_INTERVAL).await;
     }
 }

@@ -1,12 +1,14 @@
 //! What the broker remembers about the consumer on one connection. No I/O.
 //!
-//! The served versions of the protocol carry neither topic ids nor leader epochs, so only the
-//! connection shows which state of a log a consumer has seen.
+//! The served versions of OffsetCommit carry no topic ids, so only the connection shows which state
+//! of a log a consumer has seen.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use palisade_sidecar::StreamRoute;
+
+use crate::topic_pattern::TopicPattern;
 
 /// The most topics that a session remembers. Then it forgets them all.
 const ENTRIES_MAX: usize = 100_000;
@@ -16,12 +18,14 @@ pub(crate) struct ConsumerSession {
     id: u64,
     /// The id that each topic had when the consumer last fetched its committed offsets.
     topic_ids: Mutex<HashMap<String, u128>>,
+    /// The regular expression of its last heartbeat.
+    pub(crate) pattern: tokio::sync::Mutex<Option<TopicPattern>>,
 }
 
 impl ConsumerSession {
     pub(crate) fn new() -> ConsumerSession {
         let id = palisade_sidecar::random_uuid().as_u64_pair().1;
-        ConsumerSession { id, topic_ids: Mutex::default() }
+        ConsumerSession { id, topic_ids: Mutex::default(), pattern: Default::default() }
     }
 
     pub(crate) fn id(&self) -> u64 {

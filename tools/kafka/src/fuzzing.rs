@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use palisade_sidecar::security::{Access, PeerIdentity};
 
-use crate::security::login::{Login, Step};
+use crate::api::SERVED;
+use crate::port::login::{Login, Step};
+use crate::wire::Header;
 
 /// Returns whether the first frames of a TLS connection log its client in.
 pub fn logs_in(access: Access, frames: impl Iterator<Item = Bytes>) -> bool {
@@ -14,5 +16,21 @@ pub fn logs_in(access: Access, frames: impl Iterator<Item = Bytes>) -> bool {
 
 /// Returns whether the bytes are a stored consumer group.
 pub fn is_stored_group(bytes: Bytes) -> bool {
-    crate::groups::store::decode(bytes).is_some()
+    ["g", "/g/e", "/g/m/a", "/g/u"]
+        .iter()
+        .filter_map(|key| crate::groups::record::Record::decode(key, bytes.clone()))
+        .count()
+        > 0
+}
+
+/// Decodes a request as the broker does, and panics unless it survives a round trip.
+pub fn request(frame: Bytes) {
+    if let Ok((header, body)) = Header::split(frame, SERVED) {
+        crate::api::round_trip(&header, body);
+    }
+}
+
+/// Returns the key and the version of every request that the broker serves.
+pub fn served_versions() -> Vec<(i16, i16)> {
+    SERVED.iter().flat_map(|api| api.versions.clone().map(|version| (api.key, version))).collect()
 }

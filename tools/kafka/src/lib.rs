@@ -3,27 +3,35 @@
 //!
 //! | module | job | runs on |
 //! |---|---|---|
-//! | [`protocol`] | the messages and their encoding | |
-//! | `port` | connections, Produce and Fetch | the engine's shards |
-//! | `cluster` | brokers, topics and leaders, from the node's routing table | |
-//! | `control` | all other requests | the caller's Tokio runtime |
-//! | `admin` | topics and configs, through the admin API | the same |
+//! | `port` | connections, the login, Produce and Fetch | the engine's shards |
+//! | `api` | every other API, each with its messages, rights and handler | the caller's runtime |
 //! | `groups` | the group coordinator, and committed offsets | the same |
+//! | `admin` | topics and configs, through the admin API | the same |
+//! | `cluster` | brokers, topics and leaders, from the node's routing table | |
+//! | `wire` | the encoding | |
+//! | [`protocol`] | messages for programs that act as clients | |
 
 #![deny(unsafe_code)]
 
 mod admin;
+mod api;
 mod broker;
 mod cluster;
 mod consumer_session;
 mod control;
+mod decompressor;
 #[doc(hidden)]
 pub mod fuzzing;
 mod groups;
-mod offsets;
+mod lists;
+mod metrics;
 mod port;
 pub mod protocol;
-mod security;
+mod provisioner;
 mod stored;
+mod time_search;
+mod topic_pattern;
+mod wire;
 
 pub use broker::{Broker, BrokerConfig, StartError};
+pub use cluster::listener::ListenerConfig;

@@ -5,7 +5,7 @@ use palisade_engine::error::ReadError;
 use palisade_engine::{RecordLayout, StoredBatch};
 use palisade_kafka_records::{Batch, BatchBuilder};
 
-use crate::protocol::ErrorCode;
+use crate::wire::ErrorCode;
 
 /// Returns the bytes of a Kafka batch, whose base offset is not set yet. A batch from a Kafka
 /// producer is shared as it is. Any other is encoded here.

@@ -78,6 +78,8 @@ fn undecodable_requests_close_the_connection() {
         frame(Api::Fetch as i16, 99, &[]),
         frame(Api::Metadata as i16, 1, b"\x7f\xff\xff\xff"),
         frame(Api::Produce as i16, 8, &[0]),
+        frame(Api::Metadata as i16, 13, &[0xff; 20]),
+        frame(Api::Metadata as i16, 13, b"\0\xff\xff\xff\xff\x07"),
         encode_request(&unacknowledged, 8, 1).concat(),
     ];
 
@@ -96,7 +98,10 @@ fn undecodable_requests_close_the_connection() {
 fn random_requests_are_answered_or_closed() {
     let broker = Broker::start(&[]);
     let seeds = std::env::var("PALISADE_FUZZ_SEEDS").map_or(3_000, |it| it.parse().unwrap());
-    let words: [&[u8]; 7] = [
+    let served = palisade_kafka::fuzzing::served_versions();
+    let words: [&[u8]; 9] = [
+        b"\x02t",
+        b"\0\x02\x02t\x02",
         b"\0\x01t",
         b"\0\0\0\x01",
         b"\0\0\0\0",
@@ -109,11 +114,13 @@ fn random_requests_are_answered_or_closed() {
     broker.connect().create("t", 1, &[]);
     for seed in 0..seeds {
         let mut random = fastrand::Rng::with_seed(seed);
-        let api = Api::ALL[random.usize(..Api::ALL.len())];
-        let mut body: Vec<u8> =
-            (0..random.u8(..12)).flat_map(|_| words[random.usize(..7)]).copied().collect();
+        let (key, version) = served[random.usize(..served.len())];
+        let mut body: Vec<u8> = (0..random.u8(..12))
+            .flat_map(|_| words[random.usize(..words.len())])
+            .copied()
+            .collect();
         body.extend((0..random.u8(..3)).map(|_| random.u8(..)).chain([0; 40]));
-        let request = frame(api as i16, random.i16(api.versions()), &body);
+        let request = frame(key, version, &body);
         let mut client = broker.connect();
         // The end of the stream cuts short a long poll or a join.
         client

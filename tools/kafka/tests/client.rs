@@ -5,6 +5,8 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use bytes::Bytes;
+use kafka_protocol::messages::{RequestHeader, ResponseHeader};
+use kafka_protocol::protocol::{self as oracle, Decodable, Encodable, HeaderVersion};
 use palisade_kafka::protocol::{
     ConfigValue, CreatableTopic, CreateTopicsRequest, CreatedTopic, ErrorCode, FetchPartition,
     FetchRequest, FetchTopic, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
@@ -34,7 +36,7 @@ impl<S: Read + Write> Client<S> {
         Client { stream, sent: 0, received: 0 }
     }
 
-    /// Sends a request in the newest version.
+    /// Sends a request in the newest version of release 0.2.0.
     pub(crate) fn send<R: Request>(&mut self, request: &R) {
         self.sent += 1;
         let frame = encode_request(request, *R::API.versions().end(), self.sent);
@@ -71,6 +73,21 @@ impl<S: Read + Write> Client<S> {
         self.receive::<R>()
     }
 
+    /// Sends a message of the `kafka-protocol` crate, which has the current versions.
+    pub(crate) fn call_in<R: oracle::Request>(&mut self, version: i16, request: &R) -> R::Response {
+        let mut header =
+            RequestHeader::default().with_request_api_key(R::KEY).with_request_api_version(version);
+        header.unknown_tagged_fields.insert(99, "skipped".into());
+        let mut frame = Vec::new();
+        header.encode(&mut frame, R::header_version(version)).unwrap();
+        request.encode(&mut frame, version).unwrap();
+        let length = u32::try_from(frame.len()).unwrap().to_be_bytes();
+        self.stream.write_all(&[&length[..], &frame].concat()).unwrap();
+        let mut frame = self.receive_frame().unwrap();
+        ResponseHeader::decode(&mut frame, R::Response::header_version(version)).unwrap();
+        R::Response::decode(&mut frame, version).unwrap()
+    }
+
     /// Repeats a call while a partition or a coordinator is still starting.
     #[expect(clippy::disallowed_methods, reason = "the broker is another process")]
     pub(crate) fn until<T>(
@@ -84,6 +101,12 @@ impl<S: Read + Write> Client<S> {
             }
         }
         panic!("the broker does not become ready");
+    }
+
+    pub(crate) fn wait_until(&mut self, is_done: impl Fn(&mut Client<S>) -> bool) {
+        self.until(|it| {
+            (if is_done(it) { ErrorCode::NONE } else { ErrorCode::NOT_COORDINATOR }, ())
+        });
     }
 
     pub(crate) fn try_create(&mut self, topic: CreatableTopic) -> CreatedTopic {

@@ -7,6 +7,8 @@ mod admin;
 mod bad_input;
 mod broker;
 mod client;
+mod current;
+mod expiry;
 mod fetch_sessions;
 mod groups;
 #[path = "../../tests/security/pki.rs"]

@@ -61,7 +61,9 @@ fn batch_is_served_as_it_arrived_from_any_of_its_offsets() {
 
     let response = client.call(&fetch("t", &[4], 10));
     assert_eq!(batches(&response), [[2]]);
-    assert_eq!(response.responses[0].partitions[0].records.0[0][8..], sent[8..]);
+    // The broker sets the leader epoch, which is 256 in the first term.
+    let served = [&sent[8..12], &256_i32.to_be_bytes(), &sent[16..]].concat();
+    assert_eq!(response.responses[0].partitions[0].records.0[0][8..], served);
 }
 
 #[test]

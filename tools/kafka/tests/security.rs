@@ -4,6 +4,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
+use kafka_protocol::messages as m;
 use palisade_kafka::protocol::{self as p, ErrorCode, Request, encode_request};
 use palisade_process::certificates::Holder;
 use palisade_sidecar::admin::{AdminAnswer, AdminClient, UserRequest};
@@ -13,6 +14,7 @@ use serde_json::json;
 
 use crate::broker::Broker;
 use crate::client::{Client, base_offsets, batch, creatable, fetch, produce};
+use crate::current::join;
 use crate::pki::Pki;
 
 type TlsClient = Client<StreamOwned<ClientConnection, TcpStream>>;
@@ -212,5 +214,49 @@ fn rights_on_topics_and_groups_follow_the_prefixes() {
     reader.until(|reader| match refuses(reader, &fetch("mine", &[0], 99), TOPIC) {
         true => (ErrorCode::NONE, ()),
         false => (ErrorCode::LEADER_NOT_AVAILABLE, ()),
+    });
+}
+
+#[test]
+fn patterns_offsets_and_cluster_apis_follow_the_rights() {
+    let secured = Secured::start();
+    let mut reader = secured.user("reader", json!({ "consume": ["mine"] }));
+    let mut writer = secured.user("writer", json!({ "produce": ["mine"] }));
+
+    assert_eq!(join(&mut reader, "m", ".*"), (ErrorCode::NONE, 8));
+    assert_eq!(join(&mut writer, "m", ".*").0, GROUP);
+    let describe =
+        m::ConsumerGroupDescribeRequest::default().with_group_ids(vec![m::GroupId("g".into())]);
+    assert_eq!(writer.call_in(1, &describe).groups[0].error_code, GROUP.0);
+    let topics = vec![with!(OffsetFetchTopic { name: "mine", partition_indexes: [0] })];
+    assert!(refuses(&mut writer, &with!(OffsetFetchRequest { topics: topics }), TOPIC));
+    assert!(refuses(&mut writer, &p::OffsetFetchRequest::default(), GROUP));
+    let codes = [
+        reader.call_in(2, &m::ElectLeadersRequest::default()).error_code,
+        reader.call_in(1, &m::AlterPartitionReassignmentsRequest::default()).error_code,
+        reader.call_in(0, &m::ListPartitionReassignmentsRequest::default()).error_code,
+        reader.call_in(3, &m::DescribeLogDirsRequest::default()).error_code,
+        reader.call_in(2, &m::DescribeQuorumRequest::default()).error_code,
+    ];
+    assert_eq!(codes.map(ErrorCode), [ErrorCode::CLUSTER_AUTHORIZATION_FAILED; 5]);
+}
+
+#[test]
+fn further_listener_requires_tls_and_doctor_reports_its_expired_certificate() {
+    let (pki, address) = (Pki::new(), palisade_cluster::free_address().unwrap().to_string());
+    pki.issue(Holder::Member("local", &[]));
+    pki.issue(Holder::User("public"));
+    let (mut flags, stem) = (pki.flags("local"), pki.path("public-expired"));
+    flags.push(format!("--kafka-listener=outside={address},cert={stem}.pem,key={stem}.key"));
+
+    let broker = Broker::start(&flags.iter().map(String::as_str).collect::<Vec<_>>());
+
+    assert!(is_closed_on(Client::connect(&address).stream));
+    let admin =
+        AdminClient::with_credentials(vec![broker.admin.clone()], pki.credentials(Some("local")));
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    broker.connect().wait_until(|_| {
+        let findings = runtime.block_on(admin.doctor(Duration::from_mins(1))).unwrap();
+        findings.iter().any(|finding| finding.code == "kafka_listener_certificate")
     });
 }

@@ -7,17 +7,16 @@ use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use anyhow::Context;
-use palisade_cli::ProduceArgs;
+use palisade_cli::{Partitioner, ProduceArgs};
 use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::Clock;
 use palisade_raw_ring::stopwatch::Stopwatch;
-use palisade_sidecar::client::{
-    Compression, Record, RecordBatch, RecordBatchBuilder, WallTime, partition_of,
-};
+use palisade_sidecar::client::{Compression, Record, RecordBatch, RecordBatchBuilder, WallTime};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::sync::mpsc::Sender;
 
 use super::framing::Framing;
+use super::partitioner::partition_of;
 
 /// A batch is sent once it reaches this size, even if it has fewer than `--batch` records.
 const BATCH_BYTES_TARGET: usize = 256 << 10;
@@ -40,6 +39,7 @@ pub(super) struct Batcher {
     /// `None` if the same input must produce the same batches, however slowly it arrives.
     linger: Option<Duration>,
     key_separator: Option<Vec<u8>>,
+    partitioner: Partitioner,
     headers: Vec<(String, String)>,
     compression: Compression,
 }
@@ -49,6 +49,7 @@ impl Batcher {
         Batcher {
             framing: Framing::of(args.framed),
             records_max: args.batch,
+            partitioner: args.partitioner,
             linger: args.producer.is_none().then_some(args.linger),
             key_separator: args.key_separator.clone().map(String::into_bytes),
             headers: args.header.iter().cloned().chain(args.delay.map(delay_header)).collect(),
@@ -141,7 +142,8 @@ impl<'a> OpenBatches<'a> {
 
     fn push(&mut self, record: &Record<'_>) -> anyhow::Result<()> {
         let partitions = u32::try_from(self.writers.len())?;
-        let choose = |turn| record.key().map_or(turn, |key| partition_of(key, partitions) as usize);
+        let hashed = record.key().map(|key| partition_of(self.rules.partitioner, key, partitions));
+        let choose = |turn| hashed.map_or(turn, |index| index as usize);
         let mut index = choose(self.turn);
         if self.try_push(index, record).is_err() {
             // The record may fit into an empty batch.

@@ -4,6 +4,7 @@ mod batcher;
 mod consume;
 mod framing;
 mod group;
+mod partitioner;
 mod positions;
 mod produce;
 mod queue;
@@ -13,9 +14,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use palisade_sidecar::admin::{AdminClient, AdminError};
-use palisade_sidecar::client::{
-    ClientError, DataClient, DataClientConfig, DataError, partition_of,
-};
+use palisade_sidecar::client::{ClientError, DataClient, DataClientConfig, DataError};
 use palisade_sidecar::wire::hello::HelloRefusal;
 use tokio::time::{Instant, sleep};
 
@@ -145,7 +144,7 @@ async fn partitions_to_produce_to(
         ))),
     };
     Ok(match &args.key {
-        Some(key) => vec![partition_of(key.as_bytes(), used)],
+        Some(key) => vec![partitioner::partition_of(args.partitioner, key.as_bytes(), used)],
         None => (0..used).collect(),
     })
 }

@@ -153,6 +153,14 @@ impl<'a> Batch<'a> {
         prefix
     }
 
+    /// Like [`prefix_at`](Self::prefix_at), with the epoch of the leader that appended the batch.
+    #[must_use]
+    pub fn prefix_in_epoch(&self, base_offset: u64, leader_epoch: i32) -> [u8; REWRITTEN_BYTES] {
+        let mut prefix = self.prefix_at(base_offset);
+        prefix[LENGTH_END..].copy_from_slice(&leader_epoch.to_be_bytes());
+        prefix
+    }
+
     fn field<const N: usize>(&self, at: usize) -> [u8; N] {
         *self.bytes[at..].first_chunk().expect("the header is complete")
     }

@@ -12,14 +12,16 @@ use palisade_sidecar::admin::{
 use tokio::time::sleep;
 
 use crate::cluster::Cluster;
-use crate::protocol::{ErrorCode, Failure};
+use crate::wire::{ErrorCode, Failure};
 
 /// How long a change may take. Without a majority, it is refused at once.
-const DEADLINE: Duration = Duration::from_secs(10);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(10);
 
 /// How long a response waits until this broker's routing table shows the change.
 pub(crate) const VISIBLE_WAIT: Duration = Duration::from_secs(3);
 
+/// The most changes that one request has in flight. The voters commit them together.
+pub(crate) const CHANGES_AT_ONCE: usize = 48;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Proposes a change.
@@ -33,7 +35,7 @@ pub(crate) async fn propose(
 }
 
 /// Creates or alters the topic `name` together with its labels.
-async fn configure(
+pub(crate) async fn configure(
     cluster: &Cluster,
     name: &str,
     request: &ConfigureRequest,
@@ -128,10 +130,10 @@ fn code_of(reason: &str) -> ErrorCode {
     }
 }
 
-fn unavailable(reason: impl ToString) -> Failure {
+pub(crate) fn unavailable(reason: impl ToString) -> Failure {
     ErrorCode::REQUEST_TIMED_OUT.because(reason)
 }
 
-fn unknown_topic(name: &str) -> Failure {
+pub(crate) fn unknown_topic(name: &str) -> Failure {
     ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.because(format!("there is no topic {name:?}"))
 }

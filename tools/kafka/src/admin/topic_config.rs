@@ -4,15 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use palisade_engine::{BATCH_BYTES_MAX, PartitionSettings, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 use palisade_sidecar::StreamRoute;
-use palisade_sidecar::admin::{AdminChange, ConfigureRequest, StreamHealth};
+use palisade_sidecar::admin::{AdminChange, ConfigureRequest, CreateStreamRequest, StreamHealth};
 use palisade_sidecar::types::Policy;
 
-use crate::protocol::{ErrorCode, Failure};
+use crate::wire::{ErrorCode, Failure};
 
 /// Each config that was set is stored as a label with this prefix. If the stream has a setting for
 /// it, that setting has the current value, and the label only tells it from a default.
 const LABEL_PREFIX: &str = "kafka.";
 const BATCH_BYTES_LABEL: &str = "kafka.max.message.bytes";
+const AHEAD_CONFIG: &str = "message.timestamp.after.max.ms";
+const AHEAD_LABEL: &str = "kafka.message.timestamp.after.max.ms";
 const TIMESTAMP_LABEL: &str = "kafka.message.timestamp.type";
 
 /// The largest batch. The engine's limit includes its own header.
@@ -28,7 +30,10 @@ const POLICIES: [(&str, Policy); 3] = [
 
 /// These tune parts of Kafka's storage that Palisade lacks. Tools set them routinely, so they are
 /// stored and reported, as is `compression.type`. They have no effect.
-const WITHOUT_EFFECT: [&str; 13] = [
+const WITHOUT_EFFECT: [&str; 17] = [
+    "compression.gzip.level",
+    "compression.lz4.level",
+    "compression.zstd.level",
     "delete.retention.ms",
     "file.delete.delay.ms",
     "flush.messages",
@@ -36,6 +41,7 @@ const WITHOUT_EFFECT: [&str; 13] = [
     "index.interval.bytes",
     "max.compaction.lag.ms",
     "message.downconversion.enable",
+    "message.format.version",
     "min.cleanable.dirty.ratio",
     "min.compaction.lag.ms",
     "preallocate",
@@ -44,12 +50,28 @@ const WITHOUT_EFFECT: [&str; 13] = [
     "segment.ms",
 ];
 
+/// These turn on features that Palisade lacks, so only Kafka's default is accepted.
+const ONLY_DEFAULT: &[(&str, &str)] = &[
+    ("errors.deadletterqueue.group.enable", "false"),
+    ("follower.replication.throttled.replicas", ""),
+    ("leader.replication.throttled.replicas", ""),
+    ("local.retention.bytes", "-2"),
+    ("local.retention.ms", "-2"),
+    ("max.decompressed.message.bytes", "2147483639"),
+    ("message.timestamp.before.max.ms", "9223372036854775807"),
+    ("message.timestamp.difference.max.ms", "9223372036854775807"),
+    ("remote.copy.lag.bytes", "-1"),
+    ("remote.copy.lag.ms", "0"),
+    ("remote.log.copy.disable", "false"),
+    ("remote.log.delete.on.disable", "false"),
+    ("remote.storage.enable", "false"),
+];
 /// The configs whose range is narrower than in Kafka.
 const BOUNDED: [&str; 3] = ["max.message.bytes", "min.insync.replicas", "segment.bytes"];
 
 /// The configs of one topic. As in a stream, 0 means no limit or the default.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct TopicConfig {
+pub(crate) struct TopicConfig {
     pub(super) policy: Policy,
     pub(super) segment_bytes: u64,
     pub(super) retention_bytes: u64,
@@ -63,7 +85,7 @@ pub(super) struct TopicConfig {
 
 impl TopicConfig {
     /// Returns the defaults of a topic with this many replicas.
-    pub(super) fn new(replicas: u8) -> TopicConfig {
+    pub(crate) fn new(replicas: u8) -> TopicConfig {
         TopicConfig {
             policy: Policy::ServeSettled,
             segment_bytes: 0,
@@ -76,20 +98,20 @@ impl TopicConfig {
         }
     }
 
-    pub(super) fn defaults(&self) -> TopicConfig {
+    pub(crate) fn defaults(&self) -> TopicConfig {
         TopicConfig { has_minimum: self.has_minimum, ..TopicConfig::new(self.replicas) }
     }
 
-    pub(super) fn ack_quorum(&self) -> u8 {
+    pub(crate) fn ack_quorum(&self) -> u8 {
         self.min_in_sync.max(majority_of(self.replicas))
     }
 
     /// Both members of a pair acknowledge until one fails, as in Kafka.
-    pub(super) fn min_replicas(&self) -> Option<u8> {
+    pub(crate) fn min_replicas(&self) -> Option<u8> {
         Some(self.min_in_sync).filter(|min| *min < self.ack_quorum())
     }
 
-    pub(super) fn of(stream: &StreamHealth, route: &StreamRoute) -> TopicConfig {
+    pub(crate) fn of(stream: &StreamHealth, route: &StreamRoute) -> TopicConfig {
         let entry = &stream.entry;
 
         TopicConfig {
@@ -106,7 +128,7 @@ impl TopicConfig {
 
     /// Sets a config, or restores its default for `None`. A number that is out of range becomes the
     /// nearest one in range.
-    pub(super) fn set(&mut self, name: &str, value: Option<&str>) -> Result<(), Failure> {
+    pub(crate) fn set(&mut self, name: &str, value: Option<&str>) -> Result<(), Failure> {
         let invalid = |rule: &str| ErrorCode::INVALID_CONFIG.because(format!("{name}: {rule}"));
         let value = value.map(str::trim);
         let number = |least: i64| {
@@ -115,8 +137,11 @@ impl TopicConfig {
             value.map(|text| parse(text).ok_or_else(refuse)).transpose()
         };
         // Kafka has -1 for no limit, so its 0 becomes the smallest limit.
-        let limit =
-            || Ok(number(-1)?.and_then(|it| u64::try_from(it).ok()).map_or(0, |it| it.max(1)));
+        let limit = || {
+            Ok::<_, Failure>(
+                number(-1)?.and_then(|it| u64::try_from(it).ok()).map_or(0, |it| it.max(1)),
+            )
+        };
         let one_of = |allowed: &[&str], rule: &str| match value {
             Some(value) if !allowed.contains(&value) => Err(invalid(rule)),
             _ => Ok(()),
@@ -147,7 +172,7 @@ impl TopicConfig {
             "unclean.leader.election.enable" => {
                 one_of(&["false"], "only an operator can accept a loss of records")?;
             }
-            "max.message.bytes" => drop(number(0)?),
+            "max.message.bytes" | AHEAD_CONFIG => drop(number(0)?),
             "message.timestamp.type" => {
                 one_of(&["CreateTime", "LogAppendTime"], "expected CreateTime or LogAppendTime")?;
             }
@@ -155,8 +180,16 @@ impl TopicConfig {
                 let codecs = ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"];
                 one_of(&codecs, "expected producer, uncompressed or a codec")?;
             }
-            _ if !WITHOUT_EFFECT.contains(&name) => return Err(invalid("this is not supported")),
-            _ => {}
+            _ if WITHOUT_EFFECT.contains(&name) => {
+                if value.is_some_and(|value| !has_type_of(name, value)) {
+                    return Err(invalid("the value has the wrong type"));
+                }
+            }
+            _ => {
+                let known = ONLY_DEFAULT.iter().find(|it| it.0 == name);
+                let (_, default) = known.ok_or_else(|| invalid("this is not supported"))?;
+                one_of(&[default], &format!("only the default, {default:?}, is supported"))?;
+            }
         }
         let key = format!("{LABEL_PREFIX}{name}");
         match value {
@@ -168,12 +201,12 @@ impl TopicConfig {
     }
 
     /// Returns the value that a client has asked for, if the config was set.
-    pub(super) fn asked(&self, name: &str) -> Option<&String> {
+    pub(crate) fn asked(&self, name: &str) -> Option<&String> {
         self.labels.get(&format!("{LABEL_PREFIX}{name}"))
     }
 
     /// Fails if a config has another value than the client has asked for.
-    pub(super) fn check_in_force(&self, name: &str) -> Result<(), Failure> {
+    pub(crate) fn check_in_force(&self, name: &str) -> Result<(), Failure> {
         let Some(asked) = self.asked(name).filter(|_| BOUNDED.contains(&name)) else {
             return Ok(());
         };
@@ -186,18 +219,33 @@ impl TopicConfig {
     }
 
     /// Returns the names of all supported configs.
-    pub(super) fn names(&self) -> BTreeSet<&str> {
-        self.values().into_keys().chain(WITHOUT_EFFECT).collect()
+    pub(crate) fn names(&self) -> BTreeSet<&str> {
+        let others = ONLY_DEFAULT.iter().map(|it| it.0).chain(WITHOUT_EFFECT).chain([AHEAD_CONFIG]);
+        self.values().into_keys().chain(others).collect()
     }
 
-    /// Returns the labels of a new topic.
-    pub(super) fn into_labels(self) -> BTreeMap<String, Option<String>> {
-        self.labels.into_iter().map(|(key, value)| (key, Some(value))).collect()
+    /// Returns the request that creates a topic with these configs.
+    pub(crate) fn creation(&self, topic: &str, partitions: u32) -> ConfigureRequest {
+        let mut request = ConfigureRequest::new(AdminChange::CreateStream(CreateStreamRequest {
+            name: topic.to_owned(),
+            partitions,
+            replicas: self.replicas,
+            ack_quorum: Some(self.ack_quorum()),
+            policy: self.policy,
+            segment_bytes: self.segment_bytes,
+            retention_bytes: self.retention_bytes,
+            retention_ms: self.retention_ms,
+            ..Default::default()
+        }));
+        request.min_replicas = self.min_replicas();
+        request.labels =
+            self.labels.iter().map(|(key, it)| (key.clone(), Some(it.clone()))).collect();
+        request
     }
 
     /// Returns the request that stores exactly the configs in `names`. It does not depend on their
     /// previous values, which another client may be changing.
-    pub(super) fn alteration(&self, topic: &str, names: &BTreeSet<&str>) -> ConfigureRequest {
+    pub(crate) fn alteration(&self, topic: &str, names: &BTreeSet<&str>) -> ConfigureRequest {
         let mut request = ConfigureRequest::new(AdminChange::AlterStream {
             name: topic.to_owned(),
             expected_version: None,
@@ -216,7 +264,7 @@ impl TopicConfig {
     }
 
     /// Returns the value of each config that has an effect or was set.
-    pub(super) fn values(&self) -> BTreeMap<&str, String> {
+    pub(crate) fn values(&self) -> BTreeMap<&str, String> {
         let limit = |limit: u64| if limit == 0 { "-1".to_owned() } else { limit.to_string() };
         let segment_bytes = match self.segment_bytes {
             0 => PartitionSettings::default().segment_bytes,
@@ -242,6 +290,17 @@ impl TopicConfig {
     }
 }
 
+/// Checks the value of a config without effect.
+fn has_type_of(name: &str, value: &str) -> bool {
+    match name {
+        "message.downconversion.enable" | "preallocate" => {
+            value.to_lowercase().parse::<bool>().is_ok()
+        }
+        "message.format.version" => true,
+        _ => value.parse::<f64>().is_ok(),
+    }
+}
+
 /// Returns the labels of a stream that hold its Kafka configs.
 fn own_labels(stream: &StreamRoute) -> BTreeMap<String, String> {
     stream.labels.clone().into_iter().filter(|(key, _)| key.starts_with(LABEL_PREFIX)).collect()
@@ -260,6 +319,8 @@ fn batch_bytes_max(label: Option<&String>) -> usize {
 pub(crate) struct ProduceRules {
     pub(crate) batch_bytes_max: usize,
     pub(crate) sets_append_time: bool,
+    /// How far a record's timestamp may be ahead of the cluster's time.
+    pub(crate) ahead_ms_max: Option<i64>,
 }
 
 impl ProduceRules {
@@ -268,6 +329,7 @@ impl ProduceRules {
         ProduceRules {
             batch_bytes_max: batch_bytes_max(label(BATCH_BYTES_LABEL)),
             sets_append_time: label(TIMESTAMP_LABEL).is_some_and(|it| it == "LogAppendTime"),
+            ahead_ms_max: label(AHEAD_LABEL).and_then(|it| it.parse().ok()),
         }
     }
 }

@@ -1,15 +1,17 @@
 //! The cluster in Kafka's terms: a broker is a node with a Kafka port, a topic is a log stream, and
 //! a leader is an owner. All of it comes from the node's routing table.
 
-pub(crate) mod metadata;
+pub(crate) mod leader_epoch;
+pub(crate) mod listener;
 mod successors;
+pub(crate) mod topic_key;
 
 use std::net::SocketAddr;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use palisade_engine::id::{PartitionIndex, StreamId};
-use palisade_engine::{Engine, Epoch, Partition, PartitionId};
+use palisade_engine::{Engine, Epoch, Freshness, LogBounds, Partition, PartitionId};
 use palisade_sidecar::admin::{AdminAnswer, AdminClient, CreateStreamRequest};
 use palisade_sidecar::client::{DataClient, DataClientConfig};
 use palisade_sidecar::security::{Access, Credentials};
@@ -17,18 +19,34 @@ use palisade_sidecar::types::KAFKA_GROUPS_STREAM;
 use palisade_sidecar::{NodeAgent, NodeRoute, Routes, RoutingTable, StreamRoute};
 use tokio::time::{sleep, timeout};
 
+use self::listener::{Listener, ListenerConfig};
 use self::successors::Successors;
 use crate::broker::BrokerConfig;
-use crate::protocol::{ErrorCode, MetadataBroker};
-
-/// The label under which each node publishes the `host:port` of its Kafka port.
-pub(crate) const ADDRESS_LABEL: &str = "kafka.address";
+use crate::metrics::Metrics;
+use crate::stored::read_failed;
+use crate::wire::{ErrorCode, messages};
 
 /// The stream whose owners coordinate the consumer groups, and which stores their members.
 pub(crate) const COORDINATOR_STREAM: &str = KAFKA_GROUPS_STREAM;
 
 /// How long the broker's own client retries a call to another node.
 const CLIENT_DEADLINE: Duration = Duration::from_secs(4);
+
+/// The most partitions whose leadership one request confirms at a time.
+pub(crate) const CONFIRMATIONS_MAX: usize = 1_024;
+
+messages! {
+    Endpoint {
+        node_id: i32, or -1;
+        host: String;
+        port: i32, or -1;
+        rack: Option<String>, in 1..;
+    }
+    Leader {
+        leader_id: i32, or -1;
+        leader_epoch: i32, or -1;
+    }
+}
 
 /// What all parts of the broker share. Any thread may use it.
 #[derive(Debug)]
@@ -41,15 +59,20 @@ pub(crate) struct Cluster {
     /// A client of this node's admin API, which forwards changes to the metadata leader.
     pub(crate) admin: AdminClient,
     pub(crate) access: Access,
+    pub(crate) listeners: Vec<Arc<Listener>>,
+    pub(crate) metrics: Arc<Metrics>,
     data_address: SocketAddr,
-    address: OnceLock<String>,
     routes: Routes,
     successors: Successors,
 }
 
 impl Cluster {
     /// Waits for the node's engine and its first routing table. Returns `None` if the node stops.
-    pub(crate) async fn join(node: &NodeAgent, config: BrokerConfig) -> Option<Cluster> {
+    pub(crate) async fn join(
+        node: &NodeAgent,
+        config: BrokerConfig,
+        metrics: Arc<Metrics>,
+    ) -> Option<Cluster> {
         let (mut routes, name) = (node.routes(), node.status().name);
         let own = |table: &RoutingTable| table.nodes().find(|it| it.name == name).map(|it| it.id);
         let id = own(&*routes.wait_for(|table| own(table).is_some()).await?)?;
@@ -61,6 +84,12 @@ impl Cluster {
         };
         let access = node.access();
         let credentials = access.security().credentials();
+        let first = ListenerConfig {
+            advertise: config.advertise.clone(),
+            ..ListenerConfig::new("", config.listen)
+        };
+        let listeners = [first].into_iter().chain(config.listeners.clone());
+        let listeners = listeners.map(|config| Arc::new(Listener::new(config))).collect();
         Some(Cluster {
             config,
             node: node.clone(),
@@ -73,25 +102,11 @@ impl Cluster {
             ),
             access,
             data_address,
-            address: OnceLock::new(),
+            listeners,
+            metrics,
             routes,
             successors: Successors::new(data_client(data_address, credentials)),
         })
-    }
-
-    /// Derives the advertised address from the one that the Kafka port has bound.
-    pub(crate) fn set_bound_address(&self, bound: SocketAddr) {
-        self.address.get_or_init(|| match &self.config.advertise {
-            Some(address) if address.ends_with(":0") => {
-                format!("{}{}", &address[..address.len() - 1], bound.port())
-            }
-            Some(address) => address.clone(),
-            None => bound.to_string(),
-        });
-    }
-
-    pub(crate) fn address(&self) -> &str {
-        self.address.get().expect("the port is bound before anything is served")
     }
 
     pub(crate) fn new_data_client(&self) -> DataClient {
@@ -101,6 +116,11 @@ impl Cluster {
     /// Returns the time of a monotonic clock.
     pub(crate) fn now(&self) -> Duration {
         self.engine.clock().now().boottime
+    }
+
+    /// Returns the cluster's time since 1970.
+    pub(crate) fn wall(&self) -> Duration {
+        Duration::from_micros(self.engine.clock().wall().0)
     }
 
     pub(crate) fn table(&self) -> Arc<RoutingTable> {
@@ -117,22 +137,24 @@ impl Cluster {
         found.ok().flatten().unwrap_or_else(|| self.table())
     }
 
-    /// Returns a node as a broker, if it is live and has a Kafka port.
-    pub(crate) fn broker(&self, node: &NodeRoute) -> Option<MetadataBroker> {
+    pub(crate) fn is_live(&self, node: &NodeRoute) -> bool {
+        node.id == self.id || !node.is_gone || self.successors.includes(node.id)
+    }
+
+    /// Returns the address of a node's listener, if the node is live and has such a listener.
+    pub(crate) fn broker(&self, node: &NodeRoute, listener: &Listener) -> Option<Endpoint> {
+        self.endpoint(node, listener).filter(|_| self.is_live(node))
+    }
+
+    /// Like [`broker`](Self::broker), also for a node that is gone.
+    pub(crate) fn endpoint(&self, node: &NodeRoute, listener: &Listener) -> Option<Endpoint> {
         let address = match node.id == self.id {
-            true => self.address(),
-            false => node
-                .labels
-                .get(ADDRESS_LABEL)
-                .filter(|_| !node.is_gone || self.successors.includes(node.id))?,
+            true => &listener.advertised(),
+            false => node.labels.get(&listener.label)?,
         };
-        let (host, port) = address.rsplit_once(':')?;
-        Some(MetadataBroker {
-            node_id: node.id.cast_signed(),
-            host: host.trim_matches(['[', ']']).to_owned(),
-            port: port.parse().ok()?,
-            rack: Some(node.rack.clone()).filter(|rack| !rack.is_empty()),
-        })
+        let (host, port) = split_address(address)?;
+        let rack = Some(node.rack.clone()).filter(|rack| !rack.is_empty());
+        Some(Endpoint { node_id: node.id.cast_signed(), host, port: port.into(), rack })
     }
 
     /// The replication factor of a topic that names none. Brokers that are down count too, unless
@@ -170,9 +192,32 @@ impl Cluster {
         }
     }
 
-    /// Returns the id of the node that owns a partition, as far as this broker knows.
-    pub(crate) fn leader(&self, stream: &StreamRoute, index: u32) -> Option<u32> {
-        self.successors.of(stream, index).or(stream.partitions.get(index as usize)?.owner)
+    /// Returns the newest owner of a partition that this broker knows of, with that owner's epoch.
+    pub(crate) fn leader(&self, stream: &StreamRoute, index: u32) -> Option<Leader> {
+        let route = stream.partitions.get(index as usize)?;
+        let routed = route.owner.map(|owner| (route.epoch, owner));
+        // A grant can arrive before the table that shows it.
+        let own = self.served(Some(stream), index.cast_signed()).ok();
+        let own = own.map(|(_, epoch)| (epoch.packed(), self.id)).filter(|it| it.0 > route.epoch);
+        let (epoch, id) = routed.max(own).max(self.successors.of(stream, index))?;
+        Some(Leader {
+            leader_id: id.cast_signed(),
+            leader_epoch: leader_epoch::of(Epoch::from_packed(epoch)),
+        })
+    }
+
+    /// Like [`served`](Self::served), for a client that knows the leader epoch `asked`. It confirms
+    /// that this broker still leads, so that its log has every acknowledged record.
+    pub(crate) async fn confirmed(
+        &self,
+        topic: Option<&StreamRoute>,
+        index: i32,
+        asked: i32,
+    ) -> Result<(Partition, Epoch, LogBounds), ErrorCode> {
+        let (partition, epoch) = self.served(topic, index)?;
+        leader_epoch::check(asked, epoch)?;
+        let bounds = confirm(&partition, epoch, asked).await?;
+        Ok((partition, epoch, bounds))
     }
 
     /// Returns a partition of a topic with its epoch, if this broker is its leader.
@@ -189,6 +234,24 @@ impl Cluster {
     }
 }
 
+/// Confirms that the owner in `epoch` still leads. That also serves a client that has `asked` for a
+/// higher epoch, because the majority may have been lost before that epoch's grant arrived.
+pub(crate) async fn confirm(
+    partition: &Partition,
+    epoch: Epoch,
+    asked: i32,
+) -> Result<LogBounds, ErrorCode> {
+    match partition.bounds(Freshness::Latest).await {
+        Err(_) if asked > leader_epoch::of(epoch) => Err(ErrorCode::UNKNOWN_LEADER_EPOCH),
+        bounds => bounds.map_err(read_failed),
+    }
+}
+
+pub(crate) fn split_address(address: &str) -> Option<(String, u16)> {
+    let (host, port) = address.rsplit_once(':')?;
+    Some((host.trim_matches(['[', ']']).to_owned(), port.parse().ok()?))
+}
+
 fn data_client(own: SocketAddr, credentials: Credentials) -> DataClient {
     let config = DataClientConfig::new(vec![own.to_string()]);
     let config = DataClientConfig { name: "kafka".into(), deadline: CLIENT_DEADLINE, ..config };
@@ -202,6 +265,10 @@ pub(crate) fn is_topic(stream: &StreamRoute) -> bool {
 
 pub(crate) fn topic<'a>(table: &'a RoutingTable, name: &str) -> Option<&'a StreamRoute> {
     table.stream(name).filter(|stream| is_topic(stream))
+}
+
+pub(crate) fn topic_by_id(table: &RoutingTable, id: u128) -> Option<&StreamRoute> {
+    table.stream_by_id(id).filter(|stream| is_topic(stream))
 }
 
 /// Checks that a topic and its partition exist.

@@ -27,9 +27,10 @@ impl Successors {
         Successors { client, found: Mutex::default() }
     }
 
-    pub(super) fn of(&self, stream: &StreamRoute, index: u32) -> Option<u32> {
+    /// Returns the epoch and the node of a successor.
+    pub(super) fn of(&self, stream: &StreamRoute, index: u32) -> Option<(u64, u32)> {
         let (epoch, node) = *self.found().get(&(stream.id, index))?;
-        (epoch > stream.partitions.get(index as usize)?.epoch).then_some(node)
+        (epoch > stream.partitions.get(index as usize)?.epoch).then_some((epoch, node))
     }
 
     /// Returns whether a node has taken over any partition. It then runs, even if it was once

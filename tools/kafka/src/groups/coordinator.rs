@@ -14,17 +14,16 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
-use super::group::Group;
+use super::group::{Group, Summary};
 use super::name::GroupName;
-use super::store::Store;
+use super::table::GroupTable;
+use super::usage::Usage;
 use crate::cluster::{COORDINATOR_STREAM, Cluster};
-use crate::protocol::{ErrorCode, ListedGroup};
+use crate::wire::ErrorCode;
 
 /// The partitions of the coordinators' stream. Adding more does not move any group.
-pub(super) const PARTITIONS: u32 = 8;
+pub(crate) const PARTITIONS: u32 = 8;
 
-/// The most groups in one partition.
-const GROUPS_MAX: usize = 20_000;
 const CALLS_QUEUED_MAX: usize = 1_024;
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 const TICK: Duration = Duration::from_millis(100);
@@ -33,13 +32,14 @@ type Work = Box<dyn FnOnce(&mut Group, Duration, CommitOrder) + Send>;
 
 enum Call {
     Group(GroupName, Work),
-    List(oneshot::Sender<Vec<ListedGroup>>),
+    List(oneshot::Sender<Vec<(String, Summary)>>),
+    Due(oneshot::Sender<Vec<(GroupName, Usage)>>),
 }
 
 type Inboxes = BTreeMap<u32, mpsc::Sender<Call>>;
 
 #[derive(Debug, Default)]
-pub(super) struct Coordinators(Mutex<Inboxes>);
+pub(crate) struct Coordinators(Mutex<Inboxes>);
 
 impl Coordinators {
     /// Runs `work` on a group, and returns once its changes are stored.
@@ -52,7 +52,7 @@ impl Coordinators {
     }
 
     /// Like [`call`](Self::call), and also returns the call's place among all calls on the group.
-    pub(super) async fn call_in_order<T: Send + 'static>(
+    pub(crate) async fn call_in_order<T: Send + 'static>(
         &self,
         name: &GroupName,
         work: impl FnOnce(&mut Group, Duration) -> Result<T, ErrorCode> + Send + 'static,
@@ -60,7 +60,7 @@ impl Coordinators {
         let call = |sender| {
             let work = move |group: &mut Group, now, order| {
                 let result = work(group, now).map(|it| (it, order));
-                group.effects.respond(Some(sender), result);
+                group.respond(sender, result);
             };
             Call::Group(name.clone(), Box::new(work))
         };
@@ -71,8 +71,12 @@ impl Coordinators {
         self.inboxes().keys().copied().collect()
     }
 
-    pub(super) async fn list(&self, partition: u32) -> Result<Vec<ListedGroup>, ErrorCode> {
+    pub(super) async fn list(&self, partition: u32) -> Result<Vec<(String, Summary)>, ErrorCode> {
         self.send(partition, Call::List).await
+    }
+
+    pub(super) async fn due(&self, partition: u32) -> Result<Vec<(GroupName, Usage)>, ErrorCode> {
+        self.send(partition, Call::Due).await
     }
 
     async fn send<T>(
@@ -188,52 +192,26 @@ async fn serve(
     report: &FailureReport<'_>,
     calls: &mut mpsc::Receiver<Call>,
 ) -> Result<(), StateError> {
-    let (mut store, stored) = Store::open(partition.clone()).await?;
+    let mut groups = GroupTable::open(cluster, partition.clone()).await?;
     report.withdraw();
-    let group = |stored| Group::new(stored, cluster.config.initial_rebalance_delay, cluster.now());
-    let mut groups: BTreeMap<_, _> =
-        stored.into_iter().map(|(name, it)| (name, group(Some(it)))).collect();
     let mut order = first_order(partition, epoch, cluster.now());
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let call = tokio::select! {
             call = calls.recv() => call,
-            _ = ticks.tick(), if !groups.is_empty() => {
-                let now = cluster.now();
-                for (name, group) in &mut groups {
-                    group.tick(now);
-                    apply_effects(&mut store, name, group).await?;
-                }
-                groups.retain(|_, group| group.exists());
+            _ = ticks.tick(), if groups.has_timeouts() => {
+                groups.tick().await?;
                 continue;
             }
         };
         match call {
             None => return Ok(()),
-            Some(Call::List(sender)) => {
-                let list = groups.iter().map(|(name, group): (&GroupName, _)| ListedGroup {
-                    group_id: name.id(),
-                    protocol_type: group.protocol_type().to_owned(),
-                    group_state: group.state_name().to_owned(),
-                });
-                drop(sender.send(list.collect()));
-            }
-            Some(Call::Group(name, _))
-                if groups.len() >= GROUPS_MAX && !groups.contains_key(&name) =>
-            {
-                tracing::warn!(
-                    ?name,
-                    "the coordinator refuses a group: it has {GROUPS_MAX} already"
-                );
-            }
+            Some(Call::List(sender)) => drop(sender.send(groups.list())),
+            Some(Call::Due(sender)) => drop(sender.send(groups.due())),
             Some(Call::Group(name, work)) => {
-                let mut called = groups.remove(&name).unwrap_or_else(|| group(None));
-                called.tick(cluster.now());
                 order.sequence += 1;
-                work(&mut called, cluster.now(), order);
-                apply_effects(&mut store, &name, &mut called).await?;
-                groups.extend(called.exists().then_some((name, called)));
+                groups.call(name, |group, now| work(group, now, order)).await?;
             }
         }
     }
@@ -244,17 +222,4 @@ async fn serve(
 fn first_order(partition: &Partition, epoch: Epoch, now: Duration) -> CommitOrder {
     let low = |it: u128| u64::try_from(it & u128::from(u64::MAX)).expect("it was masked");
     CommitOrder::new(low(partition.id().stream.0), epoch.packed(), low(now.as_nanos()))
-}
-
-async fn apply_effects(
-    store: &mut Store,
-    name: &GroupName,
-    group: &mut Group,
-) -> Result<(), StateError> {
-    let effects = std::mem::take(&mut group.effects);
-    if effects.must_store {
-        store.put(name, group.stored()).await?;
-    }
-    effects.responses.into_iter().for_each(|respond| respond());
-    Ok(())
 }

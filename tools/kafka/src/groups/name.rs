@@ -2,17 +2,17 @@
 
 use palisade_engine::id::StreamName;
 
-use crate::protocol::ErrorCode;
+use crate::wire::ErrorCode;
 
 /// Any other id than a valid name gets this prefix, and `_XX` for each of its unusual bytes.
 const ESCAPED_PREFIX: &str = "__x";
 
 /// The name under which a group is stored, and which `palisade group` shows.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) struct GroupName(String);
+pub(crate) struct GroupName(String);
 
 impl GroupName {
-    pub(super) fn of(id: &str) -> Result<GroupName, ErrorCode> {
+    pub(crate) fn of(id: &str) -> Result<GroupName, ErrorCode> {
         if StreamName::new(id).is_ok() && !id.starts_with(ESCAPED_PREFIX) {
             return Ok(GroupName(id.to_owned()));
         }
@@ -25,16 +25,16 @@ impl GroupName {
         fits.then_some(GroupName(name)).ok_or(ErrorCode::INVALID_GROUP_ID)
     }
 
-    pub(super) fn from_stored(name: String) -> GroupName {
+    pub(crate) fn from_stored(name: String) -> GroupName {
         GroupName(name)
     }
 
-    pub(super) fn as_str(&self) -> &str {
+    pub(crate) fn as_str(&self) -> &str {
         &self.0
     }
 
     /// Returns Kafka's group id.
-    pub(super) fn id(&self) -> String {
+    pub(crate) fn id(&self) -> String {
         let unescape = |escaped: &str| {
             let mut parts = escaped.split('_');
             let mut bytes = parts.next()?.as_bytes().to_vec();
@@ -49,7 +49,7 @@ impl GroupName {
 
     /// Returns the partition of the coordinators' stream whose owner coordinates this group. All
     /// brokers must agree on this, in every release.
-    pub(super) fn partition(&self, partitions: u32) -> u32 {
+    pub(crate) fn partition(&self, partitions: u32) -> u32 {
         crc32fast::hash(self.0.as_bytes()) % partitions
     }
 }

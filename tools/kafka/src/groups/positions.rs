@@ -13,29 +13,32 @@ use palisade_sidecar::{RoutingTable, StreamRoute};
 
 use super::name::GroupName;
 use crate::admin::VISIBLE_WAIT;
-use crate::cluster::{Cluster, is_topic, topic};
+use crate::cluster::{Cluster, is_topic, partition_of, topic};
 use crate::consumer_session::ConsumerSession;
-use crate::protocol::ErrorCode;
+use crate::wire::ErrorCode;
 
 /// The most topics that one request works on at a time.
-pub(super) const TOPICS_AT_ONCE: usize = 32;
+pub(crate) const TOPICS_AT_ONCE: usize = 32;
 
 /// The committed offsets of one group in one topic, by partition.
-pub(super) type Offsets = BTreeMap<u32, StoredOffset>;
+pub(crate) type Offsets = BTreeMap<u32, StoredOffset>;
+
+/// A partition, with its new offset, `None` to delete its offset, or the reason for no change.
+pub(crate) type Change = (i32, Result<Option<StoredOffset>, ErrorCode>);
 
 #[derive(Debug)]
-pub(super) struct Positions {
+pub(crate) struct Positions {
     cluster: Arc<Cluster>,
     /// A client, and the id of each stream that it was used for.
     client: Mutex<(DataClient, HashMap<String, u128>)>,
 }
 
-pub(super) fn has_storage(table: &RoutingTable, topic: &str) -> bool {
+pub(crate) fn has_storage(table: &RoutingTable, topic: &str) -> bool {
     table.stream(&format!("{topic}{GROUPS_SUFFIX}")).is_some()
 }
 
 impl Positions {
-    pub(super) fn new(cluster: Arc<Cluster>) -> Positions {
+    pub(crate) fn new(cluster: Arc<Cluster>) -> Positions {
         Positions { client: Mutex::new((cluster.new_data_client(), HashMap::new())), cluster }
     }
 
@@ -53,7 +56,7 @@ impl Positions {
     }
 
     /// Creates the storage of a topic's offsets, unless it exists. This needs the majority.
-    pub(super) async fn prepare(&self, topic: &StreamRoute) -> Result<(), ClientError> {
+    pub(crate) async fn prepare(&self, topic: &StreamRoute) -> Result<(), ClientError> {
         if !has_storage(&self.cluster.table(), &topic.name) {
             // The shared client must not learn an id that the table has never shown.
             GroupClient::new(self.cluster.new_data_client(), &topic.name).create_storage().await?;
@@ -62,11 +65,33 @@ impl Positions {
         Ok(())
     }
 
+    /// Stores those of a topic's changes that are valid, and returns the result of each.
+    pub(crate) async fn change(
+        &self,
+        group: &GroupName,
+        topic_name: &str,
+        changes: Vec<Change>,
+        order: CommitOrder,
+        member: Option<&ConsumerSession>,
+    ) -> Vec<(i32, ErrorCode)> {
+        let (table, mut valid, mut results) = (self.cluster.table(), Vec::new(), Vec::new());
+        let stream = topic(&table, topic_name);
+        for (index, change) in changes {
+            let found = partition_of(stream, index);
+            results.push((index, found.and_then(|(_, at)| change.map(|it| valid.push((at, it))))));
+        }
+        let stored = match stream.filter(|_| !valid.is_empty()) {
+            Some(stream) => self.store(group, stream, valid, order, member).await,
+            None => Ok(()),
+        };
+        results.into_iter().map(|(index, it)| (index, ErrorCode::of(&it.and(stored)))).collect()
+    }
+
     /// Sets offsets in one topic atomically. `None` deletes one.
     ///
     /// A `member` that may still count lost or deleted records is told that its generation has
     /// ended. It then joins again, and fetches the committed offsets.
-    pub(super) async fn store(
+    pub(crate) async fn store(
         &self,
         group: &GroupName,
         topic: &StreamRoute,
@@ -103,7 +128,7 @@ impl Positions {
     }
 
     /// Returns a group's offsets in those of the topics in which it has any.
-    pub(super) async fn load(
+    pub(crate) async fn load(
         &self,
         group: &GroupName,
         topics: Vec<String>,
@@ -112,7 +137,7 @@ impl Positions {
     }
 
     /// Like [`load`](Self::load), for a consumer that may resume at these offsets.
-    pub(super) async fn load_for(
+    pub(crate) async fn load_for(
         &self,
         consumer: Option<&ConsumerSession>,
         group: &GroupName,
@@ -132,14 +157,14 @@ impl Positions {
     }
 
     /// Returns the groups that have offsets in any topic.
-    pub(super) async fn groups(&self) -> Result<BTreeSet<GroupName>, ErrorCode> {
+    pub(crate) async fn groups(&self) -> Result<BTreeSet<GroupName>, ErrorCode> {
         let list = |client: GroupClient| async move { client.positions(None).await };
         let all = self.for_each(self.all_topics(), list).await?;
         Ok(all.into_values().flatten().map(|it| GroupName::from_stored(it.group)).collect())
     }
 
     /// Deletes a group's offsets in all topics, and returns whether it had any.
-    pub(super) async fn delete(&self, group: &GroupName) -> Result<bool, ErrorCode> {
+    pub(crate) async fn delete(&self, group: &GroupName) -> Result<bool, ErrorCode> {
         let delete = |client: GroupClient| async move {
             match client.delete(group.as_str()).await {
                 Err(ClientError::Data(DataError::UnknownGroup)) => Ok(false),
@@ -149,7 +174,7 @@ impl Positions {
         Ok(self.for_each(self.all_topics(), delete).await?.into_values().any(|had| had))
     }
 
-    pub(super) fn all_topics(&self) -> Vec<String> {
+    pub(crate) fn all_topics(&self) -> Vec<String> {
         let table = self.cluster.table();
         table.streams().filter(|stream| is_topic(stream)).map(|it| it.name.clone()).collect()
     }

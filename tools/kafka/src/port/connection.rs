@@ -16,13 +16,16 @@ use palisade_engine::io::transport::{Connection, TransportError};
 use palisade_sidecar::security::Caller;
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, SemaphorePermit, mpsc};
 
+use super::fetch::{FetchRequest, FetchResponse};
 use super::fetch_session::FetchSession;
-use super::produce::Writers;
+use super::login::{LoginError, SaslAuthenticateRequest, SaslHandshakeRequest};
+use super::produce::{ProduceRequest, Writers};
 use super::shard::{FetchedBytes, Shard};
 use super::{Arrival, fetch, handshake};
+use crate::api::{Peer, SERVED, api_versions};
+use crate::cluster::listener::Listener;
 use crate::consumer_session::ConsumerSession;
-use crate::protocol::{Api, DecodeError, Decoder, FetchResponse, RequestHeader};
-use crate::security::login::LoginError;
+use crate::wire::{API_VERSIONS_KEY, DecodeError, Decoder, Header, Reply};
 
 /// The largest request.
 const REQUEST_BYTES_MAX: usize = 32 << 20;
@@ -81,6 +84,7 @@ type Pending<'a> = LocalBoxFuture<'a, Result<Response<'a>, Closed>>;
 /// The state of a connection, which moves with it from shard to shard.
 pub(super) struct Session {
     caller: Caller,
+    listener: Arc<Listener>,
     writers: Writers,
     consumer: Arc<ConsumerSession>,
     fetches: Arc<Mutex<FetchSession>>,
@@ -94,16 +98,19 @@ impl Session {
     /// Authenticates the client of a new connection, and serves it.
     pub(super) async fn accept(
         shard: Rc<Shard>,
+        listener: Arc<Listener>,
         connection: impl Connection,
         slot: OwnedSemaphorePermit,
     ) {
-        let login = shard.until_stop(handshake::authenticate(&shard, connection.clone())).await;
+        let login =
+            shard.until_stop(handshake::authenticate(&shard, &listener, connection.clone())).await;
         match login.unwrap_or(Err(Closed::Ended)) {
             Ok((connection, caller, unread)) => {
                 let (writers, streak) = (Writers::default(), (ShardIndex(0), 0));
                 let consumer = Arc::new(ConsumerSession::new());
                 let session = Box::new(Session {
                     caller,
+                    listener,
                     writers,
                     consumer,
                     fetches: Arc::default(),
@@ -113,7 +120,7 @@ impl Session {
                 });
                 session.serve(shard, connection).await;
             }
-            Err(closed) => close(&connection, closed),
+            Err(closed) => close(&shard, &connection, closed),
         }
     }
 
@@ -130,7 +137,7 @@ impl Session {
                 );
             }
         };
-        close(&connection, closed);
+        close(&shard, &connection, closed);
     }
 
     /// Serves requests until the connection should move, and all of them are answered.
@@ -165,8 +172,8 @@ impl Session {
         while self.streak.0 == shard.index || self.streak.1 < MOVE_AFTER_REQUESTS {
             let mut turn = turns.acquire().await.or(Err(Closed::Ended))?;
             let (frame, budget) = read_frame(shard, &mut stream).await?;
-            let (header, body) = RequestHeader::split(frame)?;
-            if header.api() != Some(Api::Produce) {
+            let (header, body) = Header::split(frame, SERVED)?;
+            if !header.is::<ProduceRequest>() {
                 turn.merge(turns.acquire_many(IN_FLIGHT_MAX - 1).await.or(Err(Closed::Ended))?);
             }
             let pending = self.start(shard, connection, (header, body), turn, budget).await?;
@@ -181,64 +188,54 @@ impl Session {
         &mut self,
         shard: &'a Shard,
         connection: &impl Connection,
-        (header, mut body): (RequestHeader, Decoder),
+        (header, mut body): (Header, Decoder),
         turn: SemaphorePermit<'a>,
         budget: Option<SemaphorePermit<'a>>,
     ) -> Result<Pending<'a>, Closed> {
-        let respond = move |parts, fetched| {
+        let (cluster, listener) = (&shard.port.cluster, self.listener.clone());
+        let (key, version, started) = (header.key, header.version, cluster.now());
+        let respond = move |Reply { parts, first_error }, fetched| {
             drop(budget);
+            cluster.metrics.count_response(key, first_error, cluster.now().saturating_sub(started));
             Ok(Response { parts, _fetched: fetched, _turn: turn })
         };
-        let (key, version) = (header.api_key, header.api_version);
-        Ok(match header.api() {
-            Some(Api::Produce) => {
-                let produce = self.writers.start(shard, &self.caller, body.read()?, version).await;
-                self.note_shard(produce.only_shard());
-                Box::pin(async move {
-                    match produce.finish(shard).await.ok_or(Closed::ProduceFailed)? {
-                        Some(response) => respond(header.respond(&response), None),
-                        None => respond(Vec::new(), None),
-                    }
-                })
-            }
-            Some(Api::Fetch) => {
-                let (request, mut session) =
-                    (body.read()?, self.fetches.clone().lock_owned().await);
-                let begun = session.begin(&shard.port.cluster, &self.caller, &request);
-                self.note_shard(session.only_shard());
-                Box::pin(async move {
-                    if let Err(error_code) = begun {
-                        return respond(
-                            header.respond(&FetchResponse { error_code, ..Default::default() }),
-                            None,
-                        );
-                    }
-                    let (response, fetched) =
-                        fetch::fetch(shard, &mut session, &request, version).await;
-                    respond(header.respond(&response), Some(fetched))
-                })
-            }
-            _ if key == Api::ApiVersions as i16 => {
-                Box::pin(async move { respond(header.respond_with_versions(), None) })
-            }
-            Some(Api::SaslHandshake | Api::SaslAuthenticate) => {
-                return Err(LoginError::OutOfOrder.into());
-            }
-            Some(api) => {
-                let (control, consumer) = (shard.port.control.clone(), self.consumer.clone());
-                let peer = (connection.peer().ip(), self.caller.permissions());
-                Box::pin(async move {
-                    respond(
-                        control
-                            .answer(api, header, body, peer, consumer)
-                            .await
-                            .ok_or(Closed::Ended)??,
-                        None,
-                    )
-                })
-            }
-            None => return Err(Closed::Unsupported { key, version }),
-        })
+        if header.is::<ProduceRequest>() {
+            let produce = self.writers.start(shard, &self.caller, body.read()?, version).await;
+            self.note_shard(produce.only_shard());
+            Ok(Box::pin(async move {
+                let response =
+                    produce.finish(shard, &listener).await.ok_or(Closed::ProduceFailed)?;
+                respond(response.map(|it| header.respond(&it)).unwrap_or_default(), None)
+            }))
+        } else if header.is::<FetchRequest>() {
+            let (request, mut session) = (body.read()?, self.fetches.clone().lock_owned().await);
+            let begun = session.begin(cluster, &self.caller, &request, version);
+            self.note_shard(session.only_shard());
+            Ok(Box::pin(async move {
+                if let Err(error_code) = begun {
+                    let refusal = FetchResponse { error_code, ..Default::default() };
+                    return respond(header.respond(&refusal), None);
+                }
+                let (response, fetched) =
+                    fetch::fetch(shard, &mut session, &request, version, &listener).await;
+                respond(header.respond(&response), Some(fetched))
+            }))
+        } else if key == API_VERSIONS_KEY {
+            Ok(Box::pin(async move { respond(api_versions::answer(&header), None) }))
+        } else if header.is::<SaslHandshakeRequest>() || header.is::<SaslAuthenticateRequest>() {
+            Err(LoginError::OutOfOrder.into())
+        } else if header.api.is_some() {
+            let peer = Peer {
+                address: connection.peer().ip(),
+                permissions: self.caller.permissions(),
+                listener,
+                session: self.consumer.clone(),
+            };
+            let answering = shard.port.control.clone().answer(header, body, peer);
+            Ok(Box::pin(async move { respond(answering.await.ok_or(Closed::Ended)??, None) }))
+        } else {
+            Err(Closed::Unsupported { key, version })
+        }
     }
 
     fn note_shard(&mut self, shard: Option<ShardIndex>) {
@@ -250,7 +247,10 @@ impl Session {
     }
 }
 
-fn close(connection: &impl Connection, closed: Closed) {
+fn close(shard: &Shard, connection: &impl Connection, closed: Closed) {
+    if !matches!(closed, Closed::Ended | Closed::Transport(_) | Closed::Timeout) {
+        shard.port.cluster.metrics.count_rejected_connection();
+    }
     match closed {
         Closed::Ended => {}
         reason => tracing::info!(peer = %connection.peer(), %reason, "closed a connection"),

@@ -4,9 +4,76 @@ use std::time::Duration;
 
 use super::fetch_cursor::Room;
 use super::fetch_session::FetchSession;
+use super::leader_hints::LeaderHints;
 use super::shard::{FetchedBytes, Shard};
-use crate::cluster::millis;
-use crate::protocol::{FetchRequest, FetchResponse};
+use crate::cluster::listener::Listener;
+use crate::cluster::{Endpoint, Leader, millis};
+use crate::wire::{ErrorCode, Records, api, messages};
+
+api! {
+    Fetch = 1, versions 4..=17, flexible since 12;
+    FetchRequest => FetchResponse
+}
+
+messages! {
+    FetchRequest {
+        replica_id: i32, in ..=14, or -1;
+        max_wait_ms: i32;
+        min_bytes: i32;
+        max_bytes: i32;
+        isolation_level: i8;
+        session_id: i32, in 7..;
+        session_epoch: i32, in 7.., or -1;
+        topics: Vec<FetchTopic>;
+        forgotten_topics_data: Vec<ForgottenTopic>, in 7..;
+        rack_id: String, in 11..;
+    }
+    FetchTopic {
+        topic: String, in ..=12;
+        topic_id: u128, in 13..;
+        partitions: Vec<FetchPartition>;
+    }
+    FetchPartition {
+        partition: i32;
+        current_leader_epoch: i32, in 9.., or -1;
+        fetch_offset: i64;
+        last_fetched_epoch: i32, in 12.., or -1;
+        log_start_offset: i64, in 5.., or -1;
+        partition_max_bytes: i32;
+    }
+    ForgottenTopic {
+        topic: String, in ..=12;
+        topic_id: u128, in 13..;
+        partitions: Vec<i32>;
+    }
+    FetchResponse {
+        throttle_time_ms: i32;
+        error_code: ErrorCode, in 7..;
+        session_id: i32, in 7..;
+        responses: Vec<FetchedTopic>;
+        node_endpoints: Vec<Endpoint>, in 16.., tag 0;
+    }
+    FetchedTopic {
+        topic: String, in ..=12;
+        topic_id: u128, in 13..;
+        partitions: Vec<FetchedPartition>;
+    }
+    FetchedPartition {
+        partition_index: i32;
+        error_code: ErrorCode;
+        high_watermark: i64, or -1;
+        last_stable_offset: i64, or -1;
+        log_start_offset: i64, in 5.., or -1;
+        aborted_transactions: Vec<AbortedTransaction>;
+        preferred_read_replica: i32, in 11.., or -1;
+        records: Records;
+        current_leader: Leader, in 12.., tag 1;
+    }
+    AbortedTransaction {
+        producer_id: i64;
+        first_offset: i64;
+    }
+}
 
 /// The most bytes of batches in one response, unless the first batch alone is larger.
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
@@ -39,6 +106,7 @@ pub(super) async fn fetch<'a>(
     session: &mut FetchSession,
     request: &FetchRequest,
     version: i16,
+    listener: &Listener,
 ) -> (FetchResponse, FetchedBytes<'a>) {
     let (cluster, wait) = (&shard.port.cluster, millis(request.max_wait_ms).min(WAIT_MAX));
     let deadline = cluster.now() + wait;
@@ -73,5 +141,5 @@ pub(super) async fn fetch<'a>(
     if is_empty && session.has_failure() {
         shard.runtime.sleep(ERROR_DELAY.min(wait)).await;
     }
-    (session.finish(), room.bytes)
+    (session.finish(LeaderHints::new(cluster, listener)), room.bytes)
 }

@@ -1,17 +1,19 @@
 //! A consumer's position in one partition, and the batches that were read for it but not yet sent.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use palisade_engine::error::ReadError;
-use palisade_engine::{Epoch, Freshness, Offset, Partition, ReadAnswer, StoredBatch, Subscription};
+use palisade_engine::{Epoch, Offset, Partition, ReadAnswer, StoredBatch, Subscription};
 use palisade_kafka_records::{Batch, Compression, REWRITTEN_BYTES};
 
+use super::fetch::FetchedPartition;
 use super::shard::FetchedBytes;
-use crate::protocol::{ErrorCode, FetchedPartition, Records};
+use crate::cluster::topic_key::TopicKey;
+use crate::cluster::{confirm, leader_epoch};
 use crate::stored::{as_kafka, read_failed, served_at};
+use crate::wire::{ErrorCode, Records};
 
 /// A backlog holds at most about this many responses. The rest is read again later.
 const BACKLOG_RESPONSES_MAX: usize = 4;
@@ -38,11 +40,12 @@ pub(super) struct Room<'a> {
 }
 
 pub(super) struct Cursor {
-    pub(super) topic: Arc<str>,
+    pub(super) topic: TopicKey,
     pub(super) index: i32,
     token: usize,
     /// The client's last word on the offset and on the bytes in one response.
     pub(super) asked: (i64, usize),
+    asked_epoch: i32,
     served: Served,
     /// When this broker last proved that it leads the partition.
     confirmed_at: Option<Duration>,
@@ -56,12 +59,13 @@ pub(super) struct Cursor {
 }
 
 impl Cursor {
-    pub(super) fn new(topic: Arc<str>, index: i32, token: usize) -> Cursor {
+    pub(super) fn new(topic: TopicKey, index: i32, token: usize) -> Cursor {
         Cursor {
             topic,
             index,
             token,
             asked: (0, 0),
+            asked_epoch: leader_epoch::UNKNOWN,
             served: Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
             confirmed_at: None,
             next: Offset::ZERO,
@@ -70,6 +74,13 @@ impl Cursor {
             source: Source::Paused,
             parts: Vec::new(),
             parts_bytes: 0,
+        }
+    }
+
+    /// Notes the leader epoch that the client knows. Another one calls for a new confirmation.
+    pub(super) fn ask_in_epoch(&mut self, epoch: i32) {
+        if std::mem::replace(&mut self.asked_epoch, epoch) != epoch {
+            self.forget_partition();
         }
     }
 
@@ -108,12 +119,15 @@ impl Cursor {
     pub(super) fn seek(
         &mut self,
         subscription: &mut Subscription,
-        serve: impl FnOnce(&str, i32) -> Served,
+        serve: impl FnOnce(&TopicKey, i32) -> Served,
     ) {
         let from = u64::try_from(self.asked.0).map(Offset).or(Err(ErrorCode::OFFSET_OUT_OF_RANGE));
         let is_leading = self.is_leading();
         if !is_leading {
-            (self.served, self.confirmed_at) = (serve(&self.topic, self.index), None);
+            self.served = serve(&self.topic, self.index).and_then(|(partition, epoch)| {
+                leader_epoch::check(self.asked_epoch, epoch).map(|()| (partition, epoch))
+            });
+            self.confirmed_at = None;
         }
         if !is_leading || from != Ok(self.next) {
             self.pause(subscription);
@@ -167,6 +181,10 @@ impl Cursor {
                     self.backlog.push_back(batch);
                 }
             }
+            // The client must learn of a new epoch first, or it would not look for a truncation.
+            Err(_) if !self.is_leading() => {
+                self.source = Source::Failed(ErrorCode::NOT_LEADER_OR_FOLLOWER)
+            }
             Err(error) => {
                 // "Out of range" makes a consumer skip or repeat records. A leader that was
                 // replaced without knowing it must not say that, so it first asks the other
@@ -208,7 +226,8 @@ impl Cursor {
                 break;
             }
             // The batch gets a new prefix with its offset. Its records are not copied.
-            let prefix = parsed.prefix_at(served_at(stored, &parsed));
+            let epoch = leader_epoch::of(stored.epoch());
+            let prefix = parsed.prefix_in_epoch(served_at(stored, &parsed), epoch);
             self.parts.extend([Bytes::copy_from_slice(&prefix), batch.slice(REWRITTEN_BYTES..)]);
             room.bytes.add(batch.len());
             self.parts_bytes += batch.len();
@@ -221,13 +240,14 @@ impl Cursor {
 
     /// Returns the cursor's token if this broker turns out not to lead the partition.
     pub(super) async fn confirm(&mut self, now: Duration) -> Option<usize> {
-        let Err(error) = self.partition()?.bounds(Freshness::Latest).await else {
+        let (partition, epoch) = self.served.as_ref().ok()?;
+        let Err(code) = confirm(partition, *epoch, self.asked_epoch).await else {
             self.confirmed_at = Some(now);
             return None;
         };
         self.parts.clear();
         self.forget_partition();
-        self.drop_backlog(Source::Failed(read_failed(error)));
+        self.drop_backlog(Source::Failed(code));
         Some(self.token)
     }
 

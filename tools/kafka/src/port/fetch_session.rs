@@ -5,7 +5,6 @@
 //! The session ends with its connection, and the client then starts a new one.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
@@ -13,10 +12,12 @@ use palisade_engine::{Delivery, ShardIndex, Subscription};
 use palisade_sidecar::security::{Action, Caller};
 
 use super::connection::only_shard;
+use super::fetch::{FetchRequest, FetchResponse, FetchTopic, FetchedTopic};
 use super::fetch_cursor::{Cursor, Room};
-use crate::cluster::{Cluster, topic};
-use crate::offsets::CONFIRMATIONS_MAX;
-use crate::protocol::{ErrorCode, FetchRequest, FetchResponse, FetchTopic, FetchedTopic};
+use super::leader_hints::LeaderHints;
+use crate::cluster::topic_key::TopicKey;
+use crate::cluster::{CONFIRMATIONS_MAX, Cluster};
+use crate::wire::ErrorCode;
 
 /// The most partitions that a connection remembers, counting one more for each 64 bytes of topic
 /// names. Then it forgets them all.
@@ -26,10 +27,11 @@ const NAME_BYTES_PER_ENTRY: usize = 64;
 /// The epochs of a full request with a new session, and without any.
 const NEW_SESSION: i32 = 0;
 const NO_SESSION: i32 = -1;
+const TOPIC_IDS_SINCE: i16 = 13;
 
 struct Topic {
-    /// The id of its stream, if it exists, as of the last request.
-    access: Result<Option<u128>, ErrorCode>,
+    /// The id of its stream, as of the last request.
+    access: Result<u128, ErrorCode>,
     tokens: HashMap<i32, usize>,
 }
 
@@ -49,7 +51,8 @@ pub(super) struct FetchSession {
     request: u64,
     last_full_request: u64,
     pub(super) subscription: Subscription,
-    topics: HashMap<Arc<str>, Topic>,
+    topics: HashMap<TopicKey, Topic>,
+    uses_topic_ids: bool,
     name_bytes: usize,
     /// Indexed by token.
     entries: Vec<Entry>,
@@ -68,22 +71,29 @@ impl FetchSession {
         cluster: &Cluster,
         caller: &Caller,
         request: &FetchRequest,
+        version: i16,
     ) -> Result<(), ErrorCode> {
         self.check_epoch(request.session_id, request.session_epoch)?;
+        if request.session_epoch > NEW_SESSION
+            && self.uses_topic_ids != (version >= TOPIC_IDS_SINCE)
+        {
+            return Err(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR);
+        }
+        self.uses_topic_ids = version >= TOPIC_IDS_SINCE;
         let previous = std::mem::take(&mut self.answered);
         request.topics.iter().for_each(|asked| self.add_topic(asked));
         for forgotten in request.forgotten_topics_data.iter().filter(|_| request.session_epoch > 0)
         {
-            let Some(topic) = self.topics.get(forgotten.topic.as_str()) else { continue };
+            let key = self.key(&forgotten.topic, forgotten.topic_id);
+            let Some(topic) = self.topics.get(&key) else { continue };
             for token in forgotten.partitions.iter().filter_map(|index| topic.tokens.get(index)) {
                 self.entries[*token].named_in = 0;
             }
         }
         let (table, mut changed) = (cluster.table(), Vec::new());
-        for (name, known) in &mut self.topics {
-            let allowed =
-                caller.check(Action::Consume(name)).or(Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED));
-            let access = allowed.map(|()| topic(&table, name).map(|it| it.id));
+        let may_read = |name: &str| caller.check(Action::Consume(name)).is_ok();
+        for (key, known) in &mut self.topics {
+            let access = key.find_allowed(&table, may_read).map(|topic| topic.id);
             if std::mem::replace(&mut known.access, access) != access {
                 changed.extend(known.tokens.values().copied());
             }
@@ -101,8 +111,8 @@ impl FetchSession {
         }
         for token in &self.answered {
             let cursor = &mut self.entries[*token].cursor;
-            let serve = |name: &str, index| {
-                self.topics[name].access.and_then(|_| cluster.served(topic(&table, name), index))
+            let serve = |key: &TopicKey, index| {
+                cluster.served(table.stream_by_id(self.topics[key].access?), index)
             };
             cursor.seek(&mut self.subscription, serve);
         }
@@ -130,18 +140,21 @@ impl FetchSession {
         Ok(())
     }
 
+    fn key(&self, name: &str, id: u128) -> TopicKey {
+        if self.uses_topic_ids { TopicKey::Id(id) } else { TopicKey::Name(name.into()) }
+    }
+
     fn add_topic(&mut self, asked: &FetchTopic) {
-        let name = Arc::<str>::from(asked.topic.as_str());
-        let entry = self.topics.entry(name);
-        let name = entry.key().clone();
+        let entry = self.topics.entry(self.key(&asked.topic, asked.topic_id));
+        let key = entry.key().clone();
         let topic = entry.or_insert_with(|| {
-            self.name_bytes += name.len() + NAME_BYTES_PER_ENTRY;
-            Topic { access: Ok(None), tokens: HashMap::new() }
+            self.name_bytes += asked.topic.len() + NAME_BYTES_PER_ENTRY;
+            Topic { access: Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION), tokens: HashMap::new() }
         });
         for partition in &asked.partitions {
             let token = *topic.tokens.entry(partition.partition).or_insert(self.entries.len());
             if token == self.entries.len() {
-                let cursor = Cursor::new(name.clone(), partition.partition, token);
+                let cursor = Cursor::new(key.clone(), partition.partition, token);
                 self.entries.push(Entry { cursor, named_in: 0, answered_in: 0 });
             }
             let entry = &mut self.entries[token];
@@ -149,6 +162,7 @@ impl FetchSession {
                 partition.fetch_offset,
                 usize::try_from(partition.partition_max_bytes).unwrap_or(0),
             );
+            entry.cursor.ask_in_epoch(partition.current_leader_epoch);
             entry.named_in = self.request;
             if std::mem::replace(&mut entry.answered_in, self.request) != self.request {
                 self.answered.push(token);
@@ -234,24 +248,38 @@ impl FetchSession {
         }
     }
 
-    pub(super) fn finish(&mut self) -> FetchResponse {
+    pub(super) fn finish(&mut self, mut hints: LeaderHints<'_>) -> FetchResponse {
         let (mut responses, mut places) = (Vec::<FetchedTopic>::new(), HashMap::new());
-        let mut place = 0;
+        let (mut place, mut last) = (0, None);
         for token in &self.answered {
             let cursor = &mut self.entries[*token].cursor;
-            if responses.get(place).is_none_or(|last| *last.topic != *cursor.topic) {
+            if last.as_ref() != Some(&cursor.topic) {
+                last = Some(cursor.topic.clone());
                 place = *places.entry(cursor.topic.clone()).or_insert(responses.len());
             }
             if place == responses.len() {
-                responses
-                    .push(FetchedTopic { topic: cursor.topic.to_string(), partitions: Vec::new() });
+                let (name, topic_id) = cursor.topic.fields();
+                responses.push(FetchedTopic {
+                    topic: name.unwrap_or_default(),
+                    topic_id,
+                    partitions: Vec::new(),
+                });
             }
-            responses[place].partitions.push(cursor.take_response());
+            let mut fetched = cursor.take_response();
+            let leader =
+                hints.leader(fetched.error_code, |it| cursor.topic.find(it).ok(), cursor.index);
+            fetched.current_leader = leader.unwrap_or_default();
+            responses[place].partitions.push(fetched);
         }
         let session_id = self.session.map_or(0, |(id, _)| id);
         if self.entries.len() + self.name_bytes / NAME_BYTES_PER_ENTRY > ENTRIES_MAX {
             *self = FetchSession::default();
         }
-        FetchResponse { session_id, responses, ..Default::default() }
+        FetchResponse {
+            session_id,
+            responses,
+            node_endpoints: hints.into_endpoints(),
+            ..Default::default()
+        }
     }
 }

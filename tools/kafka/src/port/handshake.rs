@@ -10,8 +10,9 @@ use palisade_engine::io::transport::Connection;
 use palisade_sidecar::security::Caller;
 
 use super::connection::Closed;
+use super::login::{Login, Step};
 use super::shard::Shard;
-use crate::security::login::{Login, Step};
+use crate::cluster::listener::Listener;
 
 /// The time that a client has to authenticate, if the broker requires that.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -22,11 +23,13 @@ const REQUEST_BYTES_MAX: usize = 4 << 10;
 /// Returns the connection, its client, and the bytes that were read but not served.
 pub(super) async fn authenticate<C: Connection>(
     shard: &Shard,
+    listener: &Listener,
     connection: C,
 ) -> Result<(SecureConnection<C>, Caller, Bytes), Closed> {
     let access = &shard.port.cluster.access;
     let logging_in = async {
-        let connection = SecureConnection::accept(connection, access.security().tls()).await?;
+        let tls = listener.config.tls.as_ref().or(access.security().tls());
+        let connection = SecureConnection::accept(connection, tls).await?;
         let login = Login::new(access.clone(), connection.peer_identity());
         let mut stream = ByteStream::new(connection.clone());
         let (caller, mut unread) = log_in(login, &mut stream).await?;

@@ -1,17 +1,18 @@
-//! The Kafka port. Every shard accepts from one socket, and a connection then moves to the shard
+//! The Kafka ports. Every shard accepts from each socket, and a connection then moves to the shard
 //! that has its partitions. A request for another shard's partition takes one thread hop.
 
 mod connection;
-mod fetch;
+pub(crate) mod fetch;
 mod fetch_cursor;
 mod fetch_session;
 mod handshake;
-mod produce;
+mod leader_hints;
+pub(crate) mod login;
+pub(crate) mod produce;
 mod request_buffers;
 mod shard;
 
 use std::io::ErrorKind;
-use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +21,7 @@ use palisade_engine::error::SpawnError;
 use palisade_engine::io::disk::Disk;
 use palisade_engine::io::tls::SecureConnection;
 use palisade_engine::io::transport::{
-    Connection, DetachedConnection, Listener, SharedListener, Transport, TransportError,
+    Connection, DetachedConnection, Listener as Socket, SharedListener, Transport, TransportError,
 };
 use palisade_engine::io::{Environment, ShardMain};
 use palisade_engine::{Engine, ShardIndex};
@@ -30,6 +31,7 @@ use self::connection::Session;
 use self::shard::{Port, Shard};
 use crate::broker::StartError;
 use crate::cluster::Cluster;
+use crate::cluster::listener::Listener;
 use crate::control::Control;
 
 /// The most connections. A further one is closed at once.
@@ -40,29 +42,29 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// What a shard receives from the others.
 enum Arrival {
-    Listener(SharedListener),
+    Listener(SharedListener, Arc<Listener>),
     Connection(DetachedConnection, Box<Session>),
 }
 
-type Bound = oneshot::Sender<Result<SocketAddr, TransportError>>;
+type Bound = oneshot::Sender<Result<(), TransportError>>;
 
-/// Starts the port on every shard, and returns the address that it has bound.
+/// Binds every listener, and serves it on every shard.
 pub(crate) async fn open(
     cluster: &Arc<Cluster>,
     control: Arc<Control>,
     stopping: watch::Receiver<()>,
-) -> Result<SocketAddr, StartError> {
+) -> Result<(), StartError> {
     let (inboxes, receivers): (_, Vec<_>) =
         (0..cluster.engine.shards()).map(|_| mpsc::unbounded_channel()).unzip();
     let slots = Arc::new(Semaphore::new(connections_max(cluster)));
     let port = Arc::new(Port { cluster: cluster.clone(), control, inboxes, slots, stopping });
-    let (bound, address) = oneshot::channel();
+    let (bound, binding) = oneshot::channel();
     let mut bound = Some(bound);
     for (index, inbox) in (0..).map(ShardIndex).zip(receivers) {
         let main = PortMain { port: port.clone(), index, inbox, bound: bound.take() };
         main.spawn(&cluster.engine)?;
     }
-    Ok(address.await.or(Err(StartError::NodeStopped))??)
+    Ok(binding.await.or(Err(StartError::NodeStopped))??)
 }
 
 fn connections_max(cluster: &Cluster) -> usize {
@@ -74,7 +76,7 @@ struct PortMain {
     port: Arc<Port>,
     index: ShardIndex,
     inbox: mpsc::UnboundedReceiver<Arrival>,
-    /// The first shard binds the socket, and reports here.
+    /// The first shard binds the sockets, and reports here.
     bound: Option<Bound>,
 }
 
@@ -101,20 +103,14 @@ impl ShardMain for PortMain {
         let Environment { transport, runtime, .. } = environment;
         let shard = Rc::new(Shard::new(self.port.clone(), self.index, runtime));
         if let Some(bound) = self.bound {
-            let listener = bind(&self.port, &transport).await;
-            let address = listener.map(|listener| {
-                let address = listener.local_address();
-                shard.spawn(accept(shard.clone(), listener));
-                address
-            });
             // The receiver is gone if the start was cancelled, which also stops this task.
-            drop(bound.send(address));
+            drop(bound.send(bind(&shard, &transport).await));
         }
         while let Some(Some(arrival)) = shard.until_stop(self.inbox.recv()).await {
             let attached = match arrival {
-                Arrival::Listener(shared) => transport
+                Arrival::Listener(shared, listener) => transport
                     .attach_listener(shared)
-                    .map(|listener| shard.spawn(accept(shard.clone(), listener))),
+                    .map(|socket| shard.spawn(accept(shard.clone(), socket, listener))),
                 Arrival::Connection(detached, session) => {
                     SecureConnection::attach(&transport, detached)
                         .map(|connection| shard.spawn(session.serve(shard.clone(), connection)))
@@ -127,27 +123,35 @@ impl ShardMain for PortMain {
     }
 }
 
-async fn bind<T: Transport>(port: &Port, transport: &T) -> Result<T::Listener, TransportError> {
-    let listener = transport.listen(port.cluster.config.listen).await?;
-    port.cluster.set_bound_address(listener.local_address());
-    for inbox in &port.inboxes[1..] {
-        match listener.share() {
-            // This shard then accepts all connections.
-            Err(TransportError::Io { source, .. }) if source.kind() == ErrorKind::Unsupported => {}
-            // A shard that has ended needs no socket.
-            shared => drop(inbox.send(Arrival::Listener(shared?))),
-        }
+async fn bind(shard: &Rc<Shard>, transport: &impl Transport) -> Result<(), TransportError> {
+    let mut sockets = Vec::new();
+    for listener in &shard.port.cluster.listeners {
+        let socket = transport.listen(listener.config.listen).await?;
+        listener.set_bound(socket.local_address());
+        sockets.push((socket, listener.clone()));
     }
-    Ok(listener)
+    for (socket, listener) in sockets {
+        for inbox in &shard.port.inboxes[1..] {
+            match socket.share() {
+                // This shard then accepts all connections.
+                Err(TransportError::Io { source, .. })
+                    if source.kind() == ErrorKind::Unsupported => {}
+                // A shard that has ended needs no socket.
+                shared => drop(inbox.send(Arrival::Listener(shared?, listener.clone()))),
+            }
+        }
+        shard.spawn(accept(shard.clone(), socket, listener));
+    }
+    Ok(())
 }
 
-async fn accept(shard: Rc<Shard>, listener: impl Listener) {
+async fn accept(shard: Rc<Shard>, socket: impl Socket, listener: Arc<Listener>) {
     let mut has_warned = false;
-    while let Some(accepted) = shard.until_stop(listener.accept()).await {
+    while let Some(accepted) = shard.until_stop(socket.accept()).await {
         let has_failed = accepted.is_err();
         let problem = match (accepted, shard.port.slots.clone().try_acquire_owned()) {
             (Ok(connection), Ok(slot)) => {
-                shard.spawn(Session::accept(shard.clone(), connection, slot));
+                shard.spawn(Session::accept(shard.clone(), listener.clone(), connection, slot));
                 has_warned = false;
                 continue;
             }

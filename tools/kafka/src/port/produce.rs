@@ -15,13 +15,58 @@ use palisade_sidecar::StreamRoute;
 use palisade_sidecar::security::{Action, Caller};
 
 use super::connection::only_shard;
+use super::leader_hints::LeaderHints;
 use super::shard::Shard;
 use crate::admin::topic_config::ProduceRules;
-use crate::cluster::{millis, topic};
-use crate::protocol::{
-    ErrorCode, Failure, PartitionProduceData, PartitionProduceResponse, ProduceRequest,
-    ProduceResponse, TopicProduceResponse,
-};
+use crate::cluster::listener::Listener;
+use crate::cluster::{Endpoint, Leader, millis, topic};
+use crate::wire::{ErrorCode, Failure, Records, api, messages};
+
+// Older librdkafka compresses only if version 0 is advertised. Its message format is refused.
+api! {
+    Produce = 0, versions 0..=11, flexible since 9;
+    ProduceRequest => ProduceResponse
+}
+
+messages! {
+    ProduceRequest {
+        transactional_id: Option<String>, in 3..;
+        acks: i16;
+        timeout_ms: i32;
+        topic_data: Vec<TopicProduceData>;
+    }
+    TopicProduceData {
+        name: String;
+        partition_data: Vec<PartitionProduceData>;
+    }
+    PartitionProduceData {
+        index: i32;
+        records: Records;
+    }
+    ProduceResponse {
+        responses: Vec<TopicProduceResponse>;
+        throttle_time_ms: i32, in 1..;
+        node_endpoints: Vec<Endpoint>, in 10.., tag 0;
+    }
+    TopicProduceResponse {
+        name: String;
+        partition_responses: Vec<PartitionProduceResponse>;
+    }
+    PartitionProduceResponse {
+        index: i32;
+        error_code: ErrorCode;
+        base_offset: i64, or -1;
+        log_append_time_ms: i64, in 2.., or -1;
+        log_start_offset: i64, in 5.., or -1;
+        record_errors: Vec<RecordError>, in 8..;
+        error_message: Option<String>, in 8..;
+        current_leader: Leader, in 10.., tag 0;
+    }
+    RecordError {
+        batch_index: i32;
+        batch_index_error_message: Option<String>;
+    }
+}
 
 /// The first version that carries batches of format 2, and the first that allows zstd.
 const FORMAT_2_SINCE: i16 = 3;
@@ -189,16 +234,20 @@ async fn check(
         _ => {
             let bytes = bytes.clone();
             let validating =
-                shard.port.control.decompress(move || Batch::parse(&bytes)?.validate());
+                shard.port.control.decompressor.run(move || Batch::parse(&bytes)?.validate());
             validating.await.ok_or_else(|| append_failed(AppendError::Closed))?
         }
     };
     let (mut timestamp, mut log_append_time_ms) = (validated.map_err(invalid)?, -1);
+    let now_ms = || (shard.port.cluster.engine.clock().wall().0 / 1000).cast_signed();
     if rules.sets_append_time {
-        timestamp = (shard.port.cluster.engine.clock().wall().0 / 1000).cast_signed();
+        timestamp = now_ms();
         let mut copy = bytes.to_vec();
         set_append_time(&mut copy, timestamp);
         (bytes, log_append_time_ms) = (copy.into(), timestamp);
+    } else if rules.ahead_ms_max.is_some_and(|most| timestamp.saturating_sub(now_ms()) > most) {
+        let rule = "a timestamp is further ahead than message.timestamp.after.max.ms allows";
+        return Err(ErrorCode::INVALID_TIMESTAMP.because(rule));
     }
     let client_time = WallTime(timestamp.max(0).unsigned_abs().saturating_mul(1000));
     let options = AppendOptions { durability, producer, client_time, ..AppendOptions::default() };
@@ -227,7 +276,11 @@ impl Produce {
     }
 
     /// Waits for the appends. With `acks=0` there is no response, and a failure returns `None`.
-    pub(super) async fn finish(self, shard: &Shard) -> Option<Option<ProduceResponse>> {
+    pub(super) async fn finish(
+        self,
+        shard: &Shard,
+        listener: &Listener,
+    ) -> Option<Option<ProduceResponse>> {
         let timeout = self.terms.timeout;
         let finish = async |(index, submitted): (i32, Result<Submitted, Failure>)| {
             let result = async { submitted?.finish(shard, timeout).await }.await;
@@ -243,9 +296,17 @@ impl Produce {
             let partition_responses = join_all(appends.into_iter().map(&finish)).await;
             TopicProduceResponse { name, partition_responses }
         };
-        let responses = join_all(self.topics.into_iter().map(&finish)).await;
+        let mut responses = join_all(self.topics.into_iter().map(&finish)).await;
         if self.terms.acks != 0 {
-            return Some(Some(ProduceResponse { responses, ..Default::default() }));
+            let mut hints = LeaderHints::new(&shard.port.cluster, listener);
+            for TopicProduceResponse { name, partition_responses } in &mut responses {
+                for it in partition_responses {
+                    let leader = hints.leader(it.error_code, |table| topic(table, name), it.index);
+                    it.current_leader = leader.unwrap_or_default();
+                }
+            }
+            let node_endpoints = hints.into_endpoints();
+            return Some(Some(ProduceResponse { responses, node_endpoints, ..Default::default() }));
         }
         let mut partitions = responses.iter().flat_map(|topic| &topic.partition_responses);
         partitions.all(|it| it.error_code == ErrorCode::NONE).then_some(None)

@@ -3,6 +3,7 @@
 use super::{ErrorCode, messages};
 
 messages! {
+    pub;
     CreateTopicsRequest {
         topics: Vec<CreatableTopic>;
         timeout_ms: i32;

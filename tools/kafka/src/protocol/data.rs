@@ -3,6 +3,7 @@
 use super::{ErrorCode, Records, messages};
 
 messages! {
+    pub;
     ProduceRequest {
         transactional_id: Option<String>, in 3..;
         acks: i16;

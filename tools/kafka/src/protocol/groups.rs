@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::{ErrorCode, messages};
 
 messages! {
+    pub;
     FindCoordinatorRequest { key: String; key_type: i8, in 1..; }
     FindCoordinatorResponse {
         throttle_time_ms: i32, in 1..;

@@ -1,27 +1,27 @@
-//! The messages of Kafka's protocol that this broker serves, with the field names of its
-//! specification. No I/O.
+//! Kafka's messages in the versions of release 0.2.0, for programs that act as clients. No I/O.
 //!
-//! The versions that are served have neither topic ids, nor leader epochs that clients rely on.
+//! Programs build these structs by literal, so they never gain a field or a version. The broker
+//! serves all of these versions, and declares its own messages beside each handler.
 
 mod admin;
-mod codec;
 mod data;
-mod error;
 mod groups;
 mod sasl;
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;
 
 use std::ops::RangeInclusive;
 
 pub use admin::*;
 use bytes::Bytes;
-pub(crate) use codec::messages;
-pub use codec::{DecodeError, Decoder, ELEMENTS_MAX, Encoder, Records, Wire};
 pub use data::*;
-pub use error::{ErrorCode, Failure};
 pub use groups::*;
 pub use sasl::*;
+
+use crate::wire::messages;
+pub use crate::wire::{
+    DecodeError, Decoder, ELEMENTS_MAX, Encoder, ErrorCode, Failure, Records, Wire,
+};
 
 /// The body of a request.
 pub trait Request: Wire {
@@ -87,6 +87,7 @@ apis! {
 }
 
 messages! {
+    pub;
     RequestHeader { api_key: i16; api_version: i16; correlation_id: i32; client_id: String; }
 
     ApiVersionsRequest {}

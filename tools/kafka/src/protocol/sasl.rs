@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::{ErrorCode, messages};
 
 messages! {
+    pub;
     SaslHandshakeRequest { mechanism: String; }
     SaslHandshakeResponse { error_code: ErrorCode; mechanisms: Vec<String>; }
 

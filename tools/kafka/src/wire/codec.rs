@@ -1,12 +1,14 @@
-//! Kafka's encodings of values, and the macro that declares messages.
+//! Kafka's encodings of values.
 //!
 //! The classic encoding has lengths of fixed width. The *flexible* one has a varint of the length
-//! plus one, and ends each struct with tagged fields, of which this broker uses none.
+//! plus one, and ends each struct with tagged fields.
 //!
 //! A length from the peer never allocates: an array grows as its elements are decoded, and one
 //! message has at most [`ELEMENTS_MAX`] of them.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+
+use super::ErrorCode;
 
 /// The most array elements in one message, counted over all of its arrays.
 pub const ELEMENTS_MAX: usize = 1 << 17;
@@ -57,10 +59,20 @@ impl Decoder {
     ///
     /// [`DecodeError`]: they are malformed.
     pub fn end_struct(&mut self) -> Result<(), DecodeError> {
+        self.read_tagged(|_, _| Ok(()))
+    }
+
+    /// Ends a struct, and passes each tag to `read` with a decoder for its value.
+    pub(crate) fn read_tagged(
+        &mut self,
+        mut read: impl FnMut(usize, &mut Decoder) -> Result<(), DecodeError>,
+    ) -> Result<(), DecodeError> {
         let count = if self.is_flexible { self.varint()? } else { 0 };
         for _ in 0..count {
-            let (_tag, bytes) = (self.varint()?, self.varint()?);
-            self.take(bytes)?;
+            let (tag, bytes) = (self.varint()?, self.varint()?);
+            let mut value = Decoder { rest: self.take(bytes)?, ..*self };
+            read(tag, &mut value)?;
+            self.elements_left = value.elements_left;
         }
         Ok(())
     }
@@ -106,13 +118,22 @@ pub struct Encoder {
     parts: Vec<Bytes>,
     first: Option<BytesMut>,
     open: BytesMut,
+    /// The first error code that was written, for the metrics.
+    pub(super) first_error: ErrorCode,
 }
 
 impl Encoder {
     pub fn new(version: i16) -> Encoder {
         let mut open = BytesMut::with_capacity(256);
         open.put_u32(0);
-        Encoder { version, is_flexible: false, parts: Vec::new(), first: None, open }
+        Encoder {
+            version,
+            is_flexible: false,
+            parts: Vec::new(),
+            first: None,
+            open,
+            first_error: ErrorCode::NONE,
+        }
     }
 
     pub fn write<T: Wire>(&mut self, value: &T) {
@@ -124,9 +145,26 @@ impl Encoder {
     }
 
     pub fn end_struct(&mut self) {
+        self.write_tagged(&[]);
+    }
+
+    /// Ends a struct with the tagged fields that are present, in the order of their tags.
+    pub(crate) fn write_tagged(&mut self, fields: &[Option<(usize, Bytes)>]) {
         if self.is_flexible {
-            self.write_raw(&[0]);
+            self.varint(fields.iter().flatten().count());
+            for (tag, value) in fields.iter().flatten() {
+                self.varint(*tag);
+                self.varint(value.len());
+                self.write_raw(value);
+            }
         }
+    }
+
+    /// Encodes the value of a tagged field.
+    pub(crate) fn tagged(&self, value: &impl Wire) -> Bytes {
+        let mut encoder = Encoder { is_flexible: true, ..Encoder::new(self.version) };
+        encoder.write(value);
+        Bytes::from(encoder.finish().concat()).slice(size_of::<u32>()..)
     }
 
     /// Writes a length, which is a `C` in the classic encoding, or `None` for a null value.
@@ -135,7 +173,10 @@ impl Encoder {
             let classic = length.map_or(Some(C::from(-1)), |length| length.try_into().ok());
             return self.write(&classic.expect("strings are cut, and messages are below 2 GiB"));
         }
-        let mut value = length.map_or(0, |length| length + 1);
+        self.varint(length.map_or(0, |length| length + 1));
+    }
+
+    fn varint(&mut self, mut value: usize) {
         while value >= 0x80 {
             self.write_raw(&[value.to_le_bytes()[0] | 0x80]);
             value >>= 7;
@@ -201,6 +242,8 @@ macro_rules! integers {
 }
 
 integers!(i8: try_get_i8, i16: try_get_i16, i32: try_get_i32, i64: try_get_i64);
+// A port, and a UUID.
+integers!(u16: try_get_u16, u128: try_get_u128);
 
 impl Wire for bool {
     fn encode(&self, encoder: &mut Encoder) {
@@ -296,60 +339,17 @@ impl<T: Wire> Wire for Option<Vec<T>> {
     }
 }
 
-/// Declares structs with their encoding. After its type, a field may list the versions that have
-/// it, such as `, in 3..`, and then a default, such as `, or -1`. A semicolon ends it.
-macro_rules! messages {
-    ($($name:ident {
-        $($field:ident: $type:ty $(, in $versions:expr)? $(, or $default:expr)?;)*
-    })*) => {$(
-        #[derive(Clone, Debug, PartialEq)]
-        pub struct $name {
-            $(pub $field: $type,)*
-        }
+/// A struct that may be null.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Nullable<T>(pub(crate) Option<T>);
 
-        impl Default for $name {
-            fn default() -> $name {
-                $name { $($field: messages!(@default $($default)?),)* }
-            }
-        }
+impl<T: Wire> Wire for Nullable<T> {
+    fn encode(&self, encoder: &mut Encoder) {
+        encoder.write::<i8>(if self.0.is_some() { &1 } else { &-1 });
+        self.0.iter().for_each(|value| encoder.write(value));
+    }
 
-        #[allow(unused, reason = "a message may have no fields")]
-        impl $crate::protocol::Wire for $name {
-            fn encode(&self, encoder: &mut $crate::protocol::Encoder) {
-                $(if messages!(@has encoder.version $(, $versions)?) {
-                    encoder.write(&self.$field);
-                })*
-                encoder.end_struct();
-            }
-
-            fn decode(
-                decoder: &mut $crate::protocol::Decoder,
-            ) -> Result<$name, $crate::protocol::DecodeError> {
-                let message = $name {
-                    $($field: match messages!(@has decoder.version $(, $versions)?) {
-                        true => decoder.read()?,
-                        false => messages!(@default $($default)?),
-                    },)*
-                };
-                decoder.end_struct().map(|()| message)
-            }
-        }
-
-        #[cfg(test)]
-        #[allow(unused, reason = "a message may have no fields")]
-        impl $crate::protocol::tests::Sample for $name {
-            fn sample(sampler: &mut $crate::protocol::tests::Sampler) -> $name {
-                $name { $($field: match messages!(@has sampler.version $(, $versions)?) {
-                    true => sampler.field(stringify!($field)),
-                    false => messages!(@default $($default)?),
-                },)* }
-            }
-        }
-    )*};
-    (@default) => { Default::default() };
-    (@default $default:expr) => { $default };
-    (@has $version:expr) => { true };
-    (@has $version:expr, $versions:expr) => { $versions.contains(&$version) };
+    fn decode(decoder: &mut Decoder) -> Result<Nullable<T>, DecodeError> {
+        (decoder.read::<i8>()? >= 0).then(|| decoder.read()).transpose().map(Nullable)
+    }
 }
-
-pub(crate) use messages;

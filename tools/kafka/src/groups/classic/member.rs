@@ -1,25 +1,18 @@
-//! One member of a consumer group.
+//! One member of a classic group.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
-use super::store::StoredMember;
+use crate::api::join_group::{JoinGroupRequest, JoinGroupResponse};
+use crate::api::sync_group::SyncGroupResponse;
 use crate::cluster::millis;
-use crate::protocol::{JoinGroupRequest, JoinGroupResponse, SyncGroupResponse};
+use crate::groups::Client;
+use crate::groups::record::StoredMember;
 
 /// The most bytes of a client's own text in a member id.
 const ID_PREFIX_BYTES_MAX: usize = 200;
-
-/// Who has sent a JoinGroup request.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Client {
-    pub(super) id: String,
-    pub(super) host: String,
-    /// Whether it joins again when it is first only told its member id.
-    pub(super) takes_member_id: bool,
-}
 
 #[derive(Debug)]
 pub(super) struct Member {

@@ -8,10 +8,36 @@ use palisade_sidecar::security::{
     Access, AccessError, Caller, PeerIdentity, ScramExchange, ScramHash, Token,
 };
 
-use crate::protocol::{
-    Api, DecodeError, ErrorCode, RequestHeader, SaslAuthenticateRequest, SaslAuthenticateResponse,
-    SaslHandshakeRequest, SaslHandshakeResponse,
-};
+use crate::api::{SERVED, api_versions};
+use crate::wire::{API_VERSIONS_KEY, DecodeError, ErrorCode, Header, api, messages};
+
+api! {
+    SaslHandshake = 17, versions 0..=1;
+    SaslHandshakeRequest => SaslHandshakeResponse
+}
+api! {
+    SaslAuthenticate = 36, versions 0..=2, flexible since 2;
+    SaslAuthenticateRequest => SaslAuthenticateResponse
+}
+
+messages! {
+    SaslHandshakeRequest {
+        mechanism: String;
+    }
+    SaslHandshakeResponse {
+        error_code: ErrorCode;
+        mechanisms: Vec<String>;
+    }
+    SaslAuthenticateRequest {
+        auth_bytes: Bytes;
+    }
+    SaslAuthenticateResponse {
+        error_code: ErrorCode;
+        error_message: Option<String>;
+        auth_bytes: Bytes;
+        session_lifetime_ms: i64, in 1..;
+    }
+}
 
 const MECHANISMS: [(&str, Mechanism); 3] = [
     ("PLAIN", Mechanism::Plain),
@@ -82,21 +108,23 @@ impl Login {
                 self.authenticate(&frame, |reply| reply.map(raw_frame).into_iter().collect())
             );
         }
-        let (header, mut body) = RequestHeader::split(frame)?;
-        Ok(match (header.api(), &self.stage) {
-            _ if header.api_key == Api::ApiVersions as i16 => {
-                Step::Continue(header.respond_with_versions())
+        let (header, mut body) = Header::split(frame, SERVED)?;
+        Ok(match self.stage {
+            _ if header.key == API_VERSIONS_KEY => {
+                Step::Continue(api_versions::answer(&header).parts)
             }
-            (Some(Api::SaslHandshake), Stage::Start) => self.choose(&header, &body.read()?),
-            (Some(Api::SaslAuthenticate), _) => {
+            Stage::Start if header.is::<SaslHandshakeRequest>() => {
+                self.choose(&header, &body.read()?)
+            }
+            _ if header.is::<SaslAuthenticateRequest>() => {
                 let SaslAuthenticateRequest { auth_bytes } = body.read()?;
-                self.authenticate(&auth_bytes, |reply| header.respond(&response_of(reply)))
+                self.authenticate(&auth_bytes, |reply| header.respond(&response_of(reply)).parts)
             }
             _ => Step::Other,
         })
     }
 
-    fn choose(&mut self, header: &RequestHeader, request: &SaslHandshakeRequest) -> Step {
+    fn choose(&mut self, header: &Header, request: &SaslHandshakeRequest) -> Step {
         let offered = || MECHANISMS.into_iter().filter(|_| self.peer != PeerIdentity::Plaintext);
         let chosen = offered().find(|(name, _)| *name == request.mechanism);
         let reply = header.respond(&SaslHandshakeResponse {
@@ -104,10 +132,10 @@ impl Login {
             mechanisms: offered().map(|(name, _)| name.to_owned()).collect(),
         });
         let Some((_, mechanism)) = chosen else {
-            return Step::Finish(reply, Err(LoginError::Mechanism));
+            return Step::Finish(reply.parts, Err(LoginError::Mechanism));
         };
-        (self.stage, self.is_raw) = (Stage::Chosen(mechanism), header.api_version == 0);
-        Step::Continue(reply)
+        (self.stage, self.is_raw) = (Stage::Chosen(mechanism), header.version == 0);
+        Step::Continue(reply.parts)
     }
 
     fn authenticate(

@@ -1,10 +1,11 @@
 //! The rules of a rebalance, with the time as an argument.
 
 use super::{
-    Caller, Client, Duration, ErrorCode, Group, JoinGroupRequest, JoinGroupResponse, Receiver,
-    SyncGroupRequest, SyncGroupResponse,
+    Caller, ClassicGroup, Client, Duration, ErrorCode, JoinGroupRequest, JoinGroupResponse,
+    Receiver, SyncGroupRequest, SyncGroupResponse,
 };
-use crate::protocol::{GroupProtocol, MemberAssignment};
+use crate::api::join_group::GroupProtocol;
+use crate::api::sync_group::MemberAssignment;
 
 const SESSION_S: u64 = 10;
 const REBALANCE_S: u64 = 60;
@@ -27,7 +28,7 @@ fn request(member_id: &str, instance: Option<&str>, protocols: &[&str]) -> JoinG
 }
 
 fn join(
-    group: &mut Group,
+    group: &mut ClassicGroup,
     id: &str,
     instance: Option<&str>,
     now: u64,
@@ -35,7 +36,11 @@ fn join(
     group.join(request(id, instance, &["range"]), Client::default(), at(now)).unwrap()
 }
 
-fn sync(group: &mut Group, joined: &JoinGroupResponse, now: u64) -> Receiver<SyncGroupResponse> {
+fn sync(
+    group: &mut ClassicGroup,
+    joined: &JoinGroupResponse,
+    now: u64,
+) -> Receiver<SyncGroupResponse> {
     let assign =
         |id: &String| MemberAssignment { member_id: id.clone(), assignment: id.clone().into() };
     let request = SyncGroupRequest {
@@ -47,7 +52,7 @@ fn sync(group: &mut Group, joined: &JoinGroupResponse, now: u64) -> Receiver<Syn
     group.sync(request, at(now)).unwrap()
 }
 
-fn response<T>(group: &mut Group, receiver: &mut Receiver<T>) -> Option<T> {
+fn response<T>(group: &mut ClassicGroup, receiver: &mut Receiver<T>) -> Option<T> {
     group.effects.responses.drain(..).for_each(|respond| respond());
     receiver.try_recv().ok()
 }
@@ -57,8 +62,8 @@ fn caller(joined: &JoinGroupResponse) -> Caller<'_> {
 }
 
 /// Returns a stable group at second 1, with its leader and another member.
-fn stable(instances: [Option<&str>; 2]) -> (Group, JoinGroupResponse, JoinGroupResponse) {
-    let mut group = Group::new(None, at(1), at(0));
+fn stable(instances: [Option<&str>; 2]) -> (ClassicGroup, JoinGroupResponse, JoinGroupResponse) {
+    let mut group = ClassicGroup::new(None, at(1), at(0));
     let mut waiting = instances.map(|instance| join(&mut group, "", instance, 0));
     assert!(response(&mut group, &mut waiting[0]).is_none(), "it waits for more members");
     group.tick(at(1));
@@ -147,7 +152,7 @@ fn static_member_restarts_without_a_rebalance_and_fences_its_predecessor() {
 fn restored_group_needs_no_rebalance() {
     let (group, _, other) = stable([None; 2]);
 
-    let mut restored = Group::new(group.stored(), at(1), at(500));
+    let mut restored = ClassicGroup::new(group.stored(), at(1), at(500));
     restored.tick(at(501));
 
     assert_eq!(restored.heartbeat(caller(&other), at(501)), Ok(()));
@@ -156,7 +161,7 @@ fn restored_group_needs_no_rebalance() {
 
 #[test]
 fn newer_client_first_gets_its_id() {
-    let mut group = Group::new(None, at(0), at(0));
+    let mut group = ClassicGroup::new(None, at(0), at(0));
     let client = Client { takes_member_id: true, ..Client::default() };
 
     let mut offer = group.join(request("", None, &["range"]), client, at(0)).unwrap();

@@ -1,0 +1,88 @@
+//! What a handler works with: the broker's parts, and the client with its rights.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use palisade_sidecar::security::{AUDIT_TARGET, Action, Permissions};
+
+use crate::cluster::Cluster;
+use crate::cluster::listener::Listener;
+use crate::consumer_session::ConsumerSession;
+use crate::decompressor::Decompressor;
+use crate::groups::{Client, Groups};
+use crate::lists::each;
+use crate::provisioner::Provisioner;
+use crate::wire::{ErrorCode, Header};
+
+/// The most names in one line of the audit log, and the most characters of each.
+const AUDITED_NAMES_MAX: usize = 16;
+const AUDITED_CHARACTERS_MAX: usize = 250;
+
+/// The sender of a request.
+pub(crate) struct Peer {
+    pub(crate) address: IpAddr,
+    pub(crate) permissions: Permissions,
+    pub(crate) listener: Arc<Listener>,
+    pub(crate) session: Arc<ConsumerSession>,
+}
+
+pub(crate) struct Call<'a> {
+    pub(crate) cluster: &'a Cluster,
+    pub(crate) groups: &'a Groups,
+    pub(crate) provisioner: &'a Provisioner,
+    pub(crate) decompressor: &'a Decompressor,
+    pub(crate) header: Header,
+    pub(crate) peer: Peer,
+}
+
+impl Call<'_> {
+    pub(super) fn client(&self) -> Client {
+        let (id, host) = (self.header.client_id.clone(), format!("/{}", self.peer.address));
+        Client { id, host, takes_member_id: false }
+    }
+
+    pub(super) fn may(&self, action: Action<'_>) -> bool {
+        self.peer.permissions.check(action).is_ok()
+    }
+
+    pub(super) fn require(&self, action: Action<'_>) -> Result<(), ErrorCode> {
+        match action {
+            _ if self.may(action) => Ok(()),
+            Action::Produce(_) | Action::Consume(_) | Action::Describe(_) => {
+                Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED)
+            }
+            Action::JoinGroup => Err(ErrorCode::GROUP_AUTHORIZATION_FAILED),
+            _ => Err(ErrorCode::CLUSTER_AUTHORIZATION_FAILED),
+        }
+    }
+
+    /// Like [`require`](Self::require), but the right to view the cluster's status is enough too.
+    pub(super) fn require_or_view(&self, action: Action<'_>) -> Result<(), ErrorCode> {
+        if self.may(Action::ViewStatus) { Ok(()) } else { self.require(action) }
+    }
+
+    /// Requires the right to administer, and logs who has asked to change the things `names`.
+    pub(super) fn require_admin(
+        &self,
+        names: impl IntoIterator<Item: AsRef<str>>,
+        refusal: ErrorCode,
+    ) -> Result<(), ErrorCode> {
+        let is_allowed = self.may(Action::Administer);
+        self.audit(names, is_allowed);
+        if is_allowed { Ok(()) } else { Err(refusal) }
+    }
+
+    pub(super) fn audit(&self, names: impl IntoIterator<Item: AsRef<str>>, is_allowed: bool) {
+        if self.cluster.access.security().tls().is_none() {
+            return;
+        }
+        let names: Vec<String> = each(names.into_iter().take(AUDITED_NAMES_MAX), |name| {
+            name.as_ref().chars().take(AUDITED_CHARACTERS_MAX).collect()
+        });
+        let (who, from) = (self.peer.permissions.who(), self.peer.address);
+        let api = self.header.api.map_or("", |api| api.name);
+        tracing::info!(
+            target: AUDIT_TARGET, who, %from, %api, ?names, is_allowed, "a change was requested"
+        );
+    }
+}

@@ -1,0 +1,146 @@
+//! The APIs that the broker serves. Each has one file with its versions, messages, rights and
+//! handler, and one line in the list below. Fields have the names of Kafka's specification.
+
+mod alter_configs;
+mod alter_partition_reassignments;
+pub(crate) mod api_versions;
+mod call;
+mod consumer_group_describe;
+mod consumer_group_heartbeat;
+mod create_partitions;
+mod create_topics;
+mod delete_groups;
+mod delete_records;
+mod delete_topics;
+mod describe_cluster;
+mod describe_configs;
+pub(crate) mod describe_groups;
+mod describe_log_dirs;
+mod describe_quorum;
+mod elect_leaders;
+mod find_coordinator;
+mod heartbeat;
+mod incremental_alter_configs;
+mod init_producer_id;
+pub(crate) mod join_group;
+mod leave_group;
+mod list_groups;
+mod list_offsets;
+mod list_partition_reassignments;
+mod metadata;
+mod offset_commit;
+mod offset_delete;
+mod offset_fetch;
+mod offset_for_leader_epoch;
+pub(crate) mod sync_group;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+
+pub(crate) use self::call::{Call, Peer};
+use crate::port::{fetch, login, produce};
+use crate::wire::{Api, DecodeError, Decoder, Encoder, ErrorCode, Failure, Header, Reply, Request};
+
+/// A request that runs on the Tokio runtime.
+trait Handler: Request {
+    /// Checks the caller's rights. A request that fails here is refused as a whole.
+    fn authorize(&self, call: &Call<'_>) -> Result<(), ErrorCode>;
+
+    /// Returns the response in which the whole request has failed.
+    fn refuse(&self, failure: &Failure) -> Self::Response;
+
+    async fn answer(&self, call: &Call<'_>) -> Result<Self::Response, Failure>;
+}
+
+async fn handle<H: Handler>(call: &Call<'_>, mut body: Decoder) -> Result<Reply, DecodeError> {
+    let request: H = body.read()?;
+    let answered = match request.authorize(call) {
+        Ok(()) => request.answer(call).await,
+        Err(code) => Err(code.into()),
+    };
+    Ok(call.header.respond(&answered.unwrap_or_else(|failure| request.refuse(&failure))))
+}
+
+fn assert_round_trip<R: Request + PartialEq>(mut body: Decoder) {
+    let Ok(request) = body.read::<R>() else { return };
+    let mut encoder = Encoder::new(body.version);
+    encoder.is_flexible = body.is_flexible;
+    encoder.write(&request);
+    let mut again = Decoder::new(Bytes::from(encoder.finish().concat()).slice(4..), body.version);
+    again.is_flexible = body.is_flexible;
+    assert!(again.read() == Ok(request), "{} changes in a round trip", R::API.name);
+}
+
+macro_rules! serve {
+    (on_shard: [$($shard:tt)*], on_runtime: [$($module:ident::$request:ident,)*],) => {
+        serve!($($shard)* $($module::$request,)*);
+
+        /// Answers a request that no shard serves.
+        pub(crate) fn dispatch<'a>(
+            call: &'a Call<'a>,
+            body: Decoder,
+        ) -> BoxFuture<'a, Result<Reply, DecodeError>> {
+            $(if call.header.is::<$module::$request>() {
+                return Box::pin(handle::<$module::$request>(call, body));
+            })*
+            unreachable!("a shard serves API {}", call.header.key)
+        }
+    };
+    ($($module:ident::$request:ident,)*) => {
+        pub(crate) const SERVED: &[Api] = &[$($module::$request::API),*];
+
+        pub(crate) fn round_trip(header: &Header, body: Decoder) {
+            $(if header.is::<$module::$request>() {
+                assert_round_trip::<$module::$request>(body.clone());
+            })*
+        }
+
+        #[test]
+        fn every_version_matches_the_oracle_and_survives_mutations() {
+            use kafka_protocol::messages as oracle;
+            $(crate::wire::oracle::check_api::<$module::$request, oracle::$request>();)*
+        }
+    };
+}
+
+serve! {
+    on_shard: [
+        produce::ProduceRequest,
+        fetch::FetchRequest,
+        api_versions::ApiVersionsRequest,
+        login::SaslHandshakeRequest,
+        login::SaslAuthenticateRequest,
+    ],
+    on_runtime: [
+        alter_configs::AlterConfigsRequest,
+        alter_partition_reassignments::AlterPartitionReassignmentsRequest,
+        consumer_group_describe::ConsumerGroupDescribeRequest,
+        consumer_group_heartbeat::ConsumerGroupHeartbeatRequest,
+        create_partitions::CreatePartitionsRequest,
+        create_topics::CreateTopicsRequest,
+        delete_groups::DeleteGroupsRequest,
+        delete_records::DeleteRecordsRequest,
+        delete_topics::DeleteTopicsRequest,
+        describe_cluster::DescribeClusterRequest,
+        describe_configs::DescribeConfigsRequest,
+        describe_groups::DescribeGroupsRequest,
+        describe_log_dirs::DescribeLogDirsRequest,
+        describe_quorum::DescribeQuorumRequest,
+        elect_leaders::ElectLeadersRequest,
+        find_coordinator::FindCoordinatorRequest,
+        heartbeat::HeartbeatRequest,
+        incremental_alter_configs::IncrementalAlterConfigsRequest,
+        init_producer_id::InitProducerIdRequest,
+        join_group::JoinGroupRequest,
+        leave_group::LeaveGroupRequest,
+        list_groups::ListGroupsRequest,
+        list_offsets::ListOffsetsRequest,
+        list_partition_reassignments::ListPartitionReassignmentsRequest,
+        metadata::MetadataRequest,
+        offset_commit::OffsetCommitRequest,
+        offset_delete::OffsetDeleteRequest,
+        offset_fetch::OffsetFetchRequest,
+        offset_for_leader_epoch::OffsetForLeaderEpochRequest,
+        sync_group::SyncGroupRequest,
+    ],
+}

@@ -1,4 +1,0 @@
-//! Authentication by SASL, and the rights that each request needs. No I/O.
-
-pub(crate) mod login;
-pub(crate) mod rights;

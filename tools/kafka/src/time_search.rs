@@ -1,0 +1,94 @@
+//! Finds a partition's records by their timestamps.
+
+use palisade_engine::error::ReadError;
+use palisade_engine::{Offset, Partition, Read, StoredBatch, WallTime};
+use palisade_kafka_records::Batch;
+
+use crate::decompressor::Decompressor;
+use crate::stored::{as_kafka, read_failed, served_at};
+use crate::wire::ErrorCode;
+
+/// The offset and the timestamp of a record.
+type Found = (Offset, i64);
+
+pub(crate) struct TimeSearch<'a> {
+    partition: &'a Partition,
+    decompressor: &'a Decompressor,
+}
+
+impl<'a> TimeSearch<'a> {
+    pub(crate) fn new(partition: &'a Partition, decompressor: &'a Decompressor) -> TimeSearch<'a> {
+        TimeSearch { partition, decompressor }
+    }
+
+    /// Returns the first record with the highest timestamp, by bisection over the times.
+    pub(crate) async fn highest(&self) -> Result<Option<Found>, ErrorCode> {
+        let (Some(mut best), mut ceiling) = (self.first_from(0).await?, i64::MAX) else {
+            return Ok(None);
+        };
+        while best.1 < ceiling {
+            let middle = (best.1 + 1).midpoint(ceiling);
+            match self.first_from(middle).await? {
+                Some(found) => best = found,
+                None => ceiling = middle - 1,
+            }
+        }
+        Ok(Some(best))
+    }
+
+    /// Returns the first record whose timestamp is at least `timestamp`, which is not negative.
+    pub(crate) async fn first_from(&self, timestamp: i64) -> Result<Option<Found>, ErrorCode> {
+        let (partition, time) =
+            (self.partition, WallTime(timestamp.unsigned_abs().saturating_mul(1000)));
+        let mut found = None;
+        // The engine finds the batch. If the matching records of that one were trimmed, read on.
+        if let Some(mut from) = partition.offset_at_timestamp(time).await.map_err(read_failed)? {
+            while found.is_none()
+                && let Some(batch) = batch_at(partition, from).await?
+            {
+                let next = batch.next_offset();
+                (found, from) = (self.first_in(batch, from, timestamp).await?, next);
+            }
+        }
+        // Records from Palisade's own clients may have no other time than that of their append.
+        let from = partition.offset_at(time).await.map_err(read_failed)?;
+        if found.is_none_or(|(offset, _)| from < offset)
+            && let Some(batch) = batch_at(partition, from).await?
+        {
+            let earlier = self.first_in(batch, from, timestamp).await?;
+            found = found.into_iter().chain(earlier).min();
+        }
+        Ok(found)
+    }
+
+    /// Returns a batch's first record at or after `from` whose timestamp is at least `timestamp`.
+    async fn first_in(
+        &self,
+        stored: StoredBatch,
+        from: Offset,
+        timestamp: i64,
+    ) -> Result<Option<Found>, ErrorCode> {
+        let search = move || {
+            let bytes = as_kafka(&stored)?;
+            let batch = Batch::parse(&bytes).or(Err(ErrorCode::CORRUPT_MESSAGE))?;
+            let body = batch.body().or(Err(ErrorCode::CORRUPT_MESSAGE))?;
+            for (record, offset) in body.records().zip(served_at(&stored, &batch)..) {
+                let found = record.or(Err(ErrorCode::CORRUPT_MESSAGE))?.timestamp;
+                if offset >= from.0 && found >= timestamp {
+                    return Ok(Some((Offset(offset), found)));
+                }
+            }
+            Ok(None)
+        };
+        self.decompressor.run(search).await.unwrap_or(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER))
+    }
+}
+
+async fn batch_at(partition: &Partition, from: Offset) -> Result<Option<StoredBatch>, ErrorCode> {
+    let batch = match partition.read(Read { bytes_max: 1, ..Read::from(from) }).await {
+        // A reader waits for the shard, but reads far more.
+        Err(ReadError::Busy { .. }) => partition.reader(from).next().await.transpose(),
+        answer => answer.map(|answer| answer.batches.into_iter().next()),
+    };
+    batch.map_err(read_failed)
+}
