@@ -51,7 +51,10 @@ pub(crate) async fn run(cluster: &Cluster, is_safety_only: bool) -> anyhow::Resu
     let background = FuturesUnordered::new();
     background.push(hurry_before_faults(cluster, pace).boxed_local());
     if let Some(commits) = &script.kafka_commits {
-        background.push(kafka::consume_in_group(cluster, pace, commits).boxed_local());
+        background.push(match one_in(2) {
+            true => kafka::consume_in_group(cluster, pace, commits).boxed_local(),
+            false => kafka::take_turns_in_group(cluster, pace, commits).boxed_local(),
+        });
     }
     if one_in(3) {
         background.push(scratch.run().boxed_local());

@@ -2,7 +2,9 @@
 
 use std::net::IpAddr;
 
-use palisade_kafka::protocol::{ErrorCode, Request, decode_response, encode_request};
+use palisade_kafka::protocol::{
+    Decoder, Encoder, ErrorCode, Request, RequestHeader, decode_response, encode_request,
+};
 use palisade_testkit::{Error, Socket};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
@@ -19,6 +21,26 @@ impl Connection {
         let version = *R::API.versions().end();
         let response = self.exchange(broker, &encode_request(request, version, 0).concat()).await?;
         Ok(decode_response::<R>(response.into(), version)?.1)
+    }
+
+    /// Sends a request in a flexible version that the client's messages lack, and returns the body
+    /// of the response.
+    pub(super) async fn call_flexible(
+        &mut self,
+        broker: IpAddr,
+        (api_key, api_version): (i16, i16),
+        write: impl FnOnce(&mut Encoder),
+    ) -> Result<Decoder, Error> {
+        let mut request = Encoder::new(api_version);
+        request.write(&RequestHeader { api_key, api_version, ..Default::default() });
+        request.is_flexible = true;
+        request.end_struct();
+        write(&mut request);
+        let frame = self.exchange(broker, &request.finish().concat()).await?;
+        let mut response = Decoder::new(frame.into(), api_version);
+        response.is_flexible = true;
+        response.read::<i32>().and_then(|_correlation_id| response.end_struct())?;
+        Ok(response)
     }
 
     async fn exchange(&mut self, broker: IpAddr, request: &[u8]) -> Result<Vec<u8>, Error> {

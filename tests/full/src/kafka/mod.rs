@@ -1,9 +1,12 @@
 //! Clients of the Kafka port.
 
 mod connection;
+mod consumer_group;
+mod coordinator;
 mod group;
 mod log_client;
 
+pub(crate) use consumer_group::take_turns_in_group;
 pub(crate) use group::consume_in_group;
 pub(crate) use log_client::LogClient;
 
