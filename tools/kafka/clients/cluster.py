@@ -7,6 +7,7 @@ import shutil
 import signal
 import socket
 import subprocess
+from collections.abc import Callable
 from pathlib import Path
 
 from waiting import DEADLINE_S, wait_until
@@ -19,7 +20,7 @@ ENVIRONMENT = {name: text for name, text in os.environ.items() if not name.start
 # process. Each pytest worker has ports of its own.
 WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
 WORKERS = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
-PORTS = iter(random.sample(range(22000 + WORKER, 32000, WORKERS), 100))
+PORTS = iter(random.sample(range(22000 + WORKER, 32000, WORKERS), 500))
 
 
 def free_address() -> str:
@@ -36,17 +37,19 @@ def free_address() -> str:
 class Process:
     """A broker or a voter. A restart keeps its addresses and its data, and extends its log."""
 
-    def __init__(self, directory: Path, name: str, program: str, flags: str) -> None:
+    def __init__(self, directory: Path, name: str, program: Path, flags: str) -> None:
         self.data = directory / name
         self.log = directory / f"{name}.log"
-        self._command = [str(BINARIES / program), *flags.split()]
-        self._command += ["--name", name, "--data-dir", str(self.data)]
+        self.program = program
+        self._flags = flags.split()
+        self._flags += ["--name", name, "--data-dir", str(self.data)]
         self.start()
 
     def start(self) -> None:
         with self.log.open("ab") as log:
             self._log_position = log.tell()
-            self._child = subprocess.Popen(self._command, stdout=log, stderr=log, env=ENVIRONMENT)
+            command = [str(self.program), *self._flags]
+            self._child = subprocess.Popen(command, stdout=log, stderr=log, env=ENVIRONMENT)
 
     def wait_until_serving(self) -> None:
         def is_serving() -> bool:
@@ -63,7 +66,8 @@ class Process:
 class Cluster:
     """The processes of one cluster. `brokers` is keyed by the address of the Kafka port."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, binaries: Path = BINARIES) -> None:
+        self._binaries = binaries
         self.brokers: dict[str, Process] = {}
         self.voters: list[Process] = []
         self._directory = directory
@@ -73,27 +77,30 @@ class Cluster:
     def bootstrap(self) -> str:
         return ",".join(self.brokers)
 
-    def start_single_broker(self) -> None:
+    def start_single_broker(self, flags: str = "") -> None:
         admin = free_address()
         self._admin_addresses.append(admin)
-        self._start_brokers(1, f"--voters n1={free_address()} --voter-admin-listen {admin}")
+        self._start_brokers(1, f"--voters n1={free_address()} --voter-admin-listen {admin} {flags}")
 
-    def start_three_brokers(self) -> None:
+    def start_three_brokers(self, more: Callable[[], str] = str) -> None:
+        """`more` returns further flags for each broker."""
         addresses = {f"v{number}": free_address() for number in (1, 2, 3)}
         peers = ",".join(f"{name}={address}" for name, address in addresses.items())
         for name, address in addresses.items():
             admin = free_address()
             self._admin_addresses.append(admin)
             flags = f"sidecar run --peers {peers} --listen {address} --admin-listen {admin}"
-            self.voters.append(Process(self._directory, name, "palisade", flags))
-        self._start_brokers(3, f"--sidecars {','.join(addresses.values())}")
+            self.voters.append(Process(self._directory, name, self._binaries / "palisade", flags))
+        self._start_brokers(3, f"--sidecars {','.join(addresses.values())}", more)
 
-    def _start_brokers(self, count: int, voter_flags: str) -> None:
+    def _start_brokers(self, count: int, voter_flags: str, more: Callable[[], str] = str) -> None:
         for number in range(1, count + 1):
             address = free_address()
             flags = f"run --listen {free_address()} --admin-listen {free_address()} {voter_flags}"
-            flags += f" --kafka-listen {address} --shards 1 --unpinned"
-            self.brokers[address] = Process(self._directory, f"n{number}", "palisade-kafka", flags)
+            flags += f" --kafka-listen {address} --shards 1 --unpinned {more()}"
+            self.brokers[address] = Process(
+                self._directory, f"n{number}", self._binaries / "palisade-kafka", flags
+            )
         for broker in self.brokers.values():
             broker.wait_until_serving()
 
@@ -109,6 +116,11 @@ class Cluster:
             timeout=DEADLINE_S,
             check=check,
         ).stdout
+
+    def lose_majority(self) -> None:
+        for voter in self.voters[1:]:
+            voter.stop(signal.SIGKILL)
+        wait_until("the majority is lost", lambda: not self.has_majority())
 
     def has_majority(self) -> bool:
         return json.loads(self.palisade("status", "--json", check=False))["majority"]["held"]

@@ -28,15 +28,19 @@ def broker(shared_broker: Cluster) -> Iterator[Cluster]:
 
 
 @pytest.fixture
-def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+def unstarted(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    """A cluster that the test starts with its own flags."""
+    cluster = Cluster(tmp_path_factory.mktemp("cluster"))
+    yield cluster
+    cluster.close()
+    cluster.print_logs()
+
+
+@pytest.fixture
+def cluster(unstarted: Cluster) -> Cluster:
     """Three brokers and three separate voters."""
-    cluster = Cluster(tmp_path_factory.mktemp("three"))
-    try:
-        cluster.start_three_brokers()
-        yield cluster
-    finally:
-        cluster.close()
-        cluster.print_logs()
+    unstarted.start_three_brokers()
+    return unstarted
 
 
 @pytest.fixture

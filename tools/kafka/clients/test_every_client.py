@@ -5,12 +5,14 @@ from types import ModuleType
 import pytest
 
 from cluster import Cluster
-from drivers import aio_kafka, confluent, kafka_python, kafkajs, kcat
+from drivers import aio_kafka, confluent, franz, java, kafka_python, kafkajs, kcat
 from member import Member, wait_until_shared
 from records import Record, numbered
 from waiting import wait_until
 
-pytestmark = pytest.mark.parametrize("client", [kafkajs, kcat, confluent, kafka_python, aio_kafka])
+pytestmark = pytest.mark.parametrize(
+    "client", [kafkajs, kcat, confluent, kafka_python, aio_kafka, java, franz]
+)
 
 
 def test_records_return_unchanged_from_a_topic_created_on_first_use(

@@ -14,7 +14,7 @@ from drivers import confluent
 from member import Member, wait_until_shared
 from records import Record
 from steady_producer import ROUND_S, Partition, SteadyProducer
-from waiting import DEADLINE_S, wait_until
+from waiting import wait_until
 
 # The group reads the first topic, and has the same name.
 TOPIC, SELF_ELECT_TOPIC = "orders", "elected"
@@ -60,9 +60,7 @@ class Scenario:
             self.expect_progress(f"rolling restart of {broker.data.name}")
 
     def lose_majority(self) -> None:
-        for voter in self._cluster.voters[1:]:
-            voter.stop(SIGKILL)
-        wait_until("the majority is lost", lambda: not self._cluster.has_majority())
+        self._cluster.lose_majority()
         self.expect_progress("lost majority", ROUNDS_BEYOND_LEASE)
 
         admin = confluent.open_admin(self._cluster.bootstrap)
@@ -94,10 +92,7 @@ class Scenario:
         confluent.create_topic(self._cluster.bootstrap, "admitted")
 
     def owner(self, topic: str) -> Process:
-        admin = confluent.open_admin(self._cluster.bootstrap)
-        metadata = admin.list_topics(topic, DEADLINE_S)
-        broker = metadata.brokers[metadata.topics[topic].partitions[0].leader]
-        return self._cluster.brokers[f"{broker.host}:{broker.port}"]
+        return self._cluster.brokers[confluent.leader(self._cluster.bootstrap, topic)]
 
     def coordinator(self) -> Process:
         admin = confluent.open_admin(self._cluster.bootstrap)
@@ -130,8 +125,9 @@ class Scenario:
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
 def test_acknowledged_records_survive_faults_once_and_in_order(
-    cluster: Cluster, record_property: Callable[[str, object], None]
+    protocol: str, cluster: Cluster, record_property: Callable[[str, object], None]
 ) -> None:
     bootstrap = cluster.bootstrap
     confluent.create_topic(bootstrap, TOPIC, 6, replication_factor=3)
@@ -139,8 +135,8 @@ def test_acknowledged_records_survive_faults_once_and_in_order(
     confluent.create_topic(bootstrap, SELF_ELECT_TOPIC, replication_factor=3, config=policy)
 
     with (
-        Member(confluent.consume, bootstrap, TOPIC) as first,
-        Member(confluent.consume, bootstrap, TOPIC) as second,
+        Member(confluent.consume, bootstrap, TOPIC, {"group.protocol": protocol}) as first,
+        Member(confluent.consume, bootstrap, TOPIC, {"group.protocol": protocol}) as second,
     ):
         wait_until_shared(first, second, partitions=6)
         with SteadyProducer(bootstrap, [*PARTITIONS, SELF_ELECT_PARTITION]) as producer:

@@ -88,3 +88,10 @@ def create_topic(bootstrap: str, topic: str, partitions: int = 1, **options: Any
 def committed_offsets(admin: AdminClient, group: str) -> dict[int, int]:
     answer = result(admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)]))
     return {each.partition: each.offset for each in answer.topic_partitions}
+
+
+def leader(bootstrap: str, topic: str) -> str:
+    """Returns the address of the first partition's leader."""
+    metadata = open_admin(bootstrap).list_topics(topic, DEADLINE_S)
+    broker = metadata.brokers[metadata.topics[topic].partitions[0].leader]
+    return f"{broker.host}:{broker.port}"

@@ -15,13 +15,5 @@ def produce(bootstrap: str, topic: str, records: list[Record]) -> None:
 
 
 def consume(member: Member) -> None:
-    def on_line(line: str) -> None:
-        kind, _, rest = line.partition(" ")
-        if kind == "record":
-            partition, offset, key, value, headers = json.loads(rest)
-            member.records.append(Record(partition, offset, key, value, tuple(map(tuple, headers))))
-        elif kind == "assigned":
-            member.note_assignment(json.loads(rest))
-
     command = [*SCRIPT, "consume", member.bootstrap, member.topic, member.group]
-    program.follow(command, member, on_line)
+    program.follow_json(command, member)

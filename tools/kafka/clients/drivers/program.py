@@ -1,11 +1,17 @@
 """Runs the clients that are separate programs."""
 
+import json
 import subprocess
 import threading
 from collections.abc import Callable
+from pathlib import Path
 
 from member import Member
+from records import Record
 from waiting import DEADLINE_S
+
+# `.ci/kafka-clients` puts the Java and Go programs here.
+BUILT = (Path(__file__).parent / "../../../../target/kafka-clients").resolve()
 
 
 def run(command: list[str], stdin: str = "") -> str:
@@ -33,3 +39,17 @@ def follow(command: list[str], member: Member, on_line: Callable[[str], None]) -
     finally:
         child.kill()
         reader.join()
+
+
+def follow_json(command: list[str], member: Member) -> None:
+    """Follows a program that prints `record` or `assigned`, and then JSON."""
+
+    def on_line(line: str) -> None:
+        kind, _, rest = line.partition(" ")
+        if kind == "record":
+            partition, offset, key, value, headers = json.loads(rest)
+            member.records.append(Record(partition, offset, key, value, tuple(map(tuple, headers))))
+        elif kind == "assigned":
+            member.note_assignment(json.loads(rest))
+
+    follow(command, member, on_line)

@@ -1,0 +1,59 @@
+"""Clients stay connected through a rolling upgrade from the binaries in `PALISADE_EARLIER_BIN`."""
+
+import os
+from contextlib import ExitStack, closing
+from pathlib import Path
+from signal import SIGTERM
+
+import pytest
+
+from checker import find_violations
+from cluster import BINARIES, Cluster
+from drivers import aio_kafka, confluent, franz, java, kafka_python
+from member import Member
+from steady_producer import SteadyProducer
+from waiting import wait_until
+
+EARLIER = os.environ.get("PALISADE_EARLIER_BIN", "")
+
+
+@pytest.mark.skipif(not EARLIER, reason="PALISADE_EARLIER_BIN is not set")
+@pytest.mark.timeout(600)
+def test_clients_lose_nothing_in_a_rolling_upgrade(tmp_path: Path) -> None:
+    def wait_for_progress() -> None:
+        wanted = {(0, str(len(counter.records) + 50)), (1, str(producer.rounds + 50))}
+        wait_until(
+            "every client goes on",
+            lambda: all(wanted <= {(r.partition, r.value) for r in m.records} for m in members),
+            90,
+        )
+
+    with closing(Cluster(tmp_path, Path(EARLIER))) as cluster, ExitStack() as clients:
+        cluster.start_three_brokers()
+        confluent.create_topic(cluster.bootstrap, "t", 2, replication_factor=3)
+        counter = clients.enter_context(Member(java.count, cluster.bootstrap, "t"))
+        producer = clients.enter_context(SteadyProducer(cluster.bootstrap, [("t", 1)]))
+        members: list[Member] = []
+        for client in java, franz, confluent, kafka_python, aio_kafka:
+            member = Member(client.consume, cluster.bootstrap, "t")
+            member.group = client.__name__
+            members.append(clients.enter_context(member))
+        wait_for_progress()
+
+        for process in *cluster.voters, *cluster.brokers.values():
+            assert process.stop(SIGTERM) == 0
+            process.program = BINARIES / process.program.name
+            process.start()
+            if process not in cluster.voters:
+                process.wait_until_serving()
+            wait_until("the majority is held", cluster.has_majority)
+            wait_for_progress()
+
+        acknowledged = [list(range(len(counter.records))), list(producer.acknowledged["t", 1])]
+        log = confluent.read_log(cluster.bootstrap, "t", 2)
+        wait_for_progress()
+
+    for index, numbers in enumerate(acknowledged):
+        stored = [int(record.value or "") for record in log if record.partition == index]
+        assert find_violations(numbers, stored) == []
+    assert all({*log} <= {*member.records} for member in members)
