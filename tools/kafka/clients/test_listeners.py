@@ -10,6 +10,7 @@ from cluster import BINARIES, ENVIRONMENT, Cluster, free_address
 from drivers import confluent, program
 from member import Member
 from records import numbered
+from waiting import wait_until
 
 
 def advertised(address: str, *flags: str) -> set[str]:
@@ -31,6 +32,15 @@ def test_client_stays_on_the_listener_through_which_it_has_come(unstarted: Clust
     assert confluent.result(admin.describe_consumer_groups(["t"])).coordinator.host == "localhost"
     assert advertised(outside) == {each.replace("127.0.0.1", "localhost") for each in addresses}
     assert advertised(unstarted.bootstrap) == set(unstarted.brokers)
+
+
+def test_doctor_names_the_broker_that_lacks_a_listener(unstarted: Cluster) -> None:
+    flags = ["", "--kafka-listener OUT=127.0.0.1:0", "--kafka-listener out=127.0.0.1:0"]
+
+    unstarted.start_three_brokers(flags.pop)
+
+    finding = "n3 lacks the Kafka listener out"
+    wait_until(finding, lambda: finding in unstarted.palisade("doctor", "--json", check=False))
 
 
 def test_listener_presents_a_certificate_of_another_authority(
@@ -58,16 +68,18 @@ def test_listener_presents_a_certificate_of_another_authority(
 
 
 @pytest.mark.parametrize(
-    ("listener", "advice"),
+    ("flag", "advice"),
     [
-        ("127.0.0.1:0", "NAME=IP:PORT"),
-        ("a=127.0.0.1:0;a=127.0.0.1:0", "repeated"),
-        ("a=127.0.0.1:0,cert=x", "go together"),
-        ("a=127.0.0.1:0,cert=x,key=y", "--tls-ca"),
+        ("offsets-retention=10080", "unit"),
+        ("session-timeout=45000", "unit"),
+        ("listener=127.0.0.1:0", "NAME=IP:PORT"),
+        ("listener=a=127.0.0.1:0;a=127.0.0.1:0", "repeated"),
+        ("listener=a=127.0.0.1:0,cert=x", "go together"),
+        ("listener=a=127.0.0.1:0,cert=x,key=y", "--tls-ca"),
     ],
 )
-def test_bad_listener_is_a_usage_error(listener: str, advice: str) -> None:
-    command = [str(BINARIES / "palisade-kafka"), "run", "--kafka-listener", listener]
+def test_bad_flag_is_a_usage_error(flag: str, advice: str) -> None:
+    command = [str(BINARIES / "palisade-kafka"), "run", f"--kafka-{flag}"]
 
     run = subprocess.run(command, env=ENVIRONMENT, capture_output=True, text=True, check=False)
 

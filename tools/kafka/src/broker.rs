@@ -22,7 +22,7 @@ use crate::{api, groups, port};
 /// How long the start waits until the other brokers can learn this one's address, and topics can be
 /// created. Without a majority, the broker serves all the same.
 const PUBLISH_WAIT: Duration = Duration::from_secs(2);
-const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+const LISTENER_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The settings of a broker.
 #[derive(Clone, Debug)]
@@ -115,8 +115,8 @@ impl Broker {
         let mut tasks = JoinSet::new();
         let control = Arc::new(Control::start(cluster.clone(), stopping.clone(), &mut tasks));
         port::open(&cluster, control, stopping).await?;
-        if cluster.listeners.iter().any(|listener| listener.config.tls.is_some()) {
-            tasks.spawn(watch_certificates(cluster.clone()));
+        if !cluster.config.listeners.is_empty() {
+            tasks.spawn(watch_listeners(cluster.clone()));
         }
         tasks.spawn(publish_address(cluster.clone()));
         let settling = async {
@@ -157,11 +157,13 @@ async fn publish_address(cluster: Arc<Cluster>) {
     }
 }
 
-async fn watch_certificates(cluster: Arc<Cluster>) {
+async fn watch_listeners(cluster: Arc<Cluster>) {
     loop {
         for listener in &cluster.listeners {
-            cluster.node.set_finding(&listener.label, listener.finding());
+            cluster
+                .node
+                .set_finding(&listener.label, listener.finding(&cluster.table(), cluster.id));
         }
-        sleep(CERTIFICATE_CHECK_INTERVAL).await;
+        sleep(LISTENER_CHECK_INTERVAL).await;
     }
 }

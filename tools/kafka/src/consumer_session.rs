@@ -1,9 +1,10 @@
-//! What the broker remembers about the consumer on one connection. No I/O.
+//! What the broker remembers about the client on one connection. No I/O.
 //!
 //! The served versions of OffsetCommit carry no topic ids, so only the connection shows which state
 //! of a log a consumer has seen.
 
 use std::collections::HashMap;
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use palisade_sidecar::StreamRoute;
@@ -20,12 +21,19 @@ pub(crate) struct ConsumerSession {
     topic_ids: Mutex<HashMap<String, u128>>,
     /// The regular expression of its last heartbeat.
     pub(crate) pattern: tokio::sync::Mutex<Option<TopicPattern>>,
+    /// How many missing topics it has asked to create on their first use.
+    pub(crate) first_uses: AtomicUsize,
 }
 
 impl ConsumerSession {
     pub(crate) fn new() -> ConsumerSession {
         let id = palisade_sidecar::random_uuid().as_u64_pair().1;
-        ConsumerSession { id, topic_ids: Mutex::default(), pattern: Default::default() }
+        ConsumerSession {
+            id,
+            topic_ids: Mutex::default(),
+            pattern: Default::default(),
+            first_uses: AtomicUsize::new(0),
+        }
     }
 
     pub(crate) fn id(&self) -> u64 {

@@ -85,12 +85,12 @@ async fn provision(cluster: &Cluster, groups: &Groups, name: &str, replicas: Opt
     if let Some(replicas) = replicas {
         let request = TopicConfig::new(replicas).creation(name, cluster.config.partitions);
         match configure(cluster, name, &request).await {
+            // The status reports a lost majority already.
+            Err(failure) if failure.code == ErrorCode::REQUEST_TIMED_OUT => {
+                return tracing::info!(name, failure.message, "a topic was not created yet");
+            }
             Err(failure) if failure.code != ErrorCode::TOPIC_ALREADY_EXISTS => {
-                return tracing::info!(
-                    name,
-                    failure.message,
-                    "a topic was not created on first use"
-                );
+                return tracing::warn!(name, failure.message, "cannot create a topic on first use");
             }
             _ => {}
         }

@@ -10,7 +10,7 @@ use clap::Args;
 use palisade_kafka::{BrokerConfig, ListenerConfig};
 use palisade_process::advertised::Advertised;
 use palisade_process::outcome::UsageError;
-use palisade_process::quantities::parse_seconds;
+use palisade_process::quantities::parse_duration;
 use palisade_sidecar::security::{Tls, TlsFiles, TlsMode};
 use serde::Deserialize;
 
@@ -95,7 +95,7 @@ pub(crate) fn broker_config(
 }
 
 fn parse_time(flag: &str, text: &str) -> Result<Duration, UsageError> {
-    match parse_seconds(text) {
+    match parse_duration(text) {
         Ok(time) if time >= Duration::from_secs(1) => Ok(time),
         Ok(_) => Err(UsageError(format!("{flag} must be at least 1s"))),
         Err(error) => Err(UsageError(format!("{flag} {text}: {error}"))),
@@ -105,7 +105,7 @@ fn parse_time(flag: &str, text: &str) -> Result<Duration, UsageError> {
 fn parse_listener(text: &str, authorities: Option<&Path>) -> anyhow::Result<ListenerConfig> {
     let mut pairs = text.split(',').map(|pair| pair.trim().split_once('='));
     let (name, address) = pairs.next().flatten().context("it must start with NAME=IP:PORT")?;
-    let mut listener = ListenerConfig::new(name, address.parse()?);
+    let mut listener = ListenerConfig::new(&name.to_ascii_lowercase(), address.parse()?);
     let (mut certificate, mut key) = (None, None);
     for pair in pairs {
         match pair {

@@ -1,6 +1,7 @@
 //! Metadata: the brokers, and the leader of each partition. It creates topics on their first use.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use palisade_sidecar::security::Action;
@@ -16,6 +17,9 @@ use crate::wire::{ErrorCode, Failure, api, messages};
 
 /// How long a response waits for an election. Some clients would ask again in a tight loop.
 const ELECTION_WAIT: Duration = Duration::from_millis(250);
+/// A connection waits only for its first new topics. Its requests run one at a time, so a client
+/// that sends one for each topic would otherwise create them one at a time.
+const AWAITED_TOPICS_MAX: usize = 16;
 const LOOKUP_BY_ID_SINCE: i16 = 12;
 
 api! {
@@ -180,7 +184,9 @@ async fn provision(call: &Call<'_>, keys: &[TopicKey], wants_creation: bool) -> 
             }
         }
     }
-    provisioner.wait_for(&missing).await;
+    if call.peer.session.first_uses.fetch_add(missing.len(), Relaxed) < AWAITED_TOPICS_MAX {
+        provisioner.wait_for(&missing).await;
+    }
     missing.into_iter().filter(|name| provisioner.is_pending(name)).map(str::to_owned).collect()
 }
 

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 
+use palisade_sidecar::RoutingTable;
 use palisade_sidecar::security::Tls;
 use palisade_sidecar::types::Finding;
 
@@ -63,8 +64,25 @@ impl Listener {
         *self.bound.get().expect("the ports are bound before anything is served")
     }
 
-    /// Returns what `doctor` should say about the listener's own certificate.
-    pub(crate) fn finding(&self) -> Option<Finding> {
+    /// Returns what `doctor` should say about this listener of the node `own`.
+    pub(crate) fn finding(&self, table: &RoutingTable, own: u32) -> Option<Finding> {
+        self.certificate_finding().or_else(|| self.missing_finding(table, own))
+    }
+
+    fn missing_finding(&self, table: &RoutingTable, own: u32) -> Option<Finding> {
+        let mut brokers = table
+            .nodes()
+            .filter(|it| it.id != own && !it.is_gone && it.labels.contains_key(ADDRESS_LABEL));
+        let lacking = brokers.find(|node| !node.labels.contains_key(&self.label))?;
+        Some(Finding {
+            code: "kafka_listener_missing".to_owned(),
+            what: format!("broker {} lacks the Kafka listener {}", lacking.name, self.config.name),
+            advice: "add it with --kafka-listener, or its clients cannot reach that broker"
+                .to_owned(),
+        })
+    }
+
+    fn certificate_finding(&self) -> Option<Finding> {
         let (tls, name) = (self.config.tls.as_ref()?, &self.config.name);
         let problem = match tls.reload_error() {
             Some(error) => format!("cannot be reloaded: {error}"),
