@@ -70,8 +70,8 @@ def test_listener_presents_a_certificate_of_another_authority(
 @pytest.mark.parametrize(
     ("flag", "advice"),
     [
-        ("offsets-retention=10080", "unit"),
-        ("session-timeout=45000", "unit"),
+        ("offsets-retention=10080", "write a number and"),
+        ("session-timeout=45000", "write a number and"),
         ("listener=127.0.0.1:0", "NAME=IP:PORT"),
         ("listener=a=127.0.0.1:0;a=127.0.0.1:0", "repeated"),
         ("listener=a=127.0.0.1:0,cert=x", "go together"),
