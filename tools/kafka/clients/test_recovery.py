@@ -68,7 +68,16 @@ def test_groups_go_back_to_the_point_of_the_loss(cluster: Cluster) -> None:
 
     assert lags() == [15, 15]
     running.resume(running.assignment())
-    for consumer in (running, join("stopped")):
-        read(consumer, new)
-        consumer.close()
+    read(running, new)
+
+    def has_committed() -> bool:
+        running.consume(100, 0.1)
+        return sorted(lags()) == [0, 15]
+
+    # The leader epoch makes the consumer go back by itself. Its first commit is still refused.
+    wait_until("the running group has joined again and committed", has_committed)
+    running.close()
+    restarted = join("stopped")
+    read(restarted, new)
+    restarted.close()
     assert lags() == [0, 0]
