@@ -156,7 +156,7 @@ impl ConsumerGroupHeartbeatRequest {
         }
     }
 
-    /// Finds the member's topics anew, with the rights that it has now. That may take a while, so
+    /// Finds the member's topics again, with the rights that it has now. That may take a while, so
     /// it happens outside the coordinator.
     async fn subscription(&self, call: &Call<'_>) -> Result<Subscription, Failure> {
         let id = self.member_id.clone();

@@ -247,7 +247,7 @@ impl ConsumerGroup {
         Ok(())
     }
 
-    /// Makes a member give up its partitions and join again, so that it fetches their offsets anew.
+    /// Makes a member give up its partitions and join again, so that it reloads their offsets.
     pub(super) fn fence(&mut self, id: &str) {
         if let Some(member) = self.members.get_mut(id) {
             member.must_rejoin = true;
