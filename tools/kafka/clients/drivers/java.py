@@ -6,7 +6,8 @@ from drivers import program
 from member import Member
 from records import Record
 
-JAVA = ["java", "-cp", f"{program.BUILT}/jars/*:{program.BUILT}/classes"]
+JAVA = ["env", f"LD_PRELOAD={program.BUILT}/steady_clock.so"]
+JAVA += ["java", "-cp", f"{program.BUILT}/jars/*:{program.BUILT}/classes"]
 JAVA += ["-Dfile.encoding=UTF-8", "-Dstdout.encoding=UTF-8"]
 JAVA += ["-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"]
 # These flags halve the time that a short run takes.
