@@ -214,8 +214,7 @@ fn retry_gets_the_original_outcome_and_stored_outcomes_are_bounded() {
         log.refused(Command::CreateStream(create("s", 1)));
     }
 
-    assert_eq!(log.view.operations.len(), OPERATIONS_MAX);
-    assert_eq!(log.view.derived.operation_by_id.len(), OPERATIONS_MAX);
+    assert_eq!(log.view.operations.lengths(), [OPERATIONS_MAX; 2]);
     assert!(log.view.operation(one.operation).is_none(), "the oldest was dropped");
     let last = OperationId(Uuid::from_u128(log.operation));
     assert_eq!(log.view.operation(last).unwrap().id, last);

@@ -22,6 +22,7 @@ mod id;
 mod labels;
 pub mod name;
 mod node;
+mod operation_log;
 mod outcome;
 mod placement;
 pub(crate) mod position;

@@ -287,7 +287,7 @@ impl From<View> for view::View {
             streams: old.streams.into_iter().map(|(id, s)| (id, Arc::new(s.into()))).collect(),
             deleted: old.deleted.into_iter().collect(),
             config: config.collect(),
-            operations: old.operations.into_iter().map(|o| Arc::new(o.into())).collect(),
+            operations: old.operations.into_iter().map(Into::into).collect(),
             recoveries: Vec::new(),
             failed_copies: SharedMap::default(),
             directories: super::directories::Directories::default(),

@@ -1,7 +1,7 @@
 //! The metadata at one log index. `apply` derives the next view, while readers may keep an old one
 //! for as long as they need.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +19,7 @@ use super::id::{Epoch, NodeId, OperationId, PartitionId, StorageId};
 use super::labels::{Labelled, Labels};
 use super::name::parse_duration;
 use super::node::Node;
+use super::operation_log::OperationLog;
 use super::outcome::Operation;
 use super::queues::QueueConfig;
 use super::replication::Declarations;
@@ -53,7 +54,7 @@ pub struct View {
     /// Tombstones: the uuid of each deleted stream and the log index of its deletion.
     pub(super) deleted: SharedMap<Uuid, u64>,
     pub(super) config: BTreeMap<String, ConfigEntry>,
-    pub(super) operations: VecDeque<Arc<Operation>>,
+    pub(super) operations: OperationLog,
     /// The recoveries, each of which started a lineage.
     pub(super) recoveries: Vec<Recovery>,
     /// The offline replicas.
@@ -98,7 +99,6 @@ pub(super) struct Derived {
     pub(super) nodes_index: u64,
     /// The number of replicas on each node.
     pub(super) replicas: SharedMap<NodeId, u32>,
-    pub(super) operation_by_id: SharedMap<OperationId, u64>,
     pub(super) partition_count: u64,
 }
 
@@ -409,8 +409,6 @@ impl View {
     /// The stored outcome of an operation, which retries receive.
     #[must_use]
     pub fn operation(&self, id: OperationId) -> Option<&Operation> {
-        let sequence = self.derived.operation_by_id.get(&id)?;
-        let first = self.operations.front()?.sequence;
-        self.operations.get(usize::try_from(sequence - first).ok()?).map(Arc::as_ref)
+        self.operations.get(id)
     }
 }

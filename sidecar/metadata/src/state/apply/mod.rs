@@ -16,8 +16,6 @@ mod streams;
 mod tables;
 mod users;
 
-use std::sync::Arc;
-
 use super::any_proposal::AnyProposal;
 use super::codec;
 use super::command::{Command, Proposal};
@@ -123,8 +121,8 @@ impl View {
         }
         let (result, work) = run(self);
         let outcome = result.map_or_else(Outcome::Refused, Outcome::Done);
-        self.record(Operation {
-            sequence: self.operations.back().map_or(0, |last| last.sequence + 1),
+        self.operations.push(Operation {
+            sequence: self.operations.next_sequence(),
             id,
             command_crc,
             index: self.index,
@@ -132,16 +130,6 @@ impl View {
             work,
         });
         outcome
-    }
-
-    fn record(&mut self, operation: Operation) {
-        if self.operations.len() == OPERATIONS_MAX
-            && let Some(oldest) = self.operations.pop_front()
-        {
-            self.derived.operation_by_id.remove(&oldest.id);
-        }
-        self.derived.operation_by_id.insert(operation.id, operation.sequence);
-        self.operations.push_back(Arc::new(operation));
     }
 
     fn run(&mut self, command: &Command) -> Result<Done, Refusal> {

@@ -46,9 +46,6 @@ impl View {
         for (id, _, partition) in self.partitions() {
             derived.add(id, partition);
         }
-        for operation in &self.operations {
-            derived.operation_by_id.insert(operation.id, operation.sequence);
-        }
         self.derived = derived;
     }
 }
