@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use crate::harness::{TIMEOUT, TWO_SECONDS, Voters, admit, register, until};
-use palisade_sidecar::admin::{AdminAnswer, AdminClient, AdminError, CreateStreamRequest};
+use palisade_sidecar::admin::{
+    AdminAnswer, AdminChange, AdminClient, AdminError, ConfigureRequest, CreateStreamRequest,
+};
 use palisade_sidecar::state::{Command, OperationId, Policy, StreamKind};
 use palisade_sidecar::voter::Voter;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -319,4 +321,26 @@ async fn the_client_says_why_there_is_no_answer() {
     let answer = silent.create_stream(&request("s"), Duration::from_millis(300)).await.unwrap();
     assert!(matches!(answer, AdminAnswer::Unknown { .. }), "{answer:?}");
     assert!(asked.elapsed() < TWO_SECONDS);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn many_streams_are_configured_in_few_requests_and_each_has_its_own_answer() {
+    let cluster = Cluster::start().await;
+    let name = |number| if number == 7 { "not a name".to_owned() } else { format!("s{number}") };
+    let creation =
+        |number| ConfigureRequest::new(AdminChange::CreateStream(request(&name(number))));
+    let requests: Vec<_> = (0..300).map(creation).collect();
+
+    let (mut answers, mut calls) = (Vec::new(), 0);
+    while let rest @ [_, ..] = &requests[answers.len()..] {
+        answers.extend(cluster.client().configure_many(rest, TIMEOUT).await.unwrap());
+        calls += 1;
+    }
+
+    assert_eq!(calls, 2);
+    for (number, answer) in answers.iter().enumerate() {
+        assert_eq!(matches!(answer, AdminAnswer::Admitted { .. }), number != 7, "{answer:?}");
+    }
+    assert_eq!(cluster.client().streams(TIMEOUT).await.unwrap().len(), 299);
+    assert_eq!(cluster.client().configure_many(&[], TIMEOUT).await.unwrap(), []);
 }

@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::changes::configure_request::{CONFIGURE_PATH, ConfigureRequest};
+use super::changes::configure_request::{CONFIGURE_MANY_PATH, CONFIGURE_PATH, ConfigureRequest};
 use super::server::{BODY_BYTES_MAX, bad_request, problem};
 use super::users::{USERS_PATH, UserRequest};
 use super::{ChangeRequest, CreateQueueRequest, CreateStreamRequest};
@@ -61,6 +61,7 @@ fn describe(path: &str, body: &[u8]) -> Option<Value> {
         "/v1/streams" => parsed::<CreateStreamRequest>(body),
         "/v1/queues" => parsed::<CreateQueueRequest>(body),
         CONFIGURE_PATH => parsed::<ConfigureRequest>(body),
+        CONFIGURE_MANY_PATH => parsed::<Vec<ConfigureRequest>>(body),
         _ => None,
     }
 }

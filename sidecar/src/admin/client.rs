@@ -16,15 +16,17 @@ use palisade_sidecar_voter::what_if::Outlook;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
-use super::changes::configure_request::{CONFIGURE_PATH, ConfigureRequest};
+use super::changes::attempts::{Attempts, lacks_route};
+use super::changes::configure_request::{CONFIGURE_MANY_PATH, CONFIGURE_PATH, ConfigureRequest};
 use super::changes::queue_request::CreateQueueRequest;
 use super::changes::request::{AdminChange, ChangeRequest};
 use super::error::AdminError;
-use super::http::{Failure, Reply, SNAPSHOT_PATH, read, send_request};
+use super::http::{Failure, Reply, SNAPSHOT_PATH, read, read_answers, send_request};
 use super::messages::{
     AdminAnswer, CanStop, ClusterStatus, ConfigEntry, CreateStreamRequest, DrillAnswer, NodeEntry,
     OperationEntry, PartitionEntry, PartitionHealth, StatusReport, StreamEntry, StreamHealth,
 };
+use super::server::BODY_BYTES_MAX;
 use super::source::Page;
 use super::users::{USERS_PATH, UserEntry, UserRequest};
 use crate::sync_future::SyncFuture;
@@ -467,6 +469,33 @@ impl AdminClient {
         self.post(CONFIGURE_PATH, &request, operation_id, deadline).await
     }
 
+    /// Like [`configure`](Self::configure) for several streams, each by a change of its own and in
+    /// any order. It sends the first requests that fit into one HTTP request, and returns an answer
+    /// for each of them. Call it again with the rest.
+    ///
+    /// # Errors
+    ///
+    /// As for [`change`](Self::change).
+    pub async fn configure_many(
+        &self,
+        requests: &[ConfigureRequest],
+        deadline: Duration,
+    ) -> Result<Vec<AdminAnswer>, AdminError> {
+        let (mut items, mut ids, mut bytes) = (Vec::new(), Vec::new(), 1);
+        for mut request in requests.iter().cloned() {
+            let id = *request.operation_id.get_or_insert_with(OperationId::random);
+            let item = serde_json::json!(request).to_string();
+            bytes += item.len() + 1;
+            if bytes > BODY_BYTES_MAX && !items.is_empty() {
+                break;
+            }
+            items.push(item);
+            ids.push(id);
+        }
+        let body = Bytes::from(format!("[{}]", items.join(",")));
+        self.post_body(CONFIGURE_MANY_PATH, body, &ids, deadline).await
+    }
+
     /// Lists all users.
     ///
     /// # Errors
@@ -508,24 +537,26 @@ impl AdminClient {
         deadline: Duration,
     ) -> Result<AdminAnswer, AdminError> {
         let body = Bytes::from(serde_json::json!(request).to_string());
-        self.post_body(route, body, operation_id, deadline).await
+        Ok(self.post_body(route, body, &[operation_id], deadline).await?.remove(0))
     }
 
-    /// Sends a change to each address in turn, until one gives a final answer.
+    /// Sends changes to one address after another, until each change has a final answer.
     #[inline(never)]
     fn post_body<'a>(
         &'a self,
         route: &'a str,
         body: Bytes,
-        operation_id: OperationId,
+        ids: &'a [OperationId],
         deadline: Duration,
-    ) -> SyncFuture<'a, Result<AdminAnswer, AdminError>> {
+    ) -> SyncFuture<'a, Result<Vec<AdminAnswer>, AdminError>> {
         Box::pin(async move {
             let until = Instant::now() + deadline;
             let mut tried = Vec::new();
-            let mut refusal = None;
-            let mut may_have_arrived = false;
+            let mut changes: Vec<_> = ids.iter().map(|_| Attempts::default()).collect();
             for (position, url) in self.urls.iter().enumerate() {
+                if changes.iter().all(Attempts::is_final) {
+                    break;
+                }
                 // A hung process uses only its share of the deadline. The operation id makes it
                 // safe to try the next address too.
                 let share = share_until(until, self.urls.len() - position);
@@ -549,27 +580,29 @@ impl AdminClient {
                 )
                 .await?
                 {
-                    Ok(reply) => match read::<AdminAnswer>(reply)? {
-                        // This process cannot reach a majority, but another one may.
-                        answer @ AdminAnswer::Refused { retry_after_ms: 1.., .. } => {
-                            refusal = Some(better_informed(refusal, answer));
-                        }
-                        AdminAnswer::Refused { reason, .. } if reason == "stopping" => {}
-                        AdminAnswer::Unknown { .. } => may_have_arrived = true,
-                        answer => return Ok(answer),
-                    },
+                    Ok(reply) => {
+                        let answers = read_answers(reply, ids.len())?;
+                        changes.iter_mut().zip(answers).for_each(|(it, answer)| it.note(answer));
+                    }
                     Err(Failure::NotSent(why)) => tried.push(why),
                     Err(Failure::Lost(why)) => {
-                        may_have_arrived = true;
+                        changes.iter_mut().for_each(Attempts::note_lost);
                         tried.push(why);
                     }
                 }
             }
-            match refusal {
-                _ if may_have_arrived => Ok(AdminAnswer::Unknown { operation_id }),
-                Some(refusal) => Ok(refusal),
-                None if self.urls.is_empty() => Err(AdminError::NoAddress),
-                None => Err(AdminError::Unreachable { tried }),
+            let outcomes: Vec<_> =
+                changes.into_iter().zip(ids).map(|(it, id)| it.outcome(*id)).collect();
+            if ids.is_empty() || outcomes.iter().any(Option::is_some) {
+                // A process that is stopping may have answered only some of the changes.
+                let or_unknown = |(outcome, &operation_id): (Option<_>, _)| {
+                    outcome.unwrap_or(AdminAnswer::Unknown { operation_id })
+                };
+                return Ok(outcomes.into_iter().zip(ids).map(or_unknown).collect());
+            }
+            match self.urls.is_empty() {
+                true => Err(AdminError::NoAddress),
+                false => Err(AdminError::Unreachable { tried }),
             }
         })
     }
@@ -593,18 +626,6 @@ async fn check_responsive(
         Ok(_) => Ok(()),
         Err(Failure::NotSent(why) | Failure::Lost(why)) => Err(why),
     })
-}
-
-/// Returns the refusal from the process that sees more live voters.
-fn better_informed(first: Option<AdminAnswer>, second: AdminAnswer) -> AdminAnswer {
-    let seen = |answer: &AdminAnswer| match answer {
-        AdminAnswer::Refused { live, .. } => *live,
-        _ => 0,
-    };
-    match first {
-        Some(first) if seen(&first) >= seen(&second) => first,
-        _ => second,
-    }
 }
 
 /// Divides the remaining time among the remaining addresses, and returns the next address's
@@ -633,8 +654,4 @@ fn escape(name: &str) -> String {
         }
     }
     escaped
-}
-
-fn lacks_route(answer: &AdminAnswer) -> bool {
-    matches!(answer, AdminAnswer::Refused { reason, .. } if reason == "not_found")
 }

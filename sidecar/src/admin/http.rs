@@ -150,3 +150,11 @@ pub(super) fn read<T: DeserializeOwned>(reply: Reply) -> Result<T, AdminError> {
         }),
     }
 }
+
+/// Reads the answers to `count` changes. A single answer applies to all of them.
+pub(super) fn read_answers(reply: Reply, count: usize) -> Result<Vec<AdminAnswer>, AdminError> {
+    match serde_json::from_slice::<Vec<AdminAnswer>>(&reply.body) {
+        Ok(answers) if answers.len() == count => Ok(answers),
+        _ => Ok(vec![read(reply)?; count]),
+    }
+}

@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use super::changes::configure_request::CONFIGURE_PATH;
+use super::changes::configure_request::{CONFIGURE_MANY_PATH, CONFIGURE_PATH};
 use super::changes::routes;
 use super::connection::{
     CONNECTIONS_MAX, ConnectionState, LimitedListener, REQUEST_WITHIN, buffer_request,
@@ -128,6 +128,7 @@ fn router(source: Source, bound: SocketAddr) -> Router {
         .route("/v1/changes", post(routes::change))
         .route("/v1/queues", post(routes::create_queue))
         .route(CONFIGURE_PATH, post(routes::configure))
+        .route(CONFIGURE_MANY_PATH, post(routes::configure_many))
         .route("/v1/node", get(queries::node))
         .route("/metrics", get(queries::metrics))
         .route("/ready/data", get(ready_data))

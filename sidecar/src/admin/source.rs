@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use hyper::StatusCode;
 use hyper::header::HeaderValue;
 use palisade_sidecar_metadata::security::Access;
@@ -59,6 +60,15 @@ pub trait AdminSource: Send + Sync + std::fmt::Debug + 'static {
         let _ = (request, deadline);
         let refusal = Refusal::BadChange { rule: "this process stores no labels".to_owned() };
         Box::pin(std::future::ready(AdminAnswer::refused(&refusal, &self.status().majority, 0)))
+    }
+
+    /// Configures several streams at once, each by a change of its own.
+    fn configure_many(
+        &self,
+        requests: Vec<ConfigureRequest>,
+        deadline: Duration,
+    ) -> BoxFuture<'_, Vec<AdminAnswer>> {
+        Box::pin(join_all(requests.into_iter().map(|request| self.configure(request, deadline))))
     }
 
     /// Changes a user within `deadline`. The request has an operation id.

@@ -216,7 +216,10 @@ impl Operator<'_> {
         });
         (request.replicas, request.ack_quorum, request.min_replicas) =
             (Some(replicas), Some(ack_quorum), Some(min_replicas));
-        self.count(admin.configure(&request, ADMIN_DEADLINE).await?);
+        self.count(match replicas == ack_quorum {
+            true => admin.configure_many(&[request], ADMIN_DEADLINE).await?.remove(0),
+            false => admin.configure(&request, ADMIN_DEADLINE).await?,
+        });
         Ok(())
     }
 

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::request::AdminChange;
 
 pub(crate) const CONFIGURE_PATH: &str = "/v1/configure";
+pub(crate) const CONFIGURE_MANY_PATH: &str = "/v1/configure-many";
 
 /// The body of `POST /v1/configure`. All of it takes effect, or none.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

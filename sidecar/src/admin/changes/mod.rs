@@ -1,5 +1,6 @@
 //! Metadata changes: the request types and the HTTP routes that accept them.
 
+pub(super) mod attempts;
 pub(crate) mod configure_request;
 pub(crate) mod queue_request;
 pub(crate) mod request;

@@ -125,6 +125,28 @@ pub(crate) async fn configure(
     }
 }
 
+/// `POST /v1/configure-many`.
+pub(crate) async fn configure_many(
+    State(source): State<Source>,
+    query: ChangeParameters,
+    body: Bytes,
+) -> Response {
+    if query.as_ref().is_ok_and(|query| query.operation_id.is_some()) {
+        return bad_request("each request in the body has its own operation_id");
+    }
+    let parsed =
+        serde_json::from_slice::<Vec<ConfigureRequest>>(&body).map_err(|error| error.to_string());
+    let (mut requests, terms) = match (parsed, Terms::of(query, None, false)) {
+        (Ok(requests), Ok(terms)) => (requests, terms),
+        (Err(message), _) | (_, Err(message)) => return bad_request(&message),
+    };
+    for request in &mut requests {
+        request.dry_run |= terms.dry_run;
+        request.operation_id.get_or_insert_with(OperationId::random);
+    }
+    Json(source.configure_many(requests, terms.deadline).await).into_response()
+}
+
 pub(crate) async fn delete_stream(
     State(source): State<Source>,
     Path(name): Path<String>,

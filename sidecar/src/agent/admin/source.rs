@@ -15,6 +15,7 @@ use palisade_sidecar_metadata::state::{Duty, Refusal, View};
 use palisade_sidecar_metadata::status::node::NodeStatus;
 use palisade_sidecar_metadata::status::{Consumers, QuorumStatus, partitions_of};
 use palisade_sidecar_metadata::wire::session::Policy;
+use tokio::time::Instant;
 
 use super::metrics;
 use super::refusal_cache::RefusalCache;
@@ -81,6 +82,23 @@ impl AdminSource for NodeAdmin {
         Box::pin(
             self.forward(move |voters| async move { voters.configure(&request, deadline).await }),
         )
+    }
+
+    fn configure_many(
+        &self,
+        requests: Vec<ConfigureRequest>,
+        deadline: Duration,
+    ) -> BoxFuture<'_, Vec<AdminAnswer>> {
+        Box::pin(async move {
+            let (until, mut answers) = (Instant::now() + deadline, Vec::new());
+            while let rest @ [_, ..] = &requests[answers.len()..] {
+                let left = until.saturating_duration_since(Instant::now());
+                let send =
+                    |voters: AdminClient| async move { voters.configure_many(rest, left).await };
+                answers.extend(self.forward_many(rest.len(), send).await);
+            }
+            answers
+        })
     }
 
     fn change_user(&self, request: UserRequest, deadline: Duration) -> BoxFuture<'_, AdminAnswer> {
@@ -252,21 +270,33 @@ impl NodeAdmin {
     where
         F: Future<Output = Result<AdminAnswer, AdminError>>,
     {
+        self.forward_many(1, |voters| async { Ok(vec![send(voters).await?]) }).await.remove(0)
+    }
+
+    async fn forward_many<F>(
+        &self,
+        count: usize,
+        send: impl FnOnce(AdminClient) -> F,
+    ) -> Vec<AdminAnswer>
+    where
+        F: Future<Output = Result<Vec<AdminAnswer>, AdminError>>,
+    {
         let majority = self.quorum().majority;
         let held_back = lock(&self.refusal_cache).answer(self.node.context.now(), majority.held);
         if let Some(refusal) = held_back {
-            self.changes_held_back.fetch_add(1, Ordering::Relaxed);
-            return refusal;
+            self.changes_held_back.fetch_add(count as u64, Ordering::Relaxed);
+            return vec![refusal; count];
         }
-        let answer = send(self.voters()).await;
-        let answer = answer.unwrap_or_else(|error| {
+        let answers = send(self.voters()).await.unwrap_or_else(|error| {
             // Nothing was sent. To this node, unreachable voters are the same as a lost majority.
             tracing::debug!(%error, "cannot forward the change to any voter");
             let retry_after = self.node.context.timings().retry_after.as_millis();
             let retry_after_ms = u64::try_from(retry_after).unwrap_or(u64::MAX);
-            AdminAnswer::refused(&Refusal::NoMajority, &majority, retry_after_ms)
+            vec![AdminAnswer::refused(&Refusal::NoMajority, &majority, retry_after_ms); count]
         });
-        lock(&self.refusal_cache).note(&answer, self.node.context.now());
-        answer
+        if let Some(last) = answers.last() {
+            lock(&self.refusal_cache).note(last, self.node.context.now());
+        }
+        answers
     }
 }
