@@ -6,27 +6,28 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
+use palisade_sidecar::RoutingTable;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::admin::topic_config::TopicConfig;
-use crate::admin::{CHANGES_AT_ONCE, configure, topics};
+use crate::admin::{CHANGES_AT_ONCE, DEADLINE, VISIBLE_WAIT, configure_all, topics};
 use crate::cluster::Cluster;
 use crate::groups::Groups;
-use crate::wire::ErrorCode;
+use crate::lists::each;
+use crate::wire::{ErrorCode, Failure};
 
 /// The most topics that wait. A client's next request asks for any others again.
 const QUEUED_MAX: usize = 16_384;
 /// How long a response waits for its topics.
 const READY_WAIT: Duration = Duration::from_secs(5);
 
-/// A topic's name, and its number of replicas if it is to be created.
-type Job = (String, Option<u8>);
-
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Provisioner {
-    jobs: mpsc::Sender<Job>,
+    to_create: mpsc::UnboundedSender<String>,
+    to_prepare: mpsc::UnboundedSender<String>,
+    /// The topics in either queue or in progress. Its limit bounds the queues.
     pending: watch::Sender<BTreeSet<String>>,
 }
 
@@ -36,36 +37,77 @@ impl Provisioner {
         groups: Arc<Groups>,
         tasks: &mut JoinSet<()>,
     ) -> Provisioner {
-        let (jobs, mut queued) = mpsc::channel(QUEUED_MAX);
-        let pending = watch::Sender::new(BTreeSet::new());
-        let provisioner = Provisioner { jobs, pending: pending.clone() };
+        let (to_create, missing) = mpsc::unbounded_channel();
+        let (to_prepare, mut existing) = mpsc::unbounded_channel();
+        let provisioner = Provisioner { to_create, to_prepare, pending: watch::Sender::default() };
+        tasks.spawn(provisioner.clone().create_in_batches(cluster.clone(), missing));
+        let own = provisioner.clone();
         tasks.spawn(async move {
-            let (cluster, groups, pending) = (&cluster, &groups, &pending);
-            let run = |(name, replicas): Job| async move {
-                provision(cluster, groups, &name, replicas).await;
-                pending.send_if_modified(|pending| pending.remove(&name));
+            let (cluster, groups, own) = (&cluster, &groups, &own);
+            let prepare = |name: String| async move {
+                // It may have been deleted meanwhile.
+                if cluster.table().stream(&name).is_some() {
+                    topics::wait_for_leaders(cluster, &name, 1).await;
+                    groups.prepare_for(&name).await;
+                }
+                own.finish(&name);
             };
-            let queued = stream::poll_fn(|context| queued.poll_recv(context));
-            queued.for_each_concurrent(CHANGES_AT_ONCE, run).await;
+            let existing = stream::poll_fn(|context| existing.poll_recv(context));
+            existing.for_each_concurrent(CHANGES_AT_ONCE, prepare).await;
         });
         provisioner
     }
 
+    async fn create_in_batches(
+        self,
+        cluster: Arc<Cluster>,
+        mut missing: mpsc::UnboundedReceiver<String>,
+    ) {
+        let mut names = Vec::new();
+        while missing.recv_many(&mut names, QUEUED_MAX).await > 0 {
+            let config = TopicConfig::new(cluster.default_replicas().await);
+            let requests =
+                each(&names, |name| (&**name, config.creation(name, cluster.config.partitions)));
+            let results = configure_all(&cluster, requests, Some(cluster.now() + DEADLINE)).await;
+            let mut created = Vec::new();
+            for (name, result) in names.drain(..).zip(results) {
+                match result {
+                    Err(failure) if failure.code != ErrorCode::TOPIC_ALREADY_EXISTS => {
+                        report(&name, &failure);
+                        self.finish(&name);
+                    }
+                    _ => created.push(name),
+                }
+            }
+            let has_all =
+                |table: &RoutingTable| created.iter().all(|name| table.stream(name).is_some());
+            cluster.table_where(VISIBLE_WAIT, has_all).await;
+            if created.into_iter().any(|name| self.to_prepare.send(name).is_err()) {
+                return;
+            }
+        }
+    }
+
+    fn finish(&self, name: &str) {
+        self.pending.send_if_modified(|pending| pending.remove(name));
+    }
+
     /// Creates a topic with the default settings, and prepares it. Returns whether this call has
     /// started that.
-    pub(crate) fn create(&self, name: &str, replicas: u8) -> bool {
-        self.enqueue(name, Some(replicas))
+    pub(crate) fn create(&self, name: &str) -> bool {
+        self.enqueue(name, &self.to_create)
     }
 
     /// Prepares an existing topic for groups.
     pub(crate) fn prepare(&self, name: &str) {
-        self.enqueue(name, None);
+        self.enqueue(name, &self.to_prepare);
     }
 
-    fn enqueue(&self, name: &str, replicas: Option<u8>) -> bool {
+    fn enqueue(&self, name: &str, queue: &mpsc::UnboundedSender<String>) -> bool {
         self.pending.send_if_modified(|pending| {
             !pending.contains(name)
-                && self.jobs.try_send((name.to_owned(), replicas)).is_ok()
+                && pending.len() < QUEUED_MAX
+                && queue.send(name.to_owned()).is_ok()
                 && pending.insert(name.to_owned())
         })
     }
@@ -81,22 +123,12 @@ impl Provisioner {
     }
 }
 
-async fn provision(cluster: &Cluster, groups: &Groups, name: &str, replicas: Option<u8>) {
-    if let Some(replicas) = replicas {
-        let request = TopicConfig::new(replicas).creation(name, cluster.config.partitions);
-        match configure(cluster, name, &request).await {
-            // The status reports a lost majority already.
-            Err(failure) if failure.code == ErrorCode::REQUEST_TIMED_OUT => {
-                return tracing::info!(name, failure.message, "a topic was not created yet");
-            }
-            Err(failure) if failure.code != ErrorCode::TOPIC_ALREADY_EXISTS => {
-                return tracing::warn!(name, failure.message, "cannot create a topic on first use");
-            }
-            _ => {}
+fn report(name: &str, failure: &Failure) {
+    match failure.code {
+        // The status reports a lost majority already.
+        ErrorCode::REQUEST_TIMED_OUT => {
+            tracing::info!(name, failure.message, "a topic was not created yet")
         }
-    } else if cluster.table().stream(name).is_none() {
-        return;
+        _ => tracing::warn!(name, failure.message, "cannot create a topic on first use"),
     }
-    topics::wait_for_leaders(cluster, name, 1).await;
-    groups.prepare_for(name).await;
 }

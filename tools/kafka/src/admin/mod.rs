@@ -12,6 +12,7 @@ use palisade_sidecar::admin::{
 use tokio::time::sleep;
 
 use crate::cluster::Cluster;
+use crate::lists::in_parallel;
 use crate::wire::{ErrorCode, Failure};
 
 /// How long a change may take. Without a majority, it is refused at once.
@@ -48,6 +49,47 @@ pub(crate) async fn configure(
     }
 }
 
+/// Configures each named topic, with few requests to the voters. None is sent after `deadline`.
+pub(crate) async fn configure_all(
+    cluster: &Cluster,
+    topics: Vec<(&str, ConfigureRequest)>,
+    deadline: Option<Duration>,
+) -> Vec<Result<(), Failure>> {
+    let (names, requests): (Vec<_>, Vec<_>) = topics.into_iter().unzip();
+    let (names, requests, mut results) = (&names, &requests, Vec::new());
+    let check_deadline = || match deadline.is_some_and(|deadline| cluster.now() > deadline) {
+        true => Err(unavailable("the request has timed out, and this topic was not created")),
+        false => Ok(()),
+    };
+    while let rest @ [_, ..] = &requests[results.len()..] {
+        let send = async {
+            check_deadline()?;
+            cluster.admin.configure_many(rest, DEADLINE).await.map_err(unavailable)
+        };
+        let answers: Vec<_> = match send.await {
+            Ok(answers) => (results.len()..).zip(answers).collect(),
+            Err(failure) => {
+                results.resize(requests.len(), Err(failure));
+                break;
+            }
+        };
+        let settled = in_parallel(&answers, CHANGES_AT_ONCE, |(at, answer)| async move {
+            match outcome(answer) {
+                // A single request waits for a leader, and works with old voters.
+                Err(failure)
+                    if is_transient(answer) || failure.code == ErrorCode::UNSUPPORTED_VERSION =>
+                {
+                    check_deadline()?;
+                    configure(cluster, names[*at], &requests[*at]).await
+                }
+                done => done,
+            }
+        });
+        results.extend(settled.await);
+    }
+    results
+}
+
 /// Keeps topics manageable during a rolling upgrade, while a voter lacks the atomic change.
 async fn configure_in_two_steps(
     cluster: &Cluster,
@@ -82,29 +124,36 @@ where
 {
     let deadline = cluster.now() + DEADLINE;
     loop {
-        match send().await.map_err(unavailable)? {
-            AdminAnswer::Admitted { .. } => return Ok(()),
-            AdminAnswer::Unknown { operation_id } => {
-                return Err(unavailable(format!(
-                    "the outcome is unknown; `palisade op show {operation_id}` looks it up"
-                )));
-            }
-            AdminAnswer::Refused { reason, live, needed, missing, .. }
-                if live < needed && reason == "no_majority" =>
-            {
-                return Err(unavailable(format!(
-                    "the metadata majority is lost, so nothing was changed (voters: {live} live, \
-                     {needed} needed; missing: {})",
-                    missing.join(", ")
-                )));
-            }
-            AdminAnswer::Refused { reason, message, .. } => match code_of(&reason) {
-                ErrorCode::REQUEST_TIMED_OUT if cluster.now() < deadline => {
-                    sleep(RETRY_PAUSE).await
-                }
-                code => return Err(code.because(message)),
-            },
+        let answer = send().await.map_err(unavailable)?;
+        if !is_transient(&answer) || cluster.now() >= deadline {
+            return outcome(&answer);
         }
+        sleep(RETRY_PAUSE).await;
+    }
+}
+
+fn is_transient(answer: &AdminAnswer) -> bool {
+    matches!(answer, AdminAnswer::Refused { reason, live, needed, .. }
+        if code_of(reason) == ErrorCode::REQUEST_TIMED_OUT
+            && (live >= needed || reason != "no_majority"))
+}
+
+fn outcome(answer: &AdminAnswer) -> Result<(), Failure> {
+    match answer {
+        AdminAnswer::Admitted { .. } => Ok(()),
+        AdminAnswer::Unknown { operation_id } => Err(unavailable(format!(
+            "the outcome is unknown; `palisade op show {operation_id}` looks it up"
+        ))),
+        AdminAnswer::Refused { reason, live, needed, missing, .. }
+            if live < needed && reason == "no_majority" =>
+        {
+            Err(unavailable(format!(
+                "the metadata majority is lost, so nothing was changed (voters: {live} live, \
+                 {needed} needed; missing: {})",
+                missing.join(", ")
+            )))
+        }
+        AdminAnswer::Refused { reason, message, .. } => Err(code_of(reason).because(message)),
     }
 }
 

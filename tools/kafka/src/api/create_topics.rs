@@ -1,7 +1,5 @@
 //! CreateTopics: creates the topics of a request together.
 
-use std::time::Duration;
-
 use palisade_sidecar::RoutingTable;
 use tokio::sync::OnceCell;
 
@@ -10,7 +8,7 @@ use super::describe_configs::describe_topic;
 use super::{Call, Handler};
 use crate::admin::topic_config::TopicConfig;
 use crate::admin::topics::{bad_assignment, check_name, place, placement, wait_for_leaders};
-use crate::admin::{CHANGES_AT_ONCE, VISIBLE_WAIT, configure, unavailable};
+use crate::admin::{CHANGES_AT_ONCE, VISIBLE_WAIT, configure_all};
 use crate::cluster::{Cluster, millis};
 use crate::lists::{Repeats, each, in_parallel};
 use crate::wire::{ErrorCode, Failure, api, messages};
@@ -80,13 +78,28 @@ impl Handler for CreateTopicsRequest {
             cluster,
             repeats: Repeats::among(self.topics.iter().map(|it| it.name.as_str())),
             default_replicas: OnceCell::new(),
-            deadline: (self.timeout_ms > 0).then(|| cluster.now() + millis(self.timeout_ms)),
             dry_run: self.validate_only,
         };
-        let create = |asked| async move {
-            creation.create(asked).await.unwrap_or_else(|failure| failed(asked, &failure))
-        };
-        let mut topics = in_parallel(&self.topics, CHANGES_AT_ONCE, create).await;
+        let deadline = (self.timeout_ms > 0).then(|| cluster.now() + millis(self.timeout_ms));
+        let mut plans = in_parallel(&self.topics, 1, |asked| creation.check(asked)).await;
+        let requests = each(plans.iter().flatten(), |plan| {
+            let mut request = plan.config.creation(plan.name, plan.partitions);
+            request.dry_run = self.validate_only;
+            (plan.name, request)
+        });
+        let results = configure_all(cluster, requests, deadline).await;
+        for (plan, result) in plans.iter_mut().filter(|plan| plan.is_ok()).zip(results) {
+            if let Err(failure) = result {
+                *plan = Err(failure);
+            }
+        }
+        let placed = in_parallel(&plans, CHANGES_AT_ONCE, |plan| async move {
+            creation.place(plan.as_ref().map_err(Failure::clone)?).await
+        })
+        .await;
+        let mut topics = each(self.topics.iter().zip(placed), |(asked, placed)| {
+            placed.unwrap_or_else(|failure| failed(asked, &failure))
+        });
         if !self.validate_only {
             let created = topics.iter_mut().filter(|it| it.error_code == ErrorCode::NONE).collect();
             finish(call, created).await;
@@ -119,7 +132,8 @@ async fn finish(call: &Call<'_>, mut created: Vec<&mut CreatedTopic>) {
 }
 
 /// A topic whose settings are valid.
-struct Plan {
+struct Plan<'a> {
+    name: &'a str,
     partitions: u32,
     replicas: u8,
     placement: Vec<Vec<String>>,
@@ -131,38 +145,35 @@ struct Creation<'a> {
     cluster: &'a Cluster,
     repeats: Repeats<&'a str>,
     default_replicas: OnceCell<u8>,
-    /// No topic is started after this time.
-    deadline: Option<Duration>,
     dry_run: bool,
 }
 
 impl<'a> Creation<'a> {
-    async fn create(&self, asked: &'a CreatableTopic) -> Result<CreatedTopic, Failure> {
+    async fn check(&self, asked: &'a CreatableTopic) -> Result<Plan<'a>, Failure> {
         let (cluster, name) = (self.cluster, &asked.name);
         self.repeats.check(name)?;
         check_name(name)?;
-        if self.deadline.is_some_and(|deadline| cluster.now() > deadline) {
-            return Err(unavailable("the request has timed out, and this topic was not created"));
-        }
         // Kafka reports an existing topic before any mistake in its settings.
         let prefer_exists = |failure| match cluster.table().stream(name) {
             Some(_) => ErrorCode::TOPIC_ALREADY_EXISTS.into(),
             None => failure,
         };
-        let Plan { partitions, replicas, placement, config } =
-            self.plan(asked).await.map_err(prefer_exists)?;
-        let mut request = config.creation(name, partitions);
-        request.dry_run = self.dry_run;
-        configure(cluster, name, &request).await?;
+        self.plan(asked).await.map_err(prefer_exists)
+    }
+
+    /// Moves a new topic's replicas to the brokers that the request names, and describes the topic.
+    async fn place(&self, plan: &Plan<'_>) -> Result<CreatedTopic, Failure> {
+        let (cluster, &Plan { name, partitions, replicas, ref placement, ref config }) =
+            (self.cluster, plan);
         if !self.dry_run && !placement.is_empty() {
             wait_for_leaders(cluster, name, partitions).await;
-            place(cluster, name, 0, placement).await?;
+            place(cluster, name, 0, placement.clone()).await?;
         }
         Ok(CreatedTopic {
-            name: name.clone(),
+            name: name.to_owned(),
             num_partitions: partitions.cast_signed(),
             replication_factor: replicas.into(),
-            configs: each(describe_topic(&config), |it| CreatedConfig {
+            configs: each(describe_topic(config), |it| CreatedConfig {
                 name: it.name,
                 value: it.value,
                 config_source: it.config_source,
@@ -172,7 +183,7 @@ impl<'a> Creation<'a> {
         })
     }
 
-    async fn plan(&self, asked: &CreatableTopic) -> Result<Plan, Failure> {
+    async fn plan(&self, asked: &'a CreatableTopic) -> Result<Plan<'a>, Failure> {
         let mut assignments: Vec<_> = asked.assignments.iter().collect();
         assignments.sort_by_key(|it| it.partition_index);
         if !assignments.iter().zip(0..).all(|(it, index)| it.partition_index == index) {
@@ -183,7 +194,7 @@ impl<'a> Creation<'a> {
         let (partitions, replicas) = self.size(asked, &placement).await?;
         let mut config = TopicConfig::new(replicas);
         asked.configs.iter().try_for_each(|it| config.set(&it.name, it.value.as_deref()))?;
-        Ok(Plan { partitions, replicas, placement, config })
+        Ok(Plan { name: &asked.name, partitions, replicas, placement, config })
     }
 
     /// Returns the numbers of partitions and of replicas.

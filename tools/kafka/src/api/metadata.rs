@@ -176,12 +176,9 @@ async fn provision(call: &Call<'_>, keys: &[TopicKey], wants_creation: bool) -> 
             _ => {}
         }
     }
-    if missing.iter().any(|name| !provisioner.is_pending(name)) {
-        let replicas = call.cluster.default_replicas().await;
-        for name in &missing {
-            if provisioner.create(name, replicas) {
-                call.audit([name], true);
-            }
+    for name in &missing {
+        if provisioner.create(name) {
+            call.audit([name], true);
         }
     }
     if call.peer.session.first_uses.fetch_add(missing.len(), Relaxed) < AWAITED_TOPICS_MAX {
