@@ -1,43 +1,31 @@
 //! The APIs that the broker serves. Each has one file with its versions, messages, rights and
 //! handler, and one line in the list below. Fields have the names of Kafka's specification.
 
-mod alter_configs;
-mod alter_partition_reassignments;
-pub(crate) mod api_versions;
 mod call;
-mod consumer_group_describe;
-mod consumer_group_heartbeat;
-mod create_partitions;
-mod create_topics;
-mod delete_groups;
-mod delete_records;
-mod delete_topics;
-mod describe_cluster;
-mod describe_configs;
-pub(crate) mod describe_groups;
-mod describe_log_dirs;
-mod describe_quorum;
-mod elect_leaders;
-mod find_coordinator;
-mod heartbeat;
-mod incremental_alter_configs;
-mod init_producer_id;
-pub(crate) mod join_group;
-mod leave_group;
-mod list_groups;
-mod list_offsets;
-mod list_partition_reassignments;
-mod metadata;
-mod offset_commit;
-mod offset_delete;
-mod offset_fetch;
-mod offset_for_leader_epoch;
-pub(crate) mod sync_group;
+mod cluster;
+mod groups;
+mod partitions;
+mod topics;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
 pub(crate) use self::call::{Call, Peer};
+pub(crate) use self::cluster::api_versions;
+use self::cluster::{describe_cluster, describe_log_dirs, describe_quorum, metadata};
+use self::groups::{
+    consumer_group_describe, consumer_group_heartbeat, delete_groups, find_coordinator, heartbeat,
+    leave_group, list_groups, offset_commit, offset_delete, offset_fetch,
+};
+pub(crate) use self::groups::{describe_groups, join_group, sync_group};
+use self::partitions::{
+    alter_partition_reassignments, delete_records, elect_leaders, init_producer_id, list_offsets,
+    list_partition_reassignments, offset_for_leader_epoch,
+};
+use self::topics::{
+    alter_configs, create_partitions, create_topics, delete_topics, describe_configs,
+    incremental_alter_configs,
+};
 use crate::port::{fetch, login, produce};
 use crate::wire::{Api, DecodeError, Decoder, Encoder, ErrorCode, Failure, Header, Reply, Request};
 

@@ -1,0 +1,75 @@
+//! JoinGroup: the first phase of a classic rebalance. It waits for the other members.
+
+use bytes::Bytes;
+use palisade_sidecar::security::Action;
+
+use crate::api::{Call, Handler};
+use crate::groups::Group;
+use crate::wire::{ErrorCode, Failure, api, messages};
+
+/// From this version on, a new member first only gets its id.
+const MEMBER_ID_FIRST_SINCE: i16 = 4;
+
+api! {
+    JoinGroup = 11, versions 0..=9, flexible since 6;
+    JoinGroupRequest => JoinGroupResponse
+}
+
+messages! {
+    JoinGroupRequest {
+        group_id: String;
+        session_timeout_ms: i32;
+        rebalance_timeout_ms: i32, in 1.., or -1;
+        member_id: String;
+        group_instance_id: Option<String>, in 5..;
+        protocol_type: String;
+        protocols: Vec<GroupProtocol>;
+        reason: Option<String>, in 8..;
+    }
+    GroupProtocol {
+        name: String;
+        metadata: Bytes;
+    }
+    JoinGroupResponse {
+        throttle_time_ms: i32, in 2..;
+        error_code: ErrorCode;
+        generation_id: i32, or -1;
+        protocol_type: Option<String>, in 7..;
+        protocol_name: String;
+        leader: String;
+        skip_assignment: bool, in 9..;
+        member_id: String;
+        members: Vec<JoinedMember>;
+    }
+    JoinedMember {
+        member_id: String;
+        group_instance_id: Option<String>, in 5..;
+        metadata: Bytes;
+    }
+}
+
+impl Handler for JoinGroupRequest {
+    fn authorize(&self, call: &Call<'_>) -> Result<(), ErrorCode> {
+        call.require(Action::JoinGroup)
+    }
+
+    fn refuse(&self, failure: &Failure) -> JoinGroupResponse {
+        JoinGroupResponse {
+            error_code: failure.code,
+            member_id: self.member_id.clone(),
+            ..Default::default()
+        }
+    }
+
+    async fn answer(&self, call: &Call<'_>) -> Result<JoinGroupResponse, Failure> {
+        if self.group_id.is_empty() {
+            return Err(ErrorCode::INVALID_GROUP_ID.into());
+        }
+        let (request, mut client) = (self.clone(), call.client());
+        client.takes_member_id = call.header.version >= MEMBER_ID_FIRST_SINCE;
+        let join = |group: &mut Group, now| group.join_classic(request, client, now);
+        let waiting = call.groups.call(&self.group_id, join).await?;
+        // A coordinator that loses its partition drops the requests that wait for it.
+        Ok(waiting.await.or(Err(ErrorCode::NOT_COORDINATOR))?)
+    }
+}

@@ -1,0 +1,140 @@
+//! OffsetCommit: the coordinator checks the member, and each topic then stores the group's offsets.
+
+use palisade_engine::groups::{CommitOrder, METADATA_BYTES_MAX};
+use palisade_sidecar::client::StoredOffset;
+use palisade_sidecar::security::Action;
+
+use crate::api::{Call, Handler};
+use crate::cluster::topic;
+use crate::groups::consumer::TopicPartition;
+use crate::groups::positions::{Change, TOPICS_AT_ONCE};
+use crate::groups::{Caller, Group, GroupName};
+use crate::lists::{each, in_parallel};
+use crate::wire::{ErrorCode, Failure, api, messages};
+
+const MEMBER_EPOCH_SINCE: i16 = 9;
+
+api! {
+    OffsetCommit = 8, versions 2..=9, flexible since 8;
+    OffsetCommitRequest => OffsetCommitResponse
+}
+
+messages! {
+    OffsetCommitRequest {
+        group_id: String;
+        generation_id_or_member_epoch: i32, or -1;
+        member_id: String;
+        group_instance_id: Option<String>, in 7..;
+        retention_time_ms: i64, in ..=4, or -1;
+        topics: Vec<CommitTopic>;
+    }
+    CommitTopic {
+        name: String;
+        partitions: Vec<CommitPartition>;
+    }
+    CommitPartition {
+        partition_index: i32;
+        committed_offset: i64;
+        committed_leader_epoch: i32, in 6.., or -1;
+        committed_metadata: Option<String>;
+    }
+    OffsetCommitResponse {
+        throttle_time_ms: i32, in 3..;
+        topics: Vec<TopicResult>;
+    }
+    TopicResult {
+        name: String;
+        partitions: Vec<PartitionResult>;
+    }
+    PartitionResult {
+        partition_index: i32;
+        error_code: ErrorCode;
+    }
+}
+
+impl Handler for OffsetCommitRequest {
+    fn authorize(&self, call: &Call<'_>) -> Result<(), ErrorCode> {
+        self.topics.iter().try_for_each(|it| call.require(Action::Consume(&it.name)))?;
+        call.require(Action::JoinGroup)
+    }
+
+    fn refuse(&self, failure: &Failure) -> OffsetCommitResponse {
+        let topics = each(&self.topics, |asked| {
+            TopicResult::new(
+                &asked.name,
+                each(&asked.partitions, |it| (it.partition_index, failure.code)),
+            )
+        });
+        OffsetCommitResponse { topics, ..Default::default() }
+    }
+
+    async fn answer(&self, call: &Call<'_>) -> Result<OffsetCommitResponse, Failure> {
+        let name = &GroupName::of(&self.group_id)?;
+        let order = self.check(call, name).await?;
+        // A commit without a generation may be an operator's reset, which always applies.
+        let member = (self.generation_id_or_member_epoch >= 0).then_some(&*call.peer.session);
+        let storing = in_parallel(&self.topics, TOPICS_AT_ONCE, |asked| async move {
+            let changes = each(&asked.partitions, change);
+            let results = call.groups.positions.change(name, &asked.name, changes, order, member);
+            TopicResult::new(&asked.name, results.await)
+        });
+        let mut topics = storing.await;
+
+        let results = topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+        let outdated: Vec<_> =
+            results.filter(|it| it.error_code == ErrorCode::ILLEGAL_GENERATION).collect();
+        if !outdated.is_empty() {
+            let id = self.member_id.clone();
+            let code =
+                call.groups.call(&self.group_id, move |group, _| Ok(group.fence(&id))).await?;
+            outdated.into_iter().for_each(|result| result.error_code = code);
+        }
+        Ok(OffsetCommitResponse { topics, ..Default::default() })
+    }
+}
+
+impl OffsetCommitRequest {
+    async fn check(&self, call: &Call<'_>, name: &GroupName) -> Result<CommitOrder, ErrorCode> {
+        let (table, mut topics, mut partitions) = (call.cluster.table(), Vec::new(), Vec::new());
+        for asked in &self.topics {
+            if let Some(stream) = topic(&table, &asked.name) {
+                topics.push(asked.name.clone());
+                let indexes = asked.partitions.iter().map(|it| it.partition_index.cast_unsigned());
+                partitions.extend(indexes.map(|index| TopicPartition { index, topic: stream.id }));
+            }
+        }
+        let (member_id, instance_id) = (self.member_id.clone(), self.group_instance_id.clone());
+        let (generation, version) = (self.generation_id_or_member_epoch, call.header.version);
+        let check = move |group: &mut Group, now| {
+            let is_consumer =
+                group.consumer().is_some_and(|it| it.members().contains_key(&member_id));
+            if is_consumer && version < MEMBER_EPOCH_SINCE {
+                return Err(ErrorCode::UNSUPPORTED_VERSION);
+            }
+            let caller =
+                Caller { member_id: &member_id, instance_id: instance_id.as_deref(), generation };
+            group.accept_commit(caller, topics, &partitions, now)
+        };
+        Ok(call.groups.coordinators.call_in_order(name, check).await?.1)
+    }
+}
+
+/// A negative offset deletes the stored one.
+fn change(asked: &CommitPartition) -> Change {
+    let metadata = asked.committed_metadata.clone().unwrap_or_default().into_bytes();
+    let offset = match metadata.len() > METADATA_BYTES_MAX {
+        true => Err(ErrorCode::OFFSET_METADATA_TOO_LARGE),
+        false => {
+            Ok(asked.committed_offset.try_into().ok().map(|it| StoredOffset::new(it, metadata)))
+        }
+    };
+    (asked.partition_index, offset)
+}
+
+impl TopicResult {
+    pub(super) fn new(name: &str, results: Vec<(i32, ErrorCode)>) -> TopicResult {
+        let result =
+            |(partition_index, error_code)| PartitionResult { partition_index, error_code };
+        TopicResult { name: name.to_owned(), partitions: each(results, result) }
+    }
+}

@@ -1,0 +1,151 @@
+//! OffsetFetch: the committed offsets of groups. They have no leader epoch, so an offset never
+//! carries the epoch of another log. A member's epoch is not checked, because some clients skip
+//! records after that error.
+
+use std::collections::{BTreeMap, HashSet};
+
+use palisade_sidecar::security::Action;
+
+use crate::api::{Call, Handler};
+use crate::groups::GroupName;
+use crate::groups::positions::Offsets;
+use crate::lists::{distinct, each};
+use crate::wire::{ErrorCode, Failure, api, messages};
+
+/// From this version on, a request lists several groups.
+const LIST_SINCE: i16 = 8;
+
+api! {
+    OffsetFetch = 9, versions 1..=9, flexible since 6;
+    OffsetFetchRequest => OffsetFetchResponse
+}
+
+messages! {
+    OffsetFetchRequest {
+        group_id: String, in ..=7;
+        topics: Option<Vec<OffsetFetchTopic>>, in ..=7;
+        groups: Vec<WantedGroup>, in 8..;
+        require_stable: bool, in 7..;
+    }
+    WantedGroup {
+        group_id: String;
+        member_id: Option<String>, in 9..;
+        member_epoch: i32, in 9.., or -1;
+        topics: Option<Vec<OffsetFetchTopic>>;
+    }
+    OffsetFetchTopic {
+        name: String;
+        partition_indexes: Vec<i32>;
+    }
+    OffsetFetchResponse {
+        throttle_time_ms: i32, in 3..;
+        topics: Vec<CommittedTopic>, in ..=7;
+        error_code: ErrorCode, in 2..=7;
+        groups: Vec<CommittedGroup>, in 8..;
+    }
+    CommittedGroup {
+        group_id: String;
+        topics: Vec<CommittedTopic>;
+        error_code: ErrorCode;
+    }
+    CommittedTopic {
+        name: String;
+        partitions: Vec<CommittedOffset>;
+    }
+    CommittedOffset {
+        partition_index: i32;
+        committed_offset: i64;
+        committed_leader_epoch: i32, in 5.., or -1;
+        metadata: String;
+        error_code: ErrorCode;
+    }
+}
+
+impl Handler for OffsetFetchRequest {
+    fn authorize(&self, call: &Call<'_>) -> Result<(), ErrorCode> {
+        let lists = self.groups.iter().map(|group| &group.topics).chain([&self.topics]);
+        lists.flatten().flatten().try_for_each(|it| may_see(call, &it.name))?;
+        call.require_or_view(Action::JoinGroup)
+    }
+
+    fn refuse(&self, failure: &Failure) -> OffsetFetchResponse {
+        let refused = |id, topics| result(id, topics, Err(failure.code));
+        let CommittedGroup { topics, error_code, .. } =
+            refused(&self.group_id, self.topics.as_deref());
+        let groups = each(&self.groups, |it| refused(&it.group_id, it.topics.as_deref()));
+        OffsetFetchResponse { topics, error_code, groups, ..Default::default() }
+    }
+
+    async fn answer(&self, call: &Call<'_>) -> Result<OffsetFetchResponse, Failure> {
+        if call.header.version < LIST_SINCE {
+            let CommittedGroup { topics, error_code, .. } =
+                fetch(call, &self.group_id, self.topics.as_deref()).await;
+            return Ok(OffsetFetchResponse { topics, error_code, ..Default::default() });
+        }
+        let (mut groups, mut seen) = (Vec::new(), HashSet::new());
+        for asked in &self.groups {
+            if seen.insert(&asked.group_id) {
+                groups.push(fetch(call, &asked.group_id, asked.topics.as_deref()).await);
+            }
+        }
+        Ok(OffsetFetchResponse { groups, ..Default::default() })
+    }
+}
+
+fn may_see(call: &Call<'_>, topic: &str) -> Result<(), ErrorCode> {
+    call.require(Action::Describe(topic)).and(call.require_or_view(Action::Consume(topic)))
+}
+
+/// Without `topics`, it returns the offsets in all topics that the caller may see.
+async fn fetch(call: &Call<'_>, id: &str, topics: Option<&[OffsetFetchTopic]>) -> CommittedGroup {
+    let positions = &call.groups.positions;
+    let mut names = match topics {
+        Some(topics) => distinct(topics.iter().map(|it| it.name.clone())),
+        None => positions.all_topics(),
+    };
+    names.retain(|name| may_see(call, name).is_ok());
+    let loading = async {
+        call.groups.call(id, |_, _| Ok(())).await?;
+        positions.load_for(Some(&call.peer.session), &GroupName::of(id)?, names).await
+    };
+    result(id, topics, loading.await)
+}
+
+fn result(
+    id: &str,
+    topics: Option<&[OffsetFetchTopic]>,
+    loaded: Result<BTreeMap<String, Offsets>, ErrorCode>,
+) -> CommittedGroup {
+    let (error_code, mut loaded) = (ErrorCode::of(&loaded), loaded.unwrap_or_default());
+    let all = |(name, offsets): (&String, &Offsets)| OffsetFetchTopic {
+        name: name.clone(),
+        partition_indexes: offsets.keys().map(|index| index.cast_signed()).collect(),
+    };
+    let asked = topics.map_or_else(|| each(&loaded, all), <[_]>::to_vec);
+    let answer = |OffsetFetchTopic { name, partition_indexes }| {
+        let mut offsets = loaded.get_mut(&name);
+        let answer = |partition_index: i32| {
+            // Only the first mention of a partition gets its metadata, which may be large.
+            let found =
+                offsets.as_mut().and_then(|it| it.get_mut(&partition_index.cast_unsigned()));
+            let (committed_offset, metadata) = found.map_or((-1, Vec::new()), |it| {
+                (it.offset.cast_signed(), std::mem::take(&mut it.metadata))
+            });
+            let metadata = String::from_utf8_lossy(&metadata).into_owned();
+            CommittedOffset {
+                partition_index,
+                committed_offset,
+                metadata,
+                error_code,
+                ..Default::default()
+            }
+        };
+        CommittedTopic { partitions: partition_indexes.into_iter().map(answer).collect(), name }
+    };
+    // Clients expect this code only on partitions.
+    let error_code = match error_code {
+        ErrorCode::TOPIC_AUTHORIZATION_FAILED if topics.is_some() => ErrorCode::NONE,
+        code => code,
+    };
+    CommittedGroup { group_id: id.to_owned(), topics: each(asked, answer), error_code }
+}
