@@ -122,8 +122,19 @@ class Cluster:
             voter.stop(signal.SIGKILL)
         wait_until("the majority is lost", lambda: not self.has_majority())
 
+    def recover_majority(self) -> None:
+        """Makes the voter that `lose_majority` has left the only one."""
+        survivor = self.voters[0]
+        survivor.stop(signal.SIGTERM)
+        data = f"--data-dir={survivor.data}"
+        plan = json.loads(self.palisade("recover", "plan", data, "--json"))["id"]
+        self.palisade("recover", "apply", data, "--plan", plan)
+        survivor.start()
+        wait_until("the majority is held", self.has_majority)
+
     def has_majority(self) -> bool:
-        return json.loads(self.palisade("status", "--json", check=False))["majority"]["held"]
+        status = json.loads(self.palisade("status", "--json", check=False) or "{}")
+        return "majority" in status and status["majority"]["held"]
 
     def print_logs(self) -> None:
         for log in sorted(self._directory.glob("*.log")):

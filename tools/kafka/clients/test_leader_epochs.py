@@ -59,3 +59,26 @@ def test_unclean_election_raises_a_truncation(cluster: Cluster) -> None:
 
         wait_until("it is detected", lambda: consumer.assignments == [set(), {0}, set()])
     assert len(consumer.records) == 5
+
+
+def test_metadata_recovery_truncates_nothing(cluster: Cluster) -> None:
+    def epoch() -> str:
+        return json.loads(cluster.palisade("partition", "show", "t/0", "--json"))["epoch"]
+
+    bootstrap = cluster.bootstrap
+    confluent.create_topic(bootstrap, "t")
+    with (
+        Member(java.count, bootstrap, "t") as producer,
+        Member(java.follow, bootstrap, "t") as consumer,
+    ):
+        consumer.wait_for_records(50)
+        before = epoch()
+        cluster.lose_majority()
+        cluster.recover_majority()
+        wait_until("a new term has begun", lambda: epoch() != before)
+        consumer.wait_for_records(len(producer.records) + 50)
+        cluster.brokers[confluent.leader(bootstrap, "t")].stop(SIGKILL)
+        read = consumer.wait_for_records(len(producer.records) + 10)
+
+    assert [record.value for record in read] == [str(number) for number in range(len(read))]
+    assert consumer.assignments == [set(), {0}]
