@@ -4,6 +4,7 @@
 //! what was sent instead of queues. A node that is down simply takes no step. The model shares no
 //! code with the engine: it checks the rules, and the simulator checks the implementation.
 
+pub mod compaction;
 mod invariants;
 mod list;
 mod log;
