@@ -12,7 +12,8 @@
 //!
 //! A `Busy` variant is backpressure: nothing was done, and the call can be repeated after
 //! `retry_after`. [`AppendError::Unknown`] means that the batch may or may not be in the log.
-//! [`cluster`](crate::cluster) and [`offline`](crate::offline) have their own errors.
+//! [`cluster`](crate::cluster), [`compaction`](crate::compaction) and [`offline`](crate::offline)
+//! have their own errors.
 
 #[doc(inline)]
 pub use crate::handles::{CloseError, CreateError, OpenError, SpawnError};

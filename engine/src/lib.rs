@@ -72,6 +72,7 @@
 // The supported API: these modules and the names that are re-exported below.
 pub mod blocking;
 pub mod cluster;
+pub mod compaction;
 pub mod error;
 pub mod groups;
 

@@ -11,9 +11,9 @@
 
 #[doc(inline)]
 pub use palisade_sidecar_metadata::state::{
-    Duty, FailedCopies, FailedCopy, GROUPS_SUFFIX, KAFKA_GROUPS_STREAM, Kept, KeptBecause,
-    LABEL_BYTES_MAX, Location, OperationId, Policy, Progress, QueueConfig, Reason, Refusal,
-    ReplicaFault, Stage, StreamKind,
+    CompactionConfig, Duty, FailedCopies, FailedCopy, GROUPS_SUFFIX, KAFKA_GROUPS_STREAM, Kept,
+    KeptBecause, LABEL_BYTES_MAX, Location, OperationId, Policy, Progress, QueueConfig, Reason,
+    Refusal, ReplicaFault, Stage, StreamKind,
 };
 #[doc(inline)]
 pub use palisade_sidecar_metadata::status::node::{

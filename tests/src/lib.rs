@@ -8,6 +8,7 @@ use std::io::Write as _;
 
 pub mod child;
 pub mod cluster;
+pub mod keyed_log;
 pub mod layout;
 pub mod log;
 pub mod mounted;
@@ -22,6 +23,7 @@ pub mod world;
 
 pub use child::Child;
 pub use cluster::Cluster;
+pub use keyed_log::KeyedLog;
 pub use layout::{GroupSpan, SegmentFile, segment_files};
 pub use log::{Damage, ReadLog, read_log};
 pub use neighbours::Neighbours;

@@ -11,7 +11,7 @@ use crate::output::record_to_json;
 pub(crate) struct Shown<'a> {
     pub(crate) offset: u64,
     pub(crate) record: Record<'a>,
-    /// Whether the value is null, which only Kafka distinguishes from an empty one.
+    /// Whether the record is a tombstone, which is Kafka's null value.
     is_null: bool,
 }
 
@@ -35,10 +35,10 @@ pub(crate) fn for_each_record<'a, B>(
 ) -> std::io::Result<ControlFlow<B>> {
     let is_opaque = layout == RecordLayout::Opaque;
     for (offset, record) in records.filter(|(offset, _)| *offset >= from || is_opaque) {
-        let kafka = is_opaque.then(|| Batch::parse(record.value()).ok()).flatten();
-        let flow = match kafka.filter(|batch| batch.count() == count) {
+        let kafka = is_opaque.then(|| Batch::parse_compacted(record.value()).ok()).flatten();
+        let flow = match kafka.filter(|batch| batch.span() <= count) {
             Some(batch) => show_kafka(batch, offset, from, &mut show)?,
-            None => show(Shown { offset, record, is_null: false })?,
+            None => show(Shown { offset, record, is_null: record.is_tombstone() })?,
         };
         if flow.is_break() {
             return Ok(flow);
@@ -55,8 +55,9 @@ fn show_kafka<B>(
 ) -> std::io::Result<ControlFlow<B>> {
     let invalid = |error| std::io::Error::other(format!("the batch at {base_offset}: {error}"));
     let body = batch.body().map_err(invalid)?;
-    for (kafka, offset) in body.records().zip(base_offset..) {
+    for kafka in body.records() {
         let kafka = kafka.map_err(invalid)?;
+        let offset = base_offset + u64::from(kafka.offset_delta);
         if offset < from {
             continue;
         }

@@ -3,7 +3,7 @@
 //!
 //! | at | bytes | field |
 //! |---|---|---|
-//! | 0 | 12 | envelope, magic `PBAT`, version 1 or 2, header bytes 80 |
+//! | 0 | 12 | envelope, magic `PBAT`, version 1 to 3, header bytes 80 |
 //! | 12 | 4 | total bytes, header and payload |
 //! | 16 | 8 | base offset; for a marker, the log end offset where it was written |
 //! | 24 | 8 | epoch, packed |
@@ -12,17 +12,17 @@
 //! | 48 | 8 | producer id, 0 for none |
 //! | 56 | 8 | producer sequence |
 //! | 64 | 4 | producer epoch |
-//! | 68 | 4 | records; 0 in a marker |
+//! | 68 | 4 | records, including those that compaction has removed; 0 in a marker |
 //! | 72 | 4 | payload crc |
 //! | 76 | 1 | kind: 1 records, 2 marker |
-//! | 77 | 1 | encoding (`encoding.rs`): 0 in version 1, and not 0 in version 2 |
+//! | 77 | 1 | encoding (`encoding.rs`): 0 in version 1; sparse or gap in version 3 |
 //! | 78 | 2 | 0 |
 //! | 80 | | payload |
 //!
 //! A plain payload has, for each record, a `u32` length and that many bytes. A marker's payload is
 //! the descriptor of its term.
 
-use super::encoding::Encoding;
+use super::encoding::{Encoding, has_valid_skips};
 use super::envelope::{ENVELOPE_BYTES, Envelope};
 use super::error::{FormatError, Structure};
 use super::fields::{FieldReader, FieldWriter};
@@ -42,9 +42,8 @@ const _: () = assert!(ENVELOPE.header_bytes as usize == BATCH_HEADER_BYTES);
 pub(crate) const ENVELOPE: Envelope =
     Envelope { what: Structure::Batch, magic: *b"PBAT", version: 1, header_bytes: 80 };
 
-/// Only a batch that is not plain has this version, so format 1 can still read all others.
-const ENCODED_ENVELOPE: Envelope = Envelope { version: 2, ..ENVELOPE };
-
+/// Each batch has the lowest version that knows its encoding, so that older releases can read it.
+const LATEST_ENVELOPE: Envelope = Envelope { version: 3, ..ENVELOPE };
 const VERSION_AT: usize = 4;
 const ENCODING_AT: usize = 77;
 
@@ -146,11 +145,10 @@ impl BatchHeader {
             BatchKind::Records => 1,
             BatchKind::Marker => 2,
         });
-        let byte = encoding.to_byte();
-        fields.u8(byte);
+        fields.u8(encoding.to_byte());
         fields.u16(0);
         debug_assert!(fields.position() == BATCH_HEADER_BYTES);
-        if byte == 0 { ENVELOPE.seal(header) } else { ENCODED_ENVELOPE.seal(header) }
+        Envelope { version: encoding.batch_version(), ..ENVELOPE }.seal(header)
     }
 
     /// Writes the marker that starts the stamp's epoch at the start of `target`, and returns its
@@ -248,6 +246,9 @@ impl BatchHeader {
             BatchKind::Records if encoding_of(batch).is_framed() => {
                 check_records(payload, self.records)
             }
+            BatchKind::Records if !has_valid_skips(encoding_of(batch), payload, self.records) => {
+                Err(ENVELOPE.field("records", u64::from(self.records)))
+            }
             BatchKind::Records | BatchKind::Marker => Ok(()),
         }
     }
@@ -277,7 +278,8 @@ impl BatchHeader {
 fn envelope_of(batch: &[u8]) -> Envelope {
     match batch.get(VERSION_AT..VERSION_AT + 2) {
         Some([1, 0]) => ENVELOPE,
-        _ => ENCODED_ENVELOPE,
+        Some([2, 0]) => Envelope { version: 2, ..ENVELOPE },
+        _ => LATEST_ENVELOPE,
     }
 }
 
@@ -311,11 +313,10 @@ fn decode_encoding(
     byte: u8,
     reserved: u16,
 ) -> Result<Encoding, FormatError> {
-    let is_expected = match envelope.version == ENVELOPE.version {
-        true => byte == 0,
-        false => byte != 0 && kind == BatchKind::Records,
+    let is_expected = |it: &Encoding| {
+        it.batch_version() == envelope.version && (byte == 0 || kind == BatchKind::Records)
     };
-    match (Encoding::from_byte(byte).ok().filter(|_| is_expected), reserved) {
+    match (Encoding::from_byte(byte).ok().filter(is_expected), reserved) {
         (Some(encoding), 0) => Ok(encoding),
         (Some(_), _) => Err(ENVELOPE.field("reserved", u64::from(reserved))),
         (None, _) => Err(ENVELOPE.field("flags", u64::from(byte))),

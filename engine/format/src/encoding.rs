@@ -1,6 +1,9 @@
 //! How a batch's payload is encoded: the layout of its records, and its compression.
 //!
 //! One byte holds both: the layout in its low four bits, and the compression in its high four.
+//!
+//! A sparse payload is a keyed one, in which a *skip* stands for each run of removed records. A
+//! skip is a record of four bytes, which no keyed record can be, and holds their number.
 
 use super::compression::Compression;
 use super::record::Record;
@@ -18,6 +21,10 @@ pub enum RecordLayout {
     /// The engine does not interpret the payload; see
     /// [`RecordBatch::opaque`](super::RecordBatch::opaque).
     Opaque,
+    /// A keyed batch from which compaction has removed some records. It cannot be appended.
+    Sparse,
+    /// Offsets whose records compaction has all removed. It has no payload, and cannot be appended.
+    Gap,
 }
 
 /// The layout and the compression of a batch's payload. The default is plain and uncompressed.
@@ -45,6 +52,8 @@ impl Encoding {
             RecordLayout::Plain => 0,
             RecordLayout::Keyed => 1,
             RecordLayout::Opaque => 2,
+            RecordLayout::Sparse => 3,
+            RecordLayout::Gap => 4,
         };
         let compression = match self.compression {
             Compression::None => 0,
@@ -64,6 +73,8 @@ impl Encoding {
             0 => RecordLayout::Plain,
             1 => RecordLayout::Keyed,
             2 if byte >> 4 == 0 => RecordLayout::Opaque,
+            3 => RecordLayout::Sparse,
+            4 if byte >> 4 == 0 => RecordLayout::Gap,
             _ => return Err(BatchError::UnknownEncoding { byte }),
         };
         let compression = match byte >> 4 {
@@ -75,9 +86,45 @@ impl Encoding {
         Ok(Encoding { layout, compression })
     }
 
-    /// Returns whether the stored payload is a sequence of length-prefixed records.
+    /// Returns whether the stored payload has one length-prefixed record for each offset.
     pub(crate) fn is_framed(self) -> bool {
-        self.layout != RecordLayout::Opaque && self.compression == Compression::None
+        matches!(self.layout, RecordLayout::Plain | RecordLayout::Keyed)
+            && self.compression == Compression::None
+    }
+
+    pub(crate) fn batch_version(self) -> u16 {
+        match self.layout {
+            _ if self == Encoding::PLAIN => 1,
+            RecordLayout::Sparse | RecordLayout::Gap => 3,
+            _ => 2,
+        }
+    }
+}
+
+/// Returns whether a sparse batch or a gap accounts for exactly `records` offsets.
+pub(crate) fn has_valid_skips(encoding: Encoding, mut payload: &[u8], records: u32) -> bool {
+    if encoding != Encoding::of(RecordLayout::Sparse) {
+        return encoding.layout != RecordLayout::Gap || payload.is_empty();
+    }
+    let mut offsets = 0;
+    while let Some((record, rest)) = split_record(payload) {
+        let Some(count) = as_skip(record).or(Record::decode(record).map(|_| 1)) else {
+            return false;
+        };
+        offsets += u64::from(count);
+        payload = rest;
+    }
+    payload.is_empty() && offsets == u64::from(records)
+}
+
+fn as_skip(record: &[u8]) -> Option<u32> {
+    record.try_into().ok().map(u32::from_le_bytes)
+}
+
+/// Appends the skip for `records` removed records, if there are any.
+pub(crate) fn push_skip(payload: &mut Vec<u8>, records: u32) {
+    if records > 0 {
+        payload.extend([4, records].into_iter().flat_map(u32::to_le_bytes));
     }
 }
 
@@ -94,7 +141,8 @@ pub(crate) fn split_record(payload: &[u8]) -> Option<(&[u8], &[u8])> {
 pub struct PayloadRecords<'a> {
     rest: &'a [u8],
     layout: RecordLayout,
-    left: u32,
+    /// The offsets after the last record that was returned.
+    pub(crate) left: u32,
 }
 
 impl<'a> PayloadRecords<'a> {
@@ -106,6 +154,25 @@ impl<'a> PayloadRecords<'a> {
     /// Returns the size of the records that have not been returned.
     pub(crate) fn rest_bytes(&self) -> usize {
         self.rest.len()
+    }
+
+    /// Pairs each record with its offset, given the first offset of the batch.
+    #[doc(hidden)]
+    #[inline]
+    pub fn with_offsets(mut self, base: u64) -> impl Iterator<Item = (u64, Record<'a>)> {
+        let count = self.left;
+        std::iter::from_fn(move || {
+            self.next().map(|it| (base.wrapping_add(u64::from(count - self.left - 1)), it))
+        })
+    }
+
+    #[cold]
+    fn after_skips(&mut self, mut record: &'a [u8]) -> Option<Record<'a>> {
+        while let Some(removed) = as_skip(record) {
+            self.left = self.left.checked_sub(removed)?;
+            (record, self.rest) = split_record(self.rest)?;
+        }
+        Record::decode(record)
     }
 }
 
@@ -122,6 +189,7 @@ impl<'a> Iterator for PayloadRecords<'a> {
         self.rest = rest;
         match self.layout {
             RecordLayout::Keyed => Record::decode(record),
+            RecordLayout::Sparse => self.after_skips(record),
             _ => Some(Record::new(record)),
         }
     }

@@ -2,7 +2,10 @@
 
 use bytes::Bytes;
 
+use crate::compaction::{Gap, Marks};
+use crate::id::Offset;
 use crate::{BatchHeader, LogPoint, ProducerEntry};
+use crate::{StoredBatch, WallTime};
 
 /// A possibly empty run of consecutive log entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -11,9 +14,27 @@ pub struct Entries {
     pub before: LogPoint,
     /// Whole batches and markers, back to back.
     pub parts: Vec<Bytes>,
+    /// The marks of the sender's log, if compaction may have changed these entries.
+    pub marks: Option<Box<Marks>>,
 }
 
 impl Entries {
+    pub fn new(before: LogPoint, parts: Vec<Bytes>) -> Entries {
+        Entries { before, parts, marks: None }
+    }
+
+    /// Iterates over entries that have been validated.
+    pub fn batches(&self) -> impl Iterator<Item = StoredBatch> {
+        self.parts.iter().cloned().flat_map(|mut rest| {
+            std::iter::from_fn(move || {
+                let header = (!rest.is_empty())
+                    .then(|| BatchHeader::decode_own(&rest))?
+                    .expect("the entries were validated");
+                Some(StoredBatch::from_checked(rest.split_to(header.total_bytes()), header))
+            })
+        })
+    }
+
     pub fn bytes(&self) -> usize {
         self.parts.iter().map(Bytes::len).sum()
     }
@@ -34,6 +55,25 @@ pub struct Reset {
 pub struct EntryChunk {
     pub entries: Entries,
     pub after: LogPoint,
+}
+
+impl EntryChunk {
+    /// Drops the entries after `until`, which may lie inside a gap.
+    #[must_use]
+    pub fn clipped(self, until: LogPoint) -> EntryChunk {
+        let (before, mut parts) = (self.entries.before, Vec::new());
+        let mut after = before;
+        for batch in self.entries.batches() {
+            let batch = Gap::clip(batch, Offset::ZERO..until.end, WallTime::UNKNOWN);
+            let end = LogPoint::new(batch.epoch(), batch.next_offset());
+            if end > until {
+                break;
+            }
+            after = end;
+            parts.push(batch.bytes().clone());
+        }
+        EntryChunk { entries: Entries::new(before, parts), after }
+    }
 }
 
 /// Returns the position in `bytes` of the first batch that ends after `point`. `bytes` holds whole,

@@ -108,6 +108,10 @@ impl<'a> FieldReader<'a> {
         Ok(self.raw(N)?.try_into().expect("raw returns what was asked"))
     }
 
+    pub(crate) fn rest(&self) -> &'a [u8] {
+        self.bytes.get(self.at..).unwrap_or_default()
+    }
+
     pub fn u8(&mut self) -> Result<u8, FormatError> {
         Ok(self.array::<1>()?[0])
     }

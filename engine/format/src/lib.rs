@@ -12,6 +12,8 @@ pub mod checkpoint;
 #[doc(hidden)]
 mod checkpoint_fields;
 pub mod checkpoint_slots;
+#[doc(hidden)]
+pub mod compaction;
 mod compression;
 pub mod copy_list;
 pub mod descriptor;
@@ -66,6 +68,7 @@ pub use checkpoint_slots::{
     BelievedCheckpoint, PlacedSlot, SLOT_BYTES_MIN, SlotWrite, SlotsError, believe_slots,
     place_checkpoint,
 };
+pub use compaction::Compaction;
 pub use compression::Compression;
 pub use copy_list::{CopyList, GENERATION_UNKNOWN, decode_copy_list, encode_copy_list};
 pub use descriptor::{Descriptor, Member, Policy, REPLICAS_MAX, ReplicaSet};
@@ -82,7 +85,9 @@ pub use journal::{
 pub use ledger::{LedgerEntry, decode_ledger, encode_ledger};
 pub use packed_segment::PackedSegment;
 pub use point::LogPoint;
-pub use record::{HEADERS_BYTES_MAX, Headers, KEY_BYTES_MAX, Record, StoredRecord};
+pub use record::{
+    HEADERS_BYTES_MAX, Headers, KEY_BYTES_MAX, Record, StoredRecord, TOMBSTONE_HEADER,
+};
 pub use record_batch::PayloadSummary;
 pub use record_batch::{BatchError, RECORDS_PER_BATCH_MAX, RecordBatch, RecordBatchBuilder};
 pub use segment_header::{FIRST_GROUP_POSITION, SegmentHeader};

@@ -25,6 +25,9 @@ pub const HEADERS_BYTES_MAX: usize = u16::MAX as usize;
 /// The size of a keyed record without its key, headers and value.
 pub(crate) const FIXED_BYTES: usize = 12;
 
+/// The name of the header that makes a record a [tombstone](Record::tombstone).
+pub const TOMBSTONE_HEADER: &str = "palisade-tombstone";
+
 const NO_KEY: u16 = u16::MAX;
 const HEADER_PREFIX_BYTES: usize = 4;
 
@@ -70,6 +73,19 @@ impl<'a> Record<'a> {
     #[inline]
     pub fn new(value: &'a [u8]) -> Record<'a> {
         Record { value, key: None, headers: HeaderList::Encoded(&[]), timestamp: WallTime::UNKNOWN }
+    }
+
+    /// Creates a record that deletes `key` from a compacted partition. It has an empty value and
+    /// the header [`TOMBSTONE_HEADER`], which [`with_headers`](Self::with_headers) would replace.
+    #[must_use]
+    pub fn tombstone(key: &'a [u8]) -> Record<'a> {
+        Record::new(&[]).with_key(key).with_headers(&[(TOMBSTONE_HEADER, &[])])
+    }
+
+    /// Returns whether the record has the header [`TOMBSTONE_HEADER`].
+    #[must_use]
+    pub fn is_tombstone(&self) -> bool {
+        self.headers().any(|(name, _)| name == TOMBSTONE_HEADER)
     }
 
     /// Sets the key. An empty key differs from no key.

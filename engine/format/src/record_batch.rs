@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::batch::{BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BatchHeader, BatchKind, BatchStamp};
 use super::compression::Compression;
-use super::encoding::{Encoding, PayloadRecords, RecordLayout, split_record};
+use super::encoding::{Encoding, PayloadRecords, RecordLayout, has_valid_skips, split_record};
 use super::record::Record;
 use crate::WallTime;
 
@@ -114,10 +114,36 @@ impl RecordBatch {
         check_crc(&payload, payload_crc)?;
         let payload = Bytes::from(encoding.compression.decompress(&payload)?);
         let (encoding, crc) = (Encoding::of(encoding.layout), crc32fast::hash(&payload));
-        let timestamp_max = check_records(encoding.layout, &payload, records)?;
+        let (timestamp_max, lacks_key) = check_records(encoding.layout, &payload, records)?;
         Ok(RecordBatch {
             payload,
-            summary: PayloadSummary { records, crc, encoding, timestamp_max },
+            summary: PayloadSummary { records, crc, encoding, timestamp_max, lacks_key },
+        })
+    }
+
+    /// Like [`decode`](Self::decode), for a batch that compaction may have changed. The result must
+    /// not be appended.
+    #[doc(hidden)]
+    pub fn decode_stored(
+        encoding: Encoding,
+        mut payload: Bytes,
+        records: u32,
+        payload_crc: u32,
+    ) -> Result<RecordBatch, BatchError> {
+        if !matches!(encoding.layout, RecordLayout::Sparse | RecordLayout::Gap) {
+            return RecordBatch::decode(encoding, payload, records, payload_crc);
+        }
+        check_limits(&payload, records).and(check_crc(&payload, payload_crc))?;
+        if encoding.compression != Compression::None {
+            payload = encoding.compression.decompress(&payload)?.into();
+        }
+        let encoding = Encoding::of(encoding.layout);
+        if !has_valid_skips(encoding, &payload, records) {
+            return Err(BatchError::Malformed { payload_bytes: payload.len(), records });
+        }
+        Ok(RecordBatch {
+            payload,
+            summary: PayloadSummary { records, encoding, ..PayloadSummary::default() },
         })
     }
 
@@ -133,7 +159,7 @@ impl RecordBatch {
     pub fn opaque(payload: Bytes, records: u32) -> Result<RecordBatch, BatchError> {
         check_limits(&payload, records)?;
         let (crc, encoding) = (crc32fast::hash(&payload), Encoding::of(RecordLayout::Opaque));
-        let summary = PayloadSummary { records, crc, encoding, timestamp_max: WallTime::UNKNOWN };
+        let summary = PayloadSummary { records, crc, encoding, ..PayloadSummary::default() };
         Ok(RecordBatch { payload, summary })
     }
 
@@ -253,6 +279,8 @@ pub struct PayloadSummary {
     pub(crate) crc: u32,
     pub(crate) encoding: Encoding,
     pub timestamp_max: WallTime,
+    /// Some record has no key. The keys of an opaque batch are not checked.
+    pub lacks_key: bool,
 }
 
 #[doc(hidden)]
@@ -269,13 +297,13 @@ impl PayloadSummary {
         Encoding::from_byte(encoding.to_byte())?;
         // The checksum reads the payload in order, and so loads it into the CPU cache fastest.
         let is_intact = check_crc(payload, crc);
-        let timestamp_max = match encoding.compression {
+        let (timestamp_max, lacks_key) = match encoding.compression {
             Compression::None => check_records(encoding.layout, payload, records)?,
             compressed => {
                 check_records(encoding.layout, &compressed.decompress(payload)?, records)?
             }
         };
-        is_intact.map(|()| PayloadSummary { records, crc, encoding, timestamp_max })
+        is_intact.map(|()| PayloadSummary { records, crc, encoding, timestamp_max, lacks_key })
     }
 
     /// Writes a header and a copy of the payload at the start of `target`. Returns the size
@@ -312,26 +340,31 @@ fn check_crc(payload: &[u8], expected: u32) -> Result<(), BatchError> {
 }
 
 /// Checks that an uncompressed payload has exactly `records` records, and returns their highest
-/// timestamp.
+/// timestamp and whether one has no key.
 fn check_records(
     layout: RecordLayout,
     payload: &[u8],
     records: u32,
-) -> Result<WallTime, BatchError> {
+) -> Result<(WallTime, bool), BatchError> {
     let malformed = BatchError::Malformed { payload_bytes: payload.len(), records };
     let (mut rest, mut timestamp_max) = (payload, WallTime::UNKNOWN);
-    if layout == RecordLayout::Opaque {
-        return Ok(timestamp_max);
-    }
+    let mut lacks_key = match layout {
+        RecordLayout::Opaque => return Ok((timestamp_max, false)),
+        RecordLayout::Sparse | RecordLayout::Gap => return Err(BatchError::Compacted),
+        RecordLayout::Plain => records > 0,
+        RecordLayout::Keyed => false,
+    };
     for _ in 0..records {
         let record;
         (record, rest) = split_record(rest).ok_or(malformed)?;
         if layout == RecordLayout::Keyed {
             let record = Record::decode(record).filter(Record::has_valid_headers);
-            timestamp_max = timestamp_max.max(record.ok_or(malformed)?.timestamp());
+            let record = record.ok_or(malformed)?;
+            timestamp_max = timestamp_max.max(record.timestamp());
+            lacks_key |= record.key().is_none();
         }
     }
-    if rest.is_empty() { Ok(timestamp_max) } else { Err(malformed) }
+    if rest.is_empty() { Ok((timestamp_max, lacks_key)) } else { Err(malformed) }
 }
 
 /// The reason why a batch could not be built.
@@ -404,6 +437,9 @@ pub enum BatchError {
         /// The uncompressed size that the payload states.
         stated_bytes: usize,
     },
+    /// Only compaction writes sparse batches and gaps.
+    #[error("a compacted batch cannot be appended; build a new batch from its records")]
+    Compacted,
     /// The call needs a batch that is not compressed.
     #[error("the batch is compressed with {compression}; decompress it first")]
     Compressed {

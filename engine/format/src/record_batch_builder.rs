@@ -15,6 +15,7 @@ pub struct RecordBatchBuilder {
     records: u32,
     layout: RecordLayout,
     timestamp_max: WallTime,
+    keys: u32,
 }
 
 impl RecordBatchBuilder {
@@ -63,6 +64,7 @@ impl RecordBatchBuilder {
         }
         self.payload.extend_from_slice(&prefix_of(bytes));
         record.encode(&mut self.payload);
+        self.keys += u32::from(record.key().is_some());
         self.records += 1;
         self.timestamp_max = self.timestamp_max.max(record.timestamp());
         Ok(())
@@ -113,6 +115,7 @@ impl RecordBatchBuilder {
             crc: crc32fast::hash(&self.payload),
             encoding: Encoding::of(self.layout),
             timestamp_max: self.timestamp_max,
+            lacks_key: self.keys < self.records,
         };
         RecordBatch::of(self.payload.into(), summary)
     }

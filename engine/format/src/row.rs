@@ -1,8 +1,10 @@
-//! A row of a table: a checkpoint, and after it an index of the log's client timestamps. The index
-//! is optional. Release 0.2.0 ignores it, and drops it when it writes the row.
+//! A row of a table: a checkpoint, the compaction state, and an index of the log's client
+//! timestamps. The last two are optional. Release 0.2.0 ignores them, and drops them when it writes
+//! the row.
 //!
 //! | bytes | field after the checkpoint |
 //! |---|---|
+//! | 1 + n | 2, and the compaction state (`compaction/state.rs`) |
 //! | 1 | 1, for this kind of index |
 //! | 4 + n x 24 | spans: end offset, highest timestamp, largest lead (signed) |
 
@@ -10,10 +12,19 @@ use super::checkpoint::{Checkpoint, ENVELOPE};
 use super::error::{FormatError, Structure};
 use super::fields::{FieldReader, FieldVec};
 use crate::WallTime;
+use crate::compaction::CompactionState;
 use crate::id::Offset;
 
 const TIMESTAMP_INDEX: u8 = 1;
+const COMPACTION_STATE: u8 = 2;
 const SPAN_BYTES: usize = 24;
+
+/// The part of a row after the checkpoint.
+#[derive(Clone, Debug, Default)]
+pub struct RowTail {
+    pub compaction: Option<Box<CompactionState>>,
+    pub spans: Vec<TimestampSpan>,
+}
 
 /// Upper bounds for the batches between the previous span and `end`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,8 +46,12 @@ pub fn truncate_spans(spans: &mut Vec<TimestampSpan>, end: Offset) {
 }
 
 /// Encodes a row. Offsets beyond the checkpoint's end may be used again, so they are not indexed.
-pub fn encode_row(checkpoint: &Checkpoint, mut spans: Vec<TimestampSpan>) -> Vec<u8> {
+pub fn encode_row(checkpoint: &Checkpoint, RowTail { compaction, mut spans }: RowTail) -> Vec<u8> {
     let mut fields = FieldVec { bytes: checkpoint.encode() };
+    if let Some(state) = compaction {
+        fields.u8(COMPACTION_STATE);
+        state.encode(&mut fields);
+    }
     truncate_spans(&mut spans, checkpoint.next_offset);
     if !spans.is_empty() {
         encode_spans(&mut fields, &spans);
@@ -54,9 +69,15 @@ fn encode_spans(fields: &mut FieldVec, spans: &[TimestampSpan]) {
     }
 }
 
-/// Decodes the index of a row.
-pub fn spans_of_row(row: &[u8]) -> Result<Vec<TimestampSpan>, FormatError> {
-    decode_spans(row.get(ENVELOPE.or_earlier(row).wrapped_bytes(row)?..).unwrap_or_default())
+/// Decodes the part of a row after the checkpoint.
+pub fn tail_of_row(row: &[u8]) -> Result<RowTail, FormatError> {
+    let tail = row.get(ENVELOPE.or_earlier(row).wrapped_bytes(row)?..).unwrap_or_default();
+    if tail.first() != Some(&COMPACTION_STATE) {
+        return Ok(RowTail { compaction: None, spans: decode_spans(tail)? });
+    }
+    let mut fields = FieldReader::at(tail, 1, Structure::Table);
+    let compaction = Some(Box::new(CompactionState::decode(&mut fields)?));
+    Ok(RowTail { compaction, spans: decode_spans(fields.rest())? })
 }
 
 fn decode_spans(bytes: &[u8]) -> Result<Vec<TimestampSpan>, FormatError> {

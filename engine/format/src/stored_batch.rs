@@ -124,7 +124,8 @@ impl StoredBatch {
         self.header.next_offset()
     }
 
-    /// The number of records; 0 for a marker.
+    /// The number of offsets that the batch covers; 0 for a marker. After compaction, it may have
+    /// fewer records.
     #[must_use]
     pub fn records(&self) -> u32 {
         self.header.records
@@ -215,9 +216,10 @@ impl StoredBatch {
 
     #[inline]
     fn records_of<'a>(&self, payload: &'a [u8]) -> FullRecords<'a> {
+        let records = PayloadRecords::new(payload, self.encoding().layout, self.records());
         FullRecords {
-            records: PayloadRecords::new(payload, self.encoding().layout, self.records()),
-            next_offset: self.base_offset(),
+            end: Offset(self.base_offset().0 + u64::from(records.left)),
+            records,
             client_time: self.client_time(),
         }
     }
@@ -249,6 +251,16 @@ impl OwnedRecords {
         OwnedRecords { batch: self.batch.clone(), next }
     }
 
+    /// Skips the records below `offset`.
+    pub fn skip_below(&mut self, offset: Offset) {
+        let skipped = offset.0.saturating_sub(self.batch.base_offset().0);
+        while let Some((_, next)) = self.decode(self.next)
+            && u64::from(next.index) <= skipped
+        {
+            self.next = next;
+        }
+    }
+
     /// Iterates over the places of the remaining records.
     pub fn places(&self) -> impl Iterator<Item = RecordPlace> {
         let mut place = self.next;
@@ -267,7 +279,7 @@ impl OwnedRecords {
             PayloadRecords::new(&payload[place.position..], layout, count - place.index);
         let record = records.next()?;
         let position = payload.len() - records.rest_bytes();
-        Some((record, RecordPlace { index: place.index + 1, position }))
+        Some((record, RecordPlace { index: count - records.left, position }))
     }
 }
 
@@ -276,7 +288,7 @@ impl Iterator for OwnedRecords {
 
     fn next(&mut self) -> Option<StoredRecord> {
         let (batch, (record, next)) = (&self.batch, self.decode(self.next)?);
-        let offset = Offset(batch.base_offset().0 + u64::from(self.next.index));
+        let offset = Offset(batch.base_offset().0 + u64::from(next.index - 1));
         let owner = batch.owner().expect("`new` has decompressed the batch");
         let record = (offset, record.or_timestamp(batch.client_time()));
         let record = StoredRecord::share(owner, record, batch.append_time());
@@ -323,7 +335,7 @@ impl<'a> Iterator for Records<'a> {
 #[derive(Clone, Debug)]
 pub struct FullRecords<'a> {
     records: PayloadRecords<'a>,
-    next_offset: Offset,
+    end: Offset,
     client_time: WallTime,
 }
 
@@ -332,8 +344,8 @@ impl<'a> Iterator for FullRecords<'a> {
 
     #[inline]
     fn next(&mut self) -> Option<(Offset, Record<'a>)> {
-        let (offset, record) = (self.next_offset, self.records.next()?);
-        self.next_offset = Offset(offset.0 + 1);
+        let record = self.records.next()?;
+        let offset = Offset(self.end.0 - u64::from(self.records.left) - 1);
         Some((offset, record.or_timestamp(self.client_time)))
     }
 

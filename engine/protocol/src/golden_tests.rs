@@ -57,7 +57,7 @@ fn entries() -> Entries {
     let mut bytes = vec![0; BATCH_HEADER_BYTES + batch.bytes()];
     BatchHeader::write_marker(&mut bytes, &[], &stamp);
     batch.write_into(&mut bytes[BATCH_HEADER_BYTES..], &stamp);
-    Entries { before: point(6, 12), parts: vec![bytes.into()] }
+    Entries::new(point(6, 12), vec![bytes.into()])
 }
 
 fn messages() -> Vec<Message> {

@@ -195,6 +195,7 @@ impl Leader {
     pub fn connect(&mut self, node: NodeId, storage: StorageId) -> bool {
         let Some(replica) = self.progress.replica_on(node, storage) else { return false };
         replica.stage = Stage::Beginning;
+        replica.compaction = None;
         true
     }
 
@@ -255,6 +256,7 @@ impl Leader {
                 return Received::Offline;
             }
             Body::Report { number, durable } => replica.apply_report(number, durable),
+            Body::Compaction(ref state) => replica.compaction = Some(state.clone()),
             // This includes late replies to requests sent before this node became the owner.
             _ => return Received::Ignored,
         }
@@ -279,7 +281,7 @@ impl ReplicaProgress {
 
     /// Builds an append message without entries.
     pub fn watermarks(&mut self, committed: LogPoint, log_start: Offset) -> Append {
-        let entries = Entries { before: self.sent, parts: Vec::new() };
+        let entries = Entries::new(self.sent, Vec::new());
         self.append(entries, self.sent, committed, log_start)
     }
 

@@ -6,6 +6,7 @@
 //! checked against the available bytes before anything is allocated.
 
 use bytes::Bytes;
+use palisade_engine_format::compaction::{CompactionState, Marks};
 use palisade_engine_format::entries::{Entries, Reset};
 use palisade_engine_format::fields::{FieldReader, FieldVec};
 use palisade_engine_format::id::{
@@ -22,6 +23,8 @@ const VERSION: u8 = 1;
 /// The version whose hello ends with the sender's shard and its number of shards, each a `u32`.
 const VERSION_WITH_SHARD: u8 = 2;
 const HELLO_BYTES: usize = MAGIC.len() + 1 + 16 + 4 + 16;
+/// Set in the size of a message's entries if compaction marks follow it.
+const HAS_MARKS: u32 = 1 << 31;
 const WHAT: Structure = Structure::ReplicaMessage;
 
 /// The minimum size of a message head: a kind, a partition and an epoch.
@@ -173,6 +176,8 @@ pub enum Body {
         number: u64,
         reset: Reset,
     },
+    /// The owner's compaction state, or a follower's in reply to it.
+    Compaction(Box<CompactionState>),
 }
 
 impl Message {
@@ -242,6 +247,7 @@ impl Message {
                 encode_point(fields, until);
             }
             Body::Fetched(entries) => encode_entries(fields, entries),
+            Body::Compaction(state) => state.encode(fields),
         }
     }
 
@@ -286,6 +292,7 @@ impl Message {
                     producers: fields.list(PRODUCER_ENTRY_BYTES, decode_producer)?,
                 },
             },
+            11 => Body::Compaction(Box::new(CompactionState::decode(fields)?)),
             other => return Err(fields.refuse("kind", u64::from(other))),
         };
         Ok(Message { partition, epoch, body })
@@ -305,6 +312,7 @@ impl Body {
             Body::Fetch { .. } => 8,
             Body::Fetched(_) => 9,
             Body::Reset { .. } => 10,
+            Body::Compaction(_) => 11,
         }
     }
 }
@@ -361,7 +369,9 @@ fn decode_bytes<'a>(fields: &mut FieldReader<'a>) -> Result<&'a [u8], FormatErro
 
 fn encode_entries(fields: &mut FieldVec, entries: &Entries) {
     encode_point(fields, &entries.before);
-    fields.count(entries.bytes());
+    let Some(marks) = &entries.marks else { return fields.count(entries.bytes()) };
+    fields.count(entries.bytes() | HAS_MARKS as usize);
+    marks.encode(fields);
 }
 
 fn decode_entries(
@@ -369,13 +379,15 @@ fn decode_entries(
     bodies: &mut Bytes,
 ) -> Result<Entries, FormatError> {
     let before = decode_point(fields)?;
-    let bytes = fields.u32()? as usize;
+    let size = fields.u32()?;
+    let marks = (size & HAS_MARKS != 0).then(|| Marks::decode(fields).map(Box::new)).transpose()?;
+    let bytes = (size & !HAS_MARKS) as usize;
     if bytes > bodies.len() {
         return Err(fields.refuse("entries", bytes as u64));
     }
     let parts = if bytes == 0 { Vec::new() } else { vec![bodies.split_to(bytes)] };
     parts.iter().try_for_each(|entries| check_entries(before, entries))?;
-    Ok(Entries { before, parts })
+    Ok(Entries { before, parts, marks })
 }
 
 /// Checks that `entries` are valid batches and markers that continue from `before` without a gap.
@@ -466,9 +478,8 @@ mod tests {
             retention_age: None,
         };
         let name = "orders/3".parse().unwrap();
-        let entries = |terms: &[u32]| Entries {
-            before: point(6, 12),
-            parts: terms.iter().map(|term| marker(point(*term, 12))).collect(),
+        let entries = |terms: &[u32]| {
+            Entries::new(point(6, 12), terms.iter().map(|term| marker(point(*term, 12))).collect())
         };
         let append = |number, terms: &[u32]| {
             let (committed, log_start) = (point(5, 11), Offset(2));
@@ -550,7 +561,7 @@ mod tests {
     fn entries_that_do_not_follow_each_other_are_refused() {
         let frame = |terms: &[u32]| {
             let parts = terms.iter().map(|term| marker(point(*term, 12))).collect();
-            let body = Body::Fetched(Entries { before: point(6, 12), parts });
+            let body = Body::Fetched(Entries::new(point(6, 12), parts));
             let message = Message { body, ..messages().remove(0) };
             Bytes::from(encode_frame(vec![message]).concat())
         };

@@ -7,6 +7,7 @@
 
 use std::collections::VecDeque;
 
+use palisade_engine_format::compaction::CompactionState;
 use palisade_engine_format::id::{Epoch, NodeId, Offset, StorageId};
 use palisade_engine_format::rules::{Rule, Rules};
 use palisade_engine_format::{LogPoint, Member, ReplicaSet};
@@ -66,6 +67,8 @@ pub struct ReplicaProgress {
     pub(crate) matched: LogPoint,
     /// The durable log start that the replica last reported.
     pub(crate) log_start: Offset,
+    /// The compaction state that the replica has reported since it last connected.
+    pub compaction: Option<Box<CompactionState>>,
     /// The committed point and log start that were last sent to the replica.
     pub(crate) announced: (LogPoint, Offset),
     /// Whether to request a report even if there is nothing to send, because the last reports may
@@ -91,6 +94,7 @@ impl ReplicaProgress {
             sent: LogPoint::START,
             matched: LogPoint::START,
             log_start: Offset::ZERO,
+            compaction: None,
             announced: (LogPoint::START, Offset::ZERO),
             needs_report: false,
             number,
@@ -120,8 +124,13 @@ impl ReplicaProgress {
         }
     }
 
+    /// The offset up to which the replica is known to have cleaned its log.
+    pub fn cleaned(&self) -> Offset {
+        self.compaction.as_ref().map_or(Offset::ZERO, |it| it.marks.cleaned)
+    }
+
     /// Returns whether the replica has begun the epoch and is being sent entries.
-    pub(crate) fn is_receiving(&self) -> bool {
+    pub fn is_receiving(&self) -> bool {
         matches!(self.stage, Stage::Following | Stage::CatchingUp)
     }
 

@@ -48,6 +48,7 @@ use palisade_engine_io::clock::Clock;
 use palisade_engine_io::disk::Disk;
 use palisade_engine_io::transport::Transport;
 use palisade_engine_protocol::Sequences;
+use palisade_engine_store::{CompactionError, OpaqueFormat};
 
 use self::catalog::Catalog;
 use self::partition::MAILBOX_RETRY_AFTER;
@@ -260,6 +261,21 @@ impl Engine {
             catalog
                 .failed(self.shared.gate.has_had_fault.load(std::sync::atomic::Ordering::Acquire))
         })
+    }
+
+    /// Tells [compaction](crate::compaction) how to read opaque batches. Call it after each open,
+    /// on every node.
+    pub fn set_opaque_format(&self, format: Arc<dyn OpaqueFormat>) {
+        let mut shared = self.shared.gate.compactions.lock();
+        shared.opaque_format = Some(format);
+        shared.failures.retain(|_, it| !matches!(it.0, CompactionError::NoOpaqueFormat { .. }));
+    }
+
+    /// Lists the partitions whose last compaction pass has failed. It never waits for a shard.
+    #[must_use]
+    pub fn compaction_errors(&self) -> Vec<(PartitionId, CompactionError)> {
+        let shared = self.shared.gate.compactions.lock();
+        shared.failures.iter().map(|(id, (error, _))| (*id, error.clone())).collect()
     }
 
     /// Returns the gate, through which a coordinator controls ownership.

@@ -12,7 +12,8 @@ use palisade_engine_io::disk::{DiskError, DiskSpace};
 use palisade_engine_io::runtime::Runtime;
 use palisade_engine_protocol::{AppendOptions, AppendTerms, Sequences};
 use palisade_engine_store::{
-    AppendBatch, ChangeError, MapSource, PartitionSettings, PayloadCheck, ReadError, Setting,
+    AppendBatch, ChangeError, CompactionError, MapSource, PartitionSettings, PayloadCheck,
+    ReadError, Setting,
 };
 use tokio::sync::oneshot;
 
@@ -25,6 +26,7 @@ use super::record_stream::RecordStream;
 use super::reservation::Reservation;
 use super::shards::{ShardHandle, ShardIndex};
 use super::state_claims::{IsOpen, StateClaim};
+use crate::partition::CompactionStatus;
 use crate::partition::{
     AppendError, AppendReply, EpochEnd, Freshness, LogBounds, Read, ReadAnswer, ReadMode,
     UncheckedAnswer, Verification, Wait,
@@ -685,6 +687,28 @@ impl Partition {
     /// Returns a [`ChangeError`] if the log could not be trimmed.
     pub async fn apply_retention(&self) -> Result<Offset, ChangeError> {
         self.change(Change::ApplyRetention).await
+    }
+
+    /// Rolls the active segment, and [compacts](crate::compaction) the committed records that have
+    /// the minimum lag. Returns the offset below which each key now has at most one record. The
+    /// followers do the same in the background.
+    ///
+    /// # Errors
+    ///
+    /// See [`CompactionError`].
+    pub async fn compact(&self) -> Result<Offset, CompactionError> {
+        let (reply, answer) = oneshot::channel();
+        self.shard.send_when_room(Request::Compact { slot: self.slot, reply }).await;
+        answer.await.unwrap_or(Err(ChangeError::Closed.into()))
+    }
+
+    /// Returns the compaction settings, and how far this replica has compacted its log.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ReadError::Closed`].
+    pub async fn compaction(&self) -> Result<CompactionStatus, ReadError> {
+        self.query(Query::Compaction).await
     }
 
     /// Drains the partition, marks it clean on disk, and returns the log end.

@@ -1,6 +1,5 @@
 //! A stream of single records from an exact offset.
 
-use std::iter::Skip;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -42,15 +41,15 @@ impl RecordStream {
 
 /// Decodes each record only when it is returned, because a decoded record can take many times the
 /// memory of a stored one.
-fn records_from(batch: StoredBatch, from: Offset) -> Result<Skip<OwnedRecords>, ReadError> {
+fn records_from(batch: StoredBatch, from: Offset) -> Result<OwnedRecords, ReadError> {
     let offsets = batch.base_offset()..batch.next_offset();
-    let skipped = match batch.encoding().layout {
-        RecordLayout::Opaque => 0,
-        _ => usize::try_from(from.0.saturating_sub(offsets.start.0)).unwrap_or(usize::MAX),
-    };
-    let records =
+    let is_opaque = batch.encoding().layout == RecordLayout::Opaque;
+    let mut records =
         OwnedRecords::new(batch).map_err(|source| ReadError::Undecodable { offsets, source })?;
-    Ok(records.skip(skipped))
+    if !is_opaque {
+        records.skip_below(from);
+    }
+    Ok(records)
 }
 
 impl Stream for RecordStream {

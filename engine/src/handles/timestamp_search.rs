@@ -1,5 +1,6 @@
 //! Finds a record by its client's timestamp. The search reads on the caller's thread.
 
+use palisade_engine_format::RecordLayout;
 use palisade_engine_format::id::Offset;
 use palisade_engine_format::{StoredBatch, WallTime};
 use palisade_engine_store::ReadError;
@@ -84,7 +85,7 @@ fn first_in(
     if batch.client_time() < time {
         return Ok(None);
     }
-    if batch.encoding().layout != palisade_engine_format::RecordLayout::Keyed {
+    if matches!(batch.encoding().layout, RecordLayout::Plain | RecordLayout::Opaque) {
         return Ok(Some(batch.base_offset().max(from)));
     }
     let offsets = batch.base_offset()..batch.next_offset();

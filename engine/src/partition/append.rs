@@ -175,6 +175,9 @@ impl PartitionLog {
         if batch.is_empty() {
             return Err(AppendError::EmptyBatch);
         }
+        if self.stored.needs_keys() && batch.summary().lacks_key {
+            return Err(AppendError::MissingKey);
+        }
         let bytes_max = self.batch_bytes_max();
         if batch.bytes() > bytes_max {
             return Err(AppendError::BatchTooLarge { bytes: batch.bytes(), bytes_max });

@@ -144,6 +144,8 @@ impl PartitionLog {
             && replica.has_window()
             && replica.in_flight_bytes() < CHUNK_BYTES as usize
             && replica.sent.end >= state.sequencer.watermarks().log_start
+// A scan may have read its batches before a compaction pass.
+&& replica.sent.end >= self.stored.compaction().marks.horizon
             && state.sequencer.points().marker_after(replica.sent).is_none();
         is_ready
             .then_some((epoch, SendPosition { member, number: replica.number, to: replica.sent }))
@@ -245,6 +247,26 @@ impl PartitionLog {
         until: Option<LogPoint>,
         bytes_max: usize,
     ) -> Result<EntryChunk, NoEntries> {
+        loop {
+            let marks = self.stored.compaction().marks;
+            let chunk = match until.filter(|until| until.end < marks.horizon) {
+                Some(until) => self.whole_entries(point, None, bytes_max).await?.clipped(until),
+                None => self.whole_entries(point, until, bytes_max).await?,
+            };
+            // The message will carry the current marks, which must be true of these entries.
+            if self.stored.compaction().marks == marks {
+                return Ok(chunk);
+            }
+        }
+    }
+
+    /// Like [`entries_after`](Self::entries_after), but leaves out a gap that contains `until`.
+    async fn whole_entries(
+        self: &Rc<Self>,
+        point: LogPoint,
+        until: Option<LogPoint>,
+        bytes_max: usize,
+    ) -> Result<EntryChunk, NoEntries> {
         let first = {
             let state = self.state.borrow();
             if let Some(chunk) = self.stored.cached_after(point, until, bytes_max) {
@@ -265,10 +287,7 @@ impl PartitionLog {
         {
             // The entries are moving from memory to a segment. A later read finds where the first
             // one starts.
-            return Ok(EntryChunk {
-                entries: Entries { before: point, parts: Vec::new() },
-                after: point,
-            });
+            return Ok(EntryChunk { entries: Entries::new(point, Vec::new()), after: point });
         }
         // The log start may fall inside a batch. A replica that ends just before that batch lacks
         // nothing, or only markers, and those are kept only at offset 0.
@@ -295,11 +314,10 @@ impl PartitionLog {
         let is_wanted = |after: &LogPoint| until.is_none_or(|until| *after <= until);
         if let Some(after) = marker.filter(is_wanted) {
             let parts = vec![bare_marker(after)];
-            return Ok(EntryChunk { entries: Entries { before: point, parts }, after });
+            return Ok(EntryChunk { entries: Entries::new(point, parts), after });
         }
         let end = until.map_or(records_end, |until| until.end.min(records_end));
-        let mut chunk =
-            EntryChunk { entries: Entries { before: point, parts: Vec::new() }, after: point };
+        let mut chunk = EntryChunk { entries: Entries::new(point, Vec::new()), after: point };
         if marker.is_some() || point.end >= end {
             return Ok(chunk);
         }

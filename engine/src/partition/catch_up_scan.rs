@@ -213,7 +213,7 @@ impl<'a> NodeScan<'a> {
             }
         }
         let chunk = (after != before)
-            .then_some(EntryChunk { entries: Entries { before, parts }, after })?;
+            .then_some(EntryChunk { entries: Entries::new(before, parts), after })?;
         let bytes = log.queue_chunk(position, chunk)?;
         *sent = after;
         let _bytes = reserved.split(bytes.min(reserved.num_permits()));

@@ -17,6 +17,7 @@ use std::time::Duration;
 use palisade_engine_format::id::{Offset, PartitionId};
 use palisade_engine_format::order::IndirectSort as _;
 
+use super::Compactor;
 use super::context::LogContext;
 use super::log::PartitionLog;
 use super::schedule::watch_lists::Duty;
@@ -124,6 +125,7 @@ impl PartitionLog {
             (Duty::SampleLag, state.role.is_leader()),
             (Duty::Repair, self.stored.has_damage()),
             (Duty::Retention, self.stored.settings.get().retention.is_limited()),
+            (Duty::Compaction, self.stored.needs_keys()),
             (Duty::SaveCommitted, !self.context.is_standalone()),
         ];
         for (duty, _) in duties.into_iter().filter(|(_, is_needed)| *is_needed) {
@@ -178,6 +180,10 @@ impl LogContext {
     /// Starts or retries the repair of damaged segments.
     pub(crate) fn start_repairs(&self) {
         self.watched.take(Duty::Repair).for_each(|log| log.repair_if_due());
+    }
+
+    pub(crate) fn start_compaction(&self) {
+        self.watched.take(Duty::Compaction).for_each(|log| Compactor(log).start_if_due());
     }
 
     /// Starts retention for the partitions that have changed, or whose oldest record has expired.

@@ -339,7 +339,7 @@ impl PartitionLog {
         if points.last() == start {
             return Gap::None;
         }
-        if state.must_reset(start) {
+        if state.must_reset(start, &self.stored) {
             return Gap::Dropped;
         }
         match points.has(start) {
@@ -491,7 +491,14 @@ impl PartitionLog {
                 }
                 _ => Body::Unable(Unable::NotThere),
             };
-            outbox.send(log.message(epoch, body));
+            let (mut message, fence) = (log.message(epoch, body), &log.state.borrow().fence);
+            // Marks that have survived an unclean election hold in its generation too.
+            if let Body::Fetched(Entries { marks: Some(marks), .. }) = &mut message.body
+                && fence.is_confirmed()
+            {
+                marks.generation = fence.loss_generation();
+            }
+            outbox.send(message);
         }));
     }
 }

@@ -4,6 +4,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use palisade_engine_format::compaction::Marks;
 use palisade_engine_format::entries::Reset;
 use palisade_engine_format::id::{Epoch, Offset};
 use palisade_engine_format::rules::Rule;
@@ -41,6 +42,8 @@ enum Step {
     /// The log must be reset: the owner's previous point is trimmed here, and an unclean election
     /// may have replaced it.
     ResetLog(Epoch),
+    /// The log, which ends at this point, must account for the sender's compaction first.
+    TakeMarks(Epoch, LogPoint, Marks),
     Halt {
         committed: LogPoint,
         asked: LogPoint,
@@ -48,7 +51,12 @@ enum Step {
 }
 
 impl PartitionLog {
-    pub(crate) fn message(&self, epoch: Epoch, body: Body) -> Message {
+    /// Builds a message. Entries that compaction may have changed get this log's marks.
+    pub(crate) fn message(&self, epoch: Epoch, mut body: Body) -> Message {
+        if let Body::Append(Append { entries, .. }) | Body::Fetched(entries) = &mut body {
+            let marks = self.stored.compaction().marks;
+            entries.marks = (entries.before.end < marks.horizon).then(|| Box::new(marks));
+        }
         Message { partition: self.id, epoch, body }
     }
 
@@ -109,6 +117,12 @@ impl PartitionLog {
                     self.truncate_in_background(epoch, shorten);
                     break;
                 }
+                Step::TakeMarks(epoch, last, sender) => {
+                    let take =
+                        async move |log: &Rc<Self>| log.take_marks(epoch, last, sender).await;
+                    self.truncate_in_background(epoch, take);
+                    break;
+                }
                 Step::Halt { committed, asked } => {
                     self.halt(committed, asked);
                     break;
@@ -150,9 +164,10 @@ impl PartitionLog {
     /// Matches a message against the log and appends its new entries.
     fn apply_message(&self, epoch: Epoch, message: &mut PendingMessage) -> Step {
         let state = self.state.borrow();
-        if state.must_reset(message.before) {
+        if state.must_reset(message.before, &self.stored) {
             return Step::ResetLog(epoch);
         }
+        message.split_gap(state.sequencer.points(), state.sequencer.last_time());
         let entries = message.entries.iter().map(Entry::after);
         let judgement = match state.sequencer.points().judge(message.before, entries) {
             Judgement::Present if !self.context.gate.rules.keeps(Rule::CutAtDifference) => {
@@ -177,6 +192,12 @@ impl PartitionLog {
             }
             Judgement::New { present } => {
                 (0..present).for_each(|_| message.pass());
+                let sender = message.marks.as_deref().copied().unwrap_or_default();
+                if state.marks_after_taking(sender, &self.stored)
+                    != Some(self.stored.compaction().marks)
+                {
+                    return Step::TakeMarks(epoch, state.sequencer.points().last(), sender);
+                }
                 drop(state);
                 self.append_new(message)
             }

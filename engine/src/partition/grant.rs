@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
+use palisade_engine_format::compaction::Marks;
 use palisade_engine_format::entries::Reset;
 use palisade_engine_format::id::{Epoch, Offset};
 use palisade_engine_format::rules::Rule;
@@ -17,6 +18,7 @@ use palisade_engine_protocol::seal::seal_quorum;
 use palisade_engine_protocol::{
     Body, Fence, LeaseRule, PromiseVerdict, Reconciliation, Unable, judge_promise, judge_take_up,
 };
+use palisade_engine_store::StoredLog;
 use palisade_engine_store::{ChangeError, DESCRIPTOR_RETRY_AFTER, LIMIT_RETRY_AFTER, Paused};
 use tokio::sync::oneshot;
 
@@ -47,9 +49,24 @@ impl LogState {
     }
 
     /// Returns whether the log must be reset because `point` cannot be matched: it has been
-    /// trimmed, and an unclean election may have replaced the records there.
-    pub(crate) fn must_reset(&self, point: LogPoint) -> bool {
-        point.end < self.sequencer.watermarks().log_start && !self.fence.is_confirmed()
+    /// trimmed or compacted, and an unclean election may have replaced the records after it.
+    pub(crate) fn must_reset(&self, point: LogPoint, stored: &StoredLog) -> bool {
+        let is_compacted = |marks: Marks| {
+            point.end < marks.horizon && marks.generation != self.fence.loss_generation()
+        };
+        !self.fence.is_confirmed()
+            && (point.end < self.sequencer.watermarks().log_start
+                || is_compacted(stored.compaction().marks))
+    }
+
+    /// The marks that this log must have before it appends entries from a log with `sender`.
+    pub(crate) fn marks_after_taking(&self, sender: Marks, stored: &StoredLog) -> Option<Marks> {
+        let sender = Marks { generation: self.fence.loss_generation(), ..sender };
+        let watermarks = self.sequencer.watermarks();
+        match watermarks.log_start == watermarks.log_end && sender.horizon > watermarks.log_end {
+            true => Some(sender),
+            false => stored.compaction().marks.after_taking(watermarks.log_end, sender),
+        }
     }
 }
 

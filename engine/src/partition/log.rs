@@ -226,6 +226,7 @@ impl AsRef<Listing<PartitionLog>> for PartitionLog {
 impl Drop for PartitionLog {
     fn drop(&mut self) {
         self.context.retention.cancel(self.expiry.take());
+        self.context.gate.compactions.lock().failures.remove(&self.id);
     }
 }
 

@@ -11,9 +11,10 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{Either, select};
+use palisade_engine_format::compaction::Marks;
 use palisade_engine_format::entries::Entries;
 use palisade_engine_format::id::{Epoch, NodeId, Offset, SegmentId};
-use palisade_engine_format::{BatchHeader, BatchKind, LogPoint, StoredBatch};
+use palisade_engine_format::{LogPoint, StoredBatch};
 use palisade_engine_protocol::Body;
 use palisade_engine_store::Restored;
 
@@ -65,7 +66,8 @@ impl PartitionLog {
 
     async fn repair(self: Rc<Self>, segment: SegmentId) {
         let fetch = |offsets| self.clone().fetch_lost(offsets).boxed_local();
-        if let Some(Restored { offsets, records, from }) = self.stored.repair(segment, &fetch).await
+        if let Some(Restored { offsets, records, from, .. }) =
+            self.stored.repair(segment, &fetch).await
         {
             let (partition, node) = (self.id, from.map(|from| self.context.gate.name_of(from)));
             tracing::warn!(%partition, ?offsets, records, node, "repaired a damaged segment");
@@ -93,7 +95,7 @@ impl PartitionLog {
     async fn fetch_lost(
         self: Rc<Self>,
         Range { start, end: until }: Range<Offset>,
-    ) -> Option<(NodeId, Vec<StoredBatch>)> {
+    ) -> Option<(NodeId, Marks, Vec<StoredBatch>)> {
         let (at, end, sources) = {
             let state = self.state.borrow();
             let at = match start <= state.sequencer.watermarks().log_start {
@@ -106,9 +108,13 @@ impl PartitionLog {
         for node in sources {
             let mut after = at;
             while let Some(entries) = self.fetch_lost_from(node, after, end).await {
+                let marks = entries.marks.as_deref().copied().unwrap_or_default();
+                if !self.may_take(start, marks) {
+                    break;
+                }
                 let (batches, last) = records_of(&entries);
                 if !batches.is_empty() {
-                    return Some((node, batches));
+                    return Some((node, marks, batches));
                 }
                 // A marker between the records arrives in a reply of its own. Ask again from after
                 // it.
@@ -119,6 +125,15 @@ impl PartitionLog {
             }
         }
         None
+    }
+
+    /// Returns whether batches from `start` on may come from a log with the marks `sender`. Across
+    /// an unclean election, that log may have removed records because of others that are now lost.
+    fn may_take(&self, start: Offset, sender: Marks) -> bool {
+        let fence = &self.state.borrow().fence;
+        let is_current = fence.is_confirmed() && sender.generation == fence.loss_generation();
+        (is_current || sender.horizon <= start)
+            && self.stored.compaction().marks.after_taking(start, sender).is_some()
     }
 
     /// Fetches the entries between two points from one replica. Returns `None` if it lacks them or
@@ -175,19 +190,9 @@ impl PartitionLog {
 /// Splits entries into their record batches, skipping markers. Also returns the point after the
 /// last entry.
 fn records_of(entries: &Entries) -> (Vec<StoredBatch>, LogPoint) {
-    let (mut batches, mut last) = (Vec::new(), entries.before);
-    for part in &entries.parts {
-        let mut at = 0;
-        while at < part.len() {
-            let header =
-                BatchHeader::decode(&part[at..]).expect("the entries were validated on receipt");
-            let bytes = part.slice(at..at + header.total_bytes());
-            at += bytes.len();
-            last = LogPoint::new(header.stamp.epoch, header.next_offset());
-            if header.kind == BatchKind::Records {
-                batches.push(StoredBatch::from_checked(bytes, header));
-            }
-        }
-    }
+    let mut batches: Vec<_> = entries.batches().collect();
+    let last =
+        batches.last().map_or(entries.before, |it| LogPoint::new(it.epoch(), it.next_offset()));
+    batches.retain(|batch| !batch.is_marker());
     (batches, last)
 }

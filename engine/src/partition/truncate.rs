@@ -12,6 +12,7 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
+use palisade_engine_format::compaction::Marks;
 use palisade_engine_format::entries::Reset;
 use palisade_engine_format::id::{Epoch, Offset};
 use palisade_engine_format::order::{CollectTree as _, IndirectSort as _};
@@ -277,7 +278,7 @@ impl PartitionLog {
             let state = self.state.borrow();
             // Entries from an earlier connection may have taken the log further than the owner
             // knew.
-            if state.sequencer.points().has(to) && !state.must_reset(to) {
+            if state.sequencer.points().has(to) && !state.must_reset(to, &self.stored) {
                 return Ok(());
             }
         }
@@ -286,6 +287,35 @@ impl PartitionLog {
             return Err(ChangeError::Closed);
         }
         self.reset_log(reset).await
+    }
+
+    /// Prepares the log, which ends at `last`, for entries from a log with the marks `sender`. If
+    /// those entries may lack a tombstone that it needs, it is emptied and copied again.
+    pub(crate) async fn take_marks(
+        self: &Rc<Self>,
+        epoch: Epoch,
+        last: LogPoint,
+        sender: Marks,
+    ) -> Result<(), ChangeError> {
+        let _changing = self.stored.changing.lock().await;
+        if self.state.borrow().sequencer.points().last() != last {
+            return Ok(());
+        }
+        self.check_truncation_by(epoch, last)?;
+        let marks = self.state.borrow().marks_after_taking(sender, &self.stored);
+        if let Some(marks) = marks {
+            return self
+                .stored
+                .persist_compaction(|it| {
+                    it.marks = marks;
+                    it.first_tombstone = it.first_tombstone.min(last.end);
+                })
+                .await;
+        }
+        tracing::info!(partition = %self.id, %last, "copying the log again, because this replica has missed tombstones");
+        let _paused = self.stored.pause();
+        self.stored.drain_for_drop().await?;
+        self.reset_log(Reset::default()).await
     }
 
     /// Drops all records and restarts the log at `reset`. The caller holds `changing` and has
@@ -336,6 +366,10 @@ impl PartitionLog {
         };
         if to < start || to > end {
             return Err(ChangeError::OutOfRange { offset: to, start, end });
+        }
+        let horizon = self.stored.compaction().marks.horizon;
+        if to < horizon {
+            return Err(ChangeError::Compacted { horizon });
         }
         Ok(())
     }

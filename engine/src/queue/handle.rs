@@ -42,7 +42,7 @@ impl Queue {
     /// Opens the partition as a queue, and stores `settings` in it.
     ///
     /// The queue delivers every record of the partition, including those that are already there,
-    /// and deletes them once they are finished. Nothing else may trim or truncate the partition.
+    /// and deletes them once they are finished. Nothing else may trim, truncate or compact it.
     ///
     /// # Errors
     ///

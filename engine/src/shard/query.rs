@@ -15,6 +15,7 @@ use palisade_engine_store::{MapSource, PartitionSettings, ReadError};
 use super::record::Slot;
 use super::request::Reply;
 use super::shard::Shard;
+use crate::partition::{CompactionStatus, Compactor};
 use crate::partition::{EpochEnd, Freshness, LogBounds};
 
 /// A question about one partition, with its reply channel.
@@ -26,6 +27,7 @@ pub(crate) enum Query {
     EpochEnd(Epoch, Reply<Option<EpochEnd>, ReadError>),
     Bounds(Freshness, Reply<LogBounds, ReadError>),
     Settings(Reply<PartitionSettings, ReadError>),
+    Compaction(Reply<CompactionStatus, ReadError>),
     UsableSpace(Reply<(Arc<Path>, DiskSpace), ReadError>),
 }
 
@@ -56,6 +58,7 @@ impl Shard {
                 self.answer(reply, async move { log.bounds(freshness).await });
             }
             Query::Settings(reply) => drop(reply.send(log.settings())),
+            Query::Compaction(reply) => drop(reply.send(Compactor(log).status())),
             Query::UsableSpace(reply) => {
                 self.answer(reply, async move { log.stored.usable_space().await })
             }

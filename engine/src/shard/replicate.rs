@@ -5,6 +5,7 @@ use std::sync::Arc;
 use palisade_engine_protocol::{Body, Message, Unable};
 
 use super::shard::Shard;
+use crate::partition::Compactor;
 use crate::replica::outbox::Outbox;
 
 impl Shard {
@@ -21,6 +22,7 @@ impl Shard {
                 Body::Append(append) => log.follow_owner(epoch, append, outbox),
                 Body::Reset { number, reset } => log.reset(epoch, number, reset, outbox),
                 Body::Fetch { after, until } => log.serve_fetch(epoch, after, until, outbox),
+                Body::Compaction(owner) => Compactor(log).follow(epoch, *owner, outbox.clone()),
                 other => tracing::debug!(%partition, ?other,
                     "ignoring an unexpected replication message"),
             }

@@ -9,7 +9,7 @@ use palisade_engine_format::id::{Epoch, JournalId, Offset, PartitionId};
 use palisade_engine_io::runtime::LocalFuture;
 use palisade_engine_protocol::{AppendTerms, CopyStatus, Message};
 use palisade_engine_store::{
-    AppendBatch, ChangeError, PartitionSettings, PartitionSpec, ReadError, Setting,
+    AppendBatch, ChangeError, CompactionError, PartitionSettings, PartitionSpec, ReadError, Setting,
 };
 use tokio::sync::oneshot;
 
@@ -103,6 +103,10 @@ pub(crate) enum Request {
         change: Change,
         reply: Reply<Offset, ChangeError>,
     },
+    Compact {
+        slot: Slot,
+        reply: Reply<Offset, CompactionError>,
+    },
     Create {
         spec: Box<PartitionSpec>,
         done: OnOpened,
@@ -180,7 +184,7 @@ impl Request {
             Request::Reserve { reply, .. } => reply.send(Err(AppendError::Closed)),
             Request::Read { reply, .. } => drop(reply.send(Err(ReadError::Closed))),
             // The caller sees the dropped reply as `Closed`.
-            Request::Query { .. } | Request::Subscribe(_) => {}
+            Request::Query { .. } | Request::Subscribe(_) | Request::Compact { .. } => {}
             Request::Change { reply, .. } => drop(reply.send(Err(ChangeError::Closed))),
             Request::Create { done, .. } | Request::Reopen { done, .. } => {
                 done(Err(CreateError::Closed))
@@ -215,6 +219,7 @@ impl std::fmt::Debug for Request {
             Request::Sync { .. } => "Sync",
             Request::Query { .. } => "Query",
             Request::Change { .. } => "Change",
+            Request::Compact { .. } => "Compact",
             Request::Create { .. } => "Create",
             Request::Reopen { .. } => "Reopen",
             Request::Delete { .. } => "Delete",

@@ -19,9 +19,9 @@ use palisade_engine_format::order::IndirectSort as _;
 use palisade_engine_format::{DirectoryMode, Identity};
 use palisade_engine_io::runtime::Turn;
 use palisade_engine_store::{
-    ChangeError, FileBudget, FileIo, FoundPartition, JournalFault, Layout, OpenLogError,
-    ParentSyncs, ReadError, SetAside, ShardLimits, StoreSetup, StoredLog, find_partitions,
-    list_journals, remove_unfinished_journals, replica_lists,
+    ChangeError, CompactionError, FileBudget, FileIo, FoundPartition, JournalFault, Layout,
+    OpenLogError, ParentSyncs, ReadError, SetAside, Setting, ShardLimits, StoreSetup, StoredLog,
+    find_partitions, list_journals, remove_unfinished_journals, replica_lists,
 };
 use tokio::sync::{Semaphore, oneshot};
 
@@ -38,7 +38,8 @@ use super::request::{Change, Reply, Request};
 use super::watchdog::Watchdog;
 use crate::partition::connections::Connections;
 use crate::partition::{
-    AppendError, GateState, GrantError, LogContext, PartitionLog, SelfElectError, SharedStatus,
+    AppendError, Compactor, GateState, GrantError, LogContext, PartitionLog, SelfElectError,
+    SharedStatus,
 };
 use crate::replica::environment::ShardEnvironment;
 
@@ -472,12 +473,19 @@ impl Shard {
         }
     }
 
+    fn compact(self: Rc<Self>, slot: Slot, reply: Reply<Offset, CompactionError>) {
+        self.start(reply, ChangeError::Closed.into(), slot, |log| async {
+            Compactor(log).compact_now().await
+        });
+    }
+
     /// Handles a request that is neither an append nor a read.
     fn change(self: Rc<Self>, request: Request) {
         match request {
             Request::Change { slot, change, reply } => {
                 self.start(reply, ChangeError::Closed, slot, move |log| apply_change(log, change));
             }
+            Request::Compact { slot, reply } => self.compact(slot, reply),
             Request::Grant { slot, grant, reply } => {
                 self.start(reply, GrantError::Closed, slot, move |log| async move {
                     log.grant(*grant).await
@@ -577,6 +585,7 @@ async fn apply_change(log: Rc<PartitionLog>, change: Change) -> Result<Offset, C
         Change::Roll => log.roll().await,
         Change::ApplyRetention => log.apply_retention().await,
         Change::Alter(settings) => log.alter(|_| settings).await,
+        Change::Set(Setting::Compaction(settings)) => Compactor(log).set(settings).await,
         Change::Set(setting) => log.alter(|settings| settings.with(setting)).await,
         Change::StartAt(start) => log.start_at(start).await,
         Change::Close => log.close().await,

@@ -1,5 +1,5 @@
 //! The periodic task of a shard. It proves that the shard runs, updates its gauges, and starts the
-//! duties that depend on time: lag samples, repairs and retention.
+//! duties that depend on time: lag samples, repairs, retention and compaction.
 
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ const LAG_EVERY: u64 = 5;
 /// Rounds between two attempts to repair damaged segments: 1 s.
 const REPAIR_EVERY: u64 = 10;
 
-/// Rounds between two retention passes: 10 s.
+/// Rounds between two checks of retention and compaction: 10 s.
 const RETENTION_EVERY: u64 = 100;
 
 /// The watchdog of one shard. It does not keep the shard alive.
@@ -70,6 +70,7 @@ impl Watchdog {
         self.round += 1;
         if self.round.is_multiple_of(RETENTION_EVERY) {
             context.start_retention();
+            context.start_compaction();
         }
     }
 }

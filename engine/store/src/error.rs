@@ -31,6 +31,13 @@ pub enum ChangeError {
         /// The highest offset allowed.
         end: Offset,
     },
+    /// Compaction may have removed older values because of the records that a truncation would
+    /// drop. Truncate to `horizon` or later.
+    #[error("the log was compacted up to offset {horizon}, and cannot be truncated below it")]
+    Compacted {
+        /// The lowest offset allowed.
+        horizon: Offset,
+    },
     /// The change needs a log without records. Trim it to `log_end` first.
     #[error("the log has records, from offset {log_start} to {log_end}")]
     NotEmpty {

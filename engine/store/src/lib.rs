@@ -10,6 +10,7 @@
 //! | read | `read_cached`, `read_from_disk`, `cached_after`, `read_for_replica`, `offset_at` |
 //! | make its state durable | `persist_state`, `persist_promise` |
 //! | drop records | `roll_locked`, `persist_{trim, truncation, reset}`, then `free` |
+//! | compact | [`Pass::run`], `persist_compaction` |
 //! | end | `drain_for_drop`, `mark_closed`, `close_files`, `persist_close`, `delete_files` |
 //!
 //! The larger workflows return boxed futures, because the body of an `async fn` is compiled again
@@ -24,6 +25,7 @@
     reason = "most public items are only for the engine"
 )]
 
+mod compaction;
 mod counters;
 mod erasure;
 mod error;
@@ -48,6 +50,7 @@ mod store;
 mod table;
 mod write;
 
+pub use compaction::{CompactionError, DirtySegments, OpaqueFormat, Pass, RecordKey};
 pub use counters::{Counter, LogCounters};
 pub use error::{ChangeError, ReadError};
 pub use files::budget::FileBudget;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use palisade_engine_format::Compaction;
 use palisade_engine_format::StoredSettings;
 use palisade_engine_format::id::{BLOCK_BYTES, PartitionId, PartitionName};
 
@@ -54,7 +55,7 @@ impl PartitionSettings {
         PartitionSettings { segment_bytes, first_segment_bytes, ..self }
     }
 
-    /// Returns the settings with one of them changed.
+    /// Returns the settings with one of them changed. [`Setting::Compaction`] is not among them.
     #[must_use]
     pub fn with(mut self, setting: Setting) -> PartitionSettings {
         match setting {
@@ -62,6 +63,7 @@ impl PartitionSettings {
             Setting::FirstSegmentBytes(bytes) => self.first_segment_bytes = bytes,
             Setting::RetentionBytes(bytes_max) => self.retention.bytes_max = bytes_max,
             Setting::RetentionAge(age_max) => self.retention.age_max = age_max,
+            Setting::Compaction(_) => {}
         }
         self
     }
@@ -91,7 +93,7 @@ impl PartitionSettings {
     }
 }
 
-/// A new value for one of the [`PartitionSettings`]; see `Partition::set`.
+/// A new value for one of a partition's settings; see `Partition::set`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Setting {
@@ -103,6 +105,10 @@ pub enum Setting {
     RetentionBytes(Option<u64>),
     /// [`RetentionLimits::age_max`].
     RetentionAge(Option<Duration>),
+    /// Turns compaction by key on, or off with `None`. Under a coordinator, followers take over
+    /// their owner's value, every replica must run a release with compaction, and it cannot be
+    /// turned off.
+    Compaction(Option<Compaction>),
 }
 
 /// The id, name and settings of a partition to create.

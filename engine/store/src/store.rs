@@ -109,6 +109,8 @@ pub struct Store {
     pub(crate) drops: Cell<u64>,
     /// Held by a recovery scan that is short of memory, so that such scans run one at a time.
     pub(crate) large_scan: Mutex<()>,
+    /// Held by a compaction pass, so that the shard has only one key map.
+    pub(crate) compacting: Mutex<()>,
     /// The journals of earlier incarnations, while partitions are recovered from them.
     pub(crate) replays: Mutex<BTreeMap<JournalId, Rc<Replay>>>,
     /// A recovered partition found no disk space for its checkpoint.
@@ -166,6 +168,7 @@ impl Store {
             started: Gauge::default(),
             drops: Cell::new(0),
             large_scan: Mutex::default(),
+            compacting: Mutex::default(),
             replays: Mutex::default(),
             has_unsaved_recovery: Cell::new(false),
             disk,
@@ -226,6 +229,10 @@ impl Store {
     /// Returns a new segment id of 64 random bits.
     pub(crate) fn new_segment_id(&self) -> SegmentId {
         SegmentId(self.random.borrow_mut().u64(1..))
+    }
+
+    pub(crate) fn new_hash_key(&self) -> [u8; 16] {
+        self.random.borrow_mut().u128(..).to_le_bytes()
     }
 
     /// Records that a small group or frame is in flight. The shard may then poll instead of

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::state::{
-    CANARY_INTERVAL, Command, CreateStream, Done, Duty, Election, FailedCopies, Kept, Node,
-    Operation, OperationId, Outcome, Partition, PartitionId, Policy, Progress, Refusal, SETTINGS,
-    Setting, Stream, StreamKind, StreamSettings, View,
+    CANARY_INTERVAL, Command, CompactionConfig, CreateStream, Done, Duty, Election, FailedCopies,
+    Kept, Node, Operation, OperationId, Outcome, Partition, PartitionId, Policy, Progress, Refusal,
+    SETTINGS, Setting, Stream, StreamKind, StreamSettings, View,
 };
 use palisade_sidecar_metadata::status::{
     Answer, Load, Majority, Membership, PolicyShape, QuorumStatus, VoterStatus,
@@ -266,6 +266,8 @@ pub struct StreamHealth {
     pub min_replicas: Option<u8>,
     /// The failures that the stream survives, unless the voter's release does not report them.
     pub survives: Option<Tolerance>,
+    /// The compaction settings that were given, if the stream is compacted.
+    pub compaction: Option<CompactionConfig>,
 }
 
 /// One node of `GET /v1/nodes`.

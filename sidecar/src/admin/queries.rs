@@ -178,7 +178,9 @@ pub(super) async fn stream(State(source): State<Source>, Path(name): Path<String
         Some(stream) => {
             let survives = source.role().and_then(|role| role.health().tolerances([stream]).pop());
             let min_replicas = view.min_replicas(stream.uuid);
-            Json(StreamHealth { entry: stream.into(), min_replicas, survives }).into_response()
+            let compaction = view.compaction(stream.uuid);
+            Json(StreamHealth { entry: stream.into(), min_replicas, compaction, survives })
+                .into_response()
         }
         None => {
             let message = Refusal::StreamNotFound {

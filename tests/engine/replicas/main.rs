@@ -2,6 +2,7 @@
 //! owner.
 
 mod catch_up;
+mod compaction;
 mod data_loss;
 mod deletions;
 mod epoch_start;

@@ -10,6 +10,7 @@ mod batches;
 mod bulk_files;
 mod checkpoints;
 mod clean_close;
+mod compaction;
 mod damage;
 mod damage_anywhere;
 mod deferred_sync;

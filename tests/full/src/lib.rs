@@ -3,6 +3,7 @@
 //! Each node runs the Kafka broker, which the kit's clients use. The script adds the clients of
 //! `palisade torture`, an operator, and the checks of liveness and truth.
 
+mod compacted;
 mod kafka;
 mod liveness;
 mod node;
@@ -28,7 +29,7 @@ pub fn simulate(seed: u64, faults: &[Fault], is_safety_only: bool) -> (Report, R
         .nodes(if random.u8(..4) == 0 { 4 } else { 3 })
         .faults(faults)
         .script(async move |cluster| {
-            let reached = script::run(cluster, is_safety_only).await?;
+            let reached = script::run(cluster, is_safety_only, seed.is_multiple_of(3)).await?;
             result.get_or_init(|| reached);
             Ok(())
         })

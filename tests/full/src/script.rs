@@ -15,6 +15,7 @@ use palisade_workload::log_history::LogHistory;
 use palisade_workload::pace::Pace;
 use palisade_workload::target::{Target, until};
 
+use crate::compacted::Compacted;
 use crate::operator::{Operator, SINGLE, destroys_data};
 use crate::scratch::Scratch;
 use crate::{kafka, liveness, node, truth};
@@ -43,11 +44,16 @@ struct Script<'a> {
     kafka_commits: Option<Cell<usize>>,
 }
 
-pub(crate) async fn run(cluster: &Cluster, is_safety_only: bool) -> anyhow::Result<Reached> {
+pub(crate) async fn run(
+    cluster: &Cluster,
+    is_safety_only: bool,
+    compacts: bool,
+) -> anyhow::Result<Reached> {
     let (plan, kafka_commits) = (choose_plan(cluster), one_in(4).then(Cell::default));
     let script = Script { cluster, is_safety_only, plan, kafka_commits };
     let pace = &script.plan.pace;
     let mut scratch = Scratch::new(cluster, pace.clone());
+    let mut compacted = compacts.then(|| Compacted::new(cluster));
     let background = FuturesUnordered::new();
     background.push(hurry_before_faults(cluster, pace).boxed_local());
     if let Some(commits) = &script.kafka_commits {
@@ -59,12 +65,18 @@ pub(crate) async fn run(cluster: &Cluster, is_safety_only: bool) -> anyhow::Resu
     if one_in(3) {
         background.push(scratch.run().boxed_local());
     }
+    if let Some(compacted) = &mut compacted {
+        background.push(compacted.run(pace).boxed_local());
+    }
     let reached = tokio::select! {
         reached = script.run() => reached?,
         _ = background.count() => unreachable!("these clients do not end"),
     };
     if let Err(error) = until(async || Ok(scratch.check().await?)).await {
         cluster.fail(Check::Safety, format!("the scratch stream cannot be read: {error:#}"));
+    }
+    if let Some(compacted) = compacted {
+        compacted.check().await;
     }
     Ok(reached)
 }

@@ -36,6 +36,10 @@ pub(crate) fn batch(input: &[u8]) {
     let payload = bytes.slice(BATCH_HEADER_BYTES..);
     let (encoding, records, crc) = (stored.encoding(), stored.records(), crc32fast::hash(&payload));
     let sent = RecordBatch::from_encoded(encoding, payload.clone(), records, crc);
+    if let Ok(received) = RecordBatch::decode_stored(encoding, payload.clone(), records, crc) {
+        let mut found = received.iter().expect("it is decompressed").with_offsets(0);
+        assert!(found.all(|(offset, _)| offset < u64::from(records)), "a record is in its batch");
+    }
     let decoded = RecordBatch::decode(encoding, payload, records, crc);
     assert_eq!(sent.is_ok(), decoded.is_ok(), "what a node accepts, a reader can decode");
     if let Some(iterated) = decoded.as_ref().ok().and_then(|batch| batch.iter().ok()) {
@@ -144,5 +148,9 @@ pub(crate) fn kafka_batch(input: &[u8]) {
         let is_valid = batch.validate().is_ok();
         let records = batch.body().ok().map(|body| body.records().map_while(Result::ok).count());
         assert!(!is_valid || records == Some(batch.count() as usize));
+    }
+    let keep = [false, true, true, false];
+    if let Ok(kept) = Batch::parse_compacted(&bytes).and_then(|batch| batch.retain(&keep)) {
+        black_box(Batch::parse_compacted(&kept).is_ok());
     }
 }

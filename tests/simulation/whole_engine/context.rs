@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::fmt::{Arguments, Debug};
 use std::time::Duration;
 
+use palisade_engine::compaction::CompactionError;
 use palisade_engine::error::{AppendError, ChangeError, CreateError, OpenError};
 use palisade_engine::groups::GroupError;
 use palisade_engine::keyed::StateError;
@@ -90,6 +91,7 @@ macro_rules! refusals {
 refusals! {
     AppendError: Self::DiskFull { .. } => true;
     ChangeError: Self::DiskFull { .. } => true;
+    CompactionError: Self::Change(it) => it.is_disk_full(), Self::Disk(it) => it.is_full();
     OpenError: Self::DiskFull { .. } => true;
     CreateError: Self::Disk(it) => it.is_full();
     SetAsideReason: Self::Disk(it) => it.is_full();

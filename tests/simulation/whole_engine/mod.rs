@@ -5,6 +5,7 @@
 //! If `PALISADE_SIMULATION_SEED` names a single seed, the run prints its actions.
 
 mod batches;
+mod compacted;
 mod context;
 mod costs;
 mod full_disk;
@@ -64,6 +65,16 @@ fn engine_matches_its_model_on_a_simulated_disk() {
     if seed_range(SEEDS) == SEEDS {
         let all = ["crash", "flush", "full disk", "promotion", "recycling", "rewrite"];
         assert_eq!(reached.into_inner().unwrap(), all.into());
+    }
+}
+
+#[test]
+fn compacted_logs_match_their_model_beside_the_other_users() {
+    for seed in seed_range(0..12) {
+        let _context = FailureContext::new(format!("seed {seed}"));
+        Run::new(seed, Machine::simulated(seed), seed_range(0..12).count() == 1)
+            .with_compacted_logs()
+            .complete();
     }
 }
 

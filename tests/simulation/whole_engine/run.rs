@@ -67,6 +67,11 @@ impl Run {
         Run { random, users, limits, largest: limits, engine: None, coverage, cx }
     }
 
+    pub(super) fn with_compacted_logs(mut self) -> Run {
+        self.users.add_compacted_logs();
+        self
+    }
+
     /// Takes all steps, and panics at the first difference from the model.
     pub(super) fn complete(mut self) -> Coverage {
         let menu = Menu::draw(&mut self.random, WEIGHTS);

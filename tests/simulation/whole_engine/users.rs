@@ -3,7 +3,9 @@
 use fastrand::Rng;
 use futures_util::future::{LocalBoxFuture, join_all};
 use palisade_engine::Engine;
+use palisade_tests::world::name;
 
+use super::compacted::Compacted;
 use super::context::Context;
 use super::costs::check_space;
 use super::groups::Positions;
@@ -17,6 +19,7 @@ pub(super) struct Users {
     random: Rng,
     menu: Menu<LogAction>,
     logs: Vec<Log>,
+    compacted: Vec<Compacted>,
     keyed: Option<Keyed>,
     positions: Option<Positions>,
     worker: Option<Worker>,
@@ -33,12 +36,20 @@ impl Users {
             |index: usize| Log::new(&format!("s/{index}"), random.fork(), 1..=sizes[index / 3 % 2]);
         Users {
             logs: (0..count).map(log).collect(),
+            compacted: Vec::new(),
             menu: Menu::draw(&mut random, LogAction::WEIGHTS),
             keyed: (random.u8(..3) == 0).then(|| Keyed::new(random.fork())),
             positions: (random.u8(..4) == 0).then(|| Positions::new(random.fork())),
             worker: random.bool().then(|| Worker::new(random.fork())),
             subscriber: Subscriber::new(Rng::with_seed(!random.get_seed()), count),
             random,
+        }
+    }
+
+    pub(super) fn add_compacted_logs(&mut self) {
+        for index in 0..self.random.u8(1..5) {
+            self.compacted
+                .push(Compacted::new(name(&format!("compacted/{index}")), self.random.fork()));
         }
     }
 
@@ -62,6 +73,7 @@ impl Users {
         actions.extend(self.keyed.as_mut().map(|it| Box::pin(it.act(cx, engine)) as _));
         actions.extend(self.positions.as_mut().map(|it| Box::pin(it.act(cx, engine)) as _));
         actions.extend(self.worker.as_mut().map(|it| Box::pin(it.act(cx, engine)) as _));
+        actions.extend(self.compacted.iter_mut().map(|it| Box::pin(it.act(cx, engine)) as _));
         join_all(actions).await;
         self.subscriber.act(engine).await;
     }

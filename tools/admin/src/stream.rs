@@ -6,8 +6,8 @@ use anyhow::Context;
 use comfy_table::Table;
 use comfy_table::presets::UTF8_FULL_CONDENSED;
 use palisade_cli::{
-    AdminArgs, ChangeArgs, StreamCommand, StreamCreateArgs, StreamDeleteArgs, StreamGrowArgs,
-    StreamSetArgs, StreamShowArgs,
+    AdminArgs, ChangeArgs, CompactionArgs, StreamCommand, StreamCreateArgs, StreamDeleteArgs,
+    StreamGrowArgs, StreamSetArgs, StreamShowArgs,
 };
 use palisade_process::outcome::{Outcome, UsageError};
 use palisade_process::quantities::counted;
@@ -16,6 +16,7 @@ use palisade_sidecar::admin::{
     StreamHealth,
 };
 use palisade_sidecar::state::{OperationId, QueueConfig, StreamKind};
+use palisade_sidecar::types::CompactionConfig;
 use serde::de::IntoDeserializer;
 use serde::de::value::{Error as ValueError, StrDeserializer};
 use serde::{Deserialize, Serialize};
@@ -56,6 +57,9 @@ async fn create(args: &StreamCreateArgs, json: bool) -> anyhow::Result<Outcome> 
             let text = "create the queue first, and then run `palisade stream set --min-replicas`";
             Err(UsageError(text.to_owned()).into())
         }
+        StreamKind::Queue if args.compact => {
+            Err(UsageError("a queue cannot be compacted".to_owned()).into())
+        }
         StreamKind::Queue => create_queue(request, args, json).await,
         StreamKind::Log if has_queue_flags => {
             let text = "--visibility, --max-deliveries, --retry-backoff and --dead-letter need \
@@ -65,6 +69,7 @@ async fn create(args: &StreamCreateArgs, json: bool) -> anyhow::Result<Outcome> 
         StreamKind::Log => {
             let mut request = ConfigureRequest::new(AdminChange::CreateStream(request));
             request.min_replicas = args.min_replicas;
+            request.compaction = args.compact.then(|| compaction_of(&args.compaction));
             configure(request, &args.change, json).await
         }
     }
@@ -138,7 +143,7 @@ async fn show_one(args: &StreamShowArgs, json: bool) -> anyhow::Result<Outcome> 
 }
 
 fn text_of(details: &StreamDetails) -> String {
-    let StreamHealth { entry: stream, min_replicas, survives, .. } = &details.stream;
+    let StreamHealth { entry: stream, min_replicas, survives, compaction, .. } = &details.stream;
     let fewer =
         min_replicas.map_or_else(String::new, |min| format!(", or by {min} after failures"));
     let survives = survives.as_ref().map_or_else(|| "unknown".to_owned(), tolerance_page::describe);
@@ -159,6 +164,10 @@ fn text_of(details: &StreamDetails) -> String {
         format!("  policy      {}", api_name(&stream.policy)),
         format!("  segments    {}", bytes(stream.segment_bytes, "of the default size")),
         format!("  keeps       {}, {age}", bytes(stream.retention_bytes, "any size")),
+        format!(
+            "  compacted   {}",
+            compaction.map_or_else(|| "no".to_owned(), describe_compaction)
+        ),
     ];
     let mut table = Table::new();
     table.load_preset(UTF8_FULL_CONDENSED);
@@ -190,7 +199,25 @@ async fn set(args: &StreamSetArgs, json: bool) -> anyhow::Result<Outcome> {
     let mut request = ConfigureRequest::new(change);
     (request.replicas, request.ack_quorum, request.min_replicas) =
         (args.replicas, args.ack_quorum, args.min_replicas);
+    request.compaction = args.compact.then(|| compaction_of(&args.compaction));
     configure(request, &args.change, json).await
+}
+
+fn compaction_of(args: &CompactionArgs) -> CompactionConfig {
+    let mut config = CompactionConfig::default();
+    (config.dirty_percent, config.tombstone_delay_ms) =
+        (args.compact_dirty_percent, args.tombstone_delay);
+    (config.lag_min_ms, config.lag_max_ms) = (args.compact_lag_min, args.compact_lag_max);
+    config
+}
+
+fn describe_compaction(config: CompactionConfig) -> String {
+    let settings = config.resolved();
+    let late = settings.lag_max.map_or_else(String::new, |lag| format!(" or after {lag:?}"));
+    format!(
+        "at {} % new data{late}, from an age of {:?}; tombstones stay for {:?}",
+        settings.dirty_percent, settings.lag_min, settings.tombstone_delay
+    )
 }
 
 async fn configure(
@@ -199,7 +226,9 @@ async fn configure(
     json: bool,
 ) -> anyhow::Result<Outcome> {
     // Voters of earlier releases have only the plain route.
-    if request.replicas.or(request.ack_quorum).or(request.min_replicas).is_none() {
+    if request.replicas.or(request.ack_quorum).or(request.min_replicas).is_none()
+        && request.compaction.is_none()
+    {
         return submit_and_print(request.change, args, json).await;
     }
     (request.dry_run, request.operation_id) = (args.dry_run, args.operation_id.map(OperationId));

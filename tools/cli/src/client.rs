@@ -74,6 +74,9 @@ pub struct ProduceArgs {
     #[arg(long, value_name = "SEPARATOR", conflicts_with = "key",
         value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub key_separator: Option<String>,
+    /// Send a key with an empty value as a tombstone, which deletes it from a compacted stream.
+    #[arg(long, requires = "key_separator")]
+    pub tombstones: bool,
     /// How a key selects its partition. All producers of a stream must agree, or a key's records
     /// lose their order.
     #[arg(long, value_enum, default_value = "palisade", conflicts_with = "partition")]

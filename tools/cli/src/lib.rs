@@ -50,8 +50,8 @@ pub use recover::{RecoverCommand, SnapshotCommand, SnapshotRestoreArgs};
 pub use start::Start;
 pub use status::StatusArgs;
 pub use stream::{
-    StreamCommand, StreamCreateArgs, StreamDeleteArgs, StreamGrowArgs, StreamSetArgs,
-    StreamShowArgs,
+    CompactionArgs, StreamCommand, StreamCreateArgs, StreamDeleteArgs, StreamGrowArgs,
+    StreamSetArgs, StreamShowArgs,
 };
 pub use torture::TortureArgs;
 pub use user::{RightsArgs, UserCommand};

@@ -25,6 +25,22 @@ pub enum StreamCommand {
 }
 
 #[derive(Debug, Args)]
+pub struct CompactionArgs {
+    /// Compact a partition when this percentage of its closed segments is new [default: 50].
+    #[arg(long, value_name = "N", requires = "compact")]
+    pub compact_dirty_percent: Option<u64>,
+    /// Keep every record for at least this long [default: 0].
+    #[arg(long, value_name = "TIME", value_parser = parse_millis, requires = "compact")]
+    pub compact_lag_min: Option<u64>,
+    /// Also compact when a new record has reached this age. 0 means no limit [default: 0].
+    #[arg(long, value_name = "TIME", value_parser = parse_millis, requires = "compact")]
+    pub compact_lag_max: Option<u64>,
+    /// How long a tombstone stays after every replica has removed the key [default: 1d].
+    #[arg(long, value_name = "TIME", value_parser = parse_millis, requires = "compact")]
+    pub tombstone_delay: Option<u64>,
+}
+
+#[derive(Debug, Args)]
 pub struct StreamCreateArgs {
     /// The name of the stream.
     pub name: String,
@@ -77,6 +93,11 @@ pub struct StreamCreateArgs {
     /// The maximum size of a segment file [default: the engine's default].
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
     pub segment_bytes: Option<u64>,
+    /// Keep only the latest record of each key. Every record then needs a key.
+    #[arg(long)]
+    pub compact: bool,
+    #[command(flatten)]
+    pub compaction: CompactionArgs,
     #[command(flatten)]
     pub change: ChangeArgs,
 }
@@ -119,6 +140,11 @@ pub struct StreamSetArgs {
     /// The maximum size of new segment files. 0 selects the engine's default.
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes, group = "settings")]
     pub segment_bytes: Option<u64>,
+    /// Keep only the latest record of each key. This cannot be turned off again.
+    #[arg(long, group = "settings")]
+    pub compact: bool,
+    #[command(flatten)]
+    pub compaction: CompactionArgs,
     /// Refuse the change unless the stream still has this version (see `stream show`).
     #[arg(long, value_name = "N")]
     pub expected_version: Option<u64>,

@@ -117,6 +117,11 @@ class Cluster:
             check=check,
         ).stdout
 
+    def stored_offsets(self, stream: str) -> list[int]:
+        """Returns the offsets that still have a record, in all partitions."""
+        lines = self.palisade("consume", stream, "--json").splitlines()
+        return sorted(json.loads(line)["offset"] for line in lines)
+
     def lose_majority(self) -> None:
         for voter in self.voters[1:]:
             voter.stop(signal.SIGKILL)

@@ -57,8 +57,9 @@ def topic(broker: Cluster, name: str) -> str:
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Starts the longest test first, so that the other tests run beside it."""
-    items.sort(key=lambda item: item.path.name != "test_failover.py")
+    """Starts the longest tests first, so that the other tests run beside them."""
+    longest = ("test_failover.py", "test_streams.py", "test_connect.py")
+    items.sort(key=lambda item: item.path.name not in longest)
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:

@@ -115,8 +115,8 @@ def test_kcat_lists_the_broker_and_a_topic(broker: Cluster, topic: str) -> None:
     assert [each["leader"] for each in partitions] == [listed["id"]] * 4
 
 
-def test_compacted_topic_is_refused(broker: Cluster, name: str) -> None:
+def test_unknown_cleanup_policy_is_refused(broker: Cluster, name: str) -> None:
     with pytest.raises(KafkaException) as refusal:
-        confluent.create_topic(broker.bootstrap, name, config={"cleanup.policy": "compact"})
+        confluent.create_topic(broker.bootstrap, name, config={"cleanup.policy": "shred"})
 
     assert refusal.value.args[0].code() == KafkaError.INVALID_CONFIG

@@ -17,6 +17,7 @@ use crate::cluster::listener::{ADDRESS_LABEL, ListenerConfig};
 use crate::control::Control;
 use crate::lists::each;
 use crate::metrics::Metrics;
+use crate::stored::KafkaFormat;
 use crate::{api, groups, port};
 
 /// How long the start waits until the other brokers can learn this one's address, and topics can be
@@ -111,6 +112,7 @@ impl Broker {
         node.add_metrics(&metrics);
         let cluster =
             Arc::new(Cluster::join(node, config, metrics).await.ok_or(StartError::NodeStopped)?);
+        cluster.engine.set_opaque_format(Arc::new(KafkaFormat));
         let (stop, stopping) = watch::channel(());
         let mut tasks = JoinSet::new();
         let control = Arc::new(Control::start(cluster.clone(), stopping.clone(), &mut tasks));

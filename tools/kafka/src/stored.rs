@@ -1,38 +1,69 @@
 //! Presents the engine's batches and read errors in Kafka's terms.
 
+use std::error::Error;
+
 use bytes::Bytes;
+use palisade_engine::compaction::{OpaqueFormat, RecordKey, TOMBSTONE_HEADER};
 use palisade_engine::error::ReadError;
 use palisade_engine::{RecordLayout, StoredBatch};
 use palisade_kafka_records::{Batch, BatchBuilder};
 
 use crate::wire::ErrorCode;
 
-/// Returns the bytes of a Kafka batch, whose base offset is not set yet. A batch from a Kafka
-/// producer is shared as it is. Any other is encoded here.
-pub(crate) fn as_kafka(stored: &StoredBatch) -> Result<Bytes, ErrorCode> {
-    let payload = stored.payload();
-    if stored.encoding().layout == RecordLayout::Opaque
-        && Batch::parse(&payload).is_ok_and(|batch| batch.count() == stored.records())
-    {
-        return Ok(payload);
-    }
+/// Returns a Kafka batch and the base offset at which to serve it, or `None` for a gap. A batch
+/// from a Kafka producer is shared as it is. Any other is encoded here.
+pub(crate) fn as_kafka(stored: &StoredBatch) -> Result<Option<(u64, Bytes)>, ErrorCode> {
+    let (payload, base) = (stored.payload(), stored.base_offset().0);
+    let served_at = match stored.encoding().layout {
+        RecordLayout::Gap => return Ok(None),
+        RecordLayout::Opaque
+            if Batch::parse_compacted(&payload).is_ok_and(|it| it.span() <= stored.records()) =>
+        {
+            return Ok(Some((base, payload)));
+        }
+        // Another protocol's batch is one record that may take several offsets. It gets the last of
+        // them, so that a consumer which starts inside the batch receives it.
+        RecordLayout::Opaque => stored.next_offset().0 - 1,
+        _ => base,
+    };
     let offsets = stored.base_offset()..stored.next_offset();
     let records = stored.full_records();
     let records = records.map_err(|source| read_failed(ReadError::Undecodable { offsets, source }));
     let mut builder = BatchBuilder::default();
-    for (_, record) in records? {
+    for (offset, record) in records? {
         let time = Some(record.timestamp()).filter(|it| it.0 > 0).unwrap_or(stored.append_time());
-        let timestamp = (time.0 / 1000).cast_signed();
-        builder.push(timestamp, record.key(), Some(record.value()), record.headers());
+        let value = Some(record.value()).filter(|_| !record.is_tombstone());
+        let headers = record.headers().filter(|(name, _)| *name != TOMBSTONE_HEADER);
+        builder.skip_to(i32::try_from(offset.0 - base).expect("it is in the batch"));
+        builder.push((time.0 / 1000).cast_signed(), record.key(), value, headers);
     }
-    Ok(builder.finish().into())
+    Ok(Some((served_at, builder.finish().into())))
 }
 
-/// Returns the offset at which to serve `batch`, the result of [`as_kafka`]. Another protocol's
-/// opaque batch is one record that may take several offsets. It gets the last of them, because a
-/// consumer would otherwise fetch it again and again.
-pub(crate) fn served_at(stored: &StoredBatch, batch: &Batch<'_>) -> u64 {
-    stored.next_offset().0 - u64::from(batch.count())
+/// Lets the engine compact Kafka's batches. A null value is a tombstone.
+#[derive(Debug)]
+pub(crate) struct KafkaFormat;
+
+impl OpaqueFormat for KafkaFormat {
+    fn keys(
+        &self,
+        payload: &Bytes,
+        each: &mut dyn FnMut(RecordKey<'_>),
+    ) -> Result<(), Box<dyn Error + Send + Sync>> {
+        for record in Batch::parse_compacted(payload)?.body()?.records() {
+            let record = record?;
+            each(RecordKey::new(record.offset_delta, record.key, record.value.is_none()));
+        }
+        Ok(())
+    }
+
+    fn retain(
+        &self,
+        payload: &Bytes,
+        keep: &[bool],
+    ) -> Result<Bytes, Box<dyn Error + Send + Sync>> {
+        Ok(Batch::parse_compacted(payload)?.retain(keep)?.into())
+    }
 }
 
 pub(crate) fn read_failed(error: ReadError) -> ErrorCode {

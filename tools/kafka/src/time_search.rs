@@ -1,11 +1,11 @@
 //! Finds a partition's records by their timestamps.
 
 use palisade_engine::error::ReadError;
-use palisade_engine::{Offset, Partition, Read, StoredBatch, WallTime};
+use palisade_engine::{Offset, Partition, Read, RecordLayout, StoredBatch, WallTime};
 use palisade_kafka_records::Batch;
 
 use crate::decompressor::Decompressor;
-use crate::stored::{as_kafka, read_failed, served_at};
+use crate::stored::{as_kafka, read_failed};
 use crate::wire::ErrorCode;
 
 /// The offset and the timestamp of a record.
@@ -51,12 +51,16 @@ impl<'a> TimeSearch<'a> {
             }
         }
         // Records from Palisade's own clients may have no other time than that of their append.
-        let from = partition.offset_at(time).await.map_err(read_failed)?;
-        if found.is_none_or(|(offset, _)| from < offset)
+        let mut from = partition.offset_at(time).await.map_err(read_failed)?;
+        while found.is_none_or(|(offset, _)| from < offset)
             && let Some(batch) = batch_at(partition, from).await?
         {
+            if batch.encoding().layout == RecordLayout::Gap {
+                from = batch.next_offset();
+                continue;
+            }
             let earlier = self.first_in(batch, from, timestamp).await?;
-            found = found.into_iter().chain(earlier).min();
+            return Ok(found.into_iter().chain(earlier).min());
         }
         Ok(found)
     }
@@ -69,11 +73,12 @@ impl<'a> TimeSearch<'a> {
         timestamp: i64,
     ) -> Result<Option<Found>, ErrorCode> {
         let search = move || {
-            let bytes = as_kafka(&stored)?;
-            let batch = Batch::parse(&bytes).or(Err(ErrorCode::CORRUPT_MESSAGE))?;
+            let Some((base, bytes)) = as_kafka(&stored)? else { return Ok(None) };
+            let batch = Batch::parse_compacted(&bytes).or(Err(ErrorCode::CORRUPT_MESSAGE))?;
             let body = batch.body().or(Err(ErrorCode::CORRUPT_MESSAGE))?;
-            for (record, offset) in body.records().zip(served_at(&stored, &batch)..) {
-                let found = record.or(Err(ErrorCode::CORRUPT_MESSAGE))?.timestamp;
+            for record in body.records() {
+                let record = record.or(Err(ErrorCode::CORRUPT_MESSAGE))?;
+                let (offset, found) = (base + u64::from(record.offset_delta), record.timestamp);
                 if offset >= from.0 && found >= timestamp {
                     return Ok(Some((Offset(offset), found)));
                 }

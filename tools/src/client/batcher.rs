@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use palisade_cli::{Partitioner, ProduceArgs};
+use palisade_engine::compaction::TOMBSTONE_HEADER;
 use palisade_engine::io::SystemClock;
 use palisade_engine::io::clock::Clock;
 use palisade_raw_ring::stopwatch::Stopwatch;
@@ -40,6 +41,7 @@ pub(super) struct Batcher {
     linger: Option<Duration>,
     key_separator: Option<Vec<u8>>,
     partitioner: Partitioner,
+    has_tombstones: bool,
     headers: Vec<(String, String)>,
     compression: Compression,
 }
@@ -50,6 +52,7 @@ impl Batcher {
             framing: Framing::of(args.framed),
             records_max: args.batch,
             partitioner: args.partitioner,
+            has_tombstones: args.tombstones,
             linger: args.producer.is_none().then_some(args.linger),
             key_separator: args.key_separator.clone().map(String::into_bytes),
             headers: args.header.iter().cloned().chain(args.delay.map(delay_header)).collect(),
@@ -64,6 +67,7 @@ impl Batcher {
             BufReader::with_capacity(INPUT_BYTES, Input(OpenBatches::new(self, opened)));
         let headers = self.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
         let (headers, mut line) = (headers.collect::<Vec<_>>(), Vec::new());
+        let tombstone_headers = [&headers[..], &[(TOMBSTONE_HEADER, &[][..])]].concat();
         let mut read_all = || {
             for number in 1u64.. {
                 if !self.framing.read(&mut input, &mut line).context("reading standard input")? {
@@ -76,7 +80,11 @@ impl Batcher {
                     );
                 }
                 let batches = &mut input.get_mut().0;
-                let pushed = batches.push(&self.record_of(&line, &headers));
+                let record = self.record_of(&line, &headers);
+                let pushed = match self.is_tombstone(&record) {
+                    true => batches.push(&record.with_headers(&tombstone_headers)),
+                    false => batches.push(&record),
+                };
                 pushed.with_context(|| format!("record {number} of standard input"))?;
                 if batches.has_failed {
                     break;
@@ -88,6 +96,13 @@ impl Batcher {
         // The records before an error are complete, so send them.
         input.get_mut().0.send_all();
         outcome
+    }
+
+    fn is_tombstone(&self, record: &Record<'_>) -> bool {
+        // A line of a file from Windows keeps its carriage return.
+        let is_empty = record.value().is_empty()
+            || (self.framing == Framing::Lines && record.value() == b"\r");
+        self.has_tombstones && record.key().is_some() && is_empty
     }
 
     fn has_utf16_key(&self, line: &[u8]) -> bool {

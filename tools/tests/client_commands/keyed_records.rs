@@ -1,8 +1,12 @@
 //! `produce` with keys, headers and compression, and the batches that it makes.
 
+use std::time::Duration;
+
+use palisade_engine::io::SystemClock;
+use palisade_engine::io::clock::Clock;
 use serde_json::{Value, json};
 
-use super::{Cluster, lines};
+use super::{Cluster, TIMEOUT, lines};
 
 fn consumed(cluster: &Cluster, stream: &str) -> Vec<Value> {
     let output = cluster.run(&["consume", stream, "--json"], b"");
@@ -132,4 +136,26 @@ fn byte_order_mark_is_no_part_of_a_key() {
     assert_eq!(places, [(&json!("ada"), places[1].1); 3]);
     let utf16 = cluster.run(&produce, b"\xff\xfea\0,\0b\0");
     assert!(String::from_utf8_lossy(&utf16.stderr).contains("byte order mark"), "{utf16:?}");
+}
+
+#[test]
+fn compaction_can_be_turned_on_and_keeps_the_latest_record_of_each_key() {
+    let cluster = Cluster::start();
+    cluster.run_until_done(&["stream", "create", "s", "--replicas", "2"]);
+    let sent = cluster
+        .run(&["produce", "s", "--key-separator=:", "--tombstones"], b"a:1\nb:2\nc:3\na:4\nc:\r\n");
+    assert!(sent.status.success(), "{sent:?}");
+
+    cluster.run_until_done(&["stream", "set", "s", "--compact", "--compact-lag-max", "1ms"]);
+
+    let began = SystemClock.now();
+    while consumed(&cluster, "s").len() > 3 {
+        assert!(SystemClock.now().elapsed_for_holder(began) < TIMEOUT, "no pass has run");
+        std::thread::sleep(Duration::from_millis(200));
+    }
+    let left: Value =
+        consumed(&cluster, "s").iter().map(|it| json!([it["offset"], it["record"]])).collect();
+    assert_eq!(left, json!([[1, "2"], [3, "4"], [4, null]]));
+    let refused = cluster.run(&["produce", "s"], b"no key");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("needs a key"), "{refused:?}");
 }

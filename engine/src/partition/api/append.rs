@@ -77,6 +77,9 @@ pub enum AppendError {
     /// The batch has no records.
     #[error("the batch has no records")]
     EmptyBatch,
+    /// The partition is [compacted](crate::compaction), and a record of the batch has no key.
+    #[error("every record in a compacted partition needs a key")]
+    MissingKey,
     /// The log does not end at [`expected_offset`](crate::AppendOptions::expected_offset).
     #[error("expected to append at offset {expected}, but the log ends at {log_end}")]
     OffsetMismatch {

@@ -2,6 +2,7 @@
 
 pub(crate) mod admission_clock;
 pub(crate) mod committed_retention;
+pub(crate) mod compactions;
 pub(crate) mod events;
 pub(crate) mod ownership_feed;
 pub(crate) mod state;

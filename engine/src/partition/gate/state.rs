@@ -16,6 +16,7 @@ use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 
 use super::committed_retention::CommittedRetention;
+use super::compactions::Compactions;
 use super::events::EventQueue;
 use super::ownership_feed::OwnershipFeed;
 
@@ -35,6 +36,7 @@ pub enum Renewal {
 pub(crate) struct GateState {
     pub(crate) lease: SharedLease,
     pub(crate) retention: CommittedRetention,
+    pub(crate) compactions: Compactions,
     pub(crate) events: EventQueue,
     pub(crate) ownership: OwnershipFeed,
     /// Whether any open replica has ever had a fault. Until then, nobody needs to look for one.

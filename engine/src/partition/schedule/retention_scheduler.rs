@@ -54,6 +54,10 @@ impl<L> RetentionScheduler<L> {
         }
     }
 
+    pub(crate) fn is_ignoring_jump(&self) -> bool {
+        self.clock.get().is_ignoring_jump()
+    }
+
     pub(crate) fn has_timers(&self) -> bool {
         !self.timers.borrow().is_empty()
     }

@@ -13,6 +13,8 @@ pub(crate) enum Task {
     Trim,
     /// Apply retention.
     Retention,
+    /// Compact the log.
+    Compaction,
     /// Clear the lost-tail flag.
     ClearLostTail,
 }

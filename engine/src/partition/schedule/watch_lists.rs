@@ -14,6 +14,7 @@ pub(crate) enum Duty {
     SampleLag,
     Repair,
     Retention,
+    Compaction,
     SaveCommitted,
 }
 

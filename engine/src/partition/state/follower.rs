@@ -148,7 +148,7 @@ mod tests {
     fn reports_use_the_newest_connection() {
         let (old, new) = (Arc::<Outbox>::default(), Arc::<Outbox>::default());
         let message = |number, outbox: &Arc<Outbox>| {
-            let entries = Entries { before: LogPoint::START, parts: Vec::new() };
+            let entries = Entries::new(LogPoint::START, Vec::new());
             let (committed, log_start) = (LogPoint::START, Offset::ZERO);
             let append = Append { number, entries, committed, log_start, wants_report: true };
             PendingMessage::new(append, outbox.clone())

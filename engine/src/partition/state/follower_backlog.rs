@@ -8,8 +8,11 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use palisade_engine_format::compaction::{Gap, Marks};
 use palisade_engine_format::{BatchHeader, LogPoint};
+use palisade_engine_format::{StoredBatch, WallTime};
 use palisade_engine_protocol::Append;
+use palisade_engine_protocol::Points;
 
 use crate::replica::outbox::Outbox;
 
@@ -22,6 +25,7 @@ pub(crate) struct PendingMessage {
     /// The point before the remaining entries.
     pub(crate) before: LogPoint,
     pub(crate) entries: VecDeque<Entry>,
+    pub(crate) marks: Option<Box<Marks>>,
     /// The connection that the message came from.
     pub(crate) outbox: Arc<Outbox>,
 }
@@ -48,13 +52,35 @@ impl PendingMessage {
     pub(crate) fn new(append: Append, outbox: Arc<Outbox>) -> PendingMessage {
         let Append { number, wants_report, entries, .. } = append;
         let must_report = wants_report || !entries.parts.is_empty();
-        let (before, entries) = (entries.before, split(&entries.parts));
-        PendingMessage { number, must_report, before, entries, outbox }
+        let (before, entries, marks) = (entries.before, split(&entries.parts), entries.marks);
+        PendingMessage { number, must_report, before, entries, marks, outbox }
     }
 
     /// The point after the last entry.
     pub(crate) fn end(&self) -> LogPoint {
         self.entries.back().map_or(self.before, Entry::after)
+    }
+
+    /// Splits the gap within which its epoch ends in the local log, so that the first part matches.
+    pub(crate) fn split_gap(&mut self, local: Points<'_>, last_time: WallTime) {
+        if self.marks.is_none() {
+            return;
+        }
+        let Some(index) = self.entries.iter().position(|it| !local.has(it.after())) else { return };
+        let entry = &self.entries[index];
+        let (at, gap) = (
+            local.floor(entry.after()),
+            StoredBatch::from_checked(entry.bytes.clone(), entry.header),
+        );
+        let part = |offsets| {
+            let part = Gap::clip(gap.clone(), offsets, last_time);
+            Entry { header: *part.header(), bytes: part.bytes().clone() }
+        };
+        let first = part(gap.base_offset()..at.end);
+        if first.after() == at {
+            self.entries[index] = part(at.end..gap.next_offset());
+            self.entries.insert(index, first);
+        }
     }
 
     /// Drops the first entry, which the log now has.
@@ -140,8 +166,8 @@ mod tests {
         let stamp = BatchStamp { base_offset, epoch, ..BatchStamp::default() };
         BatchHeader::write_marker(&mut marker, &[], &stamp);
         let entries = match has_entry {
-            true => Entries { before: at(number - 1), parts: vec![marker.freeze()] },
-            false => Entries { before: at(number - 1), parts: Vec::new() },
+            true => Entries::new(at(number - 1), vec![marker.freeze()]),
+            false => Entries::new(at(number - 1), Vec::new()),
         };
         let (committed, log_start) = (LogPoint::START, Offset::ZERO);
         let number = u64::from(number);

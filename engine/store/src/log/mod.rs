@@ -18,8 +18,10 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
+use palisade_engine_format::compaction::CompactionState;
 use palisade_engine_format::epoch_history::EpochHistory;
 use palisade_engine_format::id::{Epoch, Offset, PartitionId, PartitionName};
+use palisade_engine_format::row::RowTail;
 use palisade_engine_format::{Checkpoint, LogPoint, WallTime, Watermarks};
 use palisade_engine_io::prefetch::prefetch;
 use tokio::sync::Mutex;
@@ -49,6 +51,7 @@ pub struct StoredLog {
     pub lifecycle: Lifecycle,
     pub(crate) offsets: Offsets,
     pub(crate) timestamps: RefCell<Timestamps>,
+    needs_keys: Cell<bool>,
     pub(crate) is_replicating: Cell<bool>,
     pub(crate) is_submit_scheduled: Cell<bool>,
     pub(crate) is_resume_scheduled: Cell<bool>,
@@ -61,6 +64,8 @@ pub struct StoredLog {
     pub name: PartitionName,
     pub directory: PathBuf,
     pub(crate) files: StoreFiles,
+    /// As in the durable row. `None` if compaction has never touched the log.
+    pub(crate) compaction: RefCell<Option<Box<CompactionState>>>,
     /// Held by a workflow that changes the log across awaits: a grant, truncation, trim or close.
     pub changing: Mutex<()>,
 }
@@ -92,7 +97,7 @@ impl StoredLog {
         epochs.extend(history.entries());
         let end = LogPoint::new(epochs.last().map_or(Epoch::NONE, |last| last.epoch), next_offset);
         let segments = SegmentSet::new(closed, quarantined, active.as_ref(), next);
-        let spans = store.shared.table.state().timestamp_spans(&id);
+        let RowTail { compaction, spans } = store.shared.table.state().row_tail(&id);
         let stored = Rc::new(StoredLog {
             store,
             listener: OnceCell::new(),
@@ -100,6 +105,7 @@ impl StoredLog {
             lifecycle: Lifecycle::default(),
             offsets: Offsets::new(log_start, end),
             timestamps: RefCell::new(Timestamps::new(spans, log_start..next_offset)),
+            needs_keys: Cell::new(false),
             is_replicating: Cell::new(false),
             is_submit_scheduled: Cell::new(false),
             is_resume_scheduled: Cell::new(false),
@@ -110,8 +116,10 @@ impl StoredLog {
             name: PartitionName { stream: checkpoint.stream_name, index: id.index },
             directory,
             files: StoreFiles::new(writer, checkpoint.clean, has_directory),
+            compaction: RefCell::default(),
             changing: Mutex::new(()),
         });
+        stored.set_compaction(compaction);
         stored.store.members.add(&stored);
         let summary = LogSummary {
             watermarks: Watermarks { log_start, committed, durable: end.end, log_end: end.end },
@@ -166,6 +174,31 @@ impl StoredLog {
     /// Sets whether the listener gets [`StoreEvent::Cached`].
     pub fn set_replicating(&self, is_replicating: bool) {
         self.is_replicating.set(is_replicating);
+    }
+
+    /// Returns whether compaction is on, so that each new record must have a key.
+    #[inline]
+    pub fn needs_keys(&self) -> bool {
+        self.needs_keys.get()
+    }
+
+    pub fn compaction(&self) -> CompactionState {
+        self.compaction.borrow().as_deref().copied().unwrap_or_default()
+    }
+
+    pub(crate) fn set_compaction(&self, state: Option<Box<CompactionState>>) {
+        self.needs_keys.set(state.as_ref().is_some_and(|it| it.settings.is_some()));
+        self.compaction.replace(state);
+    }
+
+    /// Returns the compaction state after `change` for a checkpoint, or `None` if it is the same.
+    pub(crate) fn changed_compaction(
+        &self,
+        change: impl FnOnce(&mut CompactionState),
+    ) -> Option<Box<CompactionState>> {
+        let mut state = self.compaction();
+        change(&mut state);
+        (state != self.compaction()).then(|| Box::new(state))
     }
 
     /// Returns whether the log is closed or has stopped.

@@ -40,8 +40,17 @@ impl StoredLog {
             } else if promise.is_none() {
                 return Ok(());
             }
+            // After a loss of records, a new owner may end below its marks, and reuses those
+            // offsets.
+            let compaction = self
+                .changed_compaction(|it| it.end_at(self.offsets.end()))
+                .filter(|_| promise.is_some());
             let written = self
-                .write_checkpoint(CheckpointIntent { promise, ..CheckpointIntent::default() })
+                .write_checkpoint(CheckpointIntent {
+                    promise,
+                    compaction,
+                    ..CheckpointIntent::default()
+                })
                 .await;
             if written.is_err() && is_starting && self.state.borrow().segments.next().is_none() {
                 let left_over = self.state.borrow_mut().segments.demote_empty_active();

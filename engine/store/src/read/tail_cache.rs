@@ -83,8 +83,7 @@ impl TailCache {
         if !self.reaches(point) {
             return None;
         }
-        let mut chunk =
-            EntryChunk { entries: Entries { before: point, parts: Vec::new() }, after: point };
+        let mut chunk = EntryChunk { entries: Entries::new(point, Vec::new()), after: point };
         let first = self.groups.partition_point(|group| group.after() <= point);
         let mut before = match first.checked_sub(1) {
             Some(last) => self.groups[last].after(),

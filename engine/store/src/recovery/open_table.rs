@@ -14,7 +14,7 @@ use super::open::FoundStreams;
 use super::recover_packed::{needs_packed_recovery, recover_packed};
 use crate::files::streams::delete_partition_directory;
 use crate::store::Store;
-use crate::table::load::{StoredIndexes, StoredTable, load_table};
+use crate::table::load::{RowTails, StoredTable, load_table};
 use crate::table::state::{Row, TableChange, TableState};
 
 impl Store {
@@ -62,12 +62,12 @@ impl Store {
             let directory = directories.remove(&row.partition);
             if directory.as_ref().is_some_and(|it| it.conflicts_with(&row)) {
                 shared.note_unrecovered();
-                kept.push(TableChange::Row(row.partition, Row::of(&row)));
+                kept.push(table.tails.row(&row));
             }
             found.partitions.push(FoundPartition::of_row(self, row, directory));
         }
         kept.into_iter().for_each(|row| shared.table.state_mut().apply(row));
-        self.recover_rows(&mut found.partitions, &table.indexes).await?;
+        self.recover_rows(&mut found.partitions, &table.tails).await?;
         self.replace_table().await?;
 
         for (id, directory) in directories {
@@ -89,7 +89,7 @@ impl Store {
     async fn recover_rows(
         &self,
         found: &mut [FoundPartition],
-        indexes: &StoredIndexes,
+        tails: &RowTails,
     ) -> Result<(), OpenLogError> {
         let shared = &self.shared;
         let is_due = |found: &&mut FoundPartition| found.row().is_some_and(needs_packed_recovery);
@@ -111,14 +111,14 @@ impl Store {
                 self.note_unsaved_recovery();
                 for found in due {
                     let row = found.row().expect("the partition has a row");
-                    state.apply(indexes.row(row));
+                    state.apply(tails.row(row));
                     found.take_offline(error.duplicate());
                 }
             }
             Err(error) => return Err(error),
         }
         for row in found.iter().filter_map(FoundPartition::row) {
-            state.apply(indexes.row(row));
+            state.apply(tails.row(row));
         }
         if !shared.has_unrecovered() {
             state.apply(TableChange::Covered(shared.next_sequence()));
@@ -167,8 +167,8 @@ impl Store {
         };
         let (mut reports, pack) = recover_packed(self, &mut [&mut *row]).await?;
         let path = pack.as_ref().map(|pack| shared.table.directory().pack_path(pack.id));
-        let spans = shared.table.state().timestamp_spans(&row.partition);
-        let row = TableChange::Row(row.partition, Row::indexed(row, spans));
+        let tail = shared.table.state().row_tail(&row.partition);
+        let row = TableChange::Row(row.partition, Row::with_tail(row, tail));
         shared
             .commit_packs(pack.map(TableChange::Pack).into_iter().chain([row]).collect(), path)
             .await?;

@@ -2,6 +2,7 @@
 
 pub(crate) mod file_audit;
 pub(crate) mod rebuild_segment;
+pub(crate) mod replacement_file;
 pub(crate) mod schedule;
 pub(crate) mod scrub;
 pub(crate) mod state;

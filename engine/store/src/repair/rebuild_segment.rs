@@ -4,22 +4,20 @@
 //! Markers are omitted: the epoch history has them, and nothing reads them from a closed segment.
 
 use std::ops::Range;
-use std::path::Path;
 use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
-use palisade_engine_format::id::{BLOCK_BYTES, NodeId, Offset, SegmentId};
-use palisade_engine_format::{
-    BATCH_BYTES_MAX, Chain, ClosedSegment, GROUP_HEADER_BYTES, SegmentHeader, StoredBatch,
-};
-use palisade_engine_io::disk::{Disk, DiskError, OpenMode};
+use palisade_engine_format::compaction::{Gap, Marks};
+use palisade_engine_format::id::{NodeId, Offset, SegmentId};
+use palisade_engine_format::{BATCH_BYTES_MAX, ClosedSegment, StoredBatch, WallTime};
+use palisade_engine_io::disk::DiskError;
 
+use super::replacement_file::ReplacementFile;
 use super::verified_reader::{Verified, VerifiedReader};
 use crate::error::ChangeError;
-use crate::journal::backlog::WRITE_BACK_BYTES;
 use crate::log::StoredLog;
 use crate::segment::{SegmentReadError, Sharing};
-use crate::segment_set::closed_writer::ClosedWriter;
+use crate::settings::SEGMENT_BYTES_MAX;
 
 /// Why a segment was not repaired.
 #[derive(Debug, thiserror::Error)]
@@ -36,6 +34,8 @@ pub(crate) enum RepairError {
     NoSource { offsets: Range<Offset> },
     #[error("the batches read or fetched do not continue at offset {at}")]
     NotContiguous { at: Offset },
+    #[error("the batches do not fit into one segment")]
+    TooLarge,
     #[error(transparent)]
     Change(#[from] ChangeError),
     #[error(transparent)]
@@ -44,9 +44,9 @@ pub(crate) enum RepairError {
     Disk(#[from] DiskError),
 }
 
-/// Gets the first batches of a range from another replica, and tells which node has sent them.
+/// Gets the first batches of a range from another replica, with that replica's node and marks.
 pub(crate) type Fetch<'a> =
-    &'a dyn Fn(Range<Offset>) -> LocalBoxFuture<'static, Option<(NodeId, Vec<StoredBatch>)>>;
+    &'a dyn Fn(Range<Offset>) -> LocalBoxFuture<'static, Option<(NodeId, Marks, Vec<StoredBatch>)>>;
 
 /// The records that a rebuild restored.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,6 +57,8 @@ pub struct Restored {
     pub records: u64,
     /// The node that supplied them, or `None` if only markers were damaged.
     pub from: Option<NodeId>,
+    /// Where the batches of each fetch start, and their sender's marks.
+    pub(crate) taken: Vec<(Offset, Marks)>,
 }
 
 /// The progress of a rebuild through a damaged segment.
@@ -69,6 +71,7 @@ struct Rebuild<'a> {
     next: Offset,
     /// Whether the next batch is the first, which may start below the log start.
     is_first: bool,
+    last_time: WallTime,
     restored: Restored,
 }
 
@@ -85,16 +88,14 @@ impl Rebuild<'_> {
 }
 
 impl StoredLog {
-    /// Writes the untrimmed records of `old` to a new segment at `path`, and fsyncs the file but
-    /// not its directory.
+    /// Writes the untrimmed records of `old` to the [`ReplacementFile`] of `segment`.
     pub(super) async fn rebuild_segment(
         self: &Rc<Self>,
         old: &ClosedSegment,
         segment: SegmentId,
-        path: &Path,
         fetch: Option<Fetch<'_>>,
     ) -> Result<(ClosedSegment, Restored), RepairError> {
-        let (mut rebuild, before) = self.begin_rebuild(old).await?;
+        let mut rebuild = self.begin_rebuild(old).await?;
         let has_records = rebuild.next < old.end_offset;
         if !has_records && old.base_offset < old.end_offset {
             // An empty file could not stand for the offsets that were trimmed.
@@ -103,74 +104,49 @@ impl StoredLog {
         let mut batches =
             if has_records { self.take_next(&mut rebuild, fetch).await? } else { Vec::new() };
         let base_offset = batches.first().map_or(old.base_offset, StoredBatch::base_offset);
-        // Batches are regrouped, so the new file may be slightly larger.
-        let file_bytes = 2 * old.end_position.0 + BATCH_BYTES_MAX as u64;
-        let header = SegmentHeader {
-            partition: self.id,
-            segment,
-            file_bytes: file_bytes.next_multiple_of(BLOCK_BYTES as u64),
-            created: self.store.clock.wall(),
-        };
-        self.create_directory().await?;
-        let open = async || self.store.disk.open(path, OpenMode::CreateNew).await;
-        let file = self.store.with_file_descriptor(open).await?;
-        let failed_syncs = self.store.disk.failed_syncs().count();
-        let mut writer =
-            ClosedWriter::begin(&self.store, file, &header, base_offset, before).await?;
-        let mut group = vec![0; GROUP_HEADER_BYTES];
+        // Another replica may still have records that compaction has removed here.
+        let may_grow = old.base_offset < self.compaction().marks.horizon;
+        let bytes_max = 2 * old.end_position.0
+            + if may_grow { SEGMENT_BYTES_MAX } else { BATCH_BYTES_MAX as u64 };
+        let mut file = ReplacementFile::create(self, segment, old, base_offset, bytes_max).await?;
         loop {
             for batch in &batches {
-                let is_full = group.len() + batch.bytes().len() > WRITE_BACK_BYTES;
-                if is_full && group.len() > GROUP_HEADER_BYTES {
-                    writer.push(&group).await?;
-                    group.truncate(GROUP_HEADER_BYTES);
-                }
-                group.extend_from_slice(batch.bytes());
+                file.push(batch.bytes()).await?;
             }
             if rebuild.next >= old.end_offset {
                 break;
             }
             batches = self.take_next(&mut rebuild, fetch).await?;
         }
-        if group.len() > GROUP_HEADER_BYTES {
-            writer.push(&group).await?;
-        }
         if rebuild.restored.records == 0 && rebuild.quarantined.is_empty() && fetch.is_some() {
             return Err(RepairError::Intact);
         }
-        // The following segment is chained to the old one, so keep its chain value.
-        let (closed, _) = writer.close(Some(old.chain_after())).await?;
-        self.store.disk.failed_syncs().check_since(failed_syncs, path)?;
-        Ok((closed, rebuild.restored))
+        Ok((file.finish(old).await?, rebuild.restored))
     }
 
-    /// Opens the damaged file. Also returns the chain value at the end of the previous segment.
-    async fn begin_rebuild(
-        &self,
-        old: &ClosedSegment,
-    ) -> Result<(Rebuild<'_>, Chain), RepairError> {
-        let (before, next, quarantined) = {
+    /// Opens the damaged file.
+    async fn begin_rebuild(&self, old: &ClosedSegment) -> Result<Rebuild<'_>, RepairError> {
+        let (next, quarantined) = {
             let state = self.state.borrow();
-            let index = state.segments.closed().iter().position(|closed| closed == old);
-            let index = index.ok_or(RepairError::Gone)?;
-            let earlier =
-                index.checked_sub(1).map(|earlier| state.segments.closed()[earlier].chain_after());
+            if !state.segments.closed().contains(old) {
+                return Err(RepairError::Gone);
+            }
             let of_this =
                 state.segments.quarantined().iter().filter(|range| range.segment == old.segment);
             let quarantined = of_this.map(|range| range.offsets.clone()).collect();
             let next = old.base_offset.max(self.offsets.start());
 
-            (earlier.unwrap_or_default(), next, quarantined)
+            (next, quarantined)
         };
-        let rebuild = Rebuild {
+        Ok(Rebuild {
             old: *old,
             reader: VerifiedReader::open(self, *old).await?,
             quarantined,
             next,
             is_first: true,
-            restored: Restored { offsets: next..next, records: 0, from: None },
-        };
-        Ok((rebuild, before))
+            last_time: old.first_time,
+            restored: Restored { offsets: next..next, records: 0, from: None, taken: Vec::new() },
+        })
     }
 
     /// Returns the next batches, at least one, from the local file or from another replica.
@@ -182,7 +158,7 @@ impl StoredLog {
         if self.lifecycle.is_closed() {
             return Err(RepairError::Gone);
         }
-        let batches = match rebuild.read_local().await? {
+        let mut batches = match rebuild.read_local().await? {
             Verified::Batches { batches, .. } => batches,
             Verified::Lost { until, .. } => {
                 let offsets = rebuild.next..until;
@@ -190,14 +166,19 @@ impl StoredLog {
                     self.report_damage(rebuild.old.segment);
                     return Err(RepairError::NoSource { offsets });
                 };
-                let (node, batches) =
+                let (node, marks, batches) =
                     fetch(offsets.clone()).await.ok_or(RepairError::NoSource { offsets })?;
                 rebuild.restored.note(node, &batches);
+                rebuild.restored.taken.push((rebuild.next, marks));
                 batches
             }
         };
         let mut expected = rebuild.next;
-        for batch in &batches {
+        for batch in &mut batches {
+            // Each replica joins gaps in its own way.
+            let start = if rebuild.is_first { rebuild.old.base_offset } else { expected };
+            *batch = Gap::clip(batch.clone(), start..rebuild.old.end_offset, rebuild.last_time);
+            rebuild.last_time = batch.append_time();
             let is_next = batch.base_offset() == expected
                 || (rebuild.is_first && batch.base_offset() < expected);
             if !is_next || batch.next_offset() <= expected {

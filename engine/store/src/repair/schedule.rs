@@ -1,16 +1,17 @@
 //! Records which segments are damaged, and swaps each rebuilt segment in for the old one.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
+use palisade_engine_format::compaction::Marks;
 use palisade_engine_format::id::{Offset, SegmentId};
 use palisade_engine_format::order::CollectTree as _;
 use palisade_engine_format::{ClosedSegment, SegmentState};
 use palisade_engine_io::disk::Disk;
 
 use super::rebuild_segment::{Fetch, RepairError, Restored};
+use super::replacement_file::ReplacementFile;
 use super::state::Repairs;
 use crate::error::ReadError;
 use crate::limits::LIMIT_RETRY_AFTER;
@@ -124,20 +125,14 @@ impl StoredLog {
             let _files = self.files.repairs.lock_files().await;
             let old = self.close_damaged(segment).await?.ok_or(RepairError::Gone)?;
             let new = self.store.new_segment_id();
-            // Until it is complete, the file has a name that the next open deletes.
-            let unfinished = recycled_path(&self.directory, new);
             let put = async {
-                let (closed, restored) =
-                    self.rebuild_segment(&old, new, &unfinished, fetch).await?;
-                self.swap_in_segment(&old, closed, &unfinished).await?;
+                let (new, restored) = self.rebuild_segment(&old, new, fetch).await?;
+                self.swap_in_segment(Replacement { old: vec![old], new }, &restored.taken).await?;
                 Ok(restored)
             };
             let put = put.await;
-            if put.is_err()
-                && let Err(error) = self.store.disk.remove(&unfinished).await
-                && !error.is_missing()
-            {
-                tracing::warn!(%error, "cannot delete an unfinished segment; the next open will retry");
+            if put.is_err() {
+                ReplacementFile::remove(self, new).await;
             }
             put
         })
@@ -169,34 +164,49 @@ impl StoredLog {
         Ok(find())
     }
 
-    /// Replaces `old` with `new` in one checkpoint, then deletes the damaged file.
-    async fn swap_in_segment(
+    /// Replaces segments in one checkpoint, then deletes their files. The new one has `taken`
+    /// batches from other replicas.
+    pub(crate) async fn swap_in_segment(
         self: &Rc<Self>,
-        old: &ClosedSegment,
-        new: ClosedSegment,
-        unfinished: &Path,
+        replacement: Replacement,
+        taken: &[(Offset, Marks)],
     ) -> Result<(), RepairError> {
-        let _changing = self.changing.lock().await;
+        let (_changing, new) = (self.changing.lock().await, replacement.new);
+        if self.lifecycle.is_closed()
+            || replacement.find(self.state.borrow().segments.closed()).is_none()
         {
-            let state = self.state.borrow();
-            // The segment was trimmed or truncated during the rebuild.
-            if self.lifecycle.is_closed() || !state.segments.closed().contains(old) {
-                return Err(RepairError::Gone);
-            }
+            return Err(RepairError::Gone);
         }
-        let disk = &self.store.disk;
-        disk.rename(unfinished, &segment_path(&self.directory, new.segment)).await?;
-        disk.sync_directory(&self.directory).await?;
-        let replacement = Replacement { old: old.segment, new };
-        let intent =
-            CheckpointIntent { replacement: Some(replacement), ..CheckpointIntent::default() };
+        let mut state = self.compaction();
+        for &(from, sender) in taken {
+            let no_source = RepairError::NoSource { offsets: from..new.end_offset };
+            state.marks = state.marks.after_taking(from, sender).ok_or(no_source)?;
+            state.first_tombstone = state.first_tombstone.min(from);
+        }
+        if !new.is_packed() {
+            let (disk, directory) = (&self.store.disk, &self.directory);
+            disk.rename(
+                &recycled_path(directory, new.segment),
+                &segment_path(directory, new.segment),
+            )
+            .await?;
+            disk.sync_directory(directory).await?;
+        }
+        let intent = CheckpointIntent {
+            replacement: Some(replacement.clone()),
+            compaction: self.changed_compaction(|it| *it = state),
+            ..CheckpointIntent::default()
+        };
         self.checkpoint_change(intent).await?;
         self.state.borrow_mut().segments.replace(&replacement);
         self.publish_segments();
-        self.files.read_segments.forget(old.segment);
-        // Mark it as quarantined so that it is not recycled: its blocks may be bad.
-        let damaged = ClosedSegment { state: SegmentState::Quarantined, ..*old };
-        self.remove_segments(&[damaged]).await;
+        let mut old = replacement.old;
+        for segment in old.iter_mut().filter(|it| !it.is_packed()) {
+            self.files.read_segments.forget(segment.segment);
+            // It must not be recycled: its blocks may be bad, or hold removed records.
+            segment.state = SegmentState::Quarantined;
+        }
+        self.remove_segments(&old).await;
         Ok(())
     }
 

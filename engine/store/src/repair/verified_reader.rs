@@ -23,7 +23,7 @@ use crate::segment::{
 use crate::store::Store;
 
 /// What a segment has at an offset.
-pub(super) enum Verified {
+pub(crate) enum Verified {
     /// At least one intact batch, and the bytes that the device has read for them.
     Batches { batches: Vec<StoredBatch>, device_bytes: u64 },
     /// The records up to `until` are damaged or missing.
@@ -31,7 +31,7 @@ pub(super) enum Verified {
 }
 
 /// Reads one segment from its start to its end.
-pub(super) struct VerifiedReader<'a> {
+pub(crate) struct VerifiedReader<'a> {
     log: &'a StoredLog,
     segment: ClosedSegment,
     place: Place,
@@ -45,7 +45,7 @@ enum Place {
 
 impl<'a> VerifiedReader<'a> {
     /// There must be no await between finding the segment in the log and this call.
-    pub(super) async fn open(
+    pub(crate) async fn open(
         log: &'a StoredLog,
         segment: ClosedSegment,
     ) -> Result<Self, DiskError> {
@@ -68,7 +68,7 @@ impl<'a> VerifiedReader<'a> {
 
     /// Reads the start of `offsets`, which follow those of the last call. An error says nothing
     /// about the records.
-    pub(super) fn read(
+    pub(crate) fn read(
         &mut self,
         offsets: Range<Offset>,
         sharing: Sharing,

@@ -3,7 +3,7 @@
 
 use palisade_engine_format::entries::Reset;
 use palisade_engine_format::epoch_history::EpochHistory;
-use palisade_engine_format::id::{Offset, SegmentId};
+use palisade_engine_format::id::Offset;
 use palisade_engine_format::{
     Checkpoint, ClosedSegment, LogPoint, ProducerEntry, QuarantinedRange,
 };
@@ -106,21 +106,26 @@ fn holds(segments: &[ClosedSegment], range: &QuarantinedRange) -> bool {
     segments.iter().any(|closed| closed.segment == range.segment)
 }
 
-/// A rebuilt segment that replaces a damaged one with the same records.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// A segment that replaces one or more neighbours with the same offsets.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Replacement {
-    pub(crate) old: SegmentId,
+    pub(crate) old: Vec<ClosedSegment>,
     pub(crate) new: ClosedSegment,
 }
 
 impl Replacement {
+    /// The index of the old segments, unless they were trimmed or truncated.
+    pub(crate) fn find(&self, closed: &[ClosedSegment]) -> Option<usize> {
+        closed.windows(self.old.len()).position(|found| found == self.old)
+    }
+
     pub(crate) fn apply(
         &self,
-        closed: &mut [ClosedSegment],
+        closed: &mut Vec<ClosedSegment>,
         quarantined: &mut Vec<QuarantinedRange>,
     ) {
-        let old = closed.iter_mut().find(|closed| closed.segment == self.old);
-        *old.expect("the damaged segment is in the log") = self.new;
-        quarantined.retain(|range| range.segment != self.old);
+        let start = self.find(closed).expect("the old segments are in the log");
+        closed.splice(start..start + self.old.len(), [self.new]);
+        quarantined.retain(|range| !holds(&self.old, range));
     }
 }

@@ -85,6 +85,9 @@ impl StoredLog {
     async fn persist_plan(&self, plan: &DropPlan) -> Result<(), ChangeError> {
         self.checkpoint_change(CheckpointIntent {
             shortening: Some(plan.clone()),
+            compaction: self
+                .changed_compaction(|it| it.end_at(Offset::ZERO))
+                .filter(|_| matches!(plan, DropPlan::Reset(_))),
             ..CheckpointIntent::default()
         })
         .await

@@ -11,7 +11,7 @@ use futures_util::future::{LocalBoxFuture, join};
 use palisade_engine_format::id::{BLOCK_BYTES, PartitionId};
 use palisade_engine_format::order::IndirectSort as _;
 use palisade_engine_format::pack::{PackEntry, PackId};
-use palisade_engine_format::row::{TimestampSpan, spans_of_row};
+use palisade_engine_format::row::{RowTail, tail_of_row};
 use palisade_engine_format::table::{Commit, TableEntry, TableVersion};
 use palisade_engine_format::{Checkpoint, FormatError, Structure, row_patch};
 use palisade_engine_io::disk::{Disk, DiskError, DiskOperation};
@@ -31,7 +31,7 @@ pub struct StoredTable {
     end_bytes: usize,
     /// Ordered by partition.
     pub rows: Vec<Checkpoint>,
-    pub(crate) indexes: StoredIndexes,
+    pub(crate) tails: RowTails,
     pub deleted: BTreeSet<PartitionId>,
     pub lost: BTreeMap<PartitionId, u64>,
     /// Ordered by sequence.
@@ -73,15 +73,15 @@ impl StoredTable {
     }
 }
 
-/// The timestamp indexes of a table's rows.
+/// What a table's rows have after their checkpoints.
 #[derive(Debug, Default)]
-pub(crate) struct StoredIndexes(HashMap<PartitionId, Vec<TimestampSpan>>);
+pub(crate) struct RowTails(HashMap<PartitionId, RowTail>);
 
-impl StoredIndexes {
-    /// The change that stores `checkpoint` with its partition's index.
+impl RowTails {
+    /// The change that stores `checkpoint` with the rest of its row.
     pub(crate) fn row(&self, checkpoint: &Checkpoint) -> TableChange {
-        let spans = self.0.get(&checkpoint.partition).cloned().unwrap_or_default();
-        TableChange::Row(checkpoint.partition, Row::indexed(checkpoint, spans))
+        let tail = self.0.get(&checkpoint.partition).cloned().unwrap_or_default();
+        TableChange::Row(checkpoint.partition, Row::with_tail(checkpoint, tail))
     }
 }
 
@@ -201,12 +201,12 @@ fn decode(
     packs.sort_indirect_by_key(|pack| pack.sequence);
     let damaged_copy = damaged.map(|copy: usize| paths[copy].clone());
     let spare_copy = is_complete.iter().position(|it| *it).map(|complete| 1 - complete);
-    let (rows, indexes) = decode_rows(rows).map_err(|error| (0, error))?;
+    let (rows, tails) = decode_rows(rows).map_err(|error| (0, error))?;
     Ok(StoredTable {
         version,
         end_bytes: at,
         rows,
-        indexes,
+        tails,
         deleted,
         lost,
         packs,
@@ -219,13 +219,13 @@ fn decode(
 /// Refuses rows that would put two logs into one partition or one segment.
 fn decode_rows(
     rows: BTreeMap<PartitionId, PatchedRow<'_>>,
-) -> Result<(Vec<Checkpoint>, StoredIndexes), FormatError> {
-    let mut indexes = HashMap::with_capacity(rows.len());
+) -> Result<(Vec<Checkpoint>, RowTails), FormatError> {
+    let mut tails = HashMap::with_capacity(rows.len());
     let mut segments = HashSet::with_capacity(rows.len());
     let decode = |(partition, row): (PartitionId, PatchedRow<'_>)| {
         let bytes = row.bytes()?;
         let row = Checkpoint::decode(&bytes)?;
-        indexes.insert(partition, spans_of_row(&bytes)?);
+        tails.insert(partition, tail_of_row(&bytes)?);
         if row.partition != partition {
             return Err(refuse("partition of a row", partition.index.0.into()));
         }
@@ -234,7 +234,7 @@ fn decode_rows(
             None => Ok(row),
         }
     };
-    Ok((rows.into_iter().map(decode).collect::<Result<_, _>>()?, StoredIndexes(indexes)))
+    Ok((rows.into_iter().map(decode).collect::<Result<_, _>>()?, RowTails(tails)))
 }
 
 /// A row as it was last written whole, and its changes since.

@@ -4,6 +4,7 @@
 
 use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::Descriptor;
+use palisade_engine_format::compaction::CompactionState;
 use palisade_engine_format::id::{Epoch, PartitionId};
 use palisade_engine_io::disk::{Disk, DiskError};
 
@@ -19,6 +20,24 @@ impl StoredLog {
     /// the log.
     pub async fn persist_state(&self) -> Result<(), ChangeError> {
         self.checkpoint_change(CheckpointIntent::default()).await
+    }
+
+    /// Durably changes the compaction state. The caller holds `changing`.
+    pub async fn persist_compaction(
+        &self,
+        change: impl FnOnce(&mut CompactionState),
+    ) -> Result<(), ChangeError> {
+        self.lifecycle.check_open()?;
+        match self.changed_compaction(change) {
+            None => Ok(()),
+            compaction => {
+                self.checkpoint_change(CheckpointIntent {
+                    compaction,
+                    ..CheckpointIntent::default()
+                })
+                .await
+            }
+        }
     }
 
     /// Makes a promise durable and records it.

@@ -136,7 +136,7 @@ async fn build_shard(
     let mut state = TableState::new(directory.clone());
     for (_, table) in old {
         let rows = table.rows.iter().filter(|row| is_ours(&row.partition));
-        rows.for_each(|row| state.apply(table.indexes.row(row)));
+        rows.for_each(|row| state.apply(table.tails.row(row)));
         let deleted = table.deleted.iter().filter(|id| is_ours(id));
         deleted.for_each(|id| state.apply(TableChange::Deleted(*id)));
         let lost = table.lost.iter().filter(|(id, _)| is_ours(id));

@@ -2,7 +2,7 @@
 
 use palisade_engine_format::Checkpoint;
 use palisade_engine_format::id::Offset;
-use palisade_engine_format::row::TimestampSpan;
+use palisade_engine_format::row::RowTail;
 use palisade_engine_io::disk::DiskError;
 
 use super::state::{Row, TableChange};
@@ -64,22 +64,22 @@ impl RowWriter {
         self.committed
     }
 
-    /// Writes the checkpoint of a log that is not open, and keeps its timestamp index.
+    /// Writes the checkpoint of a log that is not open, and keeps the rest of its row.
     pub(crate) async fn write(
         &mut self,
         store: &Store,
         checkpoint: &Checkpoint,
     ) -> Result<(), DiskError> {
-        let spans = store.shared.table.state().timestamp_spans(&checkpoint.partition);
-        self.write_indexed(store, checkpoint, spans).await
+        let tail = store.shared.table.state().row_tail(&checkpoint.partition);
+        self.write_with_tail(store, checkpoint, tail).await
     }
 
     /// Makes a checkpoint durable. After an error, either the old or the new one may be on disk.
-    pub(crate) async fn write_indexed(
+    pub(crate) async fn write_with_tail(
         &mut self,
         store: &Store,
         checkpoint: &Checkpoint,
-        spans: Vec<TimestampSpan>,
+        tail: RowTail,
     ) -> Result<(), DiskError> {
         assert!(checkpoint.sequence == self.next_sequence());
         match &self.state {
@@ -90,7 +90,7 @@ impl RowWriter {
         }
         self.state = State::Current;
         self.sequence += 1;
-        let row = TableChange::Row(checkpoint.partition, Row::indexed(checkpoint, spans));
+        let row = TableChange::Row(checkpoint.partition, Row::with_tail(checkpoint, tail));
         store.shared.table.commit([row]).await?;
         self.committed = checkpoint.committed;
         store.counters.checkpoints.add(1);

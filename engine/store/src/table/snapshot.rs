@@ -1,7 +1,9 @@
 //! Builds a checkpoint from a partition's current state and writes it.
 
 use futures_util::future::LocalBoxFuture;
+use palisade_engine_format::compaction::CompactionState;
 use palisade_engine_format::id::Epoch;
+use palisade_engine_format::row::RowTail;
 use palisade_engine_format::{Checkpoint, Descriptor, Watermarks};
 use palisade_engine_io::disk::{Disk, DiskError, DiskOperation};
 
@@ -24,8 +26,10 @@ pub(crate) struct CheckpointIntent {
     pub(crate) clears_lost_tail: bool,
     /// A trim, truncation or reset that is applied once the checkpoint is durable.
     pub(crate) shortening: Option<DropPlan>,
-    /// A rebuilt segment that replaces a damaged one.
+    /// A segment that replaces damaged or compacted ones.
     pub(crate) replacement: Option<Replacement>,
+    /// The new compaction state. The caller holds `changing`.
+    pub(crate) compaction: Option<Box<CompactionState>>,
 }
 
 impl StoredLog {
@@ -65,6 +69,7 @@ impl StoredLog {
     ) -> LocalBoxFuture<'a, Result<(), DiskError>> {
         Box::pin(async move {
             let promise = intent.promise.clone();
+            let compaction = intent.compaction.clone().or_else(|| self.compaction.borrow().clone());
             let summary = match self.summary(promise.clone()) {
                 // A background task can outlive a log that was deleted or reopened.
                 Err(_) if writer.is_retired() => return Ok(()),
@@ -73,13 +78,15 @@ impl StoredLog {
             let checkpoint = self.snapshot(summary, writer.next_sequence(), intent);
             self.files.begin_checkpoint();
             let was_unsaved = self.files.take_unsaved();
-            let spans = self.timestamps.borrow().spans();
-            let written = writer.write_indexed(&self.store, &checkpoint, spans).await;
+            let tail =
+                RowTail { compaction: compaction.clone(), spans: self.timestamps.borrow().spans() };
+            let written = writer.write_with_tail(&self.store, &checkpoint, tail).await;
             if written.is_err() && was_unsaved {
                 self.files.mark_unsaved();
             }
             written?;
             self.files.end_checkpoint(&checkpoint);
+            self.set_compaction(compaction);
             // Apply the promise before releasing the lock, or the next checkpoint would record a
             // lower one.
             if let Some((epoch, descriptor)) = promise {

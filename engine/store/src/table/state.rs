@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use palisade_engine_format::id::{Offset, PartitionId, SegmentId, StreamId};
 use palisade_engine_format::pack::{PackEntry, PackId, Run};
-use palisade_engine_format::row::{TimestampSpan, encode_row, spans_of_row};
+use palisade_engine_format::row::{RowTail, encode_row, tail_of_row};
 use palisade_engine_format::table::{ENTRY_BYTES_MAX, TableEntry};
 use palisade_engine_format::{Checkpoint, WallTime, row_patch};
 
@@ -24,7 +24,7 @@ const PATCHED_BYTES_MIN: usize = 2 << 10;
 /// So is every row whose sequence is a multiple of this, because an open applies the patches.
 const WHOLE_ROW_EVERY: u64 = 64;
 
-/// One partition's checkpoint and timestamp index.
+/// One partition's checkpoint, compaction state and timestamp index.
 #[derive(Debug)]
 pub(crate) struct Row {
     encoded: Box<[u8]>,
@@ -43,10 +43,10 @@ struct PackedRange {
 
 impl Row {
     pub(crate) fn of(checkpoint: &Checkpoint) -> Row {
-        Row::indexed(checkpoint, Vec::new())
+        Row::with_tail(checkpoint, RowTail::default())
     }
 
-    pub(crate) fn indexed(checkpoint: &Checkpoint, spans: Vec<TimestampSpan>) -> Row {
+    pub(crate) fn with_tail(checkpoint: &Checkpoint, tail: RowTail) -> Row {
         let range = |segment, base: Offset, end, last_time| PackedRange {
             segment,
             offsets: base.max(checkpoint.log_start)..end,
@@ -57,7 +57,7 @@ impl Row {
             closed.map(|it| range(it.segment, it.base_offset, it.end_offset, it.last_time));
         let active = checkpoint.active.filter(|active| active.is_packed());
         let active = active.map(|it| range(it.segment, it.base_offset, OPEN_END, OPEN_TIME));
-        let encoded = encode_row(checkpoint, spans);
+        let encoded = encode_row(checkpoint, tail);
         let may_patch = encoded.len() >= PATCHED_BYTES_MIN
             && !checkpoint.sequence.is_multiple_of(WHOLE_ROW_EVERY);
         Row { encoded: encoded.into(), may_patch, packed: closed.chain(active).collect() }
@@ -104,7 +104,7 @@ impl TableChange {
     }
 }
 
-/// The packed segments that durable rows name. Garbage collection trusts nothing else.
+/// The packed segments that durable rows name or are about to. Garbage collection keeps only these.
 #[derive(Debug)]
 pub(crate) struct LiveSegments(HashMap<SegmentId, Range<Offset>>);
 
@@ -140,6 +140,8 @@ pub(crate) struct TableState {
     /// Whether packed records were dropped since garbage collection last began.
     has_garbage: bool,
     garbage_scope: GarbageScope,
+    /// A compacted segment that is in a pack before a row names it.
+    pub(crate) unnamed: Option<SegmentId>,
 }
 
 impl TableState {
@@ -153,6 +155,7 @@ impl TableState {
             lost,
             packs,
             has_garbage: false,
+            unnamed: None,
             garbage_scope,
         }
     }
@@ -211,9 +214,9 @@ impl TableState {
         Some(decoded.expect("this process encoded the row"))
     }
 
-    pub(crate) fn timestamp_spans(&self, partition: &PartitionId) -> Vec<TimestampSpan> {
-        let Some(row) = self.rows.get(partition) else { return Vec::new() };
-        spans_of_row(&row.encoded).expect("this process encoded the row")
+    pub(crate) fn row_tail(&self, partition: &PartitionId) -> RowTail {
+        let Some(row) = self.rows.get(partition) else { return RowTail::default() };
+        tail_of_row(&row.encoded).expect("this process encoded the row")
     }
 
     pub(crate) fn row_count(&self) -> usize {
@@ -251,7 +254,8 @@ impl TableState {
 
     pub(crate) fn live_segments(&self) -> LiveSegments {
         let ranges = self.rows.values().flat_map(|row| &row.packed);
-        LiveSegments(ranges.map(|it| (it.segment, it.offsets.clone())).collect())
+        let unnamed = self.unnamed.map(|segment| (segment, Offset::ZERO..OPEN_END));
+        LiveSegments(ranges.map(|it| (it.segment, it.offsets.clone())).chain(unnamed).collect())
     }
 
     /// Makes a collection of all packs due.

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::CompactionConfig;
 use super::command::{AlterStream, CreateStream};
 use super::id::OperationId;
 use super::{CONFIGURATION_LAYOUT, REPLICATION_LAYOUT, ReplicationChange};
@@ -33,6 +34,9 @@ impl Configuration {
     #[must_use]
     pub fn layout(&self) -> u8 {
         match self.stream {
+            _ if self.labels.iter().any(|(key, _)| CompactionConfig::is_label(key)) => {
+                REPLICATION_LAYOUT
+            }
             StreamChange::Create(_) | StreamChange::Alter { .. } => CONFIGURATION_LAYOUT,
             StreamChange::CreateDeclared { .. } | StreamChange::Declare { .. } => {
                 REPLICATION_LAYOUT

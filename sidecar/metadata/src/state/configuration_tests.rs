@@ -5,9 +5,9 @@ use uuid::Uuid;
 
 use super::apply_tests::{Log, alter, command, create, register};
 use super::{
-    AlterStream, Command, Configuration, CreateStream, Creation, DirectoryCommand,
-    KAFKA_GROUPS_STREAM, LABEL_BYTES_MAX, Labelled, NewStream, NodeId, OperationId, Outcome,
-    Policy, Refusal, StreamChange, StreamSettings, View,
+    AlterStream, Command, CompactionConfig, Configuration, CreateStream, Creation,
+    DirectoryCommand, DirectoryHistory, KAFKA_GROUPS_STREAM, LABEL_BYTES_MAX, Labelled, NewStream,
+    NodeId, OperationId, Outcome, Policy, Refusal, StreamChange, StreamSettings, View,
 };
 
 /// Returns a cluster with the stream `s`, which has the label `k=first` and an ack quorum of 3.
@@ -51,6 +51,52 @@ fn view_takes_layout_7_with_its_first_configuration() {
     let bytes = postcard::to_allocvec(&configuration(0, quorum(Uuid::nil(), 2, None), "v"));
     let rest = [0, 0, 0, 0, 0, 1, 2, 1, 1, b'k', 1, 1, b'v'];
     assert_eq!(bytes.unwrap(), [&[5, 16][..], &[0; 16], &[1, 16], &[0; 16], &rest].concat());
+}
+
+#[test]
+fn compaction_needs_upgraded_nodes_and_stays_on() {
+    let (mut log, uuid) = with_stream();
+    let apply = |view: &mut View, command| match view.apply_directory(view.index + 1, &command) {
+        Outcome::Done(_) => "done",
+        Outcome::Refused(refusal) => refusal.code(),
+    };
+    let set = |labels| {
+        let (operation, stream) =
+            (OperationId::random(), StreamChange::Alter { alter: alter(uuid), ack_quorum: None });
+        DirectoryCommand::Configure(Configuration { operation, stream, labels })
+    };
+    let compact = |dirty_percent, lag_min_ms| {
+        set(CompactionConfig { dirty_percent, lag_min_ms, ..Default::default() }
+            .to_labels()
+            .collect())
+    };
+    let start = |name, storage| {
+        let Command::RegisterNode(node) = register(name, 2, storage) else { unreachable!() };
+        (DirectoryHistory::new(node.storage, 1), node)
+    };
+    let view = &mut log.view;
+
+    for (storage, name) in (0..).zip(["a", "b", "c"]) {
+        assert_eq!(apply(view, compact(None, None)), "node_too_old");
+        let (history, node) = start(name, storage);
+        assert_eq!(
+            apply(view, DirectoryCommand::RegisterOnHost(node, history, String::new())),
+            "done"
+        );
+    }
+    let (history, old) = start("d", 9);
+    for (command, outcome) in [
+        (compact(Some(10), None), "done"),
+        (compact(None, Some(7)), "done"),
+        (compact(Some(101), None), "bad_compaction"),
+        (set(vec![("palisade.compact".to_owned(), None)]), "bad_compaction"),
+        (DirectoryCommand::Register(old, history), "node_too_old"),
+    ] {
+        assert_eq!(apply(view, command), outcome);
+    }
+
+    let config = view.compaction(uuid).unwrap();
+    assert_eq!((config.dirty_percent, config.lag_min_ms), (Some(10), Some(7)));
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! The labels of nodes and streams (metadata layout 4). Palisade stores them and never reads them.
+//! The labels of nodes and streams (metadata layout 4). Palisade reads only those of
+//! `compaction.rs`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -10,6 +10,7 @@ mod apply;
 mod apply_tests;
 mod codec;
 mod command;
+mod compaction;
 mod configuration;
 #[cfg(test)]
 mod configuration_tests;
@@ -53,6 +54,7 @@ pub use command::{
     Adopted, AlterStream, Command, CreateStream, ElectOwner, GrowStream, Moved, Proposal,
     RecordOwner, RegisterNode, STREAM_PARTITIONS_MAX, Won,
 };
+pub use compaction::CompactionConfig;
 #[doc(hidden)]
 pub use configuration::Configuration;
 pub use configuration::StreamChange;

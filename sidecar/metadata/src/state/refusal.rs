@@ -405,6 +405,18 @@ pub enum Refusal {
         /// The stream's ack quorum.
         ack_quorum: u8,
     },
+    /// The compaction settings are not valid for this stream.
+    #[error("{rule}")]
+    BadCompaction {
+        /// The rule that was broken.
+        rule: String,
+    },
+    /// Compacted streams need every node to run a release with compaction.
+    #[error("node {name} cannot hold compacted streams; upgrade and restart it, or remove it")]
+    NodeTooOld {
+        /// The node.
+        name: String,
+    },
 }
 
 /// Explains why a node cannot be retired, and what to do about it.
@@ -481,6 +493,8 @@ impl Refusal {
             Refusal::TooFewHosts { .. } => "too_few_hosts",
             Refusal::SharedHost { .. } => "shared_host",
             Refusal::NoIntactReplica => "no_intact_replica",
+            Refusal::BadCompaction { .. } => "bad_compaction",
+            Refusal::NodeTooOld { .. } => "node_too_old",
             Refusal::BadMinReplicas { .. } => "bad_min_replicas",
         }
     }

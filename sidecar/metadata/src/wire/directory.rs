@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::session::{FromNode, FromVoter, Registered, Registration};
 use super::version::Versioned;
+use crate::state::CompactionConfig;
 use crate::state::{DirectoryHistory, Stamp, StorageId};
 
 /// Any message from a node on the control connection.
@@ -37,6 +38,9 @@ pub enum DirectoryAnswer {
     InUse { address: String },
     /// The registration has committed, and assigned this incarnation.
     Admitted { registered: Registered, incarnation: u64 },
+    /// The new settings of compacted streams, before the push that needs them. Only a node that has
+    /// registered with a host gets this.
+    Compaction { at: super::session::MetadataPoint, streams: Vec<(u128, CompactionConfig)> },
 }
 
 /// The only request on a data port connection on which two nodes compare stamps.

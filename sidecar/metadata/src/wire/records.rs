@@ -177,7 +177,7 @@ impl ReceivedBatch {
             }
             let (encoding, encoded) =
                 (Encoding::from_byte(format.encoding)?, payload.split_to(bytes));
-            let batch = palisade_engine::RecordBatch::decode(
+            let batch = palisade_engine::RecordBatch::decode_stored(
                 encoding,
                 encoded,
                 head.records,
@@ -224,8 +224,9 @@ impl ReceivedBatch {
 
     /// Like [`records`](Self::records), with the key, the headers and the timestamp of each.
     pub fn full_records(&self) -> impl Iterator<Item = (u64, Record<'_>)> {
-        let records = self.batch.iter().into_iter().flatten();
-        (self.head.base_offset..).zip(records.map(|record| record.or_timestamp(self.client_time)))
+        let records =
+            self.batch.iter().into_iter().flat_map(|it| it.with_offsets(self.head.base_offset));
+        records.map(|(offset, record)| (offset, record.or_timestamp(self.client_time)))
     }
 }
 

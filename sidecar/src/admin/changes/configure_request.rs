@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use palisade_sidecar_metadata::state::{
-    Command, Configuration, OperationId, Refusal, ReplicationChange, StreamChange,
+    Command, CompactionConfig, Configuration, OperationId, Refusal, ReplicationChange, StreamChange,
 };
 use serde::{Deserialize, Serialize};
 
@@ -30,6 +30,9 @@ pub struct ConfigureRequest {
     /// 0 turns that off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub min_replicas: Option<u8>,
+    /// Turns compaction by key on, or changes its settings. It cannot be turned off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compaction: Option<CompactionConfig>,
     /// Each label's new value, or `None` to remove it. The stream keeps its other labels.
     #[serde(default)]
     pub labels: BTreeMap<String, Option<String>>,
@@ -51,6 +54,7 @@ impl ConfigureRequest {
             ack_quorum: None,
             replicas: None,
             min_replicas: None,
+            compaction: None,
             labels,
             dry_run: false,
             operation_id: None,
@@ -84,6 +88,11 @@ impl ConfigureRequest {
                 return Err(Refusal::BadChange { rule: rule.to_owned() });
             }
         };
-        Ok(Configuration { operation, stream, labels: self.labels.into_iter().collect() })
+        let compaction = self.compaction.into_iter().flat_map(CompactionConfig::to_labels);
+        Ok(Configuration {
+            operation,
+            stream,
+            labels: self.labels.into_iter().chain(compaction).collect(),
+        })
     }
 }

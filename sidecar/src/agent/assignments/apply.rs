@@ -8,6 +8,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
+use palisade_engine::Setting;
 use palisade_engine::engine::{Engine, Gate, Partition, RetentionGate};
 use palisade_engine::format::{Descriptor, Member, Policy, ReplicaSet};
 use palisade_engine::id::{
@@ -198,7 +199,10 @@ async fn try_apply_grant(
 ) -> Result<GrantReportOutcome, ApplyError> {
     let id = partition_id(frame.partition);
     if let Some(partition) = engine.partition(&id) {
-        if !update_settings(&partition, settings_of(engine.config().settings, frame)).await? {
+        if !is_stored(
+            &partition,
+            partition.alter(settings_of(engine.config().settings, frame)).await,
+        )? {
             assignments.mark_unknown(frame.partition);
         }
     } else {
@@ -211,6 +215,16 @@ async fn try_apply_grant(
             Err(CreateError::Missing { .. }) => recreate_missing(engine, gate, frame).await?,
             Err(error) => return Err(ApplyError::from_create(error)),
         }
+    }
+    let compaction = assignments.inbox().compaction(frame.partition.stream);
+    if let Some(config) = compaction
+        && let Some(partition) = engine.partition(&id)
+        && !is_stored(
+            &partition,
+            partition.set(Setting::Compaction(Some(config.resolved()))).await,
+        )?
+    {
+        assignments.mark_unknown(frame.partition);
     }
     let descriptor = descriptor_of(frame)?;
     let grant = Grant {
@@ -250,13 +264,10 @@ pub(crate) fn name_of(frame: &GrantFrame) -> Result<PartitionName, ApplyError> {
     Ok(PartitionName { stream, index: PartitionIndex(frame.partition.index) })
 }
 
-/// Applies a grant's settings to a partition, and returns whether they were stored. If not, the
+/// Returns whether a change to a grant's settings was stored. If not, the
 /// partition is served with its old settings, and the next push must offer the grant again.
-async fn update_settings(
-    partition: &Partition,
-    settings: PartitionSettings,
-) -> Result<bool, ApplyError> {
-    match partition.alter(settings).await {
+fn is_stored(partition: &Partition, changed: Result<(), ChangeError>) -> Result<bool, ApplyError> {
+    match changed {
         Ok(()) => Ok(true),
         Err(ChangeError::Busy { retry_after }) => Err(ApplyError::Busy(retry_after)),
         Err(error) => {

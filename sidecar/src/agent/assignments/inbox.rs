@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use palisade_sidecar_metadata::state::CompactionConfig;
 use palisade_sidecar_metadata::wire::session::{
     GrantChange, GrantFrame, MetadataPoint, PartitionKey, Push, Revocation,
 };
@@ -24,6 +25,8 @@ pub(crate) struct PushInbox {
     /// Grants that failed or have an unknown result. They are offered again even if they are in
     /// `held`.
     to_retry: BTreeSet<PartitionKey>,
+    /// The newest settings of the compacted streams that this node has had grants of.
+    compactions: BTreeMap<u128, (MetadataPoint, CompactionConfig)>,
 }
 
 #[derive(Debug, Default)]
@@ -123,6 +126,34 @@ impl PushInbox {
     pub(crate) fn mark_unknown(&mut self, partition: PartitionKey) {
         self.to_retry.insert(partition);
         self.announced.changed.add([partition]);
+    }
+
+    /// Takes a stream's compaction settings. If they are new, the next push offers its grants
+    /// again.
+    pub(crate) fn set_compaction(
+        &mut self,
+        at: MetadataPoint,
+        stream: u128,
+        config: CompactionConfig,
+    ) {
+        let is_stale = self.compactions.get(&stream).is_some_and(|(known, _)| *known > at);
+        if is_stale
+            || self.compactions.insert(stream, (at, config)).is_some_and(|it| it.1 == config)
+        {
+            return;
+        }
+        let held = self.held.range(PartitionKey { stream, index: 0 }..).map(|(key, _)| *key);
+        for partition in Vec::from_iter(held.take_while(|key| key.stream == stream)) {
+            self.mark_unknown(partition);
+        }
+    }
+
+    pub(crate) fn compaction(&self, stream: u128) -> Option<CompactionConfig> {
+        self.compactions.get(&stream).map(|(_, config)| *config)
+    }
+
+    pub(crate) fn forget_compaction(&mut self, stream: u128) {
+        self.compactions.remove(&stream);
     }
 
     fn effect_of(&mut self, at: MetadataPoint) -> Effect {

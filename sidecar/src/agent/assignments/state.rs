@@ -7,6 +7,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use palisade_engine_format::order::IndirectSort as _;
+use palisade_sidecar_metadata::state::CompactionConfig;
 use palisade_sidecar_metadata::wire::session::{
     GrantFrame, GrantReport, GrantReportOutcome, MetadataPoint, PartitionKey, Push,
 };
@@ -37,6 +38,20 @@ pub(crate) struct Assignments {
 }
 
 impl Assignments {
+    pub(crate) fn set_compactions(
+        &self,
+        at: MetadataPoint,
+        streams: Vec<(u128, CompactionConfig)>,
+    ) {
+        for (stream, config) in streams {
+            lock(&self.inbox).set_compaction(at, stream, config);
+        }
+    }
+
+    pub(crate) fn forget_compactions(&self, streams: &[u128]) {
+        streams.iter().for_each(|stream| lock(&self.inbox).forget_compaction(*stream));
+    }
+
     /// Gives read access to the grants. Holds a lock, so drop the result before awaiting.
     pub(crate) fn inbox(&self) -> impl Deref<Target = PushInbox> + '_ {
         lock(&self.inbox)

@@ -63,6 +63,7 @@ pub(crate) fn append_failed(error: AppendError) -> Response {
             DataError::BatchTooLarge { bytes: bytes as u64, bytes_max: bytes_max as u64 }
         }
         AppendError::EmptyBatch => DataError::EmptyBatch,
+        AppendError::MissingKey => DataError::Malformed { reason: error.to_string() },
         AppendError::OffsetMismatch { expected, log_end } => {
             DataError::OffsetMismatch { expected: expected.0, log_end: log_end.0 }
         }
@@ -140,9 +141,11 @@ pub(super) fn read_answer(
 
 /// Encodes the values of a batch as a plain payload, and returns it with its checksum.
 fn values_of(batch: &StoredBatch) -> Result<(Bytes, u32), DataError> {
-    if batch.encoding().layout == RecordLayout::Opaque {
+    let layout = batch.encoding().layout;
+    if !matches!(layout, RecordLayout::Plain | RecordLayout::Keyed) {
+        let what = if layout == RecordLayout::Opaque { "opaque" } else { "compacted" };
         let reason = format!(
-            "the batch at offset {} is opaque, and needs a newer client",
+            "the batch at offset {} is {what}, and needs a newer client",
             batch.base_offset()
         );
         return Err(DataError::Malformed { reason });

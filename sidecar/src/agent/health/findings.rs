@@ -53,6 +53,7 @@ impl Findings {
         if let Some(engine) = context.engine() {
             found.extend(check_journals(name, engine));
             found.extend(check_records(name, engine));
+            found.extend(check_compaction(name, engine));
         }
         found.extend(check_kept_records(name, health.kept_files()));
         for finding in found.iter().filter(|finding| !self.logged.contains(&finding.code)) {
@@ -155,6 +156,17 @@ fn check_records(name: &str, engine: &Engine) -> Option<Finding> {
     let advice = "the node fetches them from the other replicas, so start any that are down; \
                   without an intact replica, restore the files that the node's log names";
     Some(Finding::new("records_damaged", what, advice))
+}
+
+fn check_compaction(name: &str, engine: &Engine) -> Option<Finding> {
+    let errors = engine.compaction_errors();
+    let (partition, error) =
+        errors.iter().find_map(|(id, error)| Some((engine.partition(id)?, error)))?;
+    let (first, count) = (partition.name(), errors.len());
+    let what = format!("node {name} cannot compact {first}: {error}; such partitions: {count}");
+    let advice = "nothing is lost, and the node tries again every minute; free space, or trim the \
+                  partition past a batch that cannot be read";
+    Some(Finding::new("compaction_stopped", what, advice))
 }
 
 /// Checks the file system of the data directory.

@@ -13,8 +13,10 @@ use palisade_sidecar_metadata::net::backoff::Backoff;
 use palisade_sidecar_metadata::state::Stamp;
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::wire::WireError;
-use palisade_sidecar_metadata::wire::directory::{DirectoryRequest, NodeMessage};
-use palisade_sidecar_metadata::wire::frame::{MESSAGE_BYTES_MAX, receive};
+use palisade_sidecar_metadata::wire::directory::{
+    DirectoryAnswer, DirectoryRequest, NodeMessage, VoterMessage,
+};
+use palisade_sidecar_metadata::wire::frame::MESSAGE_BYTES_MAX;
 use palisade_sidecar_metadata::wire::hello::HelloRefusal;
 use palisade_sidecar_metadata::wire::session::{FromNode, FromVoter, Push};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -234,7 +236,7 @@ async fn serve(
     let writer_abort = writer_task.spawn(write_messages(writer, outgoing, stamps).boxed());
     // Receiving is not cancel safe, so it has its own task. Only this task outlives the session.
     let mut reader_task = JoinSet::new();
-    reader_task.spawn(read_messages(reader, sender).boxed());
+    reader_task.spawn(read_messages(reader, control.assignments.clone(), sender).boxed());
     let mut tasks = JoinSet::new();
     spawn_session_tasks(control, &engine, &outbox, &mut tasks);
     let (pushes, mut queued_pushes) = mpsc::channel(PUSHES_MAX);
@@ -355,6 +357,7 @@ async fn dispatch(
                 tasks.spawn(stray_replicas::remove(engine.clone(), terms).boxed());
             }
             FromVoter::Deleted(streams) => {
+                control.assignments.forget_compactions(&streams);
                 tasks.spawn(
                     deleted_streams::delete(control.assignments.clone(), engine.clone(), streams)
                         .boxed(),
@@ -394,10 +397,21 @@ async fn release_and_report(
 
 async fn read_messages<R: AsyncRead + Unpin>(
     mut reader: R,
+    assignments: Arc<Assignments>,
     sender: mpsc::Sender<Result<FromVoter, WireError>>,
 ) {
     loop {
-        let message = receive(&mut reader, MESSAGE_BYTES_MAX).await;
+        let message = match VoterMessage::receive(&mut reader, MESSAGE_BYTES_MAX).await {
+            Ok(VoterMessage::V9(message)) => Ok(message),
+            Ok(VoterMessage::V10(DirectoryAnswer::Compaction { at, streams })) => {
+                assignments.set_compactions(at, streams);
+                continue;
+            }
+            Ok(VoterMessage::V10(_)) => {
+                Err(WireError::Unexpected { expected: "a message of a session" })
+            }
+            Err(error) => Err(error),
+        };
         let is_over = message.is_err();
         if sender.send(message).await.is_err() || is_over {
             return;

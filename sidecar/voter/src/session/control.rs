@@ -24,6 +24,7 @@ use palisade_sidecar_metadata::wire::version::Versioned::{V9, V10};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, watch};
 
+use super::compactions::SentCompactions;
 use super::convert::{frame_of, id_of, reported_terms_of};
 use super::registration;
 use super::registration::Applicant;
@@ -263,11 +264,15 @@ async fn push<W: AsyncWrite + Unpin>(
     let mut leading = context.leading.subscribe();
     let mut grants = GrantSet::default();
     let mut grants_index = None;
+    let mut compactions = SentCompactions::default();
     loop {
         changes.borrow_and_update();
         let view = context.role.view();
         if let Some(peers) = next_peers(&view, run, &mut peers_index) {
             send(&mut writer, &FromVoter::Peers(peers)).await?;
+        }
+        for message in compactions.bring_to(&view, NodeId(run.node)) {
+            VoterMessage::V10(message).send(&mut writer).await?;
         }
         for push in next_pushes(&view, run, &mut grants, &mut grants_index) {
             send(&mut writer, &FromVoter::Push(push)).await?;

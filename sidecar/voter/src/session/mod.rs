@@ -5,6 +5,7 @@
 
 mod accept;
 mod clock;
+mod compactions;
 mod consumers;
 mod control;
 mod convert;

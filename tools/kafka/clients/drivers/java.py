@@ -34,3 +34,9 @@ def count(member: Member) -> None:
 def follow(member: Member) -> None:
     """Reads with `auto.offset.reset=none`. A truncation takes the member's partition away."""
     program.follow_json([*PROGRAM, "follow", member.bootstrap, member.topic], member)
+
+
+def count_words(member: Member, settings: dict[str, object]) -> None:
+    """Runs Kafka Streams. The member's records are the new counts."""
+    pairs = [f"{name}={value}" for name, value in settings.items()]
+    program.follow_json([*BRIEF_JAVA, "WordCount", member.bootstrap, member.topic, *pairs], member)

@@ -14,6 +14,7 @@
 //! | 57 | 4 | record count |
 
 use crate::BatchError;
+use crate::builder::BatchBuilder;
 use crate::compression::Compression;
 use crate::record::{Body, Timestamps};
 
@@ -28,7 +29,9 @@ pub(crate) const MAGIC: u8 = 2;
 const MAGIC_AT: usize = 16;
 const CRC_AT: usize = 17;
 const ATTRIBUTES_AT: usize = 21;
+const LAST_DELTA_AT: usize = 23;
 const TIMESTAMP_MAX_AT: usize = 35;
+const COUNT_AT: usize = 57;
 
 /// The bits of the attributes, which are all in their second byte.
 const CODEC_BITS: u8 = 0x07;
@@ -60,6 +63,17 @@ impl<'a> Batch<'a> {
     ///
     /// [`BatchError`]: the format, the length, the codec or the count is wrong.
     pub fn parse(bytes: &'a [u8]) -> Result<Batch<'a>, BatchError> {
+        Some(Batch::parse_compacted(bytes)?)
+            .filter(|it| it.count() == it.span())
+            .ok_or(BatchError::Count)
+    }
+
+    /// Like [`parse`](Self::parse), but some of the batch's offsets may have no record.
+    ///
+    /// # Errors
+    ///
+    /// As for [`parse`](Self::parse).
+    pub fn parse_compacted(bytes: &'a [u8]) -> Result<Batch<'a>, BatchError> {
         match bytes.get(MAGIC_AT) {
             Some(&magic) if magic != MAGIC => return Err(BatchError::Format(magic)),
             _ if bytes.len() < HEADER_BYTES => return Err(BatchError::Truncated),
@@ -68,12 +82,12 @@ impl<'a> Batch<'a> {
         let compression = Compression::from_code(bytes[ATTRIBUTES_AT + 1] & CODEC_BITS)?;
         let batch = Batch { bytes, compression };
         let stated_bytes = u32::from_be_bytes(batch.field(8)) as usize;
-        let last_delta = i32::from_be_bytes(batch.field(23));
+        let last_delta = i32::from_be_bytes(batch.field(LAST_DELTA_AT));
         if stated_bytes > bytes.len() - LENGTH_END {
             Err(BatchError::Truncated)
         } else if stated_bytes < bytes.len() - LENGTH_END {
             Err(BatchError::Trailing)
-        } else if last_delta < 0 || last_delta.cast_unsigned() + 1 != batch.count() {
+        } else if last_delta < 0 || !(1..=batch.span()).contains(&batch.count()) {
             Err(BatchError::Count)
         } else {
             Ok(batch)
@@ -101,6 +115,19 @@ impl<'a> Batch<'a> {
         self.body()?.records().try_fold(-1, |highest, record| Ok(record?.timestamp.max(highest)))
     }
 
+    /// Like [`validate`](Self::validate), for a compacted topic.
+    ///
+    /// # Errors
+    ///
+    /// Also [`BatchError::MissingKey`].
+    pub fn validate_keyed(&self) -> Result<i64, BatchError> {
+        self.check_crc()?;
+        self.body()?.records().try_fold(-1, |highest, record| {
+            let record = record?;
+            record.key.map(|_| record.timestamp.max(highest)).ok_or(BatchError::MissingKey)
+        })
+    }
+
     /// Returns the records, and decompresses them if necessary.
     ///
     /// # Errors
@@ -112,13 +139,46 @@ impl<'a> Batch<'a> {
             _ => Timestamps::All(i64::from_be_bytes(self.field(TIMESTAMP_MAX_AT))),
         };
         let bytes = self.compression.decompress(&self.bytes[HEADER_BYTES..])?;
-        Ok(Body { bytes, count: self.count(), timestamps })
+        Ok(Body { bytes, count: self.count(), span: self.span(), timestamps })
     }
 
-    /// Returns the number of records, which is also the number of offsets.
+    /// Returns the batch with only the records for which `keep` has `true`. They keep their offset
+    /// deltas and their codec, and the batch ends at the last of them.
+    ///
+    /// # Errors
+    ///
+    /// [`BatchError`]: the batch is invalid, or no record is left.
+    pub fn retain(&self, keep: &[bool]) -> Result<Vec<u8>, BatchError> {
+        let (body, mut records, mut count, mut last_delta) = (self.body()?, Vec::new(), 0u32, None);
+        for (record, keep) in body.records().zip(keep) {
+            let record = record?;
+            if *keep {
+                records.extend_from_slice(record.encoded);
+                (count, last_delta) = (count + 1, Some(record.offset_delta));
+            }
+        }
+        let mut batch = self.bytes[..HEADER_BYTES].to_vec();
+        self.compression.compress(&records, &mut batch).or(Err(BatchError::TooLarge))?;
+        let length = u32::try_from(batch.len() - LENGTH_END).or(Err(BatchError::TooLarge))?;
+        for (at, field) in
+            [(8, length), (LAST_DELTA_AT, last_delta.ok_or(BatchError::Count)?), (COUNT_AT, count)]
+        {
+            batch[at..][..4].copy_from_slice(&field.to_be_bytes());
+        }
+        set_crc(&mut batch);
+        Ok(batch)
+    }
+
+    /// Returns the number of offsets, which exceeds that of the records only after compaction.
+    #[must_use]
+    pub fn span(&self) -> u32 {
+        u32::from_be_bytes(self.field(LAST_DELTA_AT)) + 1
+    }
+
+    /// Returns the number of records.
     #[must_use]
     pub fn count(&self) -> u32 {
-        u32::from_be_bytes(self.field(57))
+        u32::from_be_bytes(self.field(COUNT_AT))
     }
 
     /// Returns the codec of the records.
@@ -175,6 +235,18 @@ pub fn set_append_time(batch: &mut [u8], time_ms: i64) {
     batch[ATTRIBUTES_AT + 1] |= APPEND_TIME_BIT;
     batch[TIMESTAMP_MAX_AT..][..8].copy_from_slice(&time_ms.to_be_bytes());
     set_crc(batch);
+}
+
+/// Returns a batch that takes one offset, and that no consumer shows. It is the commit marker of a
+/// transaction without records.
+#[must_use]
+pub fn placeholder() -> Vec<u8> {
+    let mut builder = BatchBuilder::default();
+    builder.push(0, Some(&[0, 0, 0, 1]), Some(&[0; 6]), std::iter::empty());
+    let mut batch = builder.finish();
+    batch[ATTRIBUTES_AT + 1] |= TRANSACTION_BITS;
+    set_crc(&mut batch);
+    batch
 }
 
 pub(crate) fn set_crc(batch: &mut [u8]) {

@@ -11,6 +11,7 @@ pub struct BatchBuilder {
     /// The record that is being written, because its length comes first.
     record: Vec<u8>,
     count: i32,
+    next_delta: i32,
     base_timestamp: i64,
     timestamp_max: i64,
     producer: Producer,
@@ -27,7 +28,15 @@ impl BatchBuilder {
     #[must_use]
     pub fn of(producer: Producer) -> BatchBuilder {
         let (bytes, record) = (vec![0; HEADER_BYTES], Vec::new());
-        BatchBuilder { bytes, record, count: 0, base_timestamp: -1, timestamp_max: -1, producer }
+        BatchBuilder {
+            bytes,
+            record,
+            count: 0,
+            next_delta: 0,
+            base_timestamp: -1,
+            timestamp_max: -1,
+            producer,
+        }
     }
 
     /// Adds a record. Its timestamp counts milliseconds since 1970.
@@ -46,7 +55,7 @@ impl BatchBuilder {
         record.clear();
         record.push(0);
         put_varint(record, timestamp.wrapping_sub(self.base_timestamp));
-        put_varint(record, self.count.into());
+        put_varint(record, self.next_delta.into());
         put_nullable(record, key);
         put_nullable(record, value);
         put_length(record, headers.clone().count());
@@ -56,6 +65,12 @@ impl BatchBuilder {
         }
         put_nullable(&mut self.bytes, Some(record));
         self.count += 1;
+        self.next_delta += 1;
+    }
+
+    /// Leaves the offsets before `offset_delta` without a record. Push a record afterwards.
+    pub fn skip_to(&mut self, offset_delta: i32) {
+        self.next_delta = self.next_delta.max(offset_delta);
     }
 
     /// Returns the batch.
@@ -74,7 +89,7 @@ impl BatchBuilder {
         header.put_u8(MAGIC);
         // The CRC and the attributes.
         header.put_bytes(0, 6);
-        header.put_i32(self.count - 1);
+        header.put_i32(self.next_delta - 1);
         header.put_i64(self.base_timestamp);
         header.put_i64(self.timestamp_max);
         header.put_i64(self.producer.id);

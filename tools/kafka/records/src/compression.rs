@@ -1,7 +1,7 @@
-//! Decompresses the records of a batch, and stops at a limit.
+//! Compresses and decompresses the records of a batch. Decompression stops at a limit.
 
 use std::borrow::Cow;
-use std::io::Read;
+use std::io::{self, Read, Write};
 
 use crate::BatchError;
 
@@ -33,6 +33,28 @@ impl Compression {
         use Compression::{Gzip, Lz4, None, Snappy, Zstd};
         let known = [None, Gzip, Snappy, Lz4, Zstd].get(usize::from(code)).copied();
         known.ok_or(BatchError::Codec(code))
+    }
+
+    /// Appends the compressed records to `target`. It fails only if they exceed a codec's limit.
+    pub(crate) fn compress(self, records: &[u8], target: &mut Vec<u8>) -> io::Result<()> {
+        match self {
+            Compression::None => target.write_all(records),
+            Compression::Gzip => {
+                let mut encoder =
+                    flate2::write::GzEncoder::new(target, flate2::Compression::default());
+                encoder.write_all(records)?;
+                encoder.try_finish()
+            }
+            Compression::Snappy => {
+                target.write_all(&snap::raw::Encoder::new().compress_vec(records)?)
+            }
+            Compression::Lz4 => {
+                let mut encoder = lz4_flex::frame::FrameEncoder::new(target);
+                encoder.write_all(records)?;
+                Ok(encoder.try_finish()?)
+            }
+            Compression::Zstd => target.write_all(&zstd::bulk::compress(records, 0)?),
+        }
     }
 
     pub(crate) fn decompress(self, bytes: &[u8]) -> Result<Cow<'_, [u8]>, BatchError> {

@@ -24,7 +24,7 @@ mod record;
 #[cfg(test)]
 mod tests;
 
-pub use batch::{Batch, HEADER_BYTES, Producer, REWRITTEN_BYTES, set_append_time};
+pub use batch::{Batch, HEADER_BYTES, Producer, REWRITTEN_BYTES, placeholder, set_append_time};
 pub use builder::BatchBuilder;
 pub use compression::{Compression, RECORDS_BYTES_MAX};
 pub use record::{Body, Headers, Record};
@@ -42,6 +42,9 @@ pub enum BatchError {
     /// The magic byte is not 2.
     #[error("only record batches of format 2 are supported, not format {0}")]
     Format(u8),
+    /// A record for a compacted topic has no key.
+    #[error("every record in a compacted topic needs a key")]
+    MissingKey,
     /// The CRC does not match.
     #[error("the batch does not match its CRC")]
     Crc,

@@ -10,6 +10,7 @@ use crate::BatchError;
 pub struct Body<'a> {
     pub(crate) bytes: Cow<'a, [u8]>,
     pub(crate) count: u32,
+    pub(crate) span: u32,
     pub(crate) timestamps: Timestamps,
 }
 
@@ -31,6 +32,9 @@ pub struct Record<'a> {
     pub value: Option<&'a [u8]>,
     /// The headers, whose names may repeat.
     pub headers: Headers<'a>,
+    /// The record's offset minus the base offset of its batch.
+    pub offset_delta: u32,
+    pub(crate) encoded: &'a [u8],
 }
 
 /// Iterates over the names and the nullable values of a record's headers.
@@ -46,16 +50,19 @@ impl<'a> Iterator for Headers<'a> {
 }
 
 impl Body<'_> {
-    /// Iterates over the records, which have consecutive offsets. It ends after the first error.
+    /// Iterates over the records, whose offsets rise. It ends after the first error.
     pub fn records(&self) -> impl Iterator<Item = Result<Record<'_>, BatchError>> {
-        let (mut rest, mut next) = (Cursor(&self.bytes), Some(0));
+        let (mut rest, mut next, mut delta_min) = (Cursor(&self.bytes), Some(0), 0);
         std::iter::from_fn(move || {
             let index = next.take()?;
             if index == self.count || rest.0.is_empty() {
                 let is_complete = index == self.count && rest.0.is_empty();
                 return (!is_complete).then_some(Err(BatchError::Count));
             }
-            let record = rest.record(index, self.timestamps);
+            let deltas = delta_min..=self.span - self.count + index;
+            let record =
+                rest.record(self.timestamps).filter(|it| deltas.contains(&it.offset_delta));
+            delta_min = record.as_ref().map_or(0, |it| it.offset_delta + 1);
             next = record.is_some().then_some(index + 1);
             Some(record.ok_or(BatchError::Record))
         })
@@ -68,18 +75,27 @@ struct Cursor<'a>(&'a [u8]);
 
 impl<'a> Cursor<'a> {
     #[inline]
-    fn record(&mut self, index: u32, timestamps: Timestamps) -> Option<Record<'a>> {
+    fn record(&mut self, timestamps: Timestamps) -> Option<Record<'a>> {
+        let before = self.0;
         let mut fields = Cursor(self.nullable()??.get(1..)?);
+        let encoded = &before[..before.len() - self.0.len()];
         let timestamp = match (timestamps, fields.varint()?) {
             (Timestamps::RelativeTo(base), delta) => base.wrapping_add(delta),
             (Timestamps::All(timestamp), _) => timestamp,
         };
-        fields.varint().filter(|delta| *delta == i64::from(index))?;
+        let offset_delta = u32::try_from(fields.varint()?).ok()?;
         let (key, value) = (fields.nullable()?, fields.nullable()?);
         let count = u32::try_from(fields.varint()?).ok()?;
         let headers = Headers(fields.clone());
         (0..count).try_for_each(|_| fields.header().map(drop))?;
-        fields.0.is_empty().then_some(Record { timestamp, key, value, headers })
+        fields.0.is_empty().then_some(Record {
+            timestamp,
+            key,
+            value,
+            headers,
+            offset_delta,
+            encoded,
+        })
     }
 
     fn header(&mut self) -> Option<(&'a [u8], Option<&'a [u8]>)> {

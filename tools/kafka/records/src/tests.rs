@@ -3,7 +3,9 @@
 use std::io::Write;
 
 use crate::batch::{LENGTH_END, set_crc};
-use crate::{Batch, BatchBuilder, BatchError, HEADER_BYTES, RECORDS_BYTES_MAX, set_append_time};
+use crate::{
+    Batch, BatchBuilder, BatchError, Compression, HEADER_BYTES, RECORDS_BYTES_MAX, set_append_time,
+};
 
 fn plain() -> Vec<u8> {
     let mut builder = BatchBuilder::default();
@@ -125,4 +127,31 @@ fn mutated_batches_are_refused_or_readable() {
         assert_eq!(read, batch.count() as usize, "seed {seed}");
     }
     assert!(refused > seeds / 2 && refused < seeds, "{refused} of {seeds} were refused");
+}
+
+#[test]
+fn retained_records_keep_their_offsets_in_every_codec() {
+    for code in 0..5 {
+        let mut builder = BatchBuilder::default();
+        (0..5).for_each(|key| builder.push(key.into(), Some(&[key]), None, std::iter::empty()));
+        let mut bytes = builder.finish();
+        let records = bytes.split_off(HEADER_BYTES);
+        Compression::from_code(code).unwrap().compress(&records, &mut bytes).unwrap();
+        (bytes[11], bytes[22]) = (u8::try_from(bytes.len() - 12).unwrap(), code);
+
+        for keep in [&[true, true, false, true, false][..], &[false, true, true]] {
+            bytes = Batch::parse_compacted(&bytes).unwrap().retain(keep).unwrap();
+        }
+
+        let batch = Batch::parse_compacted(&bytes).unwrap();
+        let left: Vec<_> = batch
+            .body()
+            .unwrap()
+            .records()
+            .flatten()
+            .map(|it| (it.offset_delta, it.timestamp))
+            .collect();
+        assert_eq!((left, batch.span(), batch.validate_keyed()), (vec![(1, 1), (3, 3)], 4, Ok(3)));
+        assert_eq!(Batch::parse(&bytes).err(), Some(BatchError::Count), "no producer may send it");
+    }
 }

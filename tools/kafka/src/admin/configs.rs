@@ -30,6 +30,11 @@ pub(crate) async fn alter(
     let before = load(cluster, name).await?;
     let mut config = before.clone();
     let mut request = edit(name, &mut config)?;
+    if before.cleanup.compacts && !config.cleanup.compacts {
+        return Err(
+            ErrorCode::INVALID_CONFIG.because("cleanup.policy: compaction cannot be turned off")
+        );
+    }
     request.dry_run = dry_run;
     configure(cluster, name, &request).await?;
     if dry_run {

@@ -1,5 +1,6 @@
 //! Topics and their configs. Each change goes through the node's admin API to the voters.
 
+mod cleanup;
 pub(crate) mod configs;
 pub(crate) mod topic_config;
 pub(crate) mod topics;
@@ -103,6 +104,10 @@ async fn configure_in_two_steps(
         let rule = "min.insync.replicas can be changed once every voter is upgraded and running";
         return Err(ErrorCode::INVALID_CONFIG.because(rule));
     }
+    if request.compaction.is_some() {
+        let rule = "topics can be compacted once every voter is upgraded and running";
+        return Err(ErrorCode::INVALID_CONFIG.because(rule));
+    }
     propose(cluster, request.change.clone(), request.dry_run).await?;
     if request.dry_run || request.labels.is_empty() {
         return Ok(());
@@ -172,9 +177,12 @@ fn code_of(reason: &str) -> ErrorCode {
             ErrorCode::INVALID_REPLICATION_FACTOR
         }
         "bad_replicas" | "shared_host" | "node_not_found" => ErrorCode::INVALID_REPLICA_ASSIGNMENT,
-        "bad_ack_quorum" | "bad_min_replicas" | "self_elect_not_allowed" | "out_of_bounds" => {
-            ErrorCode::INVALID_CONFIG
-        }
+        "bad_ack_quorum"
+        | "bad_compaction"
+        | "node_too_old"
+        | "bad_min_replicas"
+        | "self_elect_not_allowed"
+        | "out_of_bounds" => ErrorCode::INVALID_CONFIG,
         _ => ErrorCode::POLICY_VIOLATION,
     }
 }

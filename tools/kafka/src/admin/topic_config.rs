@@ -5,8 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use palisade_engine::{BATCH_BYTES_MAX, PartitionSettings, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 use palisade_sidecar::StreamRoute;
 use palisade_sidecar::admin::{AdminChange, ConfigureRequest, CreateStreamRequest, StreamHealth};
+use palisade_sidecar::types::CompactionConfig;
 use palisade_sidecar::types::Policy;
 
+use super::cleanup::{COMPACTION_CONFIGS, Cleanup, POLICY};
 use crate::wire::{ErrorCode, Failure};
 
 /// Each config that was set is stored as a label with this prefix. If the stream has a setting for
@@ -30,20 +32,16 @@ const POLICIES: [(&str, Policy); 3] = [
 
 /// These tune parts of Kafka's storage that Palisade lacks. Tools set them routinely, so they are
 /// stored and reported, as is `compression.type`. They have no effect.
-const WITHOUT_EFFECT: [&str; 17] = [
+const WITHOUT_EFFECT: [&str; 13] = [
     "compression.gzip.level",
     "compression.lz4.level",
     "compression.zstd.level",
-    "delete.retention.ms",
     "file.delete.delay.ms",
     "flush.messages",
     "flush.ms",
     "index.interval.bytes",
-    "max.compaction.lag.ms",
     "message.downconversion.enable",
     "message.format.version",
-    "min.cleanable.dirty.ratio",
-    "min.compaction.lag.ms",
     "preallocate",
     "segment.index.bytes",
     "segment.jitter.ms",
@@ -76,6 +74,7 @@ pub(crate) struct TopicConfig {
     pub(super) segment_bytes: u64,
     pub(super) retention_bytes: u64,
     pub(super) retention_ms: u64,
+    pub(super) cleanup: Cleanup,
     min_in_sync: u8,
     /// Whether the stream continues with fewer replicas than its ack quorum now.
     has_minimum: bool,
@@ -91,6 +90,7 @@ impl TopicConfig {
             segment_bytes: 0,
             retention_bytes: 0,
             retention_ms: 0,
+            cleanup: Cleanup::default(),
             min_in_sync: majority_of(replicas),
             has_minimum: false,
             replicas,
@@ -114,8 +114,9 @@ impl TopicConfig {
     pub(crate) fn of(stream: &StreamHealth, route: &StreamRoute) -> TopicConfig {
         let entry = &stream.entry;
 
-        TopicConfig {
+        let mut config = TopicConfig {
             policy: entry.policy,
+            cleanup: Cleanup::default(),
             segment_bytes: entry.segment_bytes,
             retention_bytes: entry.retention_bytes,
             retention_ms: entry.retention_ms,
@@ -123,7 +124,34 @@ impl TopicConfig {
             has_minimum: stream.min_replicas.is_some(),
             replicas: entry.replicas,
             labels: own_labels(route),
+        };
+        config.restore(&COMPACTION_CONFIGS);
+        if let Some(compaction) = stream.compaction {
+            let deletes = entry.retention_bytes > 0
+                || entry.retention_ms > 0
+                || config
+                    .asked(POLICY)
+                    .is_some_and(|it| it.contains("compact") && it.contains("delete"));
+            config.cleanup = Cleanup { compacts: true, deletes, config: compaction };
+            if !deletes {
+                config.restore(&["retention.bytes", "retention.ms"]);
+            }
         }
+        config
+    }
+
+    /// Takes configs from their labels, because the cleanup policy keeps them out of the stream.
+    fn restore(&mut self, names: &[&str]) {
+        for name in names {
+            if let Err(failure) = self.set(name, self.asked(name).cloned().as_deref()) {
+                tracing::debug!(failure.message, "ignoring a config of an earlier release");
+            }
+        }
+    }
+
+    /// A retention limit as the stream gets it.
+    fn in_force(&self, limit: u64) -> u64 {
+        if self.cleanup.deletes { limit } else { 0 }
     }
 
     /// Sets a config, or restores its default for `None`. A number that is out of range becomes the
@@ -168,7 +196,9 @@ impl TopicConfig {
                 let rule = "expected fail-closed, serve-settled or self-elect";
                 self.policy = policy.ok_or_else(|| invalid(rule))?.1;
             }
-            "cleanup.policy" => one_of(&["delete"], "compacted topics are not supported")?,
+            _ if name == POLICY || COMPACTION_CONFIGS.contains(&name) => {
+                self.cleanup.set(name, value).map_err(invalid)?
+            }
             "unclean.leader.election.enable" => {
                 one_of(&["false"], "only an operator can accept a loss of records")?;
             }
@@ -221,7 +251,7 @@ impl TopicConfig {
     /// Returns the names of all supported configs.
     pub(crate) fn names(&self) -> BTreeSet<&str> {
         let others = ONLY_DEFAULT.iter().map(|it| it.0).chain(WITHOUT_EFFECT).chain([AHEAD_CONFIG]);
-        self.values().into_keys().chain(others).collect()
+        self.values().into_keys().chain(others).chain(COMPACTION_CONFIGS).collect()
     }
 
     /// Returns the request that creates a topic with these configs.
@@ -233,11 +263,12 @@ impl TopicConfig {
             ack_quorum: Some(self.ack_quorum()),
             policy: self.policy,
             segment_bytes: self.segment_bytes,
-            retention_bytes: self.retention_bytes,
-            retention_ms: self.retention_ms,
+            retention_bytes: self.in_force(self.retention_bytes),
+            retention_ms: self.in_force(self.retention_ms),
             ..Default::default()
         }));
         request.min_replicas = self.min_replicas();
+        request.compaction = self.cleanup.change(|_| true);
         request.labels =
             self.labels.iter().map(|(key, it)| (key.clone(), Some(it.clone()))).collect();
         request
@@ -246,14 +277,17 @@ impl TopicConfig {
     /// Returns the request that stores exactly the configs in `names`. It does not depend on their
     /// previous values, which another client may be changing.
     pub(crate) fn alteration(&self, topic: &str, names: &BTreeSet<&str>) -> ConfigureRequest {
+        let switches = self.cleanup.compacts && names.contains(POLICY);
+        let limit = |name, limit| (switches || names.contains(name)).then(|| self.in_force(limit));
         let mut request = ConfigureRequest::new(AdminChange::AlterStream {
             name: topic.to_owned(),
             expected_version: None,
             policy: names.contains("palisade.majority.policy").then_some(self.policy),
             segment_bytes: names.contains("segment.bytes").then_some(self.segment_bytes),
-            retention_bytes: names.contains("retention.bytes").then_some(self.retention_bytes),
-            retention_ms: names.contains("retention.ms").then_some(self.retention_ms),
+            retention_bytes: limit("retention.bytes", self.retention_bytes),
+            retention_ms: limit("retention.ms", self.retention_ms),
         });
+        request.compaction = self.cleanup.change(|name| names.contains(name));
         if names.contains("min.insync.replicas") {
             request.ack_quorum = Some(self.ack_quorum());
             request.min_replicas = self.min_replicas().or(self.has_minimum.then_some(0));
@@ -272,7 +306,6 @@ impl TopicConfig {
         };
         let policy = POLICIES.iter().filter(|it| it.1 == self.policy).map(|it| it.0).collect();
         let mut values = BTreeMap::from([
-            ("cleanup.policy", "delete".to_owned()),
             ("compression.type", "producer".to_owned()),
             ("message.timestamp.type", "CreateTime".to_owned()),
             ("unclean.leader.election.enable", "false".to_owned()),
@@ -286,6 +319,8 @@ impl TopicConfig {
             ("retention.ms", limit(self.retention_ms)),
             ("segment.bytes", segment_bytes.to_string()),
         ]);
+        let cleanup = COMPACTION_CONFIGS.into_iter().chain([POLICY]);
+        values.extend(cleanup.map(|name| (name, self.cleanup.value(name, self.asked(name)))));
         values
     }
 }
@@ -319,6 +354,7 @@ fn batch_bytes_max(label: Option<&String>) -> usize {
 pub(crate) struct ProduceRules {
     pub(crate) batch_bytes_max: usize,
     pub(crate) sets_append_time: bool,
+    pub(crate) needs_keys: bool,
     /// How far a record's timestamp may be ahead of the cluster's time.
     pub(crate) ahead_ms_max: Option<i64>,
 }
@@ -328,6 +364,7 @@ impl ProduceRules {
         let label = |key| topic?.labels.get(key);
         ProduceRules {
             batch_bytes_max: batch_bytes_max(label(BATCH_BYTES_LABEL)),
+            needs_keys: topic.is_some_and(|it| CompactionConfig::of_labels(&it.labels).is_some()),
             sets_append_time: label(TIMESTAMP_LABEL).is_some_and(|it| it == "LogAppendTime"),
             ahead_ms_max: label(AHEAD_LABEL).and_then(|it| it.parse().ok()),
         }

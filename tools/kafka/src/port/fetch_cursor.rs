@@ -6,13 +6,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use palisade_engine::error::ReadError;
 use palisade_engine::{Epoch, Offset, Partition, ReadAnswer, StoredBatch, Subscription};
-use palisade_kafka_records::{Batch, Compression, REWRITTEN_BYTES};
+use palisade_kafka_records::{Batch, Compression, REWRITTEN_BYTES, placeholder};
 
 use super::fetch::FetchedPartition;
 use super::shard::FetchedBytes;
 use crate::cluster::topic_key::TopicKey;
 use crate::cluster::{confirm, leader_epoch};
-use crate::stored::{as_kafka, read_failed, served_at};
+use crate::stored::{as_kafka, read_failed};
 use crate::wire::{ErrorCode, Records};
 
 /// A backlog holds at most about this many responses. The rest is read again later.
@@ -213,29 +213,48 @@ impl Cursor {
         if self.next < partition.ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?.watermarks().log_start {
             return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
         }
+        let (mut served_end, mut epoch) = (self.next.0, Epoch::NONE);
         while let Some(stored) = self.backlog.front() {
-            let batch = as_kafka(stored)?;
-            let parsed = Batch::parse(&batch).expect("it is valid");
-            if parsed.compression() == Compression::Zstd && !room.allows_zstd {
-                return Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE);
+            let (next, bytes, stored_epoch) =
+                (stored.next_offset(), stored.bytes().len(), stored.epoch());
+            if let Some((base, batch)) = as_kafka(stored)? {
+                let parsed = Batch::parse_compacted(&batch).expect("it is valid");
+                if parsed.compression() == Compression::Zstd && !room.allows_zstd {
+                    return Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE);
+                }
+                let room_bytes = room
+                    .bytes
+                    .room(room.bytes_max)
+                    .min(self.asked.1.saturating_sub(self.parts_bytes));
+                // The first batch is sent whatever its size, or the client would be stuck.
+                if room.bytes.get() > 0 && batch.len() > room_bytes {
+                    break;
+                }
+                let end = base + u64::from(parsed.span());
+                if end > served_end {
+                    self.serve(&batch, base, stored_epoch, room);
+                    served_end = end;
+                }
             }
-            let room_bytes =
-                room.bytes.room(room.bytes_max).min(self.asked.1.saturating_sub(self.parts_bytes));
-            // The first batch is sent whatever its size, or the client would be stuck.
-            if room.bytes.get() > 0 && batch.len() > room_bytes {
-                break;
-            }
-            // The batch gets a new prefix with its offset. Its records are not copied.
-            let epoch = leader_epoch::of(stored.epoch());
-            let prefix = parsed.prefix_in_epoch(served_at(stored, &parsed), epoch);
-            self.parts.extend([Bytes::copy_from_slice(&prefix), batch.slice(REWRITTEN_BYTES..)]);
-            room.bytes.add(batch.len());
-            self.parts_bytes += batch.len();
-            self.backlog_bytes -= stored.bytes().len();
-            self.next = stored.next_offset();
+            self.backlog_bytes -= bytes;
+            (self.next, epoch) = (next, stored_epoch);
             self.backlog.pop_front();
         }
+        // Compaction has removed the last records. A consumer must still get past their offsets.
+        if served_end < self.next.0 {
+            self.serve(&placeholder().into(), self.next.0 - 1, epoch, room);
+        }
         Ok(())
+    }
+
+    /// The batch gets a new prefix with its offset. Its records are not copied.
+    fn serve(&mut self, batch: &Bytes, base: u64, epoch: Epoch, room: &mut Room<'_>) {
+        let prefix = Batch::parse_compacted(batch)
+            .expect("it is valid")
+            .prefix_in_epoch(base, leader_epoch::of(epoch));
+        self.parts.extend([Bytes::copy_from_slice(&prefix), batch.slice(REWRITTEN_BYTES..)]);
+        room.bytes.add(batch.len());
+        self.parts_bytes += batch.len();
     }
 
     /// Returns the cursor's token if this broker turns out not to lead the partition.

@@ -226,15 +226,18 @@ async fn check(
     }
     let batch = Batch::parse(&bytes).map_err(invalid)?;
     let (count, producer) = (batch.count(), producer_of(&batch)?);
+    let validate = move |batch: Batch<'_>| {
+        if rules.needs_keys { batch.validate_keyed() } else { batch.validate() }
+    };
     let validated = match batch.compression() {
-        Compression::None => batch.validate(),
+        Compression::None => validate(batch),
         Compression::Zstd if terms.version < ZSTD_SINCE => {
             return Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE.because("zstd needs version 7"));
         }
         _ => {
             let bytes = bytes.clone();
             let validating =
-                shard.port.control.decompressor.run(move || Batch::parse(&bytes)?.validate());
+                shard.port.control.decompressor.run(move || validate(Batch::parse(&bytes)?));
             validating.await.ok_or_else(|| append_failed(AppendError::Closed))?
         }
     };

@@ -49,6 +49,9 @@ impl View {
         let mut register = RegisterNode { storage: history.storage(), ..register.clone() };
         register.check()?;
         host.map_or(Ok(()), name::check_rack)?;
+        if host.is_none() && self.streams().any(|it| self.compaction(it.uuid).is_some()) {
+            return Err(Refusal::NodeTooOld { name: register.name });
+        }
         if self.is_behind(&register.name, register.incarnation, history) {
             return Err(Refusal::DirectoryBehind { name: register.name });
         }

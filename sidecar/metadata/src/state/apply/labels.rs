@@ -1,9 +1,12 @@
 //! Changes the labels of a node or a stream.
 
+use uuid::Uuid;
+
 use crate::state::labels::{LabelChange, LabelTarget, Labelled};
 use crate::state::outcome::Done;
 use crate::state::refusal::Refusal;
 use crate::state::view::View;
+use crate::state::{CompactionConfig, Duty, KAFKA_GROUPS_STREAM, StreamRole};
 
 impl View {
     pub(super) fn set_labels(&mut self, change: &LabelChange) -> Result<Done, Refusal> {
@@ -20,7 +23,54 @@ impl View {
             }
         };
         let labels = change.applied_to(self.labels(labelled))?;
+        if let Labelled::Stream(stream) = labelled
+            && self.is_reconciled()
+        {
+            self.change_compaction(stream, CompactionConfig::of_labels(&labels))?;
+        }
         self.labels.get_or_insert_default().set(labelled, labels);
         Ok(Done::Nothing)
+    }
+
+    /// Returns a stream's compaction settings, or `None` unless it is compacted.
+    #[must_use]
+    pub fn compaction(&self, stream: Uuid) -> Option<CompactionConfig> {
+        CompactionConfig::of_labels(
+            self.labels(Labelled::Stream(stream)).filter(|_| self.is_reconciled())?,
+        )
+    }
+
+    /// Checks a stream's new compaction settings, and has them pushed to its owners.
+    fn change_compaction(
+        &mut self,
+        uuid: Uuid,
+        new: Option<CompactionConfig>,
+    ) -> Result<(), Refusal> {
+        if new == self.compaction(uuid) {
+            return Ok(());
+        }
+        let stream = self.existing(uuid, None)?;
+        let broken = match new {
+            None => Some("compaction cannot be turned off"),
+            Some(_) if stream.role() != StreamRole::Log || stream.name == KAFKA_GROUPS_STREAM => {
+                Some("queues and the storage of groups cannot be compacted")
+            }
+            Some(new) => new.broken_rule(),
+        };
+        if let Some(rule) = broken {
+            return Err(Refusal::BadCompaction { rule: rule.to_owned() });
+        }
+        // Only the releases with compaction register with a host.
+        if let Some(old) =
+            self.nodes().find(|it| it.duty != Duty::Retired && self.host(it.id).is_none())
+        {
+            return Err(Refusal::NodeTooOld { name: old.name.clone() });
+        }
+        stream
+            .partitions
+            .iter()
+            .filter_map(|it| it.owner())
+            .for_each(|owner| self.touch_grants(owner));
+        Ok(())
     }
 }

@@ -11,6 +11,7 @@ use crate::wire::{ErrorCode, Failure, api, messages};
 const SET: i8 = 0;
 const DELETE: i8 = 1;
 const APPEND: i8 = 2;
+const SUBTRACT: i8 = 3;
 
 api! {
     IncrementalAlterConfigs = 44, versions 0..=1, flexible since 1;
@@ -80,8 +81,16 @@ fn apply(change: &ConfigChange, config: &mut TopicConfig) -> Result<(), Failure>
     match change.config_operation {
         SET => config.set(name, value),
         DELETE => config.set(name, None),
-        // This list has only one supported item.
-        APPEND if name == "cleanup.policy" => config.set(name, value),
+        operation @ (APPEND | SUBTRACT) if name == "cleanup.policy" => {
+            let (current, given) = (config.values()[name].clone(), value.unwrap_or_default());
+            let mut items: Vec<_> = current
+                .split(',')
+                .map(str::trim)
+                .filter(|item| given.split(',').all(|it| it.trim() != *item))
+                .collect();
+            items.extend((operation == APPEND).then_some(given));
+            config.set(name, Some(&items.join(",")))
+        }
         _ => Err(ErrorCode::INVALID_CONFIG.because(format!("{name} can only be set or deleted"))),
     }?;
     config.check_in_force(name)

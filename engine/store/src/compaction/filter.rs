@@ -1,0 +1,59 @@
+//! Decides what remains of each batch in a pass. No I/O.
+
+use std::collections::HashSet;
+
+use palisade_engine_format::compaction::Gap;
+use palisade_engine_format::id::Offset;
+use palisade_engine_format::{ProducerEntry, StoredBatch};
+
+use super::CompactionError;
+use super::key_map::KeyMap;
+use super::keys::Formats;
+
+pub(super) enum Filtered {
+    Batch(StoredBatch),
+    Gap(Gap),
+}
+
+pub(super) struct Filter {
+    pub(super) formats: Formats,
+    pub(super) map: KeyMap,
+    /// The map is complete up to this offset. Later batches stay as they are.
+    pub(super) end: Offset,
+    /// Tombstones below this offset go.
+    pub(super) purged: Offset,
+    /// See [`listed_batches`].
+    pub(super) listed: HashSet<Offset>,
+    /// The first tombstone that has stayed, or else `end`.
+    pub(super) first_tombstone: Offset,
+}
+
+/// The first offsets of the batches from which a new replica rebuilds this producer table. They
+/// include the last batch that was evicted, so that the replica evicts it too.
+pub(super) fn listed_batches(table: &[ProducerEntry]) -> HashSet<Offset> {
+    table.iter().map(|it| Offset(it.base_offset.0 - u64::from(it.producer.id == 0))).collect()
+}
+
+impl Filter {
+    pub(super) fn apply(&mut self, batch: StoredBatch) -> Result<Filtered, CompactionError> {
+        let (base, mut keep) = (batch.base_offset(), Vec::new());
+        if base >= self.end {
+            return Ok(Filtered::Batch(batch));
+        }
+        self.formats.keys(&batch, |record| {
+            let offset = Offset(base.0 + u64::from(record.offset_delta));
+            let Some(key) = record.key else { return keep.push(true) };
+            let is_expired = record.is_tombstone && offset < self.purged;
+            let stays = !is_expired && !self.map.is_replaced(key, offset);
+            if stays && record.is_tombstone {
+                self.first_tombstone = self.first_tombstone.min(offset);
+            }
+            keep.push(stays);
+        })?;
+        Ok(match (keep.contains(&true), keep.contains(&false)) {
+            (false, _) => Filtered::Gap(Gap::replacing(&batch, self.listed.contains(&base))),
+            (true, true) => Filtered::Batch(self.formats.retain(&batch, &keep)?),
+            (true, false) => Filtered::Batch(batch),
+        })
+    }
+}

@@ -1,0 +1,15 @@
+//! Compaction by key: rewrites closed segments without the records that later ones have replaced.
+//! Source: `docs/STORAGE.md#compaction`.
+
+mod dirty_segments;
+mod error;
+mod filter;
+mod key_map;
+mod keys;
+mod output;
+mod pass;
+
+pub use dirty_segments::DirtySegments;
+pub use error::CompactionError;
+pub use keys::{OpaqueFormat, RecordKey};
+pub use pass::Pass;

@@ -1,0 +1,147 @@
+//! One compacted segment while it is written. It goes into a pack if it is small and its inputs
+//! were packed, and into a file otherwise.
+
+use std::rc::Rc;
+
+use palisade_engine_format::compaction::Gap;
+use palisade_engine_format::id::SegmentId;
+use palisade_engine_format::{ClosedSegment, PackedSegment, StoredBatch};
+use palisade_engine_io::disk::DiskError;
+
+use super::filter::Filtered;
+use crate::log::StoredLog;
+use crate::pack::writer::{PackWriter, describe_batches};
+use crate::repair::rebuild_segment::RepairError;
+use crate::repair::replacement_file::ReplacementFile;
+use crate::segment_set::drop_plan::Replacement;
+use crate::settings::SEGMENT_BYTES_MAX;
+use crate::table::state::TableChange;
+
+/// The largest segment that goes into a pack. It waits in memory, and delays the shard's flushes
+/// while it is written.
+const PACKED_BYTES_MAX: u64 = 4 << 20;
+
+pub(super) struct Output<'a> {
+    log: &'a Rc<StoredLog>,
+    segment: SegmentId,
+    inputs: Vec<ClosedSegment>,
+    needs_file: bool,
+    file: Option<ReplacementFile<'a>>,
+    waiting: Vec<StoredBatch>,
+    /// The gap after all other batches, which may still grow.
+    gap: Option<Gap>,
+    bytes: u64,
+}
+
+impl<'a> Output<'a> {
+    pub(super) fn new(log: &'a Rc<StoredLog>, segment: SegmentId) -> Output<'a> {
+        let (inputs, waiting) = Default::default();
+        Output { log, segment, inputs, needs_file: false, file: None, waiting, gap: None, bytes: 0 }
+    }
+
+    /// Adds the next input, unless the segment is complete. Retention deletes whole segments, so
+    /// one must not span more than the retention age.
+    pub(super) fn add_input(&mut self, input: ClosedSegment) -> bool {
+        let settings = self.log.settings.get();
+        let expiry = self.inputs.first().and_then(|it| settings.retention.expiry_of(it.first_time));
+        if self.bytes >= settings.segment_bytes / 2 || expiry.is_some_and(|it| it < input.last_time)
+        {
+            return false;
+        }
+        self.needs_file |= !input.is_packed();
+        self.inputs.push(input);
+        true
+    }
+
+    pub(super) async fn push(&mut self, filtered: Filtered) -> Result<(), RepairError> {
+        if let (Filtered::Gap(next), Some(gap)) = (&filtered, &mut self.gap)
+            && gap.join(next)
+        {
+            return Ok(());
+        }
+        if let Some(gap) = self.gap.take() {
+            self.write(gap.to_batch()).await?;
+        }
+        match filtered {
+            Filtered::Batch(batch) => self.write(batch).await?,
+            Filtered::Gap(gap) => self.gap = Some(gap),
+        }
+        Ok(())
+    }
+
+    async fn write(&mut self, batch: StoredBatch) -> Result<(), RepairError> {
+        self.bytes += batch.bytes().len() as u64;
+        if let Some(file) = &mut self.file {
+            return file.push(batch.bytes()).await;
+        }
+        // A batch that was read keeps its whole chunk in memory.
+        self.waiting.push(batch.copied());
+        self.needs_file |= self.bytes > PACKED_BYTES_MAX;
+        self.open_file_if_needed().await
+    }
+
+    async fn open_file_if_needed(&mut self) -> Result<(), RepairError> {
+        let Some(first) = self.waiting.first().filter(|_| self.needs_file) else { return Ok(()) };
+        let (base, bytes_max) = (first.base_offset(), 2 * SEGMENT_BYTES_MAX);
+        let file =
+            ReplacementFile::create(self.log, self.segment, &self.inputs[0], base, bytes_max);
+        let file = self.file.insert(file.await?);
+        for batch in self.waiting.drain(..) {
+            file.push(batch.bytes()).await?;
+        }
+        Ok(())
+    }
+
+    /// Durably replaces the inputs.
+    pub(super) async fn finish(mut self) -> Result<(), RepairError> {
+        if let Some(gap) = self.gap.take() {
+            self.write(gap.to_batch()).await?;
+        }
+        self.open_file_if_needed().await?;
+        let (log, old) = (self.log, std::mem::take(&mut self.inputs));
+        let Some(last) = old.last().filter(|_| self.bytes > 0) else {
+            return Err(RepairError::Trimmed);
+        };
+        if let Some(file) = self.file.take() {
+            let new = file.finish(last).await?;
+            return log.swap_in_segment(Replacement { old, new }, &[]).await;
+        }
+        let table = &log.store.shared.table;
+        table.state_mut().unnamed = Some(self.segment);
+        let swap = async {
+            let new = self.add_pack().await?;
+            log.swap_in_segment(Replacement { old, new }, &[]).await
+        };
+        let swapped = swap.await;
+        table.state_mut().unnamed = None;
+        swapped.inspect_err(|_| table.state_mut().note_garbage_in(self.segment))
+    }
+
+    /// Adds a pack with only this segment to the table. Merges join it with its neighbours.
+    async fn add_pack(&self) -> Result<ClosedSegment, RepairError> {
+        let (store, shared) = (&self.log.store, &self.log.store.shared);
+        let _flush = shared.lock_flush().await;
+        if store.is_closing() {
+            return Err(RepairError::Gone);
+        }
+        let (pack, mut packed) =
+            (store.new_pack(), PackedSegment::empty(self.segment, self.waiting[0].base_offset()));
+        let write = async {
+            let mut writer = PackWriter::create(&shared.reader.io, &pack, 1, self.bytes).await?;
+            for batch in &self.waiting {
+                let (first_time, run) = describe_batches(self.segment, batch.bytes());
+                packed.extend(pack.sequence, first_time, &run);
+                writer.push(&run, batch.bytes());
+            }
+            // The segment is closed, so recovery has nothing to learn from the pack.
+            writer.finish(true).await
+        };
+        let written: Result<_, DiskError> = write.await;
+        if written.is_err() {
+            shared.remove_files(vec![pack.path.clone()]).await;
+        }
+        shared.commit_packs(vec![TableChange::Pack(written?)], Some(pack.path)).await?;
+        store.publish_packs();
+        Ok(packed.as_closed())
+    }
+}

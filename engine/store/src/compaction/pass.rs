@@ -1,0 +1,249 @@
+//! One pass: maps the keys that are new since the last one, and rewrites the log up to there.
+//!
+//! The horizon is durable before any record goes, and `cleaned` rises only after all have gone.
+//! A crash in between therefore leaves marks that are still true.
+
+use std::ops::Range;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use futures_util::future::LocalBoxFuture;
+use palisade_engine_format::compaction::CompactionState;
+use palisade_engine_format::id::{Offset, SegmentId};
+use palisade_engine_format::{ClosedSegment, LogPoint, ProducerEntry, StoredBatch};
+use palisade_engine_io::disk::Disk;
+
+use super::filter::{Filter, listed_batches};
+use super::key_map::KeyMap;
+use super::keys::Formats;
+use super::output::Output;
+use super::{CompactionError, OpaqueFormat};
+use crate::error::ChangeError;
+use crate::log::StoredLog;
+use crate::repair::rebuild_segment::RepairError;
+use crate::repair::replacement_file::ReplacementFile;
+use crate::repair::verified_reader::{Verified, VerifiedReader};
+use crate::segment::Sharing;
+
+/// What the log above the store knows at the start of a pass.
+pub struct Pass {
+    /// The pass cleans up to here if the keys fit into its map. The records are in closed segments.
+    pub end: Offset,
+    pub committed: Offset,
+    pub loss_generation: u64,
+    /// The producer table at `committed`.
+    pub producers: Vec<ProducerEntry>,
+    pub opaque_format: Option<Arc<dyn OpaqueFormat>>,
+}
+
+impl Pass {
+    pub fn run(self, log: &Rc<StoredLog>) -> LocalBoxFuture<'_, Result<(), CompactionError>> {
+        assert!(self.end <= self.committed, "only a committed record replaces another");
+        let cleaner = Cleaner { log, truncations: log.offsets.truncations() };
+        Box::pin(async move {
+            let _turn = log.store.compacting.lock().await;
+            let _files = log.files.repairs.lock_files().await;
+            cleaner.clean(self).await
+        })
+    }
+}
+
+/// A pass in progress.
+struct Cleaner<'a> {
+    log: &'a Rc<StoredLog>,
+    truncations: u64,
+}
+
+impl Cleaner<'_> {
+    async fn clean(&self, pass: Pass) -> Result<(), CompactionError> {
+        let (log, state, formats) = (self.log, self.log.compaction(), Formats(pass.opaque_format));
+        let (cleaned, purged) = (state.marks.cleaned, state.marks.purged);
+        if state.marks.horizon > pass.committed {
+            return Err(CompactionError::Interrupted);
+        }
+        let (map, end) = self.map_keys(&formats, cleaned..pass.end.max(cleaned)).await?;
+        self.save(|it| {
+            it.marks.horizon = it.marks.horizon.max(pass.committed);
+            it.marks.generation = pass.loss_generation;
+        })
+        .await?;
+        // The cache would keep serving the records that are about to go.
+        log.state
+            .borrow_mut()
+            .evict_cache(LogPoint::new(log.offsets.durable().epoch, log.offsets.end()));
+
+        let listed = listed_batches(&pass.producers);
+        let mut filter = Filter { formats, map, end, purged, listed, first_tombstone: end };
+        let mut next = if end > cleaned { Offset::ZERO } else { state.first_tombstone };
+        while let Some(first) = self.first_segment(next..end)? {
+            let segment = log.store.new_segment_id();
+            let rewritten = self.rewrite(&mut filter, first, segment).await;
+            if rewritten.is_err() {
+                ReplacementFile::remove(log, segment).await;
+            }
+            next = rewritten?;
+            log.note_drop();
+        }
+        self.save(|it| (it.marks.cleaned, it.first_tombstone) = (end, filter.first_tombstone)).await
+    }
+
+    /// Returns the keys at the start of `offsets`, and the offset up to which it has all of them.
+    async fn map_keys(
+        &self,
+        formats: &Formats,
+        offsets: Range<Offset>,
+    ) -> Result<(KeyMap, Offset), CompactionError> {
+        let (mut next, mut map) = (offsets.start, None);
+        let new_map = |start| KeyMap::new(start..offsets.end, self.log.store.new_hash_key());
+        while let Some(segment) = self.first_segment(next..offsets.end)? {
+            let mut input = Input::open(self, segment, next).await?;
+            while let Some(batches) = input.read().await? {
+                for batch in batches.into_iter().take_while(|it| it.base_offset() < offsets.end) {
+                    let (base, mut fits) = (batch.base_offset(), true);
+                    let mut keys = map.take().unwrap_or_else(|| new_map(base));
+                    formats.keys(&batch, |record| {
+                        let offset = Offset(base.0 + u64::from(record.offset_delta));
+                        fits &= record
+                            .key
+                            .is_none_or(|key| offset >= offsets.end || keys.insert(key, offset));
+                    })?;
+                    if !fits {
+                        return Ok((keys, base));
+                    }
+                    map = Some(keys);
+                }
+            }
+            next = segment.end_offset;
+        }
+        Ok((map.unwrap_or_else(|| new_map(offsets.end)), offsets.end))
+    }
+
+    /// Replaces `first` and as many of its neighbours as fit by `segment`, and returns their end.
+    async fn rewrite(
+        &self,
+        filter: &mut Filter,
+        first: ClosedSegment,
+        segment: SegmentId,
+    ) -> Result<Offset, CompactionError> {
+        let mut output = Output::new(self.log, segment);
+        let (mut next, mut end) = (Some(first), first.end_offset);
+        while let Some(old) = next.filter(|it| it.base_offset < filter.end && output.add_input(*it))
+        {
+            let mut input = Input::open(self, old, old.base_offset).await?;
+            self.check_space(old.end_position.0).await?;
+            while let Some(batches) = input.read().await? {
+                for batch in batches {
+                    output.push(filter.apply(batch)?).await?;
+                }
+            }
+            end = old.end_offset;
+            next = self
+                .log
+                .state
+                .borrow()
+                .segments
+                .closed()
+                .iter()
+                .skip_while(|it| **it != old)
+                .nth(1)
+                .copied()
+                .filter(|it| it.base_offset == end);
+        }
+        output.finish().await?;
+        Ok(end)
+    }
+
+    /// The first segment with untrimmed records among `offsets`.
+    fn first_segment(
+        &self,
+        offsets: Range<Offset>,
+    ) -> Result<Option<ClosedSegment>, CompactionError> {
+        self.check_unchanged()?;
+        let start = offsets.start.max(self.log.offsets.start());
+        if start >= offsets.end {
+            return Ok(None);
+        }
+        let segments = &self.log.state.borrow().segments;
+        let found = segments.closed().iter().find(|it| it.end_offset > start.max(it.base_offset));
+        found.copied().map(Some).ok_or(CompactionError::Interrupted)
+    }
+
+    /// A pass must not take the space that keeps appends and checkpoints working.
+    async fn check_space(&self, input_bytes: u64) -> Result<(), RepairError> {
+        let store = &self.log.store;
+        let available_bytes = store.disk.space(&store.directory).await?.available_bytes;
+        let needed_bytes = input_bytes + store.shared.reserve_bytes();
+        if available_bytes < needed_bytes {
+            let path = store.directory.as_path().into();
+            return Err(ChangeError::DiskFull { path, available_bytes, needed_bytes }.into());
+        }
+        Ok(())
+    }
+
+    fn check_unchanged(&self) -> Result<(), CompactionError> {
+        let log = self.log;
+        match log.has_ended()
+            || log.store.is_closing()
+            || log.offsets.truncations() != self.truncations
+        {
+            true => Err(CompactionError::Interrupted),
+            false if !log.needs_keys() => Err(CompactionError::NotEnabled),
+            false => Ok(()),
+        }
+    }
+
+    async fn save(&self, change: impl FnOnce(&mut CompactionState)) -> Result<(), CompactionError> {
+        let _changing = self.log.changing.lock().await;
+        self.check_unchanged()?;
+        Ok(self.log.persist_compaction(change).await?)
+    }
+}
+
+/// Reads the untrimmed batches of one segment, a chunk at a time.
+struct Input<'a> {
+    cleaner: &'a Cleaner<'a>,
+    reader: VerifiedReader<'a>,
+    segment: ClosedSegment,
+    next: Offset,
+}
+
+impl<'a> Input<'a> {
+    async fn open(
+        cleaner: &'a Cleaner<'a>,
+        segment: ClosedSegment,
+        from: Offset,
+    ) -> Result<Self, RepairError> {
+        let next = from.max(segment.base_offset).max(cleaner.log.offsets.start());
+        Ok(Input {
+            cleaner,
+            reader: VerifiedReader::open(cleaner.log, segment).await?,
+            segment,
+            next,
+        })
+    }
+
+    async fn read(&mut self) -> Result<Option<Vec<StoredBatch>>, CompactionError> {
+        let (log, offsets) = (self.cleaner.log, self.next..self.segment.end_offset);
+        if offsets.is_empty() {
+            return Ok(None);
+        }
+        let read = self.reader.read(offsets.clone(), Sharing::Copy).await?;
+        self.cleaner.check_unchanged()?;
+        let quarantined = {
+            let segments = &log.state.borrow().segments;
+            if !segments.contains(&self.segment) {
+                return Err(CompactionError::Interrupted);
+            }
+            let mut ranges = segments.quarantined().iter().map(|it| &it.offsets);
+            ranges.find(|it| it.start < offsets.end && it.end > offsets.start).map(|it| it.start)
+        };
+        let (Verified::Batches { batches, .. }, None) = (read, quarantined) else {
+            log.report_damage(self.segment.segment);
+            return Err(CompactionError::Damaged { offset: quarantined.unwrap_or(self.next) });
+        };
+        self.next = batches.last().map_or(offsets.end, StoredBatch::next_offset);
+        log.store.runtime.busy_turn().await;
+        log.store.throttle_catch_up(batches.iter().map(|it| it.bytes().len()).sum()).await;
+        Ok(Some(batches))
+    }
+}

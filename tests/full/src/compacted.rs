@@ -1,0 +1,136 @@
+//! A compacted stream whose few keys are overwritten and deleted, with a pass in every round.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use anyhow::ensure;
+use palisade_sidecar::admin::{AdminAnswer, AdminChange, ConfigureRequest, CreateStreamRequest};
+use palisade_sidecar::client::{
+    BatchingOptions, BatchingProducer, ClientError, DataClient, ProducerClient, Record,
+};
+use palisade_sidecar::types::{CompactionConfig, OperationId, Policy};
+use palisade_testkit::{Check, Cluster};
+use palisade_workload::pace::Pace;
+use palisade_workload::target::ADMIN_DEADLINE;
+use tokio::time::{Instant, sleep};
+
+use crate::node;
+
+const STREAM: &str = "compacted";
+const KEYS: u8 = 12;
+/// A replica pauses for a minute after a failed pass.
+const CLEAN_WITHIN: Duration = Duration::from_secs(90);
+
+/// A record's offset and value. A tombstone has none.
+type Version = (u64, Option<u8>);
+
+pub(crate) struct Compacted<'a> {
+    cluster: &'a Cluster,
+    client: DataClient,
+    /// The last acknowledged record of each key.
+    latest: BTreeMap<u8, Version>,
+    /// The keys with a tombstone whose outcome is unknown. It may arrive at any time.
+    doubtful: BTreeSet<u8>,
+}
+
+impl Compacted<'_> {
+    pub(crate) fn new(cluster: &Cluster) -> Compacted<'_> {
+        let (latest, doubtful) = Default::default();
+        Compacted { cluster, client: node::new_client(cluster), latest, doubtful }
+    }
+
+    /// Works until it is dropped.
+    pub(crate) async fn run(&mut self, pace: &Pace) {
+        let stream = CreateStreamRequest {
+            name: STREAM.to_owned(),
+            replicas: 3,
+            policy: Policy::SelfElect,
+            ..Default::default()
+        };
+        let (mut request, mut config) =
+            (ConfigureRequest::new(AdminChange::CreateStream(stream)), CompactionConfig::default());
+        (config.lag_max_ms, config.tombstone_delay_ms) = (Some(1), Some(0));
+        (request.compaction, request.operation_id) = (Some(config), Some(OperationId::random()));
+        while !matches!(
+            self.cluster.admin().configure(&request, ADMIN_DEADLINE).await,
+            Ok(AdminAnswer::Admitted { .. })
+        ) {
+            pace.wait().await;
+        }
+        loop {
+            // Errors are expected during a fault. The last check finds what they have broken.
+            drop(self.write().await);
+            pace.wait().await;
+        }
+    }
+
+    async fn write(&mut self) -> Result<(), ClientError> {
+        let producer = ProducerClient::new(self.client.clone(), STREAM, 0);
+        let (mut producer, mut sent) =
+            (BatchingProducer::new(producer, BatchingOptions::default())?, Vec::new());
+        let doubtful = self.doubtful.clone();
+        for _ in 0..fastrand::u8(1..=3) {
+            // The higher keys are rare, so that some stay deleted.
+            let (key, value) = (
+                [fastrand::u8(..=fastrand::u8(..KEYS))],
+                fastrand::bool().then(|| fastrand::u8(..)),
+            );
+            let record = match value {
+                Some(_) => Record::new(value.as_slice()).with_key(&key),
+                None => Record::tombstone(&key),
+            };
+            self.doubtful.extend(value.is_none().then_some(key[0]));
+            sent.push((key[0], value, producer.send(&record).await?));
+        }
+        for (key, value, delivery) in sent {
+            self.latest.insert(key, (delivery.offset().await?, value));
+        }
+        self.doubtful = doubtful;
+        producer.close().await
+    }
+
+    /// Waits until each key has at most one record, and compares that with the acknowledged one.
+    pub(crate) async fn check(&self) {
+        let deadline = Instant::now() + CLEAN_WITHIN;
+        let found = loop {
+            match self.read_clean().await {
+                Ok(found) => break found,
+                Err(_) if Instant::now() < deadline => sleep(Duration::from_secs(1)).await,
+                Err(error) => {
+                    return self.cluster.fail(Check::Liveness, format!("{STREAM}: {error:#}"));
+                }
+            }
+        };
+        for (key, latest) in &self.latest {
+            let found = found.get(key);
+            let may_be_gone = latest.1.is_none() || self.doubtful.contains(key);
+            if !found.map_or(may_be_gone, |found| found == latest || found.0 > latest.0) {
+                self.cluster.fail(
+                    Check::Safety,
+                    format!(
+                        "{STREAM} has acknowledged {latest:?} for key {key}, but has {found:?}"
+                    ),
+                );
+            }
+        }
+    }
+
+    async fn read_clean(&self) -> anyhow::Result<BTreeMap<u8, Version>> {
+        let mut found = BTreeMap::new();
+        if self.latest.is_empty() {
+            return Ok(found);
+        }
+        // Tombstones have no delay, so only a single read is sure to see a consistent log.
+        let end = self.client.watermarks(STREAM, 0).await?.committed;
+        let read = self.client.read(STREAM, 0, 0, 1 << 20, Duration::ZERO).await?;
+        ensure!(read.next_offset >= end, "its segments were not merged");
+        for (offset, record) in read.batches.iter().flat_map(|batch| batch.full_records()) {
+            let key = record.key().and_then(|key| key.first()).copied().unwrap_or(KEYS);
+            ensure!(
+                found.insert(key, (offset, record.value().first().copied())).is_none(),
+                "key {key} has several records"
+            );
+        }
+        Ok(found)
+    }
+}
