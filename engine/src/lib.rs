@@ -95,6 +95,8 @@ pub mod partition;
 pub mod replica;
 #[doc(hidden)]
 pub mod shard;
+#[doc(hidden)]
+pub mod transfer;
 
 #[doc(inline)]
 pub use crate::handles::{

@@ -47,6 +47,8 @@ fn run(cli: Cli) -> anyhow::Result<Outcome> {
         Command::Consume(args) => run_detached(client::consume(&args, json)),
         Command::Group(command) => run_detached(client::group(&command, json)),
         Command::Queue(command) => run_detached(client::queue(&command, json)),
+        Command::Backup(command) => run_detached(client::backup(&command, json)),
+        Command::Restore(args) => run_detached(client::restore(&args, json)),
         Command::WriteManuals { share } => manuals::write(Cli::command(), &share),
     }
 }

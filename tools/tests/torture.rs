@@ -21,11 +21,14 @@ fn scratch() -> tempfile::TempDir {
 fn sound_cluster_passes_and_leaves_only_its_timeline() {
     let directory = scratch();
 
-    let (code, verdict) = torture(directory.path(), &["--runtime=8s", "--seed=3", "--html=t.html"]);
+    let (code, verdict) =
+        torture(directory.path(), &["--runtime=8s", "--seed=3", "--html=t.html", "--backup"]);
 
     assert_eq!((code, &verdict["passed"]), (Some(0), &true.into()), "{verdict}");
     assert_eq!(["lost", "duplicated", "reordered"].map(|key| verdict[key].as_u64()), [Some(0); 3]);
-    assert!(["acknowledged", "faults"].iter().all(|key| verdict[key].as_u64() > Some(0)));
+    assert!(
+        ["acknowledged", "faults", "backups"].iter().all(|key| verdict[key].as_u64() > Some(0))
+    );
     let page = std::fs::read_to_string(directory.path().join("t.html")).unwrap();
     assert!(page.contains("self-elect/1") && page.contains("<title>n"), "{page}");
     assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 1);
@@ -36,8 +39,10 @@ fn secured_cluster_passes_on_a_new_file_system() {
     let directory = scratch();
     std::fs::create_dir_all(directory.path().join("d/lost+found")).unwrap();
 
-    let (code, verdict) =
-        torture(directory.path(), &["--runtime=4s", "--seed=3", "--tls", "--data-dir=d"]);
+    let (code, verdict) = torture(
+        directory.path(),
+        &["--runtime=4s", "--seed=3", "--tls", "--data-dir=d", "--backup"],
+    );
 
     assert_eq!((code, &verdict["passed"]), (Some(0), &true.into()), "{verdict}");
     assert!(directory.path().join("d/n1/users").exists(), "only a node with TLS stores the users");

@@ -147,6 +147,15 @@ impl RecordBatch {
         })
     }
 
+    /// Returns a batch with the content of a verified one, even if compaction has changed that.
+    #[doc(hidden)]
+    pub fn copy_of(stored: &crate::StoredBatch) -> Result<RecordBatch, BatchError> {
+        let (encoding, payload) = (stored.encoding(), stored.payload());
+        let (records, crc) = (stored.records(), stored.header().payload_crc);
+        let checked = RecordBatch::decode_stored(encoding, payload.clone(), records, crc)?;
+        Ok(RecordBatch { payload, summary: PayloadSummary { crc, encoding, ..checked.summary } })
+    }
+
     /// Creates a batch that takes `records` offsets, and whose payload is stored and served
     /// untouched. Use it for the batches of another protocol, such as Kafka's.
     ///

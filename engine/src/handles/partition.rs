@@ -711,6 +711,10 @@ impl Partition {
         self.query(Query::Compaction).await
     }
 
+    pub(crate) fn watch_truncations(&self) -> crate::partition::TruncationWatch {
+        self.record.status.truncation_watches.watch()
+    }
+
     /// Drains the partition, marks it clean on disk, and returns the log end.
     ///
     /// This handle and its clones then reject all requests.

@@ -90,6 +90,24 @@ impl Entry {
         let is_current = epoch == Epoch::NONE || epoch == batch.epoch();
         Some(Entry { purpose, kind, is_current, body: payload.slice(HEADER_BYTES..) })
     }
+
+    /// Returns the body if the entry is an attachment other than a note.
+    pub(crate) fn attachment(self) -> Option<Bytes> {
+        Some(self.body)
+            .filter(|body| self.kind == Some(Kind::Attachment) && !body.starts_with(NOTE_MAGIC))
+    }
+}
+
+/// Returns a state entry that counts in any epoch if it counts now, and otherwise in none.
+pub(crate) fn for_another_log(batch: &StoredBatch) -> Option<Result<RecordBatch, BatchError>> {
+    let is_current = Entry::of(batch)?.is_current;
+    let mut payload = batch.payload().to_vec();
+    payload[HEADER_BYTES - size_of::<u64>()..HEADER_BYTES].fill(if is_current {
+        0
+    } else {
+        u8::MAX
+    });
+    Some(RecordBatch::opaque(payload.into(), batch.records()))
 }
 
 pub(super) fn encode(

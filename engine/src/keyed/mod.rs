@@ -27,7 +27,7 @@ pub(crate) mod entry;
 mod error;
 pub(crate) mod log;
 pub(crate) mod ownership;
-mod replay;
+pub(crate) mod replay;
 mod state;
 mod state_batch;
 pub(crate) mod table;

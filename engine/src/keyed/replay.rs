@@ -36,20 +36,18 @@ pub(super) async fn replay(
     loop {
         let log_start = partition.watermarks().log_start.min(end);
         let start = Offset(end.0.saturating_sub(offsets)).max(log_start);
-        let mut replay = Replay { purpose, state: None, unfinished: None, gap: None };
+        let mut replay = Replay::new(purpose);
         replay.read(partition, start..end).await?;
-        if replay.state.is_some() {
-            return Ok(replay.state);
-        }
-        if start == log_start {
-            return replay.gap.map_or(Ok(None), Err);
+        if replay.state.is_some() || start == log_start {
+            return replay.finish();
         }
         offsets = offsets.saturating_mul(2);
     }
 }
 
 /// One pass over a suffix of the log.
-struct Replay {
+#[derive(Debug)]
+pub(crate) struct Replay {
     purpose: Purpose,
     state: Option<Replayed>,
     /// A snapshot whose last part has not been read yet.
@@ -59,6 +57,14 @@ struct Replay {
 }
 
 impl Replay {
+    pub(crate) fn new(purpose: Purpose) -> Replay {
+        Replay { purpose, state: None, unfinished: None, gap: None }
+    }
+
+    pub(crate) fn finish(self) -> Result<Option<Replayed>, StateError> {
+        self.gap.filter(|_| self.state.is_none()).map_or(Ok(self.state), Err)
+    }
+
     async fn read(
         &mut self,
         partition: &Partition,
@@ -85,7 +91,11 @@ impl Replay {
         Ok(())
     }
 
-    fn apply(&mut self, batch: &StoredBatch, log_start: Offset) -> Result<(), StateError> {
+    pub(crate) fn apply(
+        &mut self,
+        batch: &StoredBatch,
+        log_start: Offset,
+    ) -> Result<(), StateError> {
         let offset = batch.base_offset();
         if let Some(state) = &mut self.state {
             state.replay_bytes += batch.bytes().len();

@@ -33,6 +33,8 @@ pub struct CompactionStatus {
     pub cleaned: Offset,
     /// Below this offset, tombstones may be gone.
     pub purged: Offset,
+    /// No record from this offset on was removed, or has caused a removal.
+    pub horizon: Offset,
     /// On the owner, the replicas that are not known to have cleaned as far. Tombstones wait for
     /// them.
     pub waits_for: Vec<NodeId>,
@@ -56,6 +58,7 @@ impl Compactor {
             settings,
             cleaned: marks.cleaned,
             purged: marks.purged,
+            horizon: marks.horizon,
             waits_for: replicas
                 .filter(|it| it.cleaned() < marks.cleaned)
                 .map(|it| it.member.node)
@@ -165,7 +168,7 @@ impl Compactor {
             Err(error) => {
                 let failure = (error.clone(), log.context.clock.now().boottime);
                 if self.shared().failures.insert(log.id, failure).is_none() {
-                    tracing::warn!(partition = %log.id, %error, "cannot compact the log; retrying later");
+                    tracing::warn!(partition = %log.id, %error, "cannot compact the log for now");
                 }
             }
         }
@@ -248,7 +251,11 @@ impl Compactor {
                 stored.lifecycle.check_open().map_err(ChangeError::from)?;
                 stored.roll_locked().await?;
             }
+            let (clock, partition) = (&self.0.context.clock, self.0.id);
+            let began = clock.now();
             self.plan_pass(end).ok_or(CompactionError::Interrupted)?.run(stored).await?;
+            let elapsed_ms = clock.now().elapsed_for_waiter(began).as_millis();
+            tracing::info!(%partition, elapsed_ms, "a compaction pass has ended");
         }
         Ok(())
     }

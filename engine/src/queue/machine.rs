@@ -37,9 +37,9 @@ const UNREADABLE_PAUSE: Duration = Duration::from_secs(5);
 const CLOCK_STEP_MIN: Duration = Duration::from_secs(1);
 
 pub(super) const SETTINGS_KEY: &[u8] = b"s";
-const PROGRESS_KEY: &[u8] = b"p";
+pub(super) const PROGRESS_KEY: &[u8] = b"p";
 /// Followed by the run's first offset, big-endian.
-const RUN_PREFIX: &[u8] = b"r";
+pub(super) const RUN_PREFIX: &[u8] = b"r";
 
 /// What a consumer does with a record that it has received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -47,6 +47,7 @@ mod scanner;
 mod settings;
 mod survey;
 mod task;
+pub(crate) mod unfinished;
 mod waiters;
 
 pub use error::QueueError;

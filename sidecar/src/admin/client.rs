@@ -16,6 +16,7 @@ use palisade_sidecar_voter::what_if::Outlook;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
+use super::catalog::{CATALOG_PATH, Catalog};
 use super::changes::attempts::{Attempts, lacks_route};
 use super::changes::configure_request::{CONFIGURE_MANY_PATH, CONFIGURE_PATH, ConfigureRequest};
 use super::changes::queue_request::CreateQueueRequest;
@@ -207,6 +208,27 @@ impl AdminClient {
         deadline: Duration,
     ) -> Result<Option<StreamHealth>, AdminError> {
         found(self.get_json(&format!("/v1/streams/{}", escape(name)), deadline).await)
+    }
+
+    /// Asks all addresses for the streams and their settings, and returns the newest answer.
+    ///
+    /// # Errors
+    ///
+    /// As [`status`](AdminClient::status).
+    pub async fn catalog(&self, deadline: Duration) -> Result<Catalog, AdminError> {
+        let one = |url: &String| {
+            AdminClient::with_credentials(vec![url.clone()], self.credentials.clone())
+        };
+        let ask = |client: AdminClient| async move {
+            client.get_json::<Catalog>(CATALOG_PATH, deadline).await
+        };
+        let answers =
+            futures_util::future::join_all(self.urls.iter().map(one).map(ask).collect::<Vec<_>>())
+                .await;
+        let newest = answers
+            .into_iter()
+            .max_by_key(|it| it.as_ref().ok().map(|it| (it.index, it.has_majority)));
+        newest.unwrap_or(Err(AdminError::NoAddress))
     }
 
     /// Returns the names of the nodes on each named host.

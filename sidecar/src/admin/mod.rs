@@ -4,6 +4,7 @@
 //! the bodies of its requests and responses. Every call returns within the caller's deadline.
 
 mod audit;
+mod catalog;
 mod changes;
 mod client;
 mod connection;
@@ -20,6 +21,7 @@ mod users;
 mod voter_routes;
 mod voter_source;
 
+pub use catalog::{Catalog, CatalogEntry};
 pub use changes::configure_request::ConfigureRequest;
 pub use changes::queue_request::CreateQueueRequest;
 pub use changes::request::{AdminChange, ChangeRequest};

@@ -172,6 +172,11 @@ pub(super) async fn list_elections(State(source): State<Source>) -> Response {
     })
 }
 
+pub(super) async fn catalog(State(source): State<Source>) -> Response {
+    let Some(view) = source.view() else { return no_metadata() };
+    Json(super::Catalog::of(&view, source.status().majority.held)).into_response()
+}
+
 pub(super) async fn stream(State(source): State<Source>, Path(name): Path<String>) -> Response {
     let Some(view) = source.view() else { return no_metadata() };
     match view.stream_by_name(&name) {

@@ -114,6 +114,7 @@ fn router(source: Source, bound: SocketAddr) -> Router {
         .route("/v1/drill", post(voter_routes::drill))
         .route("/v1/snapshot", get(voter_routes::snapshot))
         .route("/v1/nodes", get(queries::list_nodes))
+        .route(super::catalog::CATALOG_PATH, get(queries::catalog))
         .route("/v1/hosts", get(queries::list_hosts))
         .route(queries::SURVIVES_PATH, get(queries::list_tolerances))
         .route("/v1/partitions", get(queries::list_partitions))

@@ -219,7 +219,9 @@ impl Connection {
                     Outgoing::Data(Request::Watermarks(partition))
                 }
                 RequestV14::Read { request, .. } => Outgoing::Data(Request::Read(request)),
-                request @ RequestV14::ReadShared(_) => Outgoing::V14(request),
+                request @ (RequestV14::ReadShared(_) | RequestV14::Transfer { .. }) => {
+                    Outgoing::V14(request)
+                }
                 RequestV14::WithOrigin { request, .. } => Outgoing::Consumer(request),
             },
             request => request,
@@ -460,6 +462,7 @@ fn split_answer(frame: Bytes) -> Result<(u64, Reply, Payload), WireError> {
         let (number, response, bytes) = split_as(VERSION_14, frame)?;
         let reply = match response {
             ResponseV14::Bounds(bounds) => Reply::Bounds(bounds),
+            ResponseV14::Exported(marks) => Reply::Exported(marks),
             ResponseV14::Shared(parts) => Reply::Shared(parts),
         };
         return Ok((number, reply, Payload { bytes, formats: Vec::new() }));

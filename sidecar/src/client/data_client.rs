@@ -604,11 +604,23 @@ impl DataClient {
         make: impl Fn(PartitionKey) -> Outgoing<'r>,
         wait: Duration,
     ) -> Result<Answer, ClientError> {
+        self.ask_with(stream, partition, make, Bytes::new(), wait).await
+    }
+
+    /// Like [`ask`](Self::ask), for a request with a payload.
+    pub(super) async fn ask_with<'r>(
+        &self,
+        stream: &str,
+        partition: u32,
+        make: impl Fn(PartitionKey) -> Outgoing<'r>,
+        payload: Bytes,
+        wait: Duration,
+    ) -> Result<Answer, ClientError> {
         let mut call = self.call(stream, partition, Repeat::Idempotent, wait, Instant::now());
         let mut damage = None;
         loop {
             let again = async {
-                let submitted = call.send(&make, (Bytes::new(), 0)).await?;
+                let submitted = call.send(&make, (payload.clone(), 0)).await?;
                 let last = match call.answer(submitted).await {
                     Ok((Reply::Data(Response::Failed(error)), _)) => ClientError::Data(error),
                     Ok(answer) => return Ok(Some(answer)),

@@ -31,6 +31,7 @@ mod redrive;
 mod retry;
 mod shared_attempt;
 mod stale_replicas;
+mod transfer_client;
 
 pub use batching::{BatchingOptions, BatchingProducer, Delivery};
 pub use config::DataClientConfig;
@@ -60,6 +61,7 @@ pub use producer_client::ProducerClient;
 pub use queue_client::{QueueClient, QueueStatus};
 pub use queue_record::QueueRecord;
 pub use read_group::ReadGroup;
+pub use transfer_client::TransferClient;
 
 #[cfg(test)]
 #[path = "client_tests.rs"]

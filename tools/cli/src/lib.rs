@@ -5,6 +5,7 @@
 
 #![expect(clippy::missing_errors_doc, reason = "every error here is a message for the user")]
 
+mod backup;
 pub mod bench;
 mod cert;
 mod client;
@@ -32,6 +33,7 @@ use palisade_process::paths::expand_path_arguments;
 use palisade_process::quantities::parse_duration;
 use palisade_sidecar::admin::AdminClient;
 
+pub use backup::{ArchiveArgs, BackupCommand, BackupCreateArgs, RestoreArgs};
 pub use cert::{CertCommand, CertIssueArgs};
 pub use client::{ClientArgs, ConsumeArgs, Partitioner, ProduceArgs, ProducerName};
 pub use config::{ConfigCommand, ConfigGetArgs, ConfigSetArgs};
@@ -115,6 +117,11 @@ pub enum Command {
     /// Receive and acknowledge the records of a queue, or run a command for each.
     #[command(subcommand)]
     Queue(QueueCommand),
+    /// Create, list, verify and prune the backups of a running cluster.
+    #[command(subcommand)]
+    Backup(BackupCommand),
+    /// Create the streams of a backup, with the same offsets. It never overwrites a stream.
+    Restore(RestoreArgs),
     /// Write the man pages and shell completions into a directory with the layout of /usr/share.
     #[command(hide = true)]
     WriteManuals { share: PathBuf },

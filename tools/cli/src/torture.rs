@@ -30,6 +30,9 @@ pub struct TortureArgs {
     /// Use TLS on every connection, and have the clients log in as a user.
     #[arg(long)]
     pub tls: bool,
+    /// Take backups during the faults, and check what the last one restores.
+    #[arg(long)]
+    pub backup: bool,
     /// The I/O backend of the nodes.
     #[arg(long, value_enum, default_value = "auto")]
     pub io: Io,

@@ -26,6 +26,7 @@ def apache_kafka(directory: Path, launcher: list[str] = java.BRIEF_JAVA) -> Iter
         listeners=PLAINTEXT://{address},CONTROLLER://{controller}
         log.dirs={directory}/kafka
         log.retention.ms=-1
+        log.cleaner.backoff.ms=1000
         auto.create.topics.enable=false
         offsets.topic.replication.factor=1
         offsets.topic.num.partitions=1

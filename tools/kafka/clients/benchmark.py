@@ -4,8 +4,12 @@ Each figure is the median of five rounds, with its range. `throughput` compares 
 binaries in `PALISADE_EARLIER_BIN`.
 """
 
+import json
 import os
+import random
+import re
 import statistics
+import subprocess
 import sys
 import tempfile
 import time
@@ -16,14 +20,14 @@ from pathlib import Path
 from signal import SIGKILL
 
 from confluent_kafka import Producer, TopicPartition
-from confluent_kafka.admin import OffsetSpec
+from confluent_kafka.admin import ConfigResource, OffsetSpec
 from confluent_kafka.cimpl import NewTopic
 
 from apache_kafka import apache_kafka
-from cluster import BINARIES, Cluster
+from cluster import BINARIES, ENVIRONMENT, Cluster
 from drivers import confluent, java
 from member import Member, wait_until_shared
-from waiting import DEADLINE_S
+from waiting import DEADLINE_S, wait_until
 
 ROUNDS = range(5)
 RECORDS, RECORD_BYTES = 50_000, 10_000
@@ -172,7 +176,77 @@ def failover() -> None:
             report("s until Java resumes, without the majority", [pause_s() for _ in ROUNDS])
 
 
+def cleaning() -> None:
+    def pass_time(address: str, log: Path, pattern: str, topic: str) -> float:
+        """Returns the time of one pass from the broker's log."""
+
+        def passes() -> list[str]:
+            return re.findall(pattern, log.read_text())
+
+        confluent.create_topic(address, topic)
+        producer, admin = Producer({"bootstrap.servers": address}), confluent.open_admin(address)
+        for _ in range(11):
+            for key in random.sample(range(RECORDS), RECORDS):
+                producer.produce(topic, bytes(1024), str(key))
+            assert producer.flush(DEADLINE_S) == 0
+        os.sync()
+        # Kafka closes its segment only for a later record.
+        for config in (
+            {"segment.ms": "1"},
+            {"cleanup.policy": "compact", "max.compaction.lag.ms": "1"},
+        ):
+            time.sleep(1)
+            producer.produce(topic, b"", "last")
+            assert producer.flush(DEADLINE_S) == 0
+            before = len(passes())
+            confluent.result(admin.alter_configs([ConfigResource("topic", topic, config)]))
+        wait_until("a pass has ended", lambda: len(passes()) > before, 120)
+        confluent.result(admin.delete_topics([topic]))
+        return float(passes()[before])
+
+    ENVIRONMENT["PALISADE_LOG"], pairs = "info", []
+    launcher = [*java.JAVA, "-Dorg.slf4j.simpleLogger.defaultLogLevel=info"]
+    with scratch() as path, closing(Cluster(path)) as own, apache_kafka(path, launcher) as kafka:
+        own.start_single_broker()
+        for topic in (f"t{number}" for number in (-1, *ROUNDS)):
+            own_ms = pass_time(own.bootstrap, path / "n1.log", r"pass has ended.*ms=(\d+)", topic)
+            kafka_s = pass_time(
+                kafka, path / "kafka.log", r"\d{3}\.\d MB of log processed in (\S+)", topic
+            )
+            megabytes = 11 * RECORDS * 1024 / 1e6
+            pairs.append((megabytes / own_ms * 1000, megabytes / kafka_s))
+    compare("cleaning, MB/s", pairs[1:])
+
+
+def backup() -> None:
+    def one_round() -> list[tuple[float, float]]:
+        def speed(script: str) -> float:
+            run = partial(subprocess.check_output, script, shell=True, cwd=path, env=environment)
+            return RECORDS * RECORD_BYTES / 1e6 / seconds(run)
+
+        with scratch() as path, closing(Cluster(path)) as cluster:
+            cluster.start_single_broker()
+            environment = cluster.environment | {"PATH": f"{BINARIES.resolve()}:{os.defpath}"}
+            line = "x" * RECORD_BYTES + "\n"
+            (path / "input").write_text(line * RECORDS)
+            cluster.palisade("stream", "create", "s")
+            os.sync()
+            produce, create = speed("palisade produce s <input"), speed("palisade backup create b")
+            # Like a backup, the copy reads from the disk and syncs.
+            copy = speed("dd if=input of=copy bs=16M iflag=direct conv=fsync status=none")
+            restore = speed("palisade restore b --as restored")
+            cluster.palisade("produce", "s", stdin=line * 1000)
+            second = json.loads(cluster.palisade("backup", "create", str(path / "b"), "--json"))
+        return [(create, copy), (restore, produce), (second["written_bytes"], RECORD_BYTES * 1000)]
+
+    rounds = [one_round() for _ in ROUNDS]
+    for at, label in enumerate(["backup, MB/s", "restore, MB/s", "a second backup, bytes"]):
+        compare(label, [each[at] for each in rounds])
+
+
 if __name__ == "__main__":
-    workloads = {work.__name__: work for work in (throughput, topics, join, failover)}
+    workloads = {
+        work.__name__: work for work in (throughput, topics, join, failover, cleaning, backup)
+    }
     for workload in sys.argv[2:] or ["topics", "join", "failover"]:
         workloads[workload]()

@@ -13,8 +13,10 @@ from pathlib import Path
 from waiting import DEADLINE_S, wait_until
 
 BINARIES = Path(os.environ.get("PALISADE_BIN", Path(__file__).parent / "../../../target/release"))
-# Every `PALISADE_*` variable is a setting, and must not reach the processes from outside.
-ENVIRONMENT = {name: text for name, text in os.environ.items() if not name.startswith("PALISADE_")}
+# These variables are settings, and must not reach the processes from outside.
+ENVIRONMENT = {
+    name: text for name, text in os.environ.items() if not name.startswith(("PALISADE_", "AWS_"))
+}
 
 # The ports are below the ephemeral range, so that no connection takes the port of a stopped
 # process. Each pytest worker has ports of its own.
@@ -77,6 +79,11 @@ class Cluster:
     def bootstrap(self) -> str:
         return ",".join(self.brokers)
 
+    @property
+    def environment(self) -> dict[str, str]:
+        admin = ",".join(f"http://{address}" for address in self._admin_addresses)
+        return ENVIRONMENT | {"PALISADE_ADMIN": admin}
+
     def start_single_broker(self, flags: str = "") -> None:
         admin = free_address()
         self._admin_addresses.append(admin)
@@ -106,10 +113,9 @@ class Cluster:
 
     def palisade(self, *arguments: str, stdin: str = "", check: bool = True) -> str:
         """Runs the `palisade` command against this cluster, and returns its standard output."""
-        admin = ",".join(f"http://{address}" for address in self._admin_addresses)
         return subprocess.run(
             [BINARIES / "palisade", *arguments],
-            env=ENVIRONMENT | {"PALISADE_ADMIN": admin},
+            env=self.environment,
             input=stdin,
             stdout=subprocess.PIPE,
             text=True,

@@ -31,7 +31,12 @@ def call(address: str, method: str, path: str, body: object = None) -> Any:
     """Returns `None` while the worker cannot answer."""
     with closing(HTTPConnection(address, timeout=DEADLINE_S)) as connection:
         try:
-            connection.request(method, path, json.dumps(body) if body else None, {"Content-Type": "application/json"})
+            connection.request(
+                method,
+                path,
+                json.dumps(body) if body else None,
+                {"Content-Type": "application/json"},
+            )
             response = connection.getresponse()
         except (ConnectionError, TimeoutError):
             return None
@@ -45,7 +50,9 @@ def worker(cluster: Cluster, file: Path) -> Iterator[str]:
     for kind in "config", "offset", "status":
         lines += [f"{kind}.storage.topic={kind}", f"{kind}.storage.max.compaction.lag.ms=1"]
     file.write_text("\n".join(lines))
-    child = subprocess.Popen([*java.BRIEF_JAVA, "org.apache.kafka.connect.cli.ConnectDistributed", file])
+    child = subprocess.Popen(
+        [*java.BRIEF_JAVA, "org.apache.kafka.connect.cli.ConnectDistributed", file]
+    )
     try:
         wait_until("the worker runs", lambda: call(address, "GET", "/health"), 120)
         yield address
@@ -56,9 +63,11 @@ def worker(cluster: Cluster, file: Path) -> Iterator[str]:
 
 
 @pytest.mark.timeout(500)
-def test_connector_and_offset_survive_a_pass_and_a_restart(cluster: Cluster, tmp_path: Path) -> None:
+def test_connector_and_offset_survive_a_pass_and_a_restart(
+    cluster: Cluster, tmp_path: Path
+) -> None:
     def configure(batch_size: int) -> None:
-        config = {"connector.class": "FileStreamSource", "file": str(source), "topic": "lines"}
+        config = {"connector.class": "LineSource", "file": str(source), "topic": "lines"}
         config["batch.size"] = str(batch_size)
         wait_until("it is stored", lambda: call(address, "PUT", "/connectors/file/config", config))
 
@@ -66,7 +75,11 @@ def test_connector_and_offset_survive_a_pass_and_a_restart(cluster: Cluster, tmp
         with source.open("a") as file:
             print(line, file=file)
         position = f"'position': {source.stat().st_size}"
-        wait_until("it is copied", lambda: position in str(call(address, "GET", "/connectors/file/offsets")), 90)
+        wait_until(
+            "it is copied",
+            lambda: position in str(call(address, "GET", "/connectors/file/offsets")),
+            90,
+        )
 
     def is_clean(topic: str) -> bool:
         records = confluent.read_log(cluster.bootstrap, topic)
@@ -89,4 +102,8 @@ def test_connector_and_offset_survive_a_pass_and_a_restart(cluster: Cluster, tmp
         copy("three")
         assert call(address, "GET", "/connectors/file/config")["batch.size"] == "2"
 
-    assert [r.value for r in confluent.read_log(cluster.bootstrap, "lines")] == ["one", "two", "three"]
+    assert [r.value for r in confluent.read_log(cluster.bootstrap, "lines")] == [
+        "one",
+        "two",
+        "three",
+    ]

@@ -22,13 +22,15 @@ SETTINGS = {
 
 
 @pytest.mark.timeout(400)
-def test_counts_survive_a_lost_directory_owner_and_majority(cluster: Cluster, tmp_path: Path) -> None:
+def test_counts_survive_a_lost_directory_owner_and_majority(
+    cluster: Cluster, tmp_path: Path
+) -> None:
     def count(directory: str) -> dict:
         confluent.produce(bootstrap, "words", [Record(0, 0, None, "to be or not to be")] * 50)
         settings = SETTINGS | {"state.dir": tmp_path / directory}
         with Member(java.count_words, bootstrap, "words", settings) as counter:
             wait_until("all are counted", lambda: len(counter.records) >= 300, 90)
-        wait_until("it is clean", lambda: len(confluent.read_log(bootstrap, CHANGELOG)) == 4, 60)
+        wait_until("it is clean", lambda: len(cluster.stored_offsets(CHANGELOG)) == 4, 60)
         return {record.key: record.value for record in counter.records}
 
     bootstrap = cluster.bootstrap

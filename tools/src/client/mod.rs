@@ -1,5 +1,6 @@
 //! The commands that append to and read from a running cluster, through `palisade_sidecar::client`.
 
+mod backup;
 mod batcher;
 mod consume;
 mod framing;
@@ -18,6 +19,7 @@ use palisade_sidecar::client::{ClientError, DataClient, DataClientConfig, DataEr
 use palisade_sidecar::wire::hello::HelloRefusal;
 use tokio::time::{Instant, sleep};
 
+pub(crate) use backup::{backup, restore};
 pub(crate) use consume::run as consume;
 pub(crate) use group::run as group;
 pub(crate) use produce::run as produce;

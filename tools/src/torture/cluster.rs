@@ -98,6 +98,14 @@ impl Cluster {
         Ok(())
     }
 
+    /// A client with all rights.
+    pub(super) fn new_operator_client(&self) -> DataClient {
+        DataClient::with_credentials(
+            DataClientConfig::new(self.members.data_addresses()),
+            self.certificates.as_ref().map(|it| it.operator.clone()).unwrap_or_default(),
+        )
+    }
+
     pub(super) fn can_cut(&self) -> bool {
         self.network.is_some()
     }

@@ -2,11 +2,13 @@
 //! another, and then checks all that the clients have seen. It signals only the processes that it
 //! starts.
 
+mod backups;
 mod certificates;
 mod cluster;
 mod faults;
 mod verdict;
 
+use std::convert::Infallible;
 use std::fs::File;
 use std::io::{ErrorKind, Write, stdout};
 use std::path::Path;
@@ -22,6 +24,7 @@ use palisade_workload::timeline::Timeline;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
+use self::backups::Backups;
 use self::cluster::Cluster;
 use self::faults::{Fault, Injector};
 use self::verdict::Verdict;
@@ -69,6 +72,7 @@ async fn torture(
     if let Err(reason) = &cluster.volume {
         verdict.skipped.push(format!("hung and full disks: {reason}"));
     }
+    let mut backups = Backups::new(&cluster, scratch.path());
     let (started, mut faults) = (Instant::now(), Vec::new());
     let injecting = async {
         let mut injector = Injector::new(&mut cluster, verdict.seed);
@@ -88,22 +92,20 @@ async fn torture(
         }
         anyhow::Ok(())
     };
-    let sampling = async {
-        loop {
-            let samples = clients.logs().iter().flat_map(|log| log.samples());
-            timeline.sample(started.elapsed(), samples.collect());
-            sleep((args.runtime / SAMPLES_MAX).max(SAMPLE_INTERVAL_MIN)).await;
-        }
-    };
+
     let injected = tokio::select! {
         injected = injecting => injected,
-        () = sampling => unreachable!("sampling does not end"),
+        never = backups.take_repeatedly(&clients), if args.backup => match never {},
+        never = sample(&mut timeline, &clients, started, args.runtime) => match never {},
     };
     verdict.violations.extend(injected.err().map(|error| format!("{error:#}")));
     verdict.runtime_s = started.elapsed().as_secs();
     verdict.faults = faults.len();
     verdict.add(clients.finish_and_check(&cluster).await);
 
+    if args.backup {
+        verdict.add_backups(backups.finished, backups.check().await);
+    }
     verdict.conclude();
     if verdict.passed && args.data_dir.is_none() {
         drop(cluster);
@@ -118,6 +120,19 @@ async fn torture(
             .with_context(|| format!("writing {}", path.display()))?;
     }
     print(&verdict, json)
+}
+
+async fn sample(
+    timeline: &mut Timeline,
+    clients: &Clients,
+    started: Instant,
+    runtime: Duration,
+) -> Infallible {
+    loop {
+        let samples = clients.logs().iter().flat_map(|log| log.samples());
+        timeline.sample(started.elapsed(), samples.collect());
+        sleep((runtime / SAMPLES_MAX).max(SAMPLE_INTERVAL_MIN)).await;
+    }
 }
 
 fn print(verdict: &Verdict, json: bool) -> anyhow::Result<Outcome> {

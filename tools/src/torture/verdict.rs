@@ -25,6 +25,8 @@ pub(super) struct Verdict {
     /// The faults that could not be injected, with the reason.
     pub(super) skipped: Vec<String>,
     queue: QueueCoverage,
+    /// The backups that have finished.
+    backups: usize,
     /// The first violations. They include a cluster that does not recover.
     pub(super) violations: Vec<String>,
 }
@@ -47,6 +49,11 @@ impl Verdict {
         (self.acknowledged, self.lost) = (checked.acknowledged, checked.lost);
         (self.duplicated, self.reordered) = (checked.duplicated, checked.reordered);
         self.violations.extend(checked.violations);
+    }
+
+    pub(super) fn add_backups(&mut self, finished: usize, checked: anyhow::Result<()>) {
+        self.backups = finished;
+        self.violations.extend(checked.err().map(|error| format!("{error:#}")));
     }
 
     pub(super) fn conclude(&mut self) {

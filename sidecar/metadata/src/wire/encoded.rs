@@ -39,6 +39,7 @@ pub enum Reply {
     Consumer(ConsumerResponse),
     Bounds(Bounds),
     Shared(Vec<SharedPart>),
+    Exported([u64; 3]),
 }
 
 impl From<Response> for Reply {

@@ -37,6 +37,17 @@ pub enum RequestV14<C = ConsumerCall> {
         request: ConsumerRequest<C>,
     },
     ReadShared(SharedRead),
+    Transfer {
+        partition: PartitionKey,
+        transfer: Transfer,
+    },
+}
+
+/// A call of [`palisade_engine::transfer`]. Batches follow the head as they are stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Transfer {
+    Export { from: u64, bytes_max: u32 },
+    Import { start: u64 },
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -97,6 +108,8 @@ pub enum Guarantee {
 pub enum ResponseV14 {
     Bounds(Bounds),
     Shared(Vec<SharedPart>),
+    /// The marks `purged`, `cleaned` and `horizon`.
+    Exported([u64; 3]),
 }
 
 /// The engine's [`LogBounds`]. An older node reports no epochs.
@@ -166,6 +179,17 @@ mod tests {
         assert_eq!(requests.map(|request| encode_as(14, &request)), expected);
         assert_eq!(Bounds::of(&bounds.to_log()), bounds);
         assert_eq!(encode_as(14, &ResponseV14::Bounds(bounds)), [14, 0, 1, 3, 2, 4, 1, 5, 6, 7]);
+    }
+
+    #[test]
+    fn transfers_keep_their_bytes() {
+        let partition = PartitionKey { stream: 7, index: 3 };
+        let encode =
+            |transfer| encode_as(14, &RequestV14::<ConsumerCall>::Transfer { partition, transfer });
+
+        assert_eq!(encode(Transfer::Export { from: 5, bytes_max: 6 }), [14, 4, 7, 3, 0, 5, 6]);
+        assert_eq!(encode(Transfer::Import { start: 5 }), [14, 4, 7, 3, 1, 5]);
+        assert_eq!(encode_as(14, &ResponseV14::Exported([4, 5, 6])), [14, 2, 4, 5, 6]);
     }
 
     #[test]

@@ -13,3 +13,4 @@ pub(crate) mod responses;
 pub(crate) mod server;
 pub(crate) mod shard_port;
 mod shared_reads;
+mod transfers;

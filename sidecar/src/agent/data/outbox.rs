@@ -51,6 +51,9 @@ impl Outbox {
             Reply::Bounds(bounds) => {
                 push_head(&mut self.open, VERSION_14, ticket.number, &ResponseV14::Bounds(bounds))
             }
+            Reply::Exported(marks) => {
+                push_head(&mut self.open, VERSION_14, ticket.number, &ResponseV14::Exported(marks))
+            }
             Reply::Shared(parts) => {
                 push_head(&mut self.open, VERSION_14, ticket.number, &ResponseV14::Shared(parts))
             }

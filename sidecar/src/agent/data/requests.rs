@@ -19,20 +19,22 @@ use palisade_sidecar_metadata::wire::data::{
 };
 use palisade_sidecar_metadata::wire::discovery::FromClient;
 use palisade_sidecar_metadata::wire::encoded::{Reply, RequestV11, split_request};
-use palisade_sidecar_metadata::wire::reads::{Bounds, Guarantee, Origin, RequestV14, SharedRead};
+use palisade_sidecar_metadata::wire::reads::{
+    Bounds, Guarantee, Origin, RequestV14, SharedRead, Transfer,
+};
 use palisade_sidecar_metadata::wire::session::PartitionKey;
 use palisade_sidecar_metadata::wire::version::{VERSION_10, VERSION_11, VERSION_12, VERSION_14};
 use palisade_sidecar_metadata::wire::{WireError, decode_as};
 use tokio::sync::{Mutex, Notify, OwnedSemaphorePermit, Semaphore};
 
 use super::connections::Admitted;
-use super::consumer_calls;
 use super::convert::{batch_refused, options_of};
 use super::outbox::{Batches, Ticket};
 use super::responses::{Pending, REQUESTS_IN_FLIGHT_MAX, Responses};
 use super::server::ConnectionError;
 use super::shard_port::{READ_BYTES_MAX, ShardPort};
 use super::shared_reads::SharedReads;
+use super::{consumer_calls, transfers};
 
 /// The most reads in flight on one connection. Further reads are rejected as busy.
 pub const READS_IN_FLIGHT_MAX: usize = 64;
@@ -118,9 +120,10 @@ impl<'a, C: Connection> Requests<'a, C> {
                 continue;
             }
             if frame.first() == Some(&VERSION_14) {
-                let (number, request, _) = split_as(VERSION_14, frame)?;
-                self.discard(unread_bytes).await?;
-                self.start_v14(Ticket { number, is_v11: true }, request);
+                let (number, request, payload) = split_as(VERSION_14, frame)?;
+                let payload =
+                    if unread_bytes > 0 { self.read(unread_bytes).await? } else { payload };
+                self.start_v14(Ticket { number, is_v11: true }, request, payload);
                 continue;
             }
             let is_v11 = frame.first() == Some(&VERSION_11);
@@ -310,8 +313,11 @@ impl<'a, C: Connection> Requests<'a, C> {
         }
     }
 
-    fn start_v14(&self, ticket: Ticket, request: RequestV14) {
+    fn start_v14(&self, ticket: Ticket, request: RequestV14, payload: Bytes) {
         let started = match request {
+            RequestV14::Transfer { partition, transfer } => {
+                self.start_transfer(ticket, partition, transfer, payload)
+            }
             RequestV14::Bounds { partition, is_stale } => {
                 self.start_bounds(ticket, partition, is_stale, Reply::Bounds)
             }
@@ -324,6 +330,23 @@ impl<'a, C: Connection> Requests<'a, C> {
         if let Err(error) = started {
             self.responses.respond(ticket, Response::Failed(error));
         }
+    }
+
+    fn start_transfer(
+        &self,
+        ticket: Ticket,
+        key: PartitionKey,
+        transfer: Transfer,
+        payload: Bytes,
+    ) -> Result<(), DataError> {
+        self.check_access(ticket, key, |stream| match transfer {
+            Transfer::Export { .. } => Action::Consume(stream),
+            Transfer::Import { .. } => Action::Administer,
+        })?;
+        let work =
+            transfers::serve(self.port.clone(), (key, transfer, payload), self.read_budget.clone());
+        self.responses.await_later(Pending::Other(ticket, work));
+        Ok(())
     }
 
     fn start_bounds(

@@ -23,7 +23,9 @@ def produce(bootstrap: str, topic: str, records: list[Record], settings: Setting
     errors = []
     producer = Producer({"bootstrap.servers": bootstrap, **(settings or {})})
     for record in records:
-        producer.produce(topic, **record.encode(), on_delivery=lambda e, _: errors.append(e))
+        producer.produce(
+            topic, **record.encode(), on_delivery=lambda e, _: errors.append(e and e.name())
+        )
     producer.flush(DEADLINE_S)
     assert errors == [None] * len(records), errors
 

@@ -1,0 +1,102 @@
+//! Finds the unfinished jobs in a copy of a queue's log, in two passes over its batches. No I/O.
+
+#![expect(clippy::missing_errors_doc, reason = "internal to backups")]
+
+use std::collections::BTreeMap;
+
+use palisade_engine_format::id::Offset;
+use palisade_engine_format::{RecordBatch, RecordLayout, StoredBatch, WallTime};
+
+use super::headers::{DELAY_HEADER, delay_of};
+use super::machine::{PROGRESS_KEY, RUN_PREFIX};
+use super::progress::Progress;
+use super::run::{Phase, Run};
+use super::settings::microseconds;
+use crate::keyed::StateError;
+use crate::keyed::entry::{Entry, Purpose};
+use crate::keyed::replay::Replay;
+
+/// The first pass, which rebuilds the queue's state.
+#[derive(Debug)]
+pub struct QueueReplay {
+    replay: Replay,
+    log_start: Offset,
+}
+
+/// The second pass.
+#[derive(Debug, Default)]
+pub struct UnfinishedJobs {
+    cursor: u64,
+    runs: BTreeMap<u64, Run>,
+}
+
+impl QueueReplay {
+    /// Begins at the start of the log.
+    pub fn new(log_start: Offset) -> QueueReplay {
+        QueueReplay { replay: Replay::new(Purpose::Queue), log_start }
+    }
+
+    /// Takes the next batch.
+    pub fn apply(&mut self, batch: &StoredBatch) -> Result<(), StateError> {
+        self.replay.apply(batch, self.log_start)
+    }
+
+    /// Ends at the end of the log.
+    pub fn finish(self) -> Result<UnfinishedJobs, StateError> {
+        let Some(state) = self.replay.finish()? else { return Ok(UnfinishedJobs::default()) };
+        let decode = || {
+            let mut runs = BTreeMap::new();
+            for (key, value) in state.table.scan(RUN_PREFIX, None) {
+                let start = key.strip_prefix(RUN_PREFIX)?.try_into().ok()?;
+                runs.insert(u64::from_be_bytes(start), Run::decode(value)?);
+            }
+            let cursor = Progress::decode(state.table.get(PROGRESS_KEY)?)?.cursor;
+            Some(UnfinishedJobs { cursor, runs })
+        };
+        decode().ok_or(StateError::Undecodable { offset: state.snapshot_start })
+    }
+}
+
+impl UnfinishedJobs {
+    /// Returns the unfinished jobs of a batch, each with the delay that it has left at `now`.
+    pub fn jobs_in(&self, stored: &StoredBatch, now: WallTime) -> Result<RecordBatch, StateError> {
+        let offset = stored.base_offset();
+        let jobs = match Entry::of(stored).map(|entry| entry.attachment()) {
+            None => self.select(stored, None, now),
+            Some(None) => Some(RecordBatch::default()),
+            Some(Some(body)) => StoredBatch::decode(&body)
+                .ok()
+                .and_then(|copy| self.select(&copy, Some(offset.0), now)),
+        };
+        jobs.ok_or(StateError::Undecodable { offset })
+    }
+
+    fn select(&self, batch: &StoredBatch, copy: Option<u64>, now: WallTime) -> Option<RecordBatch> {
+        let mut jobs = RecordBatch::builder();
+        for (Offset(offset), record) in batch.full_records().ok()? {
+            let run = self.runs.range(..=offset).next_back().map(|(_, run)| run);
+            let due = match run.filter(|run| offset < run.end) {
+                Some(run) if run.copy != copy => continue,
+                Some(Run { phase: Phase::Delayed { due }, .. }) => due.0,
+                Some(_) => 0,
+                None if copy.is_some() || offset < self.cursor => continue,
+                None => delay_of(&record)
+                    .map_or(0, |delay| batch.append_time().0.saturating_add(microseconds(delay))),
+            };
+            // A delay only gets shorter, so the batch still fits.
+            let delay = delay_of(&record).map_or(0, microseconds);
+            let left_ms = (due.saturating_sub(now.0).min(delay) / 1000).to_string();
+            let headers: Vec<_> = record
+                .headers()
+                .map(|it| {
+                    if delay > 0 && it.0 == DELAY_HEADER { (it.0, left_ms.as_bytes()) } else { it }
+                })
+                .collect();
+            match batch.encoding().layout {
+                RecordLayout::Plain => jobs.push(record.value()).ok()?,
+                _ => jobs.push_record(&record.with_headers(&headers)).ok()?,
+            }
+        }
+        Some(jobs.finish())
+    }
+}

@@ -1,0 +1,156 @@
+//! Copies batches out of one log and into another, at the same offsets. This is the engine's part
+//! of a backup, and has no stable API.
+
+use bytes::{Buf, Bytes};
+use palisade_engine_format::compaction::Gap;
+
+use crate::error::{AppendError, BatchError, ChangeError, FormatError, ReadError};
+use crate::keyed::entry;
+use crate::partition::TruncationWatch;
+pub use crate::queue::unfinished::{QueueReplay, UnfinishedJobs};
+use crate::{
+    AppendOptions, Offset, Partition, RECORDS_PER_BATCH_MAX, Read, RecordBatch, StoredBatch,
+    WallTime,
+};
+
+/// The payload of the batches that take the offsets below the log start, until they are trimmed.
+const FILLER: &[u8] = b"PFILLER";
+
+/// Committed batches, and the compaction marks that held during the whole read.
+#[derive(Debug)]
+pub struct Exported {
+    pub batches: Vec<StoredBatch>,
+    pub purged: u64,
+    pub cleaned: u64,
+    pub horizon: u64,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum ImportError {
+    #[error("another writer has changed the log, which now ends at offset {end}")]
+    Diverged { end: Offset },
+    #[error(transparent)]
+    Format(#[from] FormatError),
+    #[error(transparent)]
+    Batch(#[from] BatchError),
+    #[error(transparent)]
+    Append(#[from] AppendError),
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error(transparent)]
+    Change(#[from] ChangeError),
+}
+
+/// Verifies batches that lie back to back.
+pub fn split(mut bytes: Bytes) -> Result<Vec<StoredBatch>, FormatError> {
+    let mut batches = Vec::new();
+    while !bytes.is_empty() {
+        let batch = StoredBatch::decode(&bytes)?;
+        bytes.advance(batch.bytes().len());
+        batches.push(batch);
+    }
+    Ok(batches)
+}
+
+/// Notices the truncations of a standalone engine, which a log's bounds do not show.
+#[derive(Debug)]
+pub struct Truncations(TruncationWatch);
+
+impl Truncations {
+    pub fn of(partition: &Partition) -> Truncations {
+        Truncations(partition.watch_truncations())
+    }
+
+    /// Returns the lowest end since the last call.
+    pub fn take(&self) -> Option<Offset> {
+        self.0.take()
+    }
+}
+
+pub async fn export(
+    partition: &Partition,
+    from: Offset,
+    bytes_max: usize,
+) -> Result<Exported, ReadError> {
+    let before = partition.compaction().await?;
+    let read = partition.read(Read { bytes_max, ..Read::from(from) }).await?;
+    let after = partition.compaction().await?;
+    // A pass may have joined a gap with the batches that the caller already has.
+    let clip = |batch| Gap::clip(batch, from..Offset(u64::MAX), WallTime::UNKNOWN);
+    Ok(Exported {
+        batches: read.batches.into_iter().map(clip).collect(),
+        purged: before.purged.max(after.purged).0,
+        cleaned: before.cleaned.min(after.cleaned).0,
+        horizon: before.horizon.max(after.horizon).0,
+    })
+}
+
+/// Commits those of the batches that the log lacks, and makes it start at `start`. The call is safe
+/// to repeat, but fails if the log ends among the batches with anything else.
+pub async fn import(
+    partition: &Partition,
+    start: Offset,
+    batches: Bytes,
+) -> Result<(), ImportError> {
+    let batches = split(batches)?;
+    let mut end = partition.sync().await?;
+    let first = batches.first().map_or(start, StoredBatch::base_offset);
+    if first <= start && end <= first {
+        fill(partition, end, first).await?;
+        end = first;
+    }
+    let mut appender = partition.appender();
+    for stored in batches {
+        let (base, next) = (stored.base_offset(), stored.next_offset());
+        let batch =
+            entry::for_another_log(&stored).unwrap_or_else(|| RecordBatch::copy_of(&stored))?;
+        if base == end {
+            let options = AppendOptions { client_time: stored.client_time(), ..at(base) };
+            appender.send(batch, options).await?;
+            end = next;
+        } else if next == end {
+            check_last(partition, end, batch.payload()).await?;
+        } else if next > end {
+            return Err(ImportError::Diverged { end });
+        }
+    }
+    appender.flush().await?;
+    if first <= start && start > Offset::ZERO {
+        partition.trim(start).await?;
+    }
+    Ok(())
+}
+
+/// Moves the end of a log without records up to `to`.
+async fn fill(partition: &Partition, mut end: Offset, to: Offset) -> Result<(), ImportError> {
+    check_last(partition, end, FILLER).await?;
+    if end == to {
+        return Ok(());
+    }
+    match partition.start_at(to).await {
+        Err(ChangeError::StandaloneOnly) => {}
+        started => return Ok(started?),
+    }
+    let mut appender = partition.appender();
+    while end < to {
+        let records = u32::try_from(to.0 - end.0).unwrap_or(u32::MAX).min(RECORDS_PER_BATCH_MAX);
+        appender.send(RecordBatch::opaque(FILLER.into(), records)?, at(end)).await?;
+        end.0 += u64::from(records);
+    }
+    Ok(appender.flush().await?)
+}
+
+async fn check_last(partition: &Partition, end: Offset, payload: &[u8]) -> Result<(), ImportError> {
+    if end <= partition.watermarks().log_start {
+        return Ok(());
+    }
+    let read = partition.read(Read { bytes_max: 1, ..Read::from(Offset(end.0 - 1)) }).await?;
+    match read.batches.first() {
+        Some(last) if last.payload() == payload => Ok(()),
+        _ => Err(ImportError::Diverged { end }),
+    }
+}
+
+fn at(offset: Offset) -> AppendOptions {
+    AppendOptions { expected_offset: Some(offset), ..AppendOptions::default() }
+}

@@ -1,0 +1,48 @@
+//! The error of all calls.
+
+use std::error::Error;
+use std::fmt::Display;
+
+/// Why a call has failed. No backup and no earlier stream was damaged by it.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum BackupError {
+    /// The call cannot be carried out as it was asked.
+    #[error("{0}")]
+    Refused(String),
+    /// An object is missing, damaged, or from another backup.
+    #[error("the object {name} {problem}")]
+    BadObject {
+        /// Its name within the archive.
+        name: String,
+        /// What is wrong with it.
+        problem: String,
+    },
+    /// The archive's storage, the cluster or the engine has failed. The call can be repeated.
+    #[error("{step}")]
+    Failed {
+        /// What could not be done.
+        step: String,
+        /// The cause.
+        source: Box<dyn Error + Send + Sync>,
+    },
+}
+
+impl BackupError {
+    pub(crate) fn bad_object(name: &str, problem: impl Display) -> BackupError {
+        BackupError::BadObject { name: name.to_owned(), problem: problem.to_string() }
+    }
+}
+
+pub(crate) trait Context<T> {
+    fn cannot(self, verb: &str, what: impl Display) -> crate::Result<T>;
+}
+
+impl<T, E: Into<Box<dyn Error + Send + Sync>>> Context<T> for Result<T, E> {
+    fn cannot(self, verb: &str, what: impl Display) -> crate::Result<T> {
+        self.map_err(|error| BackupError::Failed {
+            step: format!("cannot {verb} {what}"),
+            source: error.into(),
+        })
+    }
+}
