@@ -114,7 +114,9 @@ impl Attempt<'_> {
             if object.start < self.next && self.next != self.start {
                 break;
             }
+            // An object that is mostly trimmed would keep the deleted records in every backup.
             if object.last != 0
+                && self.next <= object.start.midpoint(object.end)
                 && (self.next + 1..=self.end).contains(&object.end)
                 && let Some(read) = self.log.export(object.end - 1, 1).await?
                 && (read.horizon, digest(&read.batches[..1])) == (0, object.last)

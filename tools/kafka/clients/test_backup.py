@@ -58,7 +58,7 @@ def test_groups_resume_after_a_restore_from_s3(
 ) -> None:
     config = {
         "retention.ms": "7200000",
-        "max.message.bytes": "900000",
+        "max.message.bytes": "2000000",
         "palisade.majority.policy": "self-elect",
     }
     confluent.create_topic(cluster.bootstrap, "t", config=config)

@@ -192,3 +192,15 @@ async fn settings_state_and_jobs_are_restored() {
     let queue = Queue::reopen(it.restore("jobs").await.unwrap()).await.unwrap();
     assert_eq!(queue.stats().await.unwrap().ready, 2);
 }
+
+#[tokio::test]
+async fn archive_of_version_1_is_restored() {
+    let archive = Archive::in_directory(concat!(env!("CARGO_MANIFEST_DIR"), "/src/tests/golden"));
+    let it = Fixture { archive, ..Fixture::new() };
+
+    let record =
+        it.restore("prices").await.unwrap().records(Offset(0)).next().await.unwrap().unwrap();
+    assert_eq!((record.offset(), &record.value()[..]), (Offset(2), &b"4"[..]));
+    let queue = Queue::reopen(it.restore("jobs").await.unwrap()).await.unwrap();
+    assert_eq!(queue.stats().await.unwrap().ready, 2);
+}
