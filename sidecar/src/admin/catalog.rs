@@ -3,12 +3,16 @@
 use std::collections::BTreeMap;
 
 use palisade_sidecar_metadata::state::{Labelled, QueueConfig, Stream, StreamRole, View};
+use palisade_sidecar_metadata::status::Finding;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::messages::StreamEntry;
 
 pub(super) const CATALOG_PATH: &str = "/v1/catalog";
+/// The label of a stream whose restore has not ended.
+#[doc(hidden)]
+pub const RESTORING_LABEL: &str = "palisade.restoring";
 
 /// The streams of a cluster, as one voter knows them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,4 +56,15 @@ impl Catalog {
         let streams = view.streams().map(entry).collect();
         Catalog { cluster: view.cluster, index: view.index, has_majority, streams }
     }
+}
+
+pub(super) fn check_restores(view: &View) -> Option<Finding> {
+    let mut unfinished = view.streams().filter(|it| {
+        view.labels(Labelled::Stream(it.uuid)).is_some_and(|it| it.contains_key(RESTORING_LABEL))
+    });
+    let (first, count) = (&unfinished.next()?.name, unfinished.count() + 1);
+    let what = format!("the restore of {first} has not ended; such streams: {count}");
+    let advice =
+        "keep clients away; if `palisade restore` has stopped, run it again or delete them";
+    Some(Finding::new("restore_unfinished", what, advice))
 }

@@ -21,7 +21,7 @@ mod users;
 mod voter_routes;
 mod voter_source;
 
-pub use catalog::{Catalog, CatalogEntry};
+pub use catalog::{Catalog, CatalogEntry, RESTORING_LABEL};
 pub use changes::configure_request::ConfigureRequest;
 pub use changes::queue_request::CreateQueueRequest;
 pub use changes::request::{AdminChange, ChangeRequest};

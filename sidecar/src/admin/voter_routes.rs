@@ -71,7 +71,11 @@ pub(super) async fn explain(
 pub(super) async fn examine(State(source): State<Source>) -> Response {
     match source.role() {
         Some(role) if role.view().cluster.is_none() => no_cluster(),
-        Some(role) => Json(role.examine()).into_response(),
+        Some(role) => {
+            let mut findings = role.examine();
+            findings.extend(super::catalog::check_restores(&role.view()));
+            Json(findings).into_response()
+        }
         None => no_voter(),
     }
 }

@@ -145,11 +145,11 @@ impl Archive {
         })
     }
 
-    /// Reads and checks every object of one backup, or of all. Returns the backups.
+    /// Reads and checks every object of one backup, or of all, newest first. Returns the backups.
     pub fn verify<'a>(&'a self, backup: Option<&'a str>) -> BoxFuture<'a, Result<Vec<Summary>>> {
         Box::pin(async move {
             let (mut all, mut seen) = (Vec::new(), BTreeSet::new());
-            for id in self.find(backup).await? {
+            for id in self.find(backup).await?.into_iter().rev() {
                 let manifest = self.manifest(&id).await?;
                 let mut objects = manifest.objects();
                 objects.retain(|it| seen.insert(it.to_string()));
@@ -159,7 +159,8 @@ impl Archive {
                         .map(|it| async move { self.load(it).await.map(drop) })
                         .collect(),
                 )
-                .await?;
+                .await
+                .map_err(|error| error.in_backup(&id))?;
                 all.push(Summary::of(manifest));
             }
             Ok(all)
@@ -228,6 +229,8 @@ impl Archive {
             }
             self.check_complete(&manifest).await?;
             let notes = site.0.restore(self, &manifest).await?;
+            // The notes of a backup are about the streams that it lacks.
+            manifest.notes.retain(|_| options.streams.is_empty());
             manifest.notes.extend(notes);
             Ok(Summary::of(manifest))
         })

@@ -29,6 +29,13 @@ pub enum BackupError {
 }
 
 impl BackupError {
+    pub(crate) fn in_backup(mut self, id: &str) -> BackupError {
+        if let BackupError::BadObject { problem, .. } = &mut self {
+            *problem = format!("of backup {id} {problem}");
+        }
+        self
+    }
+
     pub(crate) fn bad_object(name: &str, problem: impl Display) -> BackupError {
         BackupError::BadObject { name: name.to_owned(), problem: problem.to_string() }
     }

@@ -12,6 +12,9 @@ pub(crate) const FOLDER: &str = "manifests";
 const MAGIC: &str = "palisade-backup";
 const VERSION: &str = "1";
 
+/// A group's partition, its offset once it has committed one, and a broker's metadata.
+type Position = (u32, Option<u64>, Vec<u8>);
+
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Manifest {
     /// A sequence number, and the time at which the backup began.
@@ -31,8 +34,7 @@ pub(crate) struct SavedStream {
     pub(crate) replication: Option<Replication>,
     pub(crate) labels: BTreeMap<String, String>,
     pub(crate) queue: Option<QueueConfig>,
-    /// Each group's partitions, with the position and a broker's metadata.
-    pub(crate) groups: BTreeMap<String, Vec<(u32, u64, Vec<u8>)>>,
+    pub(crate) groups: BTreeMap<String, Vec<Position>>,
     pub(crate) partitions: Vec<SavedLog>,
 }
 
@@ -103,7 +105,12 @@ impl Manifest {
     }
 
     pub(crate) fn decode(id: &str, bytes: &[u8]) -> Result<Manifest> {
-        let bad = |problem: &str| BackupError::bad_object(&Manifest::name_of(id), problem);
+        let bad = |problem: &str| {
+            BackupError::bad_object(
+                &Manifest::name_of(id),
+                format!("{problem}; move it away to go on without that backup"),
+            )
+        };
         let text = str::from_utf8(bytes).ok().and_then(|text| text.split_once('\n'));
         let (head, body) = text.ok_or_else(|| bad("is damaged, or is no manifest"))?;
         match head.split(' ').collect::<Vec<_>>()[..] {

@@ -135,7 +135,20 @@ def test_restore_continues_after_a_damaged_object(
     last.write_bytes(intact[:-1] + b"?")
     with pytest.raises(subprocess.CalledProcessError, match="status 1"):
         run(broker, restore)
+    assert "restore_unfinished" in broker.palisade("doctor", "--json", check=False)
     last.write_bytes(intact)
     run(broker, restore)
 
     assert broker.palisade("consume", f"{name}-copy") == "a\nb\n"
+
+
+def test_group_keeps_the_lag_of_unread_partitions(
+    broker: Cluster, topic: str, tmp_path: Path
+) -> None:
+    confluent.produce(broker.bootstrap, topic, [Record(at, 0, "k", "v") for at in range(4)])
+    run(broker, f"consume {topic} --group {topic} --max 1")
+
+    run(broker, f"backup create {tmp_path} --stream {topic}")
+    run(broker, f"restore {tmp_path} --as {topic}-copy")
+
+    assert run(broker, f"group show {topic} --stream {topic}-copy")[0]["lag"] == 3

@@ -2,15 +2,14 @@
 
 mod new_stream;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use palisade_sidecar::admin::{AdminClient, Catalog, CatalogEntry, StreamEntry};
+use palisade_sidecar::admin::{AdminClient, Catalog, CatalogEntry, RESTORING_LABEL, StreamEntry};
 use palisade_sidecar::client::{ClientError, DataClient, GroupClient, TransferClient};
 use palisade_sidecar::types::{CompactionConfig, GROUPS_SUFFIX, KAFKA_GROUPS_STREAM};
 
-use self::new_stream::RESTORING;
 use crate::error::Context;
 use crate::log::Log;
 use crate::manifest::{LogSettings, Manifest, Replication, SavedLog, SavedStream};
@@ -42,13 +41,15 @@ impl Cluster {
         let groups = GroupClient::new(self.client.clone(), &saved.name);
         // A failed lookup must not pass for a stream without groups.
         self.client.watermarks(&format!("{}{GROUPS_SUFFIX}", saved.name), 0).await?;
-        let names: BTreeSet<_> =
-            groups.positions(None).await?.into_iter().map(|it| it.group).collect();
-        for name in names {
-            let offsets = groups.load(&name).await?.into_iter();
-            saved
-                .groups
-                .insert(name, offsets.map(|(index, it)| (index, it.offset, it.metadata)).collect());
+        for positions in groups.positions(None).await?.chunk_by(|one, next| one.group == next.group)
+        {
+            let name = &positions[0].group;
+            let mut offsets = groups.load(name).await?;
+            let positions = positions.iter().map(|it| match offsets.remove(&it.partition) {
+                Some(stored) => (it.partition, Some(stored.offset), stored.metadata),
+                None => (it.partition, None, Vec::new()),
+            });
+            saved.groups.insert(name.clone(), positions.collect());
         }
         Ok(())
     }
@@ -74,7 +75,7 @@ impl Streams for Cluster {
                 if !is_chosen || name == KAFKA_GROUPS_STREAM || entry.stores_groups {
                     continue;
                 }
-                if entry.labels.contains_key(RESTORING) {
+                if entry.labels.contains_key(RESTORING_LABEL) {
                     manifest.notes.push(format!("{name} was being restored, and is not included"));
                     continue;
                 }

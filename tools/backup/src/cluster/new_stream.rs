@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use palisade_sidecar::admin::{
-    AdminAnswer, AdminChange, AdminError, ConfigureRequest, CreateQueueRequest, CreateStreamRequest,
+    AdminAnswer, AdminChange, AdminError, ConfigureRequest, CreateQueueRequest,
+    CreateStreamRequest, RESTORING_LABEL,
 };
 use palisade_sidecar::client::{GroupClient, StoredOffset};
 use palisade_sidecar::types::{Duty, Policy, QueueConfig};
@@ -13,11 +14,8 @@ use crate::error::Context;
 use crate::manifest::{Manifest, Replication, SavedStream};
 use crate::restore::{restore_jobs, restore_log};
 use crate::site::stream_exists;
-use crate::{Archive, Result, run_all};
+use crate::{Archive, BackupError, Result, run_all};
 
-/// The label of a log until all logs are restored. Its value names the content, so that only the
-/// same restore continues there.
-pub(super) const RESTORING: &str = "palisade.restoring";
 /// The replicas that `self-elect` needs, and that a standalone engine's streams get.
 const REPLICAS: u8 = 3;
 /// This many fit into one change, even with the largest metadata.
@@ -37,7 +35,7 @@ pub(super) async fn restore_all(
         let mut new =
             NewStream::plan(cluster, saved, nodes.try_into().unwrap_or(u8::MAX), &mut notes);
         match existing.get(&saved.name) {
-            Some(it) if it.labels.get(RESTORING) == Some(&new.label()) => {
+            Some(it) if it.labels.get(RESTORING_LABEL) == Some(&new.label()) => {
                 new.id = Some(it.stream.uuid.as_u128())
             }
             Some(_) => return Err(stream_exists(&saved.name)),
@@ -104,6 +102,7 @@ impl<'a> NewStream<'a> {
         NewStream { cluster, saved, replication, id: None }
     }
 
+    /// Names the content, so that only the same restore continues in the stream.
     fn label(&self) -> String {
         let content = serde_json::to_vec(self.saved).expect("all keys are strings");
         format!("{:08x}", crc32fast::hash(&content))
@@ -129,8 +128,13 @@ impl<'a> NewStream<'a> {
         request.dry_run = dry_run;
         request.compaction =
             self.saved.partitions.iter().find_map(|it| it.settings.compaction).filter(|_| dry_run);
-        request.labels.insert(RESTORING.to_owned(), Some(self.label()));
-        self.admitted(self.cluster.admin.configure(&request, self.cluster.deadline).await)
+        request.labels.insert(RESTORING_LABEL.to_owned(), Some(self.label()));
+        match self.cluster.admin.configure(&request, self.cluster.deadline).await {
+            Ok(AdminAnswer::Refused { message, .. }) if dry_run => {
+                Err(BackupError::Refused(message))
+            }
+            answer => self.admitted(answer),
+        }
     }
 
     async fn restore_logs(&self, archive: &Archive) -> Result<()> {
@@ -146,14 +150,21 @@ impl<'a> NewStream<'a> {
         .await?;
         let client = GroupClient::new(self.cluster.client.clone(), name);
         for (group, positions) in groups {
-            let mut offsets = Vec::new();
+            let (mut offsets, mut unread) = (Vec::new(), Vec::new());
             for (index, offset, metadata) in positions {
                 // The stream may have grown, or lost records, while it was saved.
                 let Some(log) = partitions.get(*index as usize) else { continue };
+                let Some(offset) = offset else {
+                    unread.push(*index);
+                    continue;
+                };
                 offsets.push((
                     *index,
                     Some(StoredOffset::new(log.end().min(*offset), metadata.clone())),
                 ));
+            }
+            for part in unread.chunks(POSITIONS_PER_CALL) {
+                client.join(group, part).await.cannot("restore the groups of", name)?;
             }
             for part in offsets.chunks(POSITIONS_PER_CALL) {
                 client.store(group, part.to_vec()).await.cannot("restore the groups of", name)?;
@@ -197,7 +208,7 @@ impl<'a> NewStream<'a> {
         (request.compaction, request.min_replicas) =
             (settings.compaction, self.replication.min_replicas);
         request.labels.extend(labels.iter().map(|(key, value)| (key.clone(), Some(value.clone()))));
-        request.labels.insert(RESTORING.to_owned(), None);
+        request.labels.insert(RESTORING_LABEL.to_owned(), None);
         self.admitted(self.cluster.admin.configure(&request, self.cluster.deadline).await).map(drop)
     }
 
