@@ -208,7 +208,8 @@ impl Compactor {
         self.save(|state| {
             let now = log.context.retention_time();
             // A delay that began while the clock was held back would end too early.
-            if self.check_owner().is_ok() && !log.context.retention.is_ignoring_jump() {
+            let is_held_back = log.context.retention.is_ignoring_jump();
+            if self.check_owner().is_ok_and(|it| it.tombstone_delay.is_zero() || !is_held_back) {
                 let floor = self.reports().into_iter().fold(state.marks.cleaned, Offset::min);
                 state.age_tombstones(floor, now);
             }

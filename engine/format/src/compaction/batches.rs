@@ -139,7 +139,8 @@ mod tests {
                 expected.retain(|_| keep.next().unwrap());
             }
 
-            let borrowed = batch.full_records().unwrap().map(|(at, it)| (at.0, it.key().unwrap()[0]));
+            let records = batch.full_records().unwrap();
+            let borrowed = records.map(|(at, it)| (at.0, it.key().unwrap()[0]));
             let owned = OwnedRecords::new(batch.clone()).unwrap();
             prop_assert!(borrowed.eq(expected.clone()));
             prop_assert!(owned.map(|it| (it.offset().0, it.key().unwrap()[0])).eq(expected));
