@@ -204,11 +204,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn exactly_seven_bytes_are_encodings() {
+    fn exactly_eleven_bytes_are_encodings() {
         let known = (0..=u8::MAX).filter_map(|byte| Encoding::from_byte(byte).ok());
 
         let bytes: Vec<u8> = known.map(Encoding::to_byte).collect();
 
-        assert_eq!(bytes, [0x00, 0x01, 0x02, 0x10, 0x11, 0x20, 0x21]);
+        assert_eq!(bytes, [0x00, 0x01, 0x02, 0x03, 0x04, 0x10, 0x11, 0x13, 0x20, 0x21, 0x23]);
     }
 }
