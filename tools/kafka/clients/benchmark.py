@@ -236,7 +236,9 @@ def backup() -> None:
             copy = speed("dd if=input of=copy bs=16M iflag=direct conv=fsync status=none")
             restore = speed("palisade restore b --as restored")
             cluster.palisade("produce", "s", stdin=line * 1000)
-            second = json.loads(cluster.palisade("backup", "create", str(path / "b"), "--json"))
+            second = json.loads(
+                cluster.palisade("backup", "create", str(path / "b"), "--stream=s", "--json")
+            )
         return [(create, copy), (restore, produce), (second["written_bytes"], RECORD_BYTES * 1000)]
 
     rounds = [one_round() for _ in ROUNDS]
