@@ -9,10 +9,11 @@ use palisade_backup::{Archive, RestoreOptions, Site};
 use palisade_sidecar::client::DataClient;
 use palisade_workload::clients::{Clients, QUEUE};
 use palisade_workload::log_workload::read_all;
-use palisade_workload::target::{ADMIN_DEADLINE, RECOVERY_WAIT, until};
+use palisade_workload::target::{RECOVERY_WAIT, until};
 
 use super::cluster::Cluster;
 
+const ADMIN_DEADLINE: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_secs(1);
 
 pub(super) struct Backups {
@@ -41,26 +42,30 @@ impl Backups {
 
     pub(super) async fn take_repeatedly(&mut self, clients: &Clients) -> Infallible {
         loop {
-            let ends = clients.logs().iter().map(|log| {
-                (
-                    log.stream.clone(),
-                    log.histories().iter().map(|it| it.acknowledged_end()).collect(),
-                )
-            });
-            let ends = ends.collect();
-            match self.archive.create(&self.site, &[]).await {
-                Ok(summary) => {
-                    (self.last, self.finished) = (Some((summary.id, ends)), self.finished + 1)
-                }
-                // A fault may outlast its deadlines.
-                Err(error) => eprintln!("a backup has stopped: {:#}", anyhow::Error::new(error)),
+            // A fault may outlast its deadlines.
+            if let Err(error) = self.take(clients).await {
+                eprintln!("a backup has stopped: {error:#}");
             }
             tokio::time::sleep(PAUSE).await;
         }
     }
 
+    async fn take(&mut self, clients: &Clients) -> anyhow::Result<()> {
+        let ends = clients.logs().iter().map(|log| {
+            (log.stream.clone(), log.histories().iter().map(|it| it.acknowledged_end()).collect())
+        });
+        let ends = ends.collect();
+        self.last = Some((self.archive.create(&self.site, &[]).await?.id, ends));
+        self.finished += 1;
+        Ok(())
+    }
+
     /// The original logs are the reference, because the other checks cover them.
-    pub(super) async fn check(&self) -> anyhow::Result<()> {
+    pub(super) async fn check(&mut self, clients: &Clients) -> anyhow::Result<()> {
+        // A short run may have ended during the first backup.
+        if self.last.is_none() {
+            until(async || self.take(clients).await).await?;
+        }
         let (id, ends) = self.last.clone().context("no backup has finished")?;
         for (stream, ends) in ends.into_iter().chain([(QUEUE.to_owned(), Vec::new())]) {
             let (mut options, copy) = (RestoreOptions::default(), format!("restored-{stream}"));

@@ -101,11 +101,12 @@ async fn torture(
     verdict.violations.extend(injected.err().map(|error| format!("{error:#}")));
     verdict.runtime_s = started.elapsed().as_secs();
     verdict.faults = faults.len();
+    if args.backup {
+        let checked = backups.check(&clients).await;
+        verdict.add_backups(backups.finished, checked);
+    }
     verdict.add(clients.finish_and_check(&cluster).await);
 
-    if args.backup {
-        verdict.add_backups(backups.finished, backups.check().await);
-    }
     verdict.conclude();
     if verdict.passed && args.data_dir.is_none() {
         drop(cluster);
