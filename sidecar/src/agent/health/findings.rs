@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use palisade_engine::Engine;
+use palisade_engine::compaction::CompactionError;
+use palisade_engine::error::ChangeError;
 use palisade_engine::io::clock::Clock;
 use palisade_engine::partition::LeaseState;
 use palisade_engine_format::order::CollectTree as _;
@@ -42,6 +44,7 @@ impl Findings {
         health: &Health,
         stalled: Option<Duration>,
         of_space: [Option<Finding>; 2],
+        free_bytes: u64,
         now: Duration,
     ) -> Vec<Finding> {
         let mut found = Vec::from_iter(self.check_wall_clock(context, health, now));
@@ -53,7 +56,7 @@ impl Findings {
         if let Some(engine) = context.engine() {
             found.extend(check_journals(name, engine));
             found.extend(check_records(name, engine));
-            found.extend(check_compaction(name, engine));
+            found.extend(check_compaction(name, engine, free_bytes));
         }
         found.extend(check_kept_records(name, health.kept_files()));
         for finding in found.iter().filter(|finding| !self.logged.contains(&finding.code)) {
@@ -158,8 +161,15 @@ fn check_records(name: &str, engine: &Engine) -> Option<Finding> {
     Some(Finding::new("records_damaged", what, advice))
 }
 
-fn check_compaction(name: &str, engine: &Engine) -> Option<Finding> {
-    let errors = engine.compaction_errors();
+fn check_compaction(name: &str, engine: &Engine, free_bytes: u64) -> Option<Finding> {
+    let mut errors = engine.compaction_errors();
+    // An error stays until the next pass, even if the disk has room again.
+    errors.retain(|(_, error)| match error {
+        CompactionError::Change(ChangeError::DiskFull { needed_bytes, .. }) => {
+            *needed_bytes > free_bytes
+        }
+        _ => true,
+    });
     let (partition, error) =
         errors.iter().find_map(|(id, error)| Some((engine.partition(id)?, error)))?;
     let (first, count) = (partition.name(), errors.len());

@@ -126,7 +126,14 @@ fn measure(
         is_stall_partial: stalled.is_some() && monitor.health.disk().serves_a_shard(&shards, now),
         lagging: lags.lagging.clone(),
         findings: findings
-            .examine(&monitor.context, &monitor.health, stalled, of_space, now)
+            .examine(
+                &monitor.context,
+                &monitor.health,
+                stalled,
+                of_space,
+                monitor.load.latest().disk_free_bytes,
+                now,
+            )
             .into_iter()
             .chain(monitor.consumers.findings())
             .collect(),
