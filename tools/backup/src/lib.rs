@@ -6,12 +6,13 @@
 //! # use palisade_engine::*;
 //! use palisade_backup::{Archive, RestoreOptions, Site};
 //!
-//! # #[tokio::main(flavor = "current_thread")] # async fn main() -> Result<(), Box<dyn
-//! std::error::Error>> { # let directory = tempfile::tempdir_in(".")?; # let open = |name|
-//! Engine::builder(directory.path().join(name)).shards(1).io(IoChoice::Auto).open(); # let (engine,
-//! new_engine) = (open("old")?, open("new")?); let orders =
-//! engine.open_partition(&"orders/0".parse()?).await?; orders.append(RecordBatch::single(b"tea")?,
-//! AppendOptions::default()).await?;
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! # let directory = tempfile::tempdir_in(".")?;
+//! # let at = |name| Engine::builder(directory.path().join(name)).shards(1).io(IoChoice::Auto);
+//! # let (engine, new_engine) = (at("old").open()?, at("new").open()?);
+//! let orders = engine.open_partition(&"orders/0".parse()?).await?;
+//! orders.append(RecordBatch::single(b"tea")?, AppendOptions::default()).await?;
 //!
 //! let archive = Archive::in_directory(directory.path().join("backups"));
 //! archive.create(&Site::engine(engine.clone()), &[]).await?;
