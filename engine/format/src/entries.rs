@@ -14,7 +14,7 @@ pub struct Entries {
     pub before: LogPoint,
     /// Whole batches and markers, back to back.
     pub parts: Vec<Bytes>,
-    /// The marks of the sender's log, if compaction may have changed these entries.
+    /// The marks of the sender's log, unless these entries start beyond its horizon.
     pub marks: Option<Box<Marks>>,
 }
 

@@ -78,11 +78,57 @@ impl StorageRule {
     ];
 }
 
+/// A rule that keeps deleted keys from returning. Source: `docs/PROTOCOL.md#compaction`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum CompactionRule {
+    /// Only a committed record replaces another.
+    OnlyCommittedReplaces,
+    /// A tombstone stays until every replica has cleaned past it.
+    TombstonesWait,
+    /// A follower adopts the marks of the batches that it takes.
+    MarksAdopted,
+    /// A follower that may have missed a tombstone copies the whole log.
+    CatchUpChecked,
+    /// A repair that may miss a tombstone also copies the segments before the damage.
+    RepairChecked,
+    /// After an unclean election, a replica does not truncate below its horizon.
+    OwnHorizonChecked,
+    /// After an unclean election, a replica keeps no log that ends within the owner's horizon.
+    OwnersHorizonChecked,
+}
+
+impl CompactionRule {
+    /// All rules.
+    pub const ALL: &[CompactionRule] = &[
+        CompactionRule::OnlyCommittedReplaces,
+        CompactionRule::TombstonesWait,
+        CompactionRule::MarksAdopted,
+        CompactionRule::CatchUpChecked,
+        CompactionRule::RepairChecked,
+        CompactionRule::OwnHorizonChecked,
+        CompactionRule::OwnersHorizonChecked,
+    ];
+
+    /// Returns all rules except this one.
+    #[must_use]
+    pub fn disabled(self) -> Rules {
+        Rules { disabled_compaction_rule: Some(self), ..Rules::default() }
+    }
+
+    /// Returns whether `rules` enforces this rule.
+    #[must_use]
+    pub fn is_in(self, rules: Rules) -> bool {
+        rules.disabled_compaction_rule != Some(self)
+    }
+}
+
 /// The rules that an engine enforces. Only tests disable one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rules {
     disabled: Option<Rule>,
     disabled_storage_rule: Option<StorageRule>,
+    disabled_compaction_rule: Option<CompactionRule>,
     packs_few_partitions: bool,
 }
 

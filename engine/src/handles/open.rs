@@ -10,7 +10,7 @@ use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::Identity;
 use palisade_engine_format::id::{JournalId, PartitionId, StorageId, StreamId};
 use palisade_engine_format::order::{CollectTree as _, IndirectSort as _};
-use palisade_engine_format::rules::{Rule, StorageRule};
+use palisade_engine_format::rules::{CompactionRule, Rule, StorageRule};
 use palisade_engine_io::blocking::BlockingRuntime;
 use palisade_engine_io::clock::Clock;
 use palisade_engine_io::cores::pin_to_core;
@@ -255,6 +255,7 @@ fn report_rules(config: &EngineConfig) {
     Rule::ALL.iter().filter(|rule| !rules.keeps(**rule)).for_each(|rule| report(rule));
     let storage_rules = StorageRule::ALL.iter().filter(|rule| !rules.keeps_storage_rule(**rule));
     storage_rules.for_each(|rule| report(rule));
+    CompactionRule::ALL.iter().filter(|rule| !rule.is_in(rules)).for_each(|rule| report(rule));
 }
 
 fn bounded(mut config: EngineConfig) -> EngineConfig {

@@ -144,8 +144,8 @@ impl PartitionLog {
             && replica.has_window()
             && replica.in_flight_bytes() < CHUNK_BYTES as usize
             && replica.sent.end >= state.sequencer.watermarks().log_start
-// A scan may have read its batches before a compaction pass.
-&& replica.sent.end >= self.stored.compaction().marks.horizon
+            // A scan may have read its batches before a compaction pass.
+            && replica.sent.end >= self.stored.compaction().marks.horizon
             && state.sequencer.points().marker_after(replica.sent).is_none();
         is_ready
             .then_some((epoch, SendPosition { member, number: replica.number, to: replica.sent }))

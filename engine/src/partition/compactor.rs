@@ -10,6 +10,7 @@ use std::time::Duration;
 use palisade_engine_format::Compaction;
 use palisade_engine_format::compaction::CompactionState;
 use palisade_engine_format::id::{Epoch, NodeId, Offset};
+use palisade_engine_format::rules::CompactionRule;
 use palisade_engine_protocol::Body;
 use palisade_engine_store::{ChangeError, CompactionError, DirtySegments, Pass, ReadError};
 
@@ -76,10 +77,15 @@ impl Compactor {
             return Err(ChangeError::StandaloneOnly);
         }
         log.stored.persist_compaction(|it| it.settings = settings).await?;
-        self.shared().failures.remove(&log.id);
+        self.forget_failure();
         log.note_changed();
         self.announce();
         Ok(log.state.borrow().sequencer.watermarks().log_end)
+    }
+
+    /// Ends the pause after a failed pass, because its cause may be gone.
+    pub(crate) fn forget_failure(&self) {
+        self.shared().failures.remove(&self.0.id);
     }
 
     /// Rolls and cleans the owner's log, whatever share of it is dirty.
@@ -159,7 +165,7 @@ impl Compactor {
 
         let log = &self.0;
         match &result {
-            Ok(()) => drop(self.shared().failures.remove(&log.id)),
+            Ok(()) => self.forget_failure(),
             Err(
                 Interrupted
                 | NotEnabled
@@ -200,8 +206,7 @@ impl Compactor {
         }
         let (before, dirty) = (log.stored.compaction(), measure()?);
         if is_forced || dirty.is_pass_due {
-            let committed = log.state.borrow().sequencer.watermarks().committed;
-            self.clean_to(dirty.end.min(committed)).await?;
+            self.clean_to(dirty.end.min(self.committed())).await?;
         }
         // An earlier owner has cleaned further, or a repair has brought records back.
         self.clean_to(self.reports().into_iter().fold(before.floor, Offset::max)).await?;
@@ -210,7 +215,12 @@ impl Compactor {
             // A delay that began while the clock was held back would end too early.
             let is_held_back = log.context.retention.is_ignoring_jump();
             if self.check_owner().is_ok_and(|it| it.tombstone_delay.is_zero() || !is_held_back) {
-                let floor = self.reports().into_iter().fold(state.marks.cleaned, Offset::min);
+                let waits = log.stored.enforces(CompactionRule::TombstonesWait);
+                let floor = self
+                    .reports()
+                    .into_iter()
+                    .filter(|_| waits)
+                    .fold(state.marks.cleaned, Offset::min);
                 state.age_tombstones(floor, now);
             }
         })
@@ -261,9 +271,17 @@ impl Compactor {
         Ok(())
     }
 
+    fn committed(&self) -> Offset {
+        let watermarks = self.0.state.borrow().sequencer.watermarks();
+        match self.0.stored.enforces(CompactionRule::OnlyCommittedReplaces) {
+            true => watermarks.committed,
+            false => watermarks.durable,
+        }
+    }
+
     fn plan_pass(&self, end: Offset) -> Option<Pass> {
         let state = self.0.state.borrow();
-        let committed = state.sequencer.watermarks().committed;
+        let committed = self.committed();
         (end <= committed && state.fence.is_confirmed()).then(|| Pass {
             end,
             committed,

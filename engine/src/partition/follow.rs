@@ -51,11 +51,12 @@ enum Step {
 }
 
 impl PartitionLog {
-    /// Builds a message. Entries that compaction may have changed get this log's marks.
+    /// Builds a message. Entries that start at or below this log's horizon get its marks.
     pub(crate) fn message(&self, epoch: Epoch, mut body: Body) -> Message {
         if let Body::Append(Append { entries, .. }) | Body::Fetched(entries) = &mut body {
             let marks = self.stored.compaction().marks;
-            entries.marks = (entries.before.end < marks.horizon).then(|| Box::new(marks));
+            let is_within = marks.horizon.0 > 0 && entries.before.end <= marks.horizon;
+            entries.marks = is_within.then(|| Box::new(marks));
         }
         Message { partition: self.id, epoch, body }
     }

@@ -11,7 +11,7 @@ use futures_util::future::{Either, select};
 use palisade_engine_format::compaction::Marks;
 use palisade_engine_format::entries::Reset;
 use palisade_engine_format::id::{Epoch, Offset};
-use palisade_engine_format::rules::Rule;
+use palisade_engine_format::rules::{CompactionRule, Rule};
 use palisade_engine_format::{Descriptor, LogPoint};
 use palisade_engine_io::disk::DiskError;
 use palisade_engine_protocol::seal::seal_quorum;
@@ -52,7 +52,9 @@ impl LogState {
     /// trimmed or compacted, and an unclean election may have replaced the records after it.
     pub(crate) fn must_reset(&self, point: LogPoint, stored: &StoredLog) -> bool {
         let is_compacted = |marks: Marks| {
-            point.end < marks.horizon && marks.generation != self.fence.loss_generation()
+            point.end < marks.horizon
+                && marks.generation != self.fence.loss_generation()
+                && stored.enforces(CompactionRule::OwnHorizonChecked)
         };
         !self.fence.is_confirmed()
             && (point.end < self.sequencer.watermarks().log_start
@@ -60,13 +62,28 @@ impl LogState {
     }
 
     /// The marks that this log must have before it appends entries from a log with `sender`.
+    /// Returns `None` if it must be emptied first.
     pub(crate) fn marks_after_taking(&self, sender: Marks, stored: &StoredLog) -> Option<Marks> {
-        let sender = Marks { generation: self.fence.loss_generation(), ..sender };
+        let (own, generation) = (stored.compaction().marks, self.fence.loss_generation());
         let watermarks = self.sequencer.watermarks();
-        match watermarks.log_start == watermarks.log_end && sender.horizon > watermarks.log_end {
-            true => Some(sender),
-            false => stored.compaction().marks.after_taking(watermarks.log_end, sender),
+        let (end, is_empty) = (watermarks.log_end, watermarks.log_start == watermarks.log_end);
+        // The winner of an unclean election may have copied gaps, but not the records that caused
+        // them. This log may have records in those gaps.
+        let is_outdated = !self.fence.is_confirmed() && own.generation != generation;
+        if is_outdated
+            && !is_empty
+            && end <= sender.horizon
+            && stored.enforces(CompactionRule::OwnersHorizonChecked)
+        {
+            return None;
         }
+        let marks = match own.after_taking(end, sender) {
+            _ if !stored.enforces(CompactionRule::MarksAdopted) => own,
+            _ if is_empty && sender.horizon > end => sender,
+            None if !stored.enforces(CompactionRule::CatchUpChecked) => own,
+            marks => marks?,
+        };
+        Some(Marks { generation, ..marks })
     }
 }
 

@@ -18,6 +18,7 @@ use palisade_engine_format::{LogPoint, StoredBatch};
 use palisade_engine_protocol::Body;
 use palisade_engine_store::Restored;
 
+use super::compactor::Compactor;
 use super::gate::events::GateEvent;
 use super::log::{LogState, PartitionLog};
 use super::schedule::watch_lists::Duty;
@@ -72,6 +73,9 @@ impl PartitionLog {
             let (partition, node) = (self.id, from.map(|from| self.context.gate.name_of(from)));
             tracing::warn!(%partition, ?offsets, records, node, "repaired a damaged segment");
             self.context.gate.events.post(GateEvent::Repaired { partition, offsets, records });
+        }
+        if !self.stored.has_damage() {
+            Compactor(self.clone()).forget_failure();
         }
         self.repair_if_due();
     }
@@ -132,6 +136,8 @@ impl PartitionLog {
     fn may_take(&self, start: Offset, sender: Marks) -> bool {
         let fence = &self.state.borrow().fence;
         let is_current = fence.is_confirmed() && sender.generation == fence.loss_generation();
+        // The store deals with the tombstones that only the sender has purged.
+        let sender = Marks { purged: Offset::ZERO, ..sender };
         (is_current || sender.horizon <= start)
             && self.stored.compaction().marks.after_taking(start, sender).is_some()
     }

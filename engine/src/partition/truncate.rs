@@ -141,7 +141,7 @@ impl PartitionLog {
         self.stored.drain_for_drop().await?;
         self.check_truncation(to)?;
         if to == self.state.borrow().sequencer.watermarks().log_end {
-            // No record is dropped, only epochs that have none (scenario L12 in `docs/TESTING.md`).
+            // No record is dropped, only epochs that have none (scenario L12).
             let before = self.state.borrow().sequencer.save_epochs();
             self.state.borrow_mut().sequencer.truncate_epochs(to, None);
             self.stored.set_last_epoch(self.state.borrow().sequencer.durable_point().epoch);
@@ -312,7 +312,8 @@ impl PartitionLog {
                 })
                 .await;
         }
-        tracing::info!(partition = %self.id, %last, "copying the log again, because this replica has missed tombstones");
+        tracing::info!(partition = %self.id, %last,
+            "copying the log again, because it may have keys that the owner has removed");
         let _paused = self.stored.pause();
         self.stored.drain_for_drop().await?;
         self.reset_log(Reset::default()).await

@@ -102,7 +102,7 @@ fn repair_refuses_a_source_that_still_has_a_deleted_key() {
     cluster.run(async {
         log.append(&cluster.replica(0), [(3, 0)]).await;
         cluster.committed_on(&[1, 2], 4).await;
-        // Node 1 is in the sealed set, so a repair asks it, but it takes no part in compaction.
+        // A repair still asks node 1 as a former member, but that no longer compacts.
         cluster.elect_and_wait(0, &cluster.set(&[0, 2], 2)).await;
         cluster.replica(0).compact().await.unwrap();
         cluster.sleep(SETTLE).await;
@@ -117,6 +117,38 @@ fn repair_refuses_a_source_that_still_has_a_deleted_key() {
     cluster.start(2);
     cluster.run(cluster.sleep(SETTLE));
     assert_eq!(cluster.run(log.check(&cluster.replica(0))).unwrap(), [0, 1]);
+}
+
+#[test]
+fn damaged_replica_that_has_missed_a_purge_is_repaired_without_the_deleted_key() {
+    for owner in [0, 2] {
+        let cluster = Cluster::new(6, 3);
+        let (set, log) = start(&cluster);
+        cluster.run(async {
+            // The deleted value and its tombstone are in different segments.
+            cluster.replica(0).compact().await.unwrap();
+            cluster.sleep(SETTLE).await;
+            log.append(&cluster.replica(0), [(4, 14), (3, 0), (5, 15)]).await;
+            cluster.committed_on(&[1, 2], 6).await;
+            cluster.engine(2).close().await.unwrap();
+        });
+        cluster.kill(2);
+        damage(&cluster, 2, 14);
+        cluster.run(async {
+            cluster.elect_and_wait(0, &cluster.set(&[0, 1], 2)).await;
+            cluster.replica(0).compact().await.unwrap();
+            cluster.sleep(SETTLE).await;
+        });
+
+        cluster.start(2);
+        cluster.run(async {
+            cluster.elect_and_wait(owner, &set).await;
+            log.check(&cluster.replica(2)).await.unwrap_err();
+            cluster.sleep(SETTLE).await;
+            assert_eq!(log.check(&cluster.replica(2)).await.unwrap(), [0, 1, 3, 5]);
+            assert!(cluster.engine(2).compaction_errors().is_empty());
+        });
+    }
 }
 
 #[test]

@@ -31,11 +31,15 @@ pub enum Mutation {
     HorizonKept,
     /// After an unclean election, a replica truncates below its horizon.
     TruncateBelowHorizon,
+    /// A replica keeps its log although the winner of an unclean election was still catching up.
+    OwnersHorizonIgnored,
+    /// That winner keeps its `cleaned`.
+    WinnersMarksKept,
 }
 
 impl Mutation {
     /// All mutations.
-    pub const ALL: [Mutation; 10] = [
+    pub const ALL: [Mutation; 12] = [
         Mutation::PurgeByTime,
         Mutation::FloorOfOwner,
         Mutation::ReportBeyondEnd,
@@ -46,6 +50,8 @@ impl Mutation {
         Mutation::PurgedKept,
         Mutation::HorizonKept,
         Mutation::TruncateBelowHorizon,
+        Mutation::OwnersHorizonIgnored,
+        Mutation::WinnersMarksKept,
     ];
 }
 
@@ -75,6 +81,8 @@ struct State {
     end: u8,
     /// One bit for each offset that has a tombstone.
     tombstones: u8,
+    /// One bit for each offset below `end` whose record an unclean election has lost.
+    lost: u8,
     /// The highest floor that was ever sent. It may arrive at any time.
     floor: u8,
     replicas: [Replica; REPLICAS],
@@ -93,7 +101,7 @@ impl State {
 
     fn violation(&self) -> Option<&'static str> {
         let differs = |it: &Replica| {
-            it.end >= it.horizon && self.value(it.records) != self.value(below(it.end))
+            it.end >= it.horizon && self.value(it.records) != self.value(below(it.end) & !self.lost)
         };
         let differing = self.replicas.iter().any(differs).then_some("a replay gives another value");
         differing.or(self.has_emptied_member.then_some("a member was emptied"))
@@ -127,8 +135,8 @@ impl Model {
             }
             if own.end == state.end {
                 self.add_owner_steps(state, index);
-            } else if own.end >= own.horizon {
-                self.add_unclean_election(state, own.end);
+            } else {
+                self.add_unclean_election(state, index);
             }
         }
     }
@@ -192,7 +200,11 @@ impl Model {
             new.cleaned = own.cleaned.min(sender.cleaned.max(at));
         }
         if sender.purged > at && !self.has(Mutation::PurgedKept) {
-            new.purged = own.purged.max(sender.purged);
+            new.purged = own.purged.max(if at < own.end {
+                sender.purged.min(at + 1)
+            } else {
+                sender.purged
+            });
         }
         if sender.horizon > at && !self.has(Mutation::HorizonKept) {
             new.horizon = own.horizon.max(sender.horizon);
@@ -206,18 +218,49 @@ impl Model {
         } else if at == own.end {
             let state = State { has_emptied_member: own.is_founder, ..state };
             self.found.push(("empty the log", state.with(index, Replica::default())));
+        } else {
+            (1..=own.end.min(sender.end))
+                .for_each(|end| self.add_copy_of_start(state, index, sender, end));
         }
     }
 
-    fn add_unclean_election(&mut self, state: State, end: u8) {
-        let truncate =
-            |it: Replica| match it.horizon <= end || self.has(Mutation::TruncateBelowHorizon) {
+    /// Replaces the offsets below `end`, in a repair that may have missed a tombstone.
+    fn add_copy_of_start(&mut self, state: State, index: usize, sender: Replica, end: u8) {
+        let own = state.replicas[index];
+        let new = Replica {
+            records: own.records & !below(end) | sender.records & below(end),
+            cleaned: own.cleaned.max(end).min(sender.cleaned),
+            purged: own.purged.max(sender.purged.min(end)),
+            horizon: own.horizon.max(sender.horizon),
+            ..own
+        };
+        if new.purged <= new.cleaned {
+            self.found.push(("copy the start", state.with(index, new)));
+        }
+    }
+
+    /// A winner that was catching up also lacks the records that lost ones had replaced.
+    fn add_unclean_election(&mut self, state: State, index: usize) {
+        let own = state.replicas[index];
+        let (end, is_whole) = (own.end, own.end >= own.horizon);
+        let truncate = |it: Replica| {
+            let stays = (it.horizon <= end || self.has(Mutation::TruncateBelowHorizon))
+                && (is_whole || self.has(Mutation::OwnersHorizonIgnored));
+            match stays {
                 true => Replica { end: it.end.min(end), records: it.records & below(end), ..it },
                 false => Replica::default(),
-            };
-        let (tombstones, floor) = (state.tombstones & below(end), state.floor.min(end));
-        let replicas = state.replicas.map(truncate);
-        self.found.push(("lose records", State { end, tombstones, floor, replicas, ..state }));
+            }
+        };
+        let known = if is_whole || self.has(Mutation::WinnersMarksKept) { end } else { 0 };
+        let [purged, cleaned, floor] =
+            [own.purged, own.cleaned, state.floor].map(|it| it.min(known));
+        let horizon = own.horizon.min(end);
+        let lost = below(end) & if is_whole { state.lost } else { !own.records };
+        let (tombstones, replicas) =
+            (state.tombstones & below(end) & !lost, state.replicas.map(truncate));
+        let state = State { end, tombstones, lost, floor, replicas, ..state };
+        self.found
+            .push(("lose records", state.with(index, Replica { purged, cleaned, horizon, ..own })));
     }
 }
 
@@ -235,7 +278,8 @@ pub fn explore(
     let unused = REPLICAS - replicas;
     let replicas =
         std::array::from_fn(|index| Replica { is_founder: index >= unused, ..Replica::default() });
-    let initial = State { end: 0, tombstones: 0, floor: 0, replicas, has_emptied_member: false };
+    let initial =
+        State { end: 0, tombstones: 0, lost: 0, floor: 0, replicas, has_emptied_member: false };
     let mut model = Model { unused, records_max, mutation, found: Vec::new() };
     let (mut parents, mut frontier) = (HashMap::from([(initial, None)]), VecDeque::from([initial]));
     while let Some(mut state) = frontier.pop_front() {

@@ -70,12 +70,15 @@ impl CompactionState {
         self.marks.purged = self.marks.purged.max(end.min(self.marks.cleaned));
     }
 
-    /// Forgets everything about the offsets from `end` on.
+    /// Forgets everything about the offsets from `end` on. A log that ends below its horizon is
+    /// cleaned again from its start, because its marks may rest on records that it lacks.
     pub fn end_at(&mut self, end: Offset) {
         let Marks { purged, cleaned, horizon, .. } = &mut self.marks;
-        for offset in [purged, cleaned, horizon, &mut self.first_tombstone, &mut self.floor] {
-            *offset = end.min(*offset);
+        let known = if end < *horizon { Offset::ZERO } else { end };
+        for offset in [purged, cleaned, &mut self.first_tombstone, &mut self.floor] {
+            *offset = known.min(*offset);
         }
+        *horizon = end.min(*horizon);
     }
 
     pub fn encode(&self, fields: &mut FieldVec) {
@@ -151,5 +154,17 @@ mod tests {
             changed[at] ^= 0xff;
             assert!(decode(&changed) != Ok(state) && decode(&fields.bytes[..at]).is_err());
         }
+    }
+
+    #[test]
+    fn log_that_ends_below_its_horizon_is_cleaned_again() {
+        let marks =
+            Marks { purged: Offset(1), cleaned: Offset(2), horizon: Offset(3), generation: 0 };
+        let mut state = CompactionState { marks, ..CompactionState::default() };
+
+        state.end_at(Offset(3));
+        assert_eq!(state.marks, marks);
+        state.end_at(Offset(2));
+        assert_eq!(state.marks, Marks { horizon: Offset(2), ..Marks::default() });
     }
 }

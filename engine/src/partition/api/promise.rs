@@ -119,8 +119,8 @@ pub enum PromiseError {
         /// The descriptor of the promised epoch's term.
         descriptor: Option<Box<Descriptor>>,
     },
-    /// The replica cannot vouch for its log, so it must not count towards a seal (scenario L25 in
-    /// `docs/TESTING.md`). It may still have promised the epoch.
+    /// The replica cannot vouch for its log, so it must not count towards a seal (scenario L25). It
+    /// may still have promised the epoch.
     #[error("the replica cannot vouch for its log: {reason}")]
     Unknown {
         /// The cause.

@@ -59,7 +59,9 @@ impl From<RepairError> for CompactionError {
         match error {
             RepairError::Gone | RepairError::Trimmed | RepairError::Intact => Self::Interrupted,
             RepairError::NoSource { offsets } => Self::Damaged { offset: offsets.start },
-            RepairError::NotContiguous { at } => Self::Damaged { offset: at },
+            RepairError::NotContiguous { at } | RepairError::MissedPurge { purged: at } => {
+                Self::Damaged { offset: at }
+            }
             RepairError::TooLarge => Self::Grown,
             RepairError::Change(error) => Self::Change(error),
             RepairError::Read(error) => Self::Read(segment_read_error(error)),

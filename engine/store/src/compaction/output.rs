@@ -13,6 +13,7 @@ use crate::log::StoredLog;
 use crate::pack::writer::{PackWriter, describe_batches};
 use crate::repair::rebuild_segment::RepairError;
 use crate::repair::replacement_file::ReplacementFile;
+use crate::repair::taken_batches::TakenBatches;
 use crate::segment_set::drop_plan::Replacement;
 use crate::settings::SEGMENT_BYTES_MAX;
 use crate::table::state::TableChange;
@@ -74,8 +75,7 @@ impl<'a> Output<'a> {
         if let Some(file) = &mut self.file {
             return file.push(batch.bytes()).await;
         }
-        // A batch that was read keeps its whole chunk in memory.
-        self.waiting.push(batch.copied());
+        self.waiting.push(batch);
         self.needs_file |= self.bytes > PACKED_BYTES_MAX;
         self.open_file_if_needed().await
     }
@@ -104,13 +104,13 @@ impl<'a> Output<'a> {
         };
         if let Some(file) = self.file.take() {
             let new = file.finish(last).await?;
-            return log.swap_in_segment(Replacement { old, new }, &[]).await;
+            return log.swap_in_segment(Replacement { old, new }, &TakenBatches::default()).await;
         }
         let table = &log.store.shared.table;
         table.state_mut().unnamed = Some(self.segment);
         let swap = async {
             let new = self.add_pack().await?;
-            log.swap_in_segment(Replacement { old, new }, &[]).await
+            log.swap_in_segment(Replacement { old, new }, &TakenBatches::default()).await
         };
         let swapped = swap.await;
         table.state_mut().unnamed = None;

@@ -22,6 +22,7 @@ use palisade_engine_format::compaction::CompactionState;
 use palisade_engine_format::epoch_history::EpochHistory;
 use palisade_engine_format::id::{Epoch, Offset, PartitionId, PartitionName};
 use palisade_engine_format::row::RowTail;
+use palisade_engine_format::rules::CompactionRule;
 use palisade_engine_format::{Checkpoint, LogPoint, WallTime, Watermarks};
 use palisade_engine_io::prefetch::prefetch;
 use tokio::sync::Mutex;
@@ -189,6 +190,11 @@ impl StoredLog {
     pub(crate) fn set_compaction(&self, state: Option<Box<CompactionState>>) {
         self.needs_keys.set(state.as_ref().is_some_and(|it| it.settings.is_some()));
         self.compaction.replace(state);
+    }
+
+    /// Returns whether `rule` is enforced. Only the simulation disables one.
+    pub fn enforces(&self, rule: CompactionRule) -> bool {
+        rule.is_in(self.store.rules)
     }
 
     /// Returns the compaction state after `change` for a checkpoint, or `None` if it is the same.

@@ -42,9 +42,12 @@ impl StoredLog {
             }
             // After a loss of records, a new owner may end below its marks, and reuses those
             // offsets.
-            let compaction = self
-                .changed_compaction(|it| it.end_at(self.offsets.end()))
-                .filter(|_| promise.is_some());
+            let compaction = promise.as_ref().and_then(|(_, descriptor)| {
+                self.changed_compaction(|it| {
+                    it.end_at(self.offsets.end());
+                    it.marks.generation = descriptor.loss_generation;
+                })
+            });
             let written = self
                 .write_checkpoint(CheckpointIntent {
                     promise,

@@ -133,6 +133,12 @@ impl StoredLog {
         self.state.borrow().cache(&self.store, self.offsets.end()).after(point, until, bytes_max)
     }
 
+    /// Evicts the tail cache, which would keep serving the records that are about to be removed.
+    pub(crate) fn evict_for_compaction(&self) {
+        let end = LogPoint::new(self.offsets.durable().epoch, self.offsets.end());
+        self.state.borrow_mut().evict_cache(end);
+    }
+
     /// Empties the tail cache of a drained log.
     pub fn restart_cache(&self) {
         self.state.borrow_mut().restart_cache(self.offsets.durable());

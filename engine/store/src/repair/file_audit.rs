@@ -2,6 +2,9 @@
 //! seconds. A write to a deleted file succeeds, so nothing else would notice.
 //!
 //! A file counts as lost only if it was needed both before and after its directory was listed.
+//!
+//! A round covers at most 512 of the partitions without an open segment file. inotify would miss
+//! changes while the node is down, need a watch per partition, and bypass the `Disk` trait.
 
 use std::collections::HashMap;
 use std::io;

@@ -6,4 +6,5 @@ pub(crate) mod replacement_file;
 pub(crate) mod schedule;
 pub(crate) mod scrub;
 pub(crate) mod state;
+pub(crate) mod taken_batches;
 pub(crate) mod verified_reader;

@@ -13,6 +13,7 @@ use palisade_engine_format::{BATCH_BYTES_MAX, ClosedSegment, StoredBatch, WallTi
 use palisade_engine_io::disk::DiskError;
 
 use super::replacement_file::ReplacementFile;
+use super::taken_batches::TakenBatches;
 use super::verified_reader::{Verified, VerifiedReader};
 use crate::error::ChangeError;
 use crate::log::StoredLog;
@@ -32,6 +33,8 @@ pub(crate) enum RepairError {
     Intact,
     #[error("no other replica supplied records {} to {}", offsets.start, offsets.end)]
     NoSource { offsets: Range<Offset> },
+    #[error("the other replicas have removed tombstones below {purged} that this log may need")]
+    MissedPurge { purged: Offset },
     #[error("the batches read or fetched do not continue at offset {at}")]
     NotContiguous { at: Offset },
     #[error("the batches do not fit into one segment")]
@@ -57,8 +60,7 @@ pub struct Restored {
     pub records: u64,
     /// The node that supplied them, or `None` if only markers were damaged.
     pub from: Option<NodeId>,
-    /// Where the batches of each fetch start, and their sender's marks.
-    pub(crate) taken: Vec<(Offset, Marks)>,
+    pub(crate) taken: TakenBatches,
 }
 
 /// The progress of a rebuild through a damaged segment.
@@ -94,8 +96,13 @@ impl StoredLog {
         old: &ClosedSegment,
         segment: SegmentId,
         fetch: Option<Fetch<'_>>,
+        taken: TakenBatches,
     ) -> Result<(ClosedSegment, Restored), RepairError> {
         let mut rebuild = self.begin_rebuild(old).await?;
+        if taken.is_whole_segment() {
+            rebuild.quarantined.insert(0, old.base_offset..old.end_offset);
+        }
+        rebuild.restored.taken = taken;
         let has_records = rebuild.next < old.end_offset;
         if !has_records && old.base_offset < old.end_offset {
             // An empty file could not stand for the offsets that were trimmed.
@@ -145,7 +152,12 @@ impl StoredLog {
             next,
             is_first: true,
             last_time: old.first_time,
-            restored: Restored { offsets: next..next, records: 0, from: None, taken: Vec::new() },
+            restored: Restored {
+                offsets: next..next,
+                records: 0,
+                from: None,
+                taken: TakenBatches::default(),
+            },
         })
     }
 
@@ -169,7 +181,7 @@ impl StoredLog {
                 let (node, marks, batches) =
                     fetch(offsets.clone()).await.ok_or(RepairError::NoSource { offsets })?;
                 rebuild.restored.note(node, &batches);
-                rebuild.restored.taken.push((rebuild.next, marks));
+                rebuild.restored.taken.add(rebuild.next, marks);
                 batches
             }
         };

@@ -4,15 +4,16 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
-use palisade_engine_format::compaction::Marks;
 use palisade_engine_format::id::{Offset, SegmentId};
 use palisade_engine_format::order::CollectTree as _;
+use palisade_engine_format::rules::CompactionRule;
 use palisade_engine_format::{ClosedSegment, SegmentState};
 use palisade_engine_io::disk::Disk;
 
 use super::rebuild_segment::{Fetch, RepairError, Restored};
 use super::replacement_file::ReplacementFile;
 use super::state::Repairs;
+use super::taken_batches::TakenBatches;
 use crate::error::ReadError;
 use crate::limits::LIMIT_RETRY_AFTER;
 use crate::listener::StoreEvent;
@@ -124,9 +125,53 @@ impl StoredLog {
         Box::pin(async move {
             let _files = self.files.repairs.lock_files().await;
             let old = self.close_damaged(segment).await?.ok_or(RepairError::Gone)?;
+            match self.replace_segment(old, fetch, TakenBatches::default()).await {
+                Err(RepairError::MissedPurge { purged }) => {
+                    self.copy_log_below(purged.max(old.end_offset), fetch).await
+                }
+                restored => restored,
+            }
+        })
+    }
+
+    /// Replaces the closed segments that begin below `end` by the batches of other replicas, oldest
+    /// first. So a value is gone before the tombstone that they have removed.
+    async fn copy_log_below(
+        self: &Rc<Self>,
+        end: Offset,
+        fetch: Option<Fetch<'_>>,
+    ) -> Result<Restored, RepairError> {
+        let (start, mut segments) =
+            (self.offsets.start(), self.state.borrow().segments.closed().to_vec());
+        segments.retain(|it| it.base_offset < end && it.end_offset > it.base_offset.max(start));
+        let (mut taken, mut copied) = (TakenBatches::from_log_start(), Err(RepairError::Trimmed));
+        self.evict_for_compaction();
+        for old in segments {
+            let restored = match self.replace_segment(old, fetch, taken).await {
+                // The damaged segment may still be there.
+                Err(RepairError::Gone) => return Err(RepairError::Trimmed),
+                restored => restored?,
+            };
+            taken = restored.taken.for_next_segment();
+            copied = Ok(Restored {
+                offsets: start..old.end_offset,
+                records: old.end_offset.0 - start.0,
+                ..restored
+            });
+        }
+        copied
+    }
+
+    fn replace_segment<'a>(
+        self: &'a Rc<Self>,
+        old: ClosedSegment,
+        fetch: Option<Fetch<'a>>,
+        taken: TakenBatches,
+    ) -> LocalBoxFuture<'a, Result<Restored, RepairError>> {
+        Box::pin(async move {
             let new = self.store.new_segment_id();
             let put = async {
-                let (new, restored) = self.rebuild_segment(&old, new, fetch).await?;
+                let (new, restored) = self.rebuild_segment(&old, new, fetch, taken).await?;
                 self.swap_in_segment(Replacement { old: vec![old], new }, &restored.taken).await?;
                 Ok(restored)
             };
@@ -169,7 +214,7 @@ impl StoredLog {
     pub(crate) async fn swap_in_segment(
         self: &Rc<Self>,
         replacement: Replacement,
-        taken: &[(Offset, Marks)],
+        taken: &TakenBatches,
     ) -> Result<(), RepairError> {
         let (_changing, new) = (self.changing.lock().await, replacement.new);
         if self.lifecycle.is_closed()
@@ -177,12 +222,10 @@ impl StoredLog {
         {
             return Err(RepairError::Gone);
         }
-        let mut state = self.compaction();
-        for &(from, sender) in taken {
-            let no_source = RepairError::NoSource { offsets: from..new.end_offset };
-            state.marks = state.marks.after_taking(from, sender).ok_or(no_source)?;
-            state.first_tombstone = state.first_tombstone.min(from);
-        }
+        let state = match taken.apply(self.compaction(), new.end_offset) {
+            None if !self.enforces(CompactionRule::RepairChecked) => self.compaction(),
+            state => state.ok_or(RepairError::MissedPurge { purged: taken.purged() })?,
+        };
         if !new.is_packed() {
             let (disk, directory) = (&self.store.disk, &self.directory);
             disk.rename(

@@ -102,6 +102,7 @@ impl History {
             7 => self.damage_and_repair(self.nodes[node - 1]),
             // The pass goes on beside the next steps.
             8..12 => assert!(owner.compact().now_or_never().is_none()),
+            13 => self.damage_a_former_member(),
             12 => _ = cluster.run(self.log.check(&owner)).expect("the log is readable"),
             _ => {
                 for _ in 0..self.random.u8(1..12) {
@@ -140,6 +141,39 @@ impl History {
                 .expect("a quorum is up");
             drop(owner.compact().now_or_never());
             cluster.sleep(Duration::from_millis(self.random.u64(10..50))).await;
+        });
+        self.read_until_repaired(node);
+    }
+
+    /// A follower leaves the set with records that it has not cleaned, and returns after a purge.
+    fn damage_a_former_member(&mut self) {
+        let (owner, node) = (self.cluster.replica(self.nodes[0]), self.nodes[2]);
+        self.settle(SETTLE);
+        let key = self.random.u8(..self.keys);
+        self.cluster.run(self.log.append(&owner, [(201, 201), (key, 0)]));
+        self.settle(Duration::ZERO);
+        self.nodes.swap(2, 3);
+        self.elect();
+        let cluster = &self.cluster;
+        cluster.run(async {
+            cluster.engine(node).close().await.expect("the disk works");
+            owner.set(compacted(Duration::ZERO)).await.expect("the settings are stored");
+            owner.compact().await.expect("the pass ends");
+            cluster.sleep(SETTLE).await;
+        });
+        cluster.kill(node);
+        damage(cluster, node, 201);
+        cluster.start(node);
+        cluster.engine(node).set_opaque_format(Arc::new(Triples));
+        self.nodes.swap(2, 3);
+        self.elect();
+        self.settle(Duration::from_secs(1));
+        self.read_until_repaired(node);
+    }
+
+    fn read_until_repaired(&self, node: usize) {
+        let cluster = &self.cluster;
+        cluster.run(async {
             while let Err(error) = self.log.check(&cluster.replica(node)).await {
                 assert!(matches!(error, ReadError::Corrupt { .. }), "{error}");
                 cluster.sleep(Duration::from_secs(1)).await;
