@@ -4,7 +4,7 @@
 //! batches of 16. The appends go to another partition of the same shard.
 //!
 //! Goals: the closed segments take at most 1.3 times the live bytes. Appends keep 0.8 of their
-//! throughput, and their p99 at most doubles.
+//! throughput, and their p99 at most doubles. Ten million keys take at most 64 MiB.
 
 #![expect(clippy::cast_precision_loss, reason = "the figures are only displayed")]
 
@@ -15,6 +15,7 @@ use palisade_benches::figure::{Goal, Relation};
 use palisade_benches::load::{
     AppendWork, Caller, OpenLog, append_alone, append_many, batch_filling,
 };
+use palisade_benches::machine::resident_kib;
 use palisade_benches::ratio::{Comparison, RatioTable, is_measuring};
 use palisade_benches::scratch::Scratch;
 use palisade_benches::stopwatch::Stopwatch;
@@ -29,13 +30,18 @@ const WRITES: u32 = 11;
 const LIVE_BYTES: f64 = KEYS as f64 * (VALUE_BYTES + 4) as f64;
 
 /// Returns a new partition that only an explicit call compacts.
-async fn dirty_partition(engine: &Engine) -> Partition {
+async fn new_partition(engine: &Engine) -> Partition {
     let name = "dirty/0".parse().expect("the name is valid");
     engine.delete_stream("dirty").await.expect("the stream is deleted");
     let partition = engine.open_partition(&name).await.expect("free space");
     let mut settings = Compaction::default();
     settings.dirty_percent = u8::MAX;
     partition.set(Setting::Compaction(Some(settings))).await.expect("free space");
+    partition
+}
+
+async fn dirty_partition(engine: &Engine) -> Partition {
+    let partition = new_partition(engine).await;
     let mut keys: Vec<_> = (0..KEYS * WRITES).map(|at| (at % KEYS).to_le_bytes()).collect();
     fastrand::Rng::with_seed(1).shuffle(&mut keys);
     let options = AppendOptions { durability: Durability::Accepted, ..AppendOptions::default() };
@@ -48,6 +54,25 @@ async fn dirty_partition(engine: &Engine) -> Partition {
     }
     partition.roll().await.expect("free space");
     partition
+}
+
+/// Returns the resident KiB before ten million different keys are cleaned, and the peak meanwhile.
+async fn memory_kib(engine: &Engine) -> (f64, f64) {
+    let partition = new_partition(engine).await;
+    for first in (0..10_000_000u32).step_by(10_000) {
+        let mut batch = RecordBatch::builder();
+        for key in first..first + 10_000 {
+            batch.push_record(&Record::new(b"v").with_key(&key.to_le_bytes())).expect("it fits");
+        }
+        partition.append(batch.finish(), AppendOptions::default()).await.expect("free space");
+    }
+    // This resets the peak. Source: proc_pid_clear_refs(5).
+    std::fs::write("/proc/self/clear_refs", "5").expect("/proc is mounted");
+    let before = resident_kib();
+    assert_eq!(partition.compact().await.expect("the passes end").0, 10_000_000);
+    let status = std::fs::read_to_string("/proc/self/status").expect("/proc is mounted");
+    let peak = status.split_whitespace().skip_while(|it| *it != "VmHWM:").nth(1);
+    (before, peak.and_then(|it| it.parse().ok()).expect("the kernel reports the peak"))
 }
 
 async fn throughput(partition: Partition) -> f64 {
@@ -109,6 +134,13 @@ fn main() {
             (watch.elapsed().as_secs_f64(), status.expect("it is open").segment_bytes as f64)
         })
     };
+    // All rounds count from before the first pass, because the allocator keeps freed memory.
+    let mut baseline = None;
+    table.alone(row("memory for ten million keys", "MiB", Some(Goal::AtMost(64.0))), || {
+        let engine = log.engine.clone();
+        let (before, peak) = log.run(Caller::OtherThread, async move |_| memory_kib(&engine).await);
+        (peak - *baseline.get_or_insert(before)) / 1024.0
+    });
     table.alone(row("closed bytes to live bytes", "×", Some(Goal::AtMost(1.3))), || {
         pass().1 / LIVE_BYTES
     });

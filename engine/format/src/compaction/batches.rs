@@ -47,6 +47,11 @@ impl Gap {
         Gap { stamp, records }.to_batch()
     }
 
+    #[must_use]
+    pub fn offsets(&self) -> Range<Offset> {
+        self.stamp.base_offset..Offset(self.stamp.base_offset.0 + u64::from(self.records))
+    }
+
     /// Extends the gap by the following one. Returns `false` if they must stay apart.
     pub fn join(&mut self, next: &Gap) -> bool {
         let fits = self.stamp.epoch == next.stamp.epoch

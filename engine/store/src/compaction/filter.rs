@@ -7,6 +7,7 @@ use palisade_engine_format::id::Offset;
 use palisade_engine_format::{ProducerEntry, StoredBatch};
 
 use super::CompactionError;
+use super::chunk_gaps::ChunkGaps;
 use super::key_map::KeyMap;
 use super::keys::Formats;
 
@@ -18,6 +19,7 @@ pub(super) enum Filtered {
 pub(super) struct Filter {
     pub(super) formats: Formats,
     pub(super) map: KeyMap,
+    pub(super) gaps: ChunkGaps,
     /// The map is complete up to this offset. Later batches stay as they are.
     pub(super) end: Offset,
     /// Tombstones below this offset go.
@@ -35,12 +37,18 @@ pub(super) fn listed_batches(table: &[ProducerEntry]) -> HashSet<Offset> {
 }
 
 impl Filter {
-    pub(super) fn apply(&mut self, batch: StoredBatch) -> Result<Filtered, CompactionError> {
+    /// Returns the gap for the batches from `offset` on, if all of their records were replaced.
+    pub(super) fn gap_at(&self, offset: Offset) -> Option<Gap> {
+        self.gaps.starting_at(offset).filter(|it| self.map.are_replaced(it.offsets()))
+    }
+
+    /// The result shares no memory with `batch`, which keeps a whole chunk of the arena in use.
+    pub(super) fn apply(&mut self, batch: &StoredBatch) -> Result<Filtered, CompactionError> {
         let (base, mut keep) = (batch.base_offset(), Vec::new());
         if base >= self.end {
-            return Ok(Filtered::Batch(batch));
+            return Ok(Filtered::Batch(batch.copied()));
         }
-        self.formats.keys(&batch, |record| {
+        self.formats.keys(batch, |record| {
             let offset = Offset(base.0 + u64::from(record.offset_delta));
             let Some(key) = record.key else { return keep.push(true) };
             let is_expired = record.is_tombstone && offset < self.purged;
@@ -51,9 +59,9 @@ impl Filter {
             keep.push(stays);
         })?;
         Ok(match (keep.contains(&true), keep.contains(&false)) {
-            (false, _) => Filtered::Gap(Gap::replacing(&batch, self.listed.contains(&base))),
-            (true, true) => Filtered::Batch(self.formats.retain(&batch, &keep)?),
-            (true, false) => Filtered::Batch(batch),
+            (false, _) => Filtered::Gap(Gap::replacing(batch, self.listed.contains(&base))),
+            (true, true) => Filtered::Batch(self.formats.retain(batch, &keep)?),
+            (true, false) => Filtered::Batch(batch.copied()),
         })
     }
 }

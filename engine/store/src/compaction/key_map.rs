@@ -17,9 +17,14 @@ const BYTES_MAX: usize = 32 << 20;
 const KEYS_MAX: usize = BYTES_MAX / size_of::<Slot>() / 5 * 4;
 const _: () = assert!(KEYS_MAX >= RECORDS_PER_BATCH_MAX as usize, "any batch fits an empty map");
 
+/// The offsets that have a bit in [`KeyMap::replaced`]. They take 8 MiB.
+const BITS_MAX: usize = 1 << 26;
+
 pub(super) struct KeyMap {
     hasher: SipHasher13,
     slots: Vec<Slot>,
+    /// One bit for each of the first offsets, which saves looking its key up again.
+    replaced: Vec<u8>,
     free: usize,
     offsets: Range<Offset>,
 }
@@ -33,6 +38,7 @@ impl KeyMap {
         KeyMap {
             hasher: SipHasher13::new_with_key(&hash_key),
             slots: vec![[0; 5]; free + free / 4 + 1],
+            replaced: vec![0; BITS_MAX.min(count as usize).div_ceil(8)],
             free,
             offsets: offsets.start..Offset(offsets.start.0 + u64::from(count)),
         }
@@ -47,15 +53,32 @@ impl KeyMap {
             return false;
         }
         slot[4] = u32::try_from(offset.0 - self.offsets.start.0 + 1).expect("it is in the range");
+        if let Some(old) = self.slots[at][4].checked_sub(1)
+            && let Some(bits) = self.replaced.get_mut(old as usize / 8)
+        {
+            *bits |= 1 << (old % 8);
+        }
         self.slots[at] = slot;
         self.free -= usize::from(is_new);
         true
     }
 
-    /// Returns whether the map has `key` at a later offset.
+    /// Returns whether the map has a later record than the one with `key` at `offset`.
     pub(super) fn is_replaced(&self, key: &[u8], offset: Offset) -> bool {
-        let distance = self.slots[self.find(key).0][4].checked_sub(1);
-        distance.is_some_and(|it| self.offsets.start.0 + u64::from(it) > offset.0)
+        self.bit(offset.0).unwrap_or_else(|| {
+            let distance = self.slots[self.find(key).0][4].checked_sub(1);
+            distance.is_some_and(|it| self.offsets.start.0 + u64::from(it) > offset.0)
+        })
+    }
+
+    /// Returns whether each of these offsets is known to have a record that was replaced.
+    pub(super) fn are_replaced(&self, offsets: Range<Offset>) -> bool {
+        (offsets.start.0..offsets.end.0).all(|offset| self.bit(offset) == Some(true))
+    }
+
+    fn bit(&self, offset: u64) -> Option<bool> {
+        let at = usize::try_from(offset.checked_sub(self.offsets.start.0)?).ok()?;
+        Some(self.replaced.get(at / 8)? >> (at % 8) & 1 == 1)
     }
 
     /// Returns the index of the key's slot or of the empty one for it, and a slot with its hash.
@@ -86,8 +109,20 @@ mod tests {
         assert_eq!(end, 5 + KEYS_MAX as u64);
         assert!(size_of_val(&*map.slots) <= BYTES_MAX);
         let (old, new) = (9u64.to_le_bytes(), end.to_le_bytes());
-        assert!(map.is_replaced(&old, Offset(8)) && !map.is_replaced(&old, Offset(9)));
+        assert!(map.is_replaced(&old, Offset(4)) && !map.is_replaced(&old, Offset(9)));
         assert!(!map.is_replaced(&new, Offset(0)));
         assert!(map.insert(&old, Offset(end)) && !map.insert(&old, Offset(1 << 33)));
+    }
+
+    #[test]
+    fn offsets_with_and_without_a_bit_are_replaced_alike() {
+        let mut map = KeyMap::new(Offset::ZERO..Offset(u64::MAX), [7; 16]);
+        let [a, b, c, d] = [2, 3, 4, 5].map(|it| Offset(BITS_MAX as u64 + it - 4));
+        let records = [(b"x", a), (b"y", b), (b"y", c), (b"y", d)];
+
+        assert!(records.iter().all(|(key, offset)| map.insert(*key, *offset)));
+
+        assert_eq!(records.map(|(key, at)| map.is_replaced(key, at)), [false, true, true, false]);
+        assert_eq!([a..c, b..c, b..d].map(|it| map.are_replaced(it)), [false, true, false]);
     }
 }

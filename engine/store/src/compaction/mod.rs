@@ -1,9 +1,11 @@
 //! Compaction by key: rewrites closed segments without the records that later ones have replaced.
 //! Source: `docs/STORAGE.md#compaction`.
 
+mod chunk_gaps;
 mod dirty_segments;
 mod error;
 mod filter;
+mod input;
 mod key_map;
 mod keys;
 mod output;

@@ -3,17 +3,20 @@
 //! The horizon is durable before any record goes, and `cleaned` rises only after all have gone.
 //! A crash in between therefore leaves marks that are still true.
 
+use std::collections::HashSet;
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use futures_util::future::LocalBoxFuture;
-use palisade_engine_format::compaction::CompactionState;
+use palisade_engine_format::compaction::{CompactionState, Gap};
 use palisade_engine_format::id::{Offset, SegmentId};
-use palisade_engine_format::{ClosedSegment, LogPoint, ProducerEntry, StoredBatch};
+use palisade_engine_format::{ClosedSegment, ProducerEntry, StoredBatch};
 use palisade_engine_io::disk::Disk;
 
-use super::filter::{Filter, listed_batches};
+use super::chunk_gaps::ChunkGaps;
+use super::filter::{Filter, Filtered, listed_batches};
+use super::input::Input;
 use super::key_map::KeyMap;
 use super::keys::Formats;
 use super::output::Output;
@@ -22,8 +25,6 @@ use crate::error::ChangeError;
 use crate::log::StoredLog;
 use crate::repair::rebuild_segment::RepairError;
 use crate::repair::replacement_file::ReplacementFile;
-use crate::repair::verified_reader::{Verified, VerifiedReader};
-use crate::segment::Sharing;
 
 /// What the log above the store knows at the start of a pass.
 pub struct Pass {
@@ -61,25 +62,26 @@ impl Cleaner<'_> {
         if state.marks.horizon > pass.committed {
             return Err(CompactionError::Interrupted);
         }
-        let (map, end) = self.map_keys(&formats, cleaned..pass.end.max(cleaned)).await?;
+        let listed = listed_batches(&pass.producers);
+        let (map, gaps, end) =
+            self.map_keys(&formats, &listed, cleaned..pass.end.max(cleaned)).await?;
         self.save(|it| {
             it.marks.horizon = it.marks.horizon.max(pass.committed);
             it.marks.generation = pass.loss_generation;
         })
         .await?;
-        // The cache would keep serving the records that are about to go.
-        log.state
-            .borrow_mut()
-            .evict_cache(LogPoint::new(log.offsets.durable().epoch, log.offsets.end()));
+        log.evict_for_compaction();
 
-        let listed = listed_batches(&pass.producers);
-        let mut filter = Filter { formats, map, end, purged, listed, first_tombstone: end };
+        let mut filter = Filter { formats, map, gaps, end, purged, listed, first_tombstone: end };
         let mut next = if end > cleaned { Offset::ZERO } else { state.first_tombstone };
         while let Some(first) = self.first_segment(next..end)? {
             let segment = log.store.new_segment_id();
             let rewritten = self.rewrite(&mut filter, first, segment).await;
             if rewritten.is_err() {
                 ReplacementFile::remove(log, segment).await;
+            }
+            if matches!(&rewritten, Err(CompactionError::Disk(error)) if error.is_full()) {
+                self.check_space(first.end_position.0).await?;
             }
             next = rewritten?;
             log.note_drop();
@@ -91,13 +93,18 @@ impl Cleaner<'_> {
     async fn map_keys(
         &self,
         formats: &Formats,
+        listed: &HashSet<Offset>,
         offsets: Range<Offset>,
-    ) -> Result<(KeyMap, Offset), CompactionError> {
-        let (mut next, mut map) = (offsets.start, None);
+    ) -> Result<(KeyMap, ChunkGaps, Offset), CompactionError> {
+        let (mut next, mut map, mut gaps) = (offsets.start, None, ChunkGaps::default());
         let new_map = |start| KeyMap::new(start..offsets.end, self.log.store.new_hash_key());
         while let Some(segment) = self.first_segment(next..offsets.end)? {
-            let mut input = Input::open(self, segment, next).await?;
-            while let Some(batches) = input.read().await? {
+            let mut input = Input::new(self.log, segment, next);
+            while input.has_more() && input.next < offsets.end {
+                let batches = self.read(&mut input).await?;
+                gaps.add(
+                    batches.iter().map(|it| Gap::replacing(it, listed.contains(&it.base_offset()))),
+                );
                 for batch in batches.into_iter().take_while(|it| it.base_offset() < offsets.end) {
                     let (base, mut fits) = (batch.base_offset(), true);
                     let mut keys = map.take().unwrap_or_else(|| new_map(base));
@@ -108,14 +115,14 @@ impl Cleaner<'_> {
                             .is_none_or(|key| offset >= offsets.end || keys.insert(key, offset));
                     })?;
                     if !fits {
-                        return Ok((keys, base));
+                        return Ok((keys, gaps, base));
                     }
                     map = Some(keys);
                 }
             }
             next = segment.end_offset;
         }
-        Ok((map.unwrap_or_else(|| new_map(offsets.end)), offsets.end))
+        Ok((map.unwrap_or_else(|| new_map(offsets.end)), gaps, offsets.end))
     }
 
     /// Replaces `first` and as many of its neighbours as fit by `segment`, and returns their end.
@@ -129,11 +136,22 @@ impl Cleaner<'_> {
         let (mut next, mut end) = (Some(first), first.end_offset);
         while let Some(old) = next.filter(|it| it.base_offset < filter.end && output.add_input(*it))
         {
-            let mut input = Input::open(self, old, old.base_offset).await?;
+            let mut input = Input::new(self.log, old, old.base_offset);
             self.check_space(old.end_position.0).await?;
-            while let Some(batches) = input.read().await? {
-                for batch in batches {
-                    output.push(filter.apply(batch)?).await?;
+            // Only the start of a segment is skipped, because each jump wastes the read-ahead.
+            while input.has_more()
+                && let Some(gap) = filter.gap_at(input.next)
+            {
+                input.next = gap.offsets().end;
+                output.push(Filtered::Gap(gap)).await?;
+                self.log.store.runtime.busy_turn().await;
+            }
+            while input.has_more() {
+                let batches = self.read(&mut input).await?;
+                let filtered: Result<Vec<_>, _> =
+                    batches.into_iter().map(|it| filter.apply(&it)).collect();
+                for batch in filtered? {
+                    output.push(batch).await?;
                 }
             }
             end = old.end_offset;
@@ -151,6 +169,11 @@ impl Cleaner<'_> {
         }
         output.finish().await?;
         Ok(end)
+    }
+
+    async fn read(&self, input: &mut Input<'_>) -> Result<Vec<StoredBatch>, CompactionError> {
+        let read = input.read().await;
+        self.check_unchanged().and(read)
     }
 
     /// The first segment with untrimmed records among `offsets`.
@@ -196,54 +219,5 @@ impl Cleaner<'_> {
         let _changing = self.log.changing.lock().await;
         self.check_unchanged()?;
         Ok(self.log.persist_compaction(change).await?)
-    }
-}
-
-/// Reads the untrimmed batches of one segment, a chunk at a time.
-struct Input<'a> {
-    cleaner: &'a Cleaner<'a>,
-    reader: VerifiedReader<'a>,
-    segment: ClosedSegment,
-    next: Offset,
-}
-
-impl<'a> Input<'a> {
-    async fn open(
-        cleaner: &'a Cleaner<'a>,
-        segment: ClosedSegment,
-        from: Offset,
-    ) -> Result<Self, RepairError> {
-        let next = from.max(segment.base_offset).max(cleaner.log.offsets.start());
-        Ok(Input {
-            cleaner,
-            reader: VerifiedReader::open(cleaner.log, segment).await?,
-            segment,
-            next,
-        })
-    }
-
-    async fn read(&mut self) -> Result<Option<Vec<StoredBatch>>, CompactionError> {
-        let (log, offsets) = (self.cleaner.log, self.next..self.segment.end_offset);
-        if offsets.is_empty() {
-            return Ok(None);
-        }
-        let read = self.reader.read(offsets.clone(), Sharing::Copy).await?;
-        self.cleaner.check_unchanged()?;
-        let quarantined = {
-            let segments = &log.state.borrow().segments;
-            if !segments.contains(&self.segment) {
-                return Err(CompactionError::Interrupted);
-            }
-            let mut ranges = segments.quarantined().iter().map(|it| &it.offsets);
-            ranges.find(|it| it.start < offsets.end && it.end > offsets.start).map(|it| it.start)
-        };
-        let (Verified::Batches { batches, .. }, None) = (read, quarantined) else {
-            log.report_damage(self.segment.segment);
-            return Err(CompactionError::Damaged { offset: quarantined.unwrap_or(self.next) });
-        };
-        self.next = batches.last().map_or(offsets.end, StoredBatch::next_offset);
-        log.store.runtime.busy_turn().await;
-        log.store.throttle_catch_up(batches.iter().map(|it| it.bytes().len()).sum()).await;
-        Ok(Some(batches))
     }
 }
