@@ -102,6 +102,10 @@ pub struct NodeOptions {
     pub polling_gap: Option<std::time::Duration>,
     /// The machine, if it runs one node for each disk. Two replicas of a partition never share it.
     pub host: Option<String>,
+    /// Lets the project's simulation disable a safety rule. It is not part of the API.
+    #[cfg(feature = "simulation")]
+    #[doc(hidden)]
+    pub rules: palisade_engine::replica::rules::Rules,
 }
 
 /// The reason why a node could not start, is not ready, or has stopped.

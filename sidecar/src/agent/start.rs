@@ -85,6 +85,7 @@ impl EngineStarter {
                 ..host.environment(config.arena_bytes)
             };
             let environments = (0..config.shards.max(1)).map(environment).collect();
+            let config = EngineConfig { rules: self.context.addresses().options().rules, ..config };
             return Engine::open_on(environments, config).await.map_err(NodeError::Open);
         }
         match host::task::spawn_blocking(move || Engine::open_with_clock(config, clock)).await {

@@ -3,7 +3,7 @@
 //! Each node runs the Kafka broker, which the kit's clients use. The script adds the clients of
 //! `palisade torture`, an operator, and the checks of liveness and truth.
 
-mod compacted;
+mod compaction;
 mod kafka;
 mod liveness;
 mod node;
@@ -14,9 +14,11 @@ mod truth;
 
 use std::sync::{Arc, OnceLock};
 
+use palisade_engine_format::rules::Rules;
 use palisade_sidecar::types::Policy;
 use palisade_testkit::{Fault, Report, Simulation};
 
+pub use self::compaction::mutations::mutate_compaction;
 pub use self::script::Reached;
 
 /// Runs one seed with some of `faults`. With `is_safety_only`, it does not wait to see whether the
@@ -24,16 +26,20 @@ pub use self::script::Reached;
 pub fn simulate(seed: u64, faults: &[Fault], is_safety_only: bool) -> (Report, Reached) {
     let (mut random, reached) = (fastrand::Rng::with_seed(seed), Arc::new(OnceLock::new()));
     let result = reached.clone();
-    let report = Simulation::new(node::run, kafka::LogClient::default)
-        .stream(kafka::TOPIC, if random.bool() { Policy::SelfElect } else { Policy::FailClosed })
-        .nodes(if random.u8(..4) == 0 { 4 } else { 3 })
-        .faults(faults)
-        .script(async move |cluster| {
-            let reached = script::run(cluster, is_safety_only, seed.is_multiple_of(3)).await?;
-            result.get_or_init(|| reached);
-            Ok(())
-        })
-        .run_seed(seed);
+    let report =
+        Simulation::new(|config| node::run(config, Rules::default()), kafka::LogClient::default)
+            .stream(
+                kafka::TOPIC,
+                if random.bool() { Policy::SelfElect } else { Policy::FailClosed },
+            )
+            .nodes(if random.u8(..4) == 0 { 4 } else { 3 })
+            .faults(faults)
+            .script(async move |cluster| {
+                let reached = script::run(cluster, is_safety_only, seed.is_multiple_of(3)).await?;
+                result.get_or_init(|| reached);
+                Ok(())
+            })
+            .run_seed(seed);
     (report, reached.get().copied().unwrap_or_default())
 }
 

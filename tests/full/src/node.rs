@@ -1,5 +1,11 @@
 //! The main function of a node with a Kafka broker, and the signal that stops it.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::{Rc, Weak};
+
+use palisade_engine::Partition;
+use palisade_engine_format::rules::Rules;
 use palisade_kafka::{Broker, BrokerConfig};
 use palisade_sidecar::client::{DataClient, DataClientConfig};
 use palisade_sidecar::{NodeAgent, NodeConfig, NodeOptions};
@@ -13,6 +19,8 @@ thread_local! {
     static STOP: watch::Sender<String> = watch::Sender::default();
     /// Whether a fourth node is on the host of the first.
     static SHARES_HOST: bool = fastrand::bool();
+    /// The nodes by name, for the checks that look at each replica.
+    static RUNNING: RefCell<BTreeMap<String, Weak<NodeAgent>>> = RefCell::default();
 }
 
 /// Stops a node gracefully, as SIGTERM does. The kit restarts it.
@@ -29,7 +37,13 @@ pub(crate) fn new_client(cluster: &Cluster) -> DataClient {
     DataClient::new(DataClientConfig::new(addresses.collect()))
 }
 
-pub(crate) async fn run(config: NodeConfig) -> Result<(), Error> {
+/// Returns a running node's replica of the first partition of `stream`.
+pub(crate) fn replica(node: Member, stream: &str) -> Option<Partition> {
+    let node = RUNNING.with_borrow(|nodes| nodes.get(&node.to_string())?.upgrade())?;
+    node.engine()?.find(&format!("{stream}/0").parse().expect("the name is valid"))
+}
+
+pub(crate) async fn run(config: NodeConfig, rules: Rules) -> Result<(), Error> {
     let mut kafka = BrokerConfig::default();
     (kafka.listen, kafka.creates_topics) = ((config.listen.ip(), kafka::PORT).into(), false);
     kafka.session_timeout = std::time::Duration::from_secs(fastrand::u64(6..=45));
@@ -37,7 +51,9 @@ pub(crate) async fn run(config: NodeConfig) -> Result<(), Error> {
     let mut options = NodeOptions::default();
     let shares_host = SHARES_HOST.with(bool::clone) && ["n1", "n4"].contains(&name.as_str());
     options.host = shares_host.then(|| "h1".to_owned());
-    let node = NodeAgent::start_with(config, options).await?;
+    options.rules = rules;
+    let node = Rc::new(NodeAgent::start_with(config, options).await?);
+    RUNNING.with_borrow_mut(|nodes| nodes.insert(name.clone(), Rc::downgrade(&node)));
     let serving = async {
         let _broker = Broker::start(&node, kafka).await?;
         while stop.changed().await.is_ok() && *stop.borrow() != name {}

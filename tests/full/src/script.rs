@@ -15,7 +15,7 @@ use palisade_workload::log_history::LogHistory;
 use palisade_workload::pace::Pace;
 use palisade_workload::target::{Target, until};
 
-use crate::compacted::Compacted;
+use crate::compaction::workload::Compacted;
 use crate::operator::{Operator, SINGLE, destroys_data};
 use crate::scratch::Scratch;
 use crate::{kafka, liveness, node, truth};

@@ -35,9 +35,10 @@ const fn recovery(name: &'static str, run: fn(&[u8])) -> Target {
     Target { name, run, seeds: edits::seeds, mutate: edits::mutate, mutations: 200 }
 }
 
-pub const TARGETS: [Target; 19] = [
+pub const TARGETS: [Target; 20] = [
     parser("batches", parsers::batch, seeds::batches),
     parser("structures", parsers::structure, seeds::structures),
+    parser("row_tails", parsers::row_tail, seeds::row_tails),
     parser("replica_frames", palisade_engine::fuzzing::replica_frame, seeds::replica_frames),
     parser("data_frames", sidecar::data_frame, seeds::wire_frames),
     parser("session_frames", sidecar::session_frame, seeds::wire_frames),

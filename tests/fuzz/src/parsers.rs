@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 
 use bytes::Bytes;
 use palisade_engine::format::{self as f, BATCH_HEADER_BYTES, RecordBatch, StoredBatch};
+use palisade_engine_format::row::{encode_row, tail_of_row};
 use palisade_kafka::protocol::{self as p, Api, Decoder, Request, RequestHeader};
 use palisade_kafka_records::{Batch, HEADER_BYTES, set_append_time};
 use palisade_sidecar::fuzzing as sidecar;
@@ -64,6 +65,19 @@ pub(crate) fn structure(input: &[u8]) {
             f::decode_ledger(&bytes).is_ok(),
         ]);
     }
+}
+
+/// The compaction state and the timestamp index after a row's checkpoint.
+pub(crate) fn row_tail(input: &[u8]) {
+    const CHECKPOINT: &[u8] = include_bytes!("../../../engine/tests/golden/checkpoint.v4.bin");
+    let checkpoint = f::Checkpoint::decode(CHECKPOINT).expect("it is valid");
+    let Ok(mut tail) = tail_of_row(&[&checkpoint.encode(), input].concat()) else { return };
+    if let Some(state) = &mut tail.compaction {
+        state.age_tombstones(state.marks.horizon, state.floor_time);
+    }
+    let again =
+        tail_of_row(&encode_row(&checkpoint, tail.clone())).expect("an encoded row decodes");
+    assert_eq!(again.compaction, tail.compaction);
 }
 
 /// A log entry, applied to each of the golden snapshots.

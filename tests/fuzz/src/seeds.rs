@@ -41,6 +41,12 @@ pub(crate) fn structures() -> Seeds {
     files(&golden("engine/tests/golden"), ".v")
 }
 
+pub(crate) fn row_tails() -> Seeds {
+    let [state, index] = ["compaction_state", "timestamp_index"]
+        .map(|part| files(&golden("engine/tests/golden"), part).concat());
+    vec![[&[2][..], &state, &index].concat(), index]
+}
+
 pub(crate) fn replica_frames() -> Seeds {
     files(&golden("engine/tests/golden"), "replica")
 }

@@ -42,6 +42,7 @@ struct Arguments {
     #[arg(long, default_value_t = REPLICATED, value_name = "N")]
     copied: u32,
     /// Also disables each protocol rule in turn, and verifies that the checkers report a violation.
+    /// With --full, this includes the rules of compaction.
     #[arg(long)]
     mutations: bool,
     /// Runs queues and keyed state in place of logs.
@@ -248,6 +249,15 @@ fn main() -> ExitCode {
         total.on_abstract = Tally::of(&Rule::ALL.map(mutate_abstract));
         total.on_engines =
             Tally::of(&EngineRule::ALL.map(|rule| mutate_engine(rule, arguments.first_seed)));
+    }
+    if arguments.mutations && arguments.full {
+        for result in palisade_full_simulation::mutate_compaction(arguments.first_seed) {
+            total.on_engines.run += 1;
+            match result {
+                Ok(()) => total.on_engines.caught += 1,
+                Err(missed) => eprintln!("not caught: {missed}"),
+            }
+        }
     }
     if arguments.json {
         println!("{}", total.to_json());

@@ -116,6 +116,14 @@ impl Cluster {
         self.note(format!("{member} is backed up"));
     }
 
+    /// Overwrites every copy of `bytes` on a member's disk, as a bad sector would, and returns
+    /// their number. Healing does not undo this.
+    pub fn corrupt(&self, member: Member, bytes: &[u8]) -> usize {
+        let copies = self.machine(member).corrupt(bytes);
+        self.note(format!("{copies} places on the disk of {member} are corrupted"));
+        copies
+    }
+
     /// Ends the faults of a member, and starts its process if it has none.
     pub fn heal(&self, member: Member) {
         let (ended, now) = (self.machine(member).heal(), self.world.runtime.now());

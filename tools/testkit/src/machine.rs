@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
+use palisade_engine::id::Position;
 use palisade_engine_io::simulated::network::{DELAY_DEFAULT, set_dropping_large, set_refusing};
 use palisade_engine_io::simulated::storage::set_hung;
 use palisade_engine_io::simulated::{PowerLoss, SimulatedClockKind, SimulatedMachine};
@@ -75,6 +76,20 @@ impl Machine {
 
     pub(crate) fn back_up(&mut self) {
         self.backup = Some(self.hardware.snapshot(&self.world.runtime));
+    }
+
+    pub(crate) fn corrupt(&self, bytes: &[u8]) -> usize {
+        let (storage, mut copies) = (self.hardware.storage(), 0);
+        let inverted: Vec<_> = bytes.iter().map(|byte| !byte).collect();
+        for path in storage.files(DIRECTORY.as_ref()) {
+            let content = storage.read_file(&path).expect("the file was just listed");
+            for (at, _) in (0..).zip(content.windows(bytes.len().max(1))).filter(|it| it.1 == bytes)
+            {
+                storage.corrupt(&path, Position(at), &inverted).expect("the file was just read");
+                copies += 1;
+            }
+        }
+        copies
     }
 
     /// Returns the details that were chosen at random.

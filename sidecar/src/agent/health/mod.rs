@@ -131,7 +131,7 @@ fn measure(
                 &monitor.health,
                 stalled,
                 of_space,
-                monitor.load.latest().disk_free_bytes,
+                load.disk_free_bytes,
                 now,
             )
             .into_iter()

@@ -4,25 +4,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::ensure;
-use palisade_sidecar::admin::{AdminAnswer, AdminChange, ConfigureRequest, CreateStreamRequest};
+use palisade_sidecar::admin::AdminAnswer;
 use palisade_sidecar::client::{
     BatchingOptions, BatchingProducer, ClientError, DataClient, ProducerClient, Record,
 };
-use palisade_sidecar::types::{CompactionConfig, OperationId, Policy};
 use palisade_testkit::{Check, Cluster};
 use palisade_workload::pace::Pace;
 use palisade_workload::target::ADMIN_DEADLINE;
 use tokio::time::{Instant, sleep};
 
+use super::replica::Replica;
+use super::{STREAM, Version, creation, with_passes};
 use crate::node;
 
-const STREAM: &str = "compacted";
 const KEYS: u8 = 12;
 /// A replica pauses for a minute after a failed pass.
 const CLEAN_WITHIN: Duration = Duration::from_secs(90);
-
-/// A record's offset and value. A tombstone has none.
-type Version = (u64, Option<u8>);
 
 pub(crate) struct Compacted<'a> {
     cluster: &'a Cluster,
@@ -41,16 +38,7 @@ impl Compacted<'_> {
 
     /// Works until it is dropped.
     pub(crate) async fn run(&mut self, pace: &Pace) {
-        let stream = CreateStreamRequest {
-            name: STREAM.to_owned(),
-            replicas: 3,
-            policy: Policy::SelfElect,
-            ..Default::default()
-        };
-        let (mut request, mut config) =
-            (ConfigureRequest::new(AdminChange::CreateStream(stream)), CompactionConfig::default());
-        (config.lag_max_ms, config.tombstone_delay_ms) = (Some(1), Some(0));
-        (request.compaction, request.operation_id) = (Some(config), Some(OperationId::random()));
+        let request = with_passes(creation(), true);
         while !matches!(
             self.cluster.admin().configure(&request, ADMIN_DEADLINE).await,
             Ok(AdminAnswer::Admitted { .. })
@@ -101,15 +89,25 @@ impl Compacted<'_> {
                 }
             }
         };
+        self.compare("the owner", &found);
+        let Some(last) = self.latest.values().map(|it| it.0).max() else { return };
+        for node in node::all(self.cluster) {
+            match Replica::read(node, last + 1).await {
+                Ok(replica) => self.compare(&node.to_string(), &replica.latest),
+                // It need not be a member.
+                Err(error) => self.cluster.note(format!("{STREAM} is not checked: {error}")),
+            }
+        }
+    }
+
+    fn compare(&self, replica: &str, found: &BTreeMap<u8, Version>) {
         for (key, latest) in &self.latest {
             let found = found.get(key);
             let may_be_gone = latest.1.is_none() || self.doubtful.contains(key);
             if !found.map_or(may_be_gone, |found| found == latest || found.0 > latest.0) {
                 self.cluster.fail(
                     Check::Safety,
-                    format!(
-                        "{STREAM} has acknowledged {latest:?} for key {key}, but has {found:?}"
-                    ),
+                    format!("{STREAM}: key {key} is {found:?} on {replica}, not {latest:?}"),
                 );
             }
         }
