@@ -11,6 +11,7 @@ use palisade_engine::StoredBatch;
 use serde::Serialize;
 
 use crate::BackupError::{self, Refused};
+use crate::log::Log;
 use crate::manifest::{self, Manifest};
 use crate::object::{self, Object};
 use crate::store::Store;
@@ -107,11 +108,8 @@ impl Archive {
             let newest = self.ids().await?.pop();
             let number = newest.as_ref().map_or(1, |it| it.0 + 1);
             let id = format!("{number}-{}", crate::now().format("%Y%m%dT%H%M%S%.3fZ"));
-            let mut manifest = Manifest { id, chosen, ..Manifest::default() };
-            let logs = site.0.describe(&mut manifest).await?;
-            if let Some(name) = manifest.lacks(&manifest.chosen) {
-                return Err(Refused(format!("there is no stream {name:?} to save")));
-            }
+            let blank = Manifest { id, chosen, ..Manifest::default() };
+            let (mut manifest, mut logs) = describe(site, blank.clone()).await?;
             if let Some((_, id)) = newest
                 && let Manifest { source, .. } = self.manifest(&id).await?
                 && source != manifest.source
@@ -121,17 +119,26 @@ impl Archive {
                     "{name} is from the {source}; choose another place for the {own}"
                 )));
             }
-            let listing = self.store.list(object::FOLDER).await?;
-            let saved = manifest.streams.iter_mut().flat_map(|it| &mut it.partitions);
-            let copies = saved
-                .zip(logs)
-                .map(|(saved, log)| copy::save(self, &listing, log, saved))
-                .collect();
-            run_all(copies).await?;
+            loop {
+                let ids: BTreeSet<_> = logs.iter().map(Log::id).collect();
+                let Err(error) = self.save_logs(logs, &mut manifest).await else { break };
+                // If a stream was deleted meanwhile, the backup goes on without it.
+                (manifest, logs) = match describe(site, blank.clone()).await {
+                    Ok(now) if !ids.is_subset(&now.1.iter().map(Log::id).collect()) => now,
+                    _ => return Err(error),
+                };
+            }
             self.check_complete(&manifest).await?;
             self.store.put(Manifest::name_of(&manifest.id), vec![manifest.encode().into()]).await?;
             Ok(Summary::of(manifest))
         })
+    }
+
+    async fn save_logs(&self, logs: Vec<Log>, manifest: &mut Manifest) -> Result<()> {
+        let listing = self.store.list(object::FOLDER).await?;
+        let saved = manifest.streams.iter_mut().flat_map(|it| &mut it.partitions);
+        let copies = saved.zip(logs).map(|(saved, log)| copy::save(self, &listing, log, saved));
+        run_all(copies.collect()).await.map(drop)
     }
 
     /// Returns the backups, oldest first. A manifest that cannot be read does not hide the others.
@@ -293,5 +300,14 @@ impl Archive {
         let content = object.load(&*self.store).await?;
         self.transferred_bytes.fetch_add(object.bytes, Ordering::Relaxed);
         Ok(content)
+    }
+}
+
+/// Adds the site's streams to `manifest`, and returns it with their logs.
+async fn describe(site: &Site, mut manifest: Manifest) -> Result<(Manifest, Vec<Log>)> {
+    let logs = site.0.describe(&mut manifest).await?;
+    match manifest.lacks(&manifest.chosen) {
+        Some(name) => Err(Refused(format!("there is no stream {name:?} to save"))),
+        None => Ok((manifest, logs)),
     }
 }

@@ -7,6 +7,7 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use palisade_engine::keyed::KeyedState;
 use palisade_engine::queue::{Queue, QueueSettings, Settlement};
 use palisade_engine::{AppendOptions, Engine, IoChoice, Offset, Partition, RecordBatch, Setting};
@@ -126,6 +127,38 @@ async fn any_damage_is_refused_by_the_name_of_its_object() {
     }
 }
 
+/// The checksum is corrected, so that the changes reach the parser and the restore.
+#[tokio::test]
+async fn forged_manifest_is_refused_or_restores_the_saved_records() {
+    let (it, mut random, mut restored) = (Fixture::new(), fastrand::Rng::with_seed(2), 0);
+    it.append("s", 4).await;
+    it.save().await;
+    let file = it.files("manifests").remove(0);
+    let intact = fs::read_to_string(&file).unwrap();
+    let fields: Vec<_> =
+        intact.split_once('\n').unwrap().1.split_inclusive([':', ',', '-']).collect();
+
+    for _ in 0..1000 {
+        let mut forged = fields.clone();
+        forged[random.usize(..fields.len())] = match random.bool() {
+            true => fields[random.usize(..fields.len())],
+            false => {
+                random.choice(["", "0,", "3,", "4294967295,", "18446744073709551615,"]).unwrap()
+            }
+        };
+        let body = forged.concat();
+        let crc = crc32fast::hash(body.as_bytes());
+        fs::write(&file, format!("palisade-backup 1 {crc:08x}\n{body}")).unwrap();
+
+        if it.restore("s").await.is_ok() {
+            let copies = it.engine.stream_partitions("copy");
+            assert!(copies.iter().any(|it| it.watermarks().committed == Offset(4)), "{body}");
+            restored += 1;
+        }
+    }
+    assert!((1..500).contains(&restored), "{restored}");
+}
+
 #[tokio::test]
 async fn nothing_is_overwritten_mixed_or_pruned_by_mistake() {
     let (it, other) = (Fixture::new(), Fixture::new());
@@ -145,6 +178,23 @@ async fn nothing_is_overwritten_mixed_or_pruned_by_mistake() {
     it.archive.create(&it.site, &["b".into()]).await.unwrap();
     let pruned = it.archive.prune(NonZeroUsize::MIN).await.unwrap();
     assert_eq!((pruned.backups.len(), pruned.bytes), (1, 0));
+}
+
+#[tokio::test]
+async fn backup_goes_on_without_a_stream_that_is_deleted_meanwhile() {
+    let it = Fixture::new();
+    it.append("gone", 100).await;
+    it.append("s", 3).await;
+    let mut backup = it.archive.create(&it.site, &[]);
+    while it.archive.transferred_bytes() == 0 {
+        assert!(backup.as_mut().now_or_never().is_none());
+        tokio::task::yield_now().await;
+    }
+
+    it.engine.delete_stream("gone").await.unwrap();
+
+    assert_eq!(backup.await.unwrap().streams, ["s"]);
+    assert_eq!(it.restore("s").await.unwrap().watermarks().committed, Offset(3));
 }
 
 #[tokio::test]
