@@ -352,7 +352,8 @@ fn serve<'a>(
     }
 }
 
-/// L11.
+/// L11: every acknowledged offset stays readable while its group moves from memory to the journal
+/// and to a segment.
 #[test]
 fn tail_is_read_without_a_gap_while_groups_move_from_journal_to_segment() {
     for seed in seeds(0..10) {

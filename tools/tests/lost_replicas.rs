@@ -1,5 +1,8 @@
 //! Tests replicas that are damaged, abandoned or removed from the cluster, with real node and voter
 //! processes.
+//!
+//! In L25, a replica is asked during a change of owner for an offset that is corrupt there. The new
+//! owner must truncate no acknowledged record because of its answer.
 
 mod restored_nodes;
 

@@ -1,5 +1,5 @@
 //! The header of a batch. A batch is the log's unit of append, and has the same bytes on every
-//! replica.
+//! replica until it is compacted.
 //!
 //! | at | bytes | field |
 //! |---|---|---|
@@ -20,7 +20,8 @@
 //! | 80 | | payload |
 //!
 //! A plain payload has, for each record, a `u32` length and that many bytes. A marker's payload is
-//! the descriptor of its term.
+//! the descriptor of its term, or empty if the replica received it after its epoch had ended. The
+//! append time may decrease after such a marker.
 
 use super::encoding::{Encoding, has_valid_skips};
 use super::envelope::{ENVELOPE_BYTES, Envelope};

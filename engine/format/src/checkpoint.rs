@@ -31,8 +31,10 @@
 //! The entries, whose fields have 8 bytes unless a size is given:
 //!
 //! - Producer: id, epoch (4), sequence, base offset, records (4), append time, epoch of the log.
+//!   These are the last batches below the next offset, in log order. An item with id 0 means that
+//!   producers which appended below its base offset were forgotten.
 //! - Closed segment: id, base offset, end offset, end position, last chain, first and last append
-//!   time, state (1).
+//!   time, state (1), which is 1 if healthy and 2 with quarantined ranges.
 //! - Active segment: id, file bytes, base offset, first and last append time, and the durable
 //!   position, offset, chain and group number.
 //! - Settings: segment bytes, first segment bytes, retention bytes, retention age in microseconds.
@@ -42,6 +44,11 @@
 //!
 //! Older versions are still read. Version 1 ends before the journal field, version 2 ends after it,
 //! and version 3 has no boot field.
+//!
+//! A packed segment has its batches in packs, and no file. Its chain is all ones. Its end position
+//! is the size of its batches, rounded up to a block. While it is active, its file bytes are that
+//! size exactly, and its group number is the sequence of the last pack that the checkpoint
+//! includes.
 
 use std::ops::Range;
 use std::time::Duration;

@@ -2,7 +2,7 @@
 //! before the term starts.
 //!
 //! Every promise, grant and marker carries it, and it is stored with the promise (`PROTOCOL.md`
-//! 1.2).
+//! 2).
 //!
 //! | bytes | field |
 //! |---|---|
@@ -11,7 +11,7 @@
 //! | 1 | policy: 1 fail-closed, 2 serve-settled, 3 self-elect |
 //! | 8 | loss generation |
 //! | set | the term's own set |
-//! | 4 + n sets | seal sets |
+//! | 4 + n sets | seal sets, at most 64 |
 //! | 4 + n x 4 | successor order, node ids |
 //!
 //! A set is `w` (1 byte), a count (4 bytes), and per member its node (4 bytes) and storage id (16

@@ -4,6 +4,9 @@
 //!
 //! A sparse payload is a keyed one, in which a *skip* stands for each run of removed records. A
 //! skip is a record of four bytes, which no keyed record can be, and holds their number.
+//!
+//! The layouts are 0 plain, 1 keyed, 2 opaque, 3 sparse and 4 gap. The compressions are 0 none, 1
+//! LZ4 and 2 zstd. The payload crc covers the stored bytes.
 
 use super::compression::Compression;
 use super::record::Record;

@@ -9,6 +9,9 @@
 //! | 4 | 2 | version, from 1 |
 //! | 6 | 2 | header bytes, these twelve included |
 //! | 8 | 4 | header crc: CRC-32 of the header without this field |
+//!
+//! A *wrapped* structure has a header of 24 bytes and then its payload. After the envelope, that
+//! header has the size of the payload (4), its crc (4) and 0 (4).
 
 use super::error::{FormatError, Structure};
 use super::fields::{FieldReader, FieldWriter};

@@ -1,7 +1,7 @@
 //! The start offset of each epoch in a log, used to find where two logs diverge. Kafka calls this
 //! the leader epoch cache.
 //!
-//! Epochs never decrease along a log (I1). See scenario L12 in `docs/TESTING.md` for epochs without
+//! Epochs never decrease along a log (I1). See scenario L12 for epochs without
 //! records.
 
 use crate::id::{Epoch, Offset};

@@ -13,7 +13,7 @@
 //! | 56 | 8 | last chain |
 //! | 64 | 8 | first append time |
 //! | 72 | 8 | last append time |
-//! | 80 | 4 | index entries |
+//! | 80 | 4 | index entries, at most 2^17; they may start after the first group |
 //!
 //! Each index entry has 24 bytes: offset, position of the group, append time of its first batch.
 

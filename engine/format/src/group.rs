@@ -22,6 +22,9 @@
 //!
 //! To compute the chain after a group, start with the chain before it, mix in each batch's header
 //! crc (which covers the payload crc), and then mix in this header's crc.
+//!
+//! Before a segment's first group, the chain is a fixed seed, mixed with the segment's id and then
+//! with the chain at the end of the preceding segment, or 0.
 
 use super::batch::BATCH_BYTES_MAX;
 use super::envelope::{ENVELOPE_BYTES, Envelope};

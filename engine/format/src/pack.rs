@@ -22,6 +22,11 @@
 //! | 4 + n x 41 | runs: segment, base offset, records (4), position, bytes (4), time, flag (1) |
 //!
 //! An index block with a run above 1 MiB has version 2, with the same fields.
+//!
+//! Every index block but the last has 98 runs, of at most 8 MiB. A run has the append time of its
+//! last batch, and the flag 1 if it has a marker or a producer's batch. In the Bloom filter, a
+//! segment id sets five bits in word `id mod n`, numbered by the five groups of six bits from its
+//! bit 34 on.
 
 use std::fmt;
 use std::ops::{Range, RangeInclusive};

@@ -7,6 +7,8 @@
 //! | 1 + n | 2, and the compaction state (`compaction/state.rs`) |
 //! | 1 | 1, for this kind of index |
 //! | 4 + n x 24 | spans: end offset, highest timestamp, largest lead (signed) |
+//!
+//! The highest values mean unknown, as do the offsets after the last span.
 
 use super::checkpoint::{Checkpoint, ENVELOPE};
 use super::error::{FormatError, Structure};

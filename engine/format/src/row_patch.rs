@@ -5,6 +5,8 @@
 //! |---|---|
 //! | 4, 4 | start and length of the range |
 //! | 4 + n | the new bytes |
+//!
+//! A patch copies no more bytes than the old row has.
 
 use std::collections::HashMap;
 use std::ops::Range;

@@ -9,7 +9,7 @@
 //! | 24 | 16 | stream id |
 //! | 40 | 4 | partition index |
 //! | 44 | 8 | segment id, random |
-//! | 52 | 8 | file bytes planned and written with zeros |
+//! | 52 | 8 | file bytes planned; a recycled file may be longer |
 //! | 60 | 8 | created, microseconds since 1970 |
 //! | 68 | | zeros to the end of the block |
 

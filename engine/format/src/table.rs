@@ -14,13 +14,16 @@
 //! |---|---|---|
 //! | 1 | row | partition 16 + 4; the [row](crate::row) 4 + n |
 //! | 2 | deleted partition | partition 16 + 4 |
-//! | 3 | pack | id, sequence, runs, summary bytes, data start, end, first, last time; covered |
+//! | 3 | pack | id, sequence, runs, summary bytes, data start, end, first, last time; flags |
 //! | 4 | removed pack | id |
 //! | 5 | covered packs | the sequence below which all packs are covered |
 //! | 6 | lost replica | partition 16 + 4; the highest loss generation that it may have promised |
 //! | 7 | changed row | partition 16 + 4; a [patch](crate::row_patch) 4 + n |
 //!
 //! A commit with a changed row has version 2.
+//!
+//! A pack's fields have 8 bytes each, and its times are the lowest and highest last time of its
+//! runs. Its flags (1) are 1 if the rows include its batches, and 2 if it was a bulk file.
 
 use super::envelope::Envelope;
 use super::error::{FormatError, Structure};

@@ -2,6 +2,10 @@
 //!
 //! A sync flushes the device's write cache for all files. If the flush fails, any unsynced write
 //! may be lost, and the next sync of any file finds nothing to do and succeeds.
+//!
+//! Headers, footers, files that are replaced whole and recovery's writes then get three attempts in
+//! all. A segment repair or a file of saved records fails at once. A write whose own sync fails is
+//! never repeated.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};

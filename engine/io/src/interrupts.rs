@@ -1,4 +1,8 @@
 //! Finds, in `/sys` and `/proc`, the core that handles the interrupts of a directory's device.
+//!
+//! The engine starts from the first core if every core has a queue (NVMe), or if this finds none
+//! (LVM, a container without `/sys`). It does not follow interrupts that move (irqbalance), or a
+//! directory that spans devices.
 
 use std::fs;
 use std::os::linux::fs::MetadataExt;

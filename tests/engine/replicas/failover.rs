@@ -87,7 +87,7 @@ fn uncommitted_records_of_a_partitioned_owner_are_truncated() {
         for node in 0..3 {
             check_log(&cluster, node, 0..30).await;
         }
-        // The deposed owner's other operations are refused too (M17 in `docs/TESTING.md`).
+        // The deposed owner's other operations are refused too (M17).
         let deposed = cluster.replica(0);
         for refused in [deposed.trim(Offset(5)).await, deposed.apply_retention().await] {
             let is_over =

@@ -29,7 +29,7 @@ impl AppendTracker {
     }
 
     /// Appends batches without waiting between them, and returns the first error. After a device
-    /// error, no later batch may be acknowledged (L22 in `docs/TESTING.md`).
+    /// error, no later batch may be acknowledged (L22).
     pub(crate) async fn append_at_once(
         &mut self,
         partition: &Partition,

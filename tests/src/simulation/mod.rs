@@ -2,7 +2,16 @@
 //! faults in virtual time.
 //!
 //! The seed determines the whole run. [`simulate`] runs one seed, the [`checkers`] find violations
-//! in its history, and [`trace`] lists the events that led to each.
+//! in its history, and [`trace`] lists the events that led to each. The faults are:
+//!
+//! - Nodes are killed, lose power, pause between any two awaits, and have failing disks and wrong
+//!   clocks.
+//! - Links are cut and slowed, the majority is lost, and pushes arrive late, twice and out of
+//!   order.
+//! - Owners, replica sets, shard counts and retention limits change. Successors self-elect early,
+//!   even while the owner is healthy.
+//! - Nodes are wiped, restored and cloned. Only detectable copies start, and a clone's engine never
+//!   runs beside the original's.
 
 mod backups;
 pub mod checkers;

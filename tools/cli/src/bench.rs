@@ -26,6 +26,11 @@ pub enum BenchCommand {
     Consume(ConsumeArgs),
     /// Compare appending and reading back with a bare io_uring loop, over batch sizes and partition
     /// counts.
+    ///
+    /// In each round of a `sweep`, the engine appends, is reopened, and reads those records back
+    /// from all partitions through one subscription. The raw ring writes each batch separately, at
+    /// the mean size, and reads 512 KiB at depth 8. `mix` has batches of 100 B, 4, 16, 128 and
+    /// 1,024 KiB, each half as frequent as the one before.
     Sweep(SweepArgs),
     /// Measure producers at a fixed rate, a consumer that tails them, a consumer that drains a
     /// backlog, and retention, all at once.

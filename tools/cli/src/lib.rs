@@ -92,6 +92,14 @@ pub enum Command {
     Quickstart(QuickstartArgs),
     /// Kill, pause, restore and cut off the processes of a cluster on this machine, and check that
     /// nothing acknowledged is lost. Exits with 1 if a check fails.
+    ///
+    /// It fails if a record is lost, duplicated or reordered, a rule of the queue is broken, a
+    /// process ends by itself, or recovery takes over two minutes. Ctrl-C ends the run after the
+    /// current fault, and still checks it. The whole history stays in memory.
+    ///
+    /// Network faults and hung or full disks are skipped without root, `unshare`, `ip`, `nft`,
+    /// `mkfs.ext4` and a loop device. They stay in the run's own namespaces. Firewall rules tell
+    /// processes apart by a group id from 64900 up, which their files then have.
     Torture(TortureArgs),
     /// Measure throughput and latency on this machine.
     #[command(subcommand)]
@@ -108,6 +116,10 @@ pub enum Command {
     #[command(flatten)]
     Admin(AdminCommand),
     /// Append standard input to a stream, one record per line.
+    ///
+    /// Both `produce --key-separator` and `--key` choose the partition, but only the first stores
+    /// the key. A UTF-8 byte order mark before a key is dropped, except with `--framed`. `consume
+    /// --json` shows each record's `key`, `headers` and `timestamp`.
     Produce(ProduceArgs),
     /// Write the records of a stream to standard output.
     Consume(ConsumeArgs),
@@ -138,6 +150,20 @@ pub enum AdminCommand {
     #[command(subcommand)]
     Partition(PartitionCommand),
     /// Spread replicas and owners evenly over the nodes, a few partitions at a time.
+    ///
+    /// `rebalance` evens out the number of replicas and owned partitions per node, regardless of
+    /// their size or traffic. It never reduces the number of racks that a partition spans, and it
+    /// moves replicas that share a rack to an unused one. It skips drained nodes, and partitions
+    /// that have no owner, an unavailable replica or a change in progress.
+    ///
+    /// The old replicas serve until the new ones have caught up, so appends pause only for the
+    /// election. If you interrupt the command, the moves that it started still finish. Run it again
+    /// for the rest.
+    ///
+    /// `palisade rebalance` exits with 1 if a move failed, and with 3 if nothing could be moved.
+    /// `--json` prints `outcome`, `dry_run`, `nodes`, `skipped` and `moves`. Each move has
+    /// `partition`, `replicas_before`, `replicas`, `owner_before`, `owner`, `state` (`planned`,
+    /// `done` or `failed`) and, if it failed, `error`.
     Rebalance(RebalanceArgs),
     /// Show and change the cluster settings.
     #[command(subcommand)]
@@ -152,6 +178,9 @@ pub enum AdminCommand {
     #[command(subcommand)]
     User(UserCommand),
     /// Check whether a voter or node can be stopped without causing an outage.
+    ///
+    /// `can-stop` counts only in-sync replicas. It waits for a node's missing report for 3 s, or
+    /// half of `--deadline` if that is less, and then refuses with `cannot_know`.
     CanStop(CanStopArgs),
     /// Show what would keep working and what would stop if some voters or nodes were lost.
     Explain(ExplainArgs),

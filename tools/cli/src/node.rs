@@ -23,6 +23,11 @@ pub enum NodeAdminCommand {
     /// Put a new or drained node into service.
     Admit(NodeDutyArgs),
     /// Hand the partitions that a node owns over to other replicas, and assign it no new ones.
+    ///
+    /// A drained node still owns the partitions that no other replica can take. `node drain`, `node
+    /// show` and `status` give the reason (JSON key `keeps`: `only_copy`, `copy_failed`,
+    /// `node_away` or `node_drained`). `no_other_node` means that no node can take a replica: add
+    /// one.
     Drain(NodeDrainArgs),
     /// Permanently remove a node from the cluster. It must be drained and have no replicas.
     Retire(NodeDutyArgs),

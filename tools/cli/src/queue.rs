@@ -23,12 +23,24 @@ pub enum QueueCommand {
     /// Show the settings of a queue, and count its records.
     Show(QueueArgs),
     /// Return dead records to the queue, also from its dead-letter stream.
+    ///
+    /// A queue that was deleted and created again gets none of its predecessor's letters. A
+    /// dead-letter log that was created again is read from its start, and with its first letter,
+    /// `dead` stops counting those of the deleted log.
     Redrive(QueueArgs),
     /// Run a command for each record, and acknowledge the record if it exits with 0.
     ///
     /// The command reads the record from standard input. Its environment has PALISADE_QUEUE,
     /// PALISADE_RECEIPT, PALISADE_DELIVERIES and, if the record has a key, PALISADE_KEY. The lock
     /// is extended while the command runs. Any other exit releases the record for a retry.
+    ///
+    /// While a partition is down, `work` serves the others. If its token is revoked, it waits up to
+    /// `--deadline` for a new one in `--token-file`.
+    ///
+    /// On SIGINT or SIGTERM, `work` waits for its commands. A second signal sends them SIGTERM, and
+    /// `work` exits with 1. If `work` is killed, a command still reads its whole record, which is
+    /// later delivered again. Each command has its own process group, so it cannot read from the
+    /// terminal.
     Work(QueueWorkArgs),
 }
 

@@ -23,6 +23,10 @@ pub enum RecoverCommand {
     },
     /// Make a stopped voter the only voter of a new lineage (generation of the metadata). The other
     /// voters are permanently locked out.
+    ///
+    /// `recover apply` first contacts the other voters at their last known addresses. It changes
+    /// nothing if one of them leads, if they would form a majority with the survivor, or if one
+    /// rejects this directory.
     Apply {
         /// The data directory of the stopped voter.
         #[arg(long, value_name = "D")]

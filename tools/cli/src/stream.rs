@@ -15,10 +15,13 @@ pub enum StreamCommand {
     List(AdminArgs),
     /// Show the settings of a stream and the owners of its partitions.
     Show(StreamShowArgs),
-    /// Change the replicas, policy, segment size or retention of a stream.
+    /// Change the replicas, policy, segment size, retention or compaction of a stream.
     Set(StreamSetArgs),
     /// Add partitions to a stream. This cannot be undone, and most keys will hash to a different
     /// partition.
+    ///
+    /// A running `produce` uses new partitions within about two seconds, unless it has `--key`,
+    /// `--key-separator`, `--producer`, `--partition` or `--partitions`.
     Grow(StreamGrowArgs),
     /// Delete a stream.
     Delete(StreamDeleteArgs),
@@ -111,7 +114,9 @@ pub struct StreamShowArgs {
 }
 
 #[derive(Debug, Args)]
-#[command(group = clap::ArgGroup::new("settings").required(true).multiple(true))]
+#[command(group = clap::ArgGroup::new("settings").required(true).multiple(true).args([
+    "compact_dirty_percent", "compact_lag_min", "compact_lag_max", "tombstone_delay",
+]))]
 pub struct StreamSetArgs {
     /// The name of the stream.
     pub name: String,

@@ -16,6 +16,10 @@ pub enum VoterCommand {
     /// Remove a voter permanently.
     Remove(VoterRemoveArgs),
     /// Replace a voter with a new one that was started with --join.
+    ///
+    /// The command checks that the new voter answers within 3 s and is waiting to join, and then
+    /// makes two membership changes. Exit code 3 means that nothing changed. Exit code 1 after the
+    /// first change means that the second was rejected; repeat the command to continue.
     Replace(VoterReplaceArgs),
     /// Record the new address of a voter that has moved with its data directory.
     SetAddress(VoterAddArgs),

@@ -2,6 +2,15 @@
 //!
 //! This is the only module that names tokio-uring. An operation owns every buffer that it passes to
 //! the kernel.
+//!
+//! The engine submits raw ring entries. tokio-uring's own files cannot write from registered memory
+//! with `RWF_DSYNC`, and would cost a copy and a sync per group. The ring's runtime keeps buffers
+//! alive until their operations complete.
+//!
+//! Files are not registered, because tokio-uring hides its ring's descriptor, and `DEFER_TASKRUN`
+//! hangs it. A second, bare ring could have both, but its completions would reach the runtime
+//! through an eventfd, which cancels the gain. A single write pays for the sleep in epoll and the
+//! task's wake-up, and only a runtime that waits on its own ring would remove those.
 
 mod disk;
 mod operation;

@@ -1,4 +1,9 @@
 //! [`SecureConnection`]: TLS on top of any [`Connection`].
+//!
+//! A shard drives rustls over its own sockets, because kernel TLS needs a
+//! module that many machines lack. The session moves between shards with its socket. Encryption and
+//! decryption each copy the payload. Other connections use tokio-rustls. Without the feature
+//! `tls`, two stubs replace both, so no other code depends on the feature.
 
 use std::cell::RefCell;
 use std::io::{self, IoSlice};

@@ -2,6 +2,10 @@
 //!
 //! A bulk file is filled once, and then becomes a pack in which the long entries stay where they
 //! are. Source: `docs/STORAGE.md#shared-storage`.
+//!
+//! A flush gives the file a second name. A rename would not do, because recovery needs the frames
+//! until the table names the pack, and while a hot partition has entries in them. Without hard
+//! links, the flush copies everything.
 
 use std::collections::VecDeque;
 use std::ops::Range;

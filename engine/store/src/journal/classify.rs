@@ -2,6 +2,9 @@
 //!
 //! An incomplete frame is corrupt if a later header shows that it had been durable. Otherwise it
 //! was being written at the time of the crash, and neither it nor any later frame was acknowledged.
+//!
+//! The frames that count begin at the highest tail in any header. The intact batches of a corrupt
+//! frame still count. A file that is shorter than its header says may have held newer frames.
 
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;

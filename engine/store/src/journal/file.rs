@@ -4,6 +4,10 @@
 //! before the next. A journal that is short or has no header was therefore corrupted later. An
 //! empty marker file (`.made`) is created last, before the first frame is written, so a marker
 //! without its journal shows that the journal was deleted.
+//!
+//! Before the first frame, the shard also rewrites the checkpoints that
+//! name frame 1 to name frame 0, which means the same frames. A missing journal was removed from
+//! outside if its marker is left, or if a checkpoint names any frame but 1.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};

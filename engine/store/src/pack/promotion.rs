@@ -2,6 +2,12 @@
 //!
 //! A partition starts packed. It is promoted when it is hot, when a batch is too large for the
 //! journal, or when the shard has no journal or very few partitions. It is demoted when it is idle.
+//!
+//! Hot means 128 KiB of batches below 4 KiB in one flush, or half of every flush for 32 larger
+//! batches (1/16 without bulk files). It also needs a packed segment of `first_segment_bytes`.
+//!
+//! The default journal takes any batch. In general the limit is 1/15 of the journal and 1/12 of the
+//! arena, but at least 72 KiB (32 KiB if the journal or its memory is below 1 MiB).
 
 use std::rc::Rc;
 

@@ -2,8 +2,12 @@
 //! without a copy.
 //!
 //! It holds a contiguous range of submitted groups. A group is evicted only when it is durable in a
-//! segment, so every offset is always here or on disk (scenario L11 in `docs/TESTING.md`). Journal
+//! segment, so every offset is always here or on disk (scenario L11). Journal
 //! entries are added only when a reader asks for the cache, so unread partitions do not pay for it.
+//!
+//! A large cache makes every append copy into memory that has left the CPU cache, and a small one
+//! sends slightly late readers to the disk. So it shrinks to 1 MiB after 10 s without tail readers
+//! or followers.
 
 use std::cell::OnceCell;
 use std::collections::VecDeque;

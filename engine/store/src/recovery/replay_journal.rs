@@ -2,6 +2,14 @@
 //! scanned one.
 //!
 //! Replay never changes the journal, so the next open can repeat it after a crash.
+//!
+//! - If a partition has lost records but later ones exist, recovery skips one block in the segment
+//!   and records it as a quarantined range over the lost offsets. Reads of those offsets report the
+//!   range, and the later records are kept.
+//! - If no later records exist, the number of lost records is unknown and may be zero. The log
+//!   continues at its end, and the open reports the position and the offset. Every partition whose
+//!   checkpoint names a journal that is gone reports that, unless the journal was never created. So
+//!   does one whose replay ends below the checkpoint's next offset.
 
 use std::cell::RefCell;
 use std::path::Path;

@@ -1,7 +1,7 @@
 //! Segment files: preallocation, writing groups, reading, recovery scans and closing.
 //!
 //! This module knows nothing of partitions. The layer above decides what is committed, when to roll
-//! and what to retain. The code is generic over the disk.
+//! and what to retain.
 
 pub(crate) mod chunk;
 pub(crate) mod closing;

@@ -27,7 +27,7 @@ pub(crate) enum Removal {
 }
 
 /// Deletes a segment file that no checkpoint names. If its header is invalid or foreign, moves it
-/// to `set-aside/` instead (scenario L24 in `docs/TESTING.md`).
+/// to `set-aside/` instead (scenario L24).
 pub(crate) fn remove_or_set_aside<'a>(
     store: &'a Store,
     directory: &'a Path,

@@ -4,6 +4,9 @@
 //! A file enters the pool once a durable checkpoint has dropped its segment, and only if this
 //! incarnation created it: a killed process may still have writes in flight to its files. It is
 //! reused once no reader or memory map pins it.
+//!
+//! A pool for the whole shard would need syncs of two directories, and leave one partition's bytes
+//! in another's file. Reuse after a clean restart would be safe, but needs a new checkpoint field.
 
 use palisade_engine_format::id::SegmentId;
 use palisade_engine_format::{ClosedSegment, SegmentHeader, SegmentState};

@@ -2,6 +2,10 @@
 //!
 //! The new layout is built beside the old one, and one rename makes it current. A crash before the
 //! rename leaves the old layout in use, and the next open starts again.
+//!
+//! Packs are renumbered, so that merges keep each segment's offsets rising. Searches tolerate the
+//! disorder that release 0.2.0 left, because sorting at open would need free space and would not
+//! help the offline tools.
 
 use std::collections::HashSet;
 use std::path::Path;

@@ -4,6 +4,10 @@
 //! This module only decides whose turn it is, by the committed order of successors. The engine
 //! decides through promises whether a successor can become the owner (`PROTOCOL.md` 22 to 24).
 //! Safety does not depend on any delay in this file.
+//!
+//! The first successor starts after 1/20 of a lease. Each further one starts a quarter of a lease
+//! later, or once the earlier ones stop making progress, and a restarted owner is last. A live
+//! candidate gets at least one lease, and high ballots lengthen all waits.
 
 mod probes;
 

@@ -1,5 +1,5 @@
 //! Keeps reading the connections of ended sessions, only to count the pushes that a deposed leader
-//! still had in flight (scenario M20 in `docs/TESTING.md`).
+//! still had in flight (scenario M20).
 //!
 //! These pushes have no effect, and no task waits for them. The node's write half is already
 //! closed.

@@ -1,4 +1,10 @@
 //! Decides when a stray replica, which no replica set needs any more, may be deleted.
+//!
+//! Every four leases, a node reports the partitions that it stores but does not own, at about 20
+//! bytes each. The leader orders a removal if the current term excludes that node, the set has
+//! settled, no learner is joining, and every member has a session and is not offline. A single
+//! notification would miss a node that is down, and the node's own descriptor may be stale and does
+//! not show whether the set has settled.
 
 use palisade_sidecar_metadata::state::{NodeId, Partition, Reason};
 

@@ -1,5 +1,9 @@
 //! Scenarios M8 and M3, and other tests over real sockets that need direct access to the Raft core,
 //! for example to take a snapshot or purge the log at a chosen moment.
+//!
+//! In M8, the voters change while a snapshot goes to a lagging voter that has an uncommitted
+//! membership entry. There must never be two disjoint majorities, and no committed change may be
+//! lost.
 
 use std::collections::BTreeSet;
 use std::io::Cursor;

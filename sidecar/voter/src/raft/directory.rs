@@ -3,7 +3,7 @@
 //! | file | content |
 //! |---|---|
 //! | `lock` | nothing; locked exclusively by the process that uses the directory |
-//! | `voter` | magic, version, CRC-32, then the [`Identity`] in postcard |
+//! | `voter` | magic (8), version (4), CRC-32 of the rest (4), then the [`Identity`] in postcard |
 //! | `log.redb` | the Raft log |
 //! | `log.commits` | a lower bound on the number of the log's commits |
 //! | `halted` | the reason as text; exists only if the voter has permanently halted |

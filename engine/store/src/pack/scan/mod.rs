@@ -3,6 +3,10 @@
 //!
 //! A scan reports no errors. A partition that it cannot serve well is told to read alone. The
 //! consumer must drop what a scan has read of a log that was truncated below its high watermark.
+//!
+//! A cache of chunks would not do: one read of 1 MiB touches hundreds of packs, and would evict
+//! them before the next partition asks. A partition that has had nothing for 64 packs gets a read
+//! of its own, so that an old backlog does not starve it.
 
 mod cursors;
 mod indexes;

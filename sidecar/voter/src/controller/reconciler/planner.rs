@@ -1,4 +1,16 @@
-//! Decides the next step for each partition in one pass of the reconciler.
+//! Decides the next step for each partition in one pass of the reconciler. It takes the first
+//! that applies:
+//!
+//! 1. If the set cannot reach `w`, it falls back: to the set before an unsettled change, to
+//!    the healthy members if `--min-replicas` allows that, or to a set with a replacement. Members
+//!    that are left out stay learners, so they keep their records and return by themselves.
+//! 2. It cancels a change that waits for a failed node: a replacement at once, and any other after
+//!    `replicas.replace`.
+//! 3. It adds or drops members, and corrects `w`. It drops none while a member's node reports
+//!    damage.
+//! 4. It replaces a member that is being emptied, shares a host, has a new directory, or has been
+//!    offline for `replicas.replace`. A missing replica that no other node can take leaves and
+//!    rejoins.
 
 use std::collections::{BTreeMap, BTreeSet};
 
