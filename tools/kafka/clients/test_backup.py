@@ -142,6 +142,31 @@ def test_restore_continues_after_a_damaged_object(
     assert broker.palisade("consume", f"{name}-copy") == "a\nb\n"
 
 
+def test_incomplete_queue_is_reported_and_neither_saved_nor_continued(
+    small: Cluster, tmp_path: Path, capfd: pytest.CaptureFixture[str]
+) -> None:
+    run(small, "stream create jobs --kind queue")
+    small.palisade("produce", "jobs", stdin="a")
+    run(small, f"backup create {tmp_path}")
+    last = max((tmp_path / "batches").iterdir())
+    intact, restore = last.read_bytes(), f"restore {tmp_path} --as copy"
+
+    last.write_bytes(bytes(len(intact)))
+    with pytest.raises(subprocess.CalledProcessError, match="status 1"):
+        run(small, restore)
+    last.write_bytes(intact)
+
+    assert run(small, f"backup create {tmp_path}/other")[0]["streams"] == ["jobs"]
+    assert "restore_unfinished" in small.palisade("doctor", "--json", check=False)
+    assert "may lack records" in capfd.readouterr().err
+    with pytest.raises(subprocess.CalledProcessError, match="status 3"):
+        run(small, restore)
+    run(small, "stream delete copy")
+    run(small, restore)
+    assert run(small, "queue show copy")[0]["ready"] == 1
+    assert "restore_unfinished" not in small.palisade("doctor", "--json", check=False)
+
+
 def test_group_keeps_the_lag_of_unread_partitions(
     broker: Cluster, topic: str, tmp_path: Path
 ) -> None:

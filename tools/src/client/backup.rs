@@ -62,7 +62,16 @@ pub(crate) async fn restore(args: &RestoreArgs, json: bool) -> anyhow::Result<Ou
     let mut options = RestoreOptions::default();
     (options.backup, options.rename) = (args.backup.clone(), args.rename.clone());
     options.streams.clone_from(&args.common.stream);
-    let summary = with_progress(&archive, archive.restore(&site, &options)).await?;
+    let restored = with_progress(&archive, archive.restore(&site, &options)).await;
+    let summary = restored.inspect_err(|error| {
+        if !error.is::<Refusal>() {
+            eprintln!(
+                "warning: any stream that this restore has created may lack records, so keep \
+                 clients away. Delete the queues among them, and any log that a client has \
+                 written to. Then the same command continues."
+            );
+        }
+    })?;
     print(json, &json!(summary), [format!("restored {}", line(&summary))])
 }
 

@@ -11,7 +11,7 @@ use palisade_sidecar::types::{Duty, Policy, QueueConfig};
 
 use super::Cluster;
 use crate::error::Context;
-use crate::manifest::{Manifest, Replication, SavedStream};
+use crate::manifest::{LogSettings, Manifest, Replication, SavedStream};
 use crate::restore::{restore_jobs, restore_log};
 use crate::site::stream_exists;
 use crate::{Archive, BackupError, Result, run_all};
@@ -35,7 +35,10 @@ pub(super) async fn restore_all(
         let mut new =
             NewStream::plan(cluster, saved, nodes.try_into().unwrap_or(u8::MAX), &mut notes);
         match existing.get(&saved.name) {
-            Some(it) if it.labels.get(RESTORING_LABEL) == Some(&new.label()) => {
+            // Jobs get new offsets, so a queue does not show how far its restore had come.
+            Some(it)
+                if it.queue.is_none() && it.labels.get(RESTORING_LABEL) == Some(&new.label()) =>
+            {
                 new.id = Some(it.stream.uuid.as_u128())
             }
             Some(_) => return Err(stream_exists(&saved.name)),
@@ -180,6 +183,7 @@ impl<'a> NewStream<'a> {
                 .create_queue(&CreateQueueRequest::new(self.request(), config.clone()), *deadline)
                 .await,
         )?;
+        self.configure(self.alteration(LogSettings::default(), Some(self.label()))).await?;
         run_all(
             saved
                 .partitions
@@ -193,22 +197,32 @@ impl<'a> NewStream<'a> {
 
     /// Retention and compaction begin only now, when the logs are whole.
     async fn finish(&self) -> Result<()> {
-        let SavedStream { name, partitions, labels, .. } = self.saved;
+        let SavedStream { partitions, labels, .. } = self.saved;
         let common = Some(partitions[0].settings)
             .filter(|first| partitions.iter().all(|it| it.settings == *first));
-        let settings = common.unwrap_or_default();
+        let mut request = self.alteration(common.unwrap_or_default(), None);
+        request.min_replicas = self.replication.min_replicas;
+        for (key, value) in labels {
+            request.labels.entry(key.clone()).or_insert_with(|| Some(value.clone()));
+        }
+        self.configure(request).await
+    }
+
+    fn alteration(&self, settings: LogSettings, restoring: Option<String>) -> ConfigureRequest {
         let mut request = ConfigureRequest::new(AdminChange::AlterStream {
-            name: name.clone(),
+            name: self.saved.name.clone(),
             expected_version: None,
             policy: None,
             segment_bytes: None,
             retention_bytes: settings.retention_bytes,
             retention_ms: settings.retention_ms,
         });
-        (request.compaction, request.min_replicas) =
-            (settings.compaction, self.replication.min_replicas);
-        request.labels.extend(labels.iter().map(|(key, value)| (key.clone(), Some(value.clone()))));
-        request.labels.insert(RESTORING_LABEL.to_owned(), None);
+        request.compaction = settings.compaction;
+        request.labels.insert(RESTORING_LABEL.to_owned(), restoring);
+        request
+    }
+
+    async fn configure(&self, request: ConfigureRequest) -> Result<()> {
         self.admitted(self.cluster.admin.configure(&request, self.cluster.deadline).await).map(drop)
     }
 
