@@ -5,6 +5,7 @@ use std::io::{Write as _, stdout};
 use anyhow::Context;
 use comfy_table::Table;
 use comfy_table::presets::UTF8_FULL_CONDENSED;
+use humantime::format_duration;
 use palisade_cli::{
     AdminArgs, ChangeArgs, CompactionArgs, StreamCommand, StreamCreateArgs, StreamDeleteArgs,
     StreamGrowArgs, StreamSetArgs, StreamShowArgs,
@@ -213,10 +214,13 @@ fn compaction_of(args: &CompactionArgs) -> CompactionConfig {
 
 fn describe_compaction(config: CompactionConfig) -> String {
     let settings = config.resolved();
-    let late = settings.lag_max.map_or_else(String::new, |lag| format!(" or after {lag:?}"));
+    let late = settings.lag_max.map(|lag| format!(" or after {}", format_duration(lag)));
     format!(
-        "at {} % new data{late}, from an age of {:?}; tombstones stay for {:?}",
-        settings.dirty_percent, settings.lag_min, settings.tombstone_delay
+        "at {} % new data{}; records stay for at least {}, and tombstones for {}",
+        settings.dirty_percent,
+        late.unwrap_or_default(),
+        format_duration(settings.lag_min),
+        format_duration(settings.tombstone_delay)
     )
 }
 

@@ -273,7 +273,7 @@ impl Archive {
             (false, _) => Ok(ids.into_iter().map(|it| it.1).collect()),
             (true, Some(id)) => Err(Refused(format!("there is no backup {id:?}"))),
             (true, None) => {
-                Err(Refused(format!("there is no finished backup: {}/ has none", manifest::FOLDER)))
+                Err(Refused("there is no finished backup at this path or URL".to_owned()))
             }
         }
     }

@@ -31,7 +31,10 @@ pub enum BackupError {
 impl BackupError {
     pub(crate) fn in_backup(mut self, id: &str) -> BackupError {
         if let BackupError::BadObject { problem, .. } = &mut self {
-            *problem = format!("of backup {id} {problem}");
+            *problem = format!(
+                "of backup {id} {problem}; remove what is left of it, create a new backup, and \
+                 prune the older ones"
+            );
         }
         self
     }

@@ -22,11 +22,12 @@ pub enum BackupCommand {
         #[arg(long, value_name = "ID")]
         backup: Option<String>,
     },
-    /// Delete old backups, and the objects that no other one needs. Do not run it beside `create`.
+    /// Delete old backups, and the objects that no other one needs. Do not run it while `create`
+    /// runs.
     Prune {
         #[command(flatten)]
         archive: ArchiveArgs,
-        /// Keep the newest N. Backups with different --stream flags are counted apart.
+        /// Keep the newest N, at least 1. Backups with different --stream flags are counted apart.
         #[arg(long, value_name = "N")]
         keep: NonZeroUsize,
     },
@@ -36,6 +37,7 @@ pub enum BackupCommand {
 pub struct ArchiveArgs {
     /// A directory, or `s3://BUCKET/PREFIX`. S3 takes AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and
     /// AWS_REGION from the environment.
+    #[arg(value_name = "DIRECTORY_OR_URL")]
     pub url: String,
     /// The S3 server, unless it is Amazon's.
     #[arg(long, env = "AWS_ENDPOINT_URL", value_name = "URL")]

@@ -36,8 +36,8 @@ pub struct ClientArgs {
 pub struct ProduceArgs {
     /// The name of the stream.
     pub stream: String,
-    /// Send all records to the partition that this key hashes to. By default, batches go to the
-    /// partitions round-robin.
+    /// Send all records to the partition that this key hashes to. The key is not stored; see
+    /// --key-separator. By default, batches go to the partitions round-robin.
     #[arg(long, conflicts_with = "partition")]
     pub key: Option<String>,
     /// Send all records to this partition.

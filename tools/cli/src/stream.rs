@@ -145,7 +145,8 @@ pub struct StreamSetArgs {
     /// The maximum size of new segment files. 0 selects the engine's default.
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes, group = "settings")]
     pub segment_bytes: Option<u64>,
-    /// Keep only the latest record of each key. This cannot be turned off again.
+    /// Keep only the latest record of each key. This cannot be turned off again. The next four
+    /// flags need it each time; settings that you omit keep their values.
     #[arg(long, group = "settings")]
     pub compact: bool,
     #[command(flatten)]

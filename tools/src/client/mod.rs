@@ -14,6 +14,7 @@ mod work;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use palisade_engine::AppendError;
 use palisade_sidecar::admin::{AdminClient, AdminError};
 use palisade_sidecar::client::{ClientError, DataClient, DataClientConfig, DataError};
 use palisade_sidecar::wire::hello::HelloRefusal;
@@ -225,6 +226,12 @@ fn classify(error: ClientError) -> anyhow::Error {
         ClientError::Data(DataError::ProducerForgotten { .. }) => {
             let what = "if this producer has never sent anything, pass --first";
             Refusal(format!("{error}; {what}")).into()
+        }
+        ClientError::Data(DataError::Malformed { reason })
+            if *reason == AppendError::MissingKey.to_string() =>
+        {
+            let what = "pass --key-separator, and put the separator into every record";
+            Refusal(format!("{reason}; {what}")).into()
         }
         _ => Refusal(error.to_string()).into(),
     }

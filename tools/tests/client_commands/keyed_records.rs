@@ -157,5 +157,6 @@ fn compaction_can_be_turned_on_and_keeps_the_latest_record_of_each_key() {
         consumed(&cluster, "s").iter().map(|it| json!([it["offset"], it["record"]])).collect();
     assert_eq!(left, json!([[1, "2"], [3, "4"], [4, null]]));
     let refused = cluster.run(&["produce", "s"], b"no key");
-    assert!(String::from_utf8_lossy(&refused.stderr).contains("needs a key"), "{refused:?}");
+    let error = String::from_utf8_lossy(&refused.stderr);
+    assert!(error.contains("needs a key; pass --key-separator"), "{error}");
 }
