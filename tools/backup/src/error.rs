@@ -32,8 +32,8 @@ impl BackupError {
     pub(crate) fn in_backup(mut self, id: &str) -> BackupError {
         if let BackupError::BadObject { problem, .. } = &mut self {
             *problem = format!(
-                "of backup {id} {problem}; remove what is left of it, create a new backup, and \
-                 prune the older ones"
+                "of backup {id} {problem}; delete this object if it exists, create a new backup, \
+                 and prune the older backups"
             );
         }
         self

@@ -67,8 +67,8 @@ pub(crate) async fn restore(args: &RestoreArgs, json: bool) -> anyhow::Result<Ou
         if !error.is::<Refusal>() {
             eprintln!(
                 "warning: any stream that this restore has created may lack records, so keep \
-                 clients away. Delete the queues among them, and any log that a client has \
-                 written to. Then the same command continues."
+                 clients away. Delete any that a client has written to, and run the same command \
+                 again. It continues in unfinished logs, and asks you to delete the other streams."
             );
         }
     })?;
