@@ -2,6 +2,7 @@
 
 import json
 import subprocess
+import sys
 import threading
 from collections.abc import Callable
 from pathlib import Path
@@ -26,7 +27,7 @@ def follow(command: list[str], member: Member, on_line: Callable[[str], None]) -
 
     def read() -> None:
         for line in child.stdout or ():
-            print(f"{command[0]} {child.pid}: {line[:300].rstrip()}")
+            print(f"{command[0]} {child.pid}: {line[:300].rstrip()}", file=sys.stderr)
             on_line(line)
 
     reader = threading.Thread(target=read, daemon=True)
