@@ -81,10 +81,11 @@ impl Store {
 
     /// Returns the rate in MB/s, and the bytes written per byte.
     fn append(&self, bytes: u64) -> [f64; 2] {
-        let (batch, device) =
-            (batch_of(BATCH_RECORDS, 1024), DeviceCounter::of(self.scratch.path()));
+        let batch = batch_of(BATCH_RECORDS, 1024);
+        let device = DeviceCounter::of(self.scratch.path());
         let written_bytes = || device.written_bytes().expect("the disk is a block device");
-        let (before, clock) = (written_bytes(), Stopwatch::start());
+        let before = written_bytes();
+        let clock = Stopwatch::start();
         let appends =
             (0..bytes / BATCH_BYTES).zip(self.partitions.iter().cycle()).map(|(_, it)| {
                 it.append(
@@ -133,7 +134,8 @@ impl Store {
 
 /// Compares the appends and the opens of a large store with those of a small one.
 fn compare(table: &mut RatioTable, work: &str, [large, small]: [&mut Store; 2]) {
-    let (before, beside) = (BusyTime::now(), "4 GiB");
+    let before = BusyTime::now();
+    let beside = "4 GiB";
     let round = |_| [&large, &small].map(|store| store.append(scaled(ROUND_BYTES)));
     let results: Vec<_> = (0..rounds()).map(round).collect();
     let rows = [
@@ -158,7 +160,8 @@ fn compare(table: &mut RatioTable, work: &str, [large, small]: [&mut Store; 2]) 
 
 /// This has one sample and comes first, because the allocator keeps what was freed.
 fn small_log(table: &mut RatioTable) {
-    let (scratch, before) = (Scratch::new(env!("CARGO_TARGET_TMPDIR")), BusyTime::now());
+    let scratch = Scratch::new(env!("CARGO_TARGET_TMPDIR"));
+    let before = BusyTime::now();
     let engine = open(&scratch, ShardLimits::default());
     block_on(append_alone(create_partitions(&engine, 1).remove(0), batch_of(1, 100), 10_000));
     settle(scratch.path());
@@ -179,7 +182,8 @@ fn many_bytes(table: &mut RatioTable) {
     }
     let [mut large, mut small] = [(); 2].map(|()| Store::new(ShardLimits::default(), 128));
     large.append(scaled(20 << 30));
-    let (middle, ends) = (large.now(), large.partitions.iter().map(|it| it.watermarks().committed));
+    let middle = large.now();
+    let ends = large.partitions.iter().map(|it| it.watermarks().committed);
     let expected: Vec<_> = ends.map(Some).collect();
     large.append(scaled(20 << 30));
     println!("filled {} packs", large.packs());

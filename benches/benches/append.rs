@@ -184,7 +184,9 @@ impl Raw {
 
 fn append(log: &OpenLog, caller: Caller, case: &Case) -> Duration {
     let _placed = Placed::off_the_shards(&log.engine);
-    let (batch, work, options) = (case.batch.clone(), case.append, case.options);
+    let batch = case.batch.clone();
+    let work = case.append;
+    let options = case.options;
     let clock = Stopwatch::start();
     match case.is_reserved {
         true => log.run(caller, move |partition| append_reserved(partition, batch, work, options)),
@@ -209,7 +211,8 @@ fn baseline_work(log: &OpenLog, caller: Caller, case: &Case) -> (RawWork, f64) {
     let before = groups_of(log);
     append(log, caller, case);
     let (groups, bytes) = groups_of(log);
-    let (groups, bytes) = ((groups - before.0).max(1), bytes - before.1);
+    let groups = (groups - before.0).max(1);
+    let bytes = bytes - before.1;
     let batch_bytes = bytes / case.append.count;
     let mean = usize::try_from(bytes / groups).expect("a group is below 4 GiB");
     let block = mean.next_multiple_of(BLOCK_BYTES).clamp(BLOCK_BYTES, RING_BYTES_MAX);
@@ -368,7 +371,8 @@ fn compare_over_rolls(table: &mut RatioTable, scratch: &Scratch, raw: &mut Raw) 
         let log = OpenLog::first_partition_of(engine, &directory);
         // The first round allocates the segments that later rounds recycle.
         log.run(Caller::Shard, {
-            let (batch, work) = (case.batch.clone(), case.append);
+            let batch = case.batch.clone();
+            let work = case.append;
             move |partition| append_many(partition, batch, work)
         });
         compare(table, &log, raw, &case);
@@ -397,7 +401,8 @@ fn track(criterion: &mut Criterion, log: &OpenLog, raw: &mut Raw) {
             group.bench_function(format!("{name}/{caller:?}"), |bencher| {
                 bencher.iter_custom(|count| {
                     log.trim();
-                    let (batch, work) = (case.batch.clone(), AppendWork { count, ..case.append });
+                    let batch = case.batch.clone();
+                    let work = AppendWork { count, ..case.append };
                     log.run(caller, move |partition| append_many(partition, batch, work))
                 });
             });

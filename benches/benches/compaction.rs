@@ -103,7 +103,8 @@ fn beside<F: Future<Output = f64> + 'static>(
             return measure(own).await;
         }
         // The appends run for as long as the pass, so that they meet both of its phases.
-        let (mut pass, mut samples) = (pin!(dirty.compact()), Vec::new());
+        let mut pass = pin!(dirty.compact());
+        let mut samples = Vec::new();
         while pass.as_mut().now_or_never().map(|it| it.expect("the pass ends")).is_none() {
             samples.push(measure(own.clone()).await);
         }
@@ -128,7 +129,8 @@ fn main() {
     let pass = || {
         let engine = log.engine.clone();
         log.run(Caller::OtherThread, async move |_| {
-            let (dirty, watch) = (dirty_partition(&engine).await, Stopwatch::start());
+            let dirty = dirty_partition(&engine).await;
+            let watch = Stopwatch::start();
             dirty.compact().await.expect("the pass ends");
             let status = engine.partitions().into_iter().find(|it| it.id == dirty.id());
             (watch.elapsed().as_secs_f64(), status.expect("it is open").segment_bytes as f64)

@@ -110,7 +110,8 @@ fn open_under_a_lease(directory: &Path) -> OpenLog {
     };
     let epoch = Epoch::named(1, node);
     let policy = Policy::FailClosed;
-    let (lineage, index) = (1, 1);
+    let lineage = 1;
+    let index = 1;
     let grant = Grant { partition: id, epoch, descriptor, policy, lineage, index, start: None };
     let gate = engine.gate();
     gate.renew(Lease { sent: engine.clock().now(), duration: LEASE, lineage, index });

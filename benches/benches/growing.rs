@@ -43,12 +43,14 @@ fn compare(table: &mut RatioTable, batch_bytes: usize) {
         rate(work, ring.run(file, work).expect("the raw ring writes").elapsed)
     };
     let mut old = RawFile::prewritten(&scratch.join("raw"), ROUND_BYTES).expect("free space");
-    let (device, mut device_bytes) = (DeviceCounter::of(scratch.path()), 0);
+    let device = DeviceCounter::of(scratch.path());
+    let mut device_bytes = 0;
     let size = format!("{} KiB", batch_bytes >> 10);
 
     let grow = || {
         let _placed = Placed::off_the_shards(&log.engine);
-        let (batch, before) = (batch_filling(batch_bytes), device.bytes());
+        let batch = batch_filling(batch_bytes);
+        let before = device.bytes();
         let appends = AppendWork { count, window: DEPTH as usize };
         let elapsed = log.run(Caller::OtherThread, move |log| append_many(log, batch, appends));
         log.settle();

@@ -54,7 +54,8 @@ fn idle(table: &mut RatioTable) {
     }
     let scratch = Scratch::new(env!("CARGO_TARGET_TMPDIR"));
     let engine = open(&scratch.join("log"));
-    let (busy, before) = (BusyTime::now(), resident_kib());
+    let busy = BusyTime::now();
+    let before = resident_kib();
     let partitions = create_partitions(&engine, count);
     let each = (resident_kib() - before) / count as f64;
     let memory = row(format!("{work}, memory of each"), "KiB", Goal::AtMost(1.0));

@@ -155,14 +155,18 @@ fn compare_medium(table: &mut RatioTable, partitions: u64) {
     }
     let scratch = Scratch::new(env!("CARGO_TARGET_TMPDIR"));
     let engine = Engine::builder(scratch.join("log")).shards(1).open().expect("a new directory");
-    let (many, batch) = (create_partitions(&engine, partitions), batch_of(MEDIUM_RECORDS, 1024));
-    let (count, bytes) = (scaled(MEDIUM_BATCHES), batch.bytes().next_multiple_of(4096));
+    let many = create_partitions(&engine, partitions);
+    let batch = batch_of(MEDIUM_RECORDS, 1024);
+    let count = scaled(MEDIUM_BATCHES);
+    let bytes = batch.bytes().next_multiple_of(4096);
     let rate =
         |elapsed: Duration| (count * MEDIUM_RECORDS * 1024) as f64 / 1e6 / elapsed.as_secs_f64();
     let mut file = RawFile::prewritten(&scratch.join("raw"), 256 << 20).expect("free space");
-    let (device, mut device_bytes) = (DeviceCounter::of(scratch.path()), 0);
+    let device = DeviceCounter::of(scratch.path());
+    let mut device_bytes = 0;
     let append = || {
-        let (_placed, before) = (Placed::off_the_shards(&engine), device.bytes());
+        let _placed = Placed::off_the_shards(&engine);
+        let before = device.bytes();
         let work = AppendWork { count, window: CALLERS };
         let elapsed = block_on(append_across(many.clone(), batch.clone(), work));
         settle(scratch.path());
@@ -175,13 +179,15 @@ fn compare_medium(table: &mut RatioTable, partitions: u64) {
         let mut ring = RawRing::new(bytes, work.depth).expect("a ring");
         rate(ring.run(&mut file, work).expect("the raw ring writes").elapsed)
     };
-    let (relation, goal) = (Relation::Ratio, Some(Goal::RelationAtLeast(0.7)));
+    let relation = Relation::Ratio;
+    let goal = Some(Goal::RelationAtLeast(0.7));
     table.alternate(
         Comparison { work, unit: "MB/s", beside: "raw ring", relation, goal },
         append,
         write,
     );
-    let (appended, packs) = (engine.metrics().shards[0].append_bytes, engine.pack_metrics()[0]);
+    let appended = engine.metrics().shards[0].append_bytes;
+    let packs = engine.pack_metrics()[0];
     table.note(format!(
         "16 KiB, {partitions} partitions: the device transferred {} % of the appended bytes; {} % \
          stayed in their frames; {} promotions",

@@ -146,7 +146,8 @@ impl RawSegments {
 
     /// Reads `bytes` of the files in reads of `read_bytes`, `depth` of them in flight.
     fn read(&mut self, bytes: u64, read_bytes: usize, depth: u32) -> (u64, Duration) {
-        let (mut moved, mut elapsed) = (0, Duration::ZERO);
+        let mut moved = 0;
+        let mut elapsed = Duration::ZERO;
         for path in &self.files {
             let mut file = RawFile::open(path).expect("a segment to read");
             let length = file.length_bytes().min(bytes - moved);
@@ -279,7 +280,8 @@ fn hot_p99(log: &OpenLog, hot: &Partition, scanned: Option<ScanWork>) -> (f64, f
     let clock = Stopwatch::start();
     let is_done = Arc::new(AtomicBool::new(false));
     let scanner = scanned.map(|work| {
-        let (partition, is_done) = (log.partition.clone(), is_done.clone());
+        let partition = log.partition.clone();
+        let is_done = is_done.clone();
         std::thread::spawn(move || {
             let mut bytes = 0;
             while !is_done.load(Ordering::Relaxed) {

@@ -243,7 +243,8 @@ fn main() {
     if is_measuring() {
         compare_crash(&mut table, &scratch);
     }
-    let (many, image) = (scratch.join("many"), scratch.join("many-crashed"));
+    let many = scratch.join("many");
+    let image = scratch.join("many-crashed");
     make_many(&many, is_measuring().then_some(&image));
     if is_measuring() {
         measure_crash_of_many(&mut table, &image, &scratch.join("many-copy"));

@@ -399,7 +399,8 @@ pub struct ScanWork {
 ///
 /// If a read fails or makes no progress.
 pub async fn scan(partition: Partition, work: ScanWork) -> u64 {
-    let (mut from, mut bytes) = (work.from, 0);
+    let mut from = work.from;
+    let mut bytes = 0;
     while from < work.end {
         let read = Read { bytes_max: work.bytes_max, ..Read::from(from) };
         let answer = partition.read(read).await.expect("a read of what was committed");

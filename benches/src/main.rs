@@ -17,7 +17,8 @@ const ORDER: [&str; 7] = ["append", "growing", "partitions", "packs", "read", "g
 fn main() -> anyhow::Result<()> {
     let mut arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
     let mut take = |flag: &str| arguments.extract_if(.., |argument| argument == flag).count() > 0;
-    let (goals_only, is_manual) = (take("--goals"), take("--manual"));
+    let goals_only = take("--goals");
+    let is_manual = take("--manual");
     let directory = arguments.pop().map_or_else(default_directory, PathBuf::from);
     let entries = std::fs::read_dir(&directory)
         .with_context(|| format!("{}: run `cargo bench --workspace` first", directory.display()))?;
@@ -27,7 +28,9 @@ fn main() -> anyhow::Result<()> {
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "jsonl"));
     paths.sort_by_key(|path| sort_key(path));
 
-    let (mut machines, mut figures, mut notes) = (Vec::new(), Vec::new(), Vec::new());
+    let mut machines = Vec::new();
+    let mut figures = Vec::new();
+    let mut notes = Vec::new();
     for path in &paths {
         for line in load(path).with_context(|| path.display().to_string())? {
             match line {

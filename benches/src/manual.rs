@@ -8,7 +8,8 @@ use palisade_benches::machine::Machine;
 pub(crate) fn print(machines: &[Machine], figures: &[Figure]) -> anyhow::Result<()> {
     let machine = machines.first().context("there are no results; run `benches/goals` first")?;
     for other in machines {
-        let (one, other) = (&machine.commit, &other.commit);
+        let one = &machine.commit;
+        let other = &other.commit;
         ensure!(one == other, "the results mix the commits {one} and {other}; run `benches/goals`");
     }
     println!("```text\n{machine}\n```");

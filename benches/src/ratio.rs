@@ -103,7 +103,8 @@ impl RatioTable {
         engine();
         other();
         let before = BusyTime::now();
-        let (mut own, mut compared) = (Vec::new(), Vec::new());
+        let mut own = Vec::new();
+        let mut compared = Vec::new();
         for _ in 0..rounds() {
             own.push(engine());
             compared.push(other());

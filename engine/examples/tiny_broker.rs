@@ -52,7 +52,8 @@ async fn accept(address: SocketAddr, log: Partition) -> Result<(), Error> {
 }
 
 async fn serve(stream: TcpStream, log: &Partition) -> Result<(), Error> {
-    let (mut pending, mut buffer) = (Vec::new(), vec![0; 64 << 10]);
+    let mut pending = Vec::new();
+    let mut buffer = vec![0; 64 << 10];
     while pending.len() <= LINE_BYTES_MAX {
         let (read, returned) = stream.read(buffer).await;
         buffer = returned;

@@ -296,7 +296,8 @@ impl Groups {
         let group = group.map(checked_name).transpose()?;
         let prefix = group.map_or_else(|| vec![POSITION], |name| prefix(POSITION, &name));
         let after = after.map(|(group, at)| checked_name(group).map(|it| position_key(&it, at)));
-        let (after, view) = (after.transpose()?, self.view.clone());
+        let after = after.transpose()?;
+        let view = self.view.clone();
         let list = move |table: &Table| {
             let pairs = table.scan(&prefix, after.as_deref()).take(count_max);
             let keys = pairs.filter_map(|(key, _)| split_key(key));
@@ -330,13 +331,17 @@ impl Groups {
         group: &str,
         decide: impl FnOnce(&StoredGroup<'_>, u64) -> Decision<T> + Send + 'static,
     ) -> Result<T, GroupError> {
-        let (name, view, order) = (checked_name(group)?, self.view.clone(), self.order);
+        let name = checked_name(group)?;
+        let view = self.view.clone();
+        let order = self.order;
         let change = move |transaction: &mut Transaction| {
             let stored = StoredGroup::new(&name, transaction.table(), &view);
             // Generations are compared only for equality, so any stored counter has a successor.
             let last = transaction.table().get(GENERATION_KEY).map_or(0, |last| decode(last).0);
             let (generation, positions, answer) = decide(&stored, last.wrapping_add(1))?;
-            let (mut changes, mut checks, mut orders) = (Vec::new(), Vec::new(), Vec::new());
+            let mut changes = Vec::new();
+            let mut checks = Vec::new();
+            let mut orders = Vec::new();
             if generation == last.wrapping_add(1) {
                 changes.push((GENERATION_KEY.to_vec(), Some(encode(generation, None))));
             }
@@ -361,7 +366,8 @@ impl Groups {
     /// Deletes the keys that belonged to a group's deleted positions.
     async fn sweep(&self, group: &str) -> Result<(), GroupError> {
         loop {
-            let (name, view) = (group.to_owned(), self.view.clone());
+            let name = group.to_owned();
+            let view = self.view.clone();
             let step = move |transaction: &mut Transaction| {
                 let stored = StoredGroup::new(&name, transaction.table(), &view);
                 let changes = stored.sweep(STEP_KEYS_MAX.into());
@@ -394,7 +400,8 @@ fn write_checked(
 ) -> Result<(), StateError> {
     let (replaced, added): (Vec<Change>, Vec<Change>) =
         checks.into_iter().partition(|(key, _)| transaction.table().get(key).is_some());
-    let (required, without_added) = (changes.len(), changes.len() + replaced.len());
+    let required = changes.len();
+    let without_added = changes.len() + replaced.len();
     changes.extend(replaced.into_iter().chain(added));
     let without_orders = changes.len();
     changes.extend(orders);
@@ -413,7 +420,9 @@ fn catch_up_after(
     view: &StreamView,
     after: Bytes,
 ) -> Result<Option<Bytes>, StateError> {
-    let (table, mut changes, mut next) = (transaction.table(), Vec::new(), None);
+    let table = transaction.table();
+    let mut changes = Vec::new();
+    let mut next = None;
     let mut last_name = None;
     for (key, _) in table.scan(&[POSITION], Some(&after)).take(STEP_SCANNED_MAX) {
         if let Some((name, partition)) = split_key(key) {

@@ -101,7 +101,8 @@ pub async fn import(
     }
     let mut appender = partition.appender();
     for stored in batches {
-        let (base, next) = (stored.base_offset(), stored.next_offset());
+        let base = stored.base_offset();
+        let next = stored.next_offset();
         let batch =
             entry::for_another_log(&stored).unwrap_or_else(|| RecordBatch::copy_of(&stored))?;
         if base == end {

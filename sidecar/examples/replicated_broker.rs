@@ -75,7 +75,8 @@ pub(crate) async fn run_broker(config: NodeConfig, address: SocketAddr) -> Resul
     let node = NodeAgent::start_with(config, options).await?;
     node.ready(TIMEOUT).await?;
 
-    let (engine, (ended, outcome)) = (node.engine().ok_or("no engine")?, oneshot::channel());
+    let engine = node.engine().ok_or("no engine")?;
+    let (ended, outcome) = oneshot::channel();
     let server = Server { address, engine: engine.clone(), routes: node.routes(), ended };
     engine.spawn_main(ShardIndex(0), server)?;
     tokio::select! {
@@ -112,7 +113,8 @@ type Owned = Rc<RefCell<Option<(Partition, Epoch)>>>;
 
 impl ShardMain for Server {
     async fn run<D: Disk, T: Transport>(self, environment: Environment<D, T>) {
-        let (owned, mut events) = (Owned::default(), self.engine.ownership_events());
+        let owned = Owned::default();
+        let mut events = self.engine.ownership_events();
         let serving = async {
             let listener = environment.transport.listen(self.address).await?;
             println!("listening on {}", self.address);

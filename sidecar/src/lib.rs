@@ -20,7 +20,8 @@
 //!
 //!     // A voter's addresses must be known before it starts, so find two free ports.
 //!     let free = (TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?);
-//!     let (listen, admin_listen) = (free.0.local_addr()?, free.1.local_addr()?);
+//!     let listen = free.0.local_addr()?;
+//!     let admin_listen = free.1.local_addr()?;
 //!     drop(free);
 //!     let voter = Voter::start(VoterConfig {
 //!         name: "v1".to_owned(),

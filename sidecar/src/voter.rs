@@ -44,7 +44,8 @@ impl Voter {
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// let directory = tempfile::tempdir_in(".")?;
     /// let free = (TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?);
-    /// let (listen, admin_listen) = (free.0.local_addr()?, free.1.local_addr()?);
+    /// let listen = free.0.local_addr()?;
+    /// let admin_listen = free.1.local_addr()?;
     /// drop(free);
     ///
     /// let voter = Voter::start(VoterConfig {

@@ -104,10 +104,12 @@ async fn a_stalled_state_machine_costs_no_lease_and_too_many_changes_are_throttl
     let directory =
         tempfile::tempdir_in(concat!(env!("CARGO_MANIFEST_DIR"), "/../target")).unwrap();
     let config = single_voter_config(&directory);
-    let (listen, timings) = (config.listen, config.timings);
+    let listen = config.listen;
+    let timings = config.timings;
     let voter = Voter::start(config).await.unwrap();
     let (stop, stopping) = watch::channel(false);
-    let (mut nodes, sidecars) = (JoinSet::new(), vec![listen.to_string()]);
+    let mut nodes = JoinSet::new();
+    let sidecars = vec![listen.to_string()];
     for number in 0..NODES {
         let name = format!("n{number}");
         let node = SimulatedNode { name, incarnation: 1, sidecars: sidecars.clone(), timings };
@@ -157,7 +159,9 @@ async fn start_three(
     directory: &tempfile::TempDir,
     timings: Timings,
 ) -> (Vec<MetadataRole>, Vec<String>) {
-    let (mut listeners, mut peers, mut roles) = (Vec::new(), Vec::new(), Vec::new());
+    let mut listeners = Vec::new();
+    let mut peers = Vec::new();
+    let mut roles = Vec::new();
     for name in ["v1", "v2", "v3"] {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         peers.push((name.to_owned(), listener.local_addr().unwrap().to_string()));

@@ -331,7 +331,8 @@ async fn many_streams_are_configured_in_few_requests_and_each_has_its_own_answer
         |number| ConfigureRequest::new(AdminChange::CreateStream(request(&name(number))));
     let requests: Vec<_> = (0..300).map(creation).collect();
 
-    let (mut answers, mut calls) = (Vec::new(), 0);
+    let mut answers = Vec::new();
+    let mut calls = 0;
     while let rest @ [_, ..] = &requests[answers.len()..] {
         answers.extend(cluster.client().configure_many(rest, TIMEOUT).await.unwrap());
         calls += 1;

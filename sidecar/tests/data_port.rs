@@ -43,7 +43,8 @@ fn read_of(partition: PartitionKey, from: u64) -> Request {
 async fn encoded_batches_are_replicated_and_old_clients_get_their_values() {
     let cluster = Cluster::formed(3).await;
     cluster.create_replicated("s", 1, Policy::ServeSettled, (3, 3)).await;
-    let (client, value) = (cluster.client(), vec![7; 100 << 10]);
+    let client = cluster.client();
+    let value = vec![7; 100 << 10];
     let codecs = [Compression::None, Compression::Lz4, Compression::Zstd]
         .into_iter()
         .filter(|it| it.is_available());
@@ -103,7 +104,8 @@ async fn clients_reach_the_shard_of_each_partition() {
         cluster.nodes[position].ready(TIMEOUT).await.unwrap();
     }
     cluster.create_replicated("s", 12, Policy::ServeSettled, (2, 2)).await;
-    let (client, large) = (cluster.client(), "x".repeat(700 << 10));
+    let client = cluster.client();
+    let large = "x".repeat(700 << 10);
 
     for partition in 0..12 {
         append(&client, "s", partition, "small").await;
@@ -303,7 +305,8 @@ async fn clients_that_never_read_take_bounded_memory_while_others_are_served() {
 async fn readers_of_a_group_share_a_subscription_and_can_seek() {
     let cluster = Cluster::formed(3).await;
     cluster.create_replicated("s", 12, Policy::ServeSettled, (3, 2)).await;
-    let (client, group) = (&cluster.client(), &ReadGroup::default());
+    let client = &cluster.client();
+    let group = &ReadGroup::default();
     let follow = async |partition| {
         let add = async || {
             let mut batch = RecordBatch::builder(0);

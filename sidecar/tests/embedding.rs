@@ -38,7 +38,8 @@ async fn routing_table_follows_labels_streams_and_a_change_of_voter() {
     let labelled = NodeAgent::start_with(cluster.node_config(1), options).await.unwrap();
     labelled.ready(TIMEOUT).await.unwrap();
     cluster.create_replicated("s", 600, Policy::ServeSettled, (2, 2)).await;
-    let (node, mut routes) = (cluster.nodes[0].clone(), cluster.nodes[0].routes());
+    let node = cluster.nodes[0].clone();
+    let mut routes = cluster.nodes[0].routes();
 
     node.set_stream_labels("s", &[("a", Some("1")), ("b", Some("2"))], TIMEOUT).await.unwrap();
     until_routed(&mut routes, "labels and owners", |table| {
@@ -94,10 +95,8 @@ async fn every_subscriber_sees_an_epoch_begin_and_end_and_reads_are_fenced_by_it
     let (owner, gained) =
         tokio::select! { event = next(first) => (0, event), event = next(second) => (1, event) };
     let OwnershipEvent::Gained { partition, epoch } = gained else { panic!("{gained:?}") };
-    let (log, follower) = (
-        engines[owner].partition(&partition).unwrap(),
-        engines[1 - owner].partition(&partition).unwrap(),
-    );
+    let log = engines[owner].partition(&partition).unwrap();
+    let follower = engines[1 - owner].partition(&partition).unwrap();
     let mut late = engines[owner].ownership_events();
     assert_eq!(next(&mut late).await, gained);
     log.append(RecordBatch::single(b"tea").unwrap(), AppendOptions::default()).await.unwrap();
@@ -146,7 +145,8 @@ async fn node_that_refuses_clients_still_replicates() {
     let mut events = engine.ownership_events();
     cluster.create_replicated("s", 2, Policy::ServeSettled, (2, 2)).await;
     let OwnershipEvent::Gained { partition, .. } = next(&mut events).await else { panic!() };
-    let (client, index) = (cluster.client(), partition.index.0);
+    let client = cluster.client();
+    let index = partition.index.0;
 
     let own = engine
         .partition(&partition)

@@ -40,7 +40,8 @@ async fn snapshots_creates_and_a_leader_that_dies_cost_no_lease() {
     let (stop, stopping) = watch::channel(false);
     let mut nodes = JoinSet::new();
     for number in 0..NODES {
-        let (name, sidecars) = (format!("n{number}"), sidecars.clone());
+        let name = format!("n{number}");
+        let sidecars = sidecars.clone();
         let node = SimulatedNode { name, incarnation: 1, sidecars, timings };
         nodes.spawn(node.run(stopping.clone()));
     }

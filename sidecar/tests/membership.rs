@@ -160,7 +160,8 @@ async fn leadership_transfer_is_refused_if_its_target_stops_and_another_voter_wi
     };
     let mut voters = Voters::formed_with(3, timings).await;
     let first = voters.leader().await;
-    let (leader, target) = (voters.voter(first).clone(), (first + 1) % 3);
+    let leader = voters.voter(first).clone();
+    let target = (first + 1) % 3;
     let transfer = VoterChange::Transfer { name: voters.configs[target].name.clone() };
 
     // The target has been asked by then, but cannot stand before the election timeout.

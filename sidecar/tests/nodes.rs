@@ -29,7 +29,8 @@ async fn appends_continue_through_a_majority_loss_and_the_cluster_recovers() {
     let client = cluster.client();
     let mut expected: BTreeMap<u32, Vec<String>> = BTreeMap::new();
     for number in 0..60u32 {
-        let (partition, record) = (number % 6, format!("record {number}"));
+        let partition = number % 6;
+        let record = format!("record {number}");
         append_retrying(&client, "orders", partition, &record).await;
         expected.entry(partition).or_default().push(record);
     }
@@ -42,7 +43,8 @@ async fn appends_continue_through_a_majority_loss_and_the_cluster_recovers() {
     let lost = Instant::now();
     let mut number = 60;
     while lost.elapsed() < lease * 2 || number < 120 {
-        let (partition, record) = (number % 6, format!("record {number}"));
+        let partition = number % 6;
+        let record = format!("record {number}");
         append(&client, "orders", partition, &record).await;
         expected.entry(partition).or_default().push(record);
         number += 1;
@@ -108,7 +110,8 @@ async fn without_a_majority_fail_closed_ends_with_the_lease_and_serve_settled_co
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deleted_stream_leaves_every_disk_and_its_name_can_be_used_again() {
     let cluster = Cluster::formed(3).await;
-    let (client, voter) = (cluster.client(), cluster.voters.live().next().unwrap());
+    let client = cluster.client();
+    let voter = cluster.voters.live().next().unwrap();
     let streams = [("copied", (3, 2)), ("alone", (1, 1))];
     let mut deleted = Vec::new();
     for (name, copies) in streams {
@@ -328,7 +331,8 @@ async fn clone_of_a_running_node_fails_with_a_reason() {
     let cluster = Cluster::formed(1).await;
     cluster.create("orders", 1, Policy::ServeSettled).await;
     append_retrying(&cluster.client(), "orders", 0, "one").await;
-    let (original, copy) = (cluster.node_directory(0), cluster.node_directory(8));
+    let original = cluster.node_directory(0);
+    let copy = cluster.node_directory(8);
     let copied = std::process::Command::new("cp").arg("-r").arg(&original).arg(&copy).status();
     assert!(copied.unwrap().success());
 

@@ -150,7 +150,8 @@ async fn a_leader_that_is_cut_off_refuses_confirms_nothing_and_catches_up_by_its
 async fn leader_that_reaches_only_a_bridge_voter_is_replaced() {
     let (mut voters, links) = linked(5).await;
     let old = voters.leader().await;
-    let (bridge, down) = ((old + 1) % 5, (old + 2) % 5);
+    let bridge = (old + 1) % 5;
+    let down = (old + 2) % 5;
     let others: Vec<usize> = (0..5).filter(|position| ![old, down].contains(position)).collect();
     voters.stop(down).await;
 

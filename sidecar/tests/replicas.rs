@@ -63,7 +63,8 @@ fn node_index(view: &Arc<View>, node: NodeId) -> usize {
 async fn after_a_fail_over_a_replica_serves_every_acknowledged_record() {
     let cluster = Cluster::formed(3).await;
     cluster.create_replicated("copies", 1, Policy::ServeSettled, (3, 2)).await;
-    let (client, voter) = (cluster.client(), cluster.voters.live().next().unwrap());
+    let client = cluster.client();
+    let voter = cluster.voters.live().next().unwrap();
     let mut acknowledged = Acknowledged::default();
     acknowledged.append(&client, "copies", 20).await;
     let (_, before) = owned(voter, "copies").await;
@@ -87,7 +88,8 @@ async fn after_a_fail_over_a_replica_serves_every_acknowledged_record() {
 async fn a_partition_is_moved_and_its_node_drained_while_records_flow() {
     let cluster = Cluster::formed(3).await;
     cluster.create_replicated("copies", 1, Policy::ServeSettled, (3, 2)).await;
-    let (client, voter) = (cluster.client(), cluster.voters.live().next().unwrap());
+    let client = cluster.client();
+    let voter = cluster.voters.live().next().unwrap();
     let mut acknowledged = Acknowledged::default();
     acknowledged.append(&client, "copies", 10).await;
     let (partition, found) = owned(voter, "copies").await;
@@ -123,7 +125,8 @@ async fn read_next(client: &DataClient, from: u64) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sole_replica_is_moved_and_a_lost_one_replaced_where_all_acknowledge() {
     let cluster = Cluster::formed(3).await;
-    let (client, voter) = (cluster.client(), cluster.voters.live().next().unwrap());
+    let client = cluster.client();
+    let voter = cluster.voters.live().next().unwrap();
     let change = |partition, replicas| {
         admit(voter, Command::ChangeReplicas { partition, expected_epoch: None, replicas })
     };
@@ -164,7 +167,8 @@ async fn sole_replica_is_moved_and_a_lost_one_replaced_where_all_acknowledge() {
 async fn a_reader_leaves_a_node_that_has_no_replica_any_more() {
     let cluster = Cluster::formed(3).await;
     cluster.create_replicated("copies", 1, Policy::ServeSettled, (2, 1)).await;
-    let (client, voter) = (cluster.client(), cluster.voters.live().next().unwrap());
+    let client = cluster.client();
+    let voter = cluster.voters.live().next().unwrap();
     let mut acknowledged = Acknowledged::default();
     acknowledged.append(&client, "copies", 1).await;
     assert_eq!(read_next(&client, 0).await, "record 0");
@@ -244,7 +248,8 @@ async fn offline_replica_is_not_counted() {
 async fn owner_whose_open_segment_is_deleted_is_repaired_without_a_restart() {
     let cluster = Cluster::formed(3).await;
     cluster.create_replicated("copies", 1, Policy::ServeSettled, (3, 2)).await;
-    let (client, voter) = (cluster.client(), cluster.voters.live().next().unwrap());
+    let client = cluster.client();
+    let voter = cluster.voters.live().next().unwrap();
     let mut acknowledged = Acknowledged::default();
     acknowledged.append(&client, "copies", 10).await;
     let owner = owned(voter, "copies").await.1.owner().unwrap();
@@ -269,7 +274,8 @@ async fn graceful_stop_releases_partitions_without_waiting_for_the_lease() {
     let lease = TIMEOUT * 2;
     let cluster = Cluster::formed_with(3, Timings { lease, ..timings() }).await;
     cluster.create_replicated("closed", 1, Policy::FailClosed, (3, 2)).await;
-    let (client, voter) = (cluster.client(), cluster.voters.live().next().unwrap());
+    let client = cluster.client();
+    let voter = cluster.voters.live().next().unwrap();
     let mut acknowledged = Acknowledged::default();
     acknowledged.append(&client, "closed", 5).await;
     let (_, before) = owned(voter, "closed").await;
@@ -290,7 +296,8 @@ async fn graceful_stop_releases_partitions_without_waiting_for_the_lease() {
 async fn stalled_shard_does_not_block_the_other_shards() {
     let cluster = Cluster::formed(3).await;
     cluster.create_replicated("closed", 2, Policy::FailClosed, (3, 2)).await;
-    let (client, voter) = (cluster.client(), cluster.voters.live().next().unwrap());
+    let client = cluster.client();
+    let voter = cluster.voters.live().next().unwrap();
     for index in 0..2 {
         append_retrying(&client, "closed", index, "before").await;
     }
@@ -307,7 +314,8 @@ async fn stalled_shard_does_not_block_the_other_shards() {
     let engine = cluster.nodes[1].engine().unwrap();
     let copies = engine.partitions();
     let on = |shard| copies.iter().find(|copy| copy.shard == shard).unwrap().id.index.0;
-    let (healthy, stuck) = (on(ShardIndex(0)), on(ShardIndex(1)));
+    let healthy = on(ShardIndex(0));
+    let stuck = on(ShardIndex(1));
 
     let (release, blocked) = std::sync::mpsc::channel::<()>();
     engine.spawn_on(ShardIndex(1), move || async move { _ = blocked.recv() }).unwrap();
@@ -364,13 +372,15 @@ async fn without_a_majority_a_successor_takes_over_and_is_recorded_when_it_is_ba
 async fn without_a_majority_a_stalled_owner_is_replaced() {
     let mut cluster = Cluster::formed(3).await;
     cluster.create_replicated("elects", 2, Policy::SelfElect, (3, 2)).await;
-    let (client, last) = (cluster.client(), cluster.voters.voter(2).clone());
+    let client = cluster.client();
+    let last = cluster.voters.voter(2).clone();
     // This node has two shards, and answers its successors' probes on the first.
     let engine = cluster.nodes[1].engine().unwrap().clone();
     until("the node has both replicas", || engine.partitions().len() == 2).await;
     let id = engine.partitions().iter().find(|it| it.shard == ShardIndex(1)).unwrap().id;
     let (first, _) = owned(&last, "elects").await;
-    let (index, to) = (id.index.0, last.view().node_by_name("n1").unwrap().id);
+    let index = id.index.0;
+    let to = last.view().node_by_name("n1").unwrap().id;
     append_retrying(&client, "elects", index, "before").await;
     let partition = PartitionId { index, ..first };
     admit(&last, Command::HandOver { partition, expected_epoch: None, to }).await;
@@ -408,7 +418,8 @@ async fn retain_bytes(voter: &MetadataRole, stream: &str, bytes: u64) {
 async fn successor_deletes_only_by_the_current_retention_limit() {
     let mut cluster = Cluster::formed(3).await;
     cluster.create_replicated("elects", 1, Policy::SelfElect, (3, 2)).await;
-    let (client, last) = (cluster.client(), cluster.voters.voter(2).clone());
+    let client = cluster.client();
+    let last = cluster.voters.voter(2).clone();
     let (partition, first) = owned(&last, "elects").await;
     // The followers store the limit with their next promise, and are not told that it is lifted.
     retain_bytes(&last, "elects", 1).await;

@@ -82,8 +82,8 @@ fn acknowledged_records_survive_the_owner_being_killed() {
         return tokio::runtime::Runtime::new().unwrap().block_on(example::run(&arguments)).unwrap();
     }
     let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let (names, addresses) =
-        (["a", "b", "c"], [(); 3].map(|()| free_address().unwrap().to_string()));
+    let names = ["a", "b", "c"];
+    let addresses = [(); 3].map(|()| free_address().unwrap().to_string());
     let voters = names.map(|name| format!("{name}={}", free_address().unwrap())).join(",");
     let start = |(name, address): (&str, &String)| {
         let arguments =
@@ -97,12 +97,16 @@ fn acknowledged_records_survive_the_owner_being_killed() {
     };
     let mut brokers: BTreeMap<_, _> = names.into_iter().zip(&addresses).map(start).collect();
     let client = || Client { addresses: &addresses, address: addresses[0].clone(), socket: None };
-    let (acknowledged, is_over) = (Mutex::new(BTreeMap::new()), AtomicBool::new(false));
-    let (count, mut reader) = (|| acknowledged.lock().unwrap().len(), client());
+    let acknowledged = Mutex::new(BTreeMap::new());
+    let is_over = AtomicBool::new(false);
+    let count = || acknowledged.lock().unwrap().len();
+    let mut reader = client();
 
     let has_failed_over = std::thread::scope(|scope| {
         for writer in 0..4 {
-            let (mut client, acknowledged, is_over) = (client(), &acknowledged, &is_over);
+            let mut client = client();
+            let acknowledged = &acknowledged;
+            let is_over = &is_over;
             scope.spawn(move || {
                 for record in (0..)
                     .map(|number| format!("{writer}-{number}"))
@@ -125,8 +129,9 @@ fn acknowledged_records_survive_the_owner_being_killed() {
     });
 
     assert!(has_failed_over && brokers.len() == 2, "{} records were acknowledged", count());
-    let (acknowledged, mut reader, mut log) =
-        (acknowledged.into_inner().unwrap(), client(), Vec::new());
+    let acknowledged = acknowledged.into_inner().unwrap();
+    let mut reader = client();
+    let mut log = Vec::new();
     assert!(within_timeout(|| {
         let records = reader.ask(&format!("GET {}", log.len()));
         log.extend((0..records.unwrap_or(0)).map(|_| reader.line().unwrap()));

@@ -258,7 +258,8 @@ async fn node_waits_to_be_admitted_under_manual_admission() {
     let cluster = Cluster::formed(0).await;
     let leader = cluster.leader().await;
     let voter = cluster.voters.voter(leader);
-    let (key, value) = ("admission".to_owned(), "manual".to_owned());
+    let key = "admission".to_owned();
+    let value = "manual".to_owned();
     admit(voter, Command::SetConfig { key, value, expected_version: None }).await;
     let node = FakeNode { name: "n1", incarnation: 1 };
 
@@ -334,7 +335,8 @@ async fn streams_that_the_metadata_does_not_know_are_an_alarm_and_are_kept() {
         streams.push(voter.view().stream_by_name(name).unwrap().uuid);
     }
     admit(voter, Command::DeleteStream { stream: streams[1], expected_version: None }).await;
-    let (live, deleted) = (streams[0].as_u128(), streams[1].as_u128());
+    let live = streams[0].as_u128();
+    let deleted = streams[1].as_u128();
 
     send(&mut lane, &FromNode::Holds(vec![live, deleted, 5])).await.unwrap();
 

@@ -274,7 +274,8 @@ fn record_stream_and_queue_decode_only_the_records_that_they_return() {
     let _counting = COUNTING.lock().unwrap_or_else(PoisonError::into_inner);
     let world = RealWorld::new(env!("CARGO_TARGET_TMPDIR"));
     let engine = world.open();
-    let (partition, mut ticks) = (world.partition(&engine), RecordBatch::builder());
+    let partition = world.partition(&engine);
+    let mut ticks = RecordBatch::builder();
     (0..100_000_u32).for_each(|tick| ticks.push(&tick.to_le_bytes()).unwrap());
     let batch_bytes = ticks.bytes();
     run_real(partition.append(ticks.finish(), AppendOptions::default())).unwrap();

@@ -209,7 +209,8 @@ impl Model {
     }
 
     fn check_untruncated(&self, found: &Found) -> Result<(), Violation> {
-        let (least, most) = (self.trim_acknowledged, self.trim_submitted);
+        let least = self.trim_acknowledged;
+        let most = self.trim_submitted;
         if found.log_start < least || found.log_start > most {
             return Err(Violation::LogStart { least, most, found: found.log_start });
         }
@@ -284,7 +285,8 @@ impl Model {
 
 fn check_order(found: &Found) -> Result<(), Violation> {
     let mut expected = None;
-    let (mut epoch, mut append_time) = (0, 0);
+    let mut epoch = 0;
+    let mut append_time = 0;
     for batch in &found.batches {
         let offset = batch.base_offset;
         match expected {

@@ -55,7 +55,8 @@ fn crash_during_compaction_loses_no_record_and_revives_none() {
         let mut batch = RecordBatch::builder();
         (0..40_u8).for_each(|number| batch.push(&[number]).expect("it is small"));
         world.run(queue.send(batch.finish())).expect("no fault yet");
-        let (asked, answered) = (RefCell::new(BTreeSet::new()), RefCell::new(BTreeSet::new()));
+        let asked = RefCell::new(BTreeSet::new());
+        let answered = RefCell::new(BTreeSet::new());
         let work = async {
             for part in queue.receive(40, Duration::ZERO).await?[1..].chunks(13) {
                 let numbers = part.iter().map(|it| it.record.value()[0]);

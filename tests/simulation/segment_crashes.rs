@@ -94,7 +94,8 @@ impl Fixture {
     fn write(&mut self, group: &Rc<dyn Runtime>) {
         let disk = self.disk();
         let crashed = self.storage.crashed();
-        let (mut random, progress) = (self.random.fork(), self.progress.clone());
+        let mut random = self.random.fork();
+        let progress = self.progress.clone();
         let write = Box::pin(async move {
             let opened =
                 open_segment(&disk, Fixture::directory(), PARTITION, SEGMENT, OpenMode::Write)
@@ -193,7 +194,8 @@ fn submit(
     let number = progress.groups.borrow().len();
     progress.groups.borrow_mut().push((reserved, false));
     progress.in_flight.set(progress.in_flight.get() + 1);
-    let (file, progress) = (file.clone(), progress.clone());
+    let file = file.clone();
+    let progress = progress.clone();
     group.spawn(Box::pin(async move {
         let write = file.write(extent.freeze(), reserved.position, WriteMode::Durable).await;
         write.expect("no fault is planned");
@@ -258,7 +260,8 @@ fn synced_end_is_never_lost_again() {
         fixture.storage.lose_power(PowerLoss::Random);
         let (after, _) = fixture.scan(DurableMark::default());
 
-        let (before, after) = (fixture.check(&before), fixture.check(&after));
+        let before = fixture.check(&before);
+        let after = fixture.check(&after);
         // Late writes may have added groups, but none may be lost.
         assert!(after.position >= before.position, "seed {seed}: {after:?} < {before:?}");
     });
@@ -266,7 +269,9 @@ fn synced_end_is_never_lost_again() {
 
 #[test]
 fn scans_end_before_torn_and_missing_groups() {
-    let (clean, torn, short) = (Cell::new(0), Cell::new(0), Cell::new(0));
+    let clean = Cell::new(0);
+    let torn = Cell::new(0);
+    let short = Cell::new(0);
     crash_everywhere(|_, fixture| {
         let (report, _) = fixture.scan(DurableMark::default());
         let count = match report.tail {

@@ -151,7 +151,8 @@ impl<'a> Workload<'a> {
         // Record it before the call, because the order of calls is the order of offsets.
         let number = self.model.borrow_mut().submit(records);
         let append = self.partition.append(batch.finish(), options);
-        let (model, outstanding) = (self.model.clone(), self.outstanding.clone());
+        let model = self.model.clone();
+        let outstanding = self.outstanding.clone();
         outstanding.set(outstanding.get() + 1);
         self.runtime.spawn(Box::pin(async move {
             let answer = append.await;
@@ -298,8 +299,10 @@ impl<'a> Workload<'a> {
     /// Starts other partitions appending, so that all small groups go through the journal.
     fn start_neighbours(&self) {
         for (number, known_end) in self.world.neighbours.iter().cloned().enumerate() {
-            let (engine, name) = (self.engine.clone(), self.world.neighbour(number));
-            let (runtime, is_over) = (self.runtime.clone(), self.is_over.clone());
+            let engine = self.engine.clone();
+            let name = self.world.neighbour(number);
+            let runtime = self.runtime.clone();
+            let is_over = self.is_over.clone();
             self.runtime.spawn(Box::pin(async move {
                 let Ok(partition) = engine.open_partition(&name).await else { return };
                 while !is_over.get() {
@@ -315,8 +318,10 @@ impl<'a> Workload<'a> {
 
     /// Starts a reader that tails the log. The records that it is served must never be lost.
     fn start_tail_reader(&self) {
-        let (partition, model) = (self.partition.clone(), self.model.clone());
-        let (expects_faults, is_over) = (self.expects_faults, self.is_over.clone());
+        let partition = self.partition.clone();
+        let model = self.model.clone();
+        let expects_faults = self.expects_faults;
+        let is_over = self.is_over.clone();
         self.runtime.spawn(Box::pin(async move {
             let mut next = partition.watermarks().log_start;
             loop {

@@ -215,7 +215,8 @@ impl World {
                 continue;
             };
             let found = read_all(&partition).await.expect("nothing is damaged");
-            let (end, known) = (found.committed, known_end.replace(found.committed));
+            let end = found.committed;
+            let known = known_end.replace(found.committed);
             assert!(
                 end >= known,
                 "seed {}: neighbour {number} ends at {end}, not {known}",

@@ -224,9 +224,11 @@ impl Cluster {
 
     /// Keeps appending to an unreplicated partition for as long as the node runs.
     fn keep_busy(&self, node: usize, index: u32) {
-        let (engine, set) = (self.engine(node), self.set(&[node], 1));
+        let engine = self.engine(node);
+        let set = self.set(&[node], 1);
         let Node { id, machine, runs, .. } = &self.nodes[node];
-        let (id, group) = (*id, machine.group());
+        let id = *id;
+        let group = machine.group();
         let term = u32::try_from(runs.get()).expect("the incarnation fits in a term");
         let partition = PartitionId { stream: StreamId(6), index: PartitionIndex(index) };
         let descriptor = Descriptor {

@@ -80,7 +80,8 @@ impl KeyedLog {
     pub fn batch(&self, writes: &[Write]) -> RecordBatch {
         let mut builder = RecordBatch::builder();
         for &(key, value) in writes {
-            let (key, bytes) = ([key], vec![value; self.value_bytes]);
+            let key = [key];
+            let bytes = vec![value; self.value_bytes];
             let record = if value == 0 {
                 Record::tombstone(&key)
             } else {
@@ -146,7 +147,8 @@ impl KeyedLog {
     /// As [`Partition::read`].
     pub async fn check(&self, partition: &Partition) -> Result<Vec<usize>, ReadError> {
         let position = async || {
-            let (status, watermarks) = (partition.compaction().await?, partition.watermarks());
+            let status = partition.compaction().await?;
+            let watermarks = partition.watermarks();
             Ok::<_, ReadError>([
                 watermarks.log_start,
                 status.purged,
@@ -161,7 +163,8 @@ impl KeyedLog {
                 break (before.map(index), found?);
             }
         };
-        let (writes, mut clean_keys) = (self.writes.borrow(), BTreeSet::new());
+        let writes = self.writes.borrow();
+        let mut clean_keys = BTreeSet::new();
         for (&at, write) in &found {
             assert_eq!(*write, writes[at], "the record at {at} has changed");
             assert!(
@@ -197,7 +200,8 @@ impl KeyedLog {
         partition: &Partition,
         mut next: Offset,
     ) -> Result<BTreeMap<usize, Write>, ReadError> {
-        let (mut reader, mut found) = (partition.reader(next), BTreeMap::new());
+        let mut reader = partition.reader(next);
+        let mut found = BTreeMap::new();
         while let Some(batch) = reader.next().await.transpose()? {
             assert!(
                 (batch.base_offset()..batch.next_offset()).contains(&next),

@@ -112,7 +112,8 @@ pub async fn read_log(partition: &Partition) -> Result<ReadLog, ReadError> {
 /// Checks that one subscription finds what [`read_log`] has found in each partition, batches and
 /// damage alike. The logs must not change meanwhile.
 pub async fn check_subscription(logs: &[(Partition, ReadLog)]) {
-    let (mut subscription, mut rests) = (Subscription::new(), Vec::new());
+    let mut subscription = Subscription::new();
+    let mut rests = Vec::new();
     for (token, (partition, log)) in logs.iter().enumerate() {
         subscription.insert(token, partition, Offset(log.log_start));
         rests.push(log.batches.iter().map(StoredBatch::bytes));

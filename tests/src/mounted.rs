@@ -54,7 +54,8 @@ impl Mounted {
     #[must_use]
     pub fn make(kind: FileSystem, target: &str) -> Option<Mounted> {
         let scratch = tempfile::tempdir_in(target).expect("the target directory is writable");
-        let (image, at) = (scratch.path().join("image"), scratch.path().join("mounted"));
+        let image = scratch.path().join("image");
+        let at = scratch.path().join("mounted");
         std::fs::create_dir(&at).expect("the scratch directory is writable");
         let file = std::fs::File::create(&image).expect("the scratch directory is writable");
         file.set_len(kind.bytes).expect("the image can be extended");

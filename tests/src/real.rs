@@ -144,7 +144,8 @@ fn copy_directory(from: &Path, to: &Path) {
     fs::create_dir(to).expect("the scratch directory is writable");
     for entry in Vec::from_iter(fs::read_dir(from).expect("the directory exists")) {
         let entry = entry.expect("the directory can be listed");
-        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        let from = entry.path();
+        let to = to.join(entry.file_name());
         if from.is_dir() {
             copy_directory(&from, &to);
         } else if from.extension().is_some_and(|it| it == "end") {

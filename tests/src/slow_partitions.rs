@@ -130,7 +130,8 @@ impl SlowPartitions {
 
     /// Checks every record of every partition. Returns the damaged ranges, with their partitions.
     pub async fn check_readable(&self, engine: &Engine) -> Vec<(usize, Damage)> {
-        let (mut damage, mut logs) = (Vec::new(), Vec::new());
+        let mut damage = Vec::new();
+        let mut logs = Vec::new();
         for (index, required) in self.required.iter().enumerate() {
             let Some(partition) = engine.find(&Self::name(index)) else {
                 assert!(required.get().is_none_or(|(_, end)| end == 0), "s/{index} is gone");

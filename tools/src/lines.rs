@@ -44,7 +44,9 @@ mod tests {
     #[test]
     fn longest_line_empty_line_and_last_line_without_an_end_are_read() {
         let text = [&vec![b'x'; RECORD_BYTES_MAX][..], b"\n\nlast"].concat();
-        let (mut input, mut line, mut lengths) = (text.as_slice(), Vec::new(), Vec::new());
+        let mut input = text.as_slice();
+        let mut line = Vec::new();
+        let mut lengths = Vec::new();
 
         while read_line(&mut input, &mut line).unwrap() {
             lengths.push(line.len());

@@ -273,7 +273,8 @@ fn produce_and_consume_measure_a_cluster_that_they_start() {
 /// Runs a benchmark without a warm-up, so that it counts every record. Returns the JSON and the
 /// page, or `None` if it needs io_uring and this machine has none.
 fn whole_run(arguments: &str) -> Option<(Value, String)> {
-    let (data, pages) = (scratch(), scratch());
+    let data = scratch();
+    let pages = scratch();
     let page = pages.path().join("page.html");
     let output = Command::new(env!("CARGO_BIN_EXE_palisade"))
         .arg("bench")

@@ -109,7 +109,8 @@ fn records_pass_through_a_cluster_exactly_once() {
     let mut cluster = Cluster::start();
     cluster.run_until_done(&["stream", "create", "orders", "--partitions", "2"]);
 
-    let (many, few) = (lines(3_000), lines(200));
+    let many = lines(3_000);
+    let few = lines(200);
     cluster.produce(&["--partition", "0"], &many);
     // Twenty batches are more than a partition remembers individually.
     let named = ["--partition", "1", "--producer", "7", "--batch", "10"];

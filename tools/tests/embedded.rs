@@ -8,7 +8,8 @@ use crate::harness::group::Group;
 /// The voter of node N has the ports of process 10 + N.
 fn start(nodes: &mut Group, number: u16, voters: u16) {
     let voters = (1..=voters).map(|voter| format!("n{voter}={}", nodes.address(10 + voter)));
-    let (voters, admin) = (voters.collect::<Vec<_>>().join(","), nodes.admin(10 + number));
+    let voters = voters.collect::<Vec<_>>().join(",");
+    let admin = nodes.admin(10 + number);
     let flags = ["--shards", "1", "--voters", &voters, "--voter-admin-listen", &admin];
     nodes.spawn(number, nodes.member(number, Role::Node, &format!("n{number}")), &flags);
 }
@@ -16,7 +17,8 @@ fn start(nodes: &mut Group, number: u16, voters: u16) {
 /// Waits until the fourth node, which has no voter, sees these numbers of live voters and nodes.
 fn until_live(nodes: &Group, voters: u16, live: usize) {
     nodes.until(&format!("{voters} voters and {live} nodes are live"), || {
-        let (majority, (_, listed)) = (&nodes.status(4)["majority"], nodes.ask(4, "node list"));
+        let majority = &nodes.status(4)["majority"];
+        let (_, listed) = nodes.ask(4, "node list");
         let found = listed.as_array().into_iter().flatten().filter(|node| node["gone"] == false);
         majority["held"] == true && majority["live"] == voters && found.count() == live
     });

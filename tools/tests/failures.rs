@@ -166,7 +166,8 @@ fn stale_push_of_a_deposed_leader_changes_nothing() {
     cluster.until_serving();
     create(&cluster, "orders", 1, "serve-settled");
     let load = Load::start(&cluster, "orders", 1);
-    let (deposed, node) = (cluster.until_held(), owner(&cluster, "v1", "orders"));
+    let deposed = cluster.until_held();
+    let node = owner(&cluster, "v1", "orders");
     let others: Vec<&str> = VOTERS.into_iter().filter(|voter| *voter != deposed).collect();
     let status = || cluster.get(&node, "/v1/node").json;
     let first = status();

@@ -106,7 +106,8 @@ fn owner_with_a_full_disk_gives_way_and_later_catches_up() {
     until_replicas(&cluster, &NODES);
     run(&cluster, "partition move s/0 --to n1");
     cluster.until("n1 owns it", || owned(&cluster, "n1", "s").is_string());
-    let (nodes, record) = (NODES.map(|node| cluster.address(node)), "x".repeat(500_000));
+    let nodes = NODES.map(|node| cluster.address(node));
+    let record = "x".repeat(500_000);
 
     fill(&disk.path().join("filler"));
     cluster.until("another node owns it", || {
@@ -159,7 +160,8 @@ fn replica_reopens_without_the_majority() {
     let mut cluster = Cluster::formed(1, 3);
     create(&cluster, "s", 1, "serve-settled");
     until_replicas(&cluster, &NODES);
-    let (load, owner) = (Load::start(&cluster, "s", 1), owner(&cluster, "v1", "s"));
+    let load = Load::start(&cluster, "s", 1);
+    let owner = owner(&cluster, "v1", "s");
     let followers: Vec<_> = NODES.into_iter().filter(|node| *node != owner).collect();
     load.wait_for_progress(&cluster);
     cluster.kill("v1");
@@ -179,7 +181,8 @@ fn replica_reopens_without_the_majority() {
 #[test]
 fn unreachable_node_is_a_finding_without_any_replicated_stream() {
     let mut cluster = Cluster::new(1, 3);
-    let (listening, closed) = (cluster.address("n3"), 1);
+    let listening = cluster.address("n3");
+    let closed = 1;
     let host = listening.rsplit_once(':').unwrap().0;
     cluster.add_flag("n3", "--advertise", &format!("{host}:{closed}"));
 

@@ -21,7 +21,8 @@ impl Throttle {
     fn of(directory: &Path) -> std::io::Result<Throttle> {
         let group = format!("/sys/fs/cgroup/blkio/palisade-{}", std::process::id());
         std::fs::create_dir(&group)?;
-        let (throttle, device) = (Throttle(group.into()), directory.metadata()?.dev());
+        let throttle = Throttle(group.into());
+        let device = directory.metadata()?.dev();
         let limit = format!("{}:{} 100000", major(device), minor(device));
         std::fs::write(throttle.0.join("blkio.throttle.write_bps_device"), limit)?;
         Ok(throttle)
@@ -36,7 +37,8 @@ impl Drop for Throttle {
 
 /// Returns whether the start of the record is on the device, bypassing the page cache.
 fn has_begun_to_land(segment: &PathBuf) -> bool {
-    let (file, mut byte) = (File::open(segment).unwrap(), [0]);
+    let file = File::open(segment).unwrap();
+    let mut byte = [0];
     fadvise(&file, 0, None, Advice::DontNeed).unwrap();
     fadvise(&file, 0, None, Advice::Random).unwrap();
     file.read_at(&mut byte, 16 << 10).unwrap();

@@ -218,7 +218,8 @@ fn directory_in_use_is_refused_with_its_own_exit_code() {
 #[test]
 fn partition_that_lost_its_files_keeps_its_name_until_it_is_deleted() {
     let scratch = scratch();
-    let (directory, kept) = (scratch.path().join("d"), scratch.path().join("kept"));
+    let directory = scratch.path().join("d");
+    let kept = scratch.path().join("kept");
     append(&directory, b"one\n");
     let partition = largest_segment(&directory).parent().unwrap().to_owned();
     let log = |more: &[&str]| {
@@ -293,7 +294,8 @@ fn killed(directory: &Path, copy: &Path, records: u32) {
 #[test]
 fn repair_does_what_recovery_does_and_says_what_is_lost() {
     let scratch = scratch();
-    let (whole, damaged) = (scratch.path().join("whole"), scratch.path().join("damaged"));
+    let whole = scratch.path().join("whole");
+    let damaged = scratch.path().join("damaged");
     killed(&scratch.path().join("d"), &whole, 5);
     assert!(Command::new("cp").arg("-r").args([&whole, &damaged]).status().unwrap().success());
     let segment = largest_segment(&damaged);

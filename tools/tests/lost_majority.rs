@@ -110,7 +110,8 @@ fn each_policy_behaves_as_documented_and_recovers() {
     for asked in ["v3", "n1"] {
         cluster.until("the lists say the same", || {
             let status = cluster.status(asked);
-            let (continues, stops) = (lines(&status, "continues"), lines(&status, "stops"));
+            let continues = lines(&status, "continues");
+            let stops = lines(&status, "stops");
             stops.contains("ledger (fail-closed)") && continues.contains("orders (serve-settled)")
         });
     }

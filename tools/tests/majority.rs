@@ -331,7 +331,8 @@ fn after_a_recovery_records_are_found_where_only_the_lost_voters_knew_them() {
     append_until_acknowledged(&cluster, "n1", "first");
     // Only v1's current metadata will survive.
     assert!(cluster.terminate("v1").success());
-    let (disk, kept) = (cluster.directory("v1"), cluster.directory("v1").with_extension("kept"));
+    let disk = cluster.directory("v1");
+    let kept = cluster.directory("v1").with_extension("kept");
     let copied = std::process::Command::new("cp").arg("-r").args([&disk, &kept]).status().unwrap();
     assert!(copied.success());
 

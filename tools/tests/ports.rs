@@ -91,7 +91,8 @@ fn idle_clients_do_not_exhaust_the_descriptors_of_a_node() {
 #[test]
 fn idle_connections_do_not_exhaust_the_descriptors_of_a_voter() {
     let cluster = Cluster::new(1, 1);
-    let (address, flags) = (cluster.address("v1"), listen_flags(&cluster, "v1"));
+    let address = cluster.address("v1");
+    let flags = listen_flags(&cluster, "v1");
     let arguments = format!("sidecar run --peers v1={address} {flags}");
     let voter = Launched::start(&cluster, "v1", &arguments, OPEN_FILES);
     cluster.until_led(&["v1"]);

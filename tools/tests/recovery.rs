@@ -35,7 +35,8 @@ impl Voters {
 
     /// Starts voter `v<number>` on the given directory.
     fn start(&mut self, number: usize, directory: &str, join_flags: &[&str]) {
-        let (directory, voter) = (self.path(directory), &mut self.members[number - 1]);
+        let directory = self.path(directory);
+        let voter = &mut self.members[number - 1];
         (voter.directory, voter.flags) = (directory, join_flags.iter().map(Into::into).collect());
         voter.start(program()).unwrap();
     }

@@ -270,7 +270,8 @@ fn a_voter_that_advertises_its_address_is_found_there() {
     let mut group = Group::formed();
     group.stop(&[3]);
     group.copy(3, 4);
-    let (peers, host) = (group.peers.clone(), group.host.clone());
+    let peers = group.peers.clone();
+    let host = group.host.clone();
     let advertising = ["--advertise", &host, "--advertise-admin", "v3.invalid"];
 
     group.start_as(4, "v3", &[&["--peers", &peers][..], &advertising].concat());
@@ -291,7 +292,8 @@ fn voters_are_upgraded_one_after_the_other() {
     assert!(has_metric(&group, 1, "layout_read_by_all 2"));
 
     for (number, link) in (1..=3).zip(&links) {
-        let (other, value) = (number % 3 + 1, format!("6{number}s"));
+        let other = number % 3 + 1;
+        let value = format!("6{number}s");
         group.retry(other, &format!("can-stop v{number}"));
         group.stop(&[number]);
         link.set(Fault::None);

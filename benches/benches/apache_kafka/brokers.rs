@@ -50,7 +50,8 @@ impl Brokers {
         let mut brokers = Brokers::new(directory);
         let (_, voters) = voters(count, |id| format!("n{id}="));
         for id in 0..count {
-            let (mut command, address) = (built_program("palisade-kafka"), free());
+            let mut command = built_program("palisade-kafka");
+            let address = free();
             command.args(["run", "--ends-with-parent", "--shards=1", "--voters", &voters]);
             command.args([format!("--name=n{id}"), format!("--kafka-listen={address}")]);
             for flag in ["--listen", "--admin-listen", "--voter-admin-listen"] {
@@ -68,7 +69,8 @@ impl Brokers {
         let mut brokers = Brokers::new(directory);
         let (controllers, voters) = voters(count, |id| format!("{id}@"));
         for (id, controller) in controllers.iter().enumerate() {
-            let (data, address) = (brokers.directory.join(id.to_string()), free());
+            let data = brokers.directory.join(id.to_string());
+            let address = free();
             let properties = format!(
                 "process.roles=broker,controller\n\
                  node.id={id}\n\

@@ -26,7 +26,8 @@ pub(crate) struct Consumer {
 
 impl Consumer {
     pub(crate) fn new(leader: SocketAddr, topic: &'static str, positions: Offsets) -> Consumer {
-        let (connection, named) = (Connection::to(leader), positions.keys().copied().collect());
+        let connection = Connection::to(leader);
+        let named = positions.keys().copied().collect();
         let age = Stopwatch::start();
         Consumer { connection, topic, positions, named, session_id: 0, session_epoch: 0, age }
     }
@@ -61,7 +62,8 @@ impl Consumer {
             let Some(records) = fetched.records.0.first().filter(|it| !it.is_empty()) else {
                 continue;
             };
-            let (partition, mut rest) = (fetched.partition_index, &records[..]);
+            let partition = fetched.partition_index;
+            let mut rest = &records[..];
             let position = self.positions.get_mut(&partition).expect("it was asked for");
             // Kafka may cut the last batch short.
             while let Some(length) = rest.get(8..).and_then(<[u8]>::first_chunk)

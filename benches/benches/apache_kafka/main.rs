@@ -55,7 +55,8 @@ fn sync(brokers: &Brokers) {
 }
 
 fn light_round(topic: &Topic) -> [f64; 3] {
-    let (starts, clock) = (topic.ends(), Stopwatch::start());
+    let starts = topic.ends();
+    let clock = Stopwatch::start();
     let records_max = WRITE_RECORDS_MAX / topic.brokers.addresses().len() as u64;
     let records = topic.produce(Duration::from_millis(scaled(WRITE_MS)), records_max);
     // A rate is sustained only if the device keeps up with it.
@@ -64,7 +65,8 @@ fn light_round(topic: &Topic) -> [f64; 3] {
     let produce = megabytes / clock.elapsed().as_secs_f64();
 
     topic.brokers.drop_pages();
-    let (ends, clock) = (topic.ends(), Stopwatch::start());
+    let ends = topic.ends();
+    let clock = Stopwatch::start();
     assert_eq!(topic.drain(&starts, &ends), records, "every record is read once");
     let drain = megabytes / clock.elapsed().as_secs_f64();
 
@@ -94,7 +96,8 @@ fn compare<const N: usize>(
     for (row, (name, unit, goals)) in rows.into_iter().enumerate() {
         let values = |side: usize| results.iter().map(|result| result[side][row]).collect();
         for (other, beside) in ["Kafka with syncs", "Kafka's defaults"].into_iter().enumerate() {
-            let (work, relation) = (format!("{work}, {name}"), Relation::Ratio);
+            let work = format!("{work}, {name}");
+            let relation = Relation::Ratio;
             let comparison = Comparison { work, unit, beside, relation, goal: goals[other] };
             table.gathered_beside(comparison, values(0), values(1 + other), before);
         }

@@ -71,7 +71,9 @@ fn find_leaders(connection: &mut Connection, name: &str, count: i32) -> Option<V
 
 /// Sends Produce requests, and returns the number of acknowledged records.
 fn send_all<'f>(leader: &Leader, mut frames: impl Iterator<Item = &'f Vec<u8>>) -> u64 {
-    let (mut connection, mut in_flight, mut records) = (Connection::to(leader.address), 0, 0);
+    let mut connection = Connection::to(leader.address);
+    let mut in_flight = 0;
+    let mut records = 0;
     loop {
         if in_flight < REQUESTS_IN_FLIGHT
             && let Some(frame) = frames.next()
@@ -108,8 +110,8 @@ impl<'a> Topic<'a> {
         partitions: i32,
         configs: &[(&str, &str)],
     ) -> Topic<'a> {
-        let (mut connection, count) =
-            (Connection::to(brokers.addresses()[0]), brokers.addresses().len());
+        let mut connection = Connection::to(brokers.addresses()[0]);
+        let count = brokers.addresses().len();
         wait_until("all brokers have joined", || {
             (connection.call(&MetadataRequest::default()).brokers.len() == count).then_some(())
         });
@@ -172,8 +174,8 @@ impl<'a> Topic<'a> {
             shares.map(|some| Leader { address: *address, partitions: some.to_vec() })
         });
         let produced = in_parallel(&shares.collect::<Vec<_>>(), |_, leader| {
-            let (requests, clock) =
-                (self.requests(leader, REQUEST_BATCHES_MAX), Stopwatch::start());
+            let requests = self.requests(leader, REQUEST_BATCHES_MAX);
+            let clock = Stopwatch::start();
             send_all(
                 leader,
                 (0..laps).flat_map(|_| &requests).take_while(|_| clock.elapsed() < length),
@@ -197,15 +199,18 @@ impl<'a> Topic<'a> {
 
     /// Produces at a fixed rate, and measures from each batch's scheduled time to its delivery.
     pub(crate) fn end_to_end_p99(&self, batches: u64) -> Duration {
-        let (starts, leaders) = (self.ends(), self.leaders.len() as u64);
+        let starts = self.ends();
+        let leaders = self.leaders.len() as u64;
         let count = batches.div_ceil(leaders);
         let latencies = in_parallel(&self.leaders, |number, leader| {
-            let (starts, requests) = (&starts[number], self.requests(leader, 1));
+            let starts = &starts[number];
+            let requests = self.requests(leader, 1);
             let mut consumer = Consumer::new(leader.address, self.name, starts.clone());
             // The session is set up before the schedule starts.
             consumer.poll(0, |_, _, _| unreachable!("nothing has been produced"));
             let due = |batch: u64| PACE.mul_f64(((batch + 1) * leaders + number as u64) as f64);
-            let (clock, mut latencies) = (Stopwatch::start(), Vec::new());
+            let clock = Stopwatch::start();
+            let mut latencies = Vec::new();
             let paced = (0..count).zip(requests.iter().cycle()).map(|(batch, request)| {
                 pause(due(batch).saturating_sub(clock.elapsed()));
                 request

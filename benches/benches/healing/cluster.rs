@@ -78,9 +78,10 @@ impl Cluster {
         bytes: usize,
         is_done: impl Fn(&[Ack]) -> bool,
     ) -> anyhow::Result<Vec<Ack>> {
-        let (mut producer, batch) =
-            (ProducerClient::new(self.client(), STREAM, partition), batch_of(bytes));
-        let (mut acks, mut ticks) = (Vec::new(), interval(PACE));
+        let mut producer = ProducerClient::new(self.client(), STREAM, partition);
+        let batch = batch_of(bytes);
+        let mut acks = Vec::new();
+        let mut ticks = interval(PACE);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         while !is_done(&acks) {
             ticks.tick().await;

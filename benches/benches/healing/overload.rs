@@ -35,9 +35,11 @@ pub(crate) async fn measure(table: &mut RatioTable) -> anyhow::Result<()> {
         ..Default::default()
     };
     let cluster = Cluster::start(scratch.path(), 3, stream).await?;
-    let (before, first) = (BusyTime::now(), cluster.partitions().await?);
+    let before = BusyTime::now();
+    let first = cluster.partitions().await?;
     let end = Instant::now() + Duration::from_secs(scaled(SECONDS));
-    let (batches, [acknowledged, failed]) = (BATCH_BYTES.map(batch_of), &[0u64; 2].map(Cell::new));
+    let batches = BATCH_BYTES.map(batch_of);
+    let [acknowledged, failed] = &[0u64; 2].map(Cell::new);
     let clients: [_; CLIENTS] = std::array::from_fn(|_| cluster.client());
     let mut writers = Vec::new();
     for (client, partition) in

@@ -47,7 +47,8 @@ pub(crate) async fn measure(
             if !is_wanted(&work) {
                 continue;
             }
-            let (before, mut samples) = (BusyTime::now(), Vec::new());
+            let before = BusyTime::now();
+            let mut samples = Vec::new();
             for _ in 0..rounds() {
                 samples.push(round(network, fault, has_majority).await.context(work.clone())?);
             }
@@ -106,7 +107,8 @@ async fn round(
     });
     let injecting = async {
         sleep(WARM_UP + BASELINE).await;
-        let (began, node) = (Instant::now(), cluster.members.named(FAULTY)?);
+        let began = Instant::now();
+        let node = cluster.members.named(FAULTY)?;
         let frozen = (fault == Fault::HungDisk).then(|| volume.freeze()).transpose()?;
         let filler = (fault == Fault::FullDisk).then(|| volume.fill()).transpose()?;
         if fault == Fault::BlockedPort {

@@ -32,7 +32,9 @@ pub(crate) async fn measure(table: &mut RatioTable) -> anyhow::Result<()> {
     if !is_wanted(work) {
         return Ok(());
     }
-    let (before, mut samples, mut device) = (BusyTime::now(), Vec::new(), Vec::new());
+    let before = BusyTime::now();
+    let mut samples = Vec::new();
+    let mut device = Vec::new();
     for _ in 0..rounds() {
         let scratch = Scratch::new(env!("CARGO_TARGET_TMPDIR"));
         samples.push(round(&scratch).await?);
@@ -65,7 +67,8 @@ async fn round(scratch: &Scratch) -> anyhow::Result<[f64; 3]> {
     cluster.members.named_mut(LOST)?.process.kill()?;
     until("the loss", async || Ok(cluster.admin.nodes(TIMEOUT).await?.iter().any(|it| it.gone)))
         .await?;
-    let (client, batch) = (cluster.client(), batch_of(BATCH_BYTES));
+    let client = cluster.client();
+    let batch = batch_of(BATCH_BYTES);
     try_join_all(affected.iter().map(async |index| {
         for _ in 0..scaled(BATCHES_PER_PARTITION) {
             client.append(STREAM, *index, batch.clone(), AppendOptions::default()).await?;
@@ -76,10 +79,12 @@ async fn round(scratch: &Scratch) -> anyhow::Result<[f64; 3]> {
     let is_over = Cell::new(false);
     let rebuilding = async {
         sleep(BASELINE * 3 / 2).await;
-        let (key, value) = ("replicas.replace".to_owned(), "1s".to_owned());
+        let key = "replicas.replace".to_owned();
+        let value = "1s".to_owned();
         let request =
             ChangeRequest::new(AdminChange::SetConfig { key, value, expected_version: None });
-        let (began, answer) = (Instant::now(), cluster.admin.change(&request, TIMEOUT).await?);
+        let began = Instant::now();
+        let answer = cluster.admin.change(&request, TIMEOUT).await?;
         ensure!(matches!(answer, AdminAnswer::Admitted { .. }), "{answer:?}");
         until("the rebuild", async || Ok(!cluster.partitions().await?.iter().any(is_affected)))
             .await?;

@@ -35,8 +35,8 @@ pub(crate) async fn produce(address: SocketAddr, topic: &str, batch: Bytes, work
     let partition_data = vec![PartitionProduceData { index: 0, records: Records(vec![batch]) }];
     let topic_data = vec![TopicProduceData { name: topic.to_owned(), partition_data }];
     let request = ProduceRequest { acks: -1, timeout_ms: 30_000, topic_data, ..Default::default() };
-    let (frame, mut stream) =
-        (encode_request(&request, PRODUCE_VERSION, 0).concat(), connect(address).await);
+    let frame = encode_request(&request, PRODUCE_VERSION, 0).concat();
+    let mut stream = connect(address).await;
     let window = work.window as u64;
     for turn in 0..work.count + window {
         if turn >= window {
@@ -51,7 +51,8 @@ pub(crate) async fn produce(address: SocketAddr, topic: &str, batch: Bytes, work
 
 /// Fetches the offsets `from..end`, with one request in flight.
 pub(crate) async fn fetch(address: SocketAddr, topic: &str, from: u64, end: u64, bytes_max: i32) {
-    let (mut stream, mut next) = (connect(address).await, from);
+    let mut stream = connect(address).await;
+    let mut next = from;
     while next < end {
         let wanted = FetchPartition {
             fetch_offset: next.cast_signed(),

@@ -45,7 +45,9 @@ struct Topic<'a> {
 impl<'a> Topic<'a> {
     fn create(cluster: &'a Cluster, brokers: &[Broker], name: String) -> Topic<'a> {
         cluster.create(&name, StreamKind::Log, 1);
-        let (client, stream, first) = (cluster.client.clone(), name.clone(), batch_of(1, 1).into());
+        let client = cluster.client.clone();
+        let stream = name.clone();
+        let first = batch_of(1, 1).into();
         let once = AppendWork { count: 1, window: 1 };
         cluster.run(async move { cluster::append(&client, (&stream, 1), &first, once).await });
         let owned = cluster.members.nodes.iter().zip(brokers).find_map(|(node, broker)| {
@@ -75,7 +77,9 @@ impl<'a> Topic<'a> {
         for record in batch_of(records.into(), RECORD_BYTES).iter().expect("it is uncompressed") {
             batch.push(1, None, Some(record.value()), record.headers());
         }
-        let (address, name, batch) = (self.address, self.name.clone(), Bytes::from(batch.finish()));
+        let address = self.address;
+        let name = self.name.clone();
+        let batch = Bytes::from(batch.finish());
         self.trim();
         let client = async move { client::produce(address, &name, batch, work).await };
         self.rate(work.count * u64::from(records), client)
@@ -83,16 +87,20 @@ impl<'a> Topic<'a> {
 
     fn append(&self, records: u16, work: AppendWork) -> f64 {
         let batch = RecordBatch::from(batch_of(records.into(), RECORD_BYTES));
-        let (client, name) = (self.cluster.client.clone(), self.name.clone());
+        let client = self.cluster.client.clone();
+        let name = self.name.clone();
         self.trim();
         let client = async move { cluster::append(&client, (&name, 1), &batch, work).await };
         self.rate(work.count * u64::from(records), client)
     }
 
     fn fetch(&self) -> f64 {
-        let (marks, address, name) = (self.partition.watermarks(), self.address, self.name.clone());
-        let (from, end, bytes_max) =
-            (marks.log_start.0, marks.committed.0, READ_BYTES.cast_signed());
+        let marks = self.partition.watermarks();
+        let address = self.address;
+        let name = self.name.clone();
+        let from = marks.log_start.0;
+        let end = marks.committed.0;
+        let bytes_max = READ_BYTES.cast_signed();
         self.rate(
             end - from,
             async move { client::fetch(address, &name, from, end, bytes_max).await },
@@ -100,10 +108,12 @@ impl<'a> Topic<'a> {
     }
 
     fn read(&self) -> f64 {
-        let (marks, client, name) =
-            (self.partition.watermarks(), self.cluster.client.clone(), self.name.clone());
-        let (mut next, end, bytes_max) =
-            (marks.log_start.0, marks.committed.0, READ_BYTES as usize);
+        let marks = self.partition.watermarks();
+        let client = self.cluster.client.clone();
+        let name = self.name.clone();
+        let mut next = marks.log_start.0;
+        let end = marks.committed.0;
+        let bytes_max = READ_BYTES as usize;
         self.rate(end - next, async move {
             while next < end {
                 let read = client.read(&name, 0, next, bytes_max, Duration::ZERO).await;
@@ -131,7 +141,8 @@ fn compare(table: &mut RatioTable, cluster: &Cluster) {
             goal: Some(Goal::RelationAtLeast(0.85)),
         };
         let topic = |name| Topic::create(cluster, &brokers, format!("{name}-{records}"));
-        let (kafka, own) = (topic("kafka"), topic("own"));
+        let kafka = topic("kafka");
+        let own = topic("own");
         let work = AppendWork { count: scaled((256 << 10) / u64::from(records)), window: 16 };
         // Both logs get their segments before the first round.
         kafka.produce(records, work);

@@ -15,7 +15,8 @@ const IDLE: Duration = Duration::from_secs(2);
 /// Returns the time until a broker on an empty directory serves, and then its resident bytes.
 #[expect(clippy::disallowed_methods, reason = "the benchmark lets the broker idle")]
 pub(crate) fn start_and_idle(directory: &Path) -> (Duration, u64) {
-    let (mut command, voter) = (built_program("palisade-kafka"), free_address().expect("a port"));
+    let mut command = built_program("palisade-kafka");
+    let voter = free_address().expect("a port");
     command.arg("--data-dir").arg(directory).arg(format!("--voter-listen={voter}"));
     for flag in ["--listen", "--admin-listen", "--voter-admin-listen", "--kafka-listen"] {
         command.args([flag, "127.0.0.1:0"]);

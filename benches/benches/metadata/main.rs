@@ -96,7 +96,8 @@ fn fail_over(table: &mut RatioTable, scratch: &Path, name: &str, timings: Timing
         slowest
     });
     let accounts = nodes.stop();
-    let (count, spread) = (all.len(), Spread::of(&all).expect("there were some"));
+    let count = all.len();
+    let spread = Spread::of(&all).expect("there were some");
     let lost = lost(&accounts);
     table.note(format!("{name} timings: {count} fail-overs in {spread} ms; {lost} leases lost"));
     cluster.stop_all();
@@ -226,7 +227,8 @@ fn full_size(table: &mut RatioTable, scratch: &Path) {
     drop(nodes.stop());
 
     let before = BusyTime::now();
-    let (mut samples, mut lost_leases) = (Vec::new(), 0);
+    let mut samples = Vec::new();
+    let mut lost_leases = 0;
     for round in 0..rounds() as u64 {
         let accounts = renew_under_load(&mut cluster, nodes_count, round);
         lost_leases += lost(&accounts);

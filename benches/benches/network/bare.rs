@@ -33,7 +33,8 @@ pub(crate) fn stream(engine: &Engine, data: &[u8], passes: u64) -> Duration {
         (0..passes).for_each(|_| socket.write_all(data).expect("the client reads"));
     };
     connected(engine, server, |mut socket| {
-        let (mut buffer, clock) = (vec![0; 1 << 20], Stopwatch::start());
+        let mut buffer = vec![0; 1 << 20];
+        let clock = Stopwatch::start();
         while socket.read(&mut buffer).expect("the server writes") > 0 {}
         clock.elapsed()
     })

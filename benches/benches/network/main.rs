@@ -44,7 +44,8 @@ fn trim(partitions: &[Partition]) {
 }
 
 fn append_in_process(partitions: &[Partition], batch: &RecordBatch, work: AppendWork) -> Duration {
-    let (mut in_flight, clock) = (VecDeque::with_capacity(work.window), Stopwatch::start());
+    let mut in_flight = VecDeque::with_capacity(work.window);
+    let clock = Stopwatch::start();
     let mut turns = partitions.iter().cycle().zip(0..work.count);
     block_on(async {
         loop {
@@ -78,15 +79,17 @@ fn compare_appends(table: &mut RatioTable, node: &Node) {
 }
 
 fn compare_latency(table: &mut RatioTable, node: &Node) {
-    let (partition, batch, count) =
-        (node.create("alone", 1).remove(0), batch_of(1, 1024), scaled(2_000));
+    let partition = node.create("alone", 1).remove(0);
+    let batch = batch_of(1, 1024);
+    let count = scaled(2_000);
     let microseconds = |time: Duration| time.as_secs_f64() * 1e6;
     let over_tcp = || {
         let one = |_| node.append(("alone", 1), &batch, AppendWork { count: 1, window: 1 });
         microseconds(quantile(&mut (0..count).map(one).collect::<Vec<_>>(), 0.5))
     };
     let parts = || {
-        let (partition, batch) = (partition.clone(), batch.clone());
+        let partition = partition.clone();
+        let batch = batch.clone();
         let mut appends = on_shard(&node.engine, move || append_alone(partition, batch, count));
         microseconds(quantile(&mut appends, 0.5) + bare::round_trip(&node.engine, 1024, count))
     };
@@ -103,11 +106,13 @@ fn compare_latency(table: &mut RatioTable, node: &Node) {
 /// Reads 8 MiB that are in the tail cache, because the device is slower than loopback. The batches
 /// are too large for packs, which have no tail cache.
 fn compare_reads(table: &mut RatioTable, node: &Node) {
-    let (partition, batch) = (node.create("cached", 1).remove(0), batch_of(120, 1024));
+    let partition = node.create("cached", 1).remove(0);
+    let batch = batch_of(120, 1024);
     // The shard keeps its tail cache only while it has a tail reader.
     node.read("cached", 0, 1, 1);
     node.append(("cached", 1), &batch, AppendWork { count: 64, window: 16 });
-    let (data, passes) = (batch.payload().repeat(64), scaled(64));
+    let data = batch.payload().repeat(64);
+    let passes = scaled(64);
     let rate = |bytes: u64, elapsed: Duration| bytes as f64 / 1e6 / elapsed.as_secs_f64();
     let over_tcp = || {
         let (elapsed, bytes) = node.read("cached", 1, 4, passes);
@@ -124,7 +129,8 @@ fn compare_reads(table: &mut RatioTable, node: &Node) {
 }
 
 fn compare_produce(table: &mut RatioTable, node: &Node, scratch: &Scratch) {
-    let (partitions, input) = (node.create("lines", 1), scratch.join("lines.txt"));
+    let partitions = node.create("lines", 1);
+    let input = scratch.join("lines.txt");
     let lines = [[b'x'; 99].as_slice(), b"\n"]
         .concat()
         .repeat(usize::try_from(scaled(2_000_000)).expect("small"));
@@ -160,7 +166,8 @@ fn compare_appender(table: &mut RatioTable, node: &Node) {
         ("64 KiB", batch_filling(64 << 10), 4_096, [16, 32, 96]),
     ];
     for (size, batch, count, depths) in sizes {
-        let (partition, count) = (&partitions[0], scaled(count));
+        let partition = &partitions[0];
+        let count = scaled(count);
         let rate = |elapsed: Duration| {
             trim(&partitions);
             count as f64 / elapsed.as_secs_f64()
@@ -173,7 +180,8 @@ fn compare_appender(table: &mut RatioTable, node: &Node) {
             )))
         };
         let ordered = || {
-            let (mut appender, clock) = (partition.appender(), Stopwatch::start());
+            let mut appender = partition.appender();
+            let clock = Stopwatch::start();
             let sending = async {
                 for _ in 0..count {
                     appender.send(batch.clone(), AppendOptions::default()).await?;
@@ -212,7 +220,8 @@ fn shard_times() -> Vec<u64> {
 }
 
 fn measure_shards(table: &mut RatioTable, node: &Node) {
-    let (partitions, batch) = (node.create("spread", 8), batch_of(1, 100));
+    let partitions = node.create("spread", 8);
+    let batch = batch_of(1, 100);
     let work = AppendWork { count: scaled(100_000), window: 128 };
     let share = |work: &str, most| Comparison {
         work: format!("two shards: {work}"),
@@ -243,7 +252,8 @@ fn measure_shards(table: &mut RatioTable, node: &Node) {
 }
 
 fn track(criterion: &mut Criterion, node: &Node) {
-    let (partitions, mut group) = (node.create("tracked", 1), criterion.benchmark_group("network"));
+    let partitions = node.create("tracked", 1);
+    let mut group = criterion.benchmark_group("network");
     let loads = [
         ("produce 100 B", batch_of(1, 100), 64),
         ("produce 256 KiB", batch_filling(256 << 10), 16),

@@ -50,7 +50,8 @@ impl Node {
         work: AppendWork,
     ) -> Duration {
         let batch = RecordBatch::from(batch.clone());
-        let (client, stream) = (self.cluster.client.clone(), stream.to_owned());
+        let client = self.cluster.client.clone();
+        let stream = stream.to_owned();
         self.cluster.run(async move {
             let clock = Stopwatch::start();
             cluster::append(&client, (&stream, partitions), &batch, work).await;
@@ -68,7 +69,9 @@ impl Node {
         passes: u64,
     ) -> (Duration, u64) {
         let reader = async |_| {
-            let (mut next, mut passes, mut bytes) = (from, passes, 0);
+            let mut next = from;
+            let mut passes = passes;
+            let mut bytes = 0;
             while passes > 0 {
                 let read = self.cluster.client.read(stream, 0, next, 1 << 20, Duration::ZERO).await;
                 let read = read.expect("no fault occurs");

@@ -55,9 +55,11 @@ pub(crate) fn secured_node(directory: &Path) -> Node {
 }
 
 pub(crate) fn compare(table: &mut RatioTable, secured: &Node, plain: &Node) {
-    let (batch, work) = (batch_filling(256 << 10), AppendWork { count: scaled(2_048), window: 16 });
+    let batch = batch_filling(256 << 10);
+    let work = AppendWork { count: scaled(2_048), window: 16 };
     let [with, without] = [secured, plain].map(|node| {
-        let (partitions, batch) = (node.create("tls-large", 4), &batch);
+        let partitions = node.create("tls-large", 4);
+        let batch = &batch;
         move || {
             let elapsed = node.append(("tls-large", 4), batch, work);
             trim(&partitions);
@@ -71,7 +73,8 @@ pub(crate) fn compare(table: &mut RatioTable, secured: &Node, plain: &Node) {
     );
 
     let [with, without] = [secured, plain].map(|node| {
-        let (_partitions, batch) = (node.create("tls-alone", 1), batch_of(1, 1024));
+        let _partitions = node.create("tls-alone", 1);
+        let batch = batch_of(1, 1024);
         move || {
             let one = |_| node.append(("tls-alone", 1), &batch, AppendWork { count: 1, window: 1 });
             quantile(&mut (0..scaled(2_000)).map(one).collect::<Vec<_>>(), 0.5).as_secs_f64() * 1e6

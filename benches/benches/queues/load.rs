@@ -54,7 +54,8 @@ impl Target {
 
     /// Has competing consumers receive and acknowledge `records` records, a batch at a time.
     pub(crate) async fn drain(self, records: u64) {
-        let (unclaimed, mut consumers) = (Arc::new(AtomicU64::new(records)), JoinSet::new());
+        let unclaimed = Arc::new(AtomicU64::new(records));
+        let mut consumers = JoinSet::new();
         for _ in 0..CONSUMERS {
             let mut queue = QueueClient::new(self.client.clone(), self.name);
             let unclaimed = unclaimed.clone();

@@ -72,11 +72,11 @@ fn trim(cluster: &Cluster, stream: &str) {
 
 fn compare_flow(table: &mut RatioTable, cluster: &Cluster, work: &str, batches: u64) {
     let queue = create(cluster, "queue", StreamKind::Queue, CONSUMERS);
-    let (log, (batches, records)) =
-        (create(cluster, "log", StreamKind::Log, CONSUMERS), round(batches));
+    let log = create(cluster, "log", StreamKind::Log, CONSUMERS);
+    let (batches, records) = round(batches);
     let through_queue = || {
-        let (producing, draining) =
-            (queue.clone().produce(batch(), batches, WINDOW), queue.clone().drain(records));
+        let producing = queue.clone().produce(batch(), batches, WINDOW);
+        let draining = queue.clone().drain(records);
         rate(cluster, records, async { _ = tokio::join!(producing, draining) })
     };
     let through_log = || {
@@ -116,7 +116,8 @@ fn compare_backlog(table: &mut RatioTable, cluster: &Cluster) {
         cluster.run(long.clone().produce(batch(), fifth, WINDOW));
         (resident_bytes() - before) / fifth_records as f64
     };
-    let (busy, grown) = (palisade_benches::machine::BusyTime::now(), (0..5).map(growth).collect());
+    let busy = palisade_benches::machine::BusyTime::now();
+    let grown = (0..5).map(growth).collect();
     table.gathered(
         at_most("queue: memory per waiting record, in five steps to 10 million", "B", 0.1),
         grown,
@@ -135,8 +136,10 @@ fn compare_commits(table: &mut RatioTable, cluster: &Cluster) {
     if !is_wanted(&comparison.work) {
         return;
     }
-    let (log, rounds) = (create(cluster, "read", StreamKind::Log, 1), scaled(15));
-    let (count, small) = (GROUPS as u64 * rounds, RecordBatch::from(batch_of(1, 100)));
+    let log = create(cluster, "read", StreamKind::Log, 1);
+    let rounds = scaled(15);
+    let count = GROUPS as u64 * rounds;
+    let small = RecordBatch::from(batch_of(1, 100));
     cluster.run(log.clone().produce(small.clone(), rounds, SMALL_WINDOW));
     let groups = GroupClient::new(cluster.client.clone(), log.name);
     let members = cluster.run(async move {
@@ -157,7 +160,8 @@ fn compare_commits(table: &mut RatioTable, cluster: &Cluster) {
     let state = engine.stream_partitions("read.__groups").remove(0);
     table.alone(at_most("10,000 groups: the log of their state", "MiB", 4.0), || {
         commits();
-        let (mut reader, mut bytes) = (state.reader(state.watermarks().log_start), 0);
+        let mut reader = state.reader(state.watermarks().log_start);
+        let mut bytes = 0;
         while let Some(batch) = palisade_benches::executor::block_on(reader.next()) {
             // A trim can overtake the reader.
             match batch {

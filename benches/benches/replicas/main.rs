@@ -60,7 +60,8 @@ fn rest() -> Duration {
 
 /// Returns the latencies of `count` sequential appends.
 fn lone_appends(partition: &Partition, durability: Durability, count: usize) -> Vec<Duration> {
-    let (batch, options) = (batch_of(1, 1024), AppendOptions { durability, ..Default::default() });
+    let batch = batch_of(1, 1024);
+    let options = AppendOptions { durability, ..Default::default() };
     let append = |_| {
         let copy = batch.clone();
         let clock = Stopwatch::start();
@@ -105,7 +106,8 @@ fn throughput(table: &mut RatioTable, trio: &Trio, scratch: &Path) {
     let operation = RawOperation::WriteDurable;
     let raw = RawWork { operation, bytes: GROUP_BYTES, depth: 16, count };
     let append = || {
-        let (batch, work) = (batch.clone(), AppendWork { count, window: 64 });
+        let batch = batch.clone();
+        let work = AppendWork { count, window: 64 };
         let clock = Stopwatch::start();
         log.run(Caller::OtherThread, move |own| append_many(own, batch, work));
         // Two replicas are enough to acknowledge, but the third uses the device too, so wait for
@@ -129,8 +131,8 @@ fn leave_behind(trio: &mut Trio) -> ScanWork {
     let log = trio.owner();
     let from = log.partition.watermarks().committed;
     trio.stop_last();
-    let (batch, work) =
-        (batch_filling(GROUP_BYTES), AppendWork { count: scaled(GROUPS), window: 64 });
+    let batch = batch_filling(GROUP_BYTES);
+    let work = AppendWork { count: scaled(GROUPS), window: 64 };
     let options = AppendOptions::default();
     block_on(append_many_as(log.partition.clone(), batch, work, options));
     log.settle();
@@ -168,7 +170,10 @@ fn catch_up(table: &mut RatioTable, trio: &mut Trio) {
     if !is_wanted(work) {
         return;
     }
-    let (mut rates, mut reads, mut hot, mut alone) = (vec![], vec![], vec![], vec![]);
+    let mut rates = vec![];
+    let mut reads = vec![];
+    let mut hot = vec![];
+    let mut alone = vec![];
     let before = BusyTime::now();
     for round in 0..2 * rounds() {
         let behind = leave_behind(trio);
@@ -215,8 +220,8 @@ fn catch_up(table: &mut RatioTable, trio: &mut Trio) {
 /// Measures fail-overs and planned moves in a cluster of processes.
 fn fail_over(table: &mut RatioTable, scratch: &Path, partitions: u64) {
     let work = |what: &str| format!("{what}, {partitions} partitions on three nodes");
-    let (killed, stopped) =
-        (work("owner killed, served again: p99"), work("owner silent, served again: p99"));
+    let killed = work("owner killed, served again: p99");
+    let stopped = work("owner silent, served again: p99");
     let moved = work("planned move, longest gap");
     let closed = work("fail-closed, silent owner replaced: p99");
     let of_one = format!("owner of all {partitions} partitions killed, served again: p99");
@@ -287,8 +292,10 @@ fn largest_stream(table: &mut RatioTable, directory: &Path) {
         return;
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let (runtime, before) = (runtime.expect("a runtime"), BusyTime::now());
-    let (mut created, mut killed) = (Vec::new(), Vec::new());
+    let runtime = runtime.expect("a runtime");
+    let before = BusyTime::now();
+    let mut created = Vec::new();
+    let mut killed = Vec::new();
     for _ in 0..rounds() {
         let mut cluster = runtime.block_on(Processes::start_empty(directory));
         let clock = Stopwatch::start();

@@ -62,9 +62,11 @@ impl Processes {
             members.set_environment("PALISADE_LOG", "error");
         }
         members.iter_mut().for_each(start);
-        let (admin, addresses) = (AdminClient::new(members.admin_urls()), members.data_addresses());
+        let admin = AdminClient::new(members.admin_urls());
+        let addresses = members.data_addresses();
         let config = DataClientConfig { deadline: TIMEOUT, ..DataClientConfig::new(addresses) };
-        let (client, producers) = (DataClient::new(config), RefCell::default());
+        let client = DataClient::new(config);
+        let producers = RefCell::default();
         let cluster = Processes { members, admin, client, producers };
         cluster.until("every node serves", |nodes| nodes.len() == 3).await;
         cluster
@@ -128,7 +130,8 @@ impl Processes {
     /// Makes the first node own all partitions, by draining the others temporarily. A stream three
     /// times as large would do the same, but needs three times the disk space.
     pub(crate) async fn gather_on_first(&self, partitions: usize) {
-        let (key, value) = ("owners.return".to_owned(), "never".to_owned());
+        let key = "owners.return".to_owned();
+        let value = "never".to_owned();
         self.change(AdminChange::SetConfig { key, value, expected_version: None }).await;
         self.set_duty_of_others(Duty::Drained).await;
         let owned = |nodes: &[NodeStatus]| {

@@ -92,8 +92,8 @@ pub(crate) async fn append(
     work: AppendWork,
 ) {
     let mut in_flight = VecDeque::with_capacity(work.window);
-    let (mut turns, options) =
-        ((0..partitions).cycle().zip(0..work.count), AppendOptions::default());
+    let mut turns = (0..partitions).cycle().zip(0..work.count);
+    let options = AppendOptions::default();
     loop {
         while in_flight.len() < work.window
             && let Some((partition, _)) = turns.next()

@@ -63,7 +63,8 @@ impl Child<'_> {
             }
             pause(POLL);
         };
-        let (mut out, mut errors) = (String::new(), String::new());
+        let mut out = String::new();
+        let mut errors = String::new();
         child.stdout.take().context("a piped output")?.read_to_string(&mut out)?;
         child.stderr.take().context("a piped output")?.read_to_string(&mut errors)?;
         ensure!(status.success(), "{}", errors.trim().lines().last().unwrap_or("no message"));

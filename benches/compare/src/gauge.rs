@@ -84,7 +84,8 @@ impl Gauge {
             let running = scope.spawn(|| callers(&gauge));
             let has_ended = || running.is_finished();
             gauge.wait(limits.warm_up, limits.bytes_max / 4, has_ended);
-            let (busy, device_bytes) = (BusyTime::now(), device.bytes());
+            let busy = BusyTime::now();
+            let device_bytes = device.bytes();
             let clock = Stopwatch::start();
             gauge.phase.store(MEASURING, Ordering::Relaxed);
             let before = gauge.bytes.load(Ordering::Relaxed);

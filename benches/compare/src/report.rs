@@ -274,7 +274,8 @@ mod tests {
     }
 
     fn row_of(system: &'static str, role: Role, outcomes: Vec<Outcome>) -> Row {
-        let (description, has_thread_per_caller) = ("w".into(), system.contains("threads"));
+        let description = "w".into();
+        let has_thread_per_caller = system.contains("threads");
         Row { work: "w", description, system, role, has_thread_per_caller, goal: 3.0, outcomes }
     }
 

@@ -293,9 +293,11 @@ impl RawRing {
         let mut idle: Vec<u64> = (0..u64::from(work.depth)).rev().collect();
         let mut completed: Vec<cqueue::Entry> = Vec::with_capacity(work.depth as usize + 1);
         let clock = Stopwatch::start();
-        let (mut ended, mut due) = (Duration::ZERO, Duration::ZERO);
+        let mut ended = Duration::ZERO;
+        let mut due = Duration::ZERO;
         loop {
-            let (now, mut until_due) = (clock.elapsed(), None);
+            let now = clock.elapsed();
+            let mut until_due = None;
             while failed.is_none() && submitted < work.count && syncs.has_capacity() {
                 if due > now {
                     until_due = Some(due - now);
@@ -546,7 +548,8 @@ mod tests {
             assert_eq!(run.latencies.len(), 300);
             assert_eq!(run.bytes, 300 * 2 * BLOCK_BYTES as u64);
         }
-        let (operation, count) = (RawOperation::Write, 3_000);
+        let operation = RawOperation::Write;
+        let count = 3_000;
         let work = RawWork { operation, bytes: 2 * BLOCK_BYTES, depth: 4, count };
         assert_eq!(ring.run_bounded(&mut file, work).unwrap().latencies.len(), 3_000);
     }

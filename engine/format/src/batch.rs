@@ -200,7 +200,9 @@ impl BatchHeader {
         let epoch = Epoch::from_packed(fields.u64()?);
         let append_time = WallTime(fields.u64()?);
         let client_time = WallTime(fields.u64()?);
-        let (id, sequence, producer_epoch) = (fields.u64()?, fields.u64()?, fields.u32()?);
+        let id = fields.u64()?;
+        let sequence = fields.u64()?;
+        let producer_epoch = fields.u32()?;
         let producer = Producer { id, epoch: producer_epoch, sequence };
         let records = fields.u32()?;
         let payload_crc = fields.u32()?;

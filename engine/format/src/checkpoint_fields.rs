@@ -189,8 +189,11 @@ pub fn encode_producer(fields: &mut FieldVec, entry: &ProducerEntry) {
 }
 
 pub fn decode_producer(fields: &mut FieldReader<'_>) -> Result<ProducerEntry, FormatError> {
-    let (id, epoch, sequence) = (fields.u64()?, fields.u32()?, fields.u64()?);
-    let (base_offset, records) = (Offset(fields.u64()?), fields.u32()?);
+    let id = fields.u64()?;
+    let epoch = fields.u32()?;
+    let sequence = fields.u64()?;
+    let base_offset = Offset(fields.u64()?);
+    let records = fields.u32()?;
     if base_offset.checked_add(records.into()).is_none() {
         return Err(fields.refuse("base offset of a producer", base_offset.0));
     }

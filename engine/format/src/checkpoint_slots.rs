@@ -124,7 +124,8 @@ pub fn believe_slots(file: &[u8]) -> Result<BelievedCheckpoint, SlotsError> {
         Err(newer @ FormatError::NewerVersion { .. }) => Some(newer.clone()),
         _ => None,
     };
-    let (first_slot, second_slot) = (decode_slot(first, 0), decode_slot(second, 1));
+    let first_slot = decode_slot(first, 0);
+    let second_slot = decode_slot(second, 1);
     if let Some(newer) = newer(&first_slot).or_else(|| newer(&second_slot)) {
         return Err(SlotsError::Newer { newer });
     }

@@ -83,7 +83,8 @@ fn records_with_only_a_value_stay_plain() {
 
 #[test]
 fn oversized_keys_and_headers_leave_the_builder_unchanged() {
-    let (mut builder, large) = (RecordBatch::builder(), vec![0; HEADERS_BYTES_MAX + 1]);
+    let mut builder = RecordBatch::builder();
+    let large = vec![0; HEADERS_BYTES_MAX + 1];
     builder.push(b"first").unwrap();
 
     let key = builder.push_record(&Record::new(b"").with_key(&large[..=KEY_BYTES_MAX]));

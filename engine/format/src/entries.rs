@@ -61,7 +61,8 @@ impl EntryChunk {
     /// Drops the entries after `until`, which may lie inside a gap.
     #[must_use]
     pub fn clipped(self, until: LogPoint) -> EntryChunk {
-        let (before, mut parts) = (self.entries.before, Vec::new());
+        let before = self.entries.before;
+        let mut parts = Vec::new();
         let mut after = before;
         for batch in self.entries.batches() {
             let batch = Gap::clip(batch, Offset::ZERO..until.end, WallTime::UNKNOWN);

@@ -151,7 +151,8 @@ impl GroupHeader {
         let number = fields.bounded("number")?;
         let length_bytes = fields.u32()?;
         let reserved = fields.u32()?;
-        let (base_offset, next_offset) = (Offset(fields.u64()?), Offset(fields.u64()?));
+        let base_offset = Offset(fields.u64()?);
+        let next_offset = Offset(fields.u64()?);
         let durable =
             DurableMark { offset: Offset(fields.u64()?), position: Position(fields.u64()?) };
         let chain = Chain(fields.u64()?);

@@ -363,7 +363,8 @@ mod tests {
 
     #[test]
     fn corrupt_header_is_recognised_as_a_remnant() {
-        let (journal, position) = (header().journal, header().position);
+        let journal = header().journal;
+        let position = header().position;
         for at in 0..FRAME_HEADER_BYTES {
             let mut damaged = frame();
             damaged[at..][..4].iter_mut().for_each(|byte| *byte ^= 0x10);

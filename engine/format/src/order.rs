@@ -73,17 +73,18 @@ mod tests {
     use super::*;
 
     proptest! {
-        #[test]
-        fn order_is_that_of_the_standard_library(keys in prop::collection::vec(0u8..20, 0..100)) {
-            let pairs: Vec<(u8, usize)> = keys.into_iter().zip(0..).collect();
-            let (mut sorted, mut expected) = (pairs.clone(), pairs.clone());
+            #[test]
+            fn order_is_that_of_the_standard_library(keys in prop::collection::vec(0u8..20, 0..100)) {
+                let pairs: Vec<(u8, usize)> = keys.into_iter().zip(0..).collect();
+                let mut sorted = pairs.clone();
+    let mut expected = pairs.clone();
 
-            sorted.sort_indirect_by_key(|pair| pair.0);
-            expected.sort_by_key(|pair| pair.0);
+                sorted.sort_indirect_by_key(|pair| pair.0);
+                expected.sort_by_key(|pair| pair.0);
 
-            assert_eq!(sorted, expected);
-            let tree: BTreeMap<_, _> = pairs.iter().copied().collect_tree();
-            assert_eq!(tree, BTreeMap::from_iter(pairs));
+                assert_eq!(sorted, expected);
+                let tree: BTreeMap<_, _> = pairs.iter().copied().collect_tree();
+                assert_eq!(tree, BTreeMap::from_iter(pairs));
+            }
         }
-    }
 }

@@ -247,15 +247,18 @@ pub fn decode_index_block(
     expect(&mut fields, "pack id", pack.id.0)?;
     expect(&mut fields, "block number", number)?;
     let runs = fields.list(RUN_ENTRY_BYTES, |fields| {
-        let (segment, base_offset) = (SegmentId(fields.u64()?), Offset(fields.u64()?));
+        let segment = SegmentId(fields.u64()?);
+        let base_offset = Offset(fields.u64()?);
         let next_offset = base_offset.checked_add(u64::from(fields.u32()?));
         let next_offset = next_offset.ok_or_else(|| fields.refuse("base offset", base_offset.0))?;
-        let (position, bytes) = (Position(fields.u64()?), fields.u32()?);
+        let position = Position(fields.u64()?);
+        let bytes = fields.u32()?;
         let end = position.0.saturating_add(u64::from(bytes));
         if bytes > bytes_max || position < pack.data.start || end > pack.data.end.0 {
             return Err(fields.refuse("position", position.0));
         }
-        let (last_time, has_state) = (WallTime(fields.u64()?), fields.u8()? != 0);
+        let last_time = WallTime(fields.u64()?);
+        let has_state = fields.u8()? != 0;
         Ok(Run { segment, base_offset, next_offset, position, bytes, last_time, has_state })
     })?;
     fields.end()?;
@@ -328,7 +331,8 @@ pub(crate) mod tests {
 
     #[test]
     fn filter_has_every_segment_and_few_others() {
-        let (summary, mut random) = (PackSummary::of(&runs()), fastrand::Rng::with_seed(1));
+        let summary = PackSummary::of(&runs());
+        let mut random = fastrand::Rng::with_seed(1);
 
         let others = (0..10_000).filter(|_| summary.may_have(SegmentId(random.u64(..)))).count();
 
@@ -338,7 +342,8 @@ pub(crate) mod tests {
 
     #[test]
     fn index_block_of_version_2_keeps_its_bytes() {
-        let (runs, mut block) = (vec![Run { bytes: 4 << 20, ..runs()[1] }], Vec::new());
+        let runs = vec![Run { bytes: 4 << 20, ..runs()[1] }];
+        let mut block = Vec::new();
         let pack = PackEntry { data: Position(8192)..Position(5 << 20), ..entry() };
 
         encode_index_block(&mut block, pack.id, 0, &runs);

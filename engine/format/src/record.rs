@@ -146,12 +146,14 @@ impl<'a> Record<'a> {
 
     /// Returns the size in a keyed batch, without the length prefix.
     pub(crate) fn encoded_bytes(&self) -> Result<usize, BatchError> {
-        let (key_bytes, headers_bytes) = (self.key.map_or(0, <[u8]>::len), self.headers_bytes());
+        let key_bytes = self.key.map_or(0, <[u8]>::len);
+        let headers_bytes = self.headers_bytes();
         if key_bytes > KEY_BYTES_MAX {
             return Err(BatchError::KeyTooLarge { bytes: key_bytes, bytes_max: KEY_BYTES_MAX });
         }
         if headers_bytes > HEADERS_BYTES_MAX {
-            let (bytes, bytes_max) = (headers_bytes, HEADERS_BYTES_MAX);
+            let bytes = headers_bytes;
+            let bytes_max = HEADERS_BYTES_MAX;
             return Err(BatchError::HeadersTooLarge { bytes, bytes_max });
         }
         Ok(FIXED_BYTES + key_bytes + headers_bytes + self.value.len())

@@ -113,7 +113,8 @@ impl RecordBatch {
         }
         check_crc(&payload, payload_crc)?;
         let payload = Bytes::from(encoding.compression.decompress(&payload)?);
-        let (encoding, crc) = (Encoding::of(encoding.layout), crc32fast::hash(&payload));
+        let encoding = Encoding::of(encoding.layout);
+        let crc = crc32fast::hash(&payload);
         let (timestamp_max, lacks_key) = check_records(encoding.layout, &payload, records)?;
         Ok(RecordBatch {
             payload,
@@ -150,8 +151,10 @@ impl RecordBatch {
     /// Returns a batch with the content of a verified one, even if compaction has changed that.
     #[doc(hidden)]
     pub fn copy_of(stored: &crate::StoredBatch) -> Result<RecordBatch, BatchError> {
-        let (encoding, payload) = (stored.encoding(), stored.payload());
-        let (records, crc) = (stored.records(), stored.header().payload_crc);
+        let encoding = stored.encoding();
+        let payload = stored.payload();
+        let records = stored.records();
+        let crc = stored.header().payload_crc;
         let checked = RecordBatch::decode_stored(encoding, payload.clone(), records, crc)?;
         Ok(RecordBatch { payload, summary: PayloadSummary { crc, encoding, ..checked.summary } })
     }
@@ -167,7 +170,8 @@ impl RecordBatch {
     /// [`BatchError`]: the payload or `records` exceeds its limit.
     pub fn opaque(payload: Bytes, records: u32) -> Result<RecordBatch, BatchError> {
         check_limits(&payload, records)?;
-        let (crc, encoding) = (crc32fast::hash(&payload), Encoding::of(RecordLayout::Opaque));
+        let crc = crc32fast::hash(&payload);
+        let encoding = Encoding::of(RecordLayout::Opaque);
         let summary = PayloadSummary { records, crc, encoding, ..PayloadSummary::default() };
         Ok(RecordBatch { payload, summary })
     }
@@ -356,7 +360,8 @@ fn check_records(
     records: u32,
 ) -> Result<(WallTime, bool), BatchError> {
     let malformed = BatchError::Malformed { payload_bytes: payload.len(), records };
-    let (mut rest, mut timestamp_max) = (payload, WallTime::UNKNOWN);
+    let mut rest = payload;
+    let mut timestamp_max = WallTime::UNKNOWN;
     let mut lacks_key = match layout {
         RecordLayout::Opaque => return Ok((timestamp_max, false)),
         RecordLayout::Sparse | RecordLayout::Gap => return Err(BatchError::Compacted),

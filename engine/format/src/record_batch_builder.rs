@@ -76,8 +76,8 @@ impl RecordBatchBuilder {
         if self.records == 0 {
             return Ok(());
         }
-        let (plain, records) =
-            (std::mem::take(&mut self.payload), std::mem::take(&mut self.records));
+        let plain = std::mem::take(&mut self.payload);
+        let records = std::mem::take(&mut self.records);
         self.payload.reserve(plain.capacity());
         PayloadRecords::new(&plain, RecordLayout::Plain, records)
             .try_for_each(|it| self.push_record(&it))

@@ -88,7 +88,8 @@ fn decode_spans(bytes: &[u8]) -> Result<Vec<TimestampSpan>, FormatError> {
     }
     let mut fields = FieldReader::at(bytes, 1, Structure::Table);
     let spans = fields.list(SPAN_BYTES, |fields| {
-        let (end, timestamp_max) = (Offset(fields.u64()?), WallTime(fields.u64()?));
+        let end = Offset(fields.u64()?);
+        let timestamp_max = WallTime(fields.u64()?);
         Ok(TimestampSpan { end, timestamp_max, lead_max: fields.u64()?.cast_signed() })
     })?;
     match spans.is_sorted_by_key(|span| span.end) {
@@ -108,7 +109,8 @@ mod tests {
             timestamp_max: WallTime(77),
             lead_max,
         };
-        let (spans, mut fields) = (vec![span(5, -3), span(1 << 40, i64::MAX)], FieldVec::default());
+        let spans = vec![span(5, -3), span(1 << 40, i64::MAX)];
+        let mut fields = FieldVec::default();
 
         encode_spans(&mut fields, &spans);
 

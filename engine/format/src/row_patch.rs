@@ -26,7 +26,10 @@ pub fn diff(old: &[u8], new: &[u8]) -> Vec<u8> {
         [copied.start, copied.len(), added.len()].into_iter().for_each(|it| patch.count(it));
         patch.raw(added);
     };
-    let (mut copied, mut added_start, mut at, mut budget) = (0..0, 0, 0, old.len());
+    let mut copied = 0..0;
+    let mut added_start = 0;
+    let mut at = 0;
+    let mut budget = old.len();
     while let Some(block) = new.get(at..at + MATCH_BYTES).filter(|_| budget > 0) {
         let Some(&start) = starts.get(block) else {
             at += 1;
@@ -45,9 +48,11 @@ pub fn diff(old: &[u8], new: &[u8]) -> Vec<u8> {
 pub fn apply(old: &[u8], patch: &[u8]) -> Result<Vec<u8>, FormatError> {
     let mut fields = FieldReader::at(patch, 0, Structure::Table);
     // The budget keeps a few patches from describing a huge row.
-    let (mut new, mut budget) = (Vec::with_capacity(old.len() + patch.len()), old.len());
+    let mut new = Vec::with_capacity(old.len() + patch.len());
+    let mut budget = old.len();
     while fields.end().is_err() {
-        let (start, bytes) = (fields.u32()? as usize, fields.u32()? as usize);
+        let start = fields.u32()? as usize;
+        let bytes = fields.u32()? as usize;
         let copied = old.get(start..start + bytes).filter(|_| bytes <= budget);
         new.extend_from_slice(
             copied.ok_or_else(|| fields.refuse("range of a patch", start as u64))?,

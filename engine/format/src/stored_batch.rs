@@ -186,7 +186,8 @@ impl StoredBatch {
     ///
     /// As for [`full_records`](Self::full_records).
     pub fn stored_records(&self) -> Result<impl Iterator<Item = StoredRecord>, BatchError> {
-        let (owner, time) = (self.owner()?, self.append_time());
+        let owner = self.owner()?;
+        let time = self.append_time();
         Ok(self.full_records()?.map(move |record| StoredRecord::share(owner, record, time)))
     }
 
@@ -273,7 +274,8 @@ impl OwnedRecords {
     /// Returns a record, and the place after it.
     fn decode(&self, place: RecordPlace) -> Option<(Record<'_>, RecordPlace)> {
         let payload = self.batch.uncompressed().expect("`new` has decompressed the batch");
-        let (layout, count) = (self.batch.encoding().layout, self.batch.records());
+        let layout = self.batch.encoding().layout;
+        let count = self.batch.records();
         let count = if layout == RecordLayout::Opaque { count.min(1) } else { count };
         let mut records =
             PayloadRecords::new(&payload[place.position..], layout, count - place.index);
@@ -287,7 +289,8 @@ impl Iterator for OwnedRecords {
     type Item = StoredRecord;
 
     fn next(&mut self) -> Option<StoredRecord> {
-        let (batch, (record, next)) = (&self.batch, self.decode(self.next)?);
+        let batch = &self.batch;
+        let (record, next) = self.decode(self.next)?;
         let offset = Offset(batch.base_offset().0 + u64::from(next.index - 1));
         let owner = batch.owner().expect("`new` has decompressed the batch");
         let record = (offset, record.or_timestamp(batch.client_time()));

@@ -110,7 +110,8 @@ impl<'a> Commit<'a> {
             shard: fields.u32()?,
             shards: fields.u32()?,
         };
-        let (position, is_partial) = (Position(fields.u64()?), fields.u8()? != 0);
+        let position = Position(fields.u64()?);
+        let is_partial = fields.u8()? != 0;
         if position.0 != at as u64 {
             return Err(fields.refuse("position", position.0));
         }
@@ -163,7 +164,8 @@ impl<'a> TableEntry<'a> {
         Ok(match fields.u8()? {
             kind @ (1 | 7) => {
                 let entry = if kind == 1 { TableEntry::Row } else { TableEntry::Patch };
-                let (partition, bytes) = (decode_partition(fields)?, fields.u32()?);
+                let partition = decode_partition(fields)?;
+                let bytes = fields.u32()?;
                 entry(partition, fields.raw(bytes as usize)?)
             }
             2 => TableEntry::Deleted(decode_partition(fields)?),

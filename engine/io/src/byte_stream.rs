@@ -89,7 +89,8 @@ impl<C: Connection> ByteStream<C> {
             found = found.or_else(|| Some(self.gathered.len() + find(&self.buffered)?));
             let bytes = found.unwrap_or(self.buffered_bytes());
             if bytes > bytes_max {
-                let (bytes, bytes_max) = (bytes as u64, bytes_max as u64);
+                let bytes = bytes as u64;
+                let bytes_max = bytes_max as u64;
                 let address = self.connection.peer();
                 return Err(TransportError::FrameTooLarge { address, bytes, bytes_max });
             }
@@ -113,7 +114,8 @@ impl<C: Connection> ByteStream<C> {
         B: AsMut<[u8]> + 'static,
     {
         let target = buffer.as_mut();
-        let (end, start) = (target.len(), target.len().min(self.buffered_bytes()));
+        let end = target.len();
+        let start = target.len().min(self.buffered_bytes());
         (&mut self.gathered).chain(&mut self.buffered).copy_to_slice(&mut target[..start]);
         if start < end {
             (buffer, self.buffered) = self.connection.receive_into(buffer, start..end).await?;

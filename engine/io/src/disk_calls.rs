@@ -373,7 +373,8 @@ pub(crate) fn read(
     let mut filled = 0;
     while filled < asked {
         let start = file.whole_blocks(filled);
-        let (rest, at) = (&mut buffer.blocks_mut()[start..], position.plus(start as u64));
+        let rest = &mut buffer.blocks_mut()[start..];
+        let at = position.plus(start as u64);
         match rustix::io::pread(file.descriptor(), rest, at.0) {
             Ok(read) if start + read <= filled => break,
             Ok(read) => filled = start + read,
@@ -509,7 +510,8 @@ mod tests {
         let file = std::fs::OpenOptions::new().write(true).open(&path).unwrap();
         file.set_len(8 * BLOCK_BYTES as u64).unwrap();
         let with_hole = shares();
-        let (start, bytes) = (4 * BLOCK_BYTES as u64, 4 * BLOCK_BYTES as u64);
+        let start = 4 * BLOCK_BYTES as u64;
+        let bytes = 4 * BLOCK_BYTES as u64;
         let is_reserved =
             rustix::fs::fallocate(&file, FallocateFlags::empty(), start, bytes).is_ok();
         // Read the file as a backup would, so that the page cache holds zeros for those blocks.

@@ -119,7 +119,8 @@ mod tests {
     #[test]
     fn write_is_repeated_after_a_failed_sync_but_not_for_ever() {
         let attempts_with = |failures: usize| {
-            let (failed, attempts) = (FailedSyncs::default(), std::cell::Cell::new(0));
+            let failed = FailedSyncs::default();
+            let attempts = std::cell::Cell::new(0);
             let write = async || {
                 if attempts.replace(attempts.get() + 1) < failures {
                     failed.note(DiskError::new(

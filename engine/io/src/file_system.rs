@@ -218,7 +218,8 @@ struct Storage {
 impl Storage {
     fn under(directory: &Path) -> io::Result<Storage> {
         let number = fs::metadata(directory)?.st_dev();
-        let (major, minor) = (rustix::fs::major(number), rustix::fs::minor(number));
+        let major = rustix::fs::major(number);
+        let minor = rustix::fs::minor(number);
         let device = fs::canonicalize(format!("/sys/dev/block/{major}:{minor}")).ok();
         let read = |path: &Path| fs::read_to_string(path).ok().map(|text| text.trim().to_owned());
         // A disk partition has no `queue` directory; its parent disk has one. Source: the kernel's
@@ -295,7 +296,8 @@ mod tests {
     fn remote_and_copying_file_systems_are_findings() {
         let on = |file_system| Storage { file_system, ..AT_RISK }.findings().remove(0);
 
-        let (fuse, btrfs) = (on(FileSystem::Remote("FUSE")), on(FileSystem::Btrfs));
+        let fuse = on(FileSystem::Remote("FUSE"));
+        let btrfs = on(FileSystem::Btrfs);
 
         assert_eq!((fuse.code(), fuse.endangers_records()), ("directory_on_network", true));
         assert_eq!((btrfs.code(), btrfs.endangers_records()), ("copy_on_write", false));

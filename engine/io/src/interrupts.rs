@@ -14,7 +14,8 @@ pub(crate) fn core_of(directory: &Path) -> Option<usize> {
     let here = |path: &Path| fs::metadata(if path == "" { Path::new(".") } else { path }).ok();
     // The directory may not exist yet.
     let device = directory.ancestors().find_map(here)?.st_dev();
-    let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
+    let major = rustix::fs::major(device);
+    let minor = rustix::fs::minor(device);
     let device = fs::canonicalize(format!("/sys/dev/block/{major}:{minor}")).ok()?;
     core_in(&device, Path::new("/proc"))
 }

@@ -68,7 +68,9 @@ fn messages() -> Vec<Message> {
         retention_age: Some(Duration::from_secs(3600)),
     };
     let begin = Begin { name: "orders/3".parse().unwrap(), descriptor: descriptor(), settings };
-    let (last, committed, log_start) = (point(6, 12), point(5, 11), Offset(3));
+    let last = point(6, 12);
+    let committed = point(5, 11);
+    let log_start = Offset(3);
     let remembered = ProducerEntry {
         producer: Producer { id: 8, epoch: 1, sequence: 40 },
         base_offset: Offset(9),

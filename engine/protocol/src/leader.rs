@@ -332,13 +332,12 @@ mod tests {
 
     #[test]
     fn report_counts_only_from_the_storage_in_the_replica_set() {
-        let (mut leader, epochs) = (leader(), EpochHistory::default());
+        let mut leader = leader();
+        let epochs = EpochHistory::default();
         let points = Points::new(&epochs, Offset::ZERO, Offset::ZERO);
         let durable = LogPoint::new(leader.epoch(), Offset(5));
-        let (report, new_disk) = (
-            Body::Report { number: 1, durable },
-            Member { storage: member(9).storage, ..member(2) },
-        );
+        let report = Body::Report { number: 1, durable };
+        let new_disk = Member { storage: member(9).storage, ..member(2) };
 
         assert_eq!(leader.receive(new_disk, &report, points), Received::Ignored);
         assert_eq!(leader.progress().committed(durable), None);

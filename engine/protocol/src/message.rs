@@ -482,7 +482,8 @@ mod tests {
             Entries::new(point(6, 12), terms.iter().map(|term| marker(point(*term, 12))).collect())
         };
         let append = |number, terms: &[u32]| {
-            let (committed, log_start) = (point(5, 11), Offset(2));
+            let committed = point(5, 11);
+            let log_start = Offset(2);
             Append {
                 number,
                 entries: entries(terms),
@@ -491,7 +492,9 @@ mod tests {
                 wants_report: number == 2,
             }
         };
-        let (last, committed, log_start) = (point(6, 12), point(5, 11), Offset(3));
+        let last = point(6, 12);
+        let committed = point(5, 11);
+        let log_start = Offset(3);
         let remembered = ProducerEntry {
             producer: Producer { id: 8, epoch: 1, sequence: 40 },
             base_offset: Offset(9),

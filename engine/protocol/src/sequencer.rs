@@ -115,7 +115,8 @@ impl Sequencer {
                 }
             }
             Verdict::Repeated(first) if first.records != records => {
-                let (sequence, records) = (first.producer.sequence, first.records);
+                let sequence = first.producer.sequence;
+                let records = first.records;
                 return Err(SequenceError::SequenceReused { sequence, records });
             }
             Verdict::Repeated(first) => return Ok(Some(first)),
@@ -323,7 +324,8 @@ mod tests {
 
     #[test]
     fn offsets_are_contiguous_and_time_never_goes_back() {
-        let (mut sequencer, options) = (empty(), AppendOptions::default());
+        let mut sequencer = empty();
+        let options = AppendOptions::default();
 
         let first = sequencer.assign(epoch(1), 3, &options, WallTime(20));
         let second = sequencer.assign(epoch(1), 2, &options, WallTime(10));
@@ -379,7 +381,8 @@ mod tests {
     /// replica at its next truncation.
     #[test]
     fn truncation_to_a_point_below_the_committed_epoch_lowers_that_epoch() {
-        let (mut sequencer, end) = (two_terms(), LogPoint::new(epoch(1), Offset(4)));
+        let mut sequencer = two_terms();
+        let end = LogPoint::new(epoch(1), Offset(4));
 
         sequencer.truncate(end.end, Some(end), no_producers);
 
@@ -388,7 +391,8 @@ mod tests {
 
     #[test]
     fn reset_continues_at_the_given_point() {
-        let (mut sequencer, start) = (two_terms(), LogPoint::new(epoch(5), Offset(100)));
+        let mut sequencer = two_terms();
+        let start = LogPoint::new(epoch(5), Offset(100));
 
         sequencer.reset(start, no_producers());
 

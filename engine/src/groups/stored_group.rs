@@ -65,7 +65,8 @@ impl<'a> StoredGroup<'a> {
     /// Returns the bookmark for a position that was stored while its log was unknown.
     pub(super) fn complete_bookmark(&self, partition: u32) -> Option<Change> {
         let position = self.position(partition).filter(|it| !it.predates_loss)?;
-        let (log, offset) = (self.view.logs.get(&partition)?, position.offset?);
+        let log = self.view.logs.get(&partition)?;
+        let offset = position.offset?;
         let is_beyond = offset > log.watermarks.committed;
         match self.bookmark(partition) {
             Some(stored) if is_beyond || stored.end == offset => None,
@@ -142,7 +143,8 @@ impl<'a> StoredGroup<'a> {
     }
 
     fn keys(&self, letter: u8) -> impl Iterator<Item = Bytes> {
-        let (prefix, mut last) = (prefix(letter, self.name), None::<Bytes>);
+        let prefix = prefix(letter, self.name);
+        let mut last = None::<Bytes>;
         std::iter::from_fn(move || {
             let next = self.table.scan(&prefix, last.as_deref()).next()?.0.clone();
             last = Some(next.clone());
@@ -212,7 +214,8 @@ mod tests {
 
     #[test]
     fn pairs_keep_their_bytes() {
-        let (table, view) = (Table::default(), StreamView::default());
+        let table = Table::default();
+        let view = StreamView::default();
         let group = StoredGroup::new("g", &table, &view);
         let last = EpochStart { epoch: Epoch::from_packed(5), start: Offset(6) };
         let words = |low: &[u8]| low.iter().flat_map(|it| [*it, 0, 0, 0, 0, 0, 0, 0]).collect();

@@ -104,7 +104,8 @@ impl Appender {
         #[expect(clippy::missing_panics_doc, reason = "the cost was clamped")]
         let cost_bytes = u32::try_from(cost_bytes).expect("it was clamped");
         self.wait_for_at_most(self.window_bytes.saturating_sub(u64::from(cost_bytes))).await?;
-        let (shard, mut batch) = (&self.partition.shard, AppendBatch::CallerOwned(batch));
+        let shard = &self.partition.shard;
+        let mut batch = AppendBatch::CallerOwned(batch);
         loop {
             let (reply, answer) = shard.appends.pair();
             let reply = AppendReply::new(reply).in_window(self.window.clone(), cost_bytes);

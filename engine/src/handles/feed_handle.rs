@@ -182,7 +182,8 @@ impl FeedHandle {
 
     /// Joins the batches of each partition into one delivery.
     fn accept_all(&mut self, answers: Vec<Answer>) -> Vec<Delivery> {
-        let (mut deliveries, mut rest) = (Vec::with_capacity(answers.len()), answers.into_iter());
+        let mut deliveries = Vec::with_capacity(answers.len());
+        let mut rest = answers.into_iter();
         while let Some(answer) = rest.next() {
             rest.as_slice().first().inspect(|next| self.prefetch(next));
             let key = answer.0.key;
@@ -221,7 +222,8 @@ impl FeedHandle {
 
     fn accept(&mut self, (CursorId { key, generation }, mut result): Answer) -> Option<Delivery> {
         let entry = self.entries[key].as_mut().filter(|entry| entry.generation == generation)?;
-        let (token, from) = (entry.token, entry.start.from);
+        let token = entry.token;
+        let from = entry.start.from;
         match entry.truncated_to.take() {
             Some(to) if to < from => result = Err(ReadError::Truncated { from, to }),
             Some(_) => {

@@ -102,7 +102,10 @@ impl GateEvents {
 /// assert!(matches!(append().await, Err(AppendError::NotOwner)));
 ///
 /// // Grant term 1. `lineage` and `index` order the coordinator's decisions.
-/// let (term, lineage, index, policy) = (1, 1, 1, Policy::FailClosed);
+/// let term = 1;
+/// let lineage = 1;
+/// let index = 1;
+/// let policy = Policy::FailClosed;
 /// let members = vec![Member { node, storage: engine.storage() }];
 /// let descriptor = Descriptor {
 ///     term,

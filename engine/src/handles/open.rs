@@ -221,7 +221,8 @@ fn prepare_directory<'a>(
         let identity = claim(&environment.disk, config, storage).await?;
         let io = FileIo::new(&environment.disk, &environment.runtime, None);
         let seed = config.seed.unwrap_or_else(system_seed) ^ environment.clock.wall().0;
-        let (directory, random) = (&config.data_directory, fastrand::Rng::with_seed(seed));
+        let directory = &config.data_directory;
+        let random = fastrand::Rng::with_seed(seed);
         let resharded = reshard(&io, directory, config.shards, shard_of, random).await;
         resharded.map_err(OpenLogError::from)?;
         Ok(identity)
@@ -296,7 +297,8 @@ fn report_storage(directory: &std::path::Path) {
     match probe_storage(directory) {
         Ok(findings) => {
             for finding in findings {
-                let (code, advice) = (finding.code(), finding.advice());
+                let code = finding.code();
+                let advice = finding.advice();
                 tracing::warn!(%path, code, "the data directory {finding}; {advice}");
             }
         }
@@ -440,7 +442,8 @@ impl Plan {
         };
         let mailbox = self.shards[index].mailbox.clone();
         let counters = self.counters[index].clone();
-        let (directory, lock) = (self.config.data_directory.clone(), lock.clone());
+        let directory = self.config.data_directory.clone();
+        let lock = lock.clone();
         let is_pinned = self.config.pin_shards;
         let thread = std::thread::Builder::new()
             .name(format!("palisade-{index}"))

@@ -197,7 +197,9 @@ pub enum OpenError {
 
 impl From<DiskError> for OpenError {
     fn from(error: DiskError) -> OpenError {
-        let (path, is_full, kind) = (error.path.clone(), error.is_full(), error.source.kind());
+        let path = error.path.clone();
+        let is_full = error.is_full();
+        let kind = error.source.kind();
         let has_no_files = error.is_out_of_files();
         let source = Arc::new(error);
         match kind {

@@ -86,11 +86,12 @@ pub struct Reader {
 
 impl Reader {
     pub(super) fn new(partition: Partition, from: Offset) -> Reader {
-        let (wait, verification) = (Wait::No, Verification::AsConfigured);
+        let wait = Wait::No;
+        let verification = Verification::AsConfigured;
         let ready = VecDeque::new();
         let maps = Maps::Off;
-        let (truncation_watches, progress) =
-            (partition.record.status.truncation_watches.watch(), Progress::Reading);
+        let truncation_watches = partition.record.status.truncation_watches.watch();
+        let progress = Progress::Reading;
         Reader {
             partition,
             next_offset: from,

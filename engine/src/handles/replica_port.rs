@@ -139,7 +139,8 @@ impl ReplicaPort {
         connection: &impl Connection,
         hello: &[u8],
     ) -> Option<oneshot::Receiver<Result<(), LinkError>>> {
-        let (engine, (shard, shards)) = (self.engine.upgrade()?, Hello::shard_of(hello)?);
+        let engine = self.engine.upgrade()?;
+        let (shard, shards) = Hello::shard_of(hello)?;
         let target = engine.shards.get(shard as usize)?;
         if shards as usize != engine.shards.len() || find_local(target.key).is_some() {
             return None;

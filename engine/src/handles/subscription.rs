@@ -29,7 +29,8 @@ use crate::shard::feed_link::Response;
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let directory = tempfile::tempdir_in(".")?;
 /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
-/// let (mut orders, mut subscription) = (Vec::new(), Subscription::new());
+/// let mut orders = Vec::new();
+/// let mut subscription = Subscription::new();
 /// for index in 0..8 {
 ///     orders.push(engine.open_partition(&format!("orders/{index}").parse()?).await?);
 ///     subscription.insert(index, &orders[index], Offset(0));

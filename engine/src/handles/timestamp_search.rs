@@ -42,7 +42,8 @@ async fn scan(
     log: std::ops::Range<Offset>,
     time: WallTime,
 ) -> Result<Option<Offset>, ReadError> {
-    let (mut next, mut candidates_end) = (log.start, Offset::ZERO);
+    let mut next = log.start;
+    let mut candidates_end = Offset::ZERO;
     loop {
         let candidate = index.skip(next, time);
         if candidate >= log.end {

@@ -85,7 +85,8 @@ impl Entry {
         }
         let payload = batch.payload();
         let mut header = payload.get(..HEADER_BYTES)?.strip_prefix(MAGIC)?;
-        let (purpose, kind) = (header.get_u8(), Kind::from_byte(header.get_u8()));
+        let purpose = header.get_u8();
+        let kind = Kind::from_byte(header.get_u8());
         let epoch = Epoch::from_packed(header.get_u64_le());
         let is_current = epoch == Epoch::NONE || epoch == batch.epoch();
         Some(Entry { purpose, kind, is_current, body: payload.slice(HEADER_BYTES..) })
@@ -133,7 +134,8 @@ pub(super) fn push_pair(body: &mut Vec<u8>, key: &[u8], value: Option<&[u8]>) {
 
 /// Takes the first pair from a body. Returns `None` if the body ends inside it.
 pub(super) fn take_pair<'a>(body: &mut &'a [u8]) -> Option<(&'a [u8], Option<&'a [u8]>)> {
-    let (key_bytes, value_bytes) = (body.try_get_u16_le().ok()?, body.try_get_u32_le().ok()?);
+    let key_bytes = body.try_get_u16_le().ok()?;
+    let value_bytes = body.try_get_u32_le().ok()?;
     let key = body.split_off(..usize::from(key_bytes))?;
     match value_bytes {
         DELETED => Some((key, None)),

@@ -163,7 +163,8 @@ impl StateLog {
         while let Some(committed) = self.committed().now_or_never() {
             committed?;
         }
-        let (changes, mut replies) = (take(&mut self.unwritten), take(&mut self.replies));
+        let changes = take(&mut self.unwritten);
+        let mut replies = take(&mut self.replies);
         let freshness = take(&mut self.freshness);
         if changes.count == 0 && replies.is_empty() {
             return Ok(());
@@ -274,9 +275,11 @@ impl StateLog {
         &mut self,
         pairs: impl Iterator<Item = (K, V)>,
     ) -> Result<(), StateError> {
-        let (mut pairs, mut is_first) = (pairs.peekable(), true);
+        let mut pairs = pairs.peekable();
+        let mut is_first = true;
         let parts = std::iter::from_fn(|| {
-            let (mut body, is_first) = (Vec::new(), take(&mut is_first));
+            let mut body = Vec::new();
+            let is_first = take(&mut is_first);
             while body.len() < BODY_BYTES_FULL
                 && let Some((key, value)) = pairs.next()
             {
@@ -310,7 +313,8 @@ impl StateLog {
         if to <= self.partition.watermarks().log_start {
             return;
         }
-        let (partition, runtime) = (self.partition.clone(), self.runtime.clone());
+        let partition = self.partition.clone();
+        let runtime = self.runtime.clone();
         self.runtime.spawn(Box::pin(trim(partition, runtime, to)));
     }
 
@@ -318,7 +322,8 @@ impl StateLog {
         let ownership = self.ownership.clone();
         let batch = entry::encode((self.purpose, ownership.epoch()), kind, body);
         let batch = batch.expect("the callers keep a body below the size of a batch");
-        let (bytes, asked) = (batch.bytes(), ownership.now());
+        let bytes = batch.bytes();
+        let asked = ownership.now();
         let append = self.appender.append(batch, AppendOptions::default()).await?;
         Ok(Box::pin(async move {
             let appended = append.await?;
@@ -342,7 +347,8 @@ impl StateLog {
         }
         self.flush().await?;
         self.refusal().cloned().map_or(Ok(()), Err)?;
-        let (mut offsets, mut written_bytes) = (Vec::with_capacity(commits.len()), 0);
+        let mut offsets = Vec::with_capacity(commits.len());
+        let mut written_bytes = 0;
         for commit in commits {
             let (offset, bytes) = async { commit?.await }.await.inspect_err(|_| {
                 // Repeated attempts must not fill the space that becomes free with useless entries.

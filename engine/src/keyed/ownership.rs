@@ -36,7 +36,8 @@ pub(crate) struct Ownership {
 impl Ownership {
     pub(super) fn of(partition: Partition, runtime: Rc<dyn Runtime>) -> Result<Self, StateError> {
         let epoch = partition.state_epoch().ok_or(StateError::NotOwner)?;
-        let (reachable_end, outage_end) = (Cell::new(Some(Duration::ZERO)), Cell::default());
+        let reachable_end = Cell::new(Some(Duration::ZERO));
+        let outage_end = Cell::default();
         Ok(Ownership {
             partition,
             runtime,

@@ -100,10 +100,12 @@ impl<R: Send + 'static> TaskHandle<R> {
         let claim = partition.claim_state(Box::new(is_open)).await.ok_or(StateError::InUse)?;
         let (opened, opening) = oneshot::channel();
         let handle = TaskHandle { requests, failure: Arc::default() };
-        let (owned, failure) = (partition.clone(), handle.failure.clone());
+        let owned = partition.clone();
+        let failure = handle.failure.clone();
         let main = move |runtime| async move {
             let handover = claim.handover.clone();
-            let (_claim, mut inbox) = (claim, Inbox { requests: receiver, handover, ending: None });
+            let _claim = claim;
+            let mut inbox = Inbox { requests: receiver, handover, ending: None };
             // A failed send means that the caller has gone, which also closes the inbox.
             match T::open(owned, runtime, options).await {
                 Ok(task) => {

@@ -114,7 +114,8 @@ impl Transaction {
     ) -> Result<(), StateError> {
         let changes =
             changes.iter().map(|(key, value)| (key.as_ref(), value.as_ref().map(V::as_ref)));
-        let (mut batch_bytes, mut added_bytes) = (0, 0);
+        let mut batch_bytes = 0;
+        let mut added_bytes = 0;
         for (key, value) in changes.clone() {
             check_size("key", key.len(), KEY_BYTES_MAX)?;
             check_size("value", value.map_or(0, <[u8]>::len), VALUE_BYTES_MAX)?;

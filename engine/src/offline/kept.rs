@@ -98,7 +98,8 @@ impl KeptFile {
     pub fn batches(&self) -> Result<KeptBatches, KeptError> {
         let file = open_regular(&self.path, OFlags::RDONLY).map_err(io_error(&self.path))?;
         let length_bytes = file.metadata().map_err(io_error(&self.path))?.len();
-        let (path, file) = (self.path.clone(), BufReader::new(file));
+        let path = self.path.clone();
+        let file = BufReader::new(file);
         Ok(KeptBatches { path, file, position: Position::ZERO, length_bytes })
     }
 }
@@ -115,7 +116,8 @@ pub struct KeptBatches {
 
 impl KeptBatches {
     fn read_batch(&mut self) -> Result<Option<StoredBatch>, KeptError> {
-        let (path, position) = (&self.path, self.position);
+        let path = &self.path;
+        let position = self.position;
         let damaged = |source| KeptError::Damaged { path: path.clone(), position, source };
         let left_bytes = usize::try_from(self.length_bytes - position.0).unwrap_or(usize::MAX);
         let mut bytes = BytesMut::zeroed(BATCH_HEADER_BYTES.min(left_bytes));

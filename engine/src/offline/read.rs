@@ -105,7 +105,8 @@ impl<F: FnMut(&StoredBatch) -> ControlFlow<()> + 'static> Task for ReadTask<F> {
         let log_start = checkpoint.log_start;
         let from = self.from.unwrap_or(log_start);
         if from < log_start {
-            let (from, log_start) = (from.0, log_start.0);
+            let from = from.0;
+            let log_start = log_start.0;
             return Err(OfflineError::BelowLogStart { name: self.name, from, log_start });
         }
         if from > end {
@@ -113,7 +114,8 @@ impl<F: FnMut(&StoredBatch) -> ControlFlow<()> + 'static> Task for ReadTask<F> {
         }
         for segment in segments.iter().filter(|segment| segment.end.offset > from) {
             let from = from.max(segment.base_offset);
-            let (path, visit) = (&partition.path, &mut self.visit);
+            let path = &partition.path;
+            let visit = &mut self.visit;
             let flow = match &segment.packed {
                 Some(packed) => read_packed(&tables, checkpoint, packed, from, visit).await?,
                 None => read_segment(&disk, path, checkpoint, segment, from, visit).await?,
@@ -145,7 +147,8 @@ impl<F: FnMut(&StoredBatch) -> ControlFlow<()> + 'static> Task for ReadTask<F> {
         match tail.doubt {
             None => Ok(ReadOutcome { log_start, end }),
             Some(DamagedRange { path, positions }) => {
-                let (name, end) = (self.name, end.0);
+                let name = self.name;
+                let end = end.0;
                 Err(OfflineError::EndInDoubt { name, end, path, positions })
             }
         }

@@ -103,7 +103,8 @@ pub(super) async fn scan_tail(
         open_segment(disk, directory, partition, active.segment, OpenMode::Read).await?;
     let report = scan_segment(disk, &file, range, |_| {}).await?;
     let missing_bytes = missing_bytes(disk, &file, active.file_bytes, report.end.position).await?;
-    let (end, is_chain_known) = (report.end, report.is_chain_known);
+    let end = report.end;
+    let is_chain_known = report.is_chain_known;
     let base_offset = active.base_offset;
     let segment = active.segment;
     let mut walks = vec![TailScan { segment, base_offset, report, missing_bytes }];
@@ -112,7 +113,8 @@ pub(super) async fn scan_tail(
         let report = scan_segment(disk, &file, range, |_| {}).await?;
         // Recovery uses the same test for whether the segment is in use.
         if report.groups > 0 || !report.corrupt.is_empty() {
-            let (segment, base_offset) = (next.segment, end.offset);
+            let segment = next.segment;
+            let base_offset = end.offset;
             walks.push(TailScan { segment, base_offset, report, missing_bytes: 0 });
         }
     }

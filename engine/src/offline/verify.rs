@@ -133,7 +133,8 @@ impl Task for Verify {
             let named =
                 partition.name().map(|name| duplicates_of(&contents, &name)).unwrap_or_default();
             if let Some(other) = named.into_iter().find(|other| *other != partition.path) {
-                let (path, kind) = (partition.path.clone(), FaultKind::DuplicateName { other });
+                let path = partition.path.clone();
+                let kind = FaultKind::DuplicateName { other };
                 walked.faults.push(Fault { path, positions: None, kind });
             }
             report.partitions.push(walked);

@@ -125,7 +125,9 @@ impl PartitionLog {
         reply: AppendReply,
     ) {
         let mut state = self.state.borrow_mut();
-        let (records, bytes, options) = (batch.records(), batch.bytes(), terms.options);
+        let records = batch.records();
+        let bytes = batch.bytes();
+        let options = terms.options;
         let checked = reply
             .check_order()
             .and_then(|()| self.check_gate(&state))
@@ -490,7 +492,8 @@ impl PartitionLog {
             Ok(epoch) => epoch,
             Err(error) => return reply.send(Err(error)),
         };
-        let (end, append_time) = (watermarks.log_end, state.sequencer.last_time());
+        let end = watermarks.log_end;
+        let append_time = state.sequencer.last_time();
         let appended = Appended { base_offset: end, records: 0, epoch, append_time };
         if watermarks.committed == end {
             return reply.send(Ok(appended));

@@ -87,7 +87,8 @@ impl PartitionLog {
     /// stage.
     async fn catch_up(self: &Rc<Self>, member: Member) {
         let mut pause = RECHECK_AFTER;
-        let (mut lag, connection) = (Lag::default(), self.context.connection(member.node));
+        let mut lag = Lag::default();
+        let connection = self.context.connection(member.node);
         let mut share = connection.catch_up.share();
         loop {
             if share.is_empty() {
@@ -139,7 +140,8 @@ impl PartitionLog {
     pub(super) fn scan_position(&self, member: Member) -> Option<(Epoch, SendPosition)> {
         let state = &mut *self.state.borrow_mut();
         let leader = state.role.leader_mut()?;
-        let (epoch, replica) = (leader.epoch(), leader.replica(member)?);
+        let epoch = leader.epoch();
+        let replica = leader.replica(member)?;
         let is_ready = replica.stage == Stage::CatchingUp
             && replica.has_window()
             && replica.in_flight_bytes() < CHUNK_BYTES as usize
@@ -191,7 +193,8 @@ impl PartitionLog {
             self.context.runtime.sleep(RECHECK_AFTER).await;
             return Ok(());
         }
-        let (offsets, after) = (sent.to.end..chunk.after.end, chunk.after);
+        let offsets = sent.to.end..chunk.after.end;
+        let after = chunk.after;
         if let Some(bytes) = self.queue_chunk(sent, chunk) {
             note_sent(after, bytes);
             let log_end = self.state.borrow().sequencer.watermarks().log_end;
@@ -206,7 +209,8 @@ impl PartitionLog {
         let mut state = self.state.borrow_mut();
         let committed = state.sequencer.committed_point();
         let leader = state.role.leader_mut()?;
-        let (epoch, log_start) = (leader.epoch(), leader.log_start().target());
+        let epoch = leader.epoch();
+        let log_start = leader.log_start().target();
         let replica = leader.replica(sent.member)?;
         if !sent.is_current(replica) {
             return None;

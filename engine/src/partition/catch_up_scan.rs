@@ -58,14 +58,16 @@ impl CatchUpScans {
     fn join(&self, log: &Rc<PartitionLog>, member: Member) -> Option<oneshot::Receiver<()>> {
         let (epoch, position) =
             log.scan_position(member).filter(|(_, it)| log.stored.is_in_pack(it.to.end))?;
-        let (mut scans, connection) = (self.0.borrow_mut(), log.context.connection(member.node));
+        let mut scans = self.0.borrow_mut();
+        let connection = log.context.connection(member.node);
         scans.retain(|_, scan| !scan.is_closed());
         if !scans.contains_key(&member.node) && connection.catch_up.is_half_used() {
-            let (context, (sender, joins)) = (log.context.clone(), mpsc::unbounded_channel());
+            let context = log.context.clone();
+            let (sender, joins) = mpsc::unbounded_channel();
             scans.insert(member.node, sender);
             log.context.runtime.spawn(Box::pin(async move {
-                let (scan, (replicas, free_keys, in_flight)) =
-                    (PackScan::new(context.store.clone()), Default::default());
+                let scan = PackScan::new(context.store.clone());
+                let (replicas, free_keys, in_flight) = Default::default();
                 NodeScan {
                     context,
                     connection: &connection,
@@ -119,7 +121,8 @@ impl<'a> NodeScan<'a> {
             events.sort_indirect_by_key(|(key, _)| *key);
             let mut gained_bytes = 0;
             for events in events.chunk_by(|one, other| one.0 == other.0) {
-                let (key, gained) = (events[0].0, self.send(events, &mut reserved));
+                let key = events[0].0;
+                let gained = self.send(events, &mut reserved);
                 gained_bytes += gained.unwrap_or(0);
                 if gained.is_none() || !matches!(events.last(), Some((_, ScanEvent::Run(_)))) {
                     self.remove(key);
@@ -141,7 +144,8 @@ impl<'a> NodeScan<'a> {
     }
 
     async fn reserve(&mut self) -> SemaphorePermit<'a> {
-        let (context, connection) = (self.context.clone(), self.connection);
+        let context = self.context.clone();
+        let connection = self.connection;
         let pause = Cell::new(RECHECK_AFTER);
         let mut reserving = pin!(async {
             while context.connections.is_full(connection) && !context.store.is_closing() {
@@ -196,7 +200,9 @@ impl<'a> NodeScan<'a> {
         // An owner truncates nothing during its epoch, so what the scan has read is still valid.
         let (_, position) =
             log.scan_position(*member).filter(|(now, it)| (*now, it.to) == (*epoch, *sent))?;
-        let (before, mut after, mut parts) = (*sent, *sent, Vec::new());
+        let before = *sent;
+        let mut after = *sent;
+        let mut parts = Vec::new();
         for (_, event) in events {
             let ScanEvent::Run(run) = event else { break };
             for batch in run.clone() {

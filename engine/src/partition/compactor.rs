@@ -52,8 +52,8 @@ impl Compactor {
         if log.stored.lifecycle.is_closed() {
             return Err(ReadError::Closed);
         }
-        let (CompactionState { settings, marks, .. }, state) =
-            (log.stored.compaction(), log.state.borrow());
+        let CompactionState { settings, marks, .. } = log.stored.compaction();
+        let state = log.state.borrow();
         let replicas = state.role.leader().into_iter().flat_map(|it| &it.progress().replicas);
         Ok(CompactionStatus {
             settings,
@@ -144,7 +144,8 @@ impl Compactor {
 
     /// Runs `work` in the background, unless other work is running or has just failed.
     fn start(self, work: impl AsyncFnOnce(&Self) -> Result<(), CompactionError> + 'static) {
-        let (log, now) = (self.0.clone(), self.0.context.clock.now().boottime);
+        let log = self.0.clone();
+        let now = self.0.context.clock.now().boottime;
         let is_paused =
             self.shared().failures.get(&log.id).is_some_and(|it| now < it.1 + FAILURE_PAUSE);
         if is_paused || !log.tasks.claim(Task::Compaction) {
@@ -186,7 +187,8 @@ impl Compactor {
     }
 
     fn check_owner(&self) -> Result<Compaction, CompactionError> {
-        let (log, state) = (&self.0, self.0.state.borrow());
+        let log = &self.0;
+        let state = self.0.state.borrow();
         log.check_change(&state)?;
         let is_ready = state.sequencer.committed_point().epoch == state.fence.promised();
         if !is_ready && !log.context.is_standalone() {
@@ -204,7 +206,8 @@ impl Compactor {
         if is_forced || measure()?.is_roll_due {
             log.roll().await?;
         }
-        let (before, dirty) = (log.stored.compaction(), measure()?);
+        let before = log.stored.compaction();
+        let dirty = measure()?;
         if is_forced || dirty.is_pass_due {
             self.clean_to(dirty.end.min(self.committed())).await?;
         }
@@ -240,7 +243,9 @@ impl Compactor {
 
     /// Sends the owner's state to the replicas that have not reached it.
     fn announce(&self) {
-        let (log, own, state) = (&self.0, self.0.stored.compaction(), self.0.state.borrow());
+        let log = &self.0;
+        let own = self.0.stored.compaction();
+        let state = self.0.state.borrow();
         let Some(leader) = state.role.leader().filter(|_| own.settings.is_some()) else { return };
         for replica in leader.progress().replicas.iter().filter(|it| it.is_receiving()) {
             if replica.compaction.as_ref().is_none_or(|it| !it.has_reached(&own)) {
@@ -262,7 +267,8 @@ impl Compactor {
                 stored.lifecycle.check_open().map_err(ChangeError::from)?;
                 stored.roll_locked().await?;
             }
-            let (clock, partition) = (&self.0.context.clock, self.0.id);
+            let clock = &self.0.context.clock;
+            let partition = self.0.id;
             let began = clock.now();
             self.plan_pass(end).ok_or(CompactionError::Interrupted)?.run(stored).await?;
             let elapsed_ms = clock.now().elapsed_for_waiter(began).as_millis();

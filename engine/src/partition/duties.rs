@@ -65,7 +65,8 @@ impl LogContext {
         if self.is_standalone() {
             return;
         }
-        let (context, runtime) = (Rc::downgrade(self), self.runtime.clone());
+        let context = Rc::downgrade(self);
+        let runtime = self.runtime.clone();
         self.runtime.spawn(Box::pin(async move {
             let mut schedule = Schedule::default();
             loop {

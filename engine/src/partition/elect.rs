@@ -138,7 +138,8 @@ impl PartitionLog {
             }
             let descriptor =
                 state.fence.descriptor().cloned().ok_or(SelfElectError::NoDescriptor)?;
-            let (promised, committed) = (state.fence.promised(), state.sequencer.committed_point());
+            let promised = state.fence.promised();
+            let committed = state.sequencer.committed_point();
             let (epoch, sets) = next_ballot(&descriptor, promised, committed, own)?;
             (epoch, sets, descriptor)
         };
@@ -435,7 +436,8 @@ impl PartitionLog {
     ) -> Result<(), ReconcileError> {
         let closed_outbox = Arc::new(Outbox::default());
         closed_outbox.close();
-        let (committed, log_start) = (LogPoint::START, Offset::ZERO);
+        let committed = LogPoint::START;
+        let log_start = Offset::ZERO;
         let append = Append { number: 0, entries, committed, log_start, wants_report: false };
         self.follow_owner(epoch, append, &closed_outbox);
         loop {
@@ -468,7 +470,8 @@ impl PartitionLog {
         until: LogPoint,
         outbox: &Arc<Outbox>,
     ) {
-        let (log, outbox) = (self.clone(), outbox.clone());
+        let log = self.clone();
+        let outbox = outbox.clone();
         self.context.runtime.spawn(Box::pin(async move {
             let from = {
                 let state = log.state.borrow();
@@ -491,7 +494,8 @@ impl PartitionLog {
                 }
                 _ => Body::Unable(Unable::NotThere),
             };
-            let (mut message, fence) = (log.message(epoch, body), &log.state.borrow().fence);
+            let mut message = log.message(epoch, body);
+            let fence = &log.state.borrow().fence;
             // Marks that have survived an unclean election hold in its generation too.
             if let Body::Fetched(Entries { marks: Some(marks), .. }) = &mut message.body
                 && fence.is_confirmed()

@@ -263,8 +263,9 @@ impl PartitionLog {
             true => follower.committed().min(matched),
             false => follower.committed().min(durable),
         };
-        let (epoch, lost_tail_target, log_start) =
-            (follower.epoch(), follower.lost_tail_target(), follower.log_start());
+        let epoch = follower.epoch();
+        let lost_tail_target = follower.lost_tail_target();
+        let log_start = follower.log_start();
         state.sequencer.commit(committed);
         self.note_changed();
         let start = log_start.min(state.sequencer.watermarks().committed);
@@ -324,7 +325,8 @@ impl PartitionLog {
             // trimmed prefix.
             follower.forget_before(number);
         }
-        let (log, outbox) = (self.clone(), outbox.clone());
+        let log = self.clone();
+        let outbox = outbox.clone();
         self.context.runtime.spawn(Box::pin(async move {
             let durable = reset.to;
             let body = match log.reset_to(epoch, reset).await {

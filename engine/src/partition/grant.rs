@@ -64,9 +64,11 @@ impl LogState {
     /// The marks that this log must have before it appends entries from a log with `sender`.
     /// Returns `None` if it must be emptied first.
     pub(crate) fn marks_after_taking(&self, sender: Marks, stored: &StoredLog) -> Option<Marks> {
-        let (own, generation) = (stored.compaction().marks, self.fence.loss_generation());
+        let own = stored.compaction().marks;
+        let generation = self.fence.loss_generation();
         let watermarks = self.sequencer.watermarks();
-        let (end, is_empty) = (watermarks.log_end, watermarks.log_start == watermarks.log_end);
+        let end = watermarks.log_end;
+        let is_empty = watermarks.log_start == watermarks.log_end;
         // The winner of an unclean election may have copied gaps, but not the records that caused
         // them. This log may have records in those gaps.
         let is_outdated = !self.fence.is_confirmed() && own.generation != generation;
@@ -143,7 +145,8 @@ impl PartitionLog {
         if self.stored.is_persisting() || self.stored.lifecycle.has_ended() {
             return None;
         }
-        let (promised, descriptor) = (state.fence.promised(), state.fence.descriptor().cloned());
+        let promised = state.fence.promised();
+        let descriptor = state.fence.descriptor().cloned();
         Some(HeldTerm { storage: self.context.identity.storage, promised, descriptor })
     }
 
@@ -182,7 +185,9 @@ impl PartitionLog {
 
         let ended = state.role.owned().filter(|owned| owned.epoch < epoch);
         if let Some(ended) = ended.filter(|ended| ended.epoch.node() != epoch.node()) {
-            let (partition, epoch, promised) = (self.id, ended.epoch, epoch);
+            let partition = self.id;
+            let promised = epoch;
+            let epoch = ended.epoch;
             self.context.gate.events.post(GateEvent::Fenced { partition, epoch, promised });
         }
         state.fence.record_promise(epoch, descriptor);

@@ -293,7 +293,8 @@ impl PartitionLog {
         let durable = state.sequencer.durable_point();
         let Some(leader) = state.role.leader() else { return };
         let Some(point) = leader.progress().committed(durable) else { return };
-        let (epoch, point) = (leader.epoch(), point.min(durable));
+        let epoch = leader.epoch();
+        let point = point.min(durable);
         if point <= state.sequencer.committed_point() && leader.is_ready() {
             return;
         }
@@ -359,7 +360,8 @@ impl PartitionLog {
             let state = &mut *state;
             let committed = state.sequencer.committed_point();
             let Some(leader) = state.role.leader_mut() else { return };
-            let (epoch, log_start) = (leader.epoch(), leader.log_start().target());
+            let epoch = leader.epoch();
+            let log_start = leader.log_start().target();
             for replica in leader.streaming() {
                 self.context.store.memory.want_tail();
                 let connection = self.context.connection(replica.member.node);
@@ -393,7 +395,8 @@ impl PartitionLog {
         let mut state = self.state.borrow_mut();
         let committed = state.sequencer.committed_point();
         let Some(leader) = state.role.leader_mut() else { return };
-        let (epoch, log_start) = (leader.epoch(), leader.log_start().target());
+        let epoch = leader.epoch();
+        let log_start = leader.log_start().target();
         for replica in leader.streaming() {
             if replica.needs_update(committed, log_start) {
                 let append = replica.watermarks(committed, log_start);

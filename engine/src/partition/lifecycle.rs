@@ -88,8 +88,8 @@ impl PartitionLog {
                 assert!(epoch >= state.fence.promised(), "a stale epoch is never activated");
                 let is_sole = is_sole(&self.context, state.fence.descriptor());
                 state.role.own(Ownership { epoch, rule }, is_sole);
-                let (now, is_replicated) =
-                    (self.context.clock.wall(), !self.context.is_standalone());
+                let now = self.context.clock.wall();
+                let is_replicated = !self.context.is_standalone();
                 let stamp = state.sequencer.assign_marker(epoch, now, is_replicated);
                 drop(state);
                 self.stored.push_marker(space, &descriptor, &stamp);
@@ -233,7 +233,8 @@ impl PartitionLog {
             self.status.stop(&error);
             self.status.set_repairable(error.is_missing() && state.fence.can_abstain());
             if !self.context.is_standalone() {
-                let (partition, reason) = (self.id, error.to_string());
+                let partition = self.id;
+                let reason = error.to_string();
                 let epoch = state.role.owned().map_or(state.fence.promised(), |owned| owned.epoch);
                 self.context.gate.events.post(GateEvent::Stopped { partition, epoch, reason });
             }

@@ -177,7 +177,8 @@ impl LogListener for PartitionLog {
         assert!(promise >= fence.promised(), "a promise never decreases");
         let promised_generation = descriptor.as_ref().map_or(0, |known| known.loss_generation);
         let loss_generation = fence.loss_generation().max(promised_generation);
-        let (watermarks, epochs) = (sequencer.watermarks(), sequencer.epochs().entries().iter());
+        let watermarks = sequencer.watermarks();
+        let epochs = sequencer.epochs().entries().iter();
         LogSummary {
             watermarks,
             promise,

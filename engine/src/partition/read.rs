@@ -339,8 +339,8 @@ impl PartitionLog {
         if self.standing(state).read(lease).is_err() {
             return Err(ReadError::LeaseExpired);
         }
-        let (log_start, committed) =
-            (state.sequencer.watermarks().log_start, state.sequencer.watermarks().committed);
+        let log_start = state.sequencer.watermarks().log_start;
+        let committed = state.sequencer.watermarks().committed;
         if from < log_start {
             return Err(ReadError::BelowLogStart { from, log_start });
         }
@@ -385,7 +385,8 @@ impl PartitionLog {
         if self.status.served() != Some(epoch) {
             return Err(ReadError::NotConfirmed { retry_after: ROUND_RETRY_AFTER });
         }
-        let (round, renewal) = (pin!(self.confirm_ownership()), pin!(self.lease_renewed()));
+        let round = pin!(self.confirm_ownership());
+        let renewal = pin!(self.lease_renewed());
         if let Either::Left((confirmed, _)) = select(round, renewal).await {
             confirmed?;
         }
@@ -396,7 +397,8 @@ impl PartitionLog {
     /// become the owner without its promise.
     fn is_idle_sole_replica(&self) -> bool {
         let state = self.state.borrow();
-        let (fence, watermarks) = (&state.fence, state.sequencer.watermarks());
+        let fence = &state.fence;
+        let watermarks = state.sequencer.watermarks();
         let is_sole = fence.descriptor().is_some_and(|term| {
             let mut members = term.seal_sets.iter().chain([&term.set]).flat_map(|it| &it.members);
             members.all(|member| member.storage == self.context.identity.storage)

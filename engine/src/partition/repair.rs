@@ -70,7 +70,8 @@ impl PartitionLog {
         if let Some(Restored { offsets, records, from, .. }) =
             self.stored.repair(segment, &fetch).await
         {
-            let (partition, node) = (self.id, from.map(|from| self.context.gate.name_of(from)));
+            let partition = self.id;
+            let node = from.map(|from| self.context.gate.name_of(from));
             tracing::warn!(%partition, ?offsets, records, node, "repaired a damaged segment");
             self.context.gate.events.post(GateEvent::Repaired { partition, offsets, records });
         }

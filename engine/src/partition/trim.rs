@@ -110,7 +110,8 @@ impl PartitionLog {
     /// the call (`PROTOCOL.md` 37). A valid lease is not enough, because it may be older than a
     /// change of the limits.
     async fn confirm_limits(&self, limits: RetentionLimits) -> Result<(), ChangeError> {
-        let (gate, since) = (&self.context.gate, self.context.clock.now());
+        let gate = &self.context.gate;
+        let since = self.context.clock.now();
         loop {
             // In this order, the limits are at least as new as the renewal.
             let is_confirmed =
@@ -225,7 +226,8 @@ impl PartitionLog {
         if leader.is_trimmed(own) || leader.set_trimming(true) {
             return;
         }
-        let (log, epoch) = (self.clone(), leader.epoch());
+        let log = self.clone();
+        let epoch = leader.epoch();
         self.context.runtime.spawn(Box::pin(async move { log.keep_trimming(epoch).await }));
     }
 
@@ -289,7 +291,8 @@ impl PartitionLog {
     /// Sends the log start to the followers that lack it, and asks the members for theirs.
     fn ask_followers_to_trim(&self) {
         let mut state = self.state.borrow_mut();
-        let (begin, committed) = (self.begin_message(&state), state.sequencer.committed_point());
+        let begin = self.begin_message(&state);
+        let committed = state.sequencer.committed_point();
         let Some(leader) = state.role.leader_in(begin.epoch) else { return };
         let target = leader.log_start().target();
         let needs_answers = leader.agreed_start() < target;
@@ -352,7 +355,8 @@ impl LogState {
     /// Rejects a trim of uncommitted records. Returns the log start.
     fn check_trim(&self, to: Offset) -> Result<Offset, ChangeError> {
         let watermarks = self.sequencer.watermarks();
-        let (start, end) = (watermarks.log_start, watermarks.committed);
+        let start = watermarks.log_start;
+        let end = watermarks.committed;
         if to > end { Err(ChangeError::OutOfRange { offset: to, start, end }) } else { Ok(start) }
     }
 }

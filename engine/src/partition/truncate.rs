@@ -441,8 +441,8 @@ impl PartitionLog {
     ) -> Result<Vec<ProducerEntry>, ChangeError> {
         let (mut search, left, ranges) = {
             let state = self.state.borrow();
-            let (start, committed) =
-                (state.sequencer.watermarks().log_start, state.sequencer.watermarks().committed);
+            let start = state.sequencer.watermarks().log_start;
+            let committed = state.sequencer.watermarks().committed;
             let ranges =
                 self.stored.ranges().into_iter().map(|range| range.start.max(start)..range.end);
             let search =

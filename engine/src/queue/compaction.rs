@@ -124,7 +124,8 @@ impl Compaction {
         log: &mut StateLog,
         records: &mut Records,
     ) -> Result<(), StateError> {
-        let (mut bodies, mut ranges) = (Vec::new(), Vec::new());
+        let mut bodies = Vec::new();
+        let mut ranges = Vec::new();
         while bodies.len() < COPIED_RUNS_MAX
             && self.copied_bytes < COPIED_BYTES_FULL
             && let Some(offsets) = self.chosen.pop_front()

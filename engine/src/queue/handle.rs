@@ -138,7 +138,8 @@ impl Queue {
         if records_max == 0 {
             return Err(QueueError::OutOfRange { rule: "ask for at least one record" });
         }
-        let (records_max, left) = (records_max.min(RECEIVE_RECORDS_MAX), self.countdown(wait));
+        let records_max = records_max.min(RECEIVE_RECORDS_MAX);
+        let left = self.countdown(wait);
         loop {
             let asked = self.partition.clock().now().monotonic_raw;
             let deliveries =

@@ -36,7 +36,8 @@ impl Handouts {
         };
         let receipts = deliveries.iter().map(|delivery| delivery.receipt).collect();
         self.0.borrow_mut().insert(lock, Handout { asked, receipts, is_withdrawn: false });
-        let (handouts, ownership) = (self.0.clone(), log.ownership().clone());
+        let handouts = self.0.clone();
+        let ownership = log.ownership().clone();
         log.on_commit(move |committed| {
             let answer = committed.and(ownership.check_no_outage_since(asked)).map(|()| deliveries);
             let is_delivered = answer.is_ok();

@@ -25,7 +25,8 @@ const OWN_HEADERS: [&str; 5] =
 ///
 /// A [`BatchError`] if the batch or a record's headers would become too large.
 pub fn delayed(batch: RecordBatch, delay: Duration) -> Result<RecordBatch, BatchError> {
-    let (compression, delay_ms) = (batch.encoding().compression, delay.as_millis().to_string());
+    let compression = batch.encoding().compression;
+    let delay_ms = delay.as_millis().to_string();
     let mut copy = RecordBatch::builder();
     for record in batch.decompressed()?.iter()? {
         push_with(&mut copy, &record, &[(DELAY_HEADER, delay_ms.as_bytes())])?;

@@ -101,7 +101,8 @@ async fn spare_bytes(partition: &Partition, unwritten_bytes: u64) -> Result<u64,
         ReadError::Closed => QueueError::Send(AppendError::Closed),
         error => StateError::Read(error).into(),
     })?;
-    let (marks, most) = (partition.watermarks(), RESERVE_BYTES_MAX.min(space.total_bytes / 2));
+    let marks = partition.watermarks();
+    let most = RESERVE_BYTES_MAX.min(space.total_bytes / 2);
     let backlog_bytes =
         (marks.log_end.0 - marks.log_start.0).saturating_mul(RESERVE_BYTES_PER_OFFSET);
     let needed_bytes = unwritten_bytes + backlog_bytes.saturating_add(most / 4).min(most);

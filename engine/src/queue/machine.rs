@@ -129,7 +129,8 @@ impl Machine {
         locks: impl Iterator<Item = HeldLock>,
         now: Now,
     ) -> Option<Machine> {
-        let (mut progress, mut runs) = (None, Vec::new());
+        let mut progress = None;
+        let mut runs = Vec::new();
         for (key, value) in pairs {
             match key {
                 PROGRESS_KEY => progress = Some(Progress::decode(value)?),
@@ -143,7 +144,8 @@ impl Machine {
         // The previous owner's clock may have been ahead.
         let mut machine =
             Machine { progress: progress?, unchecked_start: Some(0), ..Machine::new(settings?, 0) };
-        let (mut last_end, Progress { cursor, scanned, .. }) = (0, machine.progress);
+        let mut last_end = 0;
+        let Progress { cursor, scanned, .. } = machine.progress;
         let locks: HashMap<_, _> = locks.map(|held| (held.start, held)).collect();
         for (start, mut run) in runs {
             let is_ordered = last_end <= start && start < run.end && run.end <= scanned;
@@ -256,7 +258,8 @@ impl Machine {
     /// Makes the start of the backlog ready. Its batch has records up to `records_end`, and ends at
     /// `batch_end`.
     pub(super) fn admit(&mut self, records_end: u64, batch_end: u64, appended: WallTime) {
-        let (start, end) = (self.progress.cursor, self.within_backlog(records_end));
+        let start = self.progress.cursor;
+        let end = self.within_backlog(records_end);
         if start < end {
             self.runs.insert(start, Run::new(end, appended, Phase::Ready));
             self.progress.waiting = self.progress.waiting.saturating_sub(end - start);
@@ -336,7 +339,8 @@ impl Machine {
             _ => false,
         };
         let Some((_, run)) = self.runs.containing(offsets.start).filter(is_held) else { return 0 };
-        let (start, end) = (offsets.start, offsets.end.min(run.end));
+        let start = offsets.start;
+        let end = offsets.end.min(run.end);
         let mut run = self.runs.cut(start..end);
         run.phase = match how {
             Settlement::Acknowledge => return end - start,
@@ -460,7 +464,8 @@ impl Machine {
     /// Notes that the next dead letters go to `stream`, at or after `end`. Returns whether that has
     /// changed anything.
     pub(super) fn note_letter_stream(&mut self, stream: StreamId, end: Offset) -> bool {
-        let (before, progress) = (self.progress, &mut self.progress);
+        let before = self.progress;
+        let progress = &mut self.progress;
         if progress.letter_stream.replace(stream).is_some_and(|known| known != stream) {
             (progress.forwarded, progress.redriven_end) = (0, 0);
         }

@@ -123,16 +123,19 @@ fn changes_and_snapshots_agree_and_no_record_is_lost() {
         let mut random = fastrand::Rng::with_seed(seed);
         let mut machine = Machine::new(QueueSettings::default(), 0);
         let mut stored: BTreeMap<_, _> = machine.pairs().collect();
-        let (mut seconds, mut acknowledged, mut held) = (1, 0, Vec::new());
+        let mut seconds = 1;
+        let mut acknowledged = 0;
+        let mut held = Vec::new();
         for _ in 0..300 {
-            let (now, end) = (at(seconds), machine.scanned() + random.u64(1..4));
+            let now = at(seconds);
+            let end = machine.scanned() + random.u64(1..4);
             match random.u8(..10) {
                 0 => machine.scan(end - machine.scanned(), end),
                 1 => machine.scan_delayed(end, now.wall, SECOND * random.u32(..40)),
                 2 if machine.next_waiting().is_some() => machine.admit(end, end, now.wall),
                 3 | 4 if let Some((start, run)) = machine.next_ready() => {
-                    let (offsets, lock) =
-                        (start..random.u64(start + 1..=run.end), machine.new_lock());
+                    let offsets = start..random.u64(start + 1..=run.end);
+                    let lock = machine.new_lock();
                     assert!(machine.deliver(offsets.clone(), lock, now) <= 5, "seed {seed}");
                     held.extend(offsets.map(|offset| (offset, lock)));
                 }

@@ -30,8 +30,12 @@ impl Progress {
 
     pub(super) fn decode(mut value: &[u8]) -> Option<Progress> {
         let mut next = || value.try_get_u64_le().ok();
-        let (cursor, scanned, waiting) = (next()?, next()?, next()?);
-        let (lock_last, forwarded, redriven_end) = (next()?, next()?, next()?);
+        let cursor = next()?;
+        let scanned = next()?;
+        let waiting = next()?;
+        let lock_last = next()?;
+        let forwarded = next()?;
+        let redriven_end = next()?;
         // Each offset counts at most once, and the next generation of locks must fit.
         let is_possible = cursor.max(waiting).max(forwarded) <= scanned && lock_last < 1 << 63;
         is_possible.then_some(Progress {

@@ -75,7 +75,8 @@ impl Receipt {
     #[must_use]
     pub fn from_bytes(bytes: [u8; Receipt::BYTES]) -> Receipt {
         let mut rest = &bytes[..];
-        let (tag, partition) = (rest.get_u32_le(), rest.get_u32_le());
+        let tag = rest.get_u32_le();
+        let partition = rest.get_u32_le();
         Receipt { tag, partition, offset: rest.get_u64_le(), lock: rest.get_u64_le() }
     }
 }

@@ -194,7 +194,8 @@ pub(super) fn encode_copy(
     bytes_max: usize,
 ) -> Option<(Vec<u8>, u64)> {
     let mut records = records.peekable();
-    let (first, mut batch) = (records.peek()?.clone(), RecordBatch::builder());
+    let first = records.peek()?.clone();
+    let mut batch = RecordBatch::builder();
     for record in records {
         let is_full = batch.bytes() + size_of_record(&record) > COPY_BYTES_FULL;
         if (is_full && batch.records() > 0) || batch.push_record(&record.as_record()).is_err() {

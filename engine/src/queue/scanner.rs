@@ -129,7 +129,8 @@ fn scan_records(chunk: &Chunk, machine: &mut Machine, now: Now) {
     let mut records = chunk.records(machine.scanned()..chunk.offsets.end).peekable();
     for _ in 0..STEP_RUNS_MAX {
         let Some(first) = records.next() else { return };
-        let (delay, mut count) = (delay_of(&first.as_record()), 1);
+        let delay = delay_of(&first.as_record());
+        let mut count = 1;
         while records.next_if(|next| delay_of(&next.as_record()) == delay).is_some() {
             count += 1;
         }

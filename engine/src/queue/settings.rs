@@ -30,7 +30,8 @@ pub struct QueueSettings {
 
 impl Default for QueueSettings {
     fn default() -> QueueSettings {
-        let (visibility, retry_backoff) = (Duration::from_secs(30), Duration::from_secs(1));
+        let visibility = Duration::from_secs(30);
+        let retry_backoff = Duration::from_secs(1);
         QueueSettings { visibility, deliveries_max: 5, retry_backoff, dead_letter: None }
     }
 }

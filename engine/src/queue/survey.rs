@@ -49,8 +49,8 @@ struct Sizes {
 impl Survey {
     /// Starts a walk over the runs that lie below `end`.
     pub(super) fn start(&mut self, machine: &Machine, end: u64) {
-        let (ahead, earlier_sizes) =
-            (machine.located_below(end).into(), std::mem::take(&mut self.sizes));
+        let ahead = machine.located_below(end).into();
+        let earlier_sizes = std::mem::take(&mut self.sizes);
         *self = Survey { ahead, end, earlier_sizes, ..Survey::default() };
     }
 
@@ -105,7 +105,8 @@ impl Survey {
         let bytes = match known.or_else(|| self.sizes.runs.remove(&offsets.start)) {
             Some((end, bytes)) if end == offsets.end => bytes,
             _ => {
-                let (mut rest, mut bytes) = (offsets.clone(), 0);
+                let mut rest = offsets.clone();
+                let mut bytes = 0;
                 while let Some((start, run)) = machine.first_within(&rest) {
                     let found = records.of_run(start, run).await?.records(start..run.end);
                     let sizes = found.map(|it| RECORD_OVERHEAD_BYTES + size_of_record(&it));

@@ -115,7 +115,8 @@ impl StateTask for QueueTask {
 
     async fn run(mut self, inbox: &mut Inbox<Request>) -> Result<(), StateError> {
         loop {
-            let (timeout, scanned) = (self.next_timeout(), self.machine.scanned());
+            let timeout = self.next_timeout();
+            let scanned = self.machine.scanned();
             let may_scan = self.machine.may_scan() && self.log.refusal().is_none();
             let timer = async {
                 match timeout {
@@ -155,7 +156,8 @@ impl StateTask for QueueTask {
             self.waiters.wake(self.is_ready(), self.now().monotonic);
             self.write().await?;
             self.log.count_records(self.scanner.take_record_bytes());
-            let (now, log_end) = (self.now().monotonic, self.partition.watermarks().log_end);
+            let now = self.now().monotonic;
+            let log_end = self.partition.watermarks().log_end;
             let parts = (&mut self.machine, &mut self.log, &mut self.records);
             self.compaction.run(parts, log_end, now).await?;
         }
@@ -199,7 +201,8 @@ impl QueueTask {
         if self.handouts.has_withdrawn() {
             return Some(Duration::ZERO);
         }
-        let (now, log_end) = (self.now(), self.partition.watermarks().log_end);
+        let now = self.now();
+        let log_end = self.partition.watermarks().log_end;
         let pass = self.compaction.schedule(&self.machine, log_end, now.monotonic);
         let deadlines = pass.into_iter().chain(self.waiters.first_deadline());
         let timeouts = deadlines.map(|deadline| deadline.saturating_sub(now.monotonic));
@@ -312,7 +315,8 @@ impl QueueTask {
                 self.log.reply(reply, ());
             }
             Request::Redrive(reply) => {
-                let (mut from, mut count) = (0, 0);
+                let mut from = 0;
+                let mut count = 0;
                 while let Some(revived) = self.machine.redrive(from) {
                     (from, count) = (revived.end, count + revived.end - revived.start);
                     self.write_if_full().await?;
@@ -371,8 +375,10 @@ impl QueueTask {
     }
 
     async fn receive(&mut self, records_max: usize, end: u64) -> Result<Vec<Delivery>, StateError> {
-        let (mut deliveries, mut bytes) = (Vec::new(), 0);
-        let (id, lock) = (self.partition.id(), self.machine.new_lock());
+        let mut deliveries = Vec::new();
+        let mut bytes = 0;
+        let id = self.partition.id();
+        let lock = self.machine.new_lock();
         while deliveries.len() < records_max
             && bytes < REPLY_BYTES_FULL
             && self.make_ready(end).await?
@@ -437,7 +443,9 @@ impl QueueTask {
         if self.forwarders.is_empty() || self.machine.next_dead(0).is_none() {
             return Ok(());
         }
-        let (mut batch, mut offsets, mut from) = (RecordBatch::builder(), Vec::new(), 0);
+        let mut batch = RecordBatch::builder();
+        let mut offsets = Vec::new();
+        let mut from = 0;
         // In a standalone engine, the program that forwards the letters knows their queue.
         let id =
             (!self.log.ownership().is_standalone()).then(|| self.partition.id().stream.to_string());
@@ -451,8 +459,8 @@ impl QueueTask {
             {
                 break;
             }
-            let (count, origin) =
-                (run.deliveries.to_string(), format!("{}@{offset}", self.partition.name()));
+            let count = run.deliveries.to_string();
+            let origin = format!("{}@{offset}", self.partition.name());
             let headers = [
                 (REASON_HEADER, reason.as_str()),
                 (DELIVERIES_HEADER, &count),

@@ -198,7 +198,8 @@ async fn handshake<T: Transport>(
 ) -> Result<(SecureConnection<T::Connection>, StorageId), LinkError> {
     let exchange = async {
         let owner = || owner.upgrade().ok_or(LinkError::Silent { address });
-        let (tls, connection) = (owner()?.tls(), transport.connect(address).await?);
+        let tls = owner()?.tls();
+        let connection = transport.connect(address).await?;
         let connection =
             SecureConnection::connect(connection, tls.as_ref().and_then(Tls::outgoing)).await?;
         let checked = owner()?.check_peer(node, &connection.peer_identity());

@@ -157,7 +157,8 @@ impl Shard {
 
     fn change_error(&self, error: DiskError) -> ChangeError {
         if error.is_full() {
-            let (path, needed_bytes) = (self.context.store.directory.clone(), BLOCK_BYTES as u64);
+            let path = self.context.store.directory.clone();
+            let needed_bytes = BLOCK_BYTES as u64;
             return ChangeError::DiskFull { path: path.into(), available_bytes: 0, needed_bytes };
         }
         match error.is_out_of_files() {
@@ -169,7 +170,8 @@ impl Shard {
     /// Removes what is left of streams that have no partition on any shard.
     pub(super) async fn forget_streams(&self, streams: BTreeSet<StreamId>) {
         self.context.store.forget_streams(&streams);
-        let (disk, directory) = (&self.context.store.disk, &self.context.store.directory);
+        let disk = &self.context.store.disk;
+        let directory = &self.context.store.directory;
         for stream in streams {
             let remove = async || remove_stream(disk, directory, stream).await;
             if let Err(error) = self.context.store.with_file_descriptor(remove).await {

@@ -74,8 +74,8 @@ impl Feed {
     /// Serves `link` until its subscription is dropped.
     pub(super) fn start(shard: &Rc<Shard>, link: FeedLink) {
         let (cursors, ready, queued, reads, answers) = Default::default();
-        let (scan, runtime) =
-            (PackScan::new(shard.context.store.clone()), shard.context.runtime.clone());
+        let scan = PackScan::new(shard.context.store.clone());
+        let runtime = shard.context.runtime.clone();
         let mut feed = Feed {
             shard: Rc::downgrade(shard),
             link,
@@ -171,7 +171,8 @@ impl Feed {
     }
 
     fn serve_ready(&mut self) {
-        let (mut bytes, mut count) = (0, 0);
+        let mut bytes = 0;
+        let mut count = 0;
         while bytes < RESPONSE_BYTES
             && count < READY_AT_ONCE
             && let Some(key) = self.ready.pop()
@@ -239,7 +240,8 @@ impl Feed {
                 ScanEvent::Ended => cursor.watch.mark_ready(),
                 ScanEvent::ReadAlone(bytes) => self.queued.push_back((cursor.id, bytes)),
                 ScanEvent::Run(run) => {
-                    let (id, log) = (cursor.id, cursor.log.upgrade().ok_or(ReadError::Closed));
+                    let id = cursor.id;
+                    let log = cursor.log.upgrade().ok_or(ReadError::Closed);
                     let admitted = log.and_then(|log| log.admit_scanned(cursor.from));
                     (cursor.from, cursor.was_scanned) = (run.offsets().end, true);
                     if admitted.is_err() {

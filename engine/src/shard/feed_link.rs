@@ -45,7 +45,8 @@ impl Batches {
             Batches::Read(read) => (read.answer.next_offset, read),
             Batches::Scanned(run, watermarks) => {
                 // Most runs are one batch.
-                let (Range { start, end }, mut batches) = (run.offsets(), Vec::with_capacity(1));
+                let Range { start, end } = run.offsets();
+                let mut batches = Vec::with_capacity(1);
                 batches.extend(run);
                 let next_offset = batches.last().map_or(start, StoredBatch::next_offset);
                 let unchecked = batches.len();

@@ -165,7 +165,8 @@ impl Shard {
             waker: setup.mailbox.waker(),
             seed: setup.seed,
         };
-        let (gate, truncations) = (setup.gate.clone(), setup.mailbox.truncations.clone());
+        let gate = setup.gate.clone();
+        let truncations = setup.mailbox.truncations.clone();
         let context = LogContext::new(store, connections, identity, gate, truncations);
         let store = context.store.clone();
         remove_unfinished_journals(&store.disk, &store.directory).await?;
@@ -212,7 +213,8 @@ impl Shard {
         let open = async |found: FoundPartition| {
             (found.id, StoredLog::open(context.store.clone(), found).await.map(attach))
         };
-        let (mut logs, mut with_files) = (Vec::with_capacity(found.len()), Vec::new());
+        let mut logs = Vec::with_capacity(found.len());
+        let mut with_files = Vec::new();
         for found in found {
             match found.is_only_a_row() {
                 // This hardly ever waits, and 100,000 concurrent futures would cost more than it.
@@ -398,7 +400,8 @@ impl Shard {
             timestamps: std::sync::OnceLock::new(),
         });
         self.slots.borrow_mut().insert(log.id(), slot);
-        let (stored, status) = (log.stored.clone(), record.status.clone());
+        let stored = log.stored.clone();
+        let status = record.status.clone();
         partitions.push(Some(OpenPartition { log, record: record.clone(), stored, status }));
         record
     }

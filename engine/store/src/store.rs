@@ -125,7 +125,8 @@ impl Store {
         // predecessor's file names.
         let mut random =
             fastrand::Rng::with_seed(seed ^ clock.wall().0.wrapping_mul(0x9e37_79b9_7f4a_7c15));
-        let (journal, journal_bytes) = (JournalId(random.u64(1..)), limits.journal_bytes);
+        let journal = JournalId(random.u64(1..));
+        let journal_bytes = limits.journal_bytes;
         // Another random id, without another draw.
         let table = journal.0.rotate_left(32);
         let memory_bytes = arena.capacity_bytes() / JOURNAL_MEMORY_SHARE;

@@ -34,7 +34,8 @@ mod tests {
 
     #[test]
     fn first_warning_is_logged_and_then_one_an_interval() {
-        let (warning, start) = (RareWarning::default(), Instant::now());
+        let warning = RareWarning::default();
+        let start = Instant::now();
 
         let is_due = |second: &u64| warning.is_due_at(start + Duration::from_secs(*second));
 

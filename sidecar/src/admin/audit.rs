@@ -30,7 +30,8 @@ pub(super) async fn change(
         Ok(body) => body,
         Err(error) => return bad_request(&error.to_string()),
     };
-    let (who, route) = (who.to_owned(), format!("{} {}", parts.method, parts.uri.path()));
+    let who = who.to_owned();
+    let route = format!("{} {}", parts.method, parts.uri.path());
     let change = describe(parts.uri.path(), &body).map(tracing::field::display);
     // A client that disconnects cancels its request's future, but must not escape the log.
     let answering = tokio::spawn(async move {
@@ -79,7 +80,8 @@ mod tests {
 
     #[test]
     fn change_of_a_user_is_described_without_the_hashes_of_its_token() {
-        let (verifier, rights) = (Token::generate("ada").unwrap().verifier(), Rights::default());
+        let verifier = Token::generate("ada").unwrap().verifier();
+        let rights = Rights::default();
         let create = UserChange::Create(User::new("ada", rights.clone(), Some(verifier.clone())));
         let changes = [create, UserChange::SetToken { name: "ada".to_owned(), verifier }];
 

@@ -62,7 +62,8 @@ pub(super) fn check_restores(view: &View) -> Option<Finding> {
     let mut unfinished = view.streams().filter(|it| {
         view.labels(Labelled::Stream(it.uuid)).is_some_and(|it| it.contains_key(RESTORING_LABEL))
     });
-    let (first, count) = (&unfinished.next()?.name, unfinished.count() + 1);
+    let first = &unfinished.next()?.name;
+    let count = unfinished.count() + 1;
     let what = format!("the restore of {first} has not ended; such streams: {count}");
     let advice =
         "keep clients away; if `palisade restore` has stopped, run it again or delete them";

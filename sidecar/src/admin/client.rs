@@ -58,7 +58,8 @@ const SERVER_DEADLINE_FRACTION: f64 = 0.9;
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let directory = tempfile::tempdir()?;
 /// # let ports = [TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?];
-/// # let (listen, admin_address) = (ports[0].local_addr()?, ports[1].local_addr()?);
+/// # let listen = ports[0].local_addr()?;
+/// # let admin_address = ports[1].local_addr()?;
 /// # drop(ports);
 /// # let voter = Voter::start(VoterConfig {
 /// #     name: "v1".to_owned(),
@@ -271,7 +272,8 @@ impl AdminClient {
         deadline: Duration,
     ) -> Result<AdminAnswer, AdminError> {
         let change = AdminChange::CreateStream(request.clone());
-        let (dry_run, operation_id) = (request.dry_run, request.operation_id);
+        let dry_run = request.dry_run;
+        let operation_id = request.operation_id;
         self.change(&ChangeRequest { change, dry_run, operation_id }, deadline).await
     }
 
@@ -503,7 +505,9 @@ impl AdminClient {
         requests: &[ConfigureRequest],
         deadline: Duration,
     ) -> Result<Vec<AdminAnswer>, AdminError> {
-        let (mut items, mut ids, mut bytes) = (Vec::new(), Vec::new(), 1);
+        let mut items = Vec::new();
+        let mut ids = Vec::new();
+        let mut bytes = 1;
         for mut request in requests.iter().cloned() {
             let id = *request.operation_id.get_or_insert_with(OperationId::random);
             let item = serde_json::json!(request).to_string();

@@ -193,7 +193,8 @@ impl Evictable for SharedProgress {
     type Time = Instant;
 
     fn idle_since(&self) -> Option<Instant> {
-        let (progress, now) = (lock(self), Instant::now());
+        let progress = lock(self);
+        let now = Instant::now();
         let is_closing = progress.until <= now;
         let is_idle = progress.stage != Stage::Handling && progress.since + EVICTION_GRACE <= now;
         (is_idle && !is_closing).then_some(progress.since)

@@ -105,7 +105,8 @@ impl MetricsText {
     ) {
         self.line(format_args!("# HELP palisade_{name} {help}\n# TYPE palisade_{name} histogram"));
         for (value, counts, sum) in samples {
-            let (pair, mut total) = (format!("{label}=\"{}\"", escaped(&value)), 0);
+            let pair = format!("{label}=\"{}\"", escaped(&value));
+            let mut total = 0;
             let bounds = bounds.iter().map(|bound| bound.as_secs_f64().to_string());
             for (bound, count) in bounds.chain(["+Inf".to_owned()]).zip(counts) {
                 total += count;
@@ -134,7 +135,8 @@ impl MetricsText {
         gauges("queue_oldest_age_seconds", help, |it| seconds(it.oldest_age_ms.unwrap_or(0)));
         self.head(MetricKind::Gauge, "group_lag", "Records after a consumer group's positions");
         for GroupSummary { stream, group, lag, .. } in &consumers.groups {
-            let (stream, group) = (escaped(stream), escaped(group));
+            let stream = escaped(stream);
+            let group = escaped(group);
             self.line(format_args!(
                 "palisade_group_lag{{stream=\"{stream}\",group=\"{group}\"}} {lag}"
             ));

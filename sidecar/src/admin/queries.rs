@@ -42,7 +42,8 @@ pub(super) async fn page() -> impl IntoResponse {
 }
 
 pub(super) async fn status(State(source): State<Source>) -> Response {
-    let (report, consumers) = (source.status(), source.consumers().worst());
+    let report = source.status();
+    let consumers = source.consumers().worst();
     let survives = match weakest_streams(&source) {
         Some(survives) => survives,
         None => weakest_streams_by_voter(&source).await.unwrap_or_default(),

@@ -67,7 +67,8 @@ pub(super) async fn change(
         Ok(request) => request,
         // The parser's message may quote a secret that was put in the wrong place.
         Err(error) => {
-            let (line, column) = (error.line(), error.column());
+            let line = error.line();
+            let column = error.column();
             return bad_request(&format!(
                 "the body is not a change of a user; see {line}:{column}"
             ));

@@ -109,7 +109,8 @@ impl AdminSource for VoterAdmin {
 
     fn readiness(&self) -> Readiness {
         let majority = self.role.quorum_status().majority;
-        let (live, needed) = (majority.live, majority.needed);
+        let live = majority.live;
+        let needed = majority.needed;
         let admin = if let Some(reason) = self.role.halted() {
             Ready::No { reason: format!("this voter has stopped voting permanently: {reason}") }
         } else if majority.held {
@@ -318,7 +319,8 @@ fn dry_run(
     operation: OperationId,
     outcome: impl FnOnce(&View) -> Outcome,
 ) -> AdminAnswer {
-    let (majority, view) = (role.quorum_status().majority, role.view());
+    let majority = role.quorum_status().majority;
+    let view = role.view();
     if !majority.held {
         let reason =
             if majority.live < majority.needed { Refusal::NoMajority } else { Refusal::NoLeader };
@@ -331,7 +333,8 @@ fn dry_run(
 }
 
 fn admitted(index: u64, operation_id: OperationId, done: &Done, dry_run: bool) -> AdminAnswer {
-    let (stream, keeps) = (stream_of(done), Vec::new());
+    let stream = stream_of(done);
+    let keeps = Vec::new();
     AdminAnswer::Admitted { index, operation_id, stream, dry_run, keeps }
 }
 

@@ -122,7 +122,8 @@ mod tests {
         let config = NodeConfig::new("n1", path.path().to_owned(), Vec::new());
         let directory = DataDirectory::open(path.path(), "n1").unwrap();
         let addresses = Addresses::new(NodeOptions::default(), config.listen, config.admin_listen);
-        let (own, context) = (config.timings, NodeContext::new(config, directory, addresses));
+        let own = config.timings;
+        let context = NodeContext::new(config, directory, addresses);
         assert_eq!(context.timings().lease, own.lease);
 
         context.adopt_timings(own.lease * 2, own.renew * 3);

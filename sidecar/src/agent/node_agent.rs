@@ -147,7 +147,8 @@ impl NodeAgent {
     ) -> Result<NodeAgent, NodeError> {
         check(&config, &options)?;
         let own_labels = own_labels(&config, &options)?;
-        let (directory, name) = (config.data_directory.clone(), config.name.clone());
+        let directory = config.data_directory.clone();
+        let name = config.name.clone();
         let locking = spawn_blocking(move || {
             DataDirectory::open(&directory, &name)
                 .map(|locked| (locked, UserCopy::load(&directory)))

@@ -62,7 +62,8 @@ impl UserCopy {
         if context.security().tls().is_none() {
             return;
         }
-        let (mut known, mut stopping) = (self.loaded, context.lifecycle().watch_stop());
+        let mut known = self.loaded;
+        let mut stopping = context.lifecycle().watch_stop();
         let following = async {
             for fallback in context.config().sidecars.iter().cycle() {
                 let voter = quorum.voter().unwrap_or_else(|| fallback.clone());
@@ -92,8 +93,8 @@ impl UserCopy {
             let newer: Option<UserTable> = receive_as(VERSION_13, &mut stream, SILENCE_MAX).await?;
             if let Some(table) = newer {
                 self.users.send_replace(table.users.clone());
-                let (path, version) =
-                    (context.config().data_directory.join(FILE_NAME), table.version());
+                let path = context.config().data_directory.join(FILE_NAME);
+                let version = table.version();
                 let storing = spawn_blocking(move || store(&path, &table));
                 if let Err(error) = storing.await.unwrap_or_else(|error| Err(error.into())) {
                     // The next connection gets the table again. Until it is stored, a restart

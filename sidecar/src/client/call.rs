@@ -93,7 +93,8 @@ impl Call<'_> {
     #[inline(never)]
     fn find_owner(&self) -> BoxFuture<'_, Result<KnownOwner, ClientError>> {
         Box::pin(async move {
-            let (stream, partition) = (self.stream, self.partition);
+            let stream = self.stream;
+            let partition = self.partition;
             find_stream(self.nodes, stream).await?;
             let partitions = self.nodes.partitions(stream);
             if partitions > 0 && partition >= partitions {
@@ -295,7 +296,8 @@ impl Call<'_> {
     }
 
     fn not_served(&self, last: &dyn std::fmt::Display) -> ClientError {
-        let (stream, partition) = (self.stream, self.partition);
+        let stream = self.stream;
+        let partition = self.partition;
         let owner = self.nodes.owner(stream, partition);
         let at = owner.map_or_else(String::new, |owner| format!(" at {}", owner.address));
         ClientError::NotServed {

@@ -60,7 +60,8 @@ async fn serve_connection(
         let (number, request, _) = split::<Request>(frame).unwrap();
         let response = match request {
             Request::Hello(_) => {
-                let (name, version) = ("n".to_owned(), WIRE_VERSION);
+                let name = "n".to_owned();
+                let version = WIRE_VERSION;
                 let welcome = Welcome { cluster: 1, name, node: 1, incarnation: 1, version };
                 Some(Response::Hello(HelloAnswer::Welcome(welcome)))
             }
@@ -102,8 +103,10 @@ fn batch() -> RecordBatch {
 
 #[tokio::test]
 async fn client_fails_over_from_a_silent_owner() {
-    let (old, new) = (FakeNode::bind().await, FakeNode::bind().await);
-    let (old_address, new_address) = (old.address.clone(), new.address.clone());
+    let old = FakeNode::bind().await;
+    let new = FakeNode::bind().await;
+    let old_address = old.address.clone();
+    let new_address = new.address.clone();
     let client = client_of(&[&old_address, &new_address]);
     let is_silent = Arc::new(AtomicBool::new(false));
     let of_old = is_silent.clone();
@@ -141,11 +144,14 @@ async fn client_fails_over_from_a_silent_owner() {
 /// and keeps answering readers.
 #[tokio::test]
 async fn reader_fails_over_from_a_partitioned_owner() {
-    let (old, new) = (FakeNode::bind().await, FakeNode::bind().await);
-    let (old_address, new_address) = (old.address.clone(), new.address.clone());
+    let old = FakeNode::bind().await;
+    let new = FakeNode::bind().await;
+    let old_address = old.address.clone();
+    let new_address = new.address.clone();
     let client = client_of(&[&old_address, &new_address]);
     let is_replaced = Arc::new(AtomicBool::new(false));
-    let (of_new, before) = (is_replaced.clone(), old_address.clone());
+    let of_new = is_replaced.clone();
+    let before = old_address.clone();
     let _old = old.serve(move |_, request| match (request, owned_by(&old_address, 1)) {
         // The node answers from its own state, not from the metadata.
         (Request::Owners { .. }, Response::Owners(owners)) => {
@@ -180,11 +186,14 @@ async fn reader_fails_over_from_a_partitioned_owner() {
 /// The flag matters because the log may have evicted the producer's state.
 #[tokio::test]
 async fn retried_first_batch_is_not_a_first_try() {
-    let (old, new) = (FakeNode::bind().await, FakeNode::bind().await);
-    let (old_address, new_address) = (old.address.clone(), new.address.clone());
+    let old = FakeNode::bind().await;
+    let new = FakeNode::bind().await;
+    let old_address = old.address.clone();
+    let new_address = new.address.clone();
     let client = client_of(&[&old_address, &new_address]);
     let tries: Arc<Mutex<Vec<bool>>> = Arc::default();
-    let (of_old, of_new) = (tries.clone(), tries.clone());
+    let of_old = tries.clone();
+    let of_new = tries.clone();
     let _old = old.serve(move |_, request| match request {
         Request::Owners { .. } if of_old.lock().unwrap().is_empty() => {
             Some(owned_by(&old_address, 1))
@@ -213,7 +222,8 @@ async fn retried_first_batch_is_not_a_first_try() {
 
 #[tokio::test]
 async fn silent_bootstrap_address_delays_no_call() {
-    let (dead, live) = (FakeNode::bind().await, FakeNode::bind().await);
+    let dead = FakeNode::bind().await;
+    let live = FakeNode::bind().await;
     let address = live.address.clone();
     let client = client_of(&[&dead.address, &address]);
     let _live = live.serve(move |_, request| match request {
@@ -231,8 +241,10 @@ async fn silent_bootstrap_address_delays_no_call() {
 
 #[tokio::test]
 async fn expired_lease_leads_to_the_next_owner() {
-    let (old, new) = (FakeNode::bind().await, FakeNode::bind().await);
-    let (old_address, new_address) = (old.address.clone(), new.address.clone());
+    let old = FakeNode::bind().await;
+    let new = FakeNode::bind().await;
+    let old_address = old.address.clone();
+    let new_address = new.address.clone();
     let client = client_of(&[&old_address]);
     let asked = AtomicU64::new(0);
     let _old = old.serve(move |_, request| match request {
@@ -252,7 +264,8 @@ async fn expired_lease_leads_to_the_next_owner() {
 async fn expired_lease_without_a_majority_is_retried_until_the_deadline() {
     let alone = FakeNode::bind().await;
     let address = alone.address.clone();
-    let (client, deadline) = (client_of(&[&address]), Duration::from_secs(2));
+    let client = client_of(&[&address]);
+    let deadline = Duration::from_secs(2);
     let config = DataClientConfig::new(vec![address.clone()]);
     let short_deadline = DataClient::new(DataClientConfig { deadline, ..config });
     let refusals = AtomicU64::new(0);
@@ -286,7 +299,8 @@ async fn expired_lease_without_a_majority_is_retried_until_the_deadline() {
 async fn a_node_too_busy_to_name_the_owner_is_asked_again() {
     let node = FakeNode::bind().await;
     let address = node.address.clone();
-    let (client, asked) = (client_of(&[&address]), AtomicU64::new(0));
+    let client = client_of(&[&address]);
+    let asked = AtomicU64::new(0);
     let _node = node.serve(move |_, request| match request {
         Request::Owners { .. } => Some(match asked.fetch_add(1, Ordering::Relaxed) {
             0 => Response::Failed(DataError::Busy { retry_after_ms: 1 }),
@@ -360,9 +374,12 @@ async fn fenced_producer_sends_nothing_more() {
 async fn a_stream_that_took_the_name_of_a_deleted_one_is_not_written_to() {
     let node = FakeNode::bind().await;
     let address = node.address.clone();
-    let (client, next) = (client_of(&[&address]), client_of(&[&address]));
-    let (is_deleted, to_the_new) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
-    let (deleted, counted) = (is_deleted.clone(), to_the_new.clone());
+    let client = client_of(&[&address]);
+    let next = client_of(&[&address]);
+    let is_deleted = Arc::new(AtomicBool::new(false));
+    let to_the_new = Arc::new(AtomicU64::new(0));
+    let deleted = is_deleted.clone();
+    let counted = to_the_new.clone();
     let _node = node.serve(move |_, request| match (deleted.load(Ordering::Relaxed), request) {
         (false, Request::Owners { .. }) => Some(owned_by(&address, 1)),
         (true, Request::Owners { .. }) => match owned_by(&address, 2) {
@@ -397,10 +414,12 @@ async fn a_stream_that_took_the_name_of_a_deleted_one_is_not_written_to() {
 #[tokio::test]
 async fn newly_elected_owner_is_retried_until_it_is_ready() {
     for is_gone in [false, true] {
-        let (last, node) = (FakeNode::bind().await.address, FakeNode::bind().await);
+        let last = FakeNode::bind().await.address;
+        let node = FakeNode::bind().await;
         let address = node.address.clone();
         let client = client_of(&[&address]);
-        let (questions, appends) = (Arc::new(AtomicU64::new(0)), AtomicU64::new(0));
+        let questions = Arc::new(AtomicU64::new(0));
+        let appends = AtomicU64::new(0);
         let asked = questions.clone();
         let _node = node.serve(move |_, request| match request {
             Request::Owners { .. } => Some(match asked.fetch_add(1, Ordering::Relaxed) {
@@ -504,7 +523,8 @@ async fn named_producer_starts_no_new_epoch_after_an_unknown_outcome() {
 
 #[tokio::test]
 async fn an_owner_that_cannot_be_reached_is_named_with_its_partition() {
-    let (bootstrap, silent) = (FakeNode::bind().await, FakeNode::bind().await);
+    let bootstrap = FakeNode::bind().await;
+    let silent = FakeNode::bind().await;
     let config = DataClientConfig::new(vec![bootstrap.address.clone()]);
     let client = DataClient::new(DataClientConfig { deadline: Duration::from_secs(2), ..config });
     let owner = silent.address.clone();

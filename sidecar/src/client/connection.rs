@@ -264,7 +264,8 @@ impl Connection {
             .as_mut()?
             .add(number, PendingRequest { sender, permits: Some(permits), read: long_poll_slot });
         // From here on, dropping this future releases the permits.
-        let (address, table) = (self.address.clone(), self.table.clone());
+        let address = self.address.clone();
+        let table = self.table.clone();
         let submitted = Submitted { number, answer, address, table };
         let parts = match request {
             Outgoing::Consumer(request) => [head_as(VERSION_12, number, request), payload],

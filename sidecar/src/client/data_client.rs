@@ -319,7 +319,8 @@ impl DataClient {
             if is_idle && outcome.metadata_age > OUT_OF_TOUCH_AFTER {
                 // The lookup runs during the next long poll. The read after that goes to the owner
                 // that was found.
-                let (nodes, stream) = (self.nodes.clone(), stream.to_owned());
+                let nodes = self.nodes.clone();
+                let stream = stream.to_owned();
                 let epoch = nodes.owner(&stream, partition).map_or(0, |owner| owner.epoch);
                 tokio::spawn(async move {
                     let is_newer = |known: &KnownStream| {
@@ -402,7 +403,8 @@ impl DataClient {
         time_us: u64,
     ) -> Result<u64, ClientError> {
         let watermarks = self.watermarks(stream, partition).await?;
-        let (mut start, mut end) = (watermarks.log_start, watermarks.committed);
+        let mut start = watermarks.log_start;
+        let mut end = watermarks.committed;
         while start < end {
             let middle = start + (end - start) / 2;
             let read = self.read(stream, partition, middle, 1, Duration::ZERO).await?;
@@ -678,7 +680,8 @@ impl PendingAppend {
 
     /// Waits for the answer to the first attempt. This is cancel safe.
     pub(super) async fn answer(&mut self) -> Result<Appended, ClientError> {
-        let (stream, repeat) = (&self.stream, self.options.repeat());
+        let stream = &self.stream;
+        let repeat = self.options.repeat();
         let call = self.client.call(stream, self.partition, repeat, Duration::ZERO, self.started);
         acknowledgement(call.wait_for(&mut self.submitted).await)
     }

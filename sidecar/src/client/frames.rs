@@ -28,7 +28,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             let length =
                 self.buffer.first_chunk().map(|length| u32::from_le_bytes(*length) as usize);
             if let Some(found) = length.filter(|length| *length > DATA_FRAME_BYTES_MAX) {
-                let (found, limit) = (found as u64, DATA_FRAME_BYTES_MAX as u64);
+                let found = found as u64;
+                let limit = DATA_FRAME_BYTES_MAX as u64;
                 return Err(WireError::TooLarge { what: "a frame", found, limit });
             }
             let missing = (LENGTH_BYTES + length.unwrap_or(0)).saturating_sub(self.buffer.len());

@@ -145,7 +145,8 @@ impl GroupClient {
     /// As for [`positions`](Self::positions).
     pub async fn load(&self, group: &str) -> Result<BTreeMap<u32, StoredOffset>, ClientError> {
         check_name(group)?;
-        let (mut all, mut next) = (BTreeMap::new(), self.has_storage().await?.then_some(None));
+        let mut all = BTreeMap::new();
+        let mut next = self.has_storage().await?.then_some(None);
         while let Some(after) = next {
             let page = self.call(GroupCall::Load { group: group.to_owned(), after }).await?;
             let ConsumerResponse::Loaded { offsets, after } = page else {
@@ -188,7 +189,8 @@ impl GroupClient {
     /// [`DataError::NotALog`], or another [`ClientError`] if no owner answered in time.
     pub async fn positions(&self, group: Option<&str>) -> Result<Vec<GroupPosition>, ClientError> {
         group.map_or(Ok(()), check_name)?;
-        let (mut all, mut has_more) = (Vec::<GroupPosition>::new(), self.has_storage().await?);
+        let mut all = Vec::<GroupPosition>::new();
+        let mut has_more = self.has_storage().await?;
         while has_more {
             let after = all.last().map(|last| (last.group.clone(), last.partition));
             let page =
@@ -289,7 +291,8 @@ impl GroupMember {
     /// - [`DataError::GroupFenced`], [`DataError::PositionBeyondEnd`]: nothing was changed.
     /// - Any other error: the offsets may have been stored. The call is safe to repeat.
     pub async fn commit(&mut self, offsets: &[(u32, u64)]) -> Result<(), ClientError> {
-        let (group, generation) = (self.group.clone(), self.generation);
+        let group = self.group.clone();
+        let generation = self.generation;
         let sequence = self.commits.fetch_add(1, Ordering::Relaxed);
         self.groups.origin.set_order(CommitOrder::new(generation, 0, sequence));
         self.groups

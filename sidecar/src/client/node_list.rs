@@ -57,7 +57,8 @@ impl NodeList {
     /// in the background, because unreachable voters must not delay the search for a self-elected
     /// owner.
     pub(super) fn refresh(&self, deadline: Duration) {
-        let (mut listed, now) = (self.lock(), Instant::now());
+        let mut listed = self.lock();
+        let now = Instant::now();
         let is_due = listed.busy_until.is_none_or(|until| until <= now);
         let Some(admin) = listed.admin.clone().filter(|_| is_due) else { return };
         listed.busy_until = Some(now + deadline + QUERY_PAUSE);

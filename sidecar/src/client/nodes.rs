@@ -372,7 +372,8 @@ impl Nodes {
     /// Returns the addresses to query, in order: those from the admin API, the configured ones,
     /// those of owners, and those that nodes advertised.
     pub(super) fn addresses(&self) -> Vec<String> {
-        let (listed, advertised) = (self.listed.addresses(), self.listed.advertised());
+        let listed = self.listed.addresses();
+        let advertised = self.listed.advertised();
         let known = lock(&self.known);
         let all =
             listed.iter().chain(&self.config.nodes).chain(&known.addresses).chain(&advertised);

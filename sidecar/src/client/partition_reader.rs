@@ -58,7 +58,8 @@ impl PartitionReader {
         partition: u32,
     ) -> Result<PartitionReader, ClientError> {
         let log = client.bounds(stream, partition).await?;
-        let (stream_id, next) = (client.known_stream_id(stream).await?, log.watermarks.log_start);
+        let stream_id = client.known_stream_id(stream).await?;
+        let next = log.watermarks.log_start;
         Ok(PartitionReader {
             client,
             stream: stream.to_owned(),
@@ -140,9 +141,12 @@ impl PartitionReader {
         bytes_max: usize,
         wait: Duration,
     ) -> Result<ReadOutcome, ClientError> {
-        let (client, stream, partition) = (&self.client, &self.stream, self.partition);
+        let client = &self.client;
+        let stream = &self.stream;
+        let partition = self.partition;
         loop {
-            let (from, epoch) = (self.next, self.log.epoch());
+            let from = self.next;
+            let epoch = self.log.epoch();
             let guarantee = Guarantee::InEpoch(epoch.unwrap_or(0));
             let fetched =
                 client.fetch((stream, partition), from, guarantee, bytes_max, wait).await?;

@@ -29,8 +29,10 @@ use super::retry::may_have_executed;
 /// let client = DataClient::new(DataClientConfig::new(vec![node_address]));
 /// let mut batch = RecordBatch::builder(64);
 /// batch.push(b"one cup of tea")?;
-/// let (batch, options) = (batch.finish(), AppendOptions::default());
-/// let (producer_id, producer_epoch) = (42, 0);
+/// let batch = batch.finish();
+/// let options = AppendOptions::default();
+/// let producer_id = 42;
+/// let producer_epoch = 0;
 ///
 /// let mut job = ProducerClient::named(client.clone(), "orders", 0, producer_id, producer_epoch);
 /// let first = job.append(batch.clone(), options).await?;
@@ -198,8 +200,8 @@ impl ProducerClient {
             let options = AppendOptions { producer: Some(producer), is_first_try, ..options };
             // The outcome stays unknown if this future is dropped.
             self.is_outcome_unknown = true;
-            let (stream, earlier) =
-                (&self.stream, std::mem::replace(&mut earlier, Earlier::none()));
+            let stream = &self.stream;
+            let earlier = std::mem::replace(&mut earlier, Earlier::none());
             let pending =
                 self.client.submit_after(stream, self.partition, batch.clone(), options, earlier);
             let answer = async { pending.await?.acknowledged().await }.await;

@@ -106,7 +106,8 @@ impl QueueClient {
 
     /// Receives once from each partition that is likely to be ready.
     async fn take(&mut self, records_max: usize) -> Result<Vec<QueueRecord>, ClientError> {
-        let (mut records, mut failure) = (Vec::new(), None);
+        let mut records = Vec::new();
+        let mut failure = None;
         for _ in 0..self.ready.len() {
             let Some(partition) = self.ready.pop_front() else { break };
             let wanted = u32::try_from(records_max - records.len()).unwrap_or(u32::MAX);
@@ -196,7 +197,8 @@ impl QueueClient {
         if !self.watched.insert(partition) {
             return;
         }
-        let (client, queue) = (self.client.clone(), self.queue.clone());
+        let client = self.client.clone();
+        let queue = self.queue.clone();
         self.watchers.spawn(async move {
             loop {
                 match wait_ready(&client, &queue, partition, WATCH_FOR).await {

@@ -103,7 +103,8 @@ impl NodeFeed {
     }
 
     async fn follow(&mut self, nodes: &Nodes, address: &str) -> Result<(), ClientError> {
-        let (connection, mut wait_ms) = (nodes.own_connection(address).await?, 1);
+        let connection = nodes.own_connection(address).await?;
+        let mut wait_ms = 1;
         while !self.joins.is_closed() {
             if self.readers.is_empty()
                 && let Some(join) = self.joins.recv().await

@@ -64,7 +64,8 @@ struct Redrive<'a> {
 impl Redrive<'_> {
     /// Loads the position of each partition, and returns the name of the dead-letter stream.
     async fn ask_partitions(&mut self) -> Result<Option<String>, ClientError> {
-        let (queue, mut dead_letter) = (self.queue, None);
+        let queue = self.queue;
+        let mut dead_letter = None;
         for partition in queue.client.partition_indexes(&queue.queue).await? {
             let ConsumerResponse::Status { config, redriven_end, counts } =
                 queue.call(partition, QueueCall::Status).await?
@@ -148,7 +149,8 @@ impl Redrive<'_> {
             let call = ConsumerCall::Queue(QueueCall::Receive { records_max: RECEIVE_RECORDS });
             let (response, values) =
                 client.consume(&source.queue, LETTERS_PARTITION, &call, Duration::ZERO).await?;
-            let (mut taken, mut has_progress) = (Vec::new(), false);
+            let mut taken = Vec::new();
+            let mut has_progress = false;
             for letter in QueueRecord::cut(response, values)? {
                 let offset = letter.receipt.offset().0;
                 has_progress |= offset < end && seen.insert(offset);
@@ -196,7 +198,8 @@ impl Redrive<'_> {
         for (partition, batches) in std::mem::take(&mut self.batches) {
             let records = batches.iter().map(|batch| u64::from(batch.records())).sum();
             for batch in batches {
-                let (client, batch) = (&self.queue.client, batch.finish().into());
+                let client = &self.queue.client;
+                let batch = batch.finish().into();
                 client
                     .append(&self.queue.queue, partition, batch, AppendOptions::default())
                     .await?;

@@ -72,7 +72,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_queue_of_callers_waits_for_one_attempt() {
-        let (shared, made) = (SharedAttempt::default(), AtomicU32::new(0));
+        let shared = SharedAttempt::default();
+        let made = AtomicU32::new(0);
         let attempt = || async {
             // Let all other callers arrive.
             tokio::task::yield_now().await;
@@ -106,7 +107,8 @@ mod tests {
             shared.join(Duration::MAX, |_| false, attempt).await.unwrap()
         };
 
-        let (first, second) = (attempt().await, attempt().await);
+        let first = attempt().await;
+        let second = attempt().await;
 
         assert!(second.0 >= first.1 + 3 * (first.1 - first.0));
     }

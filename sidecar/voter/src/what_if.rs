@@ -136,7 +136,8 @@ fn explain_by(
     };
     let (mut continues, mut stops) = describe_impact(&seen, &[]);
     describe_effects(&streams, &mut continues, &mut stops);
-    let (lost, age_ms) = (lost.to_vec(), quorum.age_ms);
+    let lost = lost.to_vec();
+    let age_ms = quorum.age_ms;
     Ok(Outlook { lost, majority_held, live, needed, continues, stops, streams, age_ms })
 }
 
@@ -409,7 +410,8 @@ mod tests {
             policy: Policy::ServeSettled,
             partitions: BTreeMap::from([(fate, 2)]),
         };
-        let (mut continues, mut stops) = (Vec::new(), Vec::new());
+        let mut continues = Vec::new();
+        let mut stops = Vec::new();
 
         let streams = [stream("orders", Fate::Stops), stream("payments", Fate::Moves)];
         describe_effects(&streams, &mut continues, &mut stops);

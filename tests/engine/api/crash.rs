@@ -81,7 +81,8 @@ struct Workload<'a> {
 impl Workload<'_> {
     /// Compares the log with the model. The records that were read must stay from now on.
     async fn check(&mut self) {
-        let (log, model) = (&self.log, &mut *self.model);
+        let log = &self.log;
+        let model = &mut *self.model;
         let start = log.watermarks().log_start.0;
         assert!(start <= model.trimmed_max, "log start {start} above {}", model.trimmed_max);
         assert!(start >= model.start, "log start {start} below {}", model.start);

@@ -73,7 +73,8 @@ fn assert_records(batches: &[StoredBatch], expected: std::ops::Range<u64>) {
 }
 
 fn scan(log: &Partition, bytes_max: usize) -> Vec<StoredBatch> {
-    let (mut from, mut all) = (Offset(0), Vec::new());
+    let mut from = Offset(0);
+    let mut all = Vec::new();
     while from < log.watermarks().committed {
         let read = Read { bytes_max, ..Read::from(from) };
         let answer = wait(log.read(read)).unwrap();
@@ -468,7 +469,8 @@ fn sequential_reader_waits_only_for_the_first_segment() {
 
         let (engine, log, timer) = open().await;
         let clock = machine.clock().clone();
-        let (mut from, mut waits) = (Offset(0), 0);
+        let mut from = Offset(0);
+        let mut waits = 0;
         while from < log.watermarks().committed {
             let before = clock.now();
             let read = Read { bytes_max: 1, ..Read::from(from) };

@@ -57,7 +57,8 @@ impl Fixture {
 
     /// Starts a write in a task of its own and returns without waiting for it.
     fn start_write(&self, disk: &SimulatedDisk, file: &SimulatedFile, stamp: u8, block: u64) {
-        let (file, bytes) = (file.clone(), blocks_of(disk, stamp, 1));
+        let file = file.clone();
+        let bytes = blocks_of(disk, stamp, 1);
         let position = Position(block * BLOCK);
         self.runtime.spawn(Box::pin(async move {
             let _ = file.write(bytes, position, WriteMode::Durable).await;
@@ -327,7 +328,8 @@ fn no_write_of_a_killed_process_is_half_done_after_waiting_for_writes() {
         let (disk, file) = fixture.durable_file("/file", 1, 1);
         fixture.start_write(&disk, &file, 2, 0);
         fixture.storage.kill_process();
-        let (disk, path) = (fixture.disk(), Path::new("/file"));
+        let disk = fixture.disk();
+        let path = Path::new("/file");
 
         let block = fixture.runtime.block_on(async {
             let file = disk.open(path, OpenMode::Read).await.unwrap();
@@ -377,7 +379,9 @@ fn writes_complete_out_of_order() {
         let (disk, file) = fixture.durable_file("/file", 1, 4);
         let order = Rc::new(RefCell::new(Vec::new()));
         for block in 0..4 {
-            let (file, order, bytes) = (file.clone(), order.clone(), blocks_of(&disk, 2, 1));
+            let file = file.clone();
+            let order = order.clone();
+            let bytes = blocks_of(&disk, 2, 1);
             fixture.runtime.spawn(Box::pin(async move {
                 file.write(bytes, Position(block * BLOCK), WriteMode::Durable).await.unwrap();
                 order.borrow_mut().push(block);

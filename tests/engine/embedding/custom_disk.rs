@@ -117,7 +117,8 @@ impl tracing::Subscriber for RuleErrors {
 #[test]
 fn open_logs_an_error_when_a_safety_rule_is_switched_off() {
     for (rules, expected) in [(Rules::default(), 0), (Rules::without(Rule::MarkerFirst), 1)] {
-        let (world, errors) = (RealWorld::new(TARGET), Arc::new(RuleErrors::default()));
+        let world = RealWorld::new(TARGET);
+        let errors = Arc::new(RuleErrors::default());
 
         let open = || world.open_as(|config| config.rules = rules).expect("the engine opens");
         drop(tracing::subscriber::with_default(errors.clone(), open));

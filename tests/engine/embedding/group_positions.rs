@@ -80,11 +80,15 @@ async fn offsets(groups: &Groups, group: &str) -> Result<Vec<(u32, u64)>, GroupE
 fn group_neither_skips_nor_repeats_in_random_histories() {
     with_groups(async |stored| {
         for seed in 0..20 {
-            let (mut random, name) = (fastrand::Rng::with_seed(seed), format!("g{seed}"));
-            let (mut logs, mut member) = ([Log::with(0)], None);
-            let (mut read, mut committed) = (Vec::new(), Vec::new());
+            let mut random = fastrand::Rng::with_seed(seed);
+            let name = format!("g{seed}");
+            let mut logs = [Log::with(0)];
+            let mut member = None;
+            let mut read = Vec::new();
+            let mut committed = Vec::new();
             for _ in 0..60 {
-                let (groups, [log]) = (stored.against(view(&logs)), &mut logs);
+                let groups = stored.against(view(&logs));
+                let [log] = &mut logs;
                 match (random.u8(..8), member) {
                     (0 | 1, _) => log.append(random.usize(..9)),
                     (2, _) => log.elect(),
@@ -173,7 +177,8 @@ fn commits_take_effect_in_their_order_however_they_arrive() {
     let engine = world.open();
     let partition = world.partition(&engine);
     for writer in 0..5 {
-        let (mut random, mut newest) = (fastrand::Rng::with_seed(writer), 0);
+        let mut random = fastrand::Rng::with_seed(writer);
+        let mut newest = 0;
         for step in 0..20 {
             // The order must outlast the owner that has stored it.
             let groups = world.run(Groups::open(partition.clone())).expect("the groups open");

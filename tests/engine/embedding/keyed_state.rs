@@ -205,7 +205,8 @@ fn full_disk_refuses_writes_and_leaves_the_state_open() -> Outcome {
     let write =
         |key: u8| state.write(StateBatch::new().put([0], [key]).put([key], vec![0; 40_000]));
     let keys = |pairs: &[(Bytes, Bytes)]| Vec::from_iter(pairs.iter().map(|(key, _)| key[0]));
-    let (mut stored, mut refusals) = (vec![0], 0);
+    let mut stored = vec![0];
+    let mut refusals = 0;
 
     for first in (1..250).step_by(5) {
         let (written, read) =

@@ -104,7 +104,9 @@ fn epoch_ends_where_the_next_one_starts() {
     let world = SimulatedWorld::new(2);
     let log = world.partition(&world.open());
     world.run(async {
-        let (first, _, _) = (put(&log).await.epoch, put(&log).await, put(&log).await);
+        let first = put(&log).await.epoch;
+        put(&log).await;
+        put(&log).await;
         log.truncate(Offset(2)).await.expect("a batch ends there");
         let second = put(&log).await.epoch;
 

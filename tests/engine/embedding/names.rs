@@ -173,7 +173,8 @@ fn creation_that_is_not_awaited_is_listed() {
 
 #[test]
 fn duplicate_name_is_refused_until_one_partition_is_deleted() {
-    let (world, backup) = (RealWorld::new(TARGET), RealWorld::new(TARGET));
+    let world = RealWorld::new(TARGET);
+    let backup = RealWorld::new(TARGET);
     let restored = put(&backup, &backup.open(), "s/0", "restored").id();
     let newer = put(&world, &world.open(), "s/0", "newer").id();
     // Only a partition of format 1 can be moved by itself.

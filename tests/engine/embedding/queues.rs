@@ -108,8 +108,8 @@ fn competing_consumers_receive_each_record_once() -> Outcome {
 
     produced?;
     consumed?;
-    let (mut all, mut expected) =
-        (all.take(), Vec::from_iter((0..1500).map(|it| format!("{it}#1"))));
+    let mut all = all.take();
+    let mut expected = Vec::from_iter((0..1500).map(|it| format!("{it}#1")));
     all.sort();
     expected.sort();
     assert_eq!(all, expected);
@@ -218,7 +218,8 @@ fn stuck_records_do_not_pin_the_log() -> Outcome {
     for _ in 0..300 {
         world.run(queue.send(batch(&[&filler])))?;
     }
-    let (end, full_bytes) = (queue.partition().watermarks().log_end, disk_bytes());
+    let end = queue.partition().watermarks().log_end;
+    let full_bytes = disk_bytes();
 
     for _ in 0..300 {
         world.run(async {

@@ -175,7 +175,8 @@ fn failed_fsync_of_one_partition_loses_nothing_that_another_is_writing() {
 fn recovery_does_not_serve_groups_that_a_failed_fsync_has_dropped() {
     let mut dropped = 0;
     for seed in 0..24 {
-        let (world, spared) = (SimulatedWorld::new(seed), seed % 4);
+        let world = SimulatedWorld::new(seed);
+        let spared = seed % 4;
         let _name = FailureContext::new(format!("{spared} fsyncs succeed"));
         let engine = world.open_as(|config| {
             config.limits.journal_bytes = 256 << 10;
@@ -268,7 +269,8 @@ fn sole_grant(engine: &Engine, node: NodeId, partition: PartitionId, term: u32) 
         loss_generation: 0,
         successors: Vec::new(),
     };
-    let (epoch, index) = (Epoch::named(term, node), u64::from(term));
+    let epoch = Epoch::named(term, node);
+    let index = u64::from(term);
     Grant { partition, epoch, descriptor, policy, lineage: 1, index, start: None }
 }
 
@@ -300,7 +302,8 @@ fn reopened_replica_keeps_its_promise_and_needs_a_new_grant() {
 
 #[test]
 fn engine_closes_after_a_full_disk_has_refused_to_close_and_reopen_a_partition() {
-    let (world, slow) = (SimulatedWorld::new(1), SlowPartitions::new(2, 100));
+    let world = SimulatedWorld::new(1);
+    let slow = SlowPartitions::new(2, 100);
     let engine = world.open();
     let logs = world.run(slow.open(&engine));
     world.run(slow.append_rounds(&logs, 3));

@@ -14,7 +14,8 @@ const ROUNDS: u64 = 60;
 /// Creates a partition on three nodes, and returns it once node 0 serves it.
 async fn create(cluster: &Cluster, set: ReplicaSet, index: u32) -> Partition {
     let partition = PartitionId { stream: StreamId(9), index: PartitionIndex(index) };
-    let (epoch, policy) = (Epoch::named(1, set.members[0].node), Policy::ServeSettled);
+    let epoch = Epoch::named(1, set.members[0].node);
+    let policy = Policy::ServeSettled;
     let descriptor = Descriptor {
         term: 1,
         set,
@@ -48,7 +49,8 @@ async fn create(cluster: &Cluster, set: ReplicaSet, index: u32) -> Partition {
 
 /// Node 2 is down, and lacks 42 MB.
 fn lagging(seed: u64) -> (Cluster, SlowPartitions, Vec<Partition>) {
-    let (cluster, slow) = (Cluster::new(seed, 3), SlowPartitions::new(PARTITIONS as usize, 7_000));
+    let cluster = Cluster::new(seed, 3);
+    let slow = SlowPartitions::new(PARTITIONS as usize, 7_000);
     let set = cluster.set(&[0, 1, 2], 2);
     let logs =
         cluster.run(join_all((0..PARTITIONS).map(|index| create(&cluster, set.clone(), index))));

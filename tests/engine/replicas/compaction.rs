@@ -18,7 +18,8 @@ const SETTLE: Duration = Duration::from_secs(35);
 
 /// Node 0 owns the keys 1 to 3 at the offsets 0 to 2. Tombstones have no delay.
 fn start(cluster: &Cluster) -> (ReplicaSet, KeyedLog) {
-    let (set, log) = (cluster.set(&[0, 1, 2], 2), KeyedLog::new(VALUE_BYTES));
+    let set = cluster.set(&[0, 1, 2], 2);
+    let log = KeyedLog::new(VALUE_BYTES);
     cluster.run(async {
         cluster.elect_and_wait(0, &set).await;
         cluster.replica(0).set(compacted(Duration::ZERO)).await.expect("the settings are stored");

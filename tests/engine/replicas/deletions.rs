@@ -101,11 +101,13 @@ fn owner_shows_no_trim_that_its_followers_lack() {
 #[test]
 fn retention_waits_for_a_later_renewal_with_the_same_limits() {
     let cluster = Cluster::new(4, 3);
-    let (engine, gate) = (cluster.engine(0), cluster.engine(0).gate());
+    let engine = cluster.engine(0);
+    let gate = cluster.engine(0).gate();
     let retention = RetentionGate::enable(&gate);
     expired_log(&cluster, &cluster.set(&[0, 1, 2], 2));
     let renew = |index| {
-        let (sent, duration) = (engine.clock().now(), Duration::from_secs(4));
+        let sent = engine.clock().now();
+        let duration = Duration::from_secs(4);
         gate.renew(Lease { sent, duration, lineage: 1, index });
     };
     // The pass begins under a valid lease and the limit, and `then` happens while it waits.

@@ -34,7 +34,8 @@ fn killed_owners_lose_nothing_acknowledged() {
     let cluster = Cluster::new(2, 3);
     let set = cluster.set(&[0, 1, 2], 2);
     for round in 0..6 {
-        let (owner, records) = (round % 3, round as u64 * 20);
+        let owner = round % 3;
+        let records = round as u64 * 20;
         cluster.run(async {
             cluster.elect_and_wait(owner, &set).await;
             append_all(&cluster.replica(owner), records..records + 20).await;

@@ -38,7 +38,8 @@ fn last_record_on_two_after(cluster: &Cluster, pause: Option<Duration>) {
 /// `place` maps the record's position to the first of them. Returns the extensions of the damaged
 /// files.
 fn damage_last(cluster: &Cluster, place: impl Fn(usize) -> usize) -> Vec<String> {
-    let (storage, record) = (cluster.storage(1), b"record 19");
+    let storage = cluster.storage(1);
+    let record = b"record 19";
     let mut kinds = Vec::new();
     for path in storage.files(Path::new("/data")) {
         let bytes = storage.read_file(&path).expect("the read succeeds");

@@ -83,14 +83,16 @@ impl History {
             }
             2 => {
                 // The old owner is partitioned and keeps appending while another one is elected.
-                let (old, new) = (self.owner, (self.owner + 1 + node % 2) % 3);
+                let old = self.owner;
+                let new = (self.owner + 1 + node % 2) % 3;
                 self.cluster.isolate(old, true);
                 let late = self.cluster.replica(old);
                 let name = self.next_name;
                 self.next_name += 1;
                 drop(append(&late, name, Durability::Committed));
                 let others: Vec<usize> = (0..3).filter(|other| *other != old).collect();
-                let (cluster, set) = (&self.cluster, &self.set);
+                let cluster = &self.cluster;
+                let set = &self.set;
                 cluster.run(async {
                     let outcome = cluster.elect(new, set, &others).await.expect("it is the newest");
                     cluster.ready(new, outcome.epoch).await;
@@ -117,7 +119,8 @@ impl History {
     /// Checks that the last owner has every acknowledged record, and that all logs are equal.
     fn check(&mut self) {
         self.owner = self.random.usize(..3);
-        let (cluster, owner) = (&self.cluster, self.owner);
+        let cluster = &self.cluster;
+        let owner = self.owner;
         cluster.run(async {
             cluster.elect_and_wait(owner, &self.set).await;
             let last = append(&cluster.replica(owner), u64::MAX, Durability::Committed).await;

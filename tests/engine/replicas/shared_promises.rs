@@ -55,7 +55,8 @@ async fn grant_all(
     partitions: u32,
     term: u32,
 ) -> Vec<Result<GrantOutcome, GrantError>> {
-    let (node, gate) = (NodeId::STANDALONE, engine.gate());
+    let node = NodeId::STANDALONE;
+    let gate = engine.gate();
     let descriptor = descriptor(term, vec![Member { node, storage: engine.storage() }], 1);
     let grant = |index| Grant {
         partition: partition(index),

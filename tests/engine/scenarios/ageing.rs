@@ -13,7 +13,8 @@ use crate::packs::{files_with, fill, open};
 
 #[test]
 fn truncation_does_not_write_the_whole_history() {
-    let (world, slow) = (SimulatedWorld::new(1), SlowPartitions::new(1, 100));
+    let world = SimulatedWorld::new(1);
+    let slow = SlowPartitions::new(1, 100);
     let (engine, partitions) = fill(&world, &slow, 0);
 
     let costs = [0, 1, 2, 3].map(|part| {
@@ -33,9 +34,11 @@ fn truncation_does_not_write_the_whole_history() {
 
 #[test]
 fn search_by_timestamp_after_a_restart_reads_little() {
-    let (world, slow) = (SimulatedWorld::new(2), SlowPartitions::new(6, 0));
+    let world = SimulatedWorld::new(2);
+    let slow = SlowPartitions::new(6, 0);
     let engine = world.open_as(medium_journal).unwrap();
-    let (partitions, mut times) = (world.run(slow.open(&engine)), Vec::new());
+    let partitions = world.run(slow.open(&engine));
+    let mut times = Vec::new();
     let batch = RecordBatch::single(&vec![1; 20_000]).unwrap();
     for _ in 0..300 {
         // The clients' clock is a minute slow.
@@ -66,7 +69,8 @@ fn search_by_timestamp_after_a_restart_reads_little() {
 #[test]
 fn longer_rows_are_saved_less_often() {
     let saves = [0, 100].map(|epochs| {
-        let (world, slow) = (SimulatedWorld::new(3), SlowPartitions::new(24, 16 << 10));
+        let world = SimulatedWorld::new(3);
+        let slow = SlowPartitions::new(24, 16 << 10);
         let engine = world.open_as(medium_journal).unwrap();
         let partitions = world.run(slow.open(&engine));
         for kept in 1..=epochs {
@@ -86,7 +90,8 @@ fn longer_rows_are_saved_less_often() {
 
 #[test]
 fn open_lists_the_packs_once() {
-    let (world, slow) = (SimulatedWorld::new(4), SlowPartitions::new(6, 100));
+    let world = SimulatedWorld::new(4);
+    let slow = SlowPartitions::new(6, 100);
     world.close(fill(&world, &slow, 3).0);
     let shard = files_with(&world, "pack")[0].parent().unwrap().to_owned();
 

@@ -36,7 +36,8 @@ fn fill(world: &impl World, slow: &SlowPartitions, rounds: u64) -> (Engine, Vec<
 #[test]
 fn medium_batches_are_written_once_and_not_merged() {
     for (record_bytes, rounds) in [(4 << 10, 150), (16 << 10, 40), (64 << 10, 10)] {
-        let (world, slow) = (SimulatedWorld::new(1), SlowPartitions::new(24, record_bytes));
+        let world = SimulatedWorld::new(1);
+        let slow = SlowPartitions::new(24, record_bytes);
         let engine = open(&world);
         let partitions = world.run(slow.open(&engine));
 
@@ -66,7 +67,8 @@ fn medium_batches_are_written_once_and_not_merged() {
 
 #[test]
 fn idle_journal_releases_the_file_of_its_last_pack() {
-    let (world, slow) = (SimulatedWorld::new(1), SlowPartitions::new(8, 16 << 10));
+    let world = SimulatedWorld::new(1);
+    let slow = SlowPartitions::new(8, 16 << 10);
     let (engine, partitions) = fill(&world, &slow, 0);
     while engine.pack_metrics()[0].in_place_bytes == 0 {
         world.run(slow.append_rounds(&partitions, 1));
@@ -153,7 +155,8 @@ fn missing_truncated_or_damaged_bulk_file_is_named() {
         |world, file| world.flip(file, 40_000, 1),
     ];
     for damage in damages {
-        let (world, slow) = (SimulatedWorld::new(2), SlowPartitions::new(8, 9_000));
+        let world = SimulatedWorld::new(2);
+        let slow = SlowPartitions::new(8, 9_000);
         let file = killed_with_frames_in_a_bulk_file(&world, &slow);
 
         damage(&world, &file);
@@ -169,7 +172,8 @@ fn missing_truncated_or_damaged_bulk_file_is_named() {
 #[test]
 fn batches_are_copied_if_a_bulk_file_cannot_be_created_or_linked() {
     for operation in [DiskOperation::Open, DiskOperation::Length, DiskOperation::Link] {
-        let (world, slow) = (SimulatedWorld::new(3), SlowPartitions::new(12, 9_000));
+        let world = SimulatedWorld::new(3);
+        let slow = SlowPartitions::new(12, 9_000);
         let fault = Fault::new(operation, FaultKind::Io).with_extension("bulk");
         world.storage().inject(fault.for_ever());
 
@@ -185,7 +189,8 @@ fn batches_are_copied_if_a_bulk_file_cannot_be_created_or_linked() {
 
 #[test]
 fn garbage_in_former_bulk_files_is_collected() {
-    let (world, slow) = (SimulatedWorld::new(4), SlowPartitions::new(12, 9_000));
+    let world = SimulatedWorld::new(4);
+    let slow = SlowPartitions::new(12, 9_000);
     let (engine, partitions) = fill(&world, &slow, 60);
     assert!(engine.pack_metrics()[0].in_place_bytes > 0);
 
@@ -201,7 +206,8 @@ fn garbage_in_former_bulk_files_is_collected() {
 #[test]
 fn first_appends_of_many_partitions_leave_memory_for_frames() {
     for (count, record_bytes) in [(600, 4_200), (2_500, 4_200), (600, 30_000)] {
-        let (world, slow) = (SimulatedWorld::new(5), SlowPartitions::new(count, record_bytes));
+        let world = SimulatedWorld::new(5);
+        let slow = SlowPartitions::new(count, record_bytes);
         let engine = open(&world);
         let partitions = world.run(slow.open(&engine));
         let append = async |partition| {

@@ -27,7 +27,8 @@ async fn roll(engine: &Engine, tracker: &mut AppendTracker, rolls: usize) {
 /// Runs without a crash, and returns the disk operations of the roll that writes a snapshot.
 fn operations_of_the_replacement() -> Range<u64> {
     let world = SimulatedWorld::new(19);
-    let (engine, mut tracker) = (world.open(), AppendTracker::default());
+    let engine = world.open();
+    let mut tracker = AppendTracker::default();
     let mut longest = 0;
     for _ in 0..ROLLS {
         let before = world.storage().operations();
@@ -48,7 +49,8 @@ fn l19_power_loss_during_a_snapshot_leaves_the_old_or_the_new_table() {
     let mut interrupted = 0;
     for (operation, crash) in operations.zip(Crash::ALL.into_iter().cycle()) {
         let world = SimulatedWorld::new(19);
-        let (engine, mut tracker) = (world.open(), AppendTracker::default());
+        let engine = world.open();
+        let mut tracker = AppendTracker::default();
         world.storage().crash_at(operation);
         assert!(world.run_to_crash(roll(&engine, &mut tracker, ROLLS)));
         interrupted += u32::from(world.files().iter().any(|path| path.ends_with("b.new")));

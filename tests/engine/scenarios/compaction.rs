@@ -41,7 +41,8 @@ fn overwrites() -> impl Iterator<Item = Write> {
 #[test]
 fn pass_leaves_the_latest_records_in_one_segment_on_a_real_disk() {
     for is_packed in [false, true] {
-        let (world, log) = (RealWorld::new(TARGET), KeyedLog::new(1000));
+        let world = RealWorld::new(TARGET);
+        let log = KeyedLog::new(1000);
         let (engine, partition) = open(&world, is_packed, compacted(NO_DELAY));
         world.run(log.append(&partition, overwrites()));
 
@@ -84,8 +85,9 @@ fn crash_at_any_operation_of_a_pass_keeps_the_map() {
 
 #[test]
 fn background_passes_keep_the_lags_and_the_tombstone_delay_across_a_restart() {
-    let (world, log, mut settings) =
-        (SimulatedWorld::new(1), KeyedLog::new(1000), Compaction::default());
+    let world = SimulatedWorld::new(1);
+    let log = KeyedLog::new(1000);
+    let mut settings = Compaction::default();
     [settings.lag_min, settings.tombstone_delay] = [50, 100].map(Duration::from_secs);
     settings.lag_max = Some(Duration::from_secs(20));
     world.runtime().run_for(CLOCK_TRUSTED_AFTER);
@@ -107,7 +109,8 @@ fn background_passes_keep_the_lags_and_the_tombstone_delay_across_a_restart() {
 
 #[test]
 fn tombstone_delay_does_not_start_on_a_clock_that_is_held_back() {
-    let (world, log) = (SimulatedWorld::new(1), KeyedLog::new(10));
+    let world = SimulatedWorld::new(1);
+    let log = KeyedLog::new(10);
     let (engine, partition) = open(&world, false, compacted(CLOCK_TRUSTED_AFTER / 2));
     world.run(log.append(&partition, [(1, 1), (1, 0)]));
     world.kill(engine);
@@ -142,13 +145,14 @@ fn more_keys_than_the_map_holds_take_several_passes() {
 
 #[test]
 fn record_without_a_key_and_truncation_below_a_pass_are_refused() {
-    let (world, log) = (SimulatedWorld::new(1), KeyedLog::new(10));
+    let world = SimulatedWorld::new(1);
+    let log = KeyedLog::new(10);
     let (_engine, partition) = open(&world, false, Setting::Compaction(None));
     let mut mixed = RecordBatch::builder();
     mixed.push(b"no key").unwrap();
     mixed.push_record(&Record::new(b"old").with_key(&[1])).unwrap();
-    let (mixed, append) =
-        (mixed.finish(), |batch| world.run(partition.append(batch, AppendOptions::default())));
+    let mixed = mixed.finish();
+    let append = |batch| world.run(partition.append(batch, AppendOptions::default()));
     append(mixed.clone()).unwrap();
     assert!(matches!(world.run(partition.compact()), Err(CompactionError::NotEnabled)));
 
@@ -201,7 +205,8 @@ fn unreadable_batch_stops_the_pass_until_it_is_trimmed() {
 
 #[test]
 fn full_disk_stops_the_pass_and_a_later_one_continues_by_itself() {
-    let (world, log) = (SimulatedWorld::new(1), KeyedLog::new(1000));
+    let world = SimulatedWorld::new(1);
+    let log = KeyedLog::new(1000);
     let (_engine, partition) = open(&world, false, compacted(NO_DELAY));
     world.run(log.append(&partition, overwrites()));
     let space = world.storage().space();

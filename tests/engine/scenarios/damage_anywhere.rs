@@ -234,7 +234,8 @@ fn newer_segment_or_group_version_is_never_treated_as_damage_or_deleted() {
 fn newer_header_without_the_id_of_its_segment_is_ignored() {
     let (world, records) = prepared(true);
     let segments = segment_files(&world);
-    let (first, last) = (&segments[0], &segments[segments.len() - 1]);
+    let first = &segments[0];
+    let last = &segments[segments.len() - 1];
     world.overwrite(&last.path, last.end_position(), &world.read_file(&first.path)[4096..8192]);
     make_newer(&world, &last.path, last.end_position());
 

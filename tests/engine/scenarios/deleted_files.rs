@@ -13,7 +13,8 @@ const NOTICED_WITHIN: Duration = Duration::from_secs(6);
 #[test]
 fn records_outlive_a_deleted_table_or_journal() {
     for extension in ["table", "journal"] {
-        let (world, slow) = (SimulatedWorld::new(1), SlowPartitions::new(4, 100));
+        let world = SimulatedWorld::new(1);
+        let slow = SlowPartitions::new(4, 100);
         let (engine, partitions) = fill(&world, &slow, 5);
 
         for (file, to) in files_with(&world, extension).iter().zip(["/one", "/other"]) {
@@ -30,7 +31,8 @@ fn records_outlive_a_deleted_table_or_journal() {
 
 #[test]
 fn partitions_stop_when_the_directory_of_their_table_is_gone() {
-    let (world, slow) = (SimulatedWorld::new(2), SlowPartitions::new(4, 100));
+    let world = SimulatedWorld::new(2);
+    let slow = SlowPartitions::new(4, 100);
     let (_engine, partitions) = fill(&world, &slow, 5);
 
     world.storage().move_away(Path::new("/data/shared"), Path::new("/gone")).unwrap();
@@ -42,7 +44,8 @@ fn partitions_stop_when_the_directory_of_their_table_is_gone() {
 
 #[test]
 fn deleted_pack_damages_only_the_partitions_with_records_in_it() {
-    let (world, slow) = (SimulatedWorld::new(3), SlowPartitions::new(4, 100));
+    let world = SimulatedWorld::new(3);
+    let slow = SlowPartitions::new(4, 100);
     let (engine, partitions) = fill(&world, &slow, 0);
     world.run(slow.append_rounds(&partitions[..1], 2));
     world.close(engine);

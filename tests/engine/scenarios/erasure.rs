@@ -40,7 +40,8 @@ fn remains(world: &SimulatedWorld, slow: &SlowPartitions) -> Vec<PathBuf> {
 fn dropped_records_leave_packs_journals_and_segments_within_an_hour() {
     // Small and medium batches in packs, and few enough partitions for segment files.
     for (count, record_bytes) in [(12, 100), (12, 5_000), (4, 5_000)] {
-        let (world, slow) = (SimulatedWorld::new(1), SlowPartitions::new(count, record_bytes));
+        let world = SimulatedWorld::new(1);
+        let slow = SlowPartitions::new(count, record_bytes);
         let engine = world.open_as(medium_journal).unwrap();
         let partition = |it| world.run(engine.open_partition(&SlowPartitions::name(it))).unwrap();
         let partitions: Vec<_> = (0..count).map(partition).collect();
@@ -60,7 +61,8 @@ fn dropped_records_leave_packs_journals_and_segments_within_an_hour() {
 
 #[test]
 fn dropped_records_leave_the_packs_right_after_an_open() {
-    let (world, slow) = (SimulatedWorld::new(2), SlowPartitions::new(12, 100));
+    let world = SimulatedWorld::new(2);
+    let slow = SlowPartitions::new(12, 100);
     let (engine, partitions) = fill(&world, &slow, 40);
     world.run(drop_some(&slow, &engine, &partitions));
     world.close(engine);
@@ -75,7 +77,8 @@ fn dropped_records_leave_the_packs_right_after_an_open() {
 
 #[test]
 fn trim_inside_a_segment_frees_a_full_disk() {
-    let (world, slow) = (SimulatedWorld::new(3), SlowPartitions::new(1, 50_000));
+    let world = SimulatedWorld::new(3);
+    let slow = SlowPartitions::new(1, 50_000);
     let engine = world.open_as(|config| {
         small_journal(config);
         (config.settings.first_segment_bytes, config.settings.segment_bytes) = (4 << 20, 4 << 20);

@@ -296,7 +296,8 @@ fn alter_refused_on_a_full_disk_succeeds_on_retry() {
 }
 
 fn grant(engine: &Engine, term: u32) -> Grant {
-    let (partition, node) = (COORDINATED, node());
+    let partition = COORDINATED;
+    let node = node();
     let members = vec![Member { node, storage: engine.storage() }];
     let policy = Policy::ServeSettled;
     let descriptor = Descriptor {
@@ -307,7 +308,8 @@ fn grant(engine: &Engine, term: u32) -> Grant {
         loss_generation: 0,
         successors: Vec::new(),
     };
-    let (epoch, index) = (Epoch::named(term, node), u64::from(term));
+    let epoch = Epoch::named(term, node);
+    let index = u64::from(term);
     Grant { partition, epoch, descriptor, policy, lineage: 1, index, start: None }
 }
 

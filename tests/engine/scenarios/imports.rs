@@ -81,7 +81,8 @@ fn file_beside_its_row_is_removed_only_if_the_row_came_from_it() {
 #[test]
 fn wiped_slot_is_reported_and_the_other_is_imported() {
     for half in [0, 1] {
-        let (world, slow) = (RealWorld::new(TARGET), SlowPartitions::new(1, 10));
+        let world = RealWorld::new(TARGET);
+        let slow = SlowPartitions::new(1, 10);
         let engine = world.open();
         world.run(slow.append_rounds(&[world.partition(&engine)], 3));
         world.close(engine);
@@ -148,7 +149,8 @@ fn replica_that_was_lost_before_the_import_stays_missing_until_it_is_back() {
     }
     world.close(engine);
     let files = convert_to_format_1(&world);
-    let (lost, elsewhere) = (files[1].parent().expect("it has one"), Path::new("/elsewhere"));
+    let lost = files[1].parent().expect("it has one");
+    let elsewhere = Path::new("/elsewhere");
     world.storage().move_away(lost, elsewhere).expect("it exists");
     world.remove_tree(files[2].parent().expect("it has one"));
 

@@ -360,8 +360,10 @@ fn frames_that_fragment_the_arena_do_not_block_large_reads_or_appends() {
             config.limits.background_share = usize::MAX;
         });
         let engine = opened.expect("the engine opens");
-        let (mut served, mut workload) = (serve(&world, &engine), Workload::new(47));
-        let (partition, large) = (served[0].partition.clone(), batch(&[workload.record(100_000)]));
+        let mut served = serve(&world, &engine);
+        let mut workload = Workload::new(47);
+        let partition = served[0].partition.clone();
+        let large = batch(&[workload.record(100_000)]);
         let append = || world.run(partition.append(large.clone(), AppendOptions::default()));
         let from = append().expect("the arena is empty").base_offset;
         append_until_journaled(&world, &engine, &mut served, &mut workload, 5);
@@ -437,7 +439,8 @@ fn offline_partition_retains_one_journal_across_repeated_crashes() {
     drop(served);
     world.kill(engine);
     let directory = format!("{DIRECTORY}/streams/{stream}/{index}");
-    let (directory, elsewhere) = (Path::new(&directory), Path::new("/elsewhere"));
+    let directory = Path::new(&directory);
+    let elsewhere = Path::new("/elsewhere");
     world.storage().move_away(directory, elsewhere).expect("the partition has files");
 
     for _ in 0..3 {

@@ -101,7 +101,8 @@ struct LosesWriteBack {
 impl ShardMain for LosesWriteBack {
     async fn run<D: Disk, T: Transport>(self, environment: Environment<D, T>) {
         let disk = environment.disk;
-        let (sound, lost) = (self.directory.join("sound"), self.directory.join("lost"));
+        let sound = self.directory.join("sound");
+        let lost = self.directory.join("lost");
         disk.open(&sound, OpenMode::CreateNew).await.expect("it is created");
         let file = disk.open(&lost, OpenMode::CreateNew).await.expect("it is created");
         disk.sync_all(vec![sound.clone()]).await.expect("no fault has occurred yet");
@@ -135,7 +136,8 @@ fn file_system_sync_reports_a_failure_that_another_program_has_consumed() {
     let below = thin.0.path().to_str().expect("the target path is UTF-8");
     let Some(mounted) = Mounted::make(kind, below) else { return };
 
-    let (directory, filler) = (mounted.path().to_owned(), thin.0.path().join("filler"));
+    let directory = mounted.path().to_owned();
+    let filler = thin.0.path().join("filler");
     BlockingRuntime::run(ThreadOptions::new(ARENA_BYTES), LosesWriteBack { directory, filler })
         .expect("it starts");
 }

@@ -27,7 +27,8 @@ fn batches_of_any_size_stay_packed_and_are_recovered_with_a_smaller_arena() {
     let framing = RecordBatch::single(b"").unwrap().bytes();
     // The two in the middle make the largest frame of version 1, and the smallest of version 2.
     for bytes in [100 << 10, (256 << 10) - 96, (256 << 10) - 95, BATCH_BYTES_MAX] {
-        let (world, slow) = (SimulatedWorld::new(1), SlowPartitions::new(7, bytes - framing));
+        let world = SimulatedWorld::new(1);
+        let slow = SlowPartitions::new(7, bytes - framing);
         let engine = open_with_defaults(&world);
         let partitions = world.run(slow.open(&engine));
 
@@ -42,7 +43,8 @@ fn batches_of_any_size_stay_packed_and_are_recovered_with_a_smaller_arena() {
 
 #[test]
 fn large_batches_are_written_once_until_one_partition_has_most_of_the_traffic() {
-    let (world, slow) = (SimulatedWorld::new(2), SlowPartitions::new(8, 270 << 10));
+    let world = SimulatedWorld::new(2);
+    let slow = SlowPartitions::new(8, 270 << 10);
     let engine = open(&world);
     let partitions = world.run(slow.open(&engine));
     let append_slowly = |count: usize| {
@@ -53,7 +55,8 @@ fn large_batches_are_written_once_until_one_partition_has_most_of_the_traffic() 
         engine.pack_metrics()[0]
     };
 
-    let (even, skewed) = (append_slowly(8), append_slowly(1));
+    let even = append_slowly(8);
+    let skewed = append_slowly(1);
 
     assert!(even.in_place_bytes > 56 * (270 << 10), "{even:?}");
     assert_eq!((even.promotions, skewed.promotions), (0, 1));
@@ -62,7 +65,8 @@ fn large_batches_are_written_once_until_one_partition_has_most_of_the_traffic() 
 
 #[test]
 fn real_packs_with_large_batches_pass_verification() {
-    let (world, slow) = (RealWorld::new(TARGET), SlowPartitions::new(8, 1 << 20));
+    let world = RealWorld::new(TARGET);
+    let slow = SlowPartitions::new(8, 1 << 20);
     let engine = open_with_defaults(&world);
 
     world.run(async { slow.append_rounds(&slow.open(&engine).await, 4).await });
@@ -77,7 +81,8 @@ fn real_packs_with_large_batches_pass_verification() {
 #[test]
 fn crash_at_any_step_loses_nothing() {
     crash_everywhere(|world, operation, crash| {
-        let (slow, engine) = (SlowPartitions::new(4, 260 << 10), open(world));
+        let slow = SlowPartitions::new(4, 260 << 10);
+        let engine = open(world);
         let partitions = world.run(slow.open(&engine));
         world.run(slow.append_rounds(&partitions[..1], 1));
         world.runtime().run_for(Duration::from_millis(50));
@@ -96,7 +101,8 @@ fn crash_at_any_step_loses_nothing() {
 
 #[test]
 fn appends_end_when_a_failed_flush_freezes_the_journal() {
-    let (world, slow) = (SimulatedWorld::new(3), SlowPartitions::new(24, 260 << 10));
+    let world = SimulatedWorld::new(3);
+    let slow = SlowPartitions::new(24, 260 << 10);
     let engine = open(&world);
     let partitions = world.run(slow.open(&engine));
     world.storage().inject(Fault::new(DiskOperation::Link, FaultKind::Io).for_ever());

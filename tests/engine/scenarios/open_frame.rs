@@ -28,7 +28,8 @@ struct Held {
 impl Held {
     fn new(world: &SimulatedWorld) -> Held {
         let opened = world.open_as(|config| config.limits.journal_bytes = 1 << 20);
-        let (engine, mut workload) = (opened.expect("the engine opens"), Workload::new(1));
+        let engine = opened.expect("the engine opens");
+        let mut workload = Workload::new(1);
         let mut served = serve(world, &engine);
         append_until_journaled(world, &engine, &mut served, &mut workload, 5);
         let slow = Fault::new(DiskOperation::Write, FaultKind::Delay(FRAME_DELAY));

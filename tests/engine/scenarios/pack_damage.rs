@@ -33,7 +33,8 @@ fn lost_records(world: &impl World, slow: &SlowPartitions, pack: &Path) -> u64 {
 
 #[test]
 fn one_wiped_block_costs_only_the_records_in_it() {
-    let (world, slow) = (SimulatedWorld::new(1), SlowPartitions::new(5, RECORD_BYTES));
+    let world = SimulatedWorld::new(1);
+    let slow = SlowPartitions::new(5, RECORD_BYTES);
     let pack = closed_packs(&world, &slow).remove(0);
     let intact = world.read_file(&pack);
 
@@ -54,9 +55,11 @@ fn one_wiped_block_costs_only_the_records_in_it() {
 
 #[test]
 fn truncated_missing_or_foreign_pack_is_named_and_the_others_stay_readable() {
-    let (world, slow) = (SimulatedWorld::new(2), SlowPartitions::new(5, RECORD_BYTES));
+    let world = SimulatedWorld::new(2);
+    let slow = SlowPartitions::new(5, RECORD_BYTES);
     let packs = closed_packs(&world, &slow);
-    let (pack, intact) = (&packs[0], world.read_file(&packs[0]));
+    let pack = &packs[0];
+    let intact = world.read_file(&packs[0]);
 
     world.set_length(pack, intact.len() as u64 / 2);
     let truncated = lost_records(&world, &slow, pack);
@@ -96,7 +99,8 @@ pub(crate) fn damage_an_index_for_a_while(world: SimulatedWorld) {
 
 #[test]
 fn merge_keeps_a_damaged_batch_damaged() {
-    let (world, slow) = (SimulatedWorld::new(4), SlowPartitions::new(5, RECORD_BYTES));
+    let world = SimulatedWorld::new(4);
+    let slow = SlowPartitions::new(5, RECORD_BYTES);
     let pack = closed_packs(&world, &slow).remove(0);
     world.flip(&pack, 3 * BLOCK as u64, 1);
 
@@ -112,7 +116,8 @@ fn merge_keeps_a_damaged_batch_damaged() {
 
 #[test]
 fn recovery_reports_the_records_of_a_lost_pack_and_keeps_the_later_ones() {
-    let (world, slow) = (SimulatedWorld::new(5), SlowPartitions::new(5, RECORD_BYTES));
+    let world = SimulatedWorld::new(5);
+    let slow = SlowPartitions::new(5, RECORD_BYTES);
     let (engine, partitions) = fill(&world, &slow, 1);
     while engine.pack_metrics()[0].flushes == 0 {
         world.run(slow.append_rounds(&partitions, 1));
@@ -133,7 +138,8 @@ fn recovery_reports_the_records_of_a_lost_pack_and_keeps_the_later_ones() {
 
 #[test]
 fn verification_names_the_damaged_pack() {
-    let (world, slow) = (RealWorld::new(TARGET), SlowPartitions::new(5, RECORD_BYTES));
+    let world = RealWorld::new(TARGET);
+    let slow = SlowPartitions::new(5, RECORD_BYTES);
     let pack = closed_packs(&world, &slow).remove(0);
     world.flip(&pack, 3 * BLOCK as u64, 1);
 
@@ -146,7 +152,8 @@ fn verification_names_the_damaged_pack() {
 
 #[test]
 fn verification_reports_damage_in_either_copy_of_an_index() {
-    let (world, slow) = (RealWorld::new(TARGET), SlowPartitions::new(5, RECORD_BYTES));
+    let world = RealWorld::new(TARGET);
+    let slow = SlowPartitions::new(5, RECORD_BYTES);
     let pack = closed_packs(&world, &slow).remove(0);
     let end = world.read_file(&pack).len();
     for position in [20, BLOCK + 20, end - 2 * BLOCK + 20, end - BLOCK + 20].map(|it| it as u64) {
@@ -165,7 +172,8 @@ fn verification_reports_damage_in_either_copy_of_an_index() {
 #[test]
 fn offline_tools_name_a_table_that_is_gone() {
     for gone in ["shared", "shared/1.1/0"] {
-        let (world, slow) = (RealWorld::new(TARGET), SlowPartitions::new(5, RECORD_BYTES));
+        let world = RealWorld::new(TARGET);
+        let slow = SlowPartitions::new(5, RECORD_BYTES);
         closed_packs(&world, &slow);
         let gone = world.directory().join(gone);
 

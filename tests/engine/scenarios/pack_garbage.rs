@@ -29,7 +29,8 @@ async fn drop_most(slow: &SlowPartitions, engine: &Engine, partitions: &[Partiti
 
 #[test]
 fn space_falls_below_twice_the_live_bytes() {
-    let (world, slow) = (SimulatedWorld::new(1), SlowPartitions::new(8, 1_000));
+    let world = SimulatedWorld::new(1);
+    let slow = SlowPartitions::new(8, 1_000);
     let (engine, partitions) = fill(&world, &slow, 200);
 
     world.run(drop_most(&slow, &engine, &partitions));
@@ -48,7 +49,8 @@ fn space_falls_below_twice_the_live_bytes() {
 /// Returns the disk operations that a trim and its collection take, and the number of packs. The
 /// trimmed partition is only in the first packs.
 fn cost_of_a_trim_beside(rounds: u64) -> (u64, u64) {
-    let (world, slow) = (SimulatedWorld::new(7), SlowPartitions::new(8, 8_000));
+    let world = SimulatedWorld::new(7);
+    let slow = SlowPartitions::new(8, 8_000);
     let (engine, partitions) = fill(&world, &slow, 4);
     world.run(slow.append_rounds(&partitions[1..], rounds));
     let mut operations = 0;
@@ -75,7 +77,8 @@ fn trim_reads_no_index_of_an_unrelated_pack() {
 
 #[test]
 fn truncated_records_do_not_count_towards_the_size_limit() {
-    let (world, slow) = (SimulatedWorld::new(4), SlowPartitions::new(1, 1_000));
+    let world = SimulatedWorld::new(4);
+    let slow = SlowPartitions::new(1, 1_000);
     let (engine, partitions) = fill(&world, &slow, 0);
     world.run(partitions[0].set(Setting::RetentionBytes(Some(200_000)))).unwrap();
 
@@ -114,7 +117,8 @@ fn crash_at_any_step_of_a_collection_loses_nothing() {
 
 #[test]
 fn full_disk_rejects_appends_until_a_trim_frees_space() {
-    let (world, slow) = (SimulatedWorld::new(2), SlowPartitions::new(8, 2_000));
+    let world = SimulatedWorld::new(2);
+    let slow = SlowPartitions::new(8, 2_000);
     world.storage().set_capacity_bytes(8 << 20);
     let (engine, partitions) = fill(&world, &slow, 1);
 
@@ -143,7 +147,8 @@ fn fill_disk(world: &SimulatedWorld, slow: &SlowPartitions, partitions: &[Partit
 #[test]
 fn small_share_of_garbage_is_freed_on_a_full_disk() {
     for count in [3, 12] {
-        let (world, slow) = (SimulatedWorld::new(5), SlowPartitions::new(count, 3_000));
+        let world = SimulatedWorld::new(5);
+        let slow = SlowPartitions::new(count, 3_000);
         world.storage().set_capacity_bytes(8 << 20);
         let (engine, partitions) = fill(&world, &slow, 0);
         let deleted = fill_disk(&world, &slow, &partitions) / count;
@@ -164,7 +169,8 @@ fn small_share_of_garbage_is_freed_on_a_full_disk() {
 
 #[test]
 fn small_share_of_garbage_is_reported_and_kept_until_space_is_short() {
-    let (world, slow) = (SimulatedWorld::new(6), SlowPartitions::new(4, 3_000));
+    let world = SimulatedWorld::new(6);
+    let slow = SlowPartitions::new(4, 3_000);
     let (engine, partitions) = fill(&world, &slow, 200);
     world.run(slow.delete(&engine, &partitions[0]));
     world.runtime().run_for(COLLECTED_WITHIN);
@@ -182,7 +188,8 @@ fn small_share_of_garbage_is_reported_and_kept_until_space_is_short() {
 
 #[test]
 fn deletion_frees_a_disk_that_another_program_has_filled() {
-    let (world, slow) = (SimulatedWorld::new(3), SlowPartitions::new(4, 4_000));
+    let world = SimulatedWorld::new(3);
+    let slow = SlowPartitions::new(4, 4_000);
     let (engine, partitions) = fill(&world, &slow, 30);
     let space = world.storage().space();
     world.storage().set_capacity_bytes(space.total_bytes - space.available_bytes);
@@ -245,8 +252,8 @@ fn killed_process_loses_nothing_while_it_trims_and_fills_bulk_files() {
 /// `PALISADE_KILLS` sets the number of kills.
 fn kill_repeatedly(test: &str, record_bytes: usize) {
     let kills = std::env::var("PALISADE_KILLS").map_or(6, |it| it.parse().expect("a number"));
-    let (world, slow) =
-        (RealWorld::new(TARGET), SlowPartitions::new(KILLED_PARTITIONS, record_bytes));
+    let world = RealWorld::new(TARGET);
+    let slow = SlowPartitions::new(KILLED_PARTITIONS, record_bytes);
     let mut random = fastrand::Rng::with_seed(kills);
     for kill in 0..kills {
         let child = Child::start(test, world.directory());

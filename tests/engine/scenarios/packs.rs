@@ -66,7 +66,8 @@ fn slow_partitions_have_no_files_of_their_own() {
 
 #[test]
 fn a_thousand_partitions_with_one_byte_take_little_space_and_few_descriptors() {
-    let (world, slow) = (SimulatedWorld::new(2), SlowPartitions::new(1000, 1));
+    let world = SimulatedWorld::new(2);
+    let slow = SlowPartitions::new(1000, 1);
     world.storage().set_open_files_max(16);
 
     let (engine, _) = fill(&world, &slow, 1);
@@ -126,7 +127,8 @@ fn truncated_records_never_return() {
     crash_everywhere(|world, operation, crash| {
         let slow = SlowPartitions::new(3, 2_000);
         let (_engine, partitions) = fill(world, &slow, 20);
-        let (first, is_truncated) = (&partitions[0], std::cell::Cell::new(false));
+        let first = &partitions[0];
+        let is_truncated = std::cell::Cell::new(false);
         crash_in(world, operation);
 
         let has_crashed = world.run_to_crash(async {
@@ -148,7 +150,8 @@ fn truncated_records_never_return() {
 
 #[test]
 fn retry_is_recognised_after_a_crash_when_only_a_pack_has_its_batch() {
-    let (world, slow) = (SimulatedWorld::new(3), SlowPartitions::new(4, 3_000));
+    let world = SimulatedWorld::new(3);
+    let slow = SlowPartitions::new(4, 3_000);
     let (engine, partitions) = fill(&world, &slow, 1);
     let producer = Producer { id: 7, epoch: 0, sequence: 0 };
     let send = |partition: &Partition| {
@@ -166,7 +169,8 @@ fn retry_is_recognised_after_a_crash_when_only_a_pack_has_its_batch() {
 
 #[test]
 fn records_are_found_by_time_across_packs_and_the_journal() {
-    let (world, slow) = (SimulatedWorld::new(4), SlowPartitions::new(20, 500));
+    let world = SimulatedWorld::new(4);
+    let slow = SlowPartitions::new(20, 500);
     let (_engine, partitions) = fill(&world, &slow, 150);
     let partition = &partitions[7];
     let log = world.run(read_log(partition)).expect("it is readable");
@@ -181,7 +185,8 @@ fn records_are_found_by_time_across_packs_and_the_journal() {
 
 #[test]
 fn retention_by_size_and_age_deletes_packed_records() {
-    let (world, slow) = (SimulatedWorld::new(5), SlowPartitions::new(2, 4_000));
+    let world = SimulatedWorld::new(5);
+    let slow = SlowPartitions::new(2, 4_000);
     let (engine, partitions) = fill(&world, &slow, 200);
     let limit = |partition: &Partition, retention| {
         let settings = PartitionSettings { retention, ..engine.config().settings };
@@ -206,8 +211,8 @@ fn large_batch_moves_its_partition_to_a_file_whatever_step_crashes() {
     crash_everywhere(|world, operation, crash| {
         let slow = SlowPartitions::new(2, 500);
         let (engine, partitions) = fill(world, &slow, 3);
-        let (large, is_appended) =
-            (bytes::Bytes::from(vec![7; 40_000]), std::cell::Cell::new(false));
+        let large = bytes::Bytes::from(vec![7; 40_000]);
+        let is_appended = std::cell::Cell::new(false);
         crash_in(world, operation);
 
         let has_crashed = world.run_to_crash(async {
@@ -229,7 +234,8 @@ fn large_batch_moves_its_partition_to_a_file_whatever_step_crashes() {
 
 #[test]
 fn hot_partition_gets_a_file_and_gives_it_up_when_it_is_idle() {
-    let (world, slow) = (SimulatedWorld::new(6), SlowPartitions::new(3, 8_000));
+    let world = SimulatedWorld::new(6);
+    let slow = SlowPartitions::new(3, 8_000);
     let engine = world.open_as(|config| config.limits.journal_bytes = 1 << 20).unwrap();
     let partitions = world.run(slow.open(&engine));
     world.run(slow.append_rounds(&partitions, 1));
@@ -251,7 +257,8 @@ fn hot_partition_gets_a_file_and_gives_it_up_when_it_is_idle() {
 
 #[test]
 fn packed_partitions_move_to_files_when_the_journal_is_switched_off() {
-    let (world, slow) = (SimulatedWorld::new(7), SlowPartitions::new(5, 300));
+    let world = SimulatedWorld::new(7);
+    let slow = SlowPartitions::new(5, 300);
     let (engine, _) = fill(&world, &slow, 4);
     world.kill(engine);
 
@@ -267,7 +274,8 @@ fn packed_partitions_move_to_files_when_the_journal_is_switched_off() {
 
 #[test]
 fn failed_pack_write_stops_its_partitions_and_a_reopen_recovers_them() {
-    let (world, slow) = (SimulatedWorld::new(8), SlowPartitions::new(3, 2_000));
+    let world = SimulatedWorld::new(8);
+    let slow = SlowPartitions::new(3, 2_000);
     let (engine, partitions) = fill(&world, &slow, 15);
     world.storage().inject(Fault::new(DiskOperation::Write, FaultKind::Io).with_extension("pack"));
 
@@ -286,7 +294,8 @@ fn failed_pack_write_stops_its_partitions_and_a_reopen_recovers_them() {
 
 #[test]
 fn closed_packed_segment_can_be_mapped() {
-    let (world, slow) = (RealWorld::new(TARGET), SlowPartitions::new(2, 300));
+    let world = RealWorld::new(TARGET);
+    let slow = SlowPartitions::new(2, 300);
     let (engine, partitions) = fill(&world, &slow, 10);
     assert!(world.run(partitions[0].map_closed(Offset(0), Verification::Full)).unwrap().is_none());
     world.run(partitions[0].roll()).expect("the roll succeeds");
@@ -302,7 +311,8 @@ fn closed_packed_segment_can_be_mapped() {
 
 #[test]
 fn offline_tools_read_packs_and_the_journal() {
-    let (world, slow) = (RealWorld::new(TARGET), SlowPartitions::new(6, 1_000));
+    let world = RealWorld::new(TARGET);
+    let slow = SlowPartitions::new(6, 1_000);
     let engine = world.open_as(|config| config.limits.journal_bytes = 1 << 20).unwrap();
     let partitions = world.run(slow.open(&engine));
     world.run(slow.append_rounds(&partitions, 10));
@@ -328,7 +338,8 @@ fn offline_tools_read_packs_and_the_journal() {
 
 #[test]
 fn packs_of_many_short_runs_are_merged() {
-    let (world, slow) = (SimulatedWorld::new(11), SlowPartitions::new(2, 10));
+    let world = SimulatedWorld::new(11);
+    let slow = SlowPartitions::new(2, 10);
 
     for _ in 0..40 {
         world.close(fill(&world, &slow, 1).0);

@@ -69,7 +69,8 @@ impl<'a> Stream<'a> {
 
     /// Waits on the engine's clock.
     async fn pause(&self, millis: u64) {
-        let (first, wait) = (&self.partitions[0], Wait::UpTo(Duration::from_millis(millis)));
+        let first = &self.partitions[0];
+        let wait = Wait::UpTo(Duration::from_millis(millis));
         first
             .read(Read { wait, ..Read::from(first.watermarks().committed) })
             .await
@@ -87,7 +88,8 @@ impl<'a> Stream<'a> {
 
 #[test]
 fn lone_batches_are_written_once_into_deleted_packs() {
-    let (world, slow) = (SimulatedWorld::new(1), slow());
+    let world = SimulatedWorld::new(1);
+    let slow = slow();
     let stream = Stream::with_pool(&world, &slow, 40);
     let mut before = 0;
 
@@ -108,7 +110,8 @@ fn lone_batches_are_written_once_into_deleted_packs() {
 #[test]
 fn deleted_packs_are_reused_on_xfs() {
     let Some(mounted) = Mounted::make(XFS, TARGET) else { return };
-    let (world, slow) = (RealWorld::new(mounted.path().to_str().unwrap()), slow());
+    let world = RealWorld::new(mounted.path().to_str().unwrap());
+    let slow = slow();
     let stream = Stream::with_pool(&world, &slow, 20);
 
     world.run(stream.append(30, 2));
@@ -122,9 +125,10 @@ fn deleted_packs_are_reused_on_xfs() {
 
 #[test]
 fn pack_with_another_hard_link_is_not_overwritten() {
-    let (world, slow) = (RealWorld::new(TARGET), slow());
-    let (stream, backup) =
-        (Stream::with_pool(&world, &slow, 10), tempfile::tempdir_in(TARGET).unwrap());
+    let world = RealWorld::new(TARGET);
+    let slow = slow();
+    let stream = Stream::with_pool(&world, &slow, 10);
+    let backup = tempfile::tempdir_in(TARGET).unwrap();
     // A pack that is too small for the pool may be deleted meanwhile.
     let linked = files_with(&world, "pack").into_iter().filter_map(|pack| {
         let link = backup.path().join(pack.file_name()?);
@@ -152,7 +156,8 @@ fn pool_is_deleted_without_traffic_when_space_is_short_and_at_a_close() {
         |world, engine| drop(world.run(engine.close()).unwrap()),
     ];
     for end in endings {
-        let (world, slow) = (SimulatedWorld::new(2), slow());
+        let world = SimulatedWorld::new(2);
+        let slow = slow();
         let stream = Stream::with_pool(&world, &slow, 20);
 
         end(&world, &stream.engine);
@@ -163,7 +168,8 @@ fn pool_is_deleted_without_traffic_when_space_is_short_and_at_a_close() {
 
 #[test]
 fn old_records_leave_recycled_files_within_an_hour() {
-    let (world, slow) = (SimulatedWorld::new(3), slow());
+    let world = SimulatedWorld::new(3);
+    let slow = slow();
     let stream = Stream::with_pool(&world, &slow, 20);
     world.run(stream.append(1, 1));
     let dropped: Vec<_> = (0..20).map(|offset| slow.record(7, offset)).collect();
@@ -201,7 +207,8 @@ fn crash_at_any_step_of_a_reuse_loses_nothing() {
 
 #[test]
 fn shard_count_changes_after_a_kill_with_frames_in_a_recycled_file() {
-    let (world, slow) = (SimulatedWorld::new(5), slow());
+    let world = SimulatedWorld::new(5);
+    let slow = slow();
     let stream = Stream::with_pool(&world, &slow, 20);
     while stream.in_place_bytes() == 0 {
         assert!(stream.partitions[0].watermarks().committed.0 < 50, "no file is reused");
@@ -219,7 +226,8 @@ fn shard_count_changes_after_a_kill_with_frames_in_a_recycled_file() {
 
 #[test]
 fn batches_are_copied_if_a_pack_cannot_be_renamed() {
-    let (world, slow) = (SimulatedWorld::new(4), slow());
+    let world = SimulatedWorld::new(4);
+    let slow = slow();
     let stream = Stream::with_pool(&world, &slow, 10);
     world
         .storage()
@@ -237,7 +245,8 @@ fn batches_are_copied_if_a_pack_cannot_be_renamed() {
 fn random_appends_trims_truncations_and_crashes_lose_nothing() {
     for seed in seed_range(0..12) {
         let _name = FailureContext::new(format!("seed {seed}"));
-        let (world, mut random) = (SimulatedWorld::new(seed), fastrand::Rng::with_seed(seed));
+        let world = SimulatedWorld::new(seed);
+        let mut random = fastrand::Rng::with_seed(seed);
         let slow = SlowPartitions::new(PARTITIONS, random.usize(10_000..50_000));
         for _ in 0..3 {
             let stream = Stream::open(&world, &slow);

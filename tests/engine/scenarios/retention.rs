@@ -208,7 +208,8 @@ fn clock_that_is_ahead_at_boot_expires_nothing() {
 /// The batches of one round share a group, so each truncation ends a segment inside a group.
 #[test]
 fn truncated_part_of_a_group_does_not_count_towards_the_size_limit() {
-    let (world, mut workload) = (SimulatedWorld::new(15), Workload::new(15));
+    let world = SimulatedWorld::new(15);
+    let mut workload = Workload::new(15);
     let open = || {
         let engine = world.open_as(|config| {
             config.limits.journal_bytes = 0;

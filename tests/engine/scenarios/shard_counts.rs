@@ -13,7 +13,8 @@ use crate::tables::open_shards;
 
 #[test]
 fn records_survive_the_merges_after_each_change_of_the_count() {
-    let (world, slow) = (SimulatedWorld::new(1), SlowPartitions::new(12, 100));
+    let world = SimulatedWorld::new(1);
+    let slow = SlowPartitions::new(12, 100);
     let mut rewritten_bytes = 0;
     // Each run leaves one pack on each shard.
     for (run, shards) in [3; 12].into_iter().chain([1, 3, 2, 5, 4, 1]).enumerate() {
@@ -53,7 +54,8 @@ fn new_directory_gets_no_more_shards_than_fit_in_memory() {
 
 #[test]
 fn change_without_space_for_the_copy_names_the_count_that_works() {
-    let (world, slow) = (SimulatedWorld::new(2), SlowPartitions::new(8, 2_000));
+    let world = SimulatedWorld::new(2);
+    let slow = SlowPartitions::new(8, 2_000);
     world.close(fill(&world, &slow, 100).0);
     let space = world.storage().space();
     world.storage().set_capacity_bytes(space.total_bytes - space.available_bytes + (1 << 20));
@@ -68,7 +70,8 @@ fn change_without_space_for_the_copy_names_the_count_that_works() {
 
 #[test]
 fn truncated_pack_costs_the_same_records_with_any_count() {
-    let (world, slow) = (SimulatedWorld::new(3), SlowPartitions::new(5, 900));
+    let world = SimulatedWorld::new(3);
+    let slow = SlowPartitions::new(5, 900);
     world.close(fill(&world, &slow, 40).0);
     let packs = files_with(&world, "pack");
     let pack = packs.iter().max_by_key(|pack| world.read_file(pack).len()).unwrap();

@@ -47,7 +47,8 @@ async fn drain(subscription: &mut Subscription) -> Vec<(usize, u64)> {
 
 #[test]
 fn backlog_takes_few_disk_reads_and_no_copies() {
-    let (world, slow) = (SimulatedWorld::new(1), SlowPartitions::new(100, 4_200));
+    let world = SimulatedWorld::new(1);
+    let slow = SlowPartitions::new(100, 4_200);
     let (engine, partitions) = stored(&world, &slow, 20);
     let before = world.storage().operations();
 
@@ -62,7 +63,8 @@ fn backlog_takes_few_disk_reads_and_no_copies() {
 /// Each pack has only some of the partitions, and the first to be inserted are in the last packs.
 #[test]
 fn scan_starts_at_the_earliest_pack_that_any_partition_needs() {
-    let (world, slow) = (SimulatedWorld::new(6), SlowPartitions::new(600, 4_200));
+    let world = SimulatedWorld::new(6);
+    let slow = SlowPartitions::new(600, 4_200);
     let (engine, partitions) = stored(&world, &slow, 0);
     partitions.chunks(20).for_each(|some| world.run(slow.append_rounds(some, 1)));
     world.close(engine);
@@ -78,7 +80,8 @@ fn scan_starts_at_the_earliest_pack_that_any_partition_needs() {
 /// The shard gets these changes in several parts.
 #[test]
 fn thousands_of_changes_apply_in_order_also_to_a_stopped_consumer() {
-    let (world, slow) = (SimulatedWorld::new(5), SlowPartitions::new(1_200, 1_000));
+    let world = SimulatedWorld::new(5);
+    let slow = SlowPartitions::new(1_200, 1_000);
     let (_engine, partitions) = stored(&world, &slow, 4);
     let mut subscription = subscribe(&partitions, 0);
     assert!(!world.run(subscription.read()).is_empty());
@@ -96,7 +99,8 @@ fn thousands_of_changes_apply_in_order_also_to_a_stopped_consumer() {
 
 #[test]
 fn waiting_ends_with_an_append_on_any_shard_and_with_the_engine() {
-    let (world, slow) = (RealWorld::new(TARGET), SlowPartitions::new(6, 10));
+    let world = RealWorld::new(TARGET);
+    let slow = SlowPartitions::new(6, 10);
     let engine = world.open_as(|config| config.shards = 2).unwrap();
     let partitions = world.run(slow.open(&engine));
     let mut subscription = subscribe(&partitions, 0);
@@ -119,7 +123,8 @@ fn waiting_ends_with_an_append_on_any_shard_and_with_the_engine() {
 
 #[test]
 fn seek_removal_and_truncation_outdate_what_was_read_ahead() {
-    let (world, slow) = (SimulatedWorld::new(2), SlowPartitions::new(3, 10));
+    let world = SimulatedWorld::new(2);
+    let slow = SlowPartitions::new(3, 10);
     let (_engine, partitions) = stored(&world, &slow, 3);
     let mut subscription = subscribe(&partitions, 0);
     assert!(world.run(async { subscription.next().now_or_never().is_none() }));
@@ -139,7 +144,8 @@ fn seek_removal_and_truncation_outdate_what_was_read_ahead() {
 
 #[test]
 fn stopped_consumer_keeps_no_pack_from_being_deleted() {
-    let (world, slow) = (SimulatedWorld::new(3), SlowPartitions::new(50, 9_000));
+    let world = SimulatedWorld::new(3);
+    let slow = SlowPartitions::new(50, 9_000);
     let (engine, partitions) = stored(&world, &slow, 30);
     let mut subscription = subscribe(&partitions, 0);
     world.run(subscription.next());
@@ -157,7 +163,8 @@ fn stopped_consumer_keeps_no_pack_from_being_deleted() {
 
 #[test]
 fn long_backlog_does_not_starve_a_partition_near_its_end() {
-    let (world, slow) = (SimulatedWorld::new(4), SlowPartitions::new(8, 30_000));
+    let world = SimulatedWorld::new(4);
+    let slow = SlowPartitions::new(8, 30_000);
     let engine = world.open_as(medium_journal).unwrap();
     let partitions = world.run(slow.open(&engine));
     for _ in 0..300 {

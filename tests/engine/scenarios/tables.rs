@@ -22,7 +22,8 @@ pub(crate) async fn open_shards(world: &SimulatedWorld, shards: usize) -> Engine
 
 /// A killed engine whose last change to the table is a trim.
 fn killed_after_a_trim(seed: u64) -> (SimulatedWorld, SlowPartitions) {
-    let (world, slow) = (SimulatedWorld::new(seed), SlowPartitions::new(3, 3_000));
+    let world = SimulatedWorld::new(seed);
+    let slow = SlowPartitions::new(3, 3_000);
     let (engine, partitions) = fill(&world, &slow, 10);
     world.run(slow.trim(&partitions[0], 4));
     world.kill(engine);
@@ -58,7 +59,8 @@ fn damage_anywhere_in_one_copy_costs_nothing() {
 #[test]
 fn engine_does_not_open_or_delete_anything_without_its_table() {
     let (world, _) = killed_after_a_trim(2);
-    let (files, tables) = (world.files(), files_with(&world, "table"));
+    let files = world.files();
+    let tables = files_with(&world, "table");
 
     tables.iter().for_each(|table| world.flip(table, 4096 + 30, 1));
 
@@ -79,12 +81,14 @@ fn engine_does_not_open_or_delete_anything_without_its_table() {
 #[test]
 fn table_that_lacks_its_last_commits_in_both_copies_is_refused() {
     for damage in ["truncated", "zeroed", "older"] {
-        let (world, slow) = (SimulatedWorld::new(9), SlowPartitions::new(3, 3_000));
+        let world = SimulatedWorld::new(9);
+        let slow = SlowPartitions::new(3, 3_000);
         world.close(fill(&world, &slow, 10).0);
         let tables = files_with(&world, "table");
         let older = world.read_file(&tables[0]);
         world.close(fill(&world, &slow, 10).0);
-        let (files, intact) = (world.files(), world.read_file(&tables[0]));
+        let files = world.files();
+        let intact = world.read_file(&tables[0]);
         let last = intact.chunks(4096).rposition(|block| block.starts_with(b"PTBL")).unwrap();
         for table in &tables {
             match damage {
@@ -104,7 +108,8 @@ fn table_that_lacks_its_last_commits_in_both_copies_is_refused() {
 #[test]
 fn engine_does_not_open_without_its_shared_directory() {
     let (world, slow) = killed_after_a_trim(6);
-    let (shared, elsewhere) = (Path::new("/data/shared"), Path::new("/elsewhere"));
+    let shared = Path::new("/data/shared");
+    let elsewhere = Path::new("/elsewhere");
 
     world.storage().move_away(shared, elsewhere).unwrap();
 
@@ -116,7 +121,8 @@ fn engine_does_not_open_without_its_shared_directory() {
 
 #[test]
 fn identity_locks_out_older_releases_once_there_is_a_table() {
-    let (world, identity) = (SimulatedWorld::new(3), Path::new(DIRECTORY).join("identity"));
+    let world = SimulatedWorld::new(3);
+    let identity = Path::new(DIRECTORY).join("identity");
     let engine = open(&world);
     assert_eq!(world.read_file(&identity)[4], 1);
 
@@ -127,7 +133,8 @@ fn identity_locks_out_older_releases_once_there_is_a_table() {
 
 #[test]
 fn table_is_compacted_as_it_grows() {
-    let (world, slow) = (SimulatedWorld::new(4), SlowPartitions::new(1, 10));
+    let world = SimulatedWorld::new(4);
+    let slow = SlowPartitions::new(1, 10);
     let (engine, partitions) = fill(&world, &slow, 600);
 
     (1..600).for_each(|to| world.run(slow.trim(&partitions[0], to)));
@@ -139,7 +146,8 @@ fn table_is_compacted_as_it_grows() {
 
 #[test]
 fn id_of_a_deleted_row_is_not_chosen_again() {
-    let (world, slow) = (SimulatedWorld::new(5), SlowPartitions::new(2, 10));
+    let world = SimulatedWorld::new(5);
+    let slow = SlowPartitions::new(2, 10);
     let (engine, partitions) = fill(&world, &slow, 2);
     world.run(slow.delete(&engine, &partitions[0]));
     world.kill(engine);
@@ -203,7 +211,8 @@ pub(crate) fn take_all_space(world: &SimulatedWorld) {
 /// Each commit takes a block, so these trims use up the table's zeros several times.
 #[test]
 fn trims_go_on_without_a_free_block() {
-    let (world, slow) = (SimulatedWorld::new(8), SlowPartitions::new(1, 10));
+    let world = SimulatedWorld::new(8);
+    let slow = SlowPartitions::new(1, 10);
     let (_engine, partitions) = fill(&world, &slow, 300);
     take_all_space(&world);
 

@@ -24,7 +24,8 @@ pub use self::script::Reached;
 /// Runs one seed with some of `faults`. With `is_safety_only`, it does not wait to see whether the
 /// cluster is served during a fault, or what `doctor` says.
 pub fn simulate(seed: u64, faults: &[Fault], is_safety_only: bool) -> (Report, Reached) {
-    let (mut random, reached) = (fastrand::Rng::with_seed(seed), Arc::new(OnceLock::new()));
+    let mut random = fastrand::Rng::with_seed(seed);
+    let reached = Arc::new(OnceLock::new());
     let result = reached.clone();
     let report =
         Simulation::new(|config| node::run(config, Rules::default()), kafka::LogClient::default)

@@ -47,7 +47,8 @@ pub(crate) async fn run(config: NodeConfig, rules: Rules) -> Result<(), Error> {
     let mut kafka = BrokerConfig::default();
     (kafka.listen, kafka.creates_topics) = ((config.listen.ip(), kafka::PORT).into(), false);
     kafka.session_timeout = std::time::Duration::from_secs(fastrand::u64(6..=45));
-    let (name, mut stop) = (config.name.clone(), STOP.with(watch::Sender::subscribe));
+    let name = config.name.clone();
+    let mut stop = STOP.with(watch::Sender::subscribe);
     let mut options = NodeOptions::default();
     let shares_host = SHARES_HOST.with(bool::clone) && ["n1", "n4"].contains(&name.as_str());
     options.host = shares_host.then(|| "h1".to_owned());

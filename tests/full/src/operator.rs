@@ -95,7 +95,8 @@ impl Operator<'_> {
     }
 
     async fn undo(&self, is_stuck: bool) -> anyhow::Result<()> {
-        let (admin, mut changes) = (self.cluster.admin(), Vec::new());
+        let admin = self.cluster.admin();
+        let mut changes = Vec::new();
         let status = admin.status(ADMIN_DEADLINE).await?;
         if status.nodes.iter().any(|node| node.duty != Duty::Serving) {
             changes.push(self.set_duty(Duty::Serving));

@@ -34,7 +34,8 @@ pub(crate) struct Scratch<'a> {
 
 impl Scratch<'_> {
     pub(crate) fn new(cluster: &Cluster, pace: Pace) -> Scratch<'_> {
-        let (client, kept) = (node::new_client(cluster), BTreeMap::new());
+        let client = node::new_client(cluster);
+        let kept = BTreeMap::new();
         Scratch { cluster, pace, client, id: None, partitions: 1, is_limited: false, kept }
     }
 
@@ -89,7 +90,8 @@ impl Scratch<'_> {
         let producer = ProducerClient::new(self.client.clone(), STREAM, partition);
         let mut options = BatchingOptions::default();
         options.batch_bytes = RECORD_BYTES;
-        let (mut producer, mut sent) = (BatchingProducer::new(producer, options)?, Vec::new());
+        let mut producer = BatchingProducer::new(producer, options)?;
+        let mut sent = Vec::new();
         for byte in (0..fastrand::u8(1..=4)).map(|_| fastrand::u8(..)) {
             sent.push((byte, producer.send(&Record::new(&[byte; RECORD_BYTES])).await?));
         }
@@ -128,7 +130,8 @@ impl Scratch<'_> {
     }
 
     async fn grow(&mut self) {
-        let (name, partitions) = (STREAM.to_owned(), self.partitions + 1);
+        let name = STREAM.to_owned();
+        let partitions = self.partitions + 1;
         let grow = AdminChange::GrowStream { name, partitions, expected_version: None };
         self.partitions += u32::from(self.change(grow).await.is_some());
     }

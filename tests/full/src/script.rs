@@ -49,7 +49,8 @@ pub(crate) async fn run(
     is_safety_only: bool,
     compacts: bool,
 ) -> anyhow::Result<Reached> {
-    let (plan, kafka_commits) = (choose_plan(cluster), one_in(4).then(Cell::default));
+    let plan = choose_plan(cluster);
+    let kafka_commits = one_in(4).then(Cell::default);
     let script = Script { cluster, is_safety_only, plan, kafka_commits };
     let pace = &script.plan.pace;
     let mut scratch = Scratch::new(cluster, pace.clone());
@@ -83,7 +84,8 @@ pub(crate) async fn run(
 
 impl Script<'_> {
     async fn run(mut self: &Self) -> anyhow::Result<Reached> {
-        let (cluster, plan) = (self.cluster, &self.plan);
+        let cluster = self.cluster;
+        let plan = &self.plan;
         let clients = Clients::start(&mut self, plan).await?;
         let operator = Operator::new(cluster).await?;
         self.inject_faults(&clients, &operator).await?;
@@ -95,7 +97,8 @@ impl Script<'_> {
         if let Err(error) = recovered {
             cluster.fail(Check::Liveness, format!("after all faults: {error:#}"));
         }
-        let (changes, self_elections) = (operator.admitted(), count_self_elections(&clients));
+        let changes = operator.admitted();
+        let self_elections = count_self_elections(&clients);
         let checked = clients.finish_and_check(&self).await;
         checked.violations.iter().for_each(|text| cluster.fail(Check::Safety, text));
         let [_, redelivered_by_successors, dead_letters] = checked.queue_coverage;

@@ -29,7 +29,8 @@ pub(crate) async fn check_outage(
         own.any(|(fault, _)| causes.clone().any(|it| names(&it.what, *fault, *member)))
     };
     let is_true = faults.iter().any(is_named) && (!needs_each || faults.iter().all(is_named));
-    let (faults, found) = (describe(faults), list(&findings));
+    let faults = describe(faults);
+    let found = list(&findings);
     Ok((!is_true).then(|| format!("requests fail during {faults}, but doctor finds {found}")))
 }
 

@@ -95,7 +95,8 @@ mod tests {
     #[test]
     fn corpus_and_its_mutations_find_no_fault() {
         for target in TARGETS {
-            let (corpus, mut random) = (target.corpus(), fastrand::Rng::with_seed(1));
+            let corpus = target.corpus();
+            let mut random = fastrand::Rng::with_seed(1);
             assert!(!corpus.is_empty(), "{}", target.name);
             let mutated = corpus.iter().cycle().take(target.mutations).cloned().map(|mut input| {
                 (target.mutate)(&mut input, &mut random);

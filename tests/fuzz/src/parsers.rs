@@ -35,7 +35,9 @@ pub(crate) fn batch(input: &[u8]) {
         black_box((record.offset(), record.timestamp(), record.headers().count()));
     }
     let payload = bytes.slice(BATCH_HEADER_BYTES..);
-    let (encoding, records, crc) = (stored.encoding(), stored.records(), crc32fast::hash(&payload));
+    let encoding = stored.encoding();
+    let records = stored.records();
+    let crc = crc32fast::hash(&payload);
     let sent = RecordBatch::from_encoded(encoding, payload.clone(), records, crc);
     if let Ok(received) = RecordBatch::decode_stored(encoding, payload.clone(), records, crc) {
         let mut found = received.iter().expect("it is decompressed").with_offsets(0);

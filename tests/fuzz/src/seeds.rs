@@ -62,7 +62,8 @@ pub(crate) fn voter_frames() -> Seeds {
 
 pub(crate) fn log_entries() -> Seeds {
     let log = files(&golden("sidecar/voter/src/golden"), "state2.log").concat();
-    let (mut rest, mut entries) = (&log[..], samples("state2.txt", "Entry"));
+    let mut rest = &log[..];
+    let mut entries = samples("state2.txt", "Entry");
     while let Some((length, behind)) = rest.split_first_chunk() {
         let entry;
         (entry, rest) = behind.split_at(u32::from_le_bytes(*length) as usize);

@@ -180,7 +180,8 @@ impl Model {
         let floor = members.map(report).fold(own.cleaned, u8::min).max(state.floor);
         self.found.push(("send the floor", State { floor, ..state }));
         for kind in (0..2).filter(|_| state.end < self.records_max) {
-            let (end, tombstones) = (state.end + 1, state.tombstones | kind << state.end);
+            let end = state.end + 1;
+            let tombstones = state.tombstones | kind << state.end;
             let own = Replica { end, records: own.records | 1 << state.end, ..own };
             self.found.push(("append", State { end, tombstones, ..state }.with(index, own)));
         }
@@ -242,7 +243,8 @@ impl Model {
     /// A winner that was catching up also lacks the records that lost ones had replaced.
     fn add_unclean_election(&mut self, state: State, index: usize) {
         let own = state.replicas[index];
-        let (end, is_whole) = (own.end, own.end >= own.horizon);
+        let end = own.end;
+        let is_whole = own.end >= own.horizon;
         let truncate = |it: Replica| {
             let stays = (it.horizon <= end || self.has(Mutation::TruncateBelowHorizon))
                 && (is_whole || self.has(Mutation::OwnersHorizonIgnored));
@@ -256,8 +258,8 @@ impl Model {
             [own.purged, own.cleaned, state.floor].map(|it| it.min(known));
         let horizon = own.horizon.min(end);
         let lost = below(end) & if is_whole { state.lost } else { !own.records };
-        let (tombstones, replicas) =
-            (state.tombstones & below(end) & !lost, state.replicas.map(truncate));
+        let tombstones = state.tombstones & below(end) & !lost;
+        let replicas = state.replicas.map(truncate);
         let state = State { end, tombstones, lost, floor, replicas, ..state };
         self.found
             .push(("lose records", state.with(index, Replica { purged, cleaned, horizon, ..own })));
@@ -281,7 +283,8 @@ pub fn explore(
     let initial =
         State { end: 0, tombstones: 0, lost: 0, floor: 0, replicas, has_emptied_member: false };
     let mut model = Model { unused, records_max, mutation, found: Vec::new() };
-    let (mut parents, mut frontier) = (HashMap::from([(initial, None)]), VecDeque::from([initial]));
+    let mut parents = HashMap::from([(initial, None)]);
+    let mut frontier = VecDeque::from([initial]);
     while let Some(mut state) = frontier.pop_front() {
         if let Some(violation) = state.violation() {
             let mut steps = Vec::new();

@@ -32,17 +32,21 @@ pub(super) struct Drawn {
 impl Drawn {
     /// Draws a batch with about `bytes` of values.
     pub(super) fn new(random: &mut Rng, bytes: usize) -> Drawn {
-        let (records, kind) = (one_of(random, &[1_u32, 1, 2, 5]), random.u8(..8));
+        let records = one_of(random, &[1_u32, 1, 2, 5]);
+        let kind = random.u8(..8);
         if kind == 0 {
             let payload = noise(random, bytes);
             let digests = vec![digest(&Record::new(&payload)); records as usize];
             let batch = RecordBatch::opaque(payload, records).expect("it fits");
             return Drawn { batch, digests };
         }
-        let (mut builder, mut digests) = (RecordBatch::builder(), Vec::new());
+        let mut builder = RecordBatch::builder();
+        let mut digests = Vec::new();
         for _ in 0..records {
-            let (value, key) = (noise(random, bytes / records as usize), noise(random, 8));
-            let (mut record, headers) = (Record::new(&value), [("name", &key[..3])]);
+            let value = noise(random, bytes / records as usize);
+            let key = noise(random, 8);
+            let mut record = Record::new(&value);
+            let headers = [("name", &key[..3])];
             if kind < 3 {
                 let timestamp = WallTime(random.u64(1..1000));
                 record = record.with_key(&key).with_headers(&headers).with_timestamp(timestamp);
@@ -68,7 +72,8 @@ impl Drawn {
 }
 
 pub(super) fn digest(record: &Record<'_>) -> Bytes {
-    let (mut hasher, headers) = (crc32fast::Hasher::new(), record.headers().collect::<Vec<_>>());
+    let mut hasher = crc32fast::Hasher::new();
+    let headers = record.headers().collect::<Vec<_>>();
     (record.value(), record.key(), headers, record.timestamp().0).hash(&mut hasher);
     Bytes::copy_from_slice(&hasher.finalize().to_le_bytes())
 }

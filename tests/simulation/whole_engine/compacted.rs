@@ -24,7 +24,8 @@ pub(super) struct Compacted {
 
 impl Compacted {
     pub(super) fn new(name: PartitionName, mut random: Rng) -> Compacted {
-        let (keys, value_bytes) = (random.u8(1..60), one_of(&mut random, &[1, 300, 5000]));
+        let keys = random.u8(1..60);
+        let value_bytes = one_of(&mut random, &[1, 300, 5000]);
         Compacted {
             name,
             random,
@@ -39,9 +40,10 @@ impl Compacted {
         engine.set_opaque_format(Arc::new(Triples));
         // Any action may be followed by a roll and a pass.
         cx.budget.add_change();
-        let (partition, random) =
-            (cx.accept(engine.open_partition(&self.name).await)?, &mut self.random);
-        let (watermarks, action) = (partition.watermarks(), random.u8(..20));
+        let partition = cx.accept(engine.open_partition(&self.name).await)?;
+        let random = &mut self.random;
+        let watermarks = partition.watermarks();
+        let action = random.u8(..20);
         assert!(watermarks.committed >= self.end, "{} has lost records", self.name);
         cx.trace(format_args!("{} takes action {action} at {watermarks:?}", self.name));
         let offset = Offset(random.u64(watermarks.log_start.0..=watermarks.committed.0));

@@ -71,7 +71,8 @@ pub(super) async fn check_space(
     oversize_bytes: u64,
 ) {
     // Retention may still delete records, so the space is measured last.
-    let (mut bytes, mut slack) = (0, shard_bytes(largest) + 3 * oversize_bytes);
+    let mut bytes = 0;
+    let mut slack = shard_bytes(largest) + 3 * oversize_bytes;
     for status in engine.partitions() {
         let live = Live::of(&engine.partition(&status.id).expect("it was listed")).await;
         bytes += live.bytes;

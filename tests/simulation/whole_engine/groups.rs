@@ -50,8 +50,10 @@ impl Positions {
             all.filter_map(|it| Some(((it.group, it.partition), it.offset?))).collect();
         self.model.observe(next.clone());
 
-        let (group, partition) = (one_of(&mut self.random, &["a", "ab"]), self.random.u32(..3));
-        let (key, offset) = ((group.to_owned(), partition), Offset(self.random.u64(..1000)));
+        let group = one_of(&mut self.random, &["a", "ab"]);
+        let partition = self.random.u32(..3);
+        let key = (group.to_owned(), partition);
+        let offset = Offset(self.random.u64(..1000));
         cx.budget.add_append(4096);
         let joined = cx.accept(groups.join(group, vec![partition]).await)?;
         assert_eq!(joined.offsets, [next.get(&key).copied()]);

@@ -108,7 +108,8 @@ impl Jobs {
             least as u64..=states.filter(|it| it.iter().any(is_counted)).count() as u64
         };
         let waiting = range(|state| matches!(state, State::Waiting { .. }));
-        let (dead, all) = (range(|it| *it == State::Dead), range(|it| *it != State::Gone));
+        let dead = range(|it| *it == State::Dead);
+        let all = range(|it| *it != State::Gone);
         assert!(waiting.contains(&(stats.ready + stats.delayed)), "{waiting:?} wait: {stats:?}");
         assert!(dead.contains(&stats.dead), "{dead:?} are dead: {stats:?}");
         assert!(all.contains(&(stats.ready + stats.delayed + stats.dead)), "{all:?}: {stats:?}");

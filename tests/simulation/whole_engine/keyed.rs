@@ -65,7 +65,8 @@ impl Keyed {
         }
         let mut batch = StateBatch::new().expect(&key, value.as_deref());
         for _ in 0..self.random.usize(1..4) {
-            let (key, bytes) = (self.draw_key(), self.random.usize(..=self.value_bytes_max));
+            let key = self.draw_key();
+            let bytes = self.random.usize(..=self.value_bytes_max);
             cx.budget.add_append(2 * bytes);
             if self.random.u8(..4) == 0 {
                 next.remove(&key);

@@ -228,7 +228,8 @@ impl Log {
     fn submit(&mut self, cx: &Context, engine: &Engine, drawn: &Drawn) -> (usize, AppendOptions) {
         let expected_offset =
             Some(Offset(self.model.expected_end())).filter(|_| self.random.bool());
-        let (number, bytes) = (self.model.submit(drawn.digests.clone()), drawn.batch.bytes());
+        let number = self.model.submit(drawn.digests.clone());
+        let bytes = drawn.batch.bytes();
         self.written_at = engine.clock().wall();
         self.deletions.append(self.model.expected_end(), bytes, engine.clock().wall());
         self.largest_bytes = self.largest_bytes.max(bytes);
@@ -274,7 +275,9 @@ impl Log {
     }
 
     async fn pipeline(&mut self, cx: &Context, engine: &Engine, log: &Partition) -> Option<()> {
-        let (mut appender, mut sent, mut outcome) = (log.appender(), Vec::new(), Some(()));
+        let mut appender = log.appender();
+        let mut sent = Vec::new();
+        let mut outcome = Some(());
         for _ in 0..self.random.usize(2..8) {
             let drawn = self.draw();
             let submitted = self.submit(cx, engine, &drawn);
@@ -363,7 +366,8 @@ impl Log {
         engine: &Engine,
         log: &Partition,
     ) -> Option<()> {
-        let (batches, now) = (self.check(cx, engine, log).await?, engine.clock().wall());
+        let batches = self.check(cx, engine, log).await?;
+        let now = engine.clock().wall();
         let limits = log.settings().await.expect("the partition is open").retention;
         let is_clock_trusted = engine.clock().now().boottime >= CLOCK_TRUSTED_AFTER;
         let start = cx.accept(log.apply_retention().await)?;
@@ -405,7 +409,8 @@ async fn append(
         }
         let mut reservation = log.reserve(batch.payload().len()).await?;
         reservation.as_mut_slice().copy_from_slice(batch.payload());
-        let (encoding, crc) = (batch.encoding(), reservation.payload_crc());
+        let encoding = batch.encoding();
+        let crc = reservation.payload_crc();
         let append = reservation.commit_encoded(encoding, batch.records(), crc, options);
         append.expect("the batch is valid").await
     };

@@ -41,7 +41,8 @@ const SEEDS: Range<u64> = 30..85;
 fn engine_matches_its_model_on_a_simulated_disk() {
     let seeds = seed_range(SEEDS);
     let count = seeds.end - seeds.start;
-    let (seeds, failed) = (Mutex::new(seeds), Mutex::new(Vec::new()));
+    let seeds = Mutex::new(seeds);
+    let failed = Mutex::new(Vec::new());
     let reached = Mutex::new(Coverage::new());
     let next_seed = || seeds.lock().unwrap().next();
     let work = || {

@@ -62,8 +62,8 @@ pub(super) struct Worker {
 
 impl Worker {
     pub(super) fn new(mut random: Rng) -> Worker {
-        let (menu, backlog_batches) =
-            (Menu::draw(&mut random, WEIGHTS), one_of(&mut random, &[30, 300, 1200]));
+        let menu = Menu::draw(&mut random, WEIGHTS);
+        let backlog_batches = one_of(&mut random, &[30, 300, 1200]);
         let (jobs, is_receiving, has_forwarded, queue) = Default::default();
         Worker { random, menu, jobs, backlog_batches, is_receiving, has_forwarded, queue }
     }
@@ -84,7 +84,8 @@ impl Worker {
             let partition = cx.accept(engine.open_partition(&name("jobs/0")).await)?;
             self.queue = cx.accept(Queue::open(partition, settings).await);
         }
-        let (queue, mut pause) = (self.queue.clone()?, MILLISECOND);
+        let queue = self.queue.clone()?;
+        let mut pause = MILLISECOND;
         if self.has_forwarded {
             cx.accept(queue.note_redriven(u64::MAX, Offset(0)).await)?;
             self.has_forwarded = false;
@@ -102,7 +103,8 @@ impl Worker {
 
     pub(super) async fn act(&mut self, cx: &Context, engine: &Engine) -> Option<()> {
         let (ref queue, stats) = self.check(cx, engine).await?;
-        let (action, few) = (self.menu.pick(&mut self.random), self.random.usize(1..8));
+        let action = self.menu.pick(&mut self.random);
+        let few = self.random.usize(1..8);
         cx.trace(format_args!("jobs/0 {action:?} {stats:?} {:?}", queue.partition().watermarks()));
         match action {
             Action::Send => self.send(cx, engine, queue, (few, 2000), Duration::ZERO).await?,
@@ -142,9 +144,11 @@ impl Worker {
         delay: Duration,
     ) -> Option<()> {
         let delay_us = u64::try_from(delay.as_micros()).expect("it is short");
-        let (due, mut sends) = (WallTime(engine.clock().wall().0 + delay_us), Vec::new());
+        let due = WallTime(engine.clock().wall().0 + delay_us);
+        let mut sends = Vec::new();
         for _ in 0..batches {
-            let (mut builder, mut ids) = (RecordBatch::builder(), Vec::new());
+            let mut builder = RecordBatch::builder();
+            let mut ids = Vec::new();
             for _ in 0..if batches < 8 { self.random.usize(1..4) } else { 1 } {
                 let bytes = self.random.usize(..=bytes_max);
                 let value = noise(&mut self.random, bytes);
@@ -181,7 +185,8 @@ impl Worker {
         self.is_receiving = true;
         let deliveries = cx.accept(queue.receive(records_max, Duration::ZERO).await)?;
         self.is_receiving = false;
-        let (now, mut settled) = (engine.clock().wall(), Vec::new());
+        let now = engine.clock().wall();
+        let mut settled = Vec::new();
         for delivery in &deliveries {
             let state = match how {
                 Settlement::Acknowledge => State::Gone,
@@ -235,7 +240,8 @@ impl Worker {
         let (ref queue, _) = self.check(cx, engine).await?;
         self.drain(cx, engine, queue).await?;
         cx.machine.pause(SETTLE_AFTER).await;
-        let (live, unfinished) = (Live::of(queue.partition()).await, self.jobs.unfinished_bytes());
+        let live = Live::of(queue.partition()).await;
+        let unfinished = self.jobs.unfinished_bytes();
         at_most("the queue's log holds", live.bytes, 4 * unfinished + (256 << 10));
 
         let appended = || engine.metrics().shards.iter().map(|it| it.append_bytes).sum::<u64>();

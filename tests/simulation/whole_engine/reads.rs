@@ -10,7 +10,8 @@ use crate::model::{Found, FoundBatch};
 
 /// Returns the log start, and copies of the committed batches from there on.
 pub(super) async fn read_whole(partition: &Partition) -> (Offset, Vec<StoredBatch>) {
-    let (mut start, mut batches) = (partition.watermarks().log_start, Vec::new());
+    let mut start = partition.watermarks().log_start;
+    let mut batches = Vec::new();
     let mut reader = partition.reader(start);
     while let Some(batch) = reader.next().await {
         match batch {
@@ -38,7 +39,8 @@ pub(super) fn found(start: Offset, end: Offset, batches: &[StoredBatch]) -> Foun
 
 /// Compares reads and searches with `batches`, the content of a log that does not change.
 pub(super) async fn probe(log: &Partition, batches: &[StoredBatch], random: &mut Rng, maps: bool) {
-    let (start, end) = (log.watermarks().log_start, log.watermarks().committed);
+    let start = log.watermarks().log_start;
+    let end = log.watermarks().committed;
     let beyond = log.read(Read::from(Offset(end.0 + 1))).await;
     assert!(matches!(beyond, Err(ReadError::BeyondEnd { .. })), "a read beyond {end}");
     if let Some(deleted) = start.0.checked_sub(1) {
@@ -67,7 +69,8 @@ pub(super) async fn probe(log: &Partition, batches: &[StoredBatch], random: &mut
     let first = |is_wanted: &dyn Fn(&StoredBatch) -> bool| {
         batches.iter().find(|it| is_wanted(it)).map_or(end, |it| it.base_offset().max(start))
     };
-    let (time, epoch) = (WallTime(rest[0].append_time().0 + random.u64(..2)), rest[0].epoch());
+    let time = WallTime(rest[0].append_time().0 + random.u64(..2));
+    let epoch = rest[0].epoch();
     let at_time = log.offset_at(time).await.expect("the search succeeds");
     assert_eq!(at_time, first(&|batch| batch.append_time() >= time), "the offset at {time:?}");
     let epoch_end = log.epoch_end(epoch).await.expect("the search succeeds");

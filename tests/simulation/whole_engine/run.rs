@@ -62,8 +62,10 @@ pub(super) struct Run {
 impl Run {
     pub(super) fn new(seed: u64, machine: Machine, is_traced: bool) -> Run {
         let mut random = Rng::with_seed(seed);
-        let (users, limits) = (Users::draw(random.fork()), Limits::draw(&mut random));
-        let (cx, coverage) = (Context::new(machine, is_traced), Coverage::new());
+        let users = Users::draw(random.fork());
+        let limits = Limits::draw(&mut random);
+        let cx = Context::new(machine, is_traced);
+        let coverage = Coverage::new();
         Run { random, users, limits, largest: limits, engine: None, coverage, cx }
     }
 
@@ -90,7 +92,8 @@ impl Run {
 
     /// Returns `None` if the step has reached a planned crash.
     fn step(&mut self, step: Step) -> Option<()> {
-        let (engine, cx) = (self.open()?, &self.cx);
+        let engine = self.open()?;
+        let cx = &self.cx;
         cx.trace(format_args!("== {step:?}"));
         if self.random.u8(..6) == 0 {
             cx.machine.run(cx.restore_disk())?;
@@ -213,7 +216,8 @@ impl Run {
 
     fn finish(&mut self) -> Option<()> {
         self.cx.machine.run(self.cx.restore_disk())?;
-        let (engine, cx) = (self.open()?, &self.cx);
+        let engine = self.open()?;
+        let cx = &self.cx;
         // The engine's reserve must hold its journals, and a simulated disk must be small.
         let journal_bytes = self.largest.shard.journal_bytes * self.limits.shards as u64;
         if journal_bytes <= 256 << 10 && self.random.u8(..4) == 0 {

@@ -159,7 +159,8 @@ impl Total {
 /// Runs the seeds on `threads` threads. A run uses only its own thread, so a seed gives the same
 /// history with any number of them.
 fn run_seeds(arguments: &Arguments, threads: usize) -> Total {
-    let (total, started) = (Mutex::new(Total::default()), AtomicU64::new(0));
+    let total = Mutex::new(Total::default());
+    let started = AtomicU64::new(0);
     let run = |seed| match arguments.queues {
         true => simulate_queues(seed, None),
         false if arguments.full => simulate_full(seed, arguments),

@@ -138,7 +138,8 @@ impl ProducerTask {
     fn options(&self, replica: &OpenReplica, batch: BatchName) -> AppendOptions {
         match self.deduplication {
             Deduplication::Sequence => {
-                let (id, sequence) = (u64::from(self.client), u64::from(batch.number));
+                let id = u64::from(self.client);
+                let sequence = u64::from(batch.number);
                 AppendOptions {
                     producer: Producer { id, epoch: 1, sequence },
                     ..AppendOptions::default()

@@ -38,7 +38,8 @@ pub(super) async fn expire(cluster: Rc<Cluster>, log: Log, mut random: Rng) {
     while !cluster.is_healed.get() {
         cluster.outside.sleep(Duration::from_millis(random.u64(100..1_500))).await;
         let Some(replica) = cluster.choose_replica(log) else { continue };
-        let (partition, epoch) = (&replica.partition, replica.partition.epoch());
+        let partition = &replica.partition;
+        let epoch = replica.partition.epoch();
         let served = epoch.filter(|epoch| cluster.is_ready(log, *epoch));
         let before = partition.watermarks().log_start;
         let pass = pin!(partition.apply_retention());

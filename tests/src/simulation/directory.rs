@@ -53,7 +53,8 @@ impl Directory {
     /// is stale.
     pub(super) fn renew(&mut self, storage: u32) {
         *self = Directory::empty(self.machine.clone(), storage);
-        let (disk, path) = (self.machine.storage(), Path::new(DIRECTORY).join("identity"));
+        let disk = self.machine.storage();
+        let path = Path::new(DIRECTORY).join("identity");
         let found = disk.read_file(&path).expect("backups are taken of running nodes");
         let found = Identity::decode(&found).expect("an open engine has synced its identity");
         let storage = id::StorageId(self.history.storage().0.as_u128());

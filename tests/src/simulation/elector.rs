@@ -179,7 +179,8 @@ impl Cluster {
         news: EpochEvent,
     ) {
         node.reports.borrow_mut().insert(id, (epoch, news));
-        let (cluster, node) = (self.clone(), node.clone());
+        let cluster = self.clone();
+        let node = node.clone();
         self.outside.spawn(Box::pin(async move {
             cluster.network_delay().await;
             while node.is_partitioned.get() {

@@ -149,7 +149,8 @@ impl Faults<'_> {
 
     fn kill(&mut self, node: &Rc<Node>) {
         self.count("kills", format!("{} is killed", node.name));
-        let (cluster, node) = (self.cluster.clone(), node.clone());
+        let cluster = self.cluster.clone();
+        let node = node.clone();
         self.soon(move || kill(&cluster, &node));
     }
 
@@ -206,8 +207,10 @@ impl Faults<'_> {
     fn partition_network(&mut self, node: &Node) {
         let other = self.random.usize(..self.cluster.nodes.len());
         let other = self.cluster.nodes[other].clone();
-        let (machine, to) = (node.machine(), other.machine().host());
-        let (network, from) = (machine.network(), machine.host());
+        let machine = node.machine();
+        let to = other.machine().host();
+        let network = machine.network();
+        let from = machine.host();
         let what = match self.random.u8(..4) {
             0 => {
                 self.heal_network();
@@ -234,7 +237,8 @@ impl Faults<'_> {
         let others: Vec<_> = self.cluster.nodes.iter().filter(|it| it.name != node.name).collect();
         let other = others[self.random.usize(..others.len())].clone();
         let longest = Duration::from_millis(3 << self.random.u8(..11));
-        let (machine, to) = (node.machine(), other.machine().host());
+        let machine = node.machine();
+        let to = other.machine().host();
         machine.network().set_delay(machine.host(), to, SHORT_DELAY.start..longest);
         self.count(
             "delays",
@@ -306,7 +310,8 @@ impl Faults<'_> {
         let copied: Vec<_> =
             self.cluster.logs().into_iter().filter(|(_, known)| known.is_replicated).collect();
         let Some((id, known)) = self.random.choice(&copied).copied() else { return };
-        let (partition, expected_epoch) = (grants::listed(id), None);
+        let partition = grants::listed(id);
+        let expected_epoch = None;
         let mut nodes: Vec<_> = self.cluster.nodes.iter().filter_map(|node| node.id()).collect();
         // A set that needs a lost directory cannot settle until an operator withdraws it.
         nodes.retain(|id| {
@@ -391,7 +396,8 @@ impl Faults<'_> {
         if self.random.bool() && !node.is_partitioned.get() {
             self.toggle_metadata_link(node);
         }
-        let (node, over) = (node.clone(), self.cluster.outside.sleep(time));
+        let node = node.clone();
+        let over = self.cluster.outside.sleep(time);
         self.cluster.outside.spawn(Box::pin(async move {
             over.await;
             both.iter().for_each(|kind| clock.set_drift(*kind, 0));

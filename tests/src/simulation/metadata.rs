@@ -164,7 +164,8 @@ impl Metadata {
 
     /// Commits the stamp of a node that has a session. Returns whether it was committed.
     pub(super) fn note_stamp(&mut self, by: NodeRun, stamp: Stamp) -> bool {
-        let (node, incarnation) = (NodeId(by.node), u64::from(by.incarnation));
+        let node = NodeId(by.node);
+        let incarnation = u64::from(by.incarnation);
         let command = DirectoryCommand::NoteStamps(vec![(node, incarnation, stamp)]);
         self.sessions.get(&node) == Some(&incarnation) && self.propose_directory(&command).is_ok()
     }
@@ -260,7 +261,8 @@ impl Metadata {
         let now = reading(&leader.clock);
         let gone = leader.leases.tick(now, now).gone;
         for run in &gone {
-            let (node, incarnation) = (NodeId(run.node), run.incarnation);
+            let node = NodeId(run.node);
+            let incarnation = run.incarnation;
             // The command is refused if a later incarnation has registered, which is fine.
             let _ = self.propose(Command::NodeGone { node, incarnation });
             self.leader_mut().leases.forget(*run);
@@ -301,7 +303,8 @@ fn run_of(by: NodeRun) -> Run {
 }
 
 fn push_of(view: &View, node: NodeId) -> Push {
-    let (point, peers) = ((view.lineage, view.index), grants::peers_of(view));
+    let point = (view.lineage, view.index);
+    let peers = grants::peers_of(view);
     Push { to: node, point, grants: view.grants_for(node), peers }
 }
 

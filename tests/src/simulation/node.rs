@@ -147,7 +147,8 @@ impl Node {
         let environments =
             (0..self.shards.get()).map(|_| machine.environment(ARENA_BYTES)).collect();
         let group = machine.group();
-        let (node, cluster) = (self.clone(), cluster.clone());
+        let node = self.clone();
+        let cluster = cluster.clone();
         group.clone().spawn(Box::pin(async move {
             let agent = Agent {
                 node: node.clone(),
@@ -286,7 +287,8 @@ impl Agent {
         loop {
             self.runtime.sleep(GENERATION).await;
             self.node.directory.borrow_mut().advance();
-            let (stamp, age) = (self.node.directory().history.stamp(), self.node.directory().age);
+            let stamp = self.node.directory().history.stamp();
+            let age = self.node.directory().age;
             self.cluster.network_delay().await;
             if !self.node.is_partitioned.get() && self.cluster.metadata().note_stamp(run, stamp) {
                 self.node.note_stamp(run.storage, age);
@@ -323,7 +325,8 @@ impl Agent {
     }
 
     async fn run(&self, id: state::NodeId, engine: Engine) {
-        let (storage, incarnation) = (self.node.directory().storage, self.node.incarnation.get());
+        let storage = self.node.directory().storage;
+        let incarnation = self.node.incarnation.get();
         let run = NodeRun { node: id.0, storage, incarnation };
         let retention = RetentionGate::enable(&engine.gate());
         let (inbox, pushes) = unbounded_channel();
@@ -345,8 +348,10 @@ impl Agent {
         self.runtime.spawn(Box::pin(self.clone().advance(run)));
         self.runtime.spawn(Box::pin(self.clone().manage_learners(engine.clone())));
         self.register().await;
-        let (node, cluster) = (self.node.clone(), self.cluster.clone());
-        let (runtime, granted) = (self.runtime.clone(), self.granted.clone());
+        let node = self.node.clone();
+        let cluster = self.cluster.clone();
+        let runtime = self.runtime.clone();
+        let granted = self.granted.clone();
         Applier { node, cluster, runtime, granted, run, engine, retention }.follow(pushes).await;
     }
 
@@ -357,8 +362,9 @@ impl Agent {
             self.cluster.note_text(format!("{run} cannot listen for replicas: {error}"));
         }
         engine.gate().set_peers(grants::peers_of(self.cluster.metadata().view()));
-        let (node, cluster, events) =
-            (self.node.clone(), self.cluster.clone(), engine.gate().events());
+        let node = self.node.clone();
+        let cluster = self.cluster.clone();
+        let events = engine.gate().events();
         self.runtime.spawn(Box::pin(async move {
             while let Some(event) = events.next().await {
                 cluster.handle_event(&node, run, &event);
@@ -370,7 +376,8 @@ impl Agent {
     /// reordered.
     async fn renew(&self, run: NodeRun, engine: &Engine) {
         loop {
-            let (agent, engine) = (self.clone(), engine.clone());
+            let agent = self.clone();
+            let engine = engine.clone();
             self.runtime.spawn(Box::pin(async move { agent.renew_once(run, &engine).await }));
             self.runtime.sleep(RENEWAL).await;
         }
@@ -412,7 +419,8 @@ struct Applier {
 
 impl Applier {
     async fn follow(&self, mut pushes: UnboundedReceiver<Push>) {
-        let (mut applied, mut peers) = ((0, 0), 0);
+        let mut applied = (0, 0);
+        let mut peers = 0;
         let mut held: BTreeMap<PartitionId, Epoch> = BTreeMap::new();
         while let Some(push) = pushes.recv().await {
             let is_late = push.point < applied;

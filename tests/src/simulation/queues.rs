@@ -171,7 +171,8 @@ impl Clients {
 
     /// Sends each record once, and after the faults waits until the queue is empty.
     async fn produce(self: Rc<Self>) {
-        let (cluster, mut next) = (&self.cluster, 0_u64);
+        let cluster = &self.cluster;
+        let mut next = 0_u64;
         while !cluster.is_healed.get() {
             let queue = self.find().await;
             let records = next..next + cluster.random().u64(1..5);
@@ -208,7 +209,8 @@ impl Clients {
     async fn consume(self: Rc<Self>) {
         while !self.is_drained.get() {
             let queue = self.find().await;
-            let (asked, count) = (self.cluster.now(), self.cluster.random().usize(1..6));
+            let asked = self.cluster.now();
+            let count = self.cluster.random().usize(1..6);
             let received =
                 call(&self.cluster, queue.receive(count, Duration::from_millis(200))).await;
             let Some(Ok(mut deliveries)) = received else { continue };
@@ -261,8 +263,8 @@ impl Clients {
     }
 
     async fn settle(&self, queue: &Queue, deliveries: &[Delivery], how: Settlement) {
-        let (asked, receipts) =
-            (self.cluster.now(), deliveries.iter().map(|it| it.receipt).collect());
+        let asked = self.cluster.now();
+        let receipts = deliveries.iter().map(|it| it.receipt).collect();
         let answer = match (self.defect, how) {
             (Some(QueueDefect::DropsAcknowledgements), Settlement::Acknowledge) => Some(Ok(())),
             (Some(QueueDefect::ForgetsCounts), Settlement::Release) => {
@@ -276,7 +278,8 @@ impl Clients {
             _ => (false, Vec::new()),
         };
         for delivery in deliveries.iter().filter(|it| !stale.contains(&it.receipt)) {
-            let (record, during) = (number_of(delivery.record.value()), asked..self.cluster.now());
+            let record = number_of(delivery.record.value());
+            let during = asked..self.cluster.now();
             self.history.borrow_mut().settled(
                 record,
                 (delivery.receipt, how),

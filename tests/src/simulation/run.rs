@@ -102,7 +102,8 @@ impl Coverage {
     }
 
     fn of(cluster: &Cluster, history: &History) -> Coverage {
-        let (mut elected, mut fresh_reads) = (BTreeSet::new(), 0);
+        let mut elected = BTreeSet::new();
+        let mut fresh_reads = 0;
         for entry in history.entries() {
             match &entry.event {
                 Event::Owns { log, epoch, .. } if epoch.ballot() > 0 => {
@@ -178,7 +179,8 @@ pub(super) fn inject_faults(
     cluster: &Rc<Cluster>,
     random: fastrand::Rng,
 ) -> FaultCounts {
-    let (counts, backups) = (FaultCounts::default(), Backups::default());
+    let counts = FaultCounts::default();
+    let backups = Backups::default();
     let mut faults = Faults { runtime, cluster: cluster.clone(), random, counts, backups };
     for _ in 0..faults.random.u32(FAULTS) {
         runtime.run_for(Duration::from_millis(faults.random.u64(FAULT_INTERVAL_MS)));

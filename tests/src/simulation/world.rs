@@ -209,7 +209,9 @@ impl Cluster {
     pub(super) fn replication_gap(&self, log: Log) -> Option<String> {
         let metadata = self.metadata();
         let partition = metadata.view().partition(grants::listed(self.id_of(log)))?;
-        let (epoch, open, joining) = (partition.epoch, partition.open_sets(), &partition.joining);
+        let epoch = partition.epoch;
+        let open = partition.open_sets();
+        let joining = &partition.joining;
         if joining.is_some() || open.len() > 1 {
             return Some(format!(
                 "in {epoch} the replica set is still changing: {open:?}, target {joining:?}"
@@ -312,7 +314,8 @@ impl Cluster {
 
     fn send(&self, node: &Rc<Node>, push: Push) {
         let delay = self.draw_delay();
-        let (node, outside) = (node.clone(), self.outside.clone());
+        let node = node.clone();
+        let outside = self.outside.clone();
         self.outside.spawn(Box::pin(async move {
             outside.sleep(delay).await;
             if !node.is_partitioned.get() && node.id() == Some(push.to) {

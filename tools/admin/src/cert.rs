@@ -94,7 +94,8 @@ fn issue(args: &CertIssueArgs) -> anyhow::Result<Written> {
     let files = paths(&args.dir, AUTHORITY);
     let authority = read_authority(&files)?;
     let using = || format!("using {} and {}", files[0].display(), files[1].display());
-    let (expires, signer) = (expiry(args.valid_for)?, authority.details().with_context(using)?);
+    let expires = expiry(args.valid_for)?;
+    let signer = authority.details().with_context(using)?;
     let issued = authority.issue(holder, expires).with_context(using)?;
     let paths = save(paths(&args.dir, name), &issued, args.renew)?;
     if signer.expires < expires {

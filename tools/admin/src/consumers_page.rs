@@ -16,8 +16,10 @@ pub(super) fn consumers_page(consumers: &Consumers) -> String {
         }
         let age = |ms: u64| humantime::format_duration(Duration::from_secs(ms / 1000));
         let oldest = counts.oldest_age_ms.map(|ms| format!(", oldest {}", age(ms)));
-        let (ready, in_flight, delayed, dead) =
-            (counts.ready, counts.in_flight, counts.delayed, counts.dead);
+        let ready = counts.ready;
+        let in_flight = counts.in_flight;
+        let delayed = counts.delayed;
+        let dead = counts.dead;
         format!(
             "{name}: {ready} ready, {in_flight} in flight, {delayed} delayed, {dead} dead{}",
             oldest.unwrap_or_default()

@@ -40,7 +40,8 @@ async fn list(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {
 async fn load(args: &AdminArgs) -> anyhow::Result<Vec<ListedNode>> {
     let client = args.client()?;
     let (nodes, hosts) = tokio::join!(client.nodes(args.deadline), client.hosts(args.deadline));
-    let (nodes, hosts) = (nodes.map_err(classify)?, hosts.ok());
+    let nodes = nodes.map_err(classify)?;
+    let hosts = hosts.ok();
     let with_host = |entry: NodeEntry| {
         let host = hosts.as_ref().map(|hosts| {
             let own = hosts.iter().find(|(_, nodes)| nodes.contains(&entry.name));
@@ -80,7 +81,8 @@ async fn set_duty(args: &NodeDutyArgs, duty: Duty, json: bool) -> anyhow::Result
 }
 
 async fn submit_duty(node: &str, args: &NodeDutyArgs, duty: Duty) -> anyhow::Result<AdminAnswer> {
-    let (node, expected_version) = (node.to_owned(), args.expected_version);
+    let node = node.to_owned();
+    let expected_version = args.expected_version;
     let change = AdminChange::SetDuty { node, duty, expected_version };
     submit(change, &args.change).await
 }

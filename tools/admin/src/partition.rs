@@ -22,17 +22,20 @@ pub(crate) async fn run(command: &PartitionCommand, json: bool) -> anyhow::Resul
             });
         }
         PartitionCommand::Move(args) => {
-            let (partition, to) = (args.partition.clone(), args.to.clone());
+            let partition = args.partition.clone();
+            let to = args.to.clone();
             let expected_epoch = args.expected_epoch.clone();
             (AdminChange::MovePartition { partition, to, expected_epoch }, &args.change)
         }
         PartitionCommand::Replicas(args) => {
-            let (partition, replicas) = (args.partition.clone(), args.nodes.clone());
+            let partition = args.partition.clone();
+            let replicas = args.nodes.clone();
             let expected_epoch = args.expected_epoch.clone();
             (AdminChange::ChangeReplicas { partition, replicas, expected_epoch }, &args.change)
         }
         PartitionCommand::Recover(args) => {
-            let (partition, replica) = (args.partition.clone(), args.from.clone());
+            let partition = args.partition.clone();
+            let replica = args.from.clone();
             let expected_epoch = args.expected_epoch.clone();
             (AdminChange::AcceptLoss { partition, replica, expected_epoch }, &args.change)
         }

@@ -54,7 +54,8 @@ pub(crate) async fn recover(command: &RecoverCommand, json: bool) -> anyhow::Res
             if json {
                 println!("{}", serde_json::to_string(&plan)?);
             } else {
-                let (name, lineage) = (&plan.survivor.name, plan.new_lineage);
+                let name = &plan.survivor.name;
+                let lineage = plan.new_lineage;
                 println!("{name} is the only voter of lineage {lineage}; start it as before");
                 println!("then add new voters on empty directories with `palisade voter add`");
             }

@@ -87,7 +87,8 @@ async fn create_queue(
     config.max_deliveries = args.max_deliveries.unwrap_or(config.max_deliveries);
     config.retry_backoff_ms = args.retry_backoff.map_or(config.retry_backoff_ms, millis);
     config.dead_letter.clone_from(&args.dead_letter);
-    let (change, admin) = (&args.change, &args.change.admin);
+    let change = &args.change;
+    let admin = &args.change.admin;
     let operation_id = change.operation_id.map(OperationId);
     let stream = CreateStreamRequest { dry_run: change.dry_run, operation_id, ..stream };
     let answer = admin
@@ -268,7 +269,8 @@ async fn grow(args: &StreamGrowArgs, json: bool) -> anyhow::Result<Outcome> {
 }
 
 async fn delete(args: &StreamDeleteArgs, json: bool) -> anyhow::Result<Outcome> {
-    let (name, expected_version) = (args.name.clone(), args.expected_version);
+    let name = args.name.clone();
+    let expected_version = args.expected_version;
     submit_and_print(AdminChange::DeleteStream { name, expected_version }, &args.change, json).await
 }
 

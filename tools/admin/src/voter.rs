@@ -56,7 +56,8 @@ async fn list(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome> {
         table.load_preset(UTF8_FULL_CONDENSED);
         table.set_header(["voter", "state", "address", "failure domain", "version", "applied"]);
         for voter in voters {
-            let (state, applied) = (state_of(voter), voter.applied_index.to_string());
+            let state = state_of(voter);
+            let applied = voter.applied_index.to_string();
             let domain = &voter.failure_domain;
             table.add_row([&voter.name, &state, &voter.address, domain, &voter.version, &applied]);
         }
@@ -126,8 +127,8 @@ async fn set_address(
     json: bool,
 ) -> anyhow::Result<Outcome> {
     let change_args = args.change();
-    let (client, until) =
-        (change_args.admin.client()?, Instant::now() + change_args.admin.deadline);
+    let client = change_args.admin.client()?;
+    let until = Instant::now() + change_args.admin.deadline;
     // With an unknown name, the same request would add a voter.
     find(&client, name, &change_args.admin).await?.ok_or_else(|| not_found("voter", name))?;
     let change = VoterChange::Add { name: name.to_owned(), address: address.to_owned() };

@@ -182,7 +182,9 @@ fn plot(values: impl Iterator<Item = u64> + Clone) -> String {
 
 /// Truncates a line to `width` characters. Colour codes do not count.
 fn truncate_line(line: &str, width: usize) -> String {
-    let (mut text, mut room, mut is_colour) = (String::new(), width, false);
+    let mut text = String::new();
+    let mut room = width;
+    let mut is_colour = false;
     for character in line.chars() {
         is_colour |= character == '\x1b';
         if is_colour || room > 0 {

@@ -14,8 +14,10 @@ use super::{api_name, classify, print_answer, show};
 const REPORTS_WITHIN: Duration = Duration::from_secs(3);
 
 pub(crate) async fn can_stop(args: &CanStopArgs, json: bool) -> anyhow::Result<Outcome> {
-    let (client, deadline) = (args.admin.client()?, args.admin.deadline);
-    let (started, wait_max) = (Instant::now(), REPORTS_WITHIN.min(deadline / 2));
+    let client = args.admin.client()?;
+    let deadline = args.admin.deadline;
+    let started = Instant::now();
+    let wait_max = REPORTS_WITHIN.min(deadline / 2);
     loop {
         let response =
             client.can_stop(&args.name, deadline.saturating_sub(started.elapsed())).await;
@@ -45,7 +47,8 @@ fn text_of(outlook: &Outlook) -> String {
         lost => format!("without {}", lost.join(", ")),
     };
     let word = if outlook.majority_held { "held" } else { "LOST" };
-    let (live, needed) = (outlook.live, outlook.needed);
+    let live = outlook.live;
+    let needed = outlook.needed;
     let mut text = format!("{without}: majority {word} (live {live}, needed {needed})\n");
     for (word, list) in [("continues", &outlook.continues), ("stops", &outlook.stops)] {
         if !list.is_empty() {
@@ -58,7 +61,8 @@ fn text_of(outlook: &Outlook) -> String {
         let fates: Vec<_> = fates
             .map(|(fate, count)| format!("{count} {}", api_name(fate).replace('_', " ")))
             .collect();
-        let (name, policy) = (&stream.stream, api_name(&stream.policy));
+        let name = &stream.stream;
+        let policy = api_name(&stream.policy);
         text += &format!("stream {name} ({policy}): {}\n", fates.join(", "));
     }
     text + &format!("as of {} ms ago\n", outlook.age_ms)

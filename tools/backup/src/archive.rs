@@ -114,7 +114,8 @@ impl Archive {
                 && let Manifest { source, .. } = self.manifest(&id).await?
                 && source != manifest.source
             {
-                let (name, own) = (Manifest::name_of(&id), manifest.source);
+                let name = Manifest::name_of(&id);
+                let own = manifest.source;
                 return Err(Refused(format!(
                     "{name} is from the {source}; choose another place for the {own}"
                 )));
@@ -155,7 +156,8 @@ impl Archive {
     /// Reads and checks every object of one backup, or of all, newest first. Returns the backups.
     pub fn verify<'a>(&'a self, backup: Option<&'a str>) -> BoxFuture<'a, Result<Vec<Summary>>> {
         Box::pin(async move {
-            let (mut all, mut seen) = (Vec::new(), BTreeSet::new());
+            let mut all = Vec::new();
+            let mut seen = BTreeSet::new();
             for id in self.find(backup).await?.into_iter().rev() {
                 let manifest = self.manifest(&id).await?;
                 let mut objects = manifest.objects();
@@ -180,8 +182,9 @@ impl Archive {
             let listing = self.store.list(object::FOLDER).await?;
             let newest =
                 self.store.list(manifest::FOLDER).await?.values().map(|it| it.modified).max();
-            let (mut pruned, mut counts, mut needed) =
-                (Pruned::default(), BTreeMap::new(), BTreeSet::new());
+            let mut pruned = Pruned::default();
+            let mut counts = BTreeMap::new();
+            let mut needed = BTreeSet::new();
             for id in self.find(None).await?.into_iter().rev() {
                 let manifest = self.manifest(&id).await?;
                 let objects = manifest.objects();

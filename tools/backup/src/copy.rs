@@ -28,7 +28,8 @@ pub(crate) async fn save(
     known.sort_unstable_by_key(|it| (it.start, it.end));
     for _ in 0..ATTEMPTS_MAX {
         let before = log.bounds().await?;
-        let (start, end) = (before.watermarks.log_start.0, before.watermarks.committed.0);
+        let start = before.watermarks.log_start.0;
+        let end = before.watermarks.committed.0;
         let mut copy = Attempt {
             log: &log,
             object_bytes: archive.object_bytes,
@@ -39,7 +40,8 @@ pub(crate) async fn save(
             cleaned: u64::MAX,
             is_overtaken: false,
         };
-        let (mut objects, mut current) = (Vec::new(), copy.next_object().await?);
+        let mut objects = Vec::new();
+        let mut current = copy.next_object().await?;
         while let Some((object, batches)) = current {
             objects.push(object);
             let write = async {
@@ -83,7 +85,9 @@ impl Attempt<'_> {
             return Ok(Some((object, Vec::new())));
         }
         let stop = later.iter().find(|it| it.last != 0).map_or(u64::MAX, |it| it.start);
-        let (mut batches, mut bytes, mut is_compacted) = (Vec::new(), 0, false);
+        let mut batches = Vec::new();
+        let mut bytes = 0;
+        let mut is_compacted = false;
         while self.next < self.end.min(stop) && bytes < self.object_bytes {
             let from = self.next;
             let read = self.log.export(from, READ_BYTES).await?;

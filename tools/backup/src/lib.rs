@@ -10,7 +10,8 @@
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let directory = tempfile::tempdir_in(".")?;
 //! # let at = |name| Engine::builder(directory.path().join(name)).shards(1).io(IoChoice::Auto);
-//! # let (engine, new_engine) = (at("old").open()?, at("new").open()?);
+//! # let engine = at("old").open()?;
+//! # let new_engine = at("new").open()?;
 //! let orders = engine.open_partition(&"orders/0".parse()?).await?;
 //! orders.append(RecordBatch::single(b"tea")?, AppendOptions::default()).await?;
 //!

@@ -49,7 +49,9 @@ impl Object {
         let mut fields = name.strip_prefix(FOLDER)?.strip_prefix('/')?.split('-');
         let log = (u128::from_str_radix(fields.next()?, 16).ok()?, fields.next()?.parse().ok()?);
         let mut next = |radix| u64::from_str_radix(fields.next()?, radix).ok();
-        let (start, end, bytes) = (next(10)?, next(10)?, next(10)?);
+        let start = next(10)?;
+        let end = next(10)?;
+        let bytes = next(10)?;
         let object = Object { log, start, end, bytes, digest: next(16)?, last: next(16)? };
         (start < end && object.to_string() == name).then_some(object)
     }

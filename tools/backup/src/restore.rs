@@ -72,7 +72,8 @@ pub(crate) async fn restore_jobs(
     client: &DataClient,
     queue: &str,
 ) -> Result<()> {
-    let (start, name) = (Offset(saved.start), format!("{queue}/{}", saved.index));
+    let start = Offset(saved.start);
+    let name = format!("{queue}/{}", saved.index);
     let mut replay = QueueReplay::new(start);
     for object in &saved.objects {
         let batches = archive.load(*object).await?.1;

@@ -30,7 +30,8 @@ impl Streams for Engine {
                 }
                 notes.push(format!("the partition {id} was offline, and is not included"));
             }
-            let (mut all, mut logs) = (self.partitions(), Vec::new());
+            let mut all = self.partitions();
+            let mut logs = Vec::new();
             all.sort_unstable_by(|one, other| one.name.cmp(&other.name));
             for status in all {
                 let name = status.name.stream.to_string();
@@ -60,7 +61,8 @@ impl Streams for Engine {
         manifest: &'a Manifest,
     ) -> BoxFuture<'a, Result<Vec<String>>> {
         Box::pin(async move {
-            let (mut notes, mut work) = (Vec::new(), Vec::new());
+            let mut notes = Vec::new();
+            let mut work = Vec::new();
             for SavedStream { name, groups, partitions, .. } in &manifest.streams {
                 if !self.stream_partitions(name).is_empty() {
                     return Err(stream_exists(name));

@@ -86,7 +86,8 @@ impl PrivateNetwork {
 /// The first rule stops the connections that the process opens, and the second those to it.
 fn rules(cut: Option<(Filter, usize, [u16; 2])>, processes: usize) -> String {
     let Some((filter, index, [listen, admin])) = cut else { return TABLE.to_owned() };
-    let (own, end) = (PrivateNetwork::group_of(index), PrivateNetwork::group_of(processes));
+    let own = PrivateNetwork::group_of(index);
+    let end = PrivateNetwork::group_of(processes);
     let rule = "add rule ip faults cut";
     match filter {
         Filter::Members => format!(

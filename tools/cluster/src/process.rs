@@ -88,8 +88,8 @@ impl Process {
         let inherited = getrlimit(Resource::Fsize);
         let limit = if is_failing { Rlimit { current: Some(0), ..inherited } } else { inherited };
         let child = self.child()?;
-        let (pid, group) =
-            (Pid::from_child(child), std::fs::metadata(format!("/proc/{}", child.id()))?.gid());
+        let pid = Pid::from_child(child);
+        let group = std::fs::metadata(format!("/proc/{}", child.id()))?.gid();
         // The caller must be in the group of the process, which may have been given its own.
         let setting = std::thread::spawn(move || {
             set_thread_gid(Gid::from_raw(group))?;

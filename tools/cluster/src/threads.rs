@@ -39,7 +39,8 @@ impl InProcess {
         let mut cluster =
             InProcess { voter: voter.context("starting a voter")?, nodes: Vec::new() };
         for member in members.nodes() {
-            let (mut config, mut options) = (member.node_config(), NodeOptions::default());
+            let mut config = member.node_config();
+            let mut options = NodeOptions::default();
             // Several nodes would all choose the same cores.
             config.pin_shards = nodes == 1;
             configure(&mut config);

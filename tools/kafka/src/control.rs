@@ -33,7 +33,8 @@ impl Control {
     ) -> Control {
         let groups = Groups::start(cluster.clone(), tasks);
         let provisioner = Provisioner::start(cluster.clone(), groups.clone(), tasks);
-        let (decompressor, runtime) = (Decompressor::new(), Handle::current());
+        let decompressor = Decompressor::new();
+        let runtime = Handle::current();
         Control { decompressor, cluster, groups, provisioner, runtime, stopping }
     }
 
@@ -44,7 +45,8 @@ impl Control {
         body: Decoder,
         peer: Peer,
     ) -> Option<Result<Reply, DecodeError>> {
-        let (runtime, mut stopping) = (self.runtime.clone(), self.stopping.clone());
+        let runtime = self.runtime.clone();
+        let mut stopping = self.stopping.clone();
         let answering = async move {
             let Control { cluster, groups, provisioner, decompressor, .. } = &*self;
             let call = Call { cluster, groups, provisioner, decompressor, header, peer };

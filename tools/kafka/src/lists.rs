@@ -20,7 +20,8 @@ pub(crate) async fn in_parallel<'a, T, F: Future>(
     at_once: usize,
     work: impl Fn(&'a T) -> F,
 ) -> Vec<F::Output> {
-    let (mut running, mut results) = (FuturesOrdered::new(), Vec::new());
+    let mut running = FuturesOrdered::new();
+    let mut results = Vec::new();
     for item in items {
         if running.len() == at_once {
             results.extend(running.next().await);

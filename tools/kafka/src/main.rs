@@ -80,7 +80,8 @@ async fn run(
     let node = if is_single { with_single_defaults(node) } else { node };
     let serve = async |node: &NodeAgent| match Broker::start(node, config.clone()).await {
         Ok(broker) => {
-            let (id, listen) = (broker.id(), broker.address());
+            let id = broker.id();
+            let listen = broker.address();
             let event = json!({ "event": "serving", "broker": id, "kafka_listen": listen });
             match json {
                 true => println!("{event}"),

@@ -43,7 +43,9 @@ impl Provisioner {
         tasks.spawn(provisioner.clone().create_in_batches(cluster.clone(), missing));
         let own = provisioner.clone();
         tasks.spawn(async move {
-            let (cluster, groups, own) = (&cluster, &groups, &own);
+            let cluster = &cluster;
+            let groups = &groups;
+            let own = &own;
             let prepare = |name: String| async move {
                 // It may have been deleted meanwhile.
                 if cluster.table().stream(&name).is_some() {

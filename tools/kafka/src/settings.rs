@@ -106,7 +106,8 @@ fn parse_listener(text: &str, authorities: Option<&Path>) -> anyhow::Result<List
     let mut pairs = text.split(',').map(|pair| pair.trim().split_once('='));
     let (name, address) = pairs.next().flatten().context("it must start with NAME=IP:PORT")?;
     let mut listener = ListenerConfig::new(&name.to_ascii_lowercase(), address.parse()?);
-    let (mut certificate, mut key) = (None, None);
+    let mut certificate = None;
+    let mut key = None;
     for pair in pairs {
         match pair {
             Some(("advertise", host)) => {

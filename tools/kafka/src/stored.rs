@@ -13,7 +13,8 @@ use crate::wire::ErrorCode;
 /// Returns a Kafka batch and the base offset at which to serve it, or `None` for a gap. A batch
 /// from a Kafka producer is shared as it is. Any other is encoded here.
 pub(crate) fn as_kafka(stored: &StoredBatch) -> Result<Option<(u64, Bytes)>, ErrorCode> {
-    let (payload, base) = (stored.payload(), stored.base_offset().0);
+    let payload = stored.payload();
+    let base = stored.base_offset().0;
     let served_at = match stored.encoding().layout {
         RecordLayout::Gap => return Ok(None),
         RecordLayout::Opaque

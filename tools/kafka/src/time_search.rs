@@ -38,8 +38,8 @@ impl<'a> TimeSearch<'a> {
 
     /// Returns the first record whose timestamp is at least `timestamp`, which is not negative.
     pub(crate) async fn first_from(&self, timestamp: i64) -> Result<Option<Found>, ErrorCode> {
-        let (partition, time) =
-            (self.partition, WallTime(timestamp.unsigned_abs().saturating_mul(1000)));
+        let partition = self.partition;
+        let time = WallTime(timestamp.unsigned_abs().saturating_mul(1000));
         let mut found = None;
         // The engine finds the batch. If the matching records of that one were trimmed, read on.
         if let Some(mut from) = partition.offset_at_timestamp(time).await.map_err(read_failed)? {
@@ -78,7 +78,8 @@ impl<'a> TimeSearch<'a> {
             let body = batch.body().or(Err(ErrorCode::CORRUPT_MESSAGE))?;
             for record in body.records() {
                 let record = record.or(Err(ErrorCode::CORRUPT_MESSAGE))?;
-                let (offset, found) = (base + u64::from(record.offset_delta), record.timestamp);
+                let offset = base + u64::from(record.offset_delta);
+                let found = record.timestamp;
                 if offset >= from.0 && found >= timestamp {
                     return Ok(Some((Offset(offset), found)));
                 }

@@ -167,7 +167,8 @@ fn value_out_of_range_is_adjusted_at_creation_and_refused_as_a_change() {
 #[test]
 fn topic_has_its_configs_if_the_broker_dies_as_soon_as_it_exists() {
     let mut broker = Broker::start(&[]);
-    let (mut creator, mut watcher) = (broker.connect(), broker.connect());
+    let mut creator = broker.connect();
+    let mut watcher = broker.connect();
     let topic = creatable("t", 1, &[("message.timestamp.type", "LogAppendTime")]);
 
     creator.send(&CreateTopicsRequest { topics: vec![topic], ..Default::default() });

@@ -141,10 +141,12 @@ fn clients_that_stall_hold_bounded_memory() {
     let mut client = broker.connect();
     client.create("t", 1, &[]);
     (0..20).for_each(|_| drop(client.produce("t", 0, batch(None, &[1], 1 << 20))));
-    let (mut not_reading, mut not_sending) = (Vec::new(), Vec::new());
+    let mut not_reading = Vec::new();
+    let mut not_sending = Vec::new();
 
     for _ in 0..60 {
-        let (mut reader, mut sender) = (broker.connect(), broker.connect());
+        let mut reader = broker.connect();
+        let mut sender = broker.connect();
         (0..10).for_each(|_| reader.send(&fetch("t", &[0], i32::MAX)));
         sender
             .stream

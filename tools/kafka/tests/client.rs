@@ -185,15 +185,16 @@ pub(crate) fn fetch(topic: &str, offsets: &[i64], partition_max_bytes: i32) -> F
 
 /// Returns a batch with one record of `value_bytes` for each timestamp.
 pub(crate) fn batch(producer: Option<Producer>, timestamps: &[i64], value_bytes: usize) -> Vec<u8> {
-    let (mut builder, value) =
-        (producer.map_or_else(BatchBuilder::default, BatchBuilder::of), vec![7; value_bytes]);
+    let mut builder = producer.map_or_else(BatchBuilder::default, BatchBuilder::of);
+    let value = vec![7; value_bytes];
     timestamps.iter().for_each(|time| builder.push(*time, None, Some(&value), [].into_iter()));
     builder.finish()
 }
 
 /// Validates fetched batches, and returns their base offsets.
 pub(crate) fn base_offsets(records: &Records) -> Vec<i64> {
-    let (mut rest, mut offsets) = (&records.0[0][..], Vec::new());
+    let mut rest = &records.0[0][..];
+    let mut offsets = Vec::new();
     while !rest.is_empty() {
         offsets.push(i64::from_be_bytes(*rest.first_chunk().unwrap()));
         let length = u32::from_be_bytes(*rest[8..].first_chunk().unwrap()) as usize;

@@ -92,7 +92,8 @@ fn member_keeps_the_topics_of_its_pattern_through_a_restart() {
     }
     assert_eq!(join(&mut client, "m", "a.*"), (ErrorCode::NONE, 4));
 
-    let (mut socket, mut metrics) = (TcpStream::connect(&broker.admin).unwrap(), String::new());
+    let mut socket = TcpStream::connect(&broker.admin).unwrap();
+    let mut metrics = String::new();
     socket.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").unwrap();
     socket.read_to_string(&mut metrics).unwrap();
     for line in [

@@ -62,7 +62,8 @@ fn only_offsets_that_kafka_clients_have_abandoned_expire() {
 #[test]
 fn doctor_warns_before_groups_fill_their_topic() {
     let broker = Broker::start(&[]);
-    let (mut client, runtime) = (broker.connect(), Runtime::new().unwrap());
+    let mut client = broker.connect();
+    let runtime = Runtime::new().unwrap();
     let admin = AdminClient::new(vec![broker.admin.clone()]);
     let warns = || {
         let findings = runtime.block_on(admin.doctor(Duration::from_mins(1))).unwrap();

@@ -16,7 +16,8 @@ fn listed(response: &FetchResponse) -> Vec<(i32, Vec<i64>)> {
 #[test]
 fn session_is_told_only_what_has_changed() {
     let broker = Broker::start(&["--shards", "2", "--no-polling"]);
-    let (mut client, mut producer) = (broker.connect(), broker.connect());
+    let mut client = broker.connect();
+    let mut producer = broker.connect();
     producer.create("t", 3, &[]);
     let first = client.call(&FetchRequest { session_epoch: 0, ..fetch("t", &[0; 3], 1 << 20) });
     let session_id = first.session_id;
@@ -60,9 +61,12 @@ fn backlog_arrives_in_order_whatever_the_limits() {
 
     for (partition_bytes, max_bytes) in [(1, 1), (20_000, 1 << 20), (1 << 20, 50_000)] {
         for first_epoch in [-1, 0] {
-            let (mut offsets, mut session_id, mut session_epoch) = ([0; 8], 0, first_epoch);
+            let mut offsets = [0; 8];
+            let mut session_id = 0;
+            let mut session_epoch = first_epoch;
             while offsets != [30; 8] {
-                let (request, before) = (fetch("t", &offsets, partition_bytes), offsets);
+                let request = fetch("t", &offsets, partition_bytes);
+                let before = offsets;
                 let response =
                     client.call(&FetchRequest { session_id, session_epoch, max_bytes, ..request });
                 (session_id, session_epoch) =

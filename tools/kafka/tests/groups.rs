@@ -112,7 +112,8 @@ fn member_cannot_carry_its_offsets_into_a_topic_that_is_created_again() {
         protocols: vec![GroupProtocol::default()],
         ..Default::default()
     });
-    let (generation_id, member_id) = (joined.generation_id, joined.member_id);
+    let generation_id = joined.generation_id;
+    let member_id = joined.member_id;
     let sync =
         SyncGroupRequest { group_id: GROUP.into(), generation_id, member_id, ..Default::default() };
     client.call(&sync);
@@ -158,8 +159,10 @@ fn offsets_can_be_committed_after_their_storage_was_deleted() {
     client.create("t", 1, &[]);
     commit(&mut client, &[(0, 5, "")]);
 
-    let (mut admin, mut response) = (TcpStream::connect(&broker.admin).unwrap(), String::new());
-    let (path, host) = ("/v1/streams/t.__groups?deadline_ms=30000", &broker.admin);
+    let mut admin = TcpStream::connect(&broker.admin).unwrap();
+    let mut response = String::new();
+    let path = "/v1/streams/t.__groups?deadline_ms=30000";
+    let host = &broker.admin;
     write!(admin, "DELETE {path} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n\r\n").unwrap();
     admin.read_to_string(&mut response).unwrap();
     assert!(response.contains("admitted"), "{response}");
@@ -188,8 +191,9 @@ fn members_survive_a_crash_of_their_coordinator() {
         let joined = client.call(&join);
         (joined.error_code, joined)
     });
-    let (group_id, generation_id, member_id) =
-        (GROUP.to_owned(), joined.generation_id, joined.member_id);
+    let group_id = GROUP.to_owned();
+    let generation_id = joined.generation_id;
+    let member_id = joined.member_id;
     let assignment =
         MemberAssignment { member_id: member_id.clone(), assignment: vec![7; 100_000].into() };
     let assignments = vec![assignment.clone()];
@@ -199,7 +203,8 @@ fn members_survive_a_crash_of_their_coordinator() {
 
     broker.kill_and_restart();
 
-    let (group_id, member_id) = (sync.group_id.clone(), sync.member_id.clone());
+    let group_id = sync.group_id.clone();
+    let member_id = sync.member_id.clone();
     let heartbeat =
         HeartbeatRequest { group_id, generation_id, member_id, group_instance_id: None };
     let mut client = broker.connect();

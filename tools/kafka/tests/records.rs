@@ -103,7 +103,8 @@ fn fetch_keeps_its_byte_limits_but_never_stalls() {
 #[test]
 fn long_poll_waits_until_it_has_enough_bytes() {
     let broker = Broker::start(&[]);
-    let (mut producer, mut consumer) = (broker.connect(), broker.connect());
+    let mut producer = broker.connect();
+    let mut consumer = broker.connect();
     producer.create("t", 2, &[]);
     let poll =
         |max_wait_ms| FetchRequest { min_bytes: 1_500, max_wait_ms, ..fetch("t", &[0, 0], 10_000) };

@@ -48,7 +48,8 @@ fn queue_and_group_of_0_2_0_continue() {
 
 #[test]
 fn user_of_0_2_0_keeps_its_token_its_rights_and_its_kafka_offsets() {
-    let (directory, pki) = (unpack("0.2.0/broker.tar.gz"), Pki::new());
+    let directory = unpack("0.2.0/broker.tar.gz");
+    let pki = Pki::new();
     let token = std::fs::read_to_string(directory.path().join("shop.token")).unwrap();
     pki.issue(Holder::Member("local", &[]));
     let flags = pki.flags("local");

@@ -56,9 +56,10 @@ impl Secured {
     }
 
     fn change(&self, change: UserChange) {
-        let (urls, member) = (vec![self.broker.admin.clone()], self.pki.credentials(Some("local")));
-        let (admin, request) =
-            (AdminClient::with_credentials(urls, member), UserRequest::new(change));
+        let urls = vec![self.broker.admin.clone()];
+        let member = self.pki.credentials(Some("local"));
+        let admin = AdminClient::with_credentials(urls, member);
+        let request = UserRequest::new(change);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let answer = runtime.block_on(admin.change_user(&request, Duration::from_mins(1)));
         assert!(matches!(answer, Ok(AdminAnswer::Admitted { .. })), "{answer:?}");
@@ -66,8 +67,8 @@ impl Secured {
 
     /// Creates a user, and returns a client that has logged in as that user.
     fn user(&self, name: &str, rights: serde_json::Value) -> TlsClient {
-        let (token, rights) =
-            (Token::generate(name).unwrap(), serde_json::from_value(rights).unwrap());
+        let token = Token::generate(name).unwrap();
+        let rights = serde_json::from_value(rights).unwrap();
         self.pki.issue(Holder::User(name));
         self.change(UserChange::Create(User::new(name, rights, Some(token.verifier()))));
         let attempt = |_: &mut Client| match self.log_in(name, token.expose()) {
@@ -243,10 +244,12 @@ fn patterns_offsets_and_cluster_apis_follow_the_rights() {
 
 #[test]
 fn further_listener_requires_tls_and_doctor_reports_its_expired_certificate() {
-    let (pki, address) = (Pki::new(), palisade_cluster::free_address().unwrap().to_string());
+    let pki = Pki::new();
+    let address = palisade_cluster::free_address().unwrap().to_string();
     pki.issue(Holder::Member("local", &[]));
     pki.issue(Holder::User("public"));
-    let (mut flags, stem) = (pki.flags("local"), pki.path("public-expired"));
+    let mut flags = pki.flags("local");
+    let stem = pki.path("public-expired");
     flags.push(format!("--kafka-listener=outside={address},cert={stem}.pem,key={stem}.key"));
 
     let broker = Broker::start(&flags.iter().map(String::as_str).collect::<Vec<_>>());

@@ -61,8 +61,8 @@ pub async fn run_with_ports(
     let security = args.security().load()?;
     let own_voter = voter_of(&args, &security)?;
     let (config, mut options) = config_of(args)?;
-    let (name, own) =
-        (config.name.clone(), [("data port", config.listen), ("admin API", config.admin_listen)]);
+    let name = config.name.clone();
+    let own = [("data port", config.listen), ("admin API", config.admin_listen)];
     for (what, address) in ports.iter().copied().chain(own) {
         warn_if_open(what, address, &security);
     }
@@ -120,7 +120,8 @@ pub async fn run_with_ports(
 
 /// Prints the addresses of a node that has started.
 fn announce(config: &NodeConfig, options: &NodeOptions, agent: &NodeAgent, json: bool) {
-    let (name, directory) = (&config.name, config.data_directory.display().to_string());
+    let name = &config.name;
+    let directory = config.data_directory.display().to_string();
     let listen = agent.data_address().unwrap_or(config.listen);
     let admin = admin_url(agent.admin_address(), &options.security);
     if json {
@@ -250,7 +251,8 @@ fn config_of(args: NodeRunArgs) -> anyhow::Result<(NodeConfig, NodeOptions)> {
     config.listen = args.listen.unwrap_or_else(|| LISTEN.into());
     config.admin_listen = args.admin_listen.unwrap_or_else(|| ADMIN_LISTEN.into());
     let mut options = NodeOptions::default();
-    let (advertise, advertise_admin) = (args.advertise.as_ref(), args.advertise_admin.as_ref());
+    let advertise = args.advertise.as_ref();
+    let advertise_admin = args.advertise_admin.as_ref();
     options.advertise = advertised(config.listen, advertise)?;
     options.advertise_admin = advertised_admin(config.admin_listen, advertise_admin, advertise)?;
     config.rack = args.rack.unwrap_or_default();

@@ -45,7 +45,8 @@ impl<S: Subscriber> Layer<S> for RepeatFilter {
         if *event.metadata().level() > Level::WARN {
             return true;
         }
-        let (mut cause, mut partition) = (String::new(), None);
+        let mut cause = String::new();
+        let mut partition = None;
         event.record(&mut |field: &Field, value: &dyn Debug| match field.name() {
             "partition" => partition = Some(format!("{value:?}")),
             "epoch" => {}
@@ -73,7 +74,8 @@ mod tests {
 
     #[test]
     fn one_cause_logs_its_first_partition_and_then_their_number() {
-        let (filter, (reader, writer)) = (RepeatFilter::default(), std::io::pipe().unwrap());
+        let filter = RepeatFilter::default();
+        let (reader, writer) = std::io::pipe().unwrap();
         let log = tracing_subscriber::fmt().without_time().with_target(false).with_ansi(false);
         let log = log.with_writer(Arc::new(writer)).finish().with(filter.clone());
 

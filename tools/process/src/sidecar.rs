@@ -47,7 +47,9 @@ pub(crate) async fn start(
     options: VoterOptions,
     json: bool,
 ) -> anyhow::Result<Voter> {
-    let (name, listen, admin) = (config.name.clone(), config.listen, config.admin_listen);
+    let name = config.name.clone();
+    let listen = config.listen;
+    let admin = config.admin_listen;
     warn_if_open("voter", listen, &options.security);
     warn_if_open("admin API", admin, &options.security);
     let directory = config.data_directory.display().to_string();
@@ -103,7 +105,8 @@ pub(crate) fn config_of(
     let own = own.and_then(|address| address.parse().ok());
     let listen = required(args.listen.or(own), "listen")?;
     let admin_listen = args.admin_listen.unwrap_or_else(|| ADMIN_LISTEN.into());
-    let (advertise, advertise_admin) = (args.advertise.as_ref(), args.advertise_admin.as_ref());
+    let advertise = args.advertise.as_ref();
+    let advertise_admin = args.advertise_admin.as_ref();
     let mut options = VoterOptions::default();
     options.security = security;
     // Without `--advertise`, the others know the address from `--peers` or `voter add`, whatever is

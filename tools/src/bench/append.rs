@@ -78,7 +78,8 @@ fn measure(
     };
     let many = target("palisade", "log", partitions)?;
     let one = if compares_with_one { Some(target("one partition", "one", 1)?) } else { None };
-    let (depth, durability) = (common.depth, write.durability);
+    let depth = common.depth;
+    let durability = write.durability;
     let raw_side = || {
         RawSide::writing(scratch.path(), batch_bytes, depth, durability, write.batch, common.size)
     };
@@ -89,8 +90,9 @@ fn measure(
     let rounds = if is_comparison { u32::from(raw.rounds) } else { 1 };
     let mut meter =
         Meter::new(scratch.path(), common.runtime * if rounds > 1 { 2 } else { 1 }, common.quiet);
-    let (mut results, mut one_results, mut raw_results) =
-        (Vec::new(), Vec::new(), Vec::<RawRound>::new());
+    let mut results = Vec::new();
+    let mut one_results = Vec::new();
+    let mut raw_results = Vec::<RawRound>::new();
     for _ in 0..rounds {
         results.push(load.run_round(&many, rounds, &mut meter)?);
         if let Some(one) = &one {

@@ -75,12 +75,14 @@ impl<'a> Consumer<'a> {
         is_done: &dyn Fn(&Consumer) -> bool,
         deliver: &dyn Fn(Delivery),
     ) -> anyhow::Result<()> {
-        let (clock, mut subscription) = (Stopwatch::start(), Subscription::new());
+        let clock = Stopwatch::start();
+        let mut subscription = Subscription::new();
         for (index, partition) in self.partitions.iter().enumerate() {
             subscription.insert(index, partition, self.positions[index]);
         }
         while !is_done(&self) {
-            let (started, mut calls) = (clock.elapsed(), Calls::new());
+            let started = clock.elapsed();
+            let mut calls = Calls::new();
             calls.push(async {
                 if waits { subscription.next().await } else { subscription.read().await }
             });
@@ -101,7 +103,8 @@ impl<'a> Consumer<'a> {
                 );
                 let batches = &result.with_context(|| format!("reading {name}"))?.batches;
                 for batch in batches {
-                    let (found, expected) = (batch.base_offset(), self.positions[partition]);
+                    let found = batch.base_offset();
+                    let expected = self.positions[partition];
                     ensure!(
                         found == expected,
                         "{name} returned offset {found} instead of {expected}"

@@ -109,7 +109,8 @@ impl Meter {
         &self,
         work: impl FnOnce(&Recorder) -> anyhow::Result<()>,
     ) -> anyhow::Result<Measured> {
-        let (recorder, mut sample) = (Recorder::new(), Sample::new());
+        let recorder = Recorder::new();
+        let mut sample = Sample::new();
         let start = Start::now(&self.device);
         work(&recorder)?;
         let elapsed = start.clock.elapsed();
@@ -129,13 +130,17 @@ impl Meter {
         let stop = Stop::default();
         let (mut sample, start, usage) = std::thread::scope(|scope| {
             for (index, recorder) in recorders.iter().enumerate() {
-                let (work, stop) = (&work, &stop);
+                let work = &work;
+                let stop = &stop;
                 scope.spawn(move || work(index, recorder, stop));
             }
             self.ramp(round, recorders, &mut housekeeping);
             let start = Start::now(&self.device);
-            let (clock, bytes_max) = (start.clock, self.round_bytes_max / 4 * 3);
-            let (mut all, mut live, mut plotted) = (Sample::new(), Window::new(), Window::new());
+            let clock = start.clock;
+            let bytes_max = self.round_bytes_max / 4 * 3;
+            let mut all = Sample::new();
+            let mut live = Window::new();
+            let mut plotted = Window::new();
             while clock.elapsed() < round.length && all.errors == 0 && all.record_bytes < bytes_max
             {
                 pause(COLLECT_INTERVAL.min(round.length.saturating_sub(clock.elapsed())));
@@ -220,7 +225,8 @@ struct Start {
 
 impl Start {
     fn now(device: &DeviceCounter) -> Start {
-        let (device_bytes, written_bytes) = (device.bytes(), device.written_bytes());
+        let device_bytes = device.bytes();
+        let written_bytes = device.written_bytes();
         Start { usage: Usage::now(), device_bytes, written_bytes, clock: Stopwatch::start() }
     }
 

@@ -172,7 +172,9 @@ impl RawSide {
         reason = "counts of records, far below 2^52"
     )]
     fn run_operations(&mut self, count: u64) -> anyhow::Result<(Sample, Duration)> {
-        let (mut left, mut elapsed, mut sample) = (count, Duration::ZERO, Sample::new());
+        let mut left = count;
+        let mut elapsed = Duration::ZERO;
+        let mut sample = Sample::new();
         while left > 0 {
             let files = self.files.len();
             let file = &mut self.files[self.next % files];

@@ -61,7 +61,8 @@ pub(crate) fn run(args: &ReadArgs, json: bool) -> anyhow::Result<Outcome> {
     let spans = split(whole, args.batch, u64::from(common.depth));
     let rounds = args.raw.rounds();
     let round = Round { side: "palisade", ramp: common.ramp, length: common.runtime / rounds };
-    let (mut results, mut raw_results) = (Vec::new(), Vec::<RawRound>::new());
+    let mut results = Vec::new();
+    let mut raw_results = Vec::<RawRound>::new();
     for _ in 0..rounds {
         let work = |index: usize, recorder: &Recorder, stop: &super::meter::Stop| {
             let scanner =

@@ -206,7 +206,8 @@ pub(crate) fn settle(engine: &Engine) {
     };
     let progress =
         || (engine.metrics().shards.iter().map(work).collect::<Vec<_>>(), engine.pack_metrics());
-    let (clock, mut before) = (Stopwatch::start(), progress());
+    let clock = Stopwatch::start();
+    let mut before = progress();
     while clock.elapsed() < SETTLE_TIME_MAX {
         pause(SETTLED_AFTER);
         if std::mem::replace(&mut before, progress()) == before {

@@ -93,7 +93,8 @@ mod tests {
     fn partitions_get_their_shares() {
         let batches = Batches::new(BatchSize::Bytes(100), 1024).unwrap();
         for (skew, percents) in [(Skew::Even, [25; 4]), (Skew::Zipf, [48, 24, 16, 12])] {
-            let (traffic, mut counts) = (Traffic::new(&batches, 4, skew), [0; 4]);
+            let traffic = Traffic::new(&batches, 4, skew);
+            let mut counts = [0; 4];
 
             (0..100_000).for_each(|_| counts[traffic.next().partition] += 1);
 

@@ -21,14 +21,17 @@ const ADMIN_DEADLINE: Duration = Duration::from_secs(10);
 pub(crate) async fn backup(command: &BackupCommand, json: bool) -> anyhow::Result<Outcome> {
     match command {
         BackupCommand::Create(args) => {
-            let (archive, site) = (open(&args.archive)?, connect(args).await?);
+            let archive = open(&args.archive)?;
+            let site = connect(args).await?;
             let summary = with_progress(&archive, archive.create(&site, &args.stream)).await?;
-            let (mut value, bytes) = (json!(summary), archive.transferred_bytes());
+            let mut value = json!(summary);
+            let bytes = archive.transferred_bytes();
             value["written_bytes"] = bytes.into();
             print(json, &value, [format!("wrote {} for {}", HumanBytes(bytes), line(&summary))])
         }
         BackupCommand::List(args) => {
-            let (mut all, mut outcome) = (Vec::new(), Outcome::Done);
+            let mut all = Vec::new();
+            let mut outcome = Outcome::Done;
             for listed in open(args)?.list().await? {
                 match listed {
                     Ok(summary) => all.push(summary),
@@ -50,15 +53,16 @@ pub(crate) async fn backup(command: &BackupCommand, json: bool) -> anyhow::Resul
         }
         BackupCommand::Prune { archive, keep } => {
             let pruned = open(archive)?.prune(*keep).await.map_err(classify)?;
-            let (backups, bytes) =
-                (counted(pruned.backups.len(), "backup"), HumanBytes(pruned.bytes));
+            let backups = counted(pruned.backups.len(), "backup");
+            let bytes = HumanBytes(pruned.bytes);
             print(json, &json!(pruned), [format!("deleted {backups}, and freed {bytes}")])
         }
     }
 }
 
 pub(crate) async fn restore(args: &RestoreArgs, json: bool) -> anyhow::Result<Outcome> {
-    let (archive, site) = (open(&args.common.archive)?, connect(&args.common).await?);
+    let archive = open(&args.common.archive)?;
+    let site = connect(&args.common).await?;
     let mut options = RestoreOptions::default();
     (options.backup, options.rename) = (args.backup.clone(), args.rename.clone());
     options.streams.clone_from(&args.common.stream);
@@ -83,8 +87,8 @@ fn open(args: &ArchiveArgs) -> anyhow::Result<Archive> {
 }
 
 async fn connect(args: &BackupCreateArgs) -> anyhow::Result<Site> {
-    let (credentials, admin_deadline) =
-        (args.credentials.load()?, args.deadline.min(ADMIN_DEADLINE));
+    let credentials = args.credentials.load()?;
+    let admin_deadline = args.deadline.min(ADMIN_DEADLINE);
     let admin = AdminClient::with_credentials(args.admin.clone(), credentials.clone());
     let nodes = super::listed_nodes(&admin, admin_deadline).await?;
     let config = DataClientConfig { deadline: args.deadline, ..DataClientConfig::new(nodes) };
@@ -98,8 +102,8 @@ async fn with_progress<T>(
     archive: &Archive,
     mut work: BoxFuture<'_, Result<T, BackupError>>,
 ) -> anyhow::Result<T> {
-    let (spinner, started) =
-        (stderr().is_terminal().then(ProgressBar::new_spinner), Instant::now());
+    let spinner = stderr().is_terminal().then(ProgressBar::new_spinner);
+    let started = Instant::now();
     let interval = Duration::from_millis(if spinner.is_some() { 200 } else { 10_000 });
     loop {
         if let Ok(result) = timeout(interval, &mut work).await {

@@ -66,7 +66,8 @@ impl Batcher {
         let mut input =
             BufReader::with_capacity(INPUT_BYTES, Input(OpenBatches::new(self, opened)));
         let headers = self.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
-        let (headers, mut line) = (headers.collect::<Vec<_>>(), Vec::new());
+        let headers = headers.collect::<Vec<_>>();
+        let mut line = Vec::new();
         let tombstone_headers = [&headers[..], &[(TOMBSTONE_HEADER, &[][..])]].concat();
         let mut read_all = || {
             for number in 1u64.. {
@@ -215,7 +216,8 @@ struct Input<'a>(OpenBatches<'a>);
 
 impl Read for Input<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let (stdin, batches) = (io::stdin(), &mut self.0);
+        let stdin = io::stdin();
+        let batches = &mut self.0;
         if let Some(linger) = batches.rules.linger.filter(|_| batches.open_bytes > 0) {
             let left = Timespec::try_from(linger.saturating_sub(batches.oldest.elapsed())).ok();
             if poll(&mut [PollFd::new(&stdin, PollFlags::IN)], left.as_ref())? == 0 {

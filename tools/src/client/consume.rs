@@ -88,7 +88,8 @@ async fn write_out(
     json: bool,
 ) -> anyhow::Result<()> {
     let mut output = BufWriter::new(std::io::stdout().lock());
-    let (framing, mut left) = (Framing::of(args.framed), args.max.unwrap_or(u64::MAX));
+    let framing = Framing::of(args.framed);
+    let mut left = args.max.unwrap_or(u64::MAX);
     while left > 0
         && let Some((partition, from, answer)) = arriving.recv().await
     {
@@ -148,7 +149,8 @@ async fn check_offset(
              @SECONDS or 2026-01-31T10:00:00Z, and to wait for the offset add --follow"
         )));
     }
-    let (short, all) = (short.len(), counted(partitions.len(), "partition"));
+    let short = short.len();
+    let all = counted(partitions.len(), "partition");
     eprintln!("{stream}: offset {offset} is beyond the end in {short} of {all}");
     Ok(())
 }
@@ -204,7 +206,9 @@ impl Scan {
     }
 
     async fn open(&self) -> Result<PartitionReader, ClientError> {
-        let (client, stream, partition) = (&self.client, &self.stream, self.partition);
+        let client = &self.client;
+        let stream = &self.stream;
+        let partition = self.partition;
         let mut reader = PartitionReader::open(client.clone(), stream, partition).await?;
         self.shared.iter().for_each(|group| reader.share(group));
         match self.from {
@@ -212,8 +216,8 @@ impl Scan {
             Start::End => reader.seek(reader.watermarks().committed),
             from => reader.seek(from.offset_in(client, stream, partition).await?),
         }
-        let (offset, Watermarks { committed, log_end, .. }) =
-            (reader.position(), reader.watermarks());
+        let offset = reader.position();
+        let Watermarks { committed, log_end, .. } = reader.watermarks();
         // The partition was down at the join, and has come back without records that the group had
         // read. Or a Kafka client has stored this offset.
         if offset > log_end && self.positions.stored(partition).await.is_some() {
@@ -223,7 +227,8 @@ impl Scan {
     }
 
     async fn read_to_end(&self, answers: &Sender<Answer>) -> Result<(), ClientError> {
-        let (stream, partition) = (&self.stream, self.partition);
+        let stream = &self.stream;
+        let partition = self.partition;
         let mut reader = loop {
             match self.open().await {
                 Err(error) if self.is_followed && is_transient(&error) => {

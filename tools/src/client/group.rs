@@ -60,7 +60,8 @@ pub(crate) async fn run(command: &GroupCommand, json: bool) -> anyhow::Result<Ou
 /// A stream that is unavailable does not hide the groups of the others.
 async fn list(args: &GroupListArgs, json: bool) -> anyhow::Result<Outcome> {
     let streams = streams(args.stream.as_deref(), &args.client).await?;
-    let (mut all, mut outcome) = (Vec::new(), Outcome::Done);
+    let mut all = Vec::new();
+    let mut outcome = Outcome::Done;
     for stream in &streams {
         match async { progress(&connect(&args.client, stream).await?, stream, None).await }.await {
             Ok(groups) => all.extend(groups),
@@ -181,7 +182,8 @@ async fn progress(
     let marks = try_join_all(partitions.into_iter().map(marks)).await.map_err(classify)?;
     let marks = BTreeMap::from_iter(marks);
     let partition = |it: &GroupPosition| {
-        let (start, end) = (marks[&it.partition].log_start, marks[&it.partition].committed);
+        let start = marks[&it.partition].log_start;
+        let end = marks[&it.partition].committed;
         let lag = end.saturating_sub(it.offset.unwrap_or(0).max(start));
         PartitionProgress {
             partition: it.partition,

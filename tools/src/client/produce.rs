@@ -145,7 +145,9 @@ impl<'a> Writers<'a> {
         args: &'a ProduceArgs,
     ) -> (Writers<'a>, std::sync::mpsc::Receiver<BatchQueue>) {
         let (opened, queues) = std::sync::mpsc::channel();
-        let (tasks, counts, stop) = (JoinSet::new(), Vec::new(), watch::channel(false).0);
+        let tasks = JoinSet::new();
+        let counts = Vec::new();
+        let stop = watch::channel(false).0;
         (Writers { client, args, tasks, counts, opened, stop }, queues)
     }
 

@@ -39,7 +39,8 @@ async fn receive(args: &QueueReceiveArgs, json: bool) -> anyhow::Result<Outcome>
     let records = queue.receive(args.max as usize, args.wait).await.map_err(classify)?;
     let mut output = BufWriter::new(stdout().lock());
     for record in &records {
-        let (receipt, time_us) = (record.receipt, record.append_time_us);
+        let receipt = record.receipt;
+        let time_us = record.append_time_us;
         let written = if json {
             let mut line = record.with_record(|it| {
                 record_to_json(receipt.partition(), receipt.offset().0, time_us, it)

@@ -42,7 +42,8 @@ pub(super) async fn run(
     args: &QueueWorkArgs,
     json: bool,
 ) -> anyhow::Result<Outcome> {
-    let (mut signals, is_stopping) = (StopSignals::listen()?, AtomicBool::new(false));
+    let mut signals = StopSignals::listen()?;
+    let is_stopping = AtomicBool::new(false);
     let second_signal = async {
         signals.next().await;
         is_stopping.store(true, Ordering::Relaxed);
@@ -62,9 +63,12 @@ async fn work(
 ) -> anyhow::Result<Outcome> {
     let config = queue.config().await.map_err(classify)?;
     let mut consumer = Consumer::new(&args.queue, queue);
-    let (mut jobs, mut totals) = (FuturesUnordered::new(), Totals::default());
+    let mut jobs = FuturesUnordered::new();
+    let mut totals = Totals::default();
     let mut left = args.max.unwrap_or(u64::MAX);
-    let (mut busy_at, mut has_warned, mut failure) = (Instant::now(), false, None);
+    let mut busy_at = Instant::now();
+    let mut has_warned = false;
+    let mut failure = None;
     while left > 0 && failure.is_none() && !is_stopping.load(Ordering::Relaxed) {
         let was_idle = jobs.is_empty();
         let wanted = (args.concurrency as usize - jobs.len())
@@ -154,7 +158,8 @@ async fn work_on(
     record: QueueRecord,
     config: &QueueConfig,
 ) -> anyhow::Result<Option<Settlement>> {
-    let (receipt, visibility) = (record.receipt, Duration::from_millis(config.visibility_ms));
+    let receipt = record.receipt;
+    let visibility = Duration::from_millis(config.visibility_ms);
     let mut command = match RunningCommand::start(args, &record) {
         Ok(command) => command,
         Err(error) => {
@@ -181,7 +186,8 @@ async fn work_on(
     let status = status.context("running the command")?;
     let how = if status.success() { Settlement::Acknowledge } else { Settlement::Release };
     if !status.success() {
-        let (number, last) = (record.deliveries, config.max_deliveries);
+        let number = record.deliveries;
+        let last = config.max_deliveries;
         let fate = if number >= last { "; the record is dead" } else { "" };
         eprintln!("{receipt}: delivery {number} of {last} has failed with {status}{fate}");
     }

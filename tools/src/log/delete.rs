@@ -10,7 +10,8 @@ use super::{close_engine, offline_error, open_standalone, parse_name};
 use crate::outcome::{Outcome, Refusal};
 
 pub(crate) async fn run(args: &LogDeleteArgs, json: bool) -> anyhow::Result<Outcome> {
-    let (directory, name) = (&args.directory, parse_name(&args.partition)?);
+    let directory = &args.directory;
+    let name = parse_name(&args.partition)?;
     let contents = offline::inspect(directory).map_err(offline_error)?;
     let id = contents.id_of(directory, &name).map_err(offline_error)?;
     let engine = open_standalone(directory, Io::Auto)?;

@@ -33,7 +33,8 @@ fn list(directory: &Path, json: bool) -> anyhow::Result<()> {
     super::print(|out| {
         if json {
             let describe = |file: &KeptFile| {
-                let (partition, path) = (file.partition.to_string(), file.path.to_string_lossy());
+                let partition = file.partition.to_string();
+                let path = file.path.to_string_lossy();
                 json!({"partition": partition, "start": file.start.0, "path": path})
             };
             let files: Vec<_> = files.iter().map(describe).collect();

@@ -67,7 +67,8 @@ impl<W: Write> Printer<W> {
             return Ok(ControlFlow::Continue(()));
         }
         let records = batch.full_records().map_err(std::io::Error::other)?;
-        let (records, from) = (records.map(|(offset, record)| (offset.0, record)), self.from.0);
+        let records = records.map(|(offset, record)| (offset.0, record));
+        let from = self.from.0;
         let show = |shown: Shown<'_>| {
             let Some(fewer) = self.left.checked_sub(1) else { return Ok(ControlFlow::Break(())) };
             self.left = fewer;

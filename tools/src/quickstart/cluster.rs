@@ -61,7 +61,8 @@ impl Cluster {
     /// Starts the voters with these indexes.
     pub(crate) async fn start_voters(&mut self, indexes: &[usize]) -> anyhow::Result<()> {
         for index in indexes {
-            let (member, slot) = (&self.members[*index], &mut self.voters[*index]);
+            let member = &self.members[*index];
+            let slot = &mut self.voters[*index];
             ensure!(slot.is_none(), "voter {} is already running", member.name);
             let voter = Voter::start(member.voter_config(Timings::default())).await;
             *slot = Some(voter.with_context(|| format!("starting voter {}", member.name))?);
@@ -129,7 +130,8 @@ impl Cluster {
 
     /// Returns the mean on-disk size of a write group, over all nodes so far.
     pub(crate) async fn group_bytes_mean(&self) -> anyhow::Result<f64> {
-        let (mut bytes, mut groups) = (0, 0);
+        let mut bytes = 0;
+        let mut groups = 0;
         for node in self.members.nodes() {
             let asked = AdminClient::new(vec![node.admin_url()]);
             let status = asked.node(NODE_READY).await.context("asking a node for its counters")?;

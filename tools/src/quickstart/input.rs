@@ -89,7 +89,8 @@ impl Input {
 
 /// Reads all lines, each with a line end, and stops at the first one that is too long for a record.
 fn read_lines(mut input: impl BufRead) -> io::Result<Vec<u8>> {
-    let (mut text, mut line) = (Vec::new(), Vec::new());
+    let mut text = Vec::new();
+    let mut line = Vec::new();
     while read_line(&mut input, &mut line)? {
         text.extend_from_slice(&line);
         text.push(b'\n');

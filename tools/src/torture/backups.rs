@@ -68,7 +68,8 @@ impl Backups {
         }
         let (id, ends) = self.last.clone().context("no backup has finished")?;
         for (stream, ends) in ends.into_iter().chain([(QUEUE.to_owned(), Vec::new())]) {
-            let (mut options, copy) = (RestoreOptions::default(), format!("restored-{stream}"));
+            let mut options = RestoreOptions::default();
+            let copy = format!("restored-{stream}");
             (options.backup, options.rename, options.streams) =
                 (Some(id.clone()), Some(copy.clone()), vec![stream.clone()]);
             until(async || Ok(self.archive.restore(&self.site, &options).await?)).await?;

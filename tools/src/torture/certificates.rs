@@ -31,7 +31,8 @@ impl Certificates {
             save(paths(&directory, name), &issued, false)?;
         }
         let load = |files| Tls::load(files, TlsMode::Require).map(Credentials::new);
-        let ([certificate, key], token) = (paths(&directory, OPERATOR), Token::generate("client")?);
+        let [certificate, key] = paths(&directory, OPERATOR);
+        let token = Token::generate("client")?;
         let mut rights = Rights::default();
         (rights.produce, rights.consume) = (vec!["*".to_owned()], vec!["*".to_owned()]);
         Ok(Certificates {

@@ -77,7 +77,8 @@ impl Cluster {
     pub(super) fn end_and_keep_files(self) -> anyhow::Result<()> {
         drop(self.members);
         let Ok(volume) = self.volume else { return Ok(()) };
-        let (directory, copied) = (volume.path().to_owned(), volume.path().with_extension("copy"));
+        let directory = volume.path().to_owned();
+        let copied = volume.path().with_extension("copy");
         let copying = copy(&directory, &copied);
         drop(volume);
         let kept = copying.and_then(|()| std::fs::rename(&copied, &directory));
@@ -87,7 +88,8 @@ impl Cluster {
     /// Asks for a node to own the first partition of each stream. The cluster may refuse that.
     pub(super) async fn move_partitions_to(&self, node: usize) -> anyhow::Result<()> {
         for stream in until(async || Ok(self.admin.streams(ADMIN_DEADLINE).await?)).await? {
-            let (partition, to) = (format!("{}/0", stream.name), self.members[node].name.clone());
+            let partition = format!("{}/0", stream.name);
+            let to = self.members[node].name.clone();
             let request = ChangeRequest::new(AdminChange::MovePartition {
                 partition,
                 to,

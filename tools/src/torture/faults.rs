@@ -102,7 +102,8 @@ impl<'a> Injector<'a> {
 
     /// Returns a description of what was done.
     pub(super) async fn inject(&mut self, fault: Fault) -> anyhow::Result<String> {
-        let (mut nodes, mut voters) = (NODES, VOTERS);
+        let mut nodes = NODES;
+        let mut voters = VOTERS;
         self.random.shuffle(&mut nodes);
         self.random.shuffle(&mut voters);
         let lasts = Duration::from_millis(self.random.u64(LASTS_MS));
@@ -210,7 +211,8 @@ impl<'a> Injector<'a> {
         let directory = self.cluster.members[node].directory.clone();
         let backup = directory.with_extension("backup");
         self.cluster.members[node].process.stop().await?;
-        let (from, to) = (directory.clone(), backup.clone());
+        let from = directory.clone();
+        let to = backup.clone();
         let copied = tokio::task::spawn_blocking(move || copy(&from, &to)).await?;
         copied.with_context(|| format!("copying {}", directory.display()))?;
         self.restart(&[node], TAKEOVER).await?;

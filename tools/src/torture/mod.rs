@@ -73,7 +73,8 @@ async fn torture(
         verdict.skipped.push(format!("hung and full disks: {reason}"));
     }
     let mut backups = Backups::new(&cluster, scratch.path());
-    let (started, mut faults) = (Instant::now(), Vec::new());
+    let started = Instant::now();
+    let mut faults = Vec::new();
     let injecting = async {
         let mut injector = Injector::new(&mut cluster, verdict.seed);
         // The broken rule shows only if an owner loses its replicas before it fails itself.
@@ -81,8 +82,8 @@ async fn torture(
         // A run without any fault would prove nothing.
         while faults.is_empty() || (started.elapsed() < args.runtime && !interruption.is_finished())
         {
-            let (fault, began) =
-                (first.take().unwrap_or_else(|| injector.choose()), started.elapsed());
+            let fault = first.take().unwrap_or_else(|| injector.choose());
+            let began = started.elapsed();
             let text = injector.inject(fault).await?;
             eprintln!("{:7.1} s  {text}", began.as_secs_f64());
             *verdict.faults_by_kind.entry(fault).or_default() += 1;

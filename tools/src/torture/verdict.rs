@@ -65,8 +65,8 @@ impl Verdict {
 
     pub(super) fn lines(&self) -> Vec<String> {
         let Verdict { seed, runtime_s, acknowledged, lost, duplicated, reordered, .. } = self;
-        let (word, faults) =
-            (if self.passed { "PASSED" } else { "FAILED" }, counted(self.faults, "fault"));
+        let word = if self.passed { "PASSED" } else { "FAILED" };
+        let faults = counted(self.faults, "fault");
         let summary = format!(
             "{word}: {acknowledged} acknowledged, {lost} lost, {duplicated} duplicated, \
              {reordered} reordered; {faults} in {runtime_s} s, seed {seed}"

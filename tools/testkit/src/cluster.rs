@@ -126,7 +126,8 @@ impl Cluster {
 
     /// Ends the faults of a member, and starts its process if it has none.
     pub fn heal(&self, member: Member) {
-        let (ended, now) = (self.machine(member).heal(), self.world.runtime.now());
+        let ended = self.machine(member).heal();
+        let now = self.world.runtime.now();
         self.machines.borrow().values().for_each(Machine::impair_links);
         if ended.is_empty() {
             return;
@@ -223,7 +224,8 @@ impl Cluster {
     }
 
     fn sample(&self) {
-        let (now, mut report) = (self.world.runtime.now(), self.report.lock());
+        let now = self.world.runtime.now();
+        let mut report = self.report.lock();
         let log = ("log".to_owned(), report.acknowledged, self.workload.owner().map(u32::from));
         report.timeline.sample(now, vec![log]);
         report.checkpoints.push((now, self.world.runtime.fingerprint()));

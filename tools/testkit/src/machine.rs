@@ -79,7 +79,8 @@ impl Machine {
     }
 
     pub(crate) fn corrupt(&self, bytes: &[u8]) -> usize {
-        let (storage, mut copies) = (self.hardware.storage(), 0);
+        let storage = self.hardware.storage();
+        let mut copies = 0;
         let inverted: Vec<_> = bytes.iter().map(|byte| !byte).collect();
         for path in storage.files(DIRECTORY.as_ref()) {
             let content = storage.read_file(&path).expect("the file was just listed");
@@ -94,7 +95,8 @@ impl Machine {
 
     /// Returns the details that were chosen at random.
     pub(crate) fn inject(&mut self, fault: Fault) -> Option<String> {
-        let (hardware, host) = (self.hardware.clone(), self.member.host());
+        let hardware = self.hardware.clone();
+        let host = self.member.host();
         self.faults.push((fault, self.world.runtime.now()));
         match fault {
             Fault::Kill => self.process = None,
@@ -147,7 +149,8 @@ impl Machine {
 
     /// Returns the faults that have ended, and when each began.
     pub(crate) fn heal(&mut self) -> Vec<(Fault, Duration)> {
-        let (network, storage) = (self.hardware.network(), self.hardware.storage());
+        let network = self.hardware.network();
+        let storage = self.hardware.storage();
         self.cuts.drain(..).for_each(|(from, to)| network.heal(from, to));
         set_refusing(network, self.member.host(), false);
         set_dropping_large(network, self.member.host(), false);
@@ -167,7 +170,8 @@ impl Machine {
     pub(crate) fn supervise(&mut self) -> Option<Result<String, String>> {
         let is_paused = self.faults().any(|fault| fault == Fault::Pause);
         self.process.as_ref().filter(|_| !is_paused)?;
-        let (member, exit) = (self.member, self.exit.take()?);
+        let member = self.member;
+        let exit = self.exit.take()?;
         let outcome = match exit {
             Ok(()) => Ok(format!("{member} has ended, and restarts")),
             Err(error) if self.disk_faults.is_empty() => {
@@ -185,7 +189,8 @@ impl Machine {
 
     fn restart(&mut self) {
         (self.process, self.exit) = (None, Rc::default());
-        let (main, exit) = ((self.main)(), self.exit.clone());
+        let main = (self.main)();
+        let exit = self.exit.clone();
         let main = async move { exit.set(Some(main.await)) };
         self.process = Some(Process::start(&self.hardware, &self.member.to_string(), main));
     }
@@ -247,7 +252,8 @@ mod tests {
     #[test]
     fn identity_of_a_new_node_survives_a_power_cut() {
         let files = World::run(1, |world| {
-            let (node, voters) = (Member::Node(1), vec![Member::Voter(1).address().to_string()]);
+            let node = Member::Node(1);
+            let voters = vec![Member::Voter(1).address().to_string()];
             let mut config = NodeConfig::new("n1", DIRECTORY.into(), voters);
             (config.listen, config.admin_listen) = (node.address(), node.admin_address());
             let machine = world.machine(node.host());

@@ -114,7 +114,8 @@ impl Run {
         if !self.has_voters {
             return Ok(());
         }
-        let (admin, nodes) = (cluster.admin(), usize::from(self.clients.nodes));
+        let admin = cluster.admin();
+        let nodes = usize::from(self.clients.nodes);
         let registered = async {
             while !admin.nodes(ADMIN_DEADLINE).await.is_ok_and(|found| found.len() == nodes) {
                 sleep(Duration::from_millis(100)).await;

@@ -133,7 +133,8 @@ impl Simulation {
             })
         });
         assert!(!seeds.is_empty(), "the range {seeds:?} has no seeds");
-        let (mut reports, mut failovers) = (Vec::new(), 0);
+        let mut reports = Vec::new();
+        let mut failovers = 0;
         for (index, seed) in seeds.enumerate() {
             let mut report = self.run_seed(seed);
             if index.is_multiple_of(REPLAYED_ONE_OF) || !report.violations.is_empty() {

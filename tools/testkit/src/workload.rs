@@ -63,7 +63,8 @@ impl Workload {
 
     pub(crate) async fn wait_until_served(&self, within: Duration) -> Result<(), Error> {
         let acknowledged = || self.history.borrow().acknowledged.len();
-        let (before, deadline) = (acknowledged(), Instant::now() + within);
+        let before = acknowledged();
+        let deadline = Instant::now() + within;
         // The first acknowledgement may be for a record that was in flight already.
         while acknowledged() < before + 2 {
             if Instant::now() >= deadline {
@@ -77,12 +78,15 @@ impl Workload {
 
     /// Reads the whole log, and compares it with the history.
     pub(crate) async fn check(&self, within: Duration) {
-        let (deadline, mut node) = (Instant::now() + within, self.owner().unwrap_or(1));
-        let (mut client, mut log) = ((self.settings.new_client)(), Log::new());
+        let deadline = Instant::now() + within;
+        let mut node = self.owner().unwrap_or(1);
+        let mut client = (self.settings.new_client)();
+        let mut log = Log::new();
         let end = self.history.borrow().acknowledged_end();
         let end = end.max(self.history.borrow().read.len() as u64);
         loop {
-            let (from, is_late) = (log.len() as u64, Instant::now() >= deadline);
+            let from = log.len() as u64;
+            let is_late = Instant::now() >= deadline;
             match self.read(&mut client, Member::Node(node), from).await {
                 Ok(records) if !records.is_empty() && !is_late => {
                     log.extend((from..).zip(records.into_iter().map(|record| (0, record))));
@@ -104,9 +108,11 @@ impl Workload {
     }
 
     async fn write(&self) {
-        let (mut client, mut node) = ((self.settings.new_client)(), 1);
+        let mut client = (self.settings.new_client)();
+        let mut node = 1;
         for number in 0.. {
-            let (broker, record) = (Member::Node(node), padded(number));
+            let broker = Member::Node(node);
+            let record = padded(number);
             let outcome =
                 self.call(&mut client, async |it| it.append(broker.host(), &record).await).await;
             if let Err(error) = self.note_append(node, number.to_string(), outcome) {
@@ -151,7 +157,8 @@ impl Workload {
         self.report.lock().acknowledged += 1;
         let previous = self.owner.replace(Some(node));
         if previous != Some(node) {
-            let (owner, offset) = (Member::Node(node), history.acknowledged_end() - 1);
+            let owner = Member::Node(node);
+            let offset = history.acknowledged_end() - 1;
             let event = format!("{owner} acknowledges from offset {offset}");
             self.report.note(self.world.runtime.now(), event);
             self.report.lock().failovers += usize::from(previous.is_some());
@@ -160,7 +167,8 @@ impl Workload {
     }
 
     async fn follow(&self, broker: Member) {
-        let (mut client, mut next) = ((self.settings.new_client)(), 0);
+        let mut client = (self.settings.new_client)();
+        let mut next = 0;
         loop {
             let Ok(records) = self.read(&mut client, broker, next as u64).await else {
                 self.pace.at_least(PAUSE_AFTER_FAILED_READ).wait().await;

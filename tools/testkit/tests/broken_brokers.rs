@@ -24,7 +24,8 @@ enum Mistake {
 }
 
 async fn run(config: NodeConfig, mistake: Mistake) -> Result<(), Error> {
-    let (host, node) = (config.listen.ip(), NodeAgent::start(config).await?);
+    let host = config.listen.ip();
+    let node = NodeAgent::start(config).await?;
     let owned = || node.engine().and_then(|it| it.partition(&it.owned("lines").first()?.0));
     // The end of the log as of this node's last append. It is right until another node takes over.
     let cached_end = RefCell::new(None);
@@ -48,7 +49,8 @@ async fn run(config: NodeConfig, mistake: Mistake) -> Result<(), Error> {
 }
 
 async fn append(log: &Partition, record: &str, mistake: Mistake) -> Result<Option<Offset>, Error> {
-    let (batch, mut options) = (RecordBatch::single(record.as_bytes())?, AppendOptions::default());
+    let batch = RecordBatch::single(record.as_bytes())?;
+    let mut options = AppendOptions::default();
     if mistake == Mistake::AcknowledgesLocalSync {
         options.durability = Durability::Local;
     }
@@ -77,7 +79,8 @@ fn assert_caught(mistake: Mistake, expected: &str) {
     let failure = simulation(mistake).run(0..100).map(drop).unwrap_err();
 
     println!("{failure}");
-    let (seed, violations) = (failure.report.seed, &failure.report.violations);
+    let seed = failure.report.seed;
+    let violations = &failure.report.violations;
     assert!(violations.iter().all(|violation| violation.check == Check::Safety));
     assert!(violations.iter().any(|violation| violation.text.contains(expected)));
     assert!(failure.to_string().contains(&format!("PALISADE_SIMULATION_SEED={seed} cargo test")));

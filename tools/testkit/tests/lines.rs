@@ -28,7 +28,8 @@ pub(crate) async fn serve(
         };
         Ok(socket.write_all(reply.as_bytes()).await?)
     };
-    let (listener, mut requests) = (Listener::bind((host, PORT))?, FuturesUnordered::new());
+    let listener = Listener::bind((host, PORT))?;
+    let mut requests = FuturesUnordered::new();
     loop {
         tokio::select! {
             accepted = listener.accept() => requests.push(answer(accepted?.0)),

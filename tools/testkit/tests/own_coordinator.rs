@@ -62,7 +62,8 @@ async fn elect(engine: &Engine, node: NodeId, seals: bool) -> Result<(), Error> 
     let term = LAST_TERM.get() + 1;
     LAST_TERM.set(term);
     let set = ReplicaSet { members: (1..=3).map(member).collect(), ack_quorum: 2 };
-    let (seal_sets, successors) = (vec![set.clone()], Vec::new());
+    let seal_sets = vec![set.clone()];
+    let successors = Vec::new();
     let descriptor =
         Descriptor { term, set, seal_sets, policy: POLICY, loss_generation: 0, successors };
     let request = PromiseRequest {
@@ -86,7 +87,8 @@ async fn elect(engine: &Engine, node: NodeId, seals: bool) -> Result<(), Error> 
         true => seal::decide(&descriptor.seal_sets, &answers),
         false => answers.iter().find(|answer| answer.member.node == node).map(|own| own.last),
     };
-    let (epoch, start) = (Epoch::named(term, node), Some(start.ok_or("too few promises")?));
+    let epoch = Epoch::named(term, node);
+    let start = Some(start.ok_or("too few promises")?);
     let grant = Grant {
         partition: LOG,
         epoch,

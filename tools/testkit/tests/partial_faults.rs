@@ -15,7 +15,8 @@ fn simulation(policy: Policy) -> Simulation {
 }
 
 async fn assert_found(cluster: &Cluster, code: &str, member: Member) -> Result<(), Error> {
-    let (found, name) = (cluster.admin().doctor(WAIT).await?, member.to_string());
+    let found = cluster.admin().doctor(WAIT).await?;
+    let name = member.to_string();
     assert!(found.iter().any(|it| it.code == code && it.what.contains(&name)), "{found:?}");
     Ok(())
 }

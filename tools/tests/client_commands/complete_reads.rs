@@ -150,7 +150,8 @@ fn consumers_go_back_to_the_point_of_each_loss() {
         runtime.block_on(session(id).store("brokered", offsets))
     };
     store(1, 1).unwrap();
-    let (follower, mut printed) = (Follower::start(&cluster), "a\n".to_owned());
+    let follower = Follower::start(&cluster);
+    let mut printed = "a\n".to_owned();
     follower.until_printed(&cluster, &printed);
 
     for (losses, records) in [(1, "b\nc\n"), (2, "d\ne\nf\n")] {

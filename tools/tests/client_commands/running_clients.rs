@@ -53,7 +53,8 @@ fn stderr_of(output: &Output) -> String {
 /// Starts a node on its host with a different port. If all processes share one host, it takes the
 /// port of the unused process `spare`.
 fn moved_node(cluster: &Cluster, name: &str, spare: &str) -> Launched {
-    let (old, spare) = (cluster.address(name), cluster.address(spare));
+    let old = cluster.address(name);
+    let spare = cluster.address(spare);
     let host = old.rsplit_once(':').unwrap().0;
     let port = spare.strip_prefix(&format!("{host}:")).unwrap_or("7100");
     let flags = format!("--listen {host}:{port} --admin-listen {}", admin_address(cluster, name));

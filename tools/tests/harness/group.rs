@@ -32,7 +32,8 @@ impl Group {
     pub fn new() -> Group {
         let host = private_host().to_string();
         let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-        let (running, peers) = (BTreeMap::new(), String::new());
+        let running = BTreeMap::new();
+        let peers = String::new();
         let mut group = Group { running, scratch, host, peers, has_default_timings: false };
         group.set_peers([1, 2, 3].map(|number| group.address(number)));
         group
@@ -215,7 +216,8 @@ impl Drop for Group {
     fn drop(&mut self) {
         if std::thread::panicking() {
             for number in self.running.keys() {
-                let (status, log) = (self.status(*number), self.log(*number));
+                let status = self.status(*number);
+                let log = self.log(*number);
                 eprintln!(
                     "== process {number}\n{}\n{}\n{log}",
                     status["majority"], status["voters"]

@@ -36,7 +36,8 @@ impl Load {
         let names = cluster.names().into_iter().filter(|name| name.starts_with('n'));
         let nodes: Vec<String> = names.map(|name| cluster.address(&name)).collect();
         let work = Arc::new(LogWorkload::new(stream, partitions));
-        let (of_thread, client) = (work.clone(), client_of(&nodes));
+        let of_thread = work.clone();
+        let client = client_of(&nodes);
         let run =
             move || block_on(of_thread.run(&client, AppendOptions::default(), &Pace::new(PACE)));
         let load = Load { nodes, work, thread: std::thread::spawn(run) };
@@ -65,7 +66,8 @@ impl Load {
     pub fn finish_and_check(self) -> BTreeSet<Epoch> {
         self.work.stop();
         self.thread.join().unwrap();
-        let (stream, mut epochs) = (&self.work.stream, BTreeSet::new());
+        let stream = &self.work.stream;
+        let mut epochs = BTreeSet::new();
         for (partition, history) in (0..).zip(self.work.histories().iter()) {
             let log = log_of(&self.nodes, stream, partition);
             assert_eq!(history.check(&log), [], "{stream}/{partition}");

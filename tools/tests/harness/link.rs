@@ -33,10 +33,13 @@ impl Link {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let link = Link { address, fault: Arc::default(), is_over: Arc::default() };
-        let (fault, is_over) = (Arc::clone(&link.fault), Arc::clone(&link.is_over));
+        let fault = Arc::clone(&link.fault);
+        let is_over = Arc::clone(&link.is_over);
         thread::spawn(move || {
             for near in listener.incoming().take_while(|_| !is_over.load(Ordering::Relaxed)) {
-                let (near, voter, fault) = (near.unwrap(), voter.clone(), Arc::clone(&fault));
+                let near = near.unwrap();
+                let voter = voter.clone();
+                let fault = Arc::clone(&fault);
                 // An error closes the connection, which the voters notice themselves.
                 thread::spawn(move || carry(&near, &voter, &fault));
             }
@@ -80,7 +83,8 @@ fn pass_frames(mut near: &TcpStream, mut far: &TcpStream, fault: &Mutex<Fault>) 
         near.read_exact(&mut header)?;
         let mut payload = vec![0; u32::from_le_bytes(*header.first_chunk().unwrap()) as usize];
         near.read_exact(&mut payload)?;
-        let (is_hello, fault) = (std::mem::take(&mut is_first), *fault.lock().unwrap());
+        let is_hello = std::mem::take(&mut is_first);
+        let fault = *fault.lock().unwrap();
         match fault {
             Fault::Delay(round_trip) => thread::sleep(round_trip),
             Fault::Rewrite(from, to) => {

@@ -242,7 +242,8 @@ impl Cluster {
 
     /// Returns a value from `/metrics`, by its name without the `palisade_` prefix.
     pub fn metric(&self, name: &str, metric: &str) -> Option<u64> {
-        let (text, begins) = (self.get(name, "/metrics").text, format!("palisade_{metric} "));
+        let text = self.get(name, "/metrics").text;
+        let begins = format!("palisade_{metric} ");
         text.lines().find_map(|line| line.strip_prefix(&begins)?.parse().ok())
     }
 

@@ -200,7 +200,8 @@ impl Bridge {
         fs::write(names.join("hosts"), "127.0.0.1 localhost\n").unwrap();
         // No DNS server listens there, so an unknown name fails at once.
         fs::write(names.join("resolv.conf"), "nameserver 127.0.0.1\n").unwrap();
-        let (port, ethernet) = (format!("port{number}"), ethernet_of(number));
+        let port = format!("port{number}");
+        let ethernet = ethernet_of(number);
         let address = format!("{}/24", address_of(number));
         run("ip", &["netns", "add", &space]).unwrap();
         let ip = |space: &str, step: &[&str]| run("ip", &[&["-n", space], step].concat()).unwrap();
@@ -230,7 +231,8 @@ impl Drop for Bridge {
 /// receiver, because a sender gets an error when its own rules drop a packet, and a broken link
 /// gives none.
 fn filter(space: &str, from: u8, verdict: &str) -> Result<(), String> {
-    let (chain, address) = (format!("ip cuts from{from}"), address_of(from));
+    let chain = format!("ip cuts from{from}");
+    let address = address_of(from);
     let rules = format!(
         "add table ip cuts; add chain {chain} {{ type filter hook input priority 0; }}; \
          flush chain {chain}; add rule {chain} ip saddr {address} {verdict}"

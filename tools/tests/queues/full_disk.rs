@@ -24,7 +24,8 @@ fn queue_that_has_filled_its_disk_can_be_drained() {
     cluster.until_serving();
     create(&cluster, "jobs --kind queue --segment-bytes 4M");
     let client = DataClient::new(DataClientConfig::new(vec![cluster.address("n1")]));
-    let (runtime, mut batch) = (Runtime::new().unwrap(), RecordBatch::builder(0));
+    let runtime = Runtime::new().unwrap();
+    let mut batch = RecordBatch::builder(0);
     batch.push(&vec![7; 512 << 10]).unwrap();
     let batch = batch.finish();
     let send =

@@ -23,7 +23,8 @@ struct Worker {
 
 impl Worker {
     fn start() -> Worker {
-        let (cluster, hold) = (Cluster::formed(1, 1), tempfile::NamedTempFile::new().unwrap());
+        let cluster = Cluster::formed(1, 1);
+        let hold = tempfile::NamedTempFile::new().unwrap();
         create(&cluster, "jobs --kind queue --max-deliveries 1");
         ok(&cluster, "produce jobs", &"x".repeat(RECORD_BYTES));
         let script = r#"echo began; while [ -e "$0" ]; do sleep 0.05; done; wc -c"#;

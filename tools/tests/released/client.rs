@@ -43,7 +43,8 @@ fn read_frame(from: &mut impl Read) -> Bytes {
 fn replay_admin(cluster: &Cluster, release: &str, sent: &[u8]) {
     let address = cluster.admin("v1").replace("http://", "");
     let request = str::from_utf8(sent).unwrap().replace(RECORDED_HOST, &address);
-    let (mut socket, mut answer) = (connect(&address), String::new());
+    let mut socket = connect(&address);
+    let mut answer = String::new();
     socket.write_all(request.as_bytes()).unwrap();
     socket.read_to_string(&mut answer).unwrap();
 
@@ -65,7 +66,8 @@ fn replay_admin(cluster: &Cluster, release: &str, sent: &[u8]) {
 /// Sends the frames of one connection to the owner, one at a time, and returns the records that it
 /// read.
 fn replay_version_9(owner: &str, mut sent: &[u8]) -> String {
-    let (mut socket, mut read) = (connect(owner), String::new());
+    let mut socket = connect(owner);
+    let mut read = String::new();
     while !sent.is_empty() {
         let before = sent;
         let (asked, request, _) = split::<Request>(read_frame(&mut sent)).unwrap();
@@ -100,7 +102,8 @@ fn replay_version_9(owner: &str, mut sent: &[u8]) -> String {
 
 /// Like [`replay_version_9`]. The later messages are private, so this decodes only the payloads.
 fn replay_later_versions(owner: &str, mut sent: &[u8]) -> String {
-    let (mut socket, mut read) = (connect(owner), String::new());
+    let mut socket = connect(owner);
+    let mut read = String::new();
     while !sent.is_empty() {
         let before = sent;
         let version = read_frame(&mut sent)[0];

@@ -92,7 +92,8 @@ fn renewal_keeps_the_owner_group_and_mode_of_the_files() {
         let metadata = files.each_ref().map(|it| std::fs::metadata(it).unwrap());
         metadata.map(|it| (it.uid(), it.gid(), it.mode()))
     };
-    let (before, old_key) = (access(), std::fs::read(&files[0]).unwrap());
+    let before = access();
+    let old_key = std::fs::read(&files[0]).unwrap();
 
     assert_eq!(palisade(&pki, "cert issue --dir d --member n1 --renew").0, 0);
 
@@ -158,7 +159,8 @@ fn cert_signs_only_as_the_authority_that_its_key_belongs_to() {
         assert_eq!(palisade(&pki, &format!("cert {arguments}")).0, 0);
     }
     let read = |file| std::fs::read(pki.path(file)).unwrap();
-    let (before, renew) = (read("d/n1.pem"), "cert issue --dir d --member n1 --renew");
+    let before = read("d/n1.pem");
+    let renew = "cert issue --dir d --member n1 --renew";
     std::fs::write(pki.path("d/ca.key"), read("e/ca.key")).unwrap();
 
     let (code, output) = palisade(&pki, renew);

@@ -10,7 +10,8 @@ use crate::harness::Cluster;
 
 #[test]
 fn cluster_changes_its_authority_without_a_restart() {
-    let (secured, next) = (Secured::formed(1, 2), Pki::new());
+    let secured = Secured::formed(1, 2);
+    let next = Pki::new();
     secured.add_user("old", "--status");
     let read = |pki: &Pki, file: &str| std::fs::read_to_string(pki.path(file)).unwrap();
     let write = |file: &str, text: &str| std::fs::write(secured.pki.path(file), text).unwrap();
@@ -57,7 +58,8 @@ fn metrics_and_doctor_show_the_certificate_of_every_voter_and_node() {
         let left_s = secured.metric(name, "certificate_valid_seconds", &token);
         assert_eq!(left_s.div_ceil(3600), 24);
         let path = secured.pki.path(&format!("{name}.pem"));
-        let (intact, finding) = (std::fs::read(&path).unwrap(), format!("{name} cannot load its"));
+        let intact = std::fs::read(&path).unwrap();
+        let finding = format!("{name} cannot load its");
         for (content, is_usable) in [(&b"damaged"[..], false), (&intact, true)] {
             std::fs::write(&path, content).unwrap();
             secured.cluster.until("the files are read again", || {
@@ -77,7 +79,8 @@ fn metrics_and_doctor_show_the_certificate_of_every_voter_and_node() {
 
 #[test]
 fn voter_that_only_its_old_connections_keep_in_the_cluster_is_reported() {
-    let (mut secured, other) = (Secured::around(Cluster::new(3, 0)), Pki::new());
+    let mut secured = Secured::around(Cluster::new(3, 0));
+    let other = Pki::new();
     // Only v3 also trusts the other authority, so it accepts its own certificate from there.
     let both = [&secured.pki, &other].map(|pki| std::fs::read(pki.path("ca.pem")).unwrap());
     std::fs::write(other.path("both.pem"), both.concat()).unwrap();

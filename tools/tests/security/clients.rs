@@ -40,7 +40,8 @@ fn admin_api_refuses_strangers_and_too_few_rights_and_logs_who_made_a_change() {
     secured.done(As::Token("root"), "stream create kept", "");
     let state =
         || ["stream list --json", "user list --json"].map(|it| secured.done(MEMBER, it, ""));
-    let (before, strangers) = (state(), strangers(&secured, "root"));
+    let before = state();
+    let strangers = strangers(&secured, "root");
     let too_few = [(As::Token("watcher"), "may not"), (As::Certificate("app"), "may not")];
 
     for asked in ["v1", "n1"] {
@@ -155,10 +156,8 @@ fn users_are_checked_without_any_voter_and_no_secret_is_printed_or_stored() {
     secured.add_user("gone", "--status");
     secured.done(MEMBER, "stream create s --policy serve-settled", "");
     secured.done(As::Token("app"), "produce s", "before\n");
-    let ([app, gone], stored) = (
-        ["app", "gone"].map(|it| secured.token(it)),
-        secured.cluster.directory("n1").join("users"),
-    );
+    let [app, gone] = ["app", "gone"].map(|it| secured.token(it));
+    let stored = secured.cluster.directory("n1").join("users");
     secured.done(MEMBER, "user delete gone", "");
     let has_gone = || std::fs::read(&stored).unwrap().windows(4).any(|it| it == b"gone");
     secured.cluster.until("the deletion is stored", || !has_gone());

@@ -39,7 +39,8 @@ fn framed(payload: &[u8]) -> Vec<u8> {
 
 /// Claims to be `claimed` with every wrong credential. The last is a user with that very name.
 fn for_each_impostor(secured: &Secured, claimed: &str, check: impl Fn(As<'_>)) {
-    let (expired, foreign) = (format!("{claimed}-expired"), format!("{claimed}-foreign"));
+    let expired = format!("{claimed}-expired");
+    let foreign = format!("{claimed}-foreign");
     [As::Plaintext, As::Anonymous].into_iter().for_each(&check);
     ["root", "v3", &expired, &foreign].map(As::Certificate).into_iter().for_each(&check);
     let paths = ["pem", "key"].map(|it| secured.pki.path(&format!("{claimed}.{it}")));
@@ -106,7 +107,8 @@ fn only_the_named_member_may_act_as_a_replica_a_node_or_a_voter() {
 fn running_cluster_moves_to_tls_by_rolling_restarts() {
     let cluster = Cluster::formed(3, 3);
     assert_eq!(cluster.palisade(&["v1"], &["stream", "create", "s", "--replicas", "3"]).code, 0);
-    let (mut secured, mut sent) = (Secured::around(cluster), String::new());
+    let mut secured = Secured::around(cluster);
+    let mut sent = String::new();
     let is_loopback = secured.cluster.address("v1").starts_with("127.");
     let is_open = |secured: &Secured, who| {
         secured.run(who, "v1", "doctor --json", "").1.contains("port_open")

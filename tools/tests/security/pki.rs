@@ -36,7 +36,8 @@ impl Pki {
     /// another authority.
     pub(crate) fn issue(&self, holder: Holder<'_>) {
         let (Holder::Member(name, _) | Holder::User(name)) = holder;
-        let (later, earlier) = (now() + DAY, now() - Duration::from_mins(1));
+        let later = now() + DAY;
+        let earlier = now() - Duration::from_mins(1);
         let foreign = Certified::authority(later).unwrap().issue(holder, later).unwrap();
         self.issue_until(name, holder, later);
         self.issue_until(&format!("{name}-expired"), holder, earlier);

@@ -15,7 +15,8 @@ const DELAY: Duration = Duration::from_millis(600);
 /// Forwards each connection to `voter`, but only after [`DELAY`].
 async fn forward_late(listener: TcpListener, voter: String) {
     loop {
-        let ((mut near, _), voter) = (listener.accept().await.unwrap(), voter.clone());
+        let (mut near, _) = listener.accept().await.unwrap();
+        let voter = voter.clone();
         // An error closes the connection, which the members notice themselves.
         tokio::spawn(async move {
             tokio::time::sleep(DELAY).await;

@@ -124,7 +124,8 @@ impl Clients {
         for request in &plan.logs {
             admitted(cluster.admin().create_stream(request, RECOVERY_WAIT).await?)?;
             let log = Arc::new(LogWorkload::new(&request.name, request.partitions));
-            let (client, pace) = (cluster.new_client(), plan.pace.clone());
+            let client = cluster.new_client();
+            let pace = plan.pace.clone();
             clients.logs.push(log.clone());
             clients.producers.spawn(async move { log.run(&client, options, &pace).await });
         }

@@ -98,7 +98,9 @@ impl LogHistory {
             );
             faults.push((LogFault::ShortRead, text));
         }
-        let (mut seen, mut last, mut expected) = (BTreeSet::new(), (0, 0), 0);
+        let mut seen = BTreeSet::new();
+        let mut last = (0, 0);
+        let mut expected = 0;
         for (offset, (epoch, record)) in log {
             let mut report = |fault, text| {
                 faults.push((fault, format!("record {record} at offset {offset} {text}")))

@@ -99,7 +99,8 @@ impl LogWorkload {
     }
 
     async fn follow(&self, client: &DataClient, partition: u32, pace: &Pace) {
-        let (mut next, wait) = (0, READ_WAIT.max(2 * pace.interval()));
+        let mut next = 0;
+        let wait = READ_WAIT.max(2 * pace.interval());
         while !self.is_over.load(Ordering::Relaxed) {
             // Errors are expected during a fault. The check finds a record that stays unreadable.
             let Ok(read) = client.read(&self.stream, partition, next, READ_BYTES, wait).await
@@ -143,7 +144,9 @@ pub async fn read_all(
     partition: u32,
     repair_wait: Duration,
 ) -> Result<Log, ClientError> {
-    let (mut log, mut next, started) = (Log::new(), 0, Instant::now());
+    let mut log = Log::new();
+    let mut next = 0;
+    let started = Instant::now();
     loop {
         let read = match client.read(stream, partition, next, READ_BYTES, Duration::ZERO).await {
             Err(ClientError::Data(DataError::Corrupt { .. }))

@@ -30,8 +30,10 @@ impl QueueWorkload {
     /// Prepares the workload of an empty queue.
     #[must_use]
     pub fn new(client: DataClient, queue: &str) -> Arc<QueueWorkload> {
-        let ((history, settled), queue) = (Default::default(), queue.to_owned());
-        let (started, is_producing) = (Instant::now(), AtomicBool::new(true));
+        let (history, settled) = Default::default();
+        let queue = queue.to_owned();
+        let started = Instant::now();
+        let is_producing = AtomicBool::new(true);
         Arc::new(QueueWorkload { client, queue, started, history, is_producing, settled })
     }
 
@@ -80,7 +82,8 @@ impl QueueWorkload {
                 sleep(wait).await;
                 continue;
             };
-            let (during, mut received) = (asked..self.started.elapsed(), Vec::new());
+            let during = asked..self.started.elapsed();
+            let mut received = Vec::new();
             for record in records {
                 let Ok(number) = String::from_utf8_lossy(&record.value).parse() else {
                     return format!("{}: {:?} came from no producer", self.queue, record.value);

@@ -46,8 +46,9 @@ impl Timeline {
     }
 
     pub fn sample(&mut self, now: Duration, samples: Vec<Sample>) {
-        let (before, now, mut records) =
-            (self.rates.last().map(|last| last.0), now.as_secs_f64(), 0);
+        let before = self.rates.last().map(|last| last.0);
+        let now = now.as_secs_f64();
+        let mut records = 0;
         for (name, acknowledged, owner) in samples {
             let row = self.rows.entry(name).or_default();
             let added = acknowledged - std::mem::replace(&mut row.acknowledged, acknowledged);
@@ -68,7 +69,8 @@ impl Timeline {
             |(name, colour): (&String, _)| format!("<b style=\"color:{colour}\">■ {name}</b> ");
         let keys: String = self.node_names.values().zip(COLOURS).map(key).collect();
         let item = |(text, during): &Injected| {
-            let (start, end) = (during.start.as_secs_f64(), during.end.as_secs_f64());
+            let start = during.start.as_secs_f64();
+            let end = during.end.as_secs_f64();
             format!("<li>{start:.1} to {end:.1} s: {}</li>", escape_html(text))
         };
         format!(
@@ -92,18 +94,21 @@ impl Timeline {
         let label =
             |x: f64, y: f64, text: &str| format!("<text x=\"{x:.1}\" y=\"{y}\">{text}</text>");
         let bar = |span: &Range<f64>, (y, height): (f64, f64), colour: &str, title: &str| {
-            let (x, width, title) =
-                (x(span.start), (span.end - span.start) * scale, escape_html(title));
+            let x = x(span.start);
+            let width = (span.end - span.start) * scale;
+            let title = escape_html(title);
             format!(
                 "<rect x=\"{x:.1}\" y=\"{y}\" width=\"{width:.1}\" height=\"{height}\" \
                  fill=\"{colour}\"><title>{title}</title></rect>"
             )
         };
-        let (mut parts, mut free_x) = (vec![label(0.0, 16.0, "fault")], 0.0_f64);
+        let mut parts = vec![label(0.0, 16.0, "fault")];
+        let mut free_x = 0.0_f64;
         for ((text, during), number) in faults.iter().zip(1..) {
             let span = during.start.as_secs_f64()..during.end.as_secs_f64();
             parts.push(bar(&span, (0.0, bottom), "#0000001b", text));
-            let (number, at) = (format!("{number} "), free_x.max(x(span.start) + 1.0));
+            let number = format!("{number} ");
+            let at = free_x.max(x(span.start) + 1.0);
             parts.push(label(at, 16.0, &number));
             free_x = at + DIGIT_WIDTH * number.len() as f64;
         }
@@ -128,7 +133,8 @@ impl Timeline {
             .take_while(|seconds| *seconds <= end_s);
         parts
             .extend(ticks.map(|seconds| label(x(seconds), bottom + 18.0, &format!("{seconds} s"))));
-        let (width, height) = (x(end_s) + 50.0, bottom + ROW_HEIGHT);
+        let width = x(end_s) + 50.0;
+        let height = bottom + ROW_HEIGHT;
         format!(
             "<svg width=\"{width:.0}\" height=\"{height}\" role=\"img\">{}</svg>",
             parts.join("\n")

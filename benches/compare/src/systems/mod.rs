@@ -177,7 +177,8 @@ impl System {
         }
         log.close()?;
         let setup_s = clock.elapsed().as_secs_f64();
-        let (mut records, mut bytes) = (0_u64, 0_u64);
+        let mut records = 0_u64;
+        let mut bytes = 0_u64;
         let busy = palisade_benches::machine::BusyTime::now();
         let elapsed_s = self.read_back(directory, work, &mut |record| {
             records += 1;

@@ -161,7 +161,9 @@ pub(super) fn sample(run: Run<'_>, tasks: Tasks) -> Result<Sample> {
             block_on(log.partitions.call_all(gauge, work))
         }
         Tasks::OnTheShard => {
-            let (partitions, gauge, work) = (log.partitions.clone(), gauge.clone(), work.clone());
+            let partitions = log.partitions.clone();
+            let gauge = gauge.clone();
+            let work = work.clone();
             on_shard(&log.engine, move || async move { partitions.call_all(&gauge, &work).await })
         }
     })
@@ -173,7 +175,8 @@ pub(super) fn read_back(directory: &Path, work: &Work, each: Each<'_>) -> Result
     drop_pages(directory)?;
     let clock = Stopwatch::start();
     for partition in &*log.partitions.all {
-        let (mut from, end) = (Offset(0), partition.watermarks().committed);
+        let mut from = Offset(0);
+        let end = partition.watermarks().committed;
         while from < end {
             let answer =
                 block_on(partition.read(Read { bytes_max: READ_BYTES, ..Read::from(from) }))?;

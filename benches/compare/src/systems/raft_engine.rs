@@ -96,7 +96,8 @@ impl RaftEngineLog {
     fn append_for_all(&self, work: &Work, gauge: &Gauge) -> Result<Tally> {
         let caller_of = |caller| (Route::of(work, caller), Batch::of(work, caller as u64));
         let mut callers: Vec<_> = (0..work.callers).map(caller_of).collect();
-        let (mut tally, mut log_batch) = (Tally::default(), LogBatch::with_capacity(work.callers));
+        let mut tally = Tally::default();
+        let mut log_batch = LogBatch::with_capacity(work.callers);
         while !gauge.is_over() {
             let asked = Stopwatch::start();
             for (caller, (route, batch)) in callers.iter_mut().enumerate() {

@@ -53,7 +53,8 @@ pub(super) fn sample(directory: &Path, work: &Work, limits: Limits) -> Result<Sa
     }
     raw.count = count_for(rate, limits.span, &raw, limits);
     let device = DeviceCounter::of(directory);
-    let (busy, device_bytes) = (BusyTime::now(), device.bytes());
+    let busy = BusyTime::now();
+    let device_bytes = device.bytes();
     let run = ring.run(&mut file, raw)?;
     let others = BusyTime::now().used_by_others_since(busy);
     let device_bytes = device.bytes_since(device_bytes);

@@ -35,8 +35,8 @@ impl Gap {
         offsets: Range<Offset>,
         previous_time: WallTime,
     ) -> StoredBatch {
-        let (start, end) =
-            (offsets.start.max(batch.base_offset()), offsets.end.min(batch.next_offset()));
+        let start = offsets.start.max(batch.base_offset());
+        let end = offsets.end.min(batch.next_offset());
         let records = u32::try_from(end.0.saturating_sub(start.0)).expect("it is part of a batch");
         if batch.encoding().layout != RecordLayout::Gap || [0, batch.records()].contains(&records) {
             return batch;
@@ -72,7 +72,8 @@ impl Gap {
 /// Returns a keyed or sparse batch without the records for which `keep` has `false`.
 pub fn sparse_batch(batch: &StoredBatch, keep: &[bool]) -> Result<StoredBatch, BatchError> {
     let count = |from: Offset, to: Offset| u32::try_from(to.0 - from.0).expect("it is in a batch");
-    let (mut payload, mut next) = (Vec::new(), batch.base_offset());
+    let mut payload = Vec::new();
+    let mut next = batch.base_offset();
     for ((offset, record), _) in batch.full_records()?.zip(keep).filter(|(_, keep)| **keep) {
         push_skip(&mut payload, count(next, offset));
         payload.extend(
@@ -82,8 +83,8 @@ pub fn sparse_batch(batch: &StoredBatch, keep: &[bool]) -> Result<StoredBatch, B
         next = Offset(offset.0 + 1);
     }
     push_skip(&mut payload, count(next, batch.next_offset()));
-    let (mut encoding, compression) =
-        (Encoding::of(RecordLayout::Sparse), batch.encoding().compression);
+    let mut encoding = Encoding::of(RecordLayout::Sparse);
+    let compression = batch.encoding().compression;
     if compression != Compression::None {
         let compressed = compression.compress(&payload)?;
         if compressed.len() < payload.len() {
@@ -100,7 +101,8 @@ pub fn opaque_batch(batch: &StoredBatch, payload: Bytes) -> Result<StoredBatch, 
 }
 
 fn build(encoding: Encoding, payload: &[u8], records: u32, stamp: &BatchStamp) -> StoredBatch {
-    let (mut bytes, crc) = ([&[0; BATCH_HEADER_BYTES], payload].concat(), crc32fast::hash(payload));
+    let mut bytes = [&[0; BATCH_HEADER_BYTES], payload].concat();
+    let crc = crc32fast::hash(payload);
     BatchHeader::write_encoded(&mut bytes, (BatchKind::Records, encoding), records, crc, stamp);
     let header = BatchHeader::decode_own(&bytes).expect("the fields come from a valid batch");
     StoredBatch::from_checked(bytes.into(), header)
@@ -117,8 +119,8 @@ mod tests {
     fn whole() -> StoredBatch {
         let mut builder = RecordBatch::builder();
         (0..8).for_each(|key| builder.push_record(&Record::new(b"v").with_key(&[key])).unwrap());
-        let (batch, stamp) =
-            (builder.finish(), BatchStamp { base_offset: Offset(10), ..BatchStamp::default() });
+        let batch = builder.finish();
+        let stamp = BatchStamp { base_offset: Offset(10), ..BatchStamp::default() };
         build(batch.encoding(), batch.payload(), 8, &stamp)
     }
 
@@ -135,35 +137,36 @@ mod tests {
     }
 
     proptest! {
-        #[test]
-        fn survivors_keep_their_offsets(passes: [[bool; 8]; 2]) {
-            let (mut batch, mut expected) = (whole(), Vec::from_iter((10..18).zip(0..8)));
-            for keep in passes {
-                batch = StoredBatch::decode(sparse_batch(&batch, &keep).unwrap().bytes()).unwrap();
-                let mut keep = keep.into_iter();
-                expected.retain(|_| keep.next().unwrap());
+            #[test]
+            fn survivors_keep_their_offsets(passes: [[bool; 8]; 2]) {
+                let mut batch = whole();
+    let mut expected = Vec::from_iter((10..18).zip(0..8));
+                for keep in passes {
+                    batch = StoredBatch::decode(sparse_batch(&batch, &keep).unwrap().bytes()).unwrap();
+                    let mut keep = keep.into_iter();
+                    expected.retain(|_| keep.next().unwrap());
+                }
+
+                let records = batch.full_records().unwrap();
+                let borrowed = records.map(|(at, it)| (at.0, it.key().unwrap()[0]));
+                let owned = OwnedRecords::new(batch.clone()).unwrap();
+                prop_assert!(borrowed.eq(expected.clone()));
+                prop_assert!(owned.map(|it| (it.offset().0, it.key().unwrap()[0])).eq(expected));
             }
 
-            let records = batch.full_records().unwrap();
-            let borrowed = records.map(|(at, it)| (at.0, it.key().unwrap()[0]));
-            let owned = OwnedRecords::new(batch.clone()).unwrap();
-            prop_assert!(borrowed.eq(expected.clone()));
-            prop_assert!(owned.map(|it| (it.offset().0, it.key().unwrap()[0])).eq(expected));
-        }
+            #[test]
+            fn wrong_skips_never_give_an_offset_outside_the_batch(skips in [0..5u32, 0..5, 0..5]) {
+                let mut payload = Vec::new();
+                for skip in skips {
+                    push_skip(&mut payload, skip);
+                    payload.extend(&whole().payload()[..18]);
+                }
 
-        #[test]
-        fn wrong_skips_never_give_an_offset_outside_the_batch(skips in [0..5u32, 0..5, 0..5]) {
-            let mut payload = Vec::new();
-            for skip in skips {
-                push_skip(&mut payload, skip);
-                payload.extend(&whole().payload()[..18]);
+                let stamp = whole().header().stamp;
+                let batch = build(Encoding::of(RecordLayout::Sparse), &payload, 8, &stamp);
+
+                prop_assert_eq!(batch.check_payload().is_ok(), skips.iter().sum::<u32>() == 5);
+                prop_assert!(batch.iter().all(|(offset, _)| (10..18).contains(&offset.0)));
             }
-
-            let stamp = whole().header().stamp;
-            let batch = build(Encoding::of(RecordLayout::Sparse), &payload, 8, &stamp);
-
-            prop_assert_eq!(batch.check_payload().is_ok(), skips.iter().sum::<u32>() == 5);
-            prop_assert!(batch.iter().all(|(offset, _)| (10..18).contains(&offset.0)));
         }
-    }
 }

@@ -24,8 +24,8 @@ impl Marks {
     #[must_use]
     pub fn after_taking(self, from: Offset, sender: Marks) -> Option<Marks> {
         let raised = |own: Offset, other: Offset| if other > from { own.max(other) } else { own };
-        let (purged, horizon) =
-            (raised(self.purged, sender.purged), raised(self.horizon, sender.horizon));
+        let purged = raised(self.purged, sender.purged);
+        let horizon = raised(self.horizon, sender.horizon);
         let cleaned = self.cleaned.min(sender.cleaned.max(from));
         let generation = if horizon > self.horizon { sender.generation } else { self.generation };
         (purged <= cleaned).then_some(Marks { purged, cleaned, horizon, generation })

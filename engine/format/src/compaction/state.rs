@@ -98,8 +98,10 @@ impl CompactionState {
     }
 
     pub fn decode(fields: &mut FieldReader<'_>) -> Result<CompactionState, FormatError> {
-        let (marks, first_tombstone) = (Marks::decode(fields)?, Offset(fields.u64()?));
-        let (floor, floor_time) = (Offset(fields.u64()?), WallTime(fields.u64()?));
+        let marks = Marks::decode(fields)?;
+        let first_tombstone = Offset(fields.u64()?);
+        let floor = Offset(fields.u64()?);
+        let floor_time = WallTime(fields.u64()?);
         let settings = match fields.u8()? {
             0 => None,
             kind @ (1 | 2) => Some(Compaction {

@@ -106,7 +106,8 @@ impl FreeBlocks {
     fn unlink(&mut self, first: u32, order: u32) {
         let at = first as usize;
         assert!(u32::from(self.order_at[at]) == order, "block {first} is not free at {order}");
-        let (previous, next) = (self.previous[at], self.next[at]);
+        let previous = self.previous[at];
+        let next = self.next[at];
         match previous {
             NO_BLOCK => self.heads[order as usize] = next,
             _ => self.next[previous as usize] = next,

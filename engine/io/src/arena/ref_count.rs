@@ -163,7 +163,8 @@ mod tests {
         fn allocated() -> Arc<Run> {
             let ref_count = RefCount(ModelledU32::new(0));
             assert!(ref_count.acquire_first());
-            let (is_returned, pinned) = (AtomicBool::new(false), ModelledU32::new(0));
+            let is_returned = AtomicBool::new(false);
+            let pinned = ModelledU32::new(0);
             Arc::new(Run { ref_count, bytes: UnsafeCell::new(()), is_returned, pinned })
         }
 

@@ -111,7 +111,8 @@ struct ConnectionState {
 
 impl TokioConnection {
     fn new(stream: TcpStream, peer: SocketAddr) -> TokioConnection {
-        let (receiver, sender) = (Mutex::default(), Mutex::default());
+        let receiver = Mutex::default();
+        let sender = Mutex::default();
         let is_detached = AtomicBool::new(false);
         TokioConnection {
             shared: Arc::new(ConnectionState { stream, peer, receiver, sender, is_detached }),

@@ -308,7 +308,8 @@ async fn files_and_directories_do_not_mix<D: Disk>(disk: &D, directory: &Path) {
 
 async fn second_name_outlives_the_first<D: Disk>(disk: &D, directory: &Path) {
     disk.create_directory(directory).await.expect("the directory is created");
-    let (first, second) = (directory.join("first"), directory.join("second"));
+    let first = directory.join("first");
+    let second = directory.join("second");
     let file = create(disk, &first).await;
     match disk.link(&first, &second).await {
         Err(error) if error.source.kind() == ErrorKind::Unsupported => return,
@@ -325,7 +326,8 @@ async fn second_name_outlives_the_first<D: Disk>(disk: &D, directory: &Path) {
 async fn renames_and_removals_take_effect<D: Disk>(disk: &D, directory: &Path) {
     disk.create_directory(directory).await.expect("the directory is created");
     disk.create_directory(&directory.join("sub")).await.expect("the directory is created");
-    let (old, new) = (directory.join("old"), directory.join("new"));
+    let old = directory.join("old");
+    let new = directory.join("new");
     let file = create(disk, &old).await;
     file.write(stamped(disk, 8, 1), Position::ZERO, WriteMode::Durable).await.expect("it succeeds");
     drop(create(disk, &new).await);

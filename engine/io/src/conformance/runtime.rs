@@ -39,7 +39,8 @@ async fn turn_lets_ready_tasks_run(runtime: &Rc<dyn Runtime>, turn: fn(&dyn Runt
 
 async fn tasks_may_spawn_tasks(runtime: &Rc<dyn Runtime>) {
     let ran = Rc::new(Cell::new(false));
-    let (inner, inner_runtime) = (Rc::clone(&ran), Rc::clone(runtime));
+    let inner = Rc::clone(&ran);
+    let inner_runtime = Rc::clone(runtime);
     runtime.spawn(Box::pin(async move {
         let task = Box::pin(async move { inner.set(true) });
         inner_runtime.spawn(task);

@@ -50,7 +50,8 @@ async fn byte_stream_ignores_the_boundaries_of_writes<T: Transport>(
     listener: &T::Listener,
 ) {
     let (near, far) = pair(transport, listener).await;
-    let (large, mut stream) = (pattern(3, 3 << 20), ByteStream::new(far));
+    let large = pattern(3, 3 << 20);
+    let mut stream = ByteStream::new(far);
     let writing = async {
         let parts = [
             "one\ntw".into(),

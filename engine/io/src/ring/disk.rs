@@ -312,7 +312,8 @@ impl RingFile {
         at: Position,
         flags: types::RwFlags,
     ) -> squeue::Entry {
-        let (address, length) = (bytes.as_slice().as_ptr(), length_of(bytes.len()));
+        let address = bytes.as_slice().as_ptr();
+        let length = length_of(bytes.len());
         match self.buffer_index(bytes.region(), address) {
             Some(index) => opcode::WriteFixed::new(self.fd(), address, length, index)
                 .offset(at.0)

@@ -95,7 +95,8 @@ pub(super) mod tests {
 
     impl ShardMain for Refused {
         async fn run<D: Disk, T: Transport>(self, environment: Environment<D, T>) {
-            let (disk, directory) = (environment.disk, scratch_directory());
+            let disk = environment.disk;
+            let directory = scratch_directory();
             let file = disk.open(&directory.path().join("f"), OpenMode::CreateNew).await.unwrap();
             let block = || disk.arena().allocate(BLOCK_BYTES).unwrap();
             let mut bytes = block();

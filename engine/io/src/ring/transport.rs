@@ -123,7 +123,8 @@ impl Transport for RingTransport {
     }
 
     fn attach_listener(&self, shared: SharedListener) -> Result<RingListener, TransportError> {
-        let (socket, local) = (self.keep(shared.socket), shared.local);
+        let socket = self.keep(shared.socket);
+        let local = shared.local;
         Ok(RingListener { transport: self.clone(), socket, local, waiting: Mutex::default() })
     }
 }

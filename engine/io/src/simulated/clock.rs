@@ -131,7 +131,8 @@ impl SimulatedClock {
 
 impl Clock for SimulatedClock {
     fn now(&self) -> ClockReading {
-        let (skews, now) = (self.skews(), self.virtual_time.now());
+        let skews = self.skews();
+        let now = self.virtual_time.now();
         ClockReading {
             boottime: skews[SimulatedClockKind::Boottime as usize].reading_at(now),
             monotonic_raw: skews[SimulatedClockKind::MonotonicRaw as usize].reading_at(now),
@@ -159,9 +160,11 @@ mod tests {
     #[test]
     fn clocks_of_machines_follow_virtual_time_each_at_its_own_rate() {
         let runtime = SimulatedRuntime::new(1);
-        let (true_clock, fast) = (SimulatedClock::new(&runtime), SimulatedClock::new(&runtime));
+        let true_clock = SimulatedClock::new(&runtime);
+        let fast = SimulatedClock::new(&runtime);
         fast.set_drift(SimulatedClockKind::Boottime, 1_000);
-        let (true_start, fast_start) = (true_clock.now(), fast.now());
+        let true_start = true_clock.now();
+        let fast_start = fast.now();
 
         runtime.run_for(HOUR);
 
@@ -188,7 +191,8 @@ mod tests {
     fn wall_clock_steps_do_not_affect_lease_clocks() {
         let runtime = SimulatedRuntime::new(1);
         let clock = SimulatedClock::new(&runtime);
-        let (start, wall) = (clock.now(), clock.wall());
+        let start = clock.now();
+        let wall = clock.wall();
 
         clock.jump(SimulatedClockKind::Wall, HOUR);
         let ahead = clock.wall();

@@ -189,7 +189,8 @@ impl DiskState {
         self.syncs += u64::from(request.is_sync());
         self.written_bytes += request.written_range().map_or(0, |(_, it)| it.end - it.start);
         self.trace(|number| {
-            let (operation, path) = (request.operation(), request.path().display());
+            let operation = request.operation();
+            let path = request.path().display();
             format!("{number} process {process}: {operation:?} {path} {:?}", request.position())
         });
         let fault = self.faults.next_match(request.operation(), request.path());
@@ -219,7 +220,8 @@ impl DiskState {
             return None;
         }
         let submitted = self.submitted.remove(&number)?;
-        let (operation, position) = (submitted.request.operation(), submitted.request.position());
+        let operation = submitted.request.operation();
+        let position = submitted.request.position();
         let path = submitted.request.path().to_path_buf();
         let is_dead = submitted.process != self.process;
         let completion = submitted.completion;

@@ -223,7 +223,8 @@ mod tests {
         let network = SimulatedNetwork::new(&runtime);
         let [one, other] =
             [1, 2].map(|host| SimulatedMachine::new(&runtime, &network, [10, 0, 0, host].into()));
-        let (listening, heard) = (one.environment(1 << 20), Rc::new(Cell::new(None)));
+        let listening = one.environment(1 << 20);
+        let heard = Rc::new(Cell::new(None));
         let hears = heard.clone();
         listening.runtime.spawn(Box::pin(async move {
             let address = ([10, 0, 0, 1], 7).into();

@@ -184,7 +184,8 @@ impl NetworkState {
     pub(super) fn draw_delay(&mut self, from: IpAddr, to: IpAddr) -> Duration {
         let range = self.delays.get(&(from, to)).cloned().unwrap_or(DELAY_DEFAULT);
         let nanoseconds = |duration: Duration| u64::try_from(duration.as_nanos()).expect("short");
-        let (least, most) = (nanoseconds(range.start), nanoseconds(range.end));
+        let least = nanoseconds(range.start);
+        let most = nanoseconds(range.end);
         Duration::from_nanos(self.random.u64(least..=most.max(least)))
     }
 
@@ -348,7 +349,8 @@ impl SimulatedNetwork {
     pub(super) fn send_packet(&self, link_id: u64, from: Side, packet: Packet) {
         let mut state = self.state.borrow_mut();
         let Some(link) = state.links.get_mut(&link_id) else { return };
-        let (sender, receiver) = (link.end(from).address.ip(), link.end(from.other()).address.ip());
+        let sender = link.end(from).address.ip();
+        let receiver = link.end(from.other()).address.ip();
         let delay = state.draw_delay(sender, receiver);
         let now = self.scheduler.virtual_time().now();
         let link = state.links.get_mut(&link_id).expect("just found");

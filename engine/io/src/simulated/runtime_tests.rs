@@ -13,7 +13,9 @@ fn trace(seed: u64) -> (Vec<(u32, Duration)>, u64) {
     let log = Rc::new(RefCell::new(Vec::new()));
     let random = Rc::new(RefCell::new(runtime.fork_random()));
     for name in 0..8 {
-        let (group, log, random) = (runtime.group(), log.clone(), random.clone());
+        let group = runtime.group();
+        let log = log.clone();
+        let random = random.clone();
         runtime.spawn(Box::pin(async move {
             for _ in 0..4 {
                 log.borrow_mut().push((name, group.scheduler.now.now()));
@@ -59,7 +61,8 @@ fn interruption_comes_between_two_polls_of_one_instant() {
     let runtime = SimulatedRuntime::new(1);
     let group = runtime.group();
     let turns = Rc::new(Cell::new(0));
-    let (running, counted) = (group.clone(), turns.clone());
+    let running = group.clone();
+    let counted = turns.clone();
     group.spawn(Box::pin(async move {
         loop {
             counted.set(counted.get() + 1);
@@ -111,7 +114,8 @@ fn killed_group_drops_its_tasks_and_takes_no_more() {
         }
     }
     let runtime = SimulatedRuntime::new(3);
-    let (victim, other) = (runtime.group(), runtime.group());
+    let victim = runtime.group();
+    let other = runtime.group();
     let dropped = Rc::new(Cell::new(0));
     for group in [&victim, &victim, &other] {
         let held = CountsDrops(dropped.clone());
@@ -138,7 +142,8 @@ fn task_may_kill_its_own_group() {
     let runtime = SimulatedRuntime::new(3);
     let group = runtime.group();
     let went_on = Rc::new(Cell::new(false));
-    let (killer, after) = (group.clone(), went_on.clone());
+    let killer = group.clone();
+    let after = went_on.clone();
     group.spawn(Box::pin(async move {
         killer.kill();
         killer.turn().await;
@@ -156,7 +161,8 @@ fn paused_group_sleeps_through_its_timers_and_resumes_late() {
     let runtime = SimulatedRuntime::new(5);
     let group = runtime.group();
     let woke_at = Rc::new(Cell::new(Duration::ZERO));
-    let (sleeper, seen) = (group.clone(), woke_at.clone());
+    let sleeper = group.clone();
+    let seen = woke_at.clone();
     group.spawn(Box::pin(async move {
         sleeper.sleep(MILLISECOND).await;
         seen.set(sleeper.scheduler.now.now());

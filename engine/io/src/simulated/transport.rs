@@ -266,7 +266,8 @@ impl ConnectionEnd {
             return Ok(());
         }
         self.close();
-        let (bytes, bytes_max) = (bytes as u64, bytes_max as u64);
+        let bytes = bytes as u64;
+        let bytes_max = bytes_max as u64;
         Err(TransportError::FrameTooLarge { address: self.peer, bytes, bytes_max })
     }
 

@@ -196,7 +196,8 @@ fn connect_waits_for_a_network_partition_to_heal() {
     let listener =
         fixture.runtime.block_on(fixture.network.transport(host(1)).listen(server())).unwrap();
     let is_connected = Rc::new(Cell::new(false));
-    let (transport, seen) = (fixture.network.transport(host(2)), is_connected.clone());
+    let transport = fixture.network.transport(host(2));
+    let seen = is_connected.clone();
     fixture.network.cut_both(host(1), host(2));
 
     fixture.runtime.spawn(Box::pin(async move {
@@ -262,7 +263,8 @@ fn sender_waits_for_a_receiver_that_does_not_read() {
     let (client, accepted, _listener) = fixture.connect();
     let sent = Rc::new(RefCell::new(Vec::new()));
     for number in 0..4_u8 {
-        let (client, sent) = (client.clone(), sent.clone());
+        let client = client.clone();
+        let sent = sent.clone();
         fixture.runtime.spawn(Box::pin(async move {
             let frame = Bytes::from(vec![number; WINDOW_BYTES / 2]);
             client.send(vec![frame]).await.unwrap();

@@ -39,7 +39,8 @@ pub(super) struct Configs {
 
 impl Configs {
     pub(super) fn new(contents: &Contents) -> Result<Configs, TlsError> {
-        let (provider, roots) = (provider(), Arc::new(roots(&contents.authorities)?));
+        let provider = provider();
+        let roots = Arc::new(roots(&contents.authorities)?);
         let algorithms = provider.signature_verification_algorithms;
         let verifier = Arc::new(MemberVerifier { roots: roots.clone(), algorithms });
         let client = ClientConfig::builder_with_provider(provider.clone())
@@ -77,7 +78,9 @@ impl Configs {
         let validities_s = validities_s(&chain, &certificates(&contents.authorities)?);
         if matches!(identity, PeerIdentity::Member(_)) {
             // Every peer would refuse such a certificate, and only their logs would say why.
-            let (own, rest, now) = (&chain[0], &chain[1..], UnixTime::now());
+            let own = &chain[0];
+            let rest = &chain[1..];
+            let now = UnixTime::now();
             let as_server = verifier.verify_server_cert(own, rest, &any_server(), &[], now);
             as_server.map(drop).and(clients.verify_client_cert(own, rest, now)).map_err(
                 |error| {
@@ -231,7 +234,8 @@ impl ServerCertVerifier for MemberVerifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        let (parsed, algorithms) = (ParsedCertificate::try_from(certificate)?, self.algorithms.all);
+        let parsed = ParsedCertificate::try_from(certificate)?;
+        let algorithms = self.algorithms.all;
         verify_server_cert_signed_by_trust_anchor(
             &parsed,
             &self.roots,

@@ -88,7 +88,8 @@ impl Contents {
 
 impl PemFile {
     fn read(path: &Path) -> Result<PemFile, TlsError> {
-        let (path, mut bytes) = (path.to_owned(), Vec::new());
+        let path = path.to_owned();
+        let mut bytes = Vec::new();
         let read = std::fs::File::open(&path)
             .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
         if let Err(reason) = read {

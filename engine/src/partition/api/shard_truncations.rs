@@ -18,7 +18,8 @@ pub(crate) struct ShardTruncationWatch(Arc<Mutex<Truncated>>);
 impl ShardTruncations {
     /// Creates a watch that sees every later truncation.
     pub(crate) fn watch(&self) -> ShardTruncationWatch {
-        let (truncated, mut watches) = (Arc::default(), lock(&self.0));
+        let truncated = Arc::default();
+        let mut watches = lock(&self.0);
         if watches.len() == watches.capacity() {
             watches.retain(|watch| watch.strong_count() > 0);
         }

@@ -81,7 +81,8 @@ impl<L> RetentionScheduler<L> {
         system: &dyn Clock,
         newest_time: impl FnOnce() -> WallTime,
     ) -> WallTime {
-        let (mut clock, boottime) = (self.clock.get(), system.now().boottime);
+        let mut clock = self.clock.get();
+        let boottime = system.now().boottime;
         if clock.is_new() {
             clock.begin(newest_time(), boottime);
         }
@@ -89,7 +90,8 @@ impl<L> RetentionScheduler<L> {
             self.clock.set(clock);
             return WallTime::UNKNOWN;
         }
-        let (was_ignoring_jump, wall) = (clock.is_ignoring_jump(), system.wall());
+        let was_ignoring_jump = clock.is_ignoring_jump();
+        let wall = system.wall();
         let time = clock.read(wall, boottime);
         if clock.is_ignoring_jump() && !was_ignoring_jump {
             tracing::error!(?wall, expected = ?time,

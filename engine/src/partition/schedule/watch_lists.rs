@@ -81,7 +81,8 @@ mod tests {
 
     #[test]
     fn partition_is_visited_once_by_each_duty_that_lists_it() {
-        let (lists, log) = (WatchLists::<Log>::default(), log());
+        let lists = WatchLists::<Log>::default();
+        let log = log();
 
         for duty in [Duty::Inspect, Duty::Inspect, Duty::Repair] {
             lists.add(duty, &log);
@@ -93,7 +94,9 @@ mod tests {
 
     #[test]
     fn partition_listed_during_its_visit_waits_for_the_next_round() {
-        let (lists, kept, deleted) = (WatchLists::<Log>::default(), log(), log());
+        let lists = WatchLists::<Log>::default();
+        let kept = log();
+        let deleted = log();
         lists.add(Duty::Repair, &kept);
         lists.add(Duty::Repair, &deleted);
         drop(deleted);

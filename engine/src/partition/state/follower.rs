@@ -146,10 +146,12 @@ mod tests {
 
     #[test]
     fn reports_use_the_newest_connection() {
-        let (old, new) = (Arc::<Outbox>::default(), Arc::<Outbox>::default());
+        let old = Arc::<Outbox>::default();
+        let new = Arc::<Outbox>::default();
         let message = |number, outbox: &Arc<Outbox>| {
             let entries = Entries::new(LogPoint::START, Vec::new());
-            let (committed, log_start) = (LogPoint::START, Offset::ZERO);
+            let committed = LogPoint::START;
+            let log_start = Offset::ZERO;
             let append = Append { number, entries, committed, log_start, wants_report: true };
             PendingMessage::new(append, outbox.clone())
         };

@@ -52,7 +52,9 @@ impl PendingMessage {
     pub(crate) fn new(append: Append, outbox: Arc<Outbox>) -> PendingMessage {
         let Append { number, wants_report, entries, .. } = append;
         let must_report = wants_report || !entries.parts.is_empty();
-        let (before, entries, marks) = (entries.before, split(&entries.parts), entries.marks);
+        let before = entries.before;
+        let marks = entries.marks;
+        let entries = split(&entries.parts);
         PendingMessage { number, must_report, before, entries, marks, outbox }
     }
 
@@ -68,10 +70,8 @@ impl PendingMessage {
         }
         let Some(index) = self.entries.iter().position(|it| !local.has(it.after())) else { return };
         let entry = &self.entries[index];
-        let (at, gap) = (
-            local.floor(entry.after()),
-            StoredBatch::from_checked(entry.bytes.clone(), entry.header),
-        );
+        let at = local.floor(entry.after());
+        let gap = StoredBatch::from_checked(entry.bytes.clone(), entry.header);
         let part = |offsets| {
             let part = Gap::clip(gap.clone(), offsets, last_time);
             Entry { header: *part.header(), bytes: part.bytes().clone() }
@@ -169,7 +169,8 @@ mod tests {
             true => Entries::new(at(number - 1), vec![marker.freeze()]),
             false => Entries::new(at(number - 1), Vec::new()),
         };
-        let (committed, log_start) = (LogPoint::START, Offset::ZERO);
+        let committed = LogPoint::START;
+        let log_start = Offset::ZERO;
         let number = u64::from(number);
         PendingMessage::new(
             Append { number, entries, committed, log_start, wants_report: false },
@@ -183,7 +184,8 @@ mod tests {
 
     #[test]
     fn watermark_update_merges_into_the_previous_message() {
-        let (outbox, mut backlog) = (Arc::default(), Backlog::default());
+        let outbox = Arc::default();
+        let mut backlog = Backlog::default();
         backlog.push(message(1, true, &outbox));
         backlog.push(message(2, true, &outbox));
 
@@ -198,7 +200,9 @@ mod tests {
 
     #[test]
     fn new_connection_replaces_the_old_backlog() {
-        let (old, new, mut backlog) = (Arc::default(), Arc::default(), Backlog::default());
+        let old = Arc::default();
+        let new = Arc::default();
+        let mut backlog = Backlog::default();
         backlog.push(message(1, true, &old));
         backlog.push(message(2, true, &old));
 
@@ -211,7 +215,8 @@ mod tests {
 
     #[test]
     fn reset_drops_earlier_messages() {
-        let (outbox, mut backlog) = (Arc::default(), Backlog::default());
+        let outbox = Arc::default();
+        let mut backlog = Backlog::default();
         for number in [1, 2, 4] {
             backlog.push(message(number, true, &outbox));
         }

@@ -187,7 +187,8 @@ mod tests {
 
     #[test]
     fn acknowledgements_leave_in_offset_order_and_only_up_to_the_watermark() {
-        let (mut pipeline, spare) = (WritePipeline::default(), SpareQueues::default());
+        let mut pipeline = WritePipeline::default();
+        let spare = SpareQueues::default();
         for end in [1, 2, 3] {
             pipeline.push_ack(AckAt::Durable, ack(end), &spare);
         }
@@ -202,7 +203,8 @@ mod tests {
 
     #[test]
     fn queues_return_to_the_shard_only_when_they_are_empty() {
-        let (mut pipeline, spare) = (WritePipeline::default(), SpareQueues::default());
+        let mut pipeline = WritePipeline::default();
+        let spare = SpareQueues::default();
         pipeline.push_ack(AckAt::Quorum, ack(1), &spare);
 
         pipeline.release_if_idle(&spare);
@@ -222,11 +224,13 @@ mod tests {
 
     #[test]
     fn waiting_bytes_follow_the_queue() {
-        let (mut pipeline, spare) = (WritePipeline::default(), SpareQueues::default());
+        let mut pipeline = WritePipeline::default();
+        let spare = SpareQueues::default();
         let mut builder = RecordBatch::builder();
         builder.push(b"record").unwrap();
         let batch = AppendBatch::CallerOwned(builder.finish());
-        let (bytes, reply) = (batch.bytes(), ReplyPool::new().pair().0);
+        let bytes = batch.bytes();
+        let reply = ReplyPool::new().pair().0;
 
         pipeline.push_waiting(
             QueuedAppend {

@@ -263,8 +263,9 @@ mod tests {
     fn disk_failure_takes_the_epoch_from_a_leader_but_not_from_a_sole_replica() {
         let source = std::io::ErrorKind::Other.into();
         let error = DiskError::new(DiskOperation::Sync, Path::new("segment"), None, source);
-        let (failed, mut leader, mut sole) =
-            (StepDown::Failed(Arc::new(error)), leader(1), owner(1));
+        let failed = StepDown::Failed(Arc::new(error));
+        let mut leader = leader(1);
+        let mut sole = owner(1);
 
         assert!(leader.step_down(&failed).was_leader);
         assert!(!sole.step_down(&failed).was_leader);

@@ -23,8 +23,12 @@ impl DirtySegments {
     pub fn of(log: &StoredLog, settings: &Compaction, now: WallTime) -> DirtySegments {
         let age = |time: WallTime| Duration::from_micros(now.0.saturating_sub(time.0));
         let is_late = |time| settings.lag_max.is_some_and(|lag| age(time) >= lag);
-        let (state, cleaned) = (log.state.borrow(), log.compaction().marks.cleaned);
-        let (mut end, mut bytes, mut dirty_bytes, mut has_late) = (cleaned, 0, 0, false);
+        let state = log.state.borrow();
+        let cleaned = log.compaction().marks.cleaned;
+        let mut end = cleaned;
+        let mut bytes = 0;
+        let mut dirty_bytes = 0;
+        let mut has_late = false;
         for segment in
             state.segments.closed().iter().take_while(|it| age(it.last_time) >= settings.lag_min)
         {

@@ -44,7 +44,8 @@ impl Filter {
 
     /// The result shares no memory with `batch`, which keeps a whole chunk of the arena in use.
     pub(super) fn apply(&mut self, batch: &StoredBatch) -> Result<Filtered, CompactionError> {
-        let (base, mut keep) = (batch.base_offset(), Vec::new());
+        let base = batch.base_offset();
+        let mut keep = Vec::new();
         if base >= self.end {
             return Ok(Filtered::Batch(batch.copied()));
         }

@@ -35,7 +35,8 @@ impl<'a> Input<'a> {
 
     /// Reads at least one batch. The caller must drop the batches before it waits for memory.
     pub(super) async fn read(&mut self) -> Result<Vec<StoredBatch>, CompactionError> {
-        let (log, read) = (self.log, self.read_verified().await?);
+        let log = self.log;
+        let read = self.read_verified().await?;
         self.check_present()?;
         let quarantined = {
             let segments = &log.state.borrow().segments;

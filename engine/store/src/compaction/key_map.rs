@@ -83,7 +83,8 @@ impl KeyMap {
 
     /// Returns the index of the key's slot or of the empty one for it, and a slot with its hash.
     fn find(&self, key: &[u8]) -> (usize, Slot) {
-        let (hash, mut slot) = (self.hasher.hash(key).as_bytes(), [0; 5]);
+        let hash = self.hasher.hash(key).as_bytes();
+        let mut slot = [0; 5];
         slot.iter_mut()
             .zip(hash.as_chunks().0)
             .for_each(|(word, it)| *word = u32::from_le_bytes(*it));
@@ -108,7 +109,8 @@ mod tests {
 
         assert_eq!(end, 5 + KEYS_MAX as u64);
         assert!(size_of_val(&*map.slots) <= BYTES_MAX);
-        let (old, new) = (9u64.to_le_bytes(), end.to_le_bytes());
+        let old = 9u64.to_le_bytes();
+        let new = end.to_le_bytes();
         assert!(map.is_replaced(&old, Offset(4)) && !map.is_replaced(&old, Offset(9)));
         assert!(!map.is_replaced(&new, Offset(0)));
         assert!(map.insert(&old, Offset(end)) && !map.insert(&old, Offset(1 << 33)));

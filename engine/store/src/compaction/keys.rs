@@ -62,8 +62,10 @@ impl Formats {
             }
             return Ok(());
         };
-        let (payload, records, mut next, mut is_valid) =
-            (batch.payload(), batch.records(), 0, true);
+        let payload = batch.payload();
+        let records = batch.records();
+        let mut next = 0;
+        let mut is_valid = true;
         let listed = format.keys(&payload, &mut |record| {
             is_valid &= (next..records).contains(&record.offset_delta);
             if is_valid {

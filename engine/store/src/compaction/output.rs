@@ -82,7 +82,8 @@ impl<'a> Output<'a> {
 
     async fn open_file_if_needed(&mut self) -> Result<(), RepairError> {
         let Some(first) = self.waiting.first().filter(|_| self.needs_file) else { return Ok(()) };
-        let (base, bytes_max) = (first.base_offset(), 2 * SEGMENT_BYTES_MAX);
+        let base = first.base_offset();
+        let bytes_max = 2 * SEGMENT_BYTES_MAX;
         let file =
             ReplacementFile::create(self.log, self.segment, &self.inputs[0], base, bytes_max);
         let file = self.file.insert(file.await?);
@@ -98,7 +99,8 @@ impl<'a> Output<'a> {
             self.write(gap.to_batch()).await?;
         }
         self.open_file_if_needed().await?;
-        let (log, old) = (self.log, std::mem::take(&mut self.inputs));
+        let log = self.log;
+        let old = std::mem::take(&mut self.inputs);
         let Some(last) = old.last().filter(|_| self.bytes > 0) else {
             return Err(RepairError::Trimmed);
         };
@@ -119,13 +121,14 @@ impl<'a> Output<'a> {
 
     /// Adds a pack with only this segment to the table. Merges join it with its neighbours.
     async fn add_pack(&self) -> Result<ClosedSegment, RepairError> {
-        let (store, shared) = (&self.log.store, &self.log.store.shared);
+        let store = &self.log.store;
+        let shared = &self.log.store.shared;
         let _flush = shared.lock_flush().await;
         if store.is_closing() {
             return Err(RepairError::Gone);
         }
-        let (pack, mut packed) =
-            (store.new_pack(), PackedSegment::empty(self.segment, self.waiting[0].base_offset()));
+        let pack = store.new_pack();
+        let mut packed = PackedSegment::empty(self.segment, self.waiting[0].base_offset());
         let write = async {
             let mut writer = PackWriter::create(&shared.reader.io, &pack, 1, self.bytes).await?;
             for batch in &self.waiting {

@@ -57,8 +57,11 @@ struct Cleaner<'a> {
 
 impl Cleaner<'_> {
     async fn clean(&self, pass: Pass) -> Result<(), CompactionError> {
-        let (log, state, formats) = (self.log, self.log.compaction(), Formats(pass.opaque_format));
-        let (cleaned, purged) = (state.marks.cleaned, state.marks.purged);
+        let log = self.log;
+        let state = self.log.compaction();
+        let formats = Formats(pass.opaque_format);
+        let cleaned = state.marks.cleaned;
+        let purged = state.marks.purged;
         if state.marks.horizon > pass.committed {
             return Err(CompactionError::Interrupted);
         }
@@ -96,7 +99,9 @@ impl Cleaner<'_> {
         listed: &HashSet<Offset>,
         offsets: Range<Offset>,
     ) -> Result<(KeyMap, ChunkGaps, Offset), CompactionError> {
-        let (mut next, mut map, mut gaps) = (offsets.start, None, ChunkGaps::default());
+        let mut next = offsets.start;
+        let mut map = None;
+        let mut gaps = ChunkGaps::default();
         let new_map = |start| KeyMap::new(start..offsets.end, self.log.store.new_hash_key());
         while let Some(segment) = self.first_segment(next..offsets.end)? {
             let mut input = Input::new(self.log, segment, next);
@@ -106,7 +111,8 @@ impl Cleaner<'_> {
                     batches.iter().map(|it| Gap::replacing(it, listed.contains(&it.base_offset()))),
                 );
                 for batch in batches.into_iter().take_while(|it| it.base_offset() < offsets.end) {
-                    let (base, mut fits) = (batch.base_offset(), true);
+                    let base = batch.base_offset();
+                    let mut fits = true;
                     let mut keys = map.take().unwrap_or_else(|| new_map(base));
                     formats.keys(&batch, |record| {
                         let offset = Offset(base.0 + u64::from(record.offset_delta));
@@ -133,7 +139,8 @@ impl Cleaner<'_> {
         segment: SegmentId,
     ) -> Result<Offset, CompactionError> {
         let mut output = Output::new(self.log, segment);
-        let (mut next, mut end) = (Some(first), first.end_offset);
+        let mut next = Some(first);
+        let mut end = first.end_offset;
         while let Some(old) = next.filter(|it| it.base_offset < filter.end && output.add_input(*it))
         {
             let mut input = Input::new(self.log, old, old.base_offset);

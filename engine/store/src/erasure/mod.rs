@@ -38,7 +38,8 @@ pub(super) struct Eraser {
 impl Eraser {
     /// Runs rounds until the shard closes.
     pub(super) fn start(store: &Rc<Store>) {
-        let (shard, runtime) = (Rc::downgrade(store), store.runtime.clone());
+        let shard = Rc::downgrade(store);
+        let runtime = store.runtime.clone();
         let next_round = store.clock.now().boottime + ROUND;
         let mut eraser =
             Eraser { pending: None, next_round, erased_drops: None, shrunk_drops: None };
@@ -76,7 +77,8 @@ impl Eraser {
     async fn run_round(&mut self, store: &Rc<Store>) {
         let now = store.clock.now().boottime;
         self.next_round = now + ROUND;
-        let (due, drops) = (self.pending.take(), store.drops.get());
+        let due = self.pending.take();
+        let drops = store.drops.get();
         // The first round also looks for what earlier incarnations have dropped.
         let erased = self.erased_drops.replace(drops);
         if erased != Some(drops) {

@@ -115,8 +115,8 @@ fn can_copy(log: &StoredLog, segment: &ClosedSegment) -> bool {
 async fn drop_trimmed_segments(log: &StoredLog) -> Result<(), ChangeError> {
     let _changing = log.changing.lock().await;
     log.lifecycle.check_open()?;
-    let (first, start) =
-        (log.state.borrow().segments.closed().first().copied(), log.offsets.start());
+    let first = log.state.borrow().segments.closed().first().copied();
+    let start = log.offsets.start();
     if first.is_some_and(|first| first.end_offset <= start) && start > Offset::ZERO {
         log.free(log.persist_trim(start).await?).await;
     }

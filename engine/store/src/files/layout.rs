@@ -142,7 +142,9 @@ impl ShardDirectory {
 
     async fn create_with_parents(&self, io: &FileIo) -> Result<(), DiskError> {
         let parents: Vec<_> = self.path.ancestors().skip(1).take(3).collect();
-        let (layout, shared, data_directory) = (parents[0], parents[1], parents[2]);
+        let layout = parents[0];
+        let shared = parents[1];
+        let data_directory = parents[2];
         if io.list(layout).await?.is_none() {
             let unfinished = layout.with_added_extension(UNFINISHED);
             io.disk.create_directory(shared).await?;
@@ -170,7 +172,8 @@ fn unused_name(shard: u32) -> String {
 /// Rewrites the identity in the version that announces `shared/`. Only bytes in its first sector
 /// change, so a power cut leaves either version.
 async fn raise_identity(io: &FileIo, path: &Path) -> Result<(), DiskError> {
-    let (file, mut block) = (io.open(path, OpenMode::Write).await?, Vec::new());
+    let file = io.open(path, OpenMode::Write).await?;
+    let mut block = Vec::new();
     io.read(&file, 0..BLOCK_BYTES as u64, &mut block).await?;
     let identity = Identity::decode(&block).map_err(|source| {
         DiskError::new(DiskOperation::Read, path, None, std::io::Error::other(source))

@@ -107,7 +107,8 @@ mod tests {
 
     #[test]
     fn running_shard_gives_up_but_every_operation_retries_once() {
-        let (waits, mut first) = (ResourceWaits::default(), DescriptorWait::default());
+        let waits = ResourceWaits::default();
+        let mut first = DescriptorWait::default();
         waits.end_opening(None);
 
         assert!(waits.retries(&mut first, Duration::ZERO));

@@ -90,7 +90,8 @@ impl SharedSyncs {
             // The files stay listed until the sync ends, so that the next caller covers them if
             // this one is cancelled.
             let files = self.waiting.borrow().clone();
-            let (count, until) = (files.len(), self.joined.get());
+            let count = files.len();
+            let until = self.joined.get();
             let is_synced = !self.has_failed.get() && self.sync_all(files).await;
             self.waiting.borrow_mut().drain(..count);
             self.last.set((until, is_synced));
@@ -99,7 +100,8 @@ impl SharedSyncs {
     }
 
     async fn sync_all(&self, files: Vec<PathBuf>) -> bool {
-        let (count, failures) = (files.len(), self.disk.failed_syncs().count());
+        let count = files.len();
+        let failures = self.disk.failed_syncs().count();
         let Err(error) = self.disk.sync_all(files).await else { return true };
         self.has_failed.set(self.disk.failed_syncs().count() != failures);
         if !error.is_declined_sync() {

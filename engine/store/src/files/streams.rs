@@ -69,7 +69,8 @@ pub fn list_streams<'a>(
         let mut layout = Layout::default();
         for entry in entries {
             let Some(id) = stream_of(&entry.name) else { continue };
-            let (path, is_link) = (root.join(&entry.name), !entry.is_directory);
+            let path = root.join(&entry.name);
+            let is_link = !entry.is_directory;
             match list_stream(disk, id, &path).await {
                 Ok(stream) if is_link && stream.partitions.len() + stream.tombstones.len() == 0 => {
                     layout.broken_links.push(empty_link(&path));
@@ -94,7 +95,8 @@ async fn list_stream(
     stream: StreamId,
     path: &Path,
 ) -> Result<StreamDirectory, DiskError> {
-    let (mut partitions, mut tombstones) = (Vec::new(), Vec::new());
+    let mut partitions = Vec::new();
+    let mut tombstones = Vec::new();
     for entry in disk.list(path).await? {
         let (index, list) = match entry.name.strip_suffix(DELETED) {
             Some(index) => (index, &mut tombstones),
@@ -102,7 +104,8 @@ async fn list_stream(
         };
         let Ok(index) = index.parse() else { continue };
         let id = PartitionId { stream, index: PartitionIndex(index) };
-        let (path, is_link) = (path.join(&entry.name), !entry.is_directory);
+        let path = path.join(&entry.name);
+        let is_link = !entry.is_directory;
         list.push(PartitionDirectory { id, path, is_link });
     }
     Ok(StreamDirectory { id: stream, path: path.to_owned(), partitions, tombstones })

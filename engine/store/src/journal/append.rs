@@ -179,7 +179,8 @@ impl StoredLog {
             }
             let group = state.buffer.take_oldest().expect("the write buffer is not empty");
             let batches = &group.extent.as_slice()[GROUP_HEADER_BYTES..group.filled_bytes];
-            let (base_offset, next_offset) = (group.base_offset, group.next_offset);
+            let base_offset = group.base_offset;
+            let next_offset = group.next_offset;
             let span = EntrySpan { base_offset, next_offset, epoch: group.epoch };
             self.push_entry(state, span, batches.len(), |target| target.copy_from_slice(batches));
         }

@@ -216,7 +216,8 @@ impl JournalBacklog {
         eligible: impl Fn(EntryId) -> bool,
     ) -> Option<WriteBackPlan> {
         let entries = self.journal_only.as_ref()?;
-        let (mut bytes, mut next) = (entries.bytes, None);
+        let mut bytes = entries.bytes;
+        let mut next = None;
         for (id, entry) in frames.chain(entries.newest, entries.oldest) {
             if eligible(id) && (bytes <= bytes_max || id == entries.oldest) {
                 return Some(WriteBackPlan { newest: id, next, bytes });

@@ -192,7 +192,8 @@ impl<F: Clone> BulkFiles<F> {
 
     /// Adds a file from [`take_wanted`](Self::take_wanted).
     pub(crate) fn add(&mut self, WantedFile { number, space, recycled }: WantedFile, file: F) {
-        let (end, is_recycled) = (space.start, recycled.is_some());
+        let end = space.start;
+        let is_recycled = recycled.is_some();
         self.ready.push_back(BulkFile {
             file,
             number,

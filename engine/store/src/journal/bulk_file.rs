@@ -42,7 +42,8 @@ pub(super) async fn list_bulk_files(
     directory: &Path,
     journal: JournalId,
 ) -> Result<BTreeSet<u64>, DiskError> {
-    let (names, digits) = (names(disk, directory).await?, journal.to_string());
+    let names = names(disk, directory).await?;
+    let digits = journal.to_string();
     let files = names.iter().filter_map(|name| split_name(name));
     Ok(files.filter(|(of, _)| *of == digits).map(|(_, number)| number).collect_tree())
 }

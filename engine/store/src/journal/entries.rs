@@ -119,7 +119,8 @@ mod tests {
 
     fn push(entries: &mut Entries<char>, owner: char, previous: Option<EntryId>) -> EntryId {
         let span = EntrySpan { base_offset: Offset(0), next_offset: Offset(1), epoch: Epoch::NONE };
-        let (owner, frame) = (Some(owner), FrameSequence(1));
+        let owner = Some(owner);
+        let frame = FrameSequence(1);
         entries.push(Entry { owner, previous, span, frame, range: 0..1 })
     }
 

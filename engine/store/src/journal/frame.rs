@@ -76,7 +76,8 @@ impl OpenFrame {
         let buffer = self.buffer.as_mut().expect("a frame with room has a buffer");
         write(&mut buffer.as_mut_slice()[start..start + bytes]);
         self.batches_bytes += bytes;
-        let (start, batches_bytes) = (within_frame(start), within_frame(bytes));
+        let start = within_frame(start);
+        let batches_bytes = within_frame(bytes);
         self.table.push(FrameEntry { partition, batches_bytes, base_offset });
         start..start + batches_bytes
     }

@@ -129,7 +129,8 @@ impl Store {
         whole: &'a [JournalId],
     ) -> LocalBoxFuture<'a, ()> {
         Box::pin(async move {
-            let (disk, directory) = (&self.disk, &self.directory);
+            let disk = &self.disk;
+            let directory = &self.directory;
             for journal in whole {
                 if let Err(error) = remove_journal(disk, directory, *journal).await {
                     tracing::warn!(%error, "cannot delete an old journal; the next open will retry");

@@ -60,7 +60,8 @@ pub(crate) struct LiveFrames<O> {
 
 impl<O> LiveFrames<O> {
     pub(super) fn new() -> LiveFrames<O> {
-        let (frame, entry) = (FrameSequence(1), EntryId::FIRST);
+        let frame = FrameSequence(1);
+        let entry = EntryId::FIRST;
         LiveFrames {
             open: OpenFrame::default(),
             open_hold: Rc::new(frame),
@@ -129,7 +130,8 @@ impl<O> LiveFrames<O> {
     ) -> EntryId {
         let range = self.open.push(partition, span.base_offset, bytes, write);
         self.journal_only_bytes += bytes;
-        let (owner, frame) = (Some(owner), self.next_sequence());
+        let owner = Some(owner);
+        let frame = self.next_sequence();
         self.entries.push(Entry { owner, previous, span, frame, range })
     }
 
@@ -213,7 +215,8 @@ impl<O> LiveFrames<O> {
 
     /// Seals the open frame. `header` gets the frame's sequence numbers and sizes.
     pub(super) fn seal(&mut self, header: FrameHeader, now: Duration) -> SharedExtent {
-        let (sequence, durable) = (self.next_sequence(), self.durable.frame);
+        let sequence = self.next_sequence();
+        let durable = self.durable.frame;
         let tail = self.next_tail();
         let bytes = self.open.finish(FrameHeader { sequence, durable, tail, ..header }).freeze();
         let mut next = self.spare_holds.pop().unwrap_or_default();
@@ -233,7 +236,8 @@ impl<O> LiveFrames<O> {
 
     /// Records that a frame's write has completed. Returns the entries that have become durable.
     pub(super) fn complete(&mut self, sequence: FrameSequence) -> Range<EntryId> {
-        let (index, start) = (self.index_of(sequence), self.durable.entry);
+        let index = self.index_of(sequence);
+        let start = self.durable.entry;
         self.sealed[index].is_written = true;
         while let Some(frame) = self.sealed_frame(self.durable.frame).filter(|it| it.is_written) {
             self.durable = DurableEnd {
@@ -330,7 +334,8 @@ mod tests {
     fn open_frame_keeps_its_batches_when_it_grows_and_when_it_is_sealed() {
         let mut frames = Frames::new();
 
-        let (first, second) = (frames.push(&[1; 3000]), frames.push(&[2; 3000]));
+        let first = frames.push(&[1; 3000]);
+        let second = frames.push(&[2; 3000]);
 
         assert_eq!(frames.0.batches(frames.0.entry(first)), [1; 3000]);
         assert!(frames.0.shared_batches(frames.0.entry(first)).is_none());
@@ -342,8 +347,10 @@ mod tests {
     #[test]
     fn entry_is_durable_only_after_all_earlier_frames() {
         let mut frames = Frames::new();
-        let (first, earlier) = (frames.push(b"first"), frames.seal().sequence);
-        let (second, later) = (frames.push(b"second"), frames.seal().sequence);
+        let first = frames.push(b"first");
+        let earlier = frames.seal().sequence;
+        let second = frames.push(b"second");
+        let later = frames.seal().sequence;
 
         assert!(frames.0.complete(later).is_empty());
         assert_eq!((frames.0.in_flight(), frames.0.next_write_back()), (2, None));

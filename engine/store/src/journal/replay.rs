@@ -224,7 +224,8 @@ pub fn replay<'a>(
         };
         let mut files = vec![path.clone()];
         for number in list_bulk_files(disk, directory, journal).await? {
-            let (bulk_path, start) = (bulk_path(&path, number), bulk_start(number));
+            let bulk_path = bulk_path(&path, number);
+            let start = bulk_start(number);
             let mut bulk = match disk.open(&bulk_path, OpenMode::Read).await {
                 Ok(file) => {
                     files.push(bulk_path);

@@ -51,7 +51,8 @@ fn tail_after_gap(
         lost: lost.iter().map(lost_frame).collect(),
         ..ClassifiedJournal::default()
     };
-    let (journal, path) = (JournalId(7), "/d".into());
+    let journal = JournalId(7);
+    let path = "/d".into();
     let replay = Replay {
         journal,
         path,

@@ -120,7 +120,8 @@ pub(super) async fn scan(
     let end = Position(file.length().await?);
     let path = file.path().to_path_buf();
     let newer = |source| ReplayError::Newer { path: path.clone(), source };
-    let (file_end, start) = (end, Position::ZERO);
+    let file_end = end;
+    let start = Position::ZERO;
     let mut reader = Reader { runtime, disk, file, file_end, window: None, start };
     let mut scanned = ScannedJournal {
         durable: FrameSequence(1),

@@ -84,7 +84,8 @@ impl JournalWriter {
     ) {
         let submitted = self.borrow().oldest_submitted().unwrap_or(now);
         let durable = self.borrow_mut().complete(sequence);
-        let (mut id, mut count) = (durable.start, 0);
+        let mut id = durable.start;
+        let mut count = 0;
         while id < durable.end {
             let (log, span) = {
                 let frames = &self.borrow().frames;

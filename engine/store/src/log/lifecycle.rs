@@ -237,7 +237,8 @@ mod tests {
 
     #[test]
     fn first_disk_error_is_reported_even_after_the_close() {
-        let (lifecycle, first) = (Lifecycle::default(), disk_error());
+        let lifecycle = Lifecycle::default();
+        let first = disk_error();
 
         assert!(lifecycle.stop(&first));
         assert!(!lifecycle.stop(&disk_error()));

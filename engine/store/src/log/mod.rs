@@ -266,7 +266,8 @@ impl StoredLog {
 
     /// The time at which retention by age next has something to do.
     pub fn next_expiry(&self) -> Option<WallTime> {
-        let (state, limits) = (self.state.borrow(), self.settings.get().retention);
+        let state = self.state.borrow();
+        let limits = self.settings.get().retention;
         let oldest = state.unrolled_times(&self.store).chain(state.oldest_closed_time());
         oldest.filter_map(|time| limits.expiry_of(time)).min()
     }

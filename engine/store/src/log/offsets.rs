@@ -20,7 +20,8 @@ impl Offsets {
     /// The offsets of a log that is all durable.
     pub(crate) fn new(start: Offset, end: LogPoint) -> Offsets {
         assert!(start <= end.end, "the log starts at {start}, after its end {end}");
-        let (durable, truncations) = (Cell::new(end), Cell::new(0));
+        let durable = Cell::new(end);
+        let truncations = Cell::new(0);
         Offsets { end: Cell::new(end), durable, start: Cell::new(start), truncations }
     }
 

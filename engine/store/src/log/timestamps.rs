@@ -131,7 +131,8 @@ mod tests {
         for seed in 0..20 {
             let mut random = fastrand::Rng::with_seed(seed);
             let mut index = Timestamps::new(Vec::new(), Offset::ZERO..Offset::ZERO);
-            let (mut log, mut saved) = (Vec::new(), Vec::new());
+            let mut log = Vec::new();
+            let mut saved = Vec::new();
             for now in 1_000..3_000 {
                 let client_time = WallTime(now - 50 + random.u64(..100));
                 let stamp =

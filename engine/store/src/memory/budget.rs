@@ -318,7 +318,8 @@ mod tests {
     }
 
     fn budget() -> MemoryBudget<Cache> {
-        let (arena, clock) = (Arena::new(ARENA_BYTES), Arc::new(SystemClock));
+        let arena = Arena::new(ARENA_BYTES);
+        let clock = Arc::new(SystemClock);
         MemoryBudget::new(arena, Rc::new(NoTasks), clock, ShardLimits::default(), Arc::default())
     }
 

@@ -53,7 +53,8 @@ impl Store {
             return true;
         }
         let journal = &self.journal;
-        let (wanted, mut is_created) = (journal.borrow_mut().bulk.take_wanted(), true);
+        let wanted = journal.borrow_mut().bulk.take_wanted();
+        let mut is_created = true;
         if let Some(wanted) = wanted {
             let file = self.prepare_bulk_file(&wanted).await.unwrap_or_else(|error| {
                 tracing::warn!(%error, "cannot create a bulk file; medium batches are copied");
@@ -78,7 +79,9 @@ impl Store {
     }
 
     async fn prepare_bulk_file(&self, wanted: &WantedFile) -> Result<Option<AnyFile>, DiskError> {
-        let (disk, runtime, directory) = (&self.disk, self.runtime.as_ref(), &self.directory);
+        let disk = &self.disk;
+        let runtime = self.runtime.as_ref();
+        let directory = &self.directory;
         let header = JournalHeader {
             journal: self.journal.borrow().id(),
             file_bytes: wanted.space.end.0,
@@ -103,7 +106,8 @@ impl Store {
     /// has.
     pub(super) fn keep_for_frames(&self, pack: &Pack) -> bool {
         let data = pack.entry.data.start..pack.entry.index_copies()[1];
-        let (file, shared) = (RecycledPack { path: pack.path.clone(), data }, &self.shared);
+        let file = RecycledPack { path: pack.path.clone(), data };
+        let shared = &self.shared;
         let bulk = &mut self.journal.borrow_mut().bulk;
         let is_kept = bulk.wants_recycled(&file)
             && shared.collections.may_recycle(shared.space.pressure())

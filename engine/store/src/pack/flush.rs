@@ -105,14 +105,16 @@ impl Store {
 
     /// The hold keeps the entries of a partition that is deleted during the flush.
     async fn plan_flush(&self) -> (FlushPlan, Option<FrameHold>) {
-        let (journal, (end, bulk)) = (&self.journal, self.end_of_flush().await);
+        let journal = &self.journal;
+        let (end, bulk) = self.end_of_flush().await;
         let (mut id, hold) = {
             let frames = &mut journal.borrow_mut().frames;
             let first = frames.next_write_back();
             (first.unwrap_or(end), first.map(|first| frames.hold(frames.entry(first))))
         };
         let mut flush = FlushPlan::new(end, bulk);
-        let (first, mut pacer) = (id, Pacer::new(self.runtime.as_ref()));
+        let first = id;
+        let mut pacer = Pacer::new(self.runtime.as_ref());
         let mut ahead = (0..AHEAD).fold(id, |id, _| id.next());
         while id < end {
             if ahead < end
@@ -144,7 +146,8 @@ impl Store {
             if let Some(ahead) = members.as_slice().get(AHEAD) {
                 StoredLog::prefetch_start(ahead.log.as_ptr());
             }
-            let (log, (_, run)) = (member.log.upgrade(), member.packed());
+            let log = member.log.upgrade();
+            let (_, run) = member.packed();
             // The collection after a trim or a deletion may have run before this pack existed.
             if log.as_ref().is_none_or(|it| it.has_ended() || it.offsets.start() > run.base_offset)
             {
@@ -168,7 +171,8 @@ impl Store {
         let frames = || Ref::map(self.journal.borrow(), |journal| &journal.frames);
         let mut attempts = 1;
         loop {
-            let (pack, failed_syncs) = (self.new_pack(), self.disk.failed_syncs().count());
+            let pack = self.new_pack();
+            let failed_syncs = self.disk.failed_syncs().count();
             let error = match flush.write(&shared.reader.io, &pack, frames).await {
                 Ok((entry, in_place_bytes)) => {
                     shared.commit_packs(vec![TableChange::Pack(entry)], Some(pack.path)).await?;
@@ -195,7 +199,8 @@ impl Store {
     /// Names the next pack with new records. The caller holds the flush lock.
     pub(crate) fn new_pack(&self) -> NewPack {
         let shared = &self.shared;
-        let (id, sequence) = (PackId(self.new_segment_id().0), shared.next_sequence());
+        let id = PackId(self.new_segment_id().0);
+        let sequence = shared.next_sequence();
         shared.use_sequence(sequence);
         NewPack::in_directory(shared.table.directory(), id, sequence)
     }
@@ -225,7 +230,8 @@ impl StoredLog {
     /// Records that the entries below `end` are durable in pack `sequence`.
     fn finish_flush(self: &Rc<Self>, end: EntryId, sequence: u64, member: &Member) {
         let (first_time, run) = member.packed();
-        let (store, state) = (&self.store, &mut *self.state.borrow_mut());
+        let store = &self.store;
+        let state = &mut *self.state.borrow_mut();
         let shared = &store.shared;
         let after = state.journaled.release_packed(&mut store.journal.borrow_mut().frames, end);
         state.mark_packed(after, sequence, *first_time, run);

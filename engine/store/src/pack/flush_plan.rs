@@ -63,7 +63,8 @@ impl Member {
                 // follower gives a rebuilt marker the latest time that it has seen.
                 *earliest = first_time.min(all.last_time).min(run.last_time).min(*earliest);
                 let last_time = all.last_time.max(run.last_time);
-                let (base_offset, bytes) = (all.base_offset, all.bytes + run.bytes);
+                let base_offset = all.base_offset;
+                let bytes = all.bytes + run.bytes;
                 *all = Run { base_offset, bytes, last_time, ..run };
             }
         }
@@ -90,7 +91,8 @@ impl FlushPlan {
 
     pub(super) fn add<O>(&mut self, member: Member, bytes: usize, frames: &LiveFrames<O>) {
         if let Some(bulk) = &self.bulk {
-            let (mut count, mut in_place) = (0, 0);
+            let mut count = 0;
+            let mut in_place = 0;
             for (_, entry) in frames.chain(member.newest, member.oldest) {
                 count += 1;
                 if bulk.position_of(entry).is_some() {
@@ -130,12 +132,14 @@ impl FlushPlan {
         frames: impl Fn() -> Ref<'f, LiveFrames<O>>,
     ) -> Result<(PackEntry, u64), DiskError> {
         let (mut writer, bulk) = self.open_writer(io, pack).await?;
-        let (mut entries, mut pacer) = (Vec::new(), Pacer::new(io.runtime.as_ref()));
+        let mut entries = Vec::new();
+        let mut pacer = Pacer::new(io.runtime.as_ref());
         for some in self.members.chunks_mut(AHEAD) {
             list_entries(&frames(), some, &mut entries);
             while let Some((at, id)) = entries.pop() {
                 {
-                    let (frames, member) = (frames(), &mut some[at]);
+                    let frames = frames();
+                    let member = &mut some[at];
                     let entry = frames.entry(id);
                     let batches = frames.batches(entry);
                     let (first_time, run) = describe_batches(member.segment, batches);

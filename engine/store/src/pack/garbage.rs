@@ -29,7 +29,8 @@ impl PackUsage {
     }
 
     pub(super) fn add(&mut self, run: &Run, needed: Option<Range<Offset>>) {
-        let (bytes, records) = (u64::from(run.bytes), run.next_offset.0 - run.base_offset.0);
+        let bytes = u64::from(run.bytes);
+        let records = run.next_offset.0 - run.base_offset.0;
         self.has_live_run |= needed.is_some();
         let share = |it: Range<Offset>| (bytes * (it.end.0 - it.start.0)).checked_div(records);
         let live_bytes = needed.map_or(0, |needed| share(needed).unwrap_or(bytes));

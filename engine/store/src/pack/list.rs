@@ -144,7 +144,8 @@ mod tests {
     use crate::files::layout::ShardDirectory;
 
     fn pack(id: u64, sequence: u64, time: u64, is_covered: bool) -> Pack {
-        let (path, creation) = ("/".into(), Default::default());
+        let path = "/".into();
+        let creation = Default::default();
         let entry = PackEntry {
             id: PackId(id),
             sequence,
@@ -168,7 +169,8 @@ mod tests {
 
     #[test]
     fn no_pack_is_missed_after_random_changes() {
-        let (mut random, mut list) = (fastrand::Rng::with_seed(1), PackList::default());
+        let mut random = fastrand::Rng::with_seed(1);
+        let mut list = PackList::default();
         for id in 20..1_000 {
             let time = 10 * id - random.u64(..200);
             list.insert(pack(id, id - random.u64(..5), time, random.bool()));

@@ -63,7 +63,8 @@ impl Store {
         }
         FileAudit::start(self);
         Eraser::start(self);
-        let (store, runtime) = (Rc::downgrade(self), self.runtime.clone());
+        let store = Rc::downgrade(self);
+        let runtime = self.runtime.clone();
         self.runtime.spawn(Box::pin(async move {
             for tick in (1..=IDLE_TICKS).cycle() {
                 runtime.sleep(TICK).await;
@@ -84,7 +85,8 @@ impl Store {
                     store.demote_idle();
                 }
                 store.expire_bulk_files().await;
-                let (now, pressure) = (store.clock.now().boottime, shared.space.pressure());
+                let now = store.clock.now().boottime;
+                let pressure = shared.space.pressure();
                 if shared
                     .collections
                     .check(now, pressure, || shared.table.state_mut().take_garbage())
@@ -252,7 +254,8 @@ impl Store {
         list: &RefCell<Vec<Weak<StoredLog>>>,
     ) -> Result<(), DiskError> {
         let mut pacer = Pacer::new(self.runtime.as_ref());
-        let (mut logs, mut result) = (list.take(), Ok(()));
+        let mut logs = list.take();
+        let mut result = Ok(());
         while result.is_ok() && !logs.is_empty() {
             let some = logs.split_off(logs.len().saturating_sub(SAVED_AT_ONCE));
             let save = |log: Rc<StoredLog>| async move { log.save_row().await };
@@ -291,7 +294,8 @@ impl Store {
             let range = latest.map_or(0..0, |latest| state.packs().during(WallTime(0)..=latest));
             (state.packs()[range].to_vec(), state.live_segments())
         };
-        let (mut sparse, mut pacer) = (Vec::new(), Pacer::new(self.runtime.as_ref()));
+        let mut sparse = Vec::new();
+        let mut pacer = Pacer::new(self.runtime.as_ref());
         let mut empty = Vec::new();
         for pack in packs.into_iter().take_while(|_| !self.is_closing()) {
             if let Some(dropped) = &dropped
@@ -375,9 +379,11 @@ impl Store {
         live: &LiveSegments,
     ) -> Result<Option<Rc<Pack>>, SharedError> {
         let shared = &self.shared;
-        let (id, last) = (PackId(self.new_segment_id().0), &inputs[inputs.len() - 1]);
+        let id = PackId(self.new_segment_id().0);
+        let last = &inputs[inputs.len() - 1];
         let output = NewPack::in_directory(shared.table.directory(), id, last.entry.sequence);
-        let (path, is_cancelled) = (output.path.clone(), &|| self.is_closing());
+        let path = output.path.clone();
+        let is_cancelled = &|| self.is_closing();
         let read_queue = Some(&self.read_queue);
         let rewrite = Rewrite { inputs: &inputs, live, output, is_cancelled, read_queue };
         match rewrite.run(&shared.reader).await {

@@ -36,7 +36,9 @@ pub(crate) fn choose_merge(sizes: &[Option<u64>], target_bytes: u64) -> Option<R
     let is_waiting = count < INPUTS_MAX && bytes < target_bytes;
     let end = if is_waiting { sizes.len() - count } else { sizes.len() };
     (0..end).find_map(|start| {
-        let (mut count, mut total, mut largest) = (0, 0, 0);
+        let mut count = 0;
+        let mut total = 0;
+        let mut largest = 0;
         for bytes in sizes[start..end].iter().take(INPUTS_MAX).map_while(small) {
             if total + bytes > target_bytes {
                 break;

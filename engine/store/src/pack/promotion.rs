@@ -62,7 +62,8 @@ impl Store {
         self.shared.hot.borrow_mut().retain_mut(|(log, seen_end)| {
             let Some(log) = log.upgrade() else { return false };
             let state = log.state.borrow();
-            let (segments, end) = (&state.segments, log.offsets.end());
+            let segments = &state.segments;
+            let end = log.offsets.end();
             let has_files = segments.active().is_some() || segments.next().is_some();
             let is_coming = segments.promotion() != Promotion::None || log.lifecycle.is_starting();
             if log.lifecycle.has_ended() || !(has_files || is_coming) {

@@ -32,8 +32,8 @@ pub(super) fn read_of(
     offsets: Range<Offset>,
     bytes_max: usize,
 ) -> PackedRead {
-    let (times, bytes_max) =
-        (segment.first_time..=segment.last_time, bytes_max.min(READ_BYTES_MAX));
+    let times = segment.first_time..=segment.last_time;
+    let bytes_max = bytes_max.min(READ_BYTES_MAX);
     PackedRead { segment: segment.segment, times, offsets, bytes_max }
 }
 
@@ -88,8 +88,8 @@ impl StoredLog {
         if base_offset <= read.offsets.start {
             return Some(read.offsets.start);
         }
-        let (offsets, times) =
-            (Offset(base_offset.0 - 1)..base_offset, *read.times.start()..=last_time);
+        let offsets = Offset(base_offset.0 - 1)..base_offset;
+        let times = *read.times.start()..=last_time;
         let before = PackedRead { offsets, times, ..read.clone() };
         (before.locate(shared, WallTime::UNKNOWN).await?.1.last_time < time).then_some(base_offset)
     }

@@ -178,7 +178,8 @@ impl PackReader {
         pack: &Pack,
         mut visit: impl FnMut(Run),
     ) -> Result<(), SharedError> {
-        let (blocks, mut pacer) = (pack.entry.index_blocks(), Pacer::new(self.io.runtime.as_ref()));
+        let blocks = pack.entry.index_blocks();
+        let mut pacer = Pacer::new(self.io.runtime.as_ref());
         let mut read = Vec::new();
         for number in 0..blocks {
             if number.is_multiple_of(BLOCKS_PER_READ) {

@@ -83,7 +83,8 @@ pub fn replay_packs<'a>(
                 let tail = &mut tails[index];
                 if run.base_offset < tail.segment.end_offset {
                     tracing::error!(path = %pack.path.display(), ?run, "a run overlaps earlier records");
-                    let (path, positions) = (pack.path.clone(), run.positions());
+                    let path = pack.path.clone();
+                    let positions = run.positions();
                     tail.doubt.get_or_insert(DamagedRange { path, positions });
                     continue;
                 }
@@ -99,7 +100,8 @@ pub fn replay_packs<'a>(
                     match &part.header {
                         Some(header) => note(index, header),
                         None => {
-                            let (path, positions) = (pack.path.clone(), part.positions(&run));
+                            let path = pack.path.clone();
+                            let positions = part.positions(&run);
                             tail.lose(part.offsets, DamagedRange { path, positions });
                         }
                     }

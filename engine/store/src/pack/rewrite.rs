@@ -85,11 +85,13 @@ impl<'a> Rewrite<'a> {
         };
         let inputs = (0..=u8::MAX).take(self.inputs.len());
         let mut heads: BinaryHeap<_> = inputs.filter_map(|input| head(input, 0)).collect();
-        let (mut end, mut pacer) = (None, Pacer::new(reader.io.runtime.as_ref()));
+        let mut end = None;
+        let mut pacer = Pacer::new(reader.io.runtime.as_ref());
         while let Some(Reverse((segment, _, _, input, index))) = heads.pop() {
             let run = &plan.runs[usize::from(input)][index];
             if end > Some((segment, run.base_offset)) {
-                let (what, value) = (Structure::PackIndex, run.base_offset.0);
+                let what = Structure::PackIndex;
+                let value = run.base_offset.0;
                 let source = FormatError::Field { what, field: "order of the runs", value };
                 return Err(SharedError::invalid(
                     &self.inputs[usize::from(input)].path,
@@ -123,10 +125,12 @@ impl<'a> Rewrite<'a> {
         let mut pacer = Pacer::new(reader.io.runtime.as_ref());
         let mut turn = self.take_turn(reader).await;
         for input in plan.order.iter().copied().map(usize::from) {
-            let (pack, (runs, cursor)) = (&self.inputs[input], &mut cursors[input]);
+            let pack = &self.inputs[input];
+            let (runs, cursor) = &mut cursors[input];
             let run = runs.next().expect("the plan counts every run");
             let batches = cursor.read(reader, pack, run).await?;
-            let (bytes, needed) = (batches.len(), run.bytes as usize);
+            let bytes = batches.len();
+            let needed = run.bytes as usize;
             if bytes < needed {
                 let source = FormatError::Truncated { what: Structure::Batch, bytes, needed };
                 let positions = run.position.0..run.positions().end.0;

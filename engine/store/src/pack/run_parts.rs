@@ -24,9 +24,11 @@ impl RunPart {
 
 /// Yields the parts of `run`, which cover all its bytes. `bytes` may be cut short.
 pub(super) fn run_parts(run: &Run, bytes: &[u8]) -> impl Iterator<Item = RunPart> {
-    let (mut at, mut offset) = (0, run.base_offset);
+    let mut at = 0;
+    let mut offset = run.base_offset;
     std::iter::from_fn(move || {
-        let (start, base) = (at, offset);
+        let start = at;
+        let base = offset;
         if start == run.bytes as usize {
             return None;
         }
@@ -75,7 +77,8 @@ fn header_at(run: &Run, bytes: &[u8], at: usize) -> Option<BatchHeader> {
 fn next_intact(run: &Run, bytes: &[u8], damaged: usize, offset: Offset) -> (usize, Offset) {
     let leads_to_end = |start: usize| {
         let base = header_at(run, bytes, start)?.stamp.base_offset;
-        let (mut at, mut next) = (start, base);
+        let mut at = start;
+        let mut next = base;
         while at < run.bytes as usize {
             let header = header_at(run, bytes, at).filter(|it| it.stamp.base_offset == next)?;
             (at, next) = (at + header.total_bytes(), header.next_offset());

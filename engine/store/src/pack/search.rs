@@ -86,7 +86,9 @@ impl PackedRead {
         let times = time.max(*self.times.start())..=*self.times.end();
         let Range { start: mut low, end: mut high } = shared.table.state().packs().during(times);
         // The first pack usually answers a search by time, or from the start of the segment.
-        let (mut middle, mut next, mut found) = (low, low, None);
+        let mut middle = low;
+        let mut next = low;
+        let mut found = None;
         while low < high {
             let candidate = {
                 let state = shared.table.state();
@@ -138,7 +140,8 @@ impl PackedRead {
                 (pack.path.clone(), run, reader.run(pack, &run).await)
             };
             let mut loaded = stream::iter(runs).map(read).buffered(READS_AT_ONCE);
-            let (mut batches, mut taken_bytes) = (Vec::new(), 0);
+            let mut batches = Vec::new();
+            let mut taken_bytes = 0;
             while let Some((path, run, bytes)) = loaded.next().await {
                 let bytes = match bytes {
                     Ok(bytes) => bytes,
@@ -178,7 +181,8 @@ impl PackedRead {
     /// Returns the size of the batches, from the indexes and the last run. Unreadable batches do
     /// not count.
     pub(crate) async fn stored_bytes(mut self, reader: &PackReader, packs: &[Rc<Pack>]) -> u64 {
-        let (end, mut total) = (self.offsets.end, 0);
+        let end = self.offsets.end;
+        let mut total = 0;
         while !self.offsets.is_empty() {
             let Found { runs, .. } = self.find(reader, packs, WallTime::UNKNOWN).await;
             let next = runs.last().map(|(_, run)| run.next_offset);
@@ -278,7 +282,8 @@ impl PackedRead {
     ) -> Found<'p> {
         let mut packs: Vec<&Pack> =
             packs.iter().map(Rc::as_ref).filter(|pack| !self.is_later(pack)).collect();
-        let (mut low, mut high) = (0, packs.len());
+        let mut low = 0;
+        let mut high = packs.len();
         // A pack that cannot be read is no guide. It stays in the list, in case it is needed.
         let mut unreadable = 0;
         while high - low > READS_AT_ONCE + 2 * unreadable {
@@ -298,7 +303,8 @@ impl PackedRead {
         }
         let probe = async |pack: &'p Pack| (pack, self.probe(reader, pack, time).await);
         let mut probes = stream::iter(packs.split_off(low)).map(probe).buffered(READS_AT_ONCE);
-        let (mut found, mut bytes) = (Found::default(), 0);
+        let mut found = Found::default();
+        let mut bytes = 0;
         while let Some((pack, probed)) = probes.next().await {
             match probed {
                 Ok(Probe::Runs(runs)) => {

@@ -37,7 +37,8 @@ async fn write_pack(io: &FileIo, offset: u64, last_time: WallTime) -> Rc<Pack> {
     let mut batch = vec![0; BATCH_HEADER_BYTES + 8192];
     let bytes = write_batch(&mut batch, 1, &stamp);
     let (_, run) = describe_batches(SEGMENT, &batch[..bytes]);
-    let (path, creation) = ("/".into(), Default::default());
+    let path = "/".into();
+    let creation = Default::default();
     let directory = ShardDirectory { path, shard: 0, shards: 1, creation };
     let pack = NewPack::in_directory(&directory, PackId(offset + 1), offset + 1);
     let mut writer = PackWriter::create(io, &pack, 1, bytes as u64).await.unwrap();
@@ -46,7 +47,8 @@ async fn write_pack(io: &FileIo, offset: u64, last_time: WallTime) -> Rc<Pack> {
 }
 
 fn read_from(offset: u64) -> PackedRead {
-    let (times, offsets) = (time_of(0)..=time_of(RECORDS - 1), Offset(offset)..Offset(RECORDS));
+    let times = time_of(0)..=time_of(RECORDS - 1);
+    let offsets = Offset(offset)..Offset(RECORDS);
     PackedRead { segment: SEGMENT, times, offsets, bytes_max: 1 << 20 }
 }
 

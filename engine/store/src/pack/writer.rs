@@ -38,7 +38,8 @@ impl NewPack {
 pub(crate) fn describe_batches(segment: SegmentId, mut batches: &[u8]) -> (WallTime, Run) {
     let decode = |bytes| BatchHeader::decode_own(bytes).expect("the batches were validated");
     let bytes = u32::try_from(batches.len()).expect("a run is short");
-    let (first, mut has_state) = (decode(batches), false);
+    let first = decode(batches);
+    let mut has_state = false;
     let mut last = first;
     loop {
         has_state |= last.kind == BatchKind::Marker || last.stamp.producer.id != 0;
@@ -48,8 +49,10 @@ pub(crate) fn describe_batches(segment: SegmentId, mut batches: &[u8]) -> (WallT
         }
         last = decode(batches);
     }
-    let (base_offset, next_offset) = (first.stamp.base_offset, last.next_offset());
-    let (position, last_time) = (Position::ZERO, last.stamp.append_time);
+    let base_offset = first.stamp.base_offset;
+    let next_offset = last.next_offset();
+    let position = Position::ZERO;
+    let last_time = last.stamp.append_time;
     let run = Run { segment, base_offset, next_offset, position, bytes, last_time, has_state };
     (first.stamp.append_time, run)
 }
@@ -174,7 +177,8 @@ impl<'a> PackWriter<'a> {
             let PackWriter { io, pack, file, runs, data_start, pending, written_end, .. } = self;
             io.write(&file, written_end, &pending).await?;
             let mut index = PackSummary::of(&runs).encode(pack.id);
-            let (summary_bytes, mut pacer) = (index.len() as u64, Pacer::new(io.runtime.as_ref()));
+            let summary_bytes = index.len() as u64;
+            let mut pacer = Pacer::new(io.runtime.as_ref());
             for (number, block) in (0..).zip(runs.chunks(RUNS_PER_BLOCK)) {
                 encode_index_block(&mut index, pack.id, number, block);
                 pacer.step(block.len() / 8).await;

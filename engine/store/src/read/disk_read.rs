@@ -155,7 +155,8 @@ impl StoredLog {
             let mut batches: Vec<StoredBatch> = Vec::new();
             let mut unchecked = 0;
             let truncations = self.offsets.truncations();
-            let (blocking, reach) = (Blocking::MayWait, ReadBound::Committed);
+            let blocking = Blocking::MayWait;
+            let reach = ReadBound::Committed;
             let mut step = ReadStep { from, bytes_max, payloads, blocking, reach, truncations };
             loop {
                 if self.has_raced(&step) {
@@ -240,8 +241,9 @@ impl StoredLog {
     ) -> LocalBoxFuture<'_, Result<Vec<StoredBatch>, ReadError>> {
         Box::pin(async move {
             let truncations = self.offsets.truncations();
-            let (payloads, blocking, reach) =
-                (PayloadCheck::Later, Blocking::MayWait, ReadBound::Durable);
+            let payloads = PayloadCheck::Later;
+            let blocking = Blocking::MayWait;
+            let reach = ReadBound::Durable;
             let step = ReadStep { from, bytes_max, payloads, blocking, reach, truncations };
             let mut answer = self.read_segment(step).await?;
             let is_whole = |found: &SegmentReadAnswer| {
@@ -465,7 +467,8 @@ impl StoredLog {
             Some(_) => self.packs_path(),
             None => segment_path(&self.directory, range.segment),
         };
-        let (positions, offsets) = (range.positions.clone(), range.offsets.clone());
+        let positions = range.positions.clone();
+        let offsets = range.offsets.clone();
         Err(ReadError::Corrupt { path, positions, offsets })
     }
 
@@ -594,7 +597,8 @@ pub(crate) fn closed_source(
     };
     let end =
         SegmentEnd { position: closed.end_position, offset: closed.end_offset.min(readable_end) };
-    let (reader, pin) = (open.reader.clone(), open.pin.clone());
+    let reader = open.reader.clone();
+    let pin = open.pin.clone();
     SegmentSource { reader, cursor, end, index: Some(open.index.clone()), pin }
 }
 

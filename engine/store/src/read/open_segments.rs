@@ -151,7 +151,8 @@ mod tests {
     #[test]
     fn segment_is_in_use_until_its_last_pin_drops() {
         let segments = ReadSegments::new();
-        let (one, other) = (SegmentId(1), SegmentId(2));
+        let one = SegmentId(1);
+        let other = SegmentId(2);
         assert!(!segments.is_in_use(one));
 
         let first = segments.pin(one);

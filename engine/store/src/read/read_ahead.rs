@@ -126,7 +126,8 @@ impl ReadAhead {
         clock: Arc<dyn Clock>,
     ) -> Rc<ReadAhead> {
         let bytes_max = bytes_max.min(arena_bytes / 8);
-        let (bytes, arrived) = (Rc::default(), RefCell::default());
+        let bytes = Rc::default();
+        let arrived = RefCell::default();
         Rc::new(ReadAhead { bytes_max, bytes, arrived, clock })
     }
 

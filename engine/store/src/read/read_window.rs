@@ -42,7 +42,8 @@ impl ReadWindow {
     /// Records a durable write, and the bytes of reads that were in flight beside it.
     pub(super) fn record(&mut self, write_bytes: usize, latency: Duration, read_bytes: usize) {
         let class = ((write_bytes / BLOCK_BYTES).max(1).ilog2() as usize).min(SIZE_CLASSES - 1);
-        let (baseline, (min, max)) = (self.baselines[class], self.limits.clone().into_inner());
+        let baseline = self.baselines[class];
+        let (min, max) = self.limits.clone().into_inner();
         // Reads may never pause, so the smallest window must also correct the baseline.
         if read_bytes == 0 || self.is_smallest() {
             self.baselines[class] = match baseline.is_zero() {

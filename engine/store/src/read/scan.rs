@@ -41,7 +41,8 @@ impl StoredLog {
         };
         let sharing = self.store.memory.sharing(chunk.bytes());
         let read = SegmentRead { cursor: scan.cursor, sharing, ..read };
-        let (slot, start) = (chunk.slot.clone(), chunk.positions.start);
+        let slot = chunk.slot.clone();
+        let start = chunk.positions.start;
         let found = match slot.wait().await {
             Some(extent) => source.reader.read_piece_of(&read, &extent, start),
             None => None,

@@ -85,7 +85,8 @@ mod tests {
     }
 
     fn chunk(entries: &[IndexEntry], start_kib: u64, end_kib: u64) -> Option<(u64, u64)> {
-        let (start, end) = (Position(start_kib * KIB), Position(end_kib * KIB));
+        let start = Position(start_kib * KIB);
+        let end = Position(end_kib * KIB);
         let found = next_piece(entries, start, end, 256 * KIB)?;
         Some((found.start.0 / KIB, found.end.0 / KIB))
     }

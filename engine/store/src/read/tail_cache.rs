@@ -151,7 +151,8 @@ impl TailCache {
         &mut self,
         groups: impl Iterator<Item = (Offset, LogPoint, SharedExtent)>,
     ) {
-        let (first, cached_end) = (self.groups.len(), self.end());
+        let first = self.groups.len();
+        let cached_end = self.end();
         self.groups.extend(groups.map(|(base, after, bytes)| CachedGroup::new(base, after, bytes)));
         let added = self.groups.len() - first;
         for index in 0..added / 2 {

@@ -105,7 +105,8 @@ impl StoredLog {
         let before = self.look_up(source, |index| index.locate_time(time));
         let before = before.map(SegmentCursor::from);
         let cursor = before.filter(|before| before.offset > source.cursor.offset);
-        let (store, mut attempts) = (&self.store, 1);
+        let store = &self.store;
+        let mut attempts = 1;
         loop {
             let permit = store.read_queue.acquire(INDEX_READ_BYTES, ReadPriority::Demand).await;
             let found =

@@ -40,7 +40,8 @@ impl StoredLog {
             if self.files.has_directory() {
                 return Ok(());
             }
-            let (store, syncs) = (&self.store, &self.store.parent_syncs);
+            let store = &self.store;
+            let syncs = &self.store.parent_syncs;
             syncs.check()?;
             create_partition_directory(&store.disk, &store.directory, &self.id).await?;
             // From the inside out: an entry is durable only if all its parent entries are.

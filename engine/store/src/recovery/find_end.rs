@@ -226,7 +226,8 @@ impl ActiveScan<'_> {
             ));
         };
         let claim_of = async |bytes_max| {
-            let (disk, segment) = (&self.store.disk, next.segment);
+            let disk = &self.store.disk;
+            let segment = next.segment;
             let claim = || durable_claim(disk, next_file, segment, bytes_max);
             with_memory(self.store, self.directory, claim).await
         };

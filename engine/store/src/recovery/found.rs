@@ -48,7 +48,8 @@ impl FoundPartition {
         row: Checkpoint,
         found: Option<FoundPartition>,
     ) -> FoundPartition {
-        let (id, writer) = (row.partition, RowWriter::of_row(&row));
+        let id = row.partition;
+        let writer = RowWriter::of_row(&row);
         let Some(mut found) = found else {
             let path = partition_directory(&store.directory, &id);
             let directory = FoundDirectory { path, entries: Vec::new(), is_synced: true };
@@ -58,7 +59,8 @@ impl FoundPartition {
             return FoundPartition { checkpoint: Ok((writer, row)), ..found };
         }
         let text = "the shard's table has another state of this partition; move the file away";
-        let (path, source) = (found.path().join(CHECKPOINT), std::io::Error::other(text));
+        let path = found.path().join(CHECKPOINT);
+        let source = std::io::Error::other(text);
         let conflict =
             failed(found.path(), DiskError::new(DiskOperation::Open, &path, None, source));
         found.checkpoint = Err(found.checkpoint.err().unwrap_or(conflict).of(name_of(&row)));

@@ -21,7 +21,8 @@ impl Store {
     /// Adds the partitions of the shard's table to those that `found` has from the directories.
     pub(super) async fn open_table(&self, found: &mut FoundStreams) -> Result<(), OpenLogError> {
         let shared = &self.shared;
-        let (io, directory) = (&shared.reader.io, shared.table.directory());
+        let io = &shared.reader.io;
+        let directory = shared.table.directory();
         if let Some(table) = load_table(io, directory).await? {
             table.orphans().into_iter().for_each(|it| shared.add_orphan(directory.pack_path(it)));
             shared.lacked_packs_at_open.set(table.lacks_packs(directory));

@@ -151,7 +151,8 @@ async fn make_tail_durable(
     partition: PartitionId,
     segment: &ScannedSegment,
 ) -> Result<u64, DiskError> {
-    let (file, closed) = (&segment.file, &segment.closed);
+    let file = &segment.file;
+    let closed = &segment.closed;
     rewrite_tail_groups(store, file, closed.segment, segment.report.in_flight.iter()).await?;
     let is_rebuilt = rebuild_header(store, directory, partition, file, closed).await?;
     Ok(u64::from(is_rebuilt))

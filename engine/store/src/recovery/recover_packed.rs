@@ -55,7 +55,8 @@ pub(super) async fn recover_packed(
     store: &Store,
     rows: &mut [&mut Checkpoint],
 ) -> Result<(Vec<Recovery>, Option<PackEntry>), OpenLogError> {
-    let (shared, producers_max) = (&store.shared, store.limits.producers_max);
+    let shared = &store.shared;
+    let producers_max = store.limits.producers_max;
     let segment_of = |row: &&mut Checkpoint| row.active.as_ref().and_then(PackedSegment::of_active);
     // A row without an active segment had not begun to append, and gets a placeholder.
     let placeholder =
@@ -97,7 +98,8 @@ fn journal_tail<'a>(
     tail: &PackedTail,
     journal: Option<&'a Replay>,
 ) -> ReplayedTail<'a> {
-    let (end, doubt) = (tail.segment.end_offset, tail.doubt.clone());
+    let end = tail.segment.end_offset;
+    let doubt = tail.doubt.clone();
     match journal.zip(row.journal) {
         Some((journal, mark)) => journal.tail_of_row(row, mark.from, end, doubt),
         None => ReplayedTail { following: Vec::new(), end, doubt },
@@ -157,10 +159,12 @@ impl RecoveredLog<'_> {
     fn add_journal(&mut self, replayed: &ReplayedTail<'_>, sequence: u64, producers_max: usize) {
         let PackedTail { segment, holes, doubt, .. } = &mut self.tail;
         for (offsets, place) in holes.iter() {
-            let (path, positions) = (place.path.clone(), place.positions.clone());
+            let path = place.path.clone();
+            let positions = place.positions.clone();
             tracing::error!(partition = %self.row.partition, path = %path.display(), ?offsets,
                 "a pack is damaged; records are lost");
-            let (start, end) = (offsets.start, Some(offsets.end));
+            let start = offsets.start;
+            let end = Some(offsets.end);
             self.report.lost.push(LostRecords { path, positions, start, end });
             self.report.quarantined += 1;
         }

@@ -253,7 +253,8 @@ pub(super) fn note_lost(
             Some(_) => recovery.quarantined += 1,
             None => recovery.lost_end = Some(start),
         }
-        let (path, positions) = (path.clone(), positions.clone());
+        let path = path.clone();
+        let positions = positions.clone();
         recovery.lost.push(LostRecords { path, positions, start, end });
     }
     if doubt.is_some_and(|place| is_gap(&place)) {

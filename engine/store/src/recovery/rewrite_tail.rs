@@ -57,7 +57,8 @@ async fn read_checked(
     segment: SegmentId,
     header: &GroupHeader,
 ) -> Result<Extent, DiskError> {
-    let (position, bytes) = (header.position, header.padded_bytes());
+    let position = header.position;
+    let bytes = header.padded_bytes();
     for _ in 0..READS_MAX {
         let extent = store.memory.allocate_waiting(bytes).await;
         let extent = file.read(extent, position).await?;

@@ -33,7 +33,8 @@ impl<'a> SpareSegment<'a> {
         let is_used = |segment| scanned.iter().any(|scanned| scanned.closed.segment == segment);
         let next = checkpoint.next.map(|next| next.segment).filter(|next| !is_used(*next));
         let active = checkpoint.active.map(|active| active.segment);
-        let (partition, segment) = (checkpoint.partition, Cell::new(next));
+        let partition = checkpoint.partition;
+        let segment = Cell::new(next);
         SpareSegment { store, directory, partition, active, segment }
     }
 
@@ -47,7 +48,8 @@ impl<'a> SpareSegment<'a> {
         let is_needed = |segment: &SegmentId| {
             Some(*segment) == self.active || Some(*segment) != spare && checkpoint.names(*segment)
         };
-        let (store, partition) = (self.store, self.partition);
+        let store = self.store;
+        let partition = self.partition;
         let mut is_any = false;
         for segment in segments.filter(|segment| !is_needed(segment)) {
             let removed =

@@ -46,7 +46,8 @@ pub(crate) struct FileAudit {
 impl FileAudit {
     /// Audits the shard until it closes.
     pub(crate) fn start(store: &Rc<Store>) {
-        let (shard, runtime) = (Rc::downgrade(store), store.runtime.clone());
+        let shard = Rc::downgrade(store);
+        let runtime = store.runtime.clone();
         store.runtime.spawn(Box::pin(async move {
             let mut audit = FileAudit { unvisited: Vec::new(), rounds_without_packs: 0 };
             loop {
@@ -157,7 +158,8 @@ fn live_offsets(log: &StoredLog, part: &ClosedSegment) -> Range<Offset> {
 /// Finds the packed segments that lack records. The index of a lost pack is gone with it, so this
 /// counts the records in all the others.
 async fn report_incomplete_segments(store: &Store) -> Result<(), SharedError> {
-    let (shared, logs) = (&store.shared, store.members.all());
+    let shared = &store.shared;
+    let logs = store.members.all();
     let count = |offsets: Range<Offset>| offsets.end.0.saturating_sub(offsets.start.0);
     let mut lacking: HashMap<SegmentId, (Range<Offset>, u64)> = HashMap::new();
     for log in &logs {

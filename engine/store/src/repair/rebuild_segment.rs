@@ -80,7 +80,8 @@ struct Rebuild<'a> {
 impl Rebuild<'_> {
     /// Reads the next intact batches from the old segment, or finds where the damage ends.
     async fn read_local(&mut self) -> Result<Verified, RepairError> {
-        let (next, end) = (self.next, self.old.end_offset);
+        let next = self.next;
+        let end = self.old.end_offset;
         if let Some(known) = self.quarantined.iter().find(|range| range.contains(&next)) {
             return Ok(Verified::Lost { until: known.end.min(end), cause: None });
         }

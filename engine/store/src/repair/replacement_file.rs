@@ -28,7 +28,8 @@ impl<'a> ReplacementFile<'a> {
         base_offset: Offset,
         bytes_max: u64,
     ) -> Result<Self, RepairError> {
-        let (store, path) = (&log.store, recycled_path(&log.directory, segment));
+        let store = &log.store;
+        let path = recycled_path(&log.directory, segment);
         let before = {
             let segments = &log.state.borrow().segments;
             let index =

@@ -141,10 +141,11 @@ impl StoredLog {
         end: Offset,
         fetch: Option<Fetch<'_>>,
     ) -> Result<Restored, RepairError> {
-        let (start, mut segments) =
-            (self.offsets.start(), self.state.borrow().segments.closed().to_vec());
+        let start = self.offsets.start();
+        let mut segments = self.state.borrow().segments.closed().to_vec();
         segments.retain(|it| it.base_offset < end && it.end_offset > it.base_offset.max(start));
-        let (mut taken, mut copied) = (TakenBatches::from_log_start(), Err(RepairError::Trimmed));
+        let mut taken = TakenBatches::from_log_start();
+        let mut copied = Err(RepairError::Trimmed);
         self.evict_for_compaction();
         for old in segments {
             let restored = match self.replace_segment(old, fetch, taken).await {
@@ -216,7 +217,8 @@ impl StoredLog {
         replacement: Replacement,
         taken: &TakenBatches,
     ) -> Result<(), RepairError> {
-        let (_changing, new) = (self.changing.lock().await, replacement.new);
+        let _changing = self.changing.lock().await;
+        let new = replacement.new;
         if self.lifecycle.is_closed()
             || replacement.find(self.state.borrow().segments.closed()).is_none()
         {
@@ -227,7 +229,8 @@ impl StoredLog {
             state => state.ok_or(RepairError::MissedPurge { purged: taken.purged() })?,
         };
         if !new.is_packed() {
-            let (disk, directory) = (&self.store.disk, &self.directory);
+            let disk = &self.store.disk;
+            let directory = &self.directory;
             disk.rename(
                 &recycled_path(directory, new.segment),
                 &segment_path(directory, new.segment),

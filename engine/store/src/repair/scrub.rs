@@ -18,11 +18,13 @@ const FIRST_AFTER: Duration = Duration::from_secs(60);
 impl Store {
     /// Starts the scrubber for the lifetime of the shard, if the limits enable it.
     pub fn scrub_in_background(self: &Rc<Self>) {
-        let (rate, every) = (self.limits.scrub_bytes_per_second, self.limits.scrub_every);
+        let rate = self.limits.scrub_bytes_per_second;
+        let every = self.limits.scrub_every;
         if rate == 0 {
             return;
         }
-        let (store, runtime) = (Rc::downgrade(self), self.runtime.clone());
+        let store = Rc::downgrade(self);
+        let runtime = self.runtime.clone();
         self.runtime.spawn(Box::pin(async move {
             runtime.sleep(FIRST_AFTER.min(every)).await;
             while let Some(store) = store.upgrade() {
@@ -52,7 +54,8 @@ impl Store {
                 match scrub(&log, closed).await {
                     Ok(()) | Err(RepairError::Trimmed) => {}
                     Err(error) => {
-                        let (partition, segment) = (log.id, closed.segment);
+                        let partition = log.id;
+                        let segment = closed.segment;
                         tracing::warn!(%partition, %segment, %error, "cannot scrub a segment");
                     }
                 }
@@ -66,7 +69,8 @@ const PAUSE_MIN: Duration = Duration::from_millis(100);
 
 /// Verifies the untrimmed records of a segment, and reports any damage.
 async fn scrub(log: &Rc<StoredLog>, segment: ClosedSegment) -> Result<(), RepairError> {
-    let (store, mut from) = (&log.store, segment.base_offset.max(log.offsets.start()));
+    let store = &log.store;
+    let mut from = segment.base_offset.max(log.offsets.start());
     let is_in_log = || log.state.borrow().segments.contains(&segment);
     if from >= segment.end_offset || !is_in_log() {
         return Ok(());

@@ -101,7 +101,8 @@ mod tests {
 
     #[test]
     fn failed_repair_backs_off_and_lets_the_next_segment_go_first() {
-        let (repairs, damaged) = (Repairs::default(), BTreeSet::from([SegmentId(1), SegmentId(2)]));
+        let repairs = Repairs::default();
+        let damaged = BTreeSet::from([SegmentId(1), SegmentId(2)]);
         assert_eq!(repairs.begin(&damaged, Duration::ZERO), Some(SegmentId(1)));
         assert_eq!(repairs.begin(&damaged, Duration::ZERO), None);
 

@@ -52,7 +52,8 @@ impl<'a> VerifiedReader<'a> {
         if segment.is_packed() {
             return Ok(VerifiedReader { log, segment, place: Place::Packs });
         }
-        let (disk, _pin) = (&log.store.disk, log.files.read_segments.pin(segment.segment));
+        let disk = &log.store.disk;
+        let _pin = log.files.read_segments.pin(segment.segment);
         let path = segment_path(&log.directory, segment.segment);
         let open = async || disk.open(&path, OpenMode::Read).await;
         let place = match log.store.with_file_descriptor(open).await {
@@ -74,7 +75,8 @@ impl<'a> VerifiedReader<'a> {
         sharing: Sharing,
     ) -> LocalBoxFuture<'_, Result<Verified, RepairError>> {
         Box::pin(async move {
-            let (log, Range { start, end }) = (self.log, offsets.clone());
+            let log = self.log;
+            let Range { start, end } = offsets.clone();
             let read = match &mut self.place {
                 Place::MissingFile => Ok((Vec::new(), 0)),
                 Place::File { reader, cursor, .. } => {

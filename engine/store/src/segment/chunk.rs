@@ -85,7 +85,8 @@ mod tests {
     #[test]
     fn chunk_larger_than_the_arena_is_refused() {
         let TestSegment { runtime, disk, file, .. } = &TestSegment::new(FILE_BYTES);
-        let (arena, memory) = (disk.arena(), ChunkMemory::ArenaOrHeap);
+        let arena = disk.arena();
+        let memory = ChunkMemory::ArenaOrHeap;
         let asked = 2 * arena.capacity_bytes();
 
         let read = runtime.block_on(Chunk::read(arena, file, Position::ZERO, asked, memory));

@@ -245,7 +245,8 @@ async fn fill<D: Disk>(
     if from < header.file_bytes {
         let zeros = zeros(disk.arena(), header.file_bytes - from);
         let zeros = zeros.ok_or(MakeError::ArenaFull { bytes })?;
-        let (mut filled_bytes, mut chunk) = (from, FillStep::Zeros(FIRST_CHUNK_BYTES));
+        let mut filled_bytes = from;
+        let mut chunk = FillStep::Zeros(FIRST_CHUNK_BYTES);
         while filled_bytes < header.file_bytes {
             let chunk_bytes = match chunk {
                 FillStep::Zeros(chunk_bytes) => chunk_bytes,

@@ -62,7 +62,8 @@ impl SparseIndex {
     /// corrupt.
     pub(super) fn begin_at_first(&mut self, closed: &ClosedSegment) {
         if !self.covers(closed.base_offset) {
-            let (offset, time) = (closed.base_offset, closed.first_time);
+            let offset = closed.base_offset;
+            let time = closed.first_time;
             self.entries.insert(0, IndexEntry { offset, position: FIRST_GROUP_POSITION, time });
         }
     }

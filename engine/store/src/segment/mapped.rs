@@ -67,7 +67,8 @@ impl SegmentMap {
     ) -> Result<SegmentReadAnswer, SegmentReadError> {
         let first = SegmentCursor::first(self.base_offset);
         let mut cursor = self.index.locate(from).map_or(first, SegmentCursor::from);
-        let (end, sharing) = (self.end, Sharing::Lend);
+        let end = self.end;
+        let sharing = Sharing::Lend;
         let read = SegmentRead { from, cursor, end, bytes_max, markers: false, payloads, sharing };
         loop {
             let chunk = &self.bytes[offset_in_map(cursor.position)..offset_in_map(end.position)];
@@ -92,7 +93,8 @@ impl SegmentMap {
                     return Err(self.corrupt(positions, offsets));
                 }
                 PlanStop::Newer(source) => {
-                    let (path, position) = (self.path.clone(), cursor.position);
+                    let path = self.path.clone();
+                    let position = cursor.position;
                     return Err(SegmentReadError::NewerVersion { path, position, source });
                 }
                 _ => cursor = self.resume_after(from, cursor)?,

@@ -101,7 +101,8 @@ impl ReadPlanner<'_> {
         let in_chunk = self.skipped(start);
         let mut batches = GroupBatches::new(group, &found.header);
         loop {
-            let (at, offset) = (batches.next_at(), batches.next_offset());
+            let at = batches.next_at();
+            let offset = batches.next_offset();
             let damaged = |end: Position, next_offset: Offset| PlanStop::Damaged {
                 positions: start.plus(at as u64)..end,
                 offsets: offset..next_offset,

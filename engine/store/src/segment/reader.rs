@@ -199,7 +199,8 @@ impl<D: Disk> SegmentReader<D> {
         loop {
             let left = read.end.position.0.saturating_sub(cursor.position.0);
             let bytes = usize::try_from(left).unwrap_or(usize::MAX).min(chunk_bytes);
-            let (arena, bytes) = (self.disk.arena(), bytes.next_multiple_of(BLOCK_BYTES));
+            let arena = self.disk.arena();
+            let bytes = bytes.next_multiple_of(BLOCK_BYTES);
             let chunk = Chunk::read(arena, &self.file, cursor.position, bytes, memory).await?;
             let planner = ReadPlanner {
                 segment: self.segment,
@@ -260,7 +261,8 @@ impl<D: Disk> SegmentReader<D> {
     ) -> Result<Option<Offset>, SegmentReadError> {
         let bytes_max = READ_BYTES_MIN;
         let from = cursor.offset;
-        let (payloads, sharing) = (PayloadCheck::Now, Sharing::Copy);
+        let payloads = PayloadCheck::Now;
+        let sharing = Sharing::Copy;
         let mut read =
             SegmentRead { from, cursor, end, bytes_max, markers: false, payloads, sharing };
         loop {

@@ -230,7 +230,8 @@ impl<V: FnMut(&BatchHeader)> Scan<V> {
     /// Accepts the group if it is entirely valid, and returns whether it did.
     fn take(&mut self, found: &FoundGroup, group: &[u8]) -> bool {
         let header = &found.header;
-        let (report, visit) = (&mut self.report, &mut self.visit);
+        let report = &mut self.report;
+        let visit = &mut self.visit;
         let is_first = report.groups == 0;
         let mut first_time = None;
         let Ok(chain) = check_group(group, found, |batch| {
@@ -265,7 +266,8 @@ impl<V: FnMut(&BatchHeader)> Scan<V> {
 
     /// Ends the scan at `end`, and detects a file that was truncated below its durable end.
     fn end_at(&mut self, end: Position) {
-        let (point, durable) = (self.report.end, self.range.durable);
+        let point = self.report.end;
+        let durable = self.range.durable;
         if self.range.end.is_none_or(|known| end < known)
             && self.is_durable(point.position, point.offset, durable)
         {
@@ -285,7 +287,8 @@ impl<V: FnMut(&BatchHeader)> Scan<V> {
     /// Returns the next valid group, if the whole range from the current position up to it had been
     /// durable. Otherwise the gap may include a group that never landed.
     fn next_durable(&self, ahead: &Survey, claimed: DurableMark) -> Option<GroupHeader> {
-        let (point, durable) = (self.report.end, self.durable_with(claimed));
+        let point = self.report.end;
+        let durable = self.durable_with(claimed);
         let next = ahead.readable.map(|found| found.header);
         next.filter(|next| {
             self.is_durable(point.position, point.offset, durable)

@@ -48,7 +48,8 @@ pub(super) async fn survey<D: Disk>(
     depth: SurveyDepth,
 ) -> Result<Survey, ScanError> {
     let mut survey = Survey { written_end: start.position, ..Survey::default() };
-    let (mut headers_end, mut is_recycled) = (start.position, false);
+    let mut headers_end = start.position;
+    let mut is_recycled = false;
     let mut position = start.position;
     while position < end {
         let bytes = window.at(position, BLOCK_BYTES).await?;

@@ -83,7 +83,8 @@ impl TestSegment {
             NextSegment { segment: SegmentId(0xdef), file_bytes: 2 * self.writer.file_bytes() };
         let point = self.writer.point();
         let writer = SegmentWriter::begin(made, point.offset, point.chain);
-        let (runtime, storage) = (self.runtime.clone(), self.storage.clone());
+        let runtime = self.runtime.clone();
+        let storage = self.storage.clone();
         let mut next = TestSegment::start(runtime, storage, self.disk.clone(), made, writer);
         next.durable.offset = self.durable.offset;
         next
@@ -216,7 +217,8 @@ impl TestSegment {
     /// Reads the whole segment. It checks each record's content, and that no offset is skipped
     /// without an error. Returns the number of records read and the ranges reported as corrupt.
     pub(super) fn read_all(&self) -> (u64, Vec<std::ops::Range<Offset>>) {
-        let (mut records, mut damaged) = (0, Vec::new());
+        let mut records = 0;
+        let mut damaged = Vec::new();
         let mut next = self.start.offset;
         while next < self.end().offset {
             match self.read(next, self.writer.index()) {

@@ -433,7 +433,8 @@ fn time_is_found_in_a_group_that_is_larger_than_any_free_extent() {
     segment.append(&[400, 400, 1]);
     let arena = segment.disk.arena();
     let mut pinned: Vec<_> = std::iter::from_fn(|| arena.allocate(64 << 10)).collect();
-    let (reader, first) = (segment.reader(), SegmentCursor::first(Offset(100)));
+    let reader = segment.reader();
+    let first = SegmentCursor::first(Offset(100));
     let find =
         || segment.runtime.block_on(reader.offset_at(WallTime(1_000_900), first, segment.end()));
     assert!(matches!(find(), Err(super::SegmentReadError::ArenaFull { .. })));

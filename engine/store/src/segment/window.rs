@@ -179,7 +179,9 @@ impl<'a, D: Disk> Window<'a, D> {
     }
 
     fn begin(&mut self, buffer: Extent) {
-        let (file, position, bytes) = (self.file.clone(), self.next, buffer.len());
+        let file = self.file.clone();
+        let position = self.next;
+        let bytes = buffer.len();
         self.next = position.plus(bytes as u64);
         self.in_flight
             .push_back(Box::pin(async move { (bytes, file.read(buffer, position).await) }));

@@ -185,7 +185,8 @@ impl StoredLog {
     ) -> Result<(AnyFile, u64), MakeError> {
         let mut wanted = self.plan_segment();
         wanted.has_marker |= purpose == Purpose::Marker;
-        let (partition, created) = (self.id, self.store.clock.wall());
+        let partition = self.id;
+        let created = self.store.clock.wall();
         let header = |file_bytes| SegmentHeader { partition, segment, file_bytes, created };
         {
             let _counted = self.store.allocator.count(wanted.planned_bytes);
@@ -206,7 +207,8 @@ impl StoredLog {
                 "the disk is filling up: creating a smaller segment");
         }
         let _counted = self.store.allocator.count(file_bytes);
-        let (header, rest) = (header(file_bytes), self.zero_fill_throttle(file_bytes));
+        let header = header(file_bytes);
+        let rest = self.zero_fill_throttle(file_bytes);
         let sync = async |file: &AnyFile| {
             let alone = async || {
                 file.sync().await?;

@@ -83,14 +83,15 @@ impl StoredLog {
         from: Offset,
     ) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
         Box::pin(async move {
-            let (offsets, last) =
-                (from.max(self.offsets.start())..self.offsets.end(), self.offsets.durable());
+            let offsets = from.max(self.offsets.start())..self.offsets.end();
+            let last = self.offsets.durable();
             if offsets.is_empty() {
                 return Ok(());
             }
             let name = file_name(&self.name, self.id.stream, offsets.start, last);
             let path = self.store.directory.join(SET_ASIDE).join(name);
-            let (partition, Range { start, end }) = (&self.name, offsets.clone());
+            let partition = &self.name;
+            let Range { start, end } = offsets.clone();
             let error = match Box::pin(self.copy_records(offsets, &path)).await {
                 Ok(()) => {
                     tracing::error!(%partition, %start, %end, path = %path.display(),
@@ -187,12 +188,14 @@ struct SavedRecordsWriter<'a> {
 
 impl<'a> SavedRecordsWriter<'a> {
     async fn create(store: &'a Store, path: &Path) -> Result<Self, DiskError> {
-        let (disk, unfinished) = (&store.disk, path.with_extension("new"));
+        let disk = &store.disk;
+        let unfinished = path.with_extension("new");
         disk.create_directory(&store.directory.join(SET_ASIDE)).await?;
         remove_if_there(disk, &unfinished).await?;
         let open = async || disk.open(&unfinished, OpenMode::CreateNew).await;
         let file = store.with_file_descriptor(open).await?;
-        let (path, position) = (path.to_owned(), Position::ZERO);
+        let path = path.to_owned();
+        let position = Position::ZERO;
         let failed_syncs = disk.failed_syncs().count();
         Ok(SavedRecordsWriter { store, path, file, position, pending: Vec::new(), failed_syncs })
     }

@@ -45,7 +45,8 @@ impl StoredLog {
         producers: &'a [ProducerEntry],
     ) -> LocalBoxFuture<'a, Result<Dropped, ChangeError>> {
         Box::pin(async move {
-            let (to, last) = (end.end, is_matched.then_some(end));
+            let to = end.end;
+            let last = is_matched.then_some(end);
             let unused = self.state.borrow_mut().segments.demote_empty_active();
             let kept = self.find_truncated_segment(to).await?;
             let plan = DropPlan::Truncate { to, kept, at: last, producers: producers.to_vec() };
@@ -60,7 +61,8 @@ impl StoredLog {
     /// Durably drops all of a drained and rolled log, which then continues at `reset`.
     pub async fn persist_reset(&self, reset: Reset) -> Result<Dropped, ChangeError> {
         let unused = self.state.borrow_mut().segments.demote_empty_active();
-        let (end, plan) = (reset.to, DropPlan::Reset(reset));
+        let end = reset.to;
+        let plan = DropPlan::Reset(reset);
         self.persist_plan(&plan).await?;
         let mut dropped = self.drop_suffix(&plan, end.end, end);
         dropped.extend(unused);

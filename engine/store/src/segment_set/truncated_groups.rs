@@ -49,7 +49,8 @@ impl TruncatedGroups {
 }
 
 async fn truncated_group_bytes(log: &StoredLog, segment: &ClosedSegment) -> Result<u64, ScanError> {
-    let (disk, path) = (&log.store.disk, segment_path(&log.directory, segment.segment));
+    let disk = &log.store.disk;
+    let path = segment_path(&log.directory, segment.segment);
     let open = async || disk.open(&path, OpenMode::Read).await;
     let file = log.store.with_file_descriptor(open).await.map_err(ScanError::Disk)?;
     // A footer matches only a segment that was not truncated.

@@ -61,7 +61,8 @@ impl StoredTable {
 
     /// Refuses a table that lacks commits which had been durable.
     fn check_end(&self, mark: EndMark) -> Result<(), FormatError> {
-        let (generation, bytes) = (self.version.generation, self.end_bytes);
+        let generation = self.version.generation;
+        let bytes = self.end_bytes;
         let needed = usize::try_from(mark.position.0).unwrap_or(usize::MAX);
         if generation < mark.generation {
             return Err(refuse("generation", generation));
@@ -170,7 +171,10 @@ fn decode(
         found => Ok(found),
     };
     let mut content = Content::default();
-    let (mut at, mut is_partial, mut lacking, mut damaged) = (0, true, None, None);
+    let mut at = 0;
+    let mut is_partial = true;
+    let mut lacking = None;
+    let mut damaged = None;
     let mut is_complete = [true; 2];
     let invalid = loop {
         let (commit, bytes, lacks) = match commit_in(copies[0], at) {

@@ -96,7 +96,8 @@ async fn needed_bytes(
     tables: &[(ShardDirectory, StoredTable)],
     shards: usize,
 ) -> Result<u64, SharedError> {
-    let (reader, mut bytes) = (PackReader::new(io.clone()), shards as u64 * TABLE_BYTES_MIN);
+    let reader = PackReader::new(io.clone());
+    let mut bytes = shards as u64 * TABLE_BYTES_MIN;
     for (directory, table) in tables {
         let mut state = TableState::new(directory.clone());
         table.rows.iter().for_each(|it| state.apply(TableChange::Row(it.partition, Row::of(it))));
@@ -146,7 +147,8 @@ async fn build_shard(
         let lost = table.lost.iter().filter(|(id, _)| is_ours(id));
         lost.for_each(|(id, generation)| state.apply(TableChange::Lost(*id, *generation)));
     }
-    let (reader, live) = (PackReader::new(io.clone()), state.live_segments());
+    let reader = PackReader::new(io.clone());
+    let live = state.live_segments();
     let mut kept = HashSet::new();
     for (from, entry) in old.iter().flat_map(|(at, it)| it.packs.iter().map(move |pack| (at, pack)))
     {

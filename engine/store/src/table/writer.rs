@@ -202,7 +202,8 @@ impl Table {
     pub(crate) async fn restore_lost_copies(&self, earlier: &Listing) -> Result<(), DiskError> {
         let mut files = self.files.lock().await;
         let Some(end) = files.as_ref().map(TableFiles::end) else { return Ok(()) };
-        let (directory, paths) = (&self.directory.path, self.directory.table_paths());
+        let directory = &self.directory.path;
+        let paths = self.directory.table_paths();
         let lacks = |listing: &Listing| paths.iter().any(|it| listing.lacks(it, end.position.0));
         if lacks(earlier) && lacks(&Listing::read(&self.io.disk, directory).await?) {
             tracing::error!(directory = %directory.display(),

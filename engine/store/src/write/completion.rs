@@ -48,7 +48,8 @@ impl StoredLog {
         if self.lifecycle.is_stopped() {
             return;
         }
-        let (mut state, mut last) = (self.state.borrow_mut(), None);
+        let mut state = self.state.borrow_mut();
+        let mut last = None;
         while let Some(end) = state.pop_durable_group() {
             last = Some((end.submitted, end.bytes));
             let after = LogPoint::new(end.epoch, end.after.offset);

@@ -119,7 +119,8 @@ mod tests {
     #[test]
     fn lingering_partition_runs_after_those_that_are_ready() {
         let queue = RunQueue::new(Arc::default());
-        let (lingering, ready) = (Rc::new("lingering"), Rc::new("ready"));
+        let lingering = Rc::new("lingering");
+        let ready = Rc::new("ready");
         queue.linger(&lingering);
         assert!(!queue.has_work());
 

@@ -20,7 +20,8 @@ pub(crate) struct Log {
 
 impl LogListener for Log {
     fn demand(&self) -> Demand {
-        let (committed, has_waiting) = (self.watermarks().committed, self.is_waiting.get());
+        let committed = self.watermarks().committed;
+        let has_waiting = self.is_waiting.get();
         Demand { committed, has_waiting, awaits_durable: true, ..Demand::default() }
     }
 
@@ -67,7 +68,8 @@ impl Log {
     /// Starts an idle log in a new epoch.
     async fn start(&self) {
         let _changing = self.stored.changing.lock().await;
-        let (term, node) = (self.promise().term() + 1, NodeId::STANDALONE);
+        let term = self.promise().term() + 1;
+        let node = NodeId::STANDALONE;
         let members = vec![Member { node, storage: StorageId(1) }];
         let descriptor = Descriptor {
             term,
@@ -77,7 +79,8 @@ impl Log {
             loss_generation: 0,
             successors: Vec::new(),
         };
-        let (epoch, start) = (Epoch::named(term, node), self.watermarks().log_end);
+        let epoch = Epoch::named(term, node);
+        let start = self.watermarks().log_end;
         self.stored.begin_start(Some((epoch, descriptor.clone()))).await.expect("the log starts");
         let space = self.stored.reserve_marker(&descriptor).await.expect("the disk has space");
         self.summary.borrow_mut().epochs.push(EpochStart { epoch, start });
@@ -86,7 +89,8 @@ impl Log {
     }
 
     fn stamp(&self) -> BatchStamp {
-        let (base_offset, epoch) = (self.watermarks().log_end, self.promise());
+        let base_offset = self.watermarks().log_end;
+        let epoch = self.promise();
         BatchStamp { base_offset, epoch, append_time: WallTime(1), ..BatchStamp::default() }
     }
 
@@ -104,7 +108,8 @@ impl Log {
             stored.progress.notified().await;
         }
         self.is_waiting.set(false);
-        let (space, stamp) = (stored.reserve(&batch).expect("memory is free"), self.stamp());
+        let space = stored.reserve(&batch).expect("memory is free");
+        let stamp = self.stamp();
         self.summary.borrow_mut().watermarks.admit(1);
         stored.push(space, batch, &stamp);
         while self.watermarks().durable <= stamp.base_offset {
@@ -139,7 +144,8 @@ impl Log {
     }
 
     pub(crate) async fn records(&self) -> Vec<Vec<u8>> {
-        let (mut from, mut records) = (self.watermarks().log_start, Vec::new());
+        let mut from = self.watermarks().log_start;
+        let mut records = Vec::new();
         while from < self.watermarks().committed {
             let read = self.stored.read_from_disk(from, 1 << 20, PayloadCheck::Now).await;
             let read = read.expect("the log is readable");

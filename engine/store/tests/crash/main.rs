@@ -97,7 +97,8 @@ fn crash_at(
 ) -> Option<Arc<LogCounters>> {
     let runtime = SimulatedRuntime::new(1);
     let machine = SimulatedMachine::alone(&runtime);
-    let (expected, counters) = (<[Expected; 3]>::default(), Arc::<LogCounters>::default());
+    let expected = <[Expected; 3]>::default();
+    let counters = Arc::<LogCounters>::default();
     runtime.block_on(create_directory(&machine)).expect("no fault is planned");
 
     machine.storage().crash_at(machine.storage().operations() + operation);
@@ -155,7 +156,8 @@ async fn run(log: &Log, step: Step, tag: u8, expected: &Expected) {
 }
 
 async fn check(log: &Log, expected: &Expected, operation: u64) {
-    let (watermarks, mut records) = (log.watermarks(), log.records().await);
+    let watermarks = log.watermarks();
+    let mut records = log.records().await;
     let matches = |it: Content| {
         it.start as u64 == watermarks.log_start.0 && it.records[it.start..] == records
     };
@@ -171,7 +173,8 @@ async fn check(log: &Log, expected: &Expected, operation: u64) {
 }
 
 async fn create_directory(machine: &SimulatedMachine) -> Result<(), DiskError> {
-    let (disk, directory) = (machine.environment(1 << 20).disk, Path::new(DIRECTORY));
+    let disk = machine.environment(1 << 20).disk;
+    let directory = Path::new(DIRECTORY);
     let identity = Identity {
         mode: DirectoryMode::Standalone,
         node: NodeId::STANDALONE,

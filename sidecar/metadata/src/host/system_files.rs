@@ -20,7 +20,8 @@ pub(super) struct SystemFiles;
 
 impl FileSystem for SystemFiles {
     fn open(&self, path: &Path, mode: Mode) -> io::Result<Box<dyn File>> {
-        let (mut options, writes) = (fs::File::options(), mode != Mode::Read);
+        let mut options = fs::File::options();
+        let writes = mode != Mode::Read;
         options.read(true).write(writes).create(writes).truncate(mode == Mode::Truncate);
         if matches!(mode, Mode::UpdatePrivate | Mode::CreatePrivate) {
             options.mode(0o600).create_new(mode == Mode::CreatePrivate);

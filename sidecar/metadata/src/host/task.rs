@@ -15,7 +15,8 @@ pub fn spawn_blocking<T: Send + 'static>(
 ) -> JoinHandle<T> {
     #[cfg(feature = "simulation")]
     if let Some(host) = simulated() {
-        let (before, after) = (host.wait_for_disk(), host.wait_for_disk());
+        let before = host.wait_for_disk();
+        let after = host.wait_for_disk();
         return tokio::spawn(futures_util::FutureExt::boxed(async move {
             before.await;
             let result = work();

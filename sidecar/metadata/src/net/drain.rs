@@ -15,7 +15,8 @@ const DRAIN_BYTES_MAX: u64 = 64 << 10;
 /// socket resets the connection, and the peer's next write then fails before it reads the reason.
 pub(crate) async fn drain(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<()> {
     stream.shutdown().await?;
-    let (mut rest, mut nowhere) = (stream.take(DRAIN_BYTES_MAX), tokio::io::sink());
+    let mut rest = stream.take(DRAIN_BYTES_MAX);
+    let mut nowhere = tokio::io::sink();
     // A peer that stays connected past the timeout has had time to read the reason.
     drop(timeout(DRAIN_TIMEOUT, tokio::io::copy(&mut rest, &mut nowhere)).await);
     Ok(())

@@ -79,7 +79,8 @@ mod tests {
 
     #[tokio::test]
     async fn oldest_pending_connection_is_evicted_and_an_identified_one_stays() {
-        let (mut pending, mut tasks) = (PendingHandshakes::new(2), JoinSet::new());
+        let mut pending = PendingHandshakes::new(2);
+        let mut tasks = JoinSet::new();
         let (ended, mut ends) = tokio::sync::mpsc::unbounded_channel();
         for number in 0..5 {
             let ended = ended.clone();

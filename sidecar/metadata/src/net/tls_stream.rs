@@ -108,7 +108,8 @@ impl AsyncWrite for Socket {
         context: &mut Context<'_>,
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let (socket, flags) = (self.0.get_ref(), SendFlags::NOSIGNAL.bits().cast_signed());
+        let socket = self.0.get_ref();
+        let flags = SendFlags::NOSIGNAL.bits().cast_signed();
         loop {
             ready!(socket.poll_write_ready(context))?;
             let send = || SockRef::from(socket).send_vectored_with_flags(parts, flags);

@@ -122,7 +122,8 @@ mod tests {
             Describe("order"),
         ];
         let allowed = |rights: Rights| all.map(|action| u8::from(rights.allow(action)));
-        let (none, orders) = (Rights::default, || vec!["orders".to_owned()]);
+        let none = Rights::default;
+        let orders = || vec!["orders".to_owned()];
 
         assert_eq!(allowed(none()), [0; 10]);
         assert_eq!(allowed(Rights { admin: true, ..none() }), [1; 10]);

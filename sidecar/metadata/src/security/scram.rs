@@ -71,13 +71,14 @@ impl ScramExchange {
         let (acting_as, bare) =
             client_first.strip_prefix(['n', 'y'])?.strip_prefix(',')?.split_once(',')?;
         let mut fields = bare.split(',');
-        let (user, nonce) =
-            (fields.next()?.strip_prefix("n=")?, fields.next()?.strip_prefix("r=")?);
+        let user = fields.next()?.strip_prefix("n=")?;
+        let nonce = fields.next()?.strip_prefix("r=")?;
         if !acting_as.is_empty() && acting_as.strip_prefix("a=") != Some(user) {
             return None;
         }
         let verifier = access.verifier_of(user)?;
-        let (nonce, salt) = (format!("{nonce}{own_nonce}"), verifier.scram(hash).salt);
+        let nonce = format!("{nonce}{own_nonce}");
+        let salt = verifier.scram(hash).salt;
         let reply = format!("r={nonce},s={},i={ITERATIONS}", BASE64_STANDARD.encode(salt));
         let exchange = ScramExchange {
             access: access.clone(),
@@ -104,16 +105,17 @@ impl ScramExchange {
     fn verify(&self, client_final: &str) -> Option<String> {
         let (unsigned, proof) = client_final.rsplit_once(",p=")?;
         let mut fields = unsigned.split(',');
-        let (binding, nonce) =
-            (fields.next()?.strip_prefix("c=")?, fields.next()?.strip_prefix("r=")?);
+        let binding = fields.next()?.strip_prefix("c=")?;
+        let nonce = fields.next()?.strip_prefix("r=")?;
         // librdkafka before 2.6.1 puts its own nonce before the combined one.
         if binding != self.binding || !nonce.ends_with(&self.nonce) {
             return None;
         }
-        let (hash, keys) = (self.hash, self.verifier.scram(self.hash));
+        let hash = self.hash;
+        let keys = self.verifier.scram(self.hash);
         let signed = format!("{},{unsigned}", self.transcript);
-        let (proof, signature) =
-            (BASE64_STANDARD.decode(proof).ok()?, hash.mac(&keys.stored_key, &signed));
+        let proof = BASE64_STANDARD.decode(proof).ok()?;
+        let signature = hash.mac(&keys.stored_key, &signed);
         let client_key: Vec<u8> = proof.iter().zip(&signature).map(|(a, b)| a ^ b).collect();
         let is_proved: bool = hash.digest(&client_key).ct_eq(&keys.stored_key).into();
         (is_proved && proof.len() == signature.len())
@@ -133,7 +135,8 @@ impl ScramKeys {
     }
 
     fn with_salt(hash: ScramHash, password: &str, salt: [u8; 16]) -> ScramKeys {
-        let (password, mut salted) = (password.as_bytes(), hash.digest(&[]));
+        let password = password.as_bytes();
+        let mut salted = hash.digest(&[]);
         match hash {
             ScramHash::Sha256 => {
                 pbkdf2::pbkdf2_hmac::<Sha256>(password, &salt, ITERATIONS, &mut salted)

@@ -183,7 +183,8 @@ mod tests {
 
     #[test]
     fn users_keep_their_bytes() {
-        let (produce, consume) = (vec!["p".to_owned()], vec!["c".to_owned()]);
+        let produce = vec!["p".to_owned()];
+        let consume = vec!["c".to_owned()];
         let create = UserChange::Create(User::new(
             "u",
             Rights { admin: true, status: false, produce, consume },

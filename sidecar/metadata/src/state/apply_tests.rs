@@ -280,7 +280,8 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
             Command::AcceptLoss { partition, expected_epoch, replica: NodeId(node) }
         }),
         (partition(), 1u32..6, 1u32..5).prop_map(|(partition, term, node)| {
-            let (epoch, evidence) = (Epoch::named(term, NodeId(node)), "told".to_owned());
+            let epoch = Epoch::named(term, NodeId(node));
+            let evidence = "told".to_owned();
             Command::RecordOwners(vec![Won {
                 partition,
                 epoch,

@@ -61,8 +61,8 @@ fn compaction_needs_upgraded_nodes_and_stays_on() {
         Outcome::Refused(refusal) => refusal.code(),
     };
     let set = |labels| {
-        let (operation, stream) =
-            (OperationId::random(), StreamChange::Alter { alter: alter(uuid), ack_quorum: None });
+        let operation = OperationId::random();
+        let stream = StreamChange::Alter { alter: alter(uuid), ack_quorum: None };
         DirectoryCommand::Configure(Configuration { operation, stream, labels })
     };
     let compact = |dirty_percent, lag_min_ms| {

@@ -155,7 +155,8 @@ fn new_directory_joins_as_a_learner_and_the_old_set_is_sealed() {
     log.done(register("n2", 1, 20));
     log.done(register("n3", 1, 30));
     let id = stream(&mut log, 3);
-    let (epoch, evidence) = (Epoch::named(1, NodeId(2)), "told".to_owned());
+    let epoch = Epoch::named(1, NodeId(2));
+    let evidence = "told".to_owned();
     let won = Won { partition: id, epoch, incarnation: 1, start: None, evidence };
     log.done(Command::RecordOwners(vec![won]));
     let old_set = log.view.partition(id).unwrap().descriptor.replica_set.clone();
@@ -187,7 +188,8 @@ fn empty_disk_takes_a_retired_name_and_waits_where_admission_is_manual() {
     start_empty(&mut log, 3).unwrap();
     assert_eq!(log.view.node(N1).unwrap().duty, Duty::Serving);
 
-    let (key, value) = ("admission".to_owned(), "manual".to_owned());
+    let key = "admission".to_owned();
+    let value = "manual".to_owned();
     log.done(Command::SetConfig { key, value, expected_version: None });
     declare_gone(&mut log);
     start_empty(&mut log, 4).unwrap();
@@ -210,8 +212,8 @@ fn view_takes_layout_3_only_once_it_remembers_a_directory() {
 #[test]
 fn view_takes_layout_4_with_its_first_label() {
     let mut log = with_n1(&directory(1));
-    let (target, changes) =
-        (LabelTarget::Node("n1".to_owned()), vec![("k".to_owned(), Some("v".to_owned()))]);
+    let target = LabelTarget::Node("n1".to_owned());
+    let changes = vec![("k".to_owned(), Some("v".to_owned()))];
     let command = DirectoryCommand::SetLabels(LabelChange { target, replaces_all: false, changes });
 
     apply(&mut log, &command).unwrap();

@@ -69,7 +69,8 @@ impl LabelChange {
         let stored: usize = labels.iter().map(|(key, value)| size(key, Some(value))).sum();
         let sent: usize = self.changes.iter().map(|(key, value)| size(key, value.as_ref())).sum();
         if stored > LABEL_BYTES_MAX || sent > 2 * LABEL_BYTES_MAX {
-            let (limit, value) = ("label bytes".to_owned(), LABEL_BYTES_MAX as u64);
+            let limit = "label bytes".to_owned();
+            let value = LABEL_BYTES_MAX as u64;
             return Err(Refusal::LimitReached { limit, value });
         }
         Ok(labels)

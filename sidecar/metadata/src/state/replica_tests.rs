@@ -360,7 +360,8 @@ fn history_lists_a_self_elected_owner_that_the_voters_never_saw() {
     for term in [2, 3] {
         log.done(elect(log.view.partition(id).unwrap().epoch));
         let start = Some(LogPoint { epoch: unseen, end: 9 });
-        let (epoch, evidence) = (Epoch::named(term, set[2]), "told".to_owned());
+        let epoch = Epoch::named(term, set[2]);
+        let evidence = "told".to_owned();
         let won = Won { partition: id, epoch, incarnation: 1, start, evidence };
         assert_eq!(log.done(Command::RecordOwners(vec![won])), CHANGED);
     }

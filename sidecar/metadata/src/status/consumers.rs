@@ -66,7 +66,8 @@ impl Consumers {
     /// Combines the lists of several partitions or nodes, in any order.
     #[doc(hidden)]
     pub fn merge<'a>(parts: impl IntoIterator<Item = &'a Consumers>) -> Consumers {
-        let (mut queues, mut groups) = (BTreeMap::<&str, QueueSummary>::new(), Vec::new());
+        let mut queues = BTreeMap::<&str, QueueSummary>::new();
+        let mut groups = Vec::new();
         for part in parts {
             for queue in &part.queues {
                 let add = |sum: &mut QueueSummary| {

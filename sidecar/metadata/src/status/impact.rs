@@ -67,10 +67,12 @@ impl PolicyShape {
         serves: impl Fn(PartitionId, &Partition, NodeId) -> bool,
         has_restarted: impl Fn(NodeId) -> bool,
     ) -> (Vec<PolicyShape>, Vec<PolicyShape>) {
-        let (mut by_policy, mut by_state) = (Vec::new(), Vec::new());
+        let mut by_policy = Vec::new();
+        let mut by_state = Vec::new();
         for policy in [Policy::FailClosed, Policy::ServeSettled, Policy::SelfElect] {
             let empty = || PolicyShape::empty(policy);
-            let (mut all, mut states) = (empty(), [empty(), empty(), empty()]);
+            let mut all = empty();
+            let mut states = [empty(), empty(), empty()];
             for stream in view.streams().filter(|stream| stream.policy == policy) {
                 let own = PolicyShape::of(view, stream, heard, &serves, &has_restarted);
                 let PolicyShape { partitions, replaceable, without_quorum, without_owner, .. } =
@@ -197,7 +199,8 @@ pub fn describe_impact(
     seen: &MajorityView,
     policies: &[PolicyShape],
 ) -> (Vec<String>, Vec<String>) {
-    let (mut continues, mut stops) = (Vec::new(), Vec::new());
+    let mut continues = Vec::new();
+    let mut stops = Vec::new();
     if seen.held {
         continues.push("changes of streams, nodes, partitions and settings are admitted".into());
         let owned: u64 = policies.iter().map(|shape| shape.partitions).sum();
@@ -306,7 +309,8 @@ mod tests {
     }
 
     fn lost(age_ms: u64) -> MajorityView {
-        let (age, lease) = (Duration::from_millis(age_ms), Duration::from_secs(4));
+        let age = Duration::from_millis(age_ms);
+        let lease = Duration::from_secs(4);
         MajorityView { held: false, live: 1, needed: 2, age, lease }
     }
 

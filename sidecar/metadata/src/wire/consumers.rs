@@ -200,8 +200,10 @@ impl QueueCounts {
     #[doc(hidden)]
     pub fn of(stats: palisade_engine::queue::QueueStats) -> QueueCounts {
         let oldest_age_ms = stats.oldest_age.map(millis);
-        let (ready, in_flight, delayed, dead) =
-            (stats.ready, stats.in_flight, stats.delayed, stats.dead);
+        let ready = stats.ready;
+        let in_flight = stats.in_flight;
+        let delayed = stats.delayed;
+        let dead = stats.dead;
         QueueCounts { ready, in_flight, delayed, dead, oldest_age_ms }
     }
 

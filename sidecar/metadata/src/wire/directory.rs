@@ -100,7 +100,8 @@ mod tests {
     #[test]
     fn messages_keep_their_bytes() {
         let history = DirectoryHistory::new(StorageId(Uuid::nil()), 9);
-        let (storage, stamp) = ([&[16][..], &[0; 16]].concat(), [1, 9]);
+        let storage = [&[16][..], &[0; 16]].concat();
+        let stamp = [1, 9];
         let shown = [&storage[..], &[0], &stamp, &[0, 0]].concat();
         let remembered = vec![Remembered { storage: history.storage(), stamp: history.stamp() }];
         let registration = Registration {

@@ -175,8 +175,8 @@ impl ReceivedBatch {
             if bytes > payload.len() {
                 return Err(WireError::Payload { bytes: payload.len(), records: head.records });
             }
-            let (encoding, encoded) =
-                (Encoding::from_byte(format.encoding)?, payload.split_to(bytes));
+            let encoding = Encoding::from_byte(format.encoding)?;
+            let encoded = payload.split_to(bytes);
             let batch = palisade_engine::RecordBatch::decode_stored(
                 encoding,
                 encoded,
@@ -273,7 +273,8 @@ mod tests {
 
     #[test]
     fn records_come_back_with_their_offsets() {
-        let (first, second) = (batch_of(&[b"a", b"", b"ccc"]), batch_of(&[b"d"]));
+        let first = batch_of(&[b"a", b"", b"ccc"]);
+        let second = batch_of(&[b"d"]);
         let payload = Bytes::from([first.payload().clone(), second.payload().clone()].concat());
 
         let heads = [head_of(&first, 10), head_of(&second, 13)];

@@ -141,7 +141,9 @@ mod tests {
     #[test]
     fn messages_keep_their_bytes() {
         let labels = BTreeMap::from([("k".to_owned(), "v".to_owned())]);
-        let (name, data_address, rack) = ("n".to_owned(), "a".to_owned(), "r".to_owned());
+        let name = "n".to_owned();
+        let data_address = "a".to_owned();
+        let rack = "r".to_owned();
         let node =
             NodeRoute { id: 1, name, data_address, rack, is_gone: true, labels: labels.clone() };
         let partitions =

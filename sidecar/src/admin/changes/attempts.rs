@@ -55,7 +55,9 @@ mod tests {
     use super::*;
 
     fn refused(reason: &str, live: usize, retry_after_ms: u64) -> AdminAnswer {
-        let (reason, message, missing) = (reason.to_owned(), String::new(), Vec::new());
+        let reason = reason.to_owned();
+        let message = String::new();
+        let missing = Vec::new();
         AdminAnswer::Refused { reason, message, live, needed: 3, missing, retry_after_ms }
     }
 
@@ -63,8 +65,10 @@ mod tests {
     fn outcome_is_the_most_informative_answer() {
         let operation_id = OperationId::random();
         let unknown = AdminAnswer::Unknown { operation_id };
-        let (alone, two) = (refused("no_majority", 1, 9), refused("no_majority", 2, 9));
-        let (exists, old) = (refused("stream_exists", 3, 0), refused("not_found", 0, 0));
+        let alone = refused("no_majority", 1, 9);
+        let two = refused("no_majority", 2, 9);
+        let exists = refused("stream_exists", 3, 0);
+        let old = refused("not_found", 0, 0);
         for (answers, expected) in [
             ([&alone, &two, &alone], &two),
             ([&two, &unknown, &old], &unknown),

@@ -243,7 +243,8 @@ fn check_segment_bytes(value: u64) -> Result<(), Refusal> {
     if value == 0 || (SEGMENT_BYTES_MIN..=SEGMENT_BYTES_MAX).contains(&value) {
         return Ok(());
     }
-    let (min, max) = (SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX);
+    let min = SEGMENT_BYTES_MIN;
+    let max = SEGMENT_BYTES_MAX;
     Err(Refusal::OutOfBounds { setting: "segment_bytes".into(), value, min, max })
 }
 

@@ -85,7 +85,8 @@ pub(crate) async fn create_stream(
         Ok(request) => request,
         Err(message) => return bad_request(&message),
     };
-    let (dry_run, operation_id) = (request.dry_run, request.operation_id);
+    let dry_run = request.dry_run;
+    let operation_id = request.operation_id;
     let change = AdminChange::CreateStream(request);
     submit(&source, query, ChangeRequest { change, dry_run, operation_id }).await
 }
@@ -100,7 +101,8 @@ pub(crate) async fn create_queue(
         Ok(request) => request,
         Err(message) => return bad_request(&message),
     };
-    let (dry_run, operation_id) = (stream.dry_run, stream.operation_id);
+    let dry_run = stream.dry_run;
+    let operation_id = stream.operation_id;
     let change =
         AdminChange::CreateStream(CreateStreamRequest { kind: StreamKind::Queue, ..stream });
     submit_with(&source, query, ChangeRequest { change, dry_run, operation_id }, config).await

@@ -90,7 +90,8 @@ impl AdminSource for NodeAdmin {
         deadline: Duration,
     ) -> BoxFuture<'_, Vec<AdminAnswer>> {
         Box::pin(async move {
-            let (until, mut answers) = (Instant::now() + deadline, Vec::new());
+            let until = Instant::now() + deadline;
+            let mut answers = Vec::new();
             while let rest @ [_, ..] = &requests[answers.len()..] {
                 let left = until.saturating_duration_since(Instant::now());
                 let send =
@@ -122,7 +123,9 @@ impl AdminSource for NodeAdmin {
     fn readiness(&self) -> Readiness {
         let phase = self.node.context.lifecycle().phase();
         let majority = self.quorum().majority;
-        let (live, needed, missing) = (majority.live, majority.needed, majority.missing.join(", "));
+        let live = majority.live;
+        let needed = majority.needed;
+        let missing = majority.missing.join(", ");
         let voters = format!("{live} of {needed} voters needed are live; missing {missing}");
         let stalled_s = self.node.health.report().disk_stalled_ms.map(|ms| ms / 1000);
         let data = match phase {

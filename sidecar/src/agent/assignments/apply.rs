@@ -105,7 +105,8 @@ pub(crate) async fn apply_grants(
     let taking = stream::iter(granted).map(|grant| {
         let gate = &gate;
         async move {
-            let (partition, id) = (grant.partition, partition_id(grant.partition));
+            let partition = grant.partition;
+            let id = partition_id(grant.partition);
             let is_over = *is_over.borrow();
             if is_over || is_stalled(gate, &id).await {
                 return Err(Deferred::Untried(partition));
@@ -153,7 +154,8 @@ async fn apply_grant(
     frame: GrantFrame,
     at: MetadataPoint,
 ) -> GrantReport {
-    let (partition, epoch) = (frame.partition, frame.epoch);
+    let partition = frame.partition;
+    let epoch = frame.epoch;
     let mut attempt = 0;
     let outcome = loop {
         match try_apply_grant(assignments, engine, gate, &frame, at).await {

@@ -69,7 +69,8 @@ async fn apply_push(
     let has_change = !(effect.revoked.is_empty() && effect.granted.is_empty());
     let is_revoking = !effect.revoked.is_empty();
     if has_change {
-        let (revoked, granted) = (effect.revoked.len(), effect.granted.len());
+        let revoked = effect.revoked.len();
+        let granted = effect.granted.len();
         tracing::debug!(revoked, granted, "applying a push");
     }
     // The next owners are waiting for these releases, so they are reported before any grant is
@@ -183,7 +184,8 @@ pub(crate) async fn release_all(
 ) -> Vec<GrantReport> {
     let Some(engine) = context.engine() else { return Vec::new() };
     let owned = engine.partitions().into_iter().filter_map(|partition| {
-        let (epoch, id) = (partition.owned?.packed(), partition.id);
+        let epoch = partition.owned?.packed();
+        let id = partition.id;
         let partition = PartitionKey { stream: id.stream.0, index: id.index.0 };
         Some(Revocation { partition, epoch })
     });

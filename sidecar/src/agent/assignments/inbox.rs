@@ -157,7 +157,8 @@ impl PushInbox {
     }
 
     fn effect_of(&mut self, at: MetadataPoint) -> Effect {
-        let (announced, held) = (&mut self.announced, &mut self.held);
+        let announced = &mut self.announced;
+        let held = &mut self.held;
         let nothing = Changed::Some(BTreeSet::new());
         let changed = match std::mem::replace(&mut announced.changed, nothing) {
             Changed::All => held.keys().chain(announced.grants.keys()).copied().collect(),

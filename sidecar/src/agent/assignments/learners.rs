@@ -34,7 +34,8 @@ pub(crate) async fn run(
     let gate = engine.gate();
     // The partitions whose engine was given learners, with the epoch.
     let mut watched: BTreeMap<PartitionKey, u64> = BTreeMap::new();
-    let (mut granted_at, mut polled_at) = (Instant::now(), Instant::now());
+    let mut granted_at = Instant::now();
+    let mut polled_at = Instant::now();
     loop {
         let renew = context.timings().renew;
         // Thousands of changes make a poll slow.

@@ -61,7 +61,8 @@ impl Reopener {
     }
 
     fn spawn(&self, engine: Engine, id: PartitionId) {
-        let (assignments, warning) = (self.assignments.clone(), self.warning.clone());
+        let assignments = self.assignments.clone();
+        let warning = self.warning.clone();
         tokio::spawn(async move {
             if let Err(error) = engine.reopen_partition(id).await {
                 if warning.is_due() {

@@ -38,7 +38,8 @@ pub(crate) async fn run(
         }
     }
     drop(retained);
-    let (events, warning) = (engine.gate().events(), RareWarning::default());
+    let events = engine.gate().events();
+    let warning = RareWarning::default();
     while let Some(event) = events.next().await {
         let reports = batch_events(event, || events.next().now_or_never().flatten());
         if reports.is_empty() {
@@ -118,7 +119,8 @@ mod tests {
             promised: Epoch::promise_of(2),
         };
         let mut events = (0..10_000).map(fenced);
-        let (mut messages, mut reported) = (0, 0);
+        let mut messages = 0;
+        let mut reported = 0;
 
         while let Some(first) = events.next() {
             messages += 1;

@@ -258,7 +258,8 @@ mod tests {
 
     #[test]
     fn revocation_clears_a_full_disk_and_is_resent_first() {
-        let (assignments, released) = (Assignments::default(), [report(1, 5, Released)]);
+        let assignments = Assignments::default();
+        let released = [report(1, 5, Released)];
         assignments.retain_ready(&report(0, 5, Ready));
         assert!(assignments.mark_disk_full(released[0].partition));
 

@@ -18,7 +18,8 @@ pub(crate) async fn run(context: Arc<NodeContext>, engine: Engine, outbox: mpsc:
     let mut checks = context.stalls().watch();
     let mut reported_at = None;
     while checks.changed().await.is_ok() {
-        let (latest, now) = (context.stalls().latest(), context.now());
+        let latest = context.stalls().latest();
+        let now = context.now();
         let stalled = &latest.shards;
         let is_new = reported_at.is_none_or(|at| now.elapsed_for_waiter(at) > timings.lease);
         if stalled.is_empty() || !is_new {

@@ -82,7 +82,8 @@ impl GroupService {
         origin: Origin,
     ) -> Result<(), DataError> {
         let session = origin.session;
-        let (mut stored, mut unknown) = (BTreeSet::new(), BTreeSet::new());
+        let mut stored = BTreeSet::new();
+        let mut unknown = BTreeSet::new();
         for (partition, new) in &offsets {
             let Some(new) = new else { continue };
             stored.insert(*partition);
@@ -273,7 +274,8 @@ async fn publish_lags(hosting: &Hosting, service: &GroupService) -> Infallible {
             Vec::new()
         });
         let bytes = positions.iter().map(|it| POSITION_BYTES + it.group.len() + it.metadata.len());
-        let (crowded, id) = (&hosting.host.crowded, hosting.partition.id());
+        let crowded = &hosting.host.crowded;
+        let id = hosting.partition.id();
         match bytes.sum::<usize>() >= CROWDED_BYTES {
             true => lock(crowded).insert(id, service.stream.name().to_owned()),
             false => lock(crowded).remove(&id),

@@ -88,7 +88,8 @@ impl ConsumerHost {
 
     fn crowded_groups(&self) -> Option<Finding> {
         let crowded = lock(&self.crowded);
-        let (first, count) = (crowded.values().next()?, crowded.len());
+        let first = crowded.values().next()?;
+        let count = crowded.len();
         let what = format!(
             "the consumer groups of {first} have nearly filled their storage, after which new \
              groups cannot commit; such streams on its node: {count}"
@@ -101,7 +102,8 @@ impl ConsumerHost {
     /// Reports the queues that deliver no new records.
     fn stalled_queues(&self) -> Option<Finding> {
         let stalled = lock(&self.stalled);
-        let (first, count) = (stalled.values().next()?, stalled.len());
+        let first = stalled.values().next()?;
+        let count = stalled.len();
         let what = format!(
             "queue {first} delivers no new records, because too many of its batches are delayed, \
              in flight or dead; such partitions on its node: {count}"
@@ -153,7 +155,8 @@ impl ConsumerHost {
                 None => sleep(REOPEN_PAUSE / 10).await,
             }
         };
-        let (mut events, mut tasks) = (engine.ownership_events(), JoinSet::new());
+        let mut events = engine.ownership_events();
+        let mut tasks = JoinSet::new();
         let mut running = HashMap::<PartitionId, AbortHandle>::default();
         while let Some(event) = events.next().await {
             match event {
@@ -161,7 +164,8 @@ impl ConsumerHost {
                     if StreamRole::of(id.stream.0) != StreamRole::Log =>
                 {
                     let Some(partition) = engine.partition(&id) else { continue };
-                    let (host, context) = (self.clone(), context.clone());
+                    let host = self.clone();
+                    let context = context.clone();
                     running.insert(
                         id,
                         tasks.spawn(Hosting { host, context, partition }.run().boxed()),
@@ -194,7 +198,8 @@ async fn close(hosted: Option<Result<Hosted, DataError>>) {
 impl Hosting {
     /// Keeps the partition's state open until the task is aborted.
     async fn run(self) {
-        let (id, warning) = (self.partition.id(), RareWarning::default());
+        let id = self.partition.id();
+        let warning = RareWarning::default();
         loop {
             let failure = match StreamRole::of(id.stream.0) {
                 StreamRole::Queue => queue::host(&self).await,

@@ -51,7 +51,8 @@ async fn open(hosting: &Hosting) -> Result<Queue, DataError> {
 
 async fn forward_dead_letters(hosting: &Hosting, queue: &Queue) -> Infallible {
     let Some(target) = &queue.settings().dead_letter else { return std::future::pending().await };
-    let (mut client, warning) = (hosting.new_client(), RareWarning::default());
+    let mut client = hosting.new_client();
+    let warning = RareWarning::default();
     loop {
         match forward(queue, &client, target.as_str()).await {
             Ok(()) => {}
@@ -82,12 +83,14 @@ async fn forward(queue: &Queue, client: &DataClient, target: &str) -> Result<(),
 }
 
 async fn measure(hosting: &Hosting, queue: &Queue) -> Infallible {
-    let (id, partition) = (hosting.partition.id(), hosting.partition.name());
+    let id = hosting.partition.id();
+    let partition = hosting.partition.name();
     let warning = RareWarning::default();
     loop {
         match queue.stats().await {
             Ok(stats) => {
-                let (name, counts) = (partition.stream.to_string(), QueueCounts::of(stats));
+                let name = partition.stream.to_string();
+                let counts = QueueCounts::of(stats);
                 let queues = vec![QueueSummary::new(name, 1, counts)];
                 hosting.publish_measured(Consumers::new(queues, Vec::new()));
                 match stats.is_stalled {

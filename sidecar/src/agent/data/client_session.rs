@@ -77,13 +77,14 @@ impl<C: Connection> ClientSession<C> {
 
     async fn run(&mut self, attached: Option<u64>) -> Result<RequestsEnd, ConnectionError> {
         let ClientSession { stream, port, client: Client { admitted, caller } } = self;
-        let (connection, responses) = (stream.connection().clone(), Responses::new(admitted));
+        let connection = stream.connection().clone();
+        let responses = Responses::new(admitted);
         if let Some(number) = attached {
             let shards = u32::try_from(port.engine.shards()).expect("there are few shards");
             responses.push_frame(&head_as(VERSION_11, number, &ResponseV11::Attached { shards }));
         }
-        let (watch_nodes, mut stopping) =
-            (Notify::new(), port.service.context.lifecycle().watch_stop());
+        let watch_nodes = Notify::new();
+        let mut stopping = port.service.context.lifecycle().watch_stop();
         let receiving = async {
             let requests = Requests::new(stream, port, caller, &responses);
             tokio::select! {

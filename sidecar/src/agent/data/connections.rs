@@ -227,7 +227,8 @@ mod tests {
 
     #[test]
     fn lower_limit_evicts_the_longest_idle_clients() {
-        let (runtime, port) = (SimulatedRuntime::new(1), with_capacity(8));
+        let runtime = SimulatedRuntime::new(1);
+        let port = with_capacity(8);
         runtime.block_on(async {
             let mut open = Vec::new();
             for _ in 0..4 {
@@ -248,8 +249,8 @@ mod tests {
     #[test]
     fn one_scan_makes_room_for_several_handshakes() {
         let handshakes = ConnectionLimit::new(3 * HANDSHAKES_PER_EVICTED);
-        let (runtime, port) =
-            (SimulatedRuntime::new(1), DataConnections { handshakes, ..with_capacity(1) });
+        let runtime = SimulatedRuntime::new(1);
+        let port = DataConnections { handshakes, ..with_capacity(1) };
         runtime.block_on(async {
             let mut open = Vec::new();
             for _ in 0..port.handshakes_max() {
@@ -269,7 +270,8 @@ mod tests {
 
     #[test]
     fn longest_idle_client_is_evicted_and_a_waiting_one_stays() {
-        let (runtime, port) = (SimulatedRuntime::new(1), with_capacity(3));
+        let runtime = SimulatedRuntime::new(1);
+        let port = with_capacity(3);
         runtime.block_on(async {
             let busy_client = port.admit(Stage::Client, &runtime).await.unwrap();
             let idle_client = port.admit(Stage::Client, &runtime).await.unwrap();

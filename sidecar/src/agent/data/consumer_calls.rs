@@ -54,8 +54,8 @@ pub(super) async fn serve(
             Err(DataError::Invalid { reason })
         }
         (ConsumerCall::CreateGroups, StreamRole::Log) => {
-            let (context, name) =
-                (port.service.context.clone(), partition.name().stream.to_string());
+            let context = port.service.context.clone();
+            let name = partition.name().stream.to_string();
             let creating = async move { voters::create_groups(&context, name).await };
             port.service.consumers.off_shard(creating).await?;
             Ok((ConsumerResponse::Done, Batches::default()))
@@ -128,7 +128,8 @@ async fn serve_queue(
 
 /// The values follow the response without being copied.
 fn delivered(deliveries: &[Delivery]) -> (ConsumerResponse, Batches) {
-    let (mut crc, mut payloads) = (crc32fast::Hasher::new(), Vec::with_capacity(deliveries.len()));
+    let mut crc = crc32fast::Hasher::new();
+    let mut payloads = Vec::with_capacity(deliveries.len());
     let head = |Delivery { receipt, deliveries, record, .. }: &Delivery| {
         crc.update(record.value());
         payloads.push(record.value().clone());
@@ -156,7 +157,8 @@ async fn serve_groups(
     origin: Origin,
     budget: Arc<Semaphore>,
 ) -> Result<(ConsumerResponse, Batches), DataError> {
-    let (done, mut permit) = (|()| ConsumerResponse::Done, None);
+    let done = |()| ConsumerResponse::Done;
+    let mut permit = None;
     let response = match call {
         GroupCall::Join { group, partitions } => {
             service.join(&group, partitions).await.map(|joined| {

@@ -102,8 +102,10 @@ pub(super) fn read_answer(
     metadata_age: Option<Duration>,
     is_v11: bool,
 ) -> Result<(Response, Batches), DataError> {
-    let (mut heads, mut batches) = (Vec::with_capacity(answer.batches.len()), Batches::default());
-    let (mut next_offset, mut decoded_bytes) = (answer.next_offset, 0);
+    let mut heads = Vec::with_capacity(answer.batches.len());
+    let mut batches = Batches::default();
+    let mut next_offset = answer.next_offset;
+    let mut decoded_bytes = 0;
     for batch in answer.batches {
         let needs_decoding = !is_v11 && batch.encoding() != Encoding::default();
         let (payload, payload_crc) = match needs_decoding.then(|| values_of(&batch)) {
@@ -126,7 +128,8 @@ pub(super) fn read_answer(
             payload_bytes: u32::try_from(payload.len()).expect("a batch is bounded"),
             payload_crc,
         });
-        let (encoding, client_time_us) = (batch.encoding().to_byte(), batch.client_time().0);
+        let encoding = batch.encoding().to_byte();
+        let client_time_us = batch.client_time().0;
         batches.formats.push(BatchFormat { encoding, client_time_us });
         batches.payloads.push(payload);
     }
@@ -165,7 +168,8 @@ pub(crate) fn read_failed(error: ReadError, has_others: bool) -> DataError {
         }
         ReadError::BeyondEnd { committed, .. } => DataError::BeyondEnd { committed: committed.0 },
         ReadError::Corrupt { ref offsets, .. } => {
-            let (next_offset, reason) = (offsets.end.0, error.to_string());
+            let next_offset = offsets.end.0;
+            let reason = error.to_string();
             DataError::Corrupt { reason, next_offset, may_be_mended: has_others }
         }
         ReadError::LeaseExpired => DataError::LeaseExpired,

@@ -56,7 +56,8 @@ impl Handshake<'_> {
         connection: C,
     ) -> Result<Option<(SecureConnection<C>, Client)>, ConnectionError> {
         let Handshake { port, links, slot } = self;
-        let (service, runtime) = (&port.service, &port.runtime);
+        let service = &port.service;
+        let runtime = &port.runtime;
         let Opened { connection, token, hello } = tokio::select! {
             biased;
             opened = open(connection, service) => opened?,
@@ -69,7 +70,8 @@ impl Handshake<'_> {
         }
         if let Ok(PeerRequest::Compare { from, .. }) = decode_as(VERSION_10, &hello) {
             // A false comparison would make this node give up its replicas.
-            let (peer, name) = (connection.peer_identity(), service.peers.known_name(from));
+            let peer = connection.peer_identity();
+            let name = service.peers.known_name(from);
             let checked = service.access.security().check_member(&peer, name.as_deref());
             checked
                 .map_err(|error| ConnectionError::Refused(unauthenticated(&connection, &error)))?;

@@ -278,10 +278,8 @@ mod tests {
 
     #[test]
     fn streams_of_the_same_name_are_never_mixed() {
-        let (id, node) = (
-            |stream| PartitionId { stream: StreamId(stream), index: PartitionIndex(0) },
-            NodeId::new(1).unwrap(),
-        );
+        let id = |stream| PartitionId { stream: StreamId(stream), index: PartitionIndex(0) };
+        let node = NodeId::new(1).unwrap();
         let owned = [(id(1), Epoch::named(1, node)), (id(2), Epoch::self_elected(1, 1, node))];
 
         assert_eq!(of_one_stream(&owned, None), owned[..1]);

@@ -156,7 +156,8 @@ impl<'a, C: Connection> Requests<'a, C> {
     /// unread.
     async fn read_frame(&mut self, bytes: usize) -> Result<(Bytes, usize), ConnectionError> {
         if bytes > FRAME_BYTES_MAX {
-            let (found, limit) = (bytes as u64, FRAME_BYTES_MAX as u64);
+            let found = bytes as u64;
+            let limit = FRAME_BYTES_MAX as u64;
             return Err(WireError::TooLarge { what: "a frame", found, limit }.into());
         }
         if bytes < LARGE_FRAME_BYTES_MIN || bytes <= self.stream.buffered_bytes() {
@@ -188,7 +189,8 @@ impl<'a, C: Connection> Requests<'a, C> {
     ) -> Result<Result<Append, DataError>, ConnectionError> {
         let checked =
             self.check_append(ticket, request, encoding, payload_bytes).and_then(|checked| {
-                let (bytes, bytes_max) = (payload_bytes, BATCH_BYTES_MAX);
+                let bytes = payload_bytes;
+                let bytes_max = BATCH_BYTES_MAX;
                 let too_large = batch_refused(BatchError::BatchTooLarge { bytes, bytes_max });
                 if bytes > bytes_max { Err(too_large) } else { Ok(checked) }
             });
@@ -379,17 +381,16 @@ impl<'a, C: Connection> Requests<'a, C> {
         if request.call == ConsumerCall::CreateGroups
             && self.port.service.access.security().tls().is_some()
         {
-            let (stream, permissions) = (
-                self.port.lookup(request.partition)?.name().stream.to_string(),
-                self.caller.permissions(),
-            );
+            let stream = self.port.lookup(request.partition)?.name().stream.to_string();
+            let permissions = self.caller.permissions();
             let who = permissions.who();
             tracing::info!(target: AUDIT_TARGET, who, stream, "consumer groups were requested");
         }
         let is_long_poll =
             matches!(request.call, ConsumerCall::Queue(QueueCall::WaitReady { wait_ms: 1.. }));
         let slot = is_long_poll.then(|| self.read_slot()).transpose()?;
-        let (port, budget) = (self.port.clone(), self.read_budget.clone());
+        let port = self.port.clone();
+        let budget = self.read_budget.clone();
         let work = async move {
             let _slot = slot;
             match consumer_calls::serve(&port, request, origin, budget).await {
@@ -405,7 +406,8 @@ impl<'a, C: Connection> Requests<'a, C> {
         self.check_access(ticket, request.partition, |stream| Action::Consume(stream))?;
         let reads = self.shared_reads.clone().try_lock_owned();
         let mut reads = reads.ok().ok_or(DataError::Busy { retry_after_ms: 10 })?;
-        let (port, budget) = (self.port.clone(), self.read_budget.clone());
+        let port = self.port.clone();
+        let budget = self.read_budget.clone();
         let work = async move {
             // The size of the response is not known yet, so the last one must have been sent.
             let permits = u32::try_from(READ_BUDGET_BYTES).expect("the budget is small");
@@ -433,7 +435,8 @@ impl<'a, C: Connection> Requests<'a, C> {
     ) -> Result<(), DataError> {
         self.check_access(ticket, request.partition, |stream| Action::Consume(stream))?;
         let slot = self.read_slot()?;
-        let (port, budget) = (self.port.clone(), self.read_budget.clone());
+        let port = self.port.clone();
+        let budget = self.read_budget.clone();
         let work = async move {
             let answer = port.read(request, guarantee, ticket.is_v11, budget).await;
             drop(slot);

@@ -127,7 +127,8 @@ impl<'a> Responses<'a> {
 
     /// Moves the finished requests to the outbox. It is ready if the outbox has any.
     fn collect(&self, context: &mut Context<'_>) -> Poll<()> {
-        let (mut pending, mut outbox) = (self.pending.borrow_mut(), self.outbox.borrow_mut());
+        let mut pending = self.pending.borrow_mut();
+        let mut outbox = self.outbox.borrow_mut();
         // Tokio's budget would split the acknowledgements of one group over several writes.
         while let Poll::Ready(Some((ticket, response, batches))) =
             pin!(unconstrained(pending.next())).poll(context)

@@ -200,7 +200,8 @@ impl ListeningSocket {
 
 impl Acceptor {
     async fn accept<L: Listener>(self: Rc<Self>, listener: L) {
-        let (connections, runtime) = (&self.port.service.connections, &self.port.runtime);
+        let connections = &self.port.service.connections;
+        let runtime = &self.port.runtime;
         let burst_max = (connections.handshakes_max() / 2).div_ceil(self.shards.inboxes.len());
         let mut stopping = self.port.service.context.lifecycle().watch_stop();
         let not_accepted = RareWarning::default();

@@ -90,7 +90,8 @@ impl ShardPort {
     /// cannot become the owner, for lack of a majority or of disk space, is left to prove that its
     /// log is complete.
     pub(super) fn find_to_read(&self, key: PartitionKey) -> Result<Rc<Partition>, DataError> {
-        let (partition, service) = (self.find(key)?, &self.service);
+        let partition = self.find(key)?;
+        let service = &self.service;
         let may_be_stale = || service.context.lifecycle().has_failed() || service.quorum.is_held();
         match partition.epoch() {
             None if may_be_stale() && !service.assignments.is_disk_full(key) => {
@@ -159,7 +160,8 @@ impl ShardPort {
         is_v11: bool,
         budget: Arc<Semaphore>,
     ) -> Result<(Reply, Batches), DataError> {
-        let (key, is_stale) = (request.partition, guarantee == Guarantee::Stale);
+        let key = request.partition;
+        let is_stale = guarantee == Guarantee::Stale;
         let partition = if is_stale { self.find(key)? } else { self.find_to_read(key)? };
         if StreamRole::of(request.partition.stream) != StreamRole::Log {
             let reason = DataError::NotALog.to_string();

@@ -38,7 +38,8 @@ impl SharedReads {
                 reason: "a connection may subscribe to only one stream".to_owned(),
             });
         }
-        let (mut parts, mut payloads) = (Vec::new(), Vec::new());
+        let mut parts = Vec::new();
+        let mut payloads = Vec::new();
         for (index, start) in request.changes {
             self.remove(index);
             if start.is_some_and(|start| !self.insert(port, PartitionKey { stream, index }, start))

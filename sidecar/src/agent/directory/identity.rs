@@ -263,7 +263,8 @@ mod tests {
     fn every_start_has_a_higher_incarnation_and_the_same_storage_id() {
         let directory = tempfile::tempdir().unwrap();
         let first = IdentityFile::open(directory.path(), "n1").unwrap();
-        let (storage_id, incarnation) = (first.identity().storage_id, first.identity().incarnation);
+        let storage_id = first.identity().storage_id;
+        let incarnation = first.identity().incarnation;
         drop(first);
 
         let mut second = IdentityFile::open(directory.path(), "n1").unwrap();

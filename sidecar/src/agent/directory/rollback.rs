@@ -82,8 +82,8 @@ pub(crate) fn answer_peer(context: &NodeContext, frame: &[u8]) -> Option<Vec<u8>
     if is_behind(context, &remembered) {
         context.directory().report_rollback();
     }
-    let (history, remembered) =
-        (context.directory().history().history(), context.directory().history().remembered(from));
+    let history = context.directory().history().history();
+    let remembered = context.directory().history().remembered(from);
     Some(encode_as(VERSION_10, &PeerAnswer::Compared { node: own.node, history, remembered }))
 }
 
@@ -175,8 +175,8 @@ async fn exchange(context: &NodeContext, peer: &Peer) -> Result<Option<PeerAnswe
 /// Returns whether a voter proves that this directory was rolled back.
 async fn ask_voter(context: &NodeContext, voter: &str) -> bool {
     let asking = async {
-        let (hello, wait) =
-            (control_hello(&context.directory().identity()), context.timings().renew);
+        let hello = control_hello(&context.directory().identity());
+        let wait = context.timings().renew;
         let (mut stream, welcome) = connect::open(context.connector(), voter, &hello, wait).await?;
         if !welcome.speaks_v10() {
             return Ok::<_, ConnectError>(false);

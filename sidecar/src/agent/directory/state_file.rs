@@ -21,7 +21,8 @@ const HEAD_BYTES: usize = 12;
 /// disk space.
 pub(crate) fn replace(path: &Path, magic: &[u8; 8], content: &[u8]) -> io::Result<()> {
     let directory = path.parent().unwrap_or(Path::new("."));
-    let (files, aside) = (host::files(), temporary(path));
+    let files = host::files();
+    let aside = temporary(path);
     let bytes = [&magic[..], &crc32fast::hash(content).to_le_bytes(), content].concat();
     let file = files.open(&aside, Mode::Update)?;
     file.write(&bytes, 0)?;

@@ -148,7 +148,8 @@ mod tests {
 
     #[test]
     fn right_machine_clock_is_kept_against_one_late_answer() {
-        let (clock, own) = (ClusterClock::default(), BootedAt(RIGHT.0 + 700));
+        let clock = ClusterClock::default();
+        let own = BootedAt(RIGHT.0 + 700);
 
         clock.learn("v1", RIGHT, own, Duration::ZERO);
         clock.learn("v2", BEHIND, own, Duration::from_secs(1));
@@ -158,7 +159,8 @@ mod tests {
 
     #[test]
     fn stored_time_is_trusted_only_if_the_machine_clock_agrees() {
-        let (agreeing, differing) = (ClusterClock::default(), ClusterClock::default());
+        let agreeing = ClusterClock::default();
+        let differing = ClusterClock::default();
 
         agreeing.resume(RIGHT, RIGHT);
         differing.resume(RIGHT, AHEAD);
@@ -169,7 +171,8 @@ mod tests {
 
     #[tokio::test]
     async fn retention_ignores_an_unconfirmed_time() {
-        let (directory, clock) = (tempfile::tempdir().unwrap(), Arc::new(ClusterClock::default()));
+        let directory = tempfile::tempdir().unwrap();
+        let clock = Arc::new(ClusterClock::default());
         let mut config = EngineConfig::new(directory.path());
         (config.shards, config.pin_shards, config.io) = (1, false, IoChoice::Blocking);
         config.settings.retention.age_max = Some(Duration::from_secs(10));

@@ -39,7 +39,8 @@ impl DiskWatch {
     /// Writes and fsyncs a file in `directory`. There is no timeout.
     pub(super) async fn probe(&self, directory: &Path, now: Duration) {
         *lock(&self.probing_since) = Some(now);
-        let (file, path) = (Arc::clone(&self.file), directory.join(PROBE_NAME));
+        let file = Arc::clone(&self.file);
+        let path = directory.join(PROBE_NAME);
         let probed = blocking(move || write(&mut lock(&file), &path)).await;
         *lock(&self.probing_since) = None;
         *lock(&self.error) = probed.err().filter(is_device_error).map(|error| error.to_string());
@@ -126,7 +127,8 @@ mod tests {
 
     #[tokio::test]
     async fn probe_reports_an_error_until_it_succeeds_and_leaves_no_file() {
-        let (watch, directory) = (DiskWatch::default(), tempfile::tempdir().unwrap());
+        let watch = DiskWatch::default();
+        let directory = tempfile::tempdir().unwrap();
 
         watch.probe(&directory.path().join("missing"), at(0)).await;
         assert!(watch.error().is_some());

@@ -51,7 +51,8 @@ impl Findings {
         found.extend(self.check_lease_clocks(context, now));
         found.extend(check_disk(context, health, stalled));
         found.extend(of_space.into_iter().flatten());
-        let (name, addresses) = (&context.config().name, context.addresses());
+        let name = &context.config().name;
+        let addresses = context.addresses();
         found.extend(Finding::of_security(name, context.security(), addresses.listening()));
         if let Some(engine) = context.engine() {
             found.extend(check_journals(name, engine));
@@ -132,7 +133,8 @@ pub(super) fn check_space(name: &str, disk: DiskCondition, load: &NodeLoad) -> O
         DiskCondition::Full => ("disk_full", "full, and rejects appends"),
         DiskCondition::Good | DiskCondition::Failing => return None,
     };
-    let (free, size) = (load.disk_free_bytes >> 20, load.disk_bytes >> 20);
+    let free = load.disk_free_bytes >> 20;
+    let size = load.disk_bytes >> 20;
     let what = format!("the disk of node {name} is {state}: {free} of {size} MiB are free");
     Some(Finding::new(code, what, "free space, lower a retention limit, or move replicas away"))
 }
@@ -172,7 +174,8 @@ fn check_compaction(name: &str, engine: &Engine, free_bytes: u64) -> Option<Find
     });
     let (partition, error) =
         errors.iter().find_map(|(id, error)| Some((engine.partition(id)?, error)))?;
-    let (first, count) = (partition.name(), errors.len());
+    let first = partition.name();
+    let count = errors.len();
     let what = format!("node {name} cannot compact {first}: {error}; such partitions: {count}");
     let advice = "nothing is lost, and the node tries again every minute; free space, or trim the \
                   partition past a batch that cannot be read";

@@ -60,7 +60,9 @@ fn list(assignments: &Assignments, engine: &Engine) -> Vec<(u32, PartitionLag)> 
         }
     }
     let lags = engine.lagging_replicas().into_iter().map(|(id, lag)| {
-        let (is_reached, lag_records, lag_ms) = (lag.is_reached, lag.records, millis(lag.duration));
+        let is_reached = lag.is_reached;
+        let lag_records = lag.records;
+        let lag_ms = millis(lag.duration);
         (lag.node.get(), PartitionLag { partition: id_of(id), is_reached, lag_records, lag_ms })
     });
     lags.chain(unmeasured).collect()
@@ -102,7 +104,8 @@ mod tests {
     fn lags(nodes: u32) -> Vec<(u32, PartitionLag)> {
         let lag = |index: u32| {
             let partition = PartitionId { stream: Uuid::from_u128(index.into()), index };
-            let (lag_records, lag_ms) = (Some(1 << 40), index.into());
+            let lag_records = Some(1 << 40);
+            let lag_ms = index.into();
             (index % nodes, PartitionLag { partition, is_reached: false, lag_records, lag_ms })
         };
         (0..10_000).map(lag).collect()

@@ -87,7 +87,8 @@ pub(crate) async fn run(monitor: HealthMonitor) {
 async fn keep_reporting(monitor: &HealthMonitor) {
     let mut connections = VoterConnections::default();
     let mut findings = Findings::new(monitor.context.now().boottime);
-    let (mut opened_at, mut lags) = (None, LagSample::default());
+    let mut opened_at = None;
+    let mut lags = LagSample::default();
     while !monitor.context.lifecycle().has_failed() {
         opened_at = opened_at.or(monitor.context.addresses().bound_data().map(|_| Instant::now()));
         let is_starting =
@@ -111,7 +112,8 @@ fn measure(
     let shards = monitor.context.engine().map(Engine::metrics).unwrap_or_default().shards;
     let now = monitor.context.now().boottime;
     let stalled = monitor.health.disk().stalled(&shards, now);
-    let (name, load) = (&monitor.context.config().name, monitor.load.latest());
+    let name = &monitor.context.config().name;
+    let load = monitor.load.latest();
     let disk = disk_condition(monitor, &load);
     let of_space =
         [findings::check_space(name, disk, &load), monitor.load.queue_reserve.finding(name)];
@@ -163,7 +165,8 @@ async fn keep_checking_stalls(monitor: &HealthMonitor) {
         let now = context.now();
         let probe_age = monitor.health.disk().probe_age(now.boottime);
         let limit = context.timings().lease.min(context.timings().unresponsive());
-        let (disk, reachability) = (monitor.health.report().disk, monitor.health.reachability());
+        let disk = monitor.health.report().disk;
+        let reachability = monitor.health.reachability();
         // If no disk has space, the owner stays and serves reads.
         let gives_way = probe_age > limit
             || reachability.is_unreachable()

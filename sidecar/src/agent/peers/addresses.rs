@@ -97,7 +97,8 @@ mod tests {
         let deaf = TcpSocket::new_v4().unwrap();
         deaf.bind(([127, 0, 0, 1], 0).into()).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (deaf, open) = (deaf.local_addr().unwrap(), listener.local_addr().unwrap());
+        let deaf = deaf.local_addr().unwrap();
+        let open = listener.local_addr().unwrap();
 
         assert_eq!(choose(&[deaf, open]).await, Some(open));
         assert_eq!(choose(&[deaf]).await, Some(deaf));
@@ -106,7 +107,8 @@ mod tests {
     #[tokio::test]
     async fn name_that_stops_resolving_keeps_its_last_address() {
         // Without a port it fails before any name server is asked.
-        let (name, last) = ("no port".to_owned(), SocketAddr::from(([127, 0, 0, 1], 7410)));
+        let name = "no port".to_owned();
+        let last = SocketAddr::from(([127, 0, 0, 1], 7410));
         let peers = Peers::from([(2, Peer { node: 2, address: name.clone(), name: "n2".into() })]);
         let mut addresses = PeerAddresses::default();
         addresses.by_name.insert(name, last);

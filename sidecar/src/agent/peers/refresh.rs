@@ -77,7 +77,8 @@ async fn keep(context: &NodeContext, peers: &PeerTable) {
 }
 
 async fn store(path: &Path, known: &Peers) {
-    let (file, content) = (path.to_owned(), encode_as(VERSION, known));
+    let file = path.to_owned();
+    let content = encode_as(VERSION, known);
     let storing = spawn_blocking(move || state_file::replace(&file, MAGIC, &content));
     if let Ok(Err(error)) = storing.await {
         tracing::warn!(path = %path.display(), %error, "cannot store the peer addresses");
@@ -123,7 +124,8 @@ mod tests {
         assert!(load(&path).is_empty());
 
         let peer = |node, address: &str, name: &str| {
-            let (address, name) = (address.to_owned(), name.to_owned());
+            let address = address.to_owned();
+            let name = name.to_owned();
             (node, Peer { node, address, name })
         };
         let known = Peers::from([peer(2, "10.0.0.2:7410", "east"), peer(3, "n3:7410", "west")]);

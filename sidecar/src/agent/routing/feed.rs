@@ -100,7 +100,8 @@ impl RouteFeed {
             }
         };
         let mut stream = ask_by_version(VERSION_11, context, voter, request).await?;
-        let (mut table, mut has_changed) = (RoutingTable::default(), true);
+        let mut table = RoutingTable::default();
+        let mut has_changed = true;
         loop {
             for update in
                 receive_as::<Vec<RouteUpdate>>(VERSION_11, &mut stream, SILENCE_MAX).await?

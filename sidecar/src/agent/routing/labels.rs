@@ -41,7 +41,8 @@ pub(crate) async fn change(
     let request = LookupV11::SetLabels(change);
     let mut last = "no voter has answered".to_owned();
     let asking = async {
-        let (mut configured, mut leader) = (context.config().sidecars.iter().cycle(), None);
+        let mut configured = context.config().sidecars.iter().cycle();
+        let mut leader = None;
         while let Some(voter) = leader.take().or_else(|| configured.next().cloned()) {
             match ask_one(context, &voter, &request).await {
                 Ok(LabelAnswer::Admitted) => return Some(Ok(())),
@@ -73,8 +74,8 @@ async fn ask_one(
 /// Stores the node's configured labels once it has registered.
 pub(crate) async fn publish(context: &NodeContext, labels: Option<LabelChange>) {
     let Some(labels) = labels else { return };
-    let (mut phase, mut stopping) =
-        (context.lifecycle().watch_phase(), context.lifecycle().watch_stop());
+    let mut phase = context.lifecycle().watch_phase();
+    let mut stopping = context.lifecycle().watch_stop();
     let publishing = async {
         drop(phase.wait_for(|phase| matches!(phase, Phase::Serving)).await);
         while let Err(error) = change(context, labels.clone(), WARN_AFTER).await {

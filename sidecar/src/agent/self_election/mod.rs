@@ -77,7 +77,8 @@ async fn watch(election: &SelfElection) {
         let timings = election.context.timings();
         tokio::time::sleep(timings.renew / 2).await;
         let now = election.context.now();
-        let (is_held, lacks_voters) = (election.quorum.is_held(), election.quorum.lacks_voters());
+        let is_held = election.quorum.is_held();
+        let lacks_voters = election.quorum.lacks_voters();
         lost_since = (!is_held).then(|| lost_since.unwrap_or(now));
         let is_lost = lost_since.is_some_and(|since| {
             let lost_for = now.elapsed_for_waiter(since);
@@ -95,8 +96,8 @@ async fn watch(election: &SelfElection) {
             (probes, vacancies) = Default::default();
             continue;
         };
-        let (mut followed, stalled) =
-            (find_followed(engine, me), election.context.stalls().latest());
+        let mut followed = find_followed(engine, me);
+        let stalled = election.context.stalls().latest();
         followed.retain(|replica| !stalled.yielded.contains(&replica.id));
         probes.advance(&election.context, &election.peers, &followed, me);
         let vacant = followed.iter().filter_map(|replica| {
@@ -314,7 +315,8 @@ mod tests {
 
     #[test]
     fn a_later_successor_waits_while_an_earlier_one_works_through_its_partitions() {
-        let (owned, taken) = (Epoch::named(7, node(2)), Epoch::self_elected(7, 1, node(1)));
+        let owned = Epoch::named(7, node(2));
+        let taken = Epoch::self_elected(7, 1, node(1));
         let replicas = |first| [vacant(0, first, 1), vacant(1, owned, 1), vacant(2, owned, 0)];
         let vacancies = &mut Vacancies::default();
 

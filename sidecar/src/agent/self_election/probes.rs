@@ -125,7 +125,8 @@ async fn probe(
     let streams: BTreeSet<String> =
         replicas.iter().map(|replica| replica.stream.to_string()).collect_tree();
     let asking = streams.into_iter().map(|stream| {
-        let (client, address) = (client.clone(), address.clone());
+        let client = client.clone();
+        let address = address.clone();
         async move {
             let answer = client.ask_owners_of(&address, &stream).await;
             (stream, answer)

@@ -341,7 +341,8 @@ async fn dispatch(
             // they fence.
             FromVoter::Promise(terms) => {
                 for terms in by_shard(engine, terms, |term| term.partition) {
-                    let (in_flight, outbox) = (in_flight.clone(), outbox.clone());
+                    let in_flight = in_flight.clone();
+                    let outbox = outbox.clone();
                     tasks.spawn(promises::answer(engine.clone(), terms, in_flight, outbox).boxed());
                 }
             }

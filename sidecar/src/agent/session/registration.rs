@@ -63,14 +63,16 @@ pub(crate) async fn register(
     session: &SessionState,
     voter: &str,
 ) -> Result<Result<Session, SessionEnd>, SessionError> {
-    let (identity, timings) = (context.directory().identity(), context.timings());
+    let identity = context.directory().identity();
+    let timings = context.timings();
     let hello = control_hello(&identity);
     let (mut stream, welcome) =
         connect::open(context.connector(), voter, &hello, timings.lease / 4).await?;
     let own = registration(context, &identity);
-    let (data_address, supports_stamps) = (own.data_address.clone(), welcome.speaks_v10());
-    let (history, host) =
-        (context.directory().history().history(), context.addresses().options().host.clone());
+    let data_address = own.data_address.clone();
+    let supports_stamps = welcome.speaks_v10();
+    let history = context.directory().history().history();
+    let host = context.addresses().options().host.clone();
     let request: NodeMessage = match supports_stamps {
         _ if welcome.version >= VERSION_15 => {
             V10(DirectoryRequest::RegisterOnHost(own, history, host.unwrap_or_default()))
@@ -94,8 +96,8 @@ pub(crate) async fn register(
     context.directory().record_registration(membership, incarnation).map_err(NodeError::from)?;
 
     let Registered { cluster, node, lease_us, renew_every_us, lease_at, .. } = registered;
-    let (lease, renew_every) =
-        (Duration::from_micros(lease_us), Duration::from_micros(renew_every_us));
+    let lease = Duration::from_micros(lease_us);
+    let renew_every = Duration::from_micros(renew_every_us);
     context.adopt_timings(lease, renew_every);
     // From now on, the lease thread renews with this voter.
     let generation = session.begin(|generation| SessionTarget {

@@ -206,7 +206,8 @@ pub(crate) fn won(
     let name_of = |answer: &Answer| view.node_name(NodeId(answer.member.node.get()));
     let said = |answer: &Answer| format!("{} {}", name_of(answer), answer.last);
     let answers: Vec<_> = election.answers.iter().map(said).collect();
-    let (of, quorum) = (partition.descriptor.replica_set.len(), partition.descriptor.ack_quorum);
+    let of = partition.descriptor.replica_set.len();
+    let quorum = partition.descriptor.ack_quorum;
     Won {
         partition: id,
         epoch: Epoch::named(partition.descriptor.term, winner),

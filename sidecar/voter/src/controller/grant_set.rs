@@ -92,7 +92,8 @@ pub(crate) fn split_chunks<T>(
     bytes_of: impl Fn(&T) -> usize,
 ) -> Vec<Vec<T>> {
     let mut parts = Vec::new();
-    let (mut part, mut bytes) = (Vec::new(), 0);
+    let mut part = Vec::new();
+    let mut bytes = 0;
     for item in items {
         let own = bytes_of(&item);
         if part.len() == count_max || bytes + own > bytes_max {

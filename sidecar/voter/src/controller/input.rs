@@ -89,7 +89,8 @@ impl ElectorInput<'_> {
 
     /// Returns a node that has left a partition's set, and from which a member cannot fetch.
     pub(crate) fn unreached_former_member(self, partition: &Partition) -> Option<NodeId> {
-        let (members, links) = (&partition.descriptor.replica_set, &self.conditions.broken_links);
+        let members = &partition.descriptor.replica_set;
+        let links = &self.conditions.broken_links;
         let mut former = partition.previous_sets().flat_map(|(set, _)| set).map(|it| it.0);
         former.find(|node| {
             !partition.has_replica(*node) && members.iter().any(|it| links.contains(&(it.0, *node)))

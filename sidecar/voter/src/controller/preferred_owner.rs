@@ -70,7 +70,8 @@ impl PreferredOwners {
                 continue;
             }
             self.postpone(id, input.now);
-            let (expected_epoch, reason) = (partition.epoch, Reason::Returned);
+            let expected_epoch = partition.epoch;
+            let reason = Reason::Returned;
             returning.push(ElectOwner { partition: id, expected_epoch, reason });
         }
         self.idle = returning.is_empty().then_some(input.now);

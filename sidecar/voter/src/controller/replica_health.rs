@@ -33,7 +33,8 @@ impl ReplicaHealth {
 
     /// Returns the changes to propose now. A change that is not committed is returned again.
     pub(crate) fn pending_changes(&mut self, view: &View) -> Vec<CopiesTold> {
-        let (mut changes, mut count) = (Vec::new(), 0);
+        let mut changes = Vec::new();
+        let mut count = 0;
         for (node, report) in self.reports.iter_mut().filter(|(_, report)| report.is_pending) {
             let capacity = REPORTED_MAX.saturating_sub(count);
             if capacity == 0 {
@@ -129,7 +130,8 @@ mod tests {
         let Done::StreamCreated { stream } = apply(&mut view, create) else { panic!() };
         let [faulty, well] = [0, 1].map(|index| PartitionId { stream, index });
         let deleted = PartitionId { stream: Uuid::from_u128(3), index: 0 };
-        let (node, run) = (NodeId(1), Run { node: 1, incarnation: 1 });
+        let node = NodeId(1);
+        let run = Run { node: 1, incarnation: 1 };
         assert!(!view.serves(node, well), "its replicas are not open yet");
         let mut health = ReplicaHealth::default();
 

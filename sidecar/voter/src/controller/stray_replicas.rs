@@ -81,7 +81,8 @@ mod tests {
         // A term with the same replica set as the previous one is never marked as settled.
         later.descriptor.seal_sets = vec![(later.descriptor.replica_set.clone(), 2)];
         assert!(is_stray(&later, NodeId(1), all));
-        let (epoch, evidence) = (later.epoch, String::new());
+        let epoch = later.epoch;
+        let evidence = String::new();
         later.history.push_back(Election {
             epoch,
             reason: Reason::LossAccepted,

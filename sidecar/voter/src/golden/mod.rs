@@ -68,7 +68,8 @@ impl Sample {
     }
 
     fn check_voter<T: Serialize + DeserializeOwned + Sync>(&self) {
-        let (mut received, mut sent) = (self.bytes.as_slice(), Vec::new());
+        let mut received = self.bytes.as_slice();
+        let mut sent = Vec::new();
         let read = raft::read_frame(&mut received, raft::FRAME_BYTES_MAX).now_or_never();
         let value: T = self.expect(read.unwrap());
         raft::write_frame(&mut sent, &value).now_or_never().unwrap().unwrap();
@@ -180,7 +181,8 @@ fn a_log_of_version_2_leads_from_one_snapshot_to_the_next() {
     let (meta, expected) = raft::decode_snapshot(&golden("state2-after.snapshot")).unwrap();
     let log = golden("state2.log");
 
-    let (mut rest, mut last) = (log.as_slice(), None);
+    let mut rest = log.as_slice();
+    let mut last = None;
     while let Some((length, entries)) = rest.split_first_chunk() {
         let (entry, behind) = entries.split_at(u32::from_le_bytes(*length) as usize);
         let entry: Entry<TypeConfig> = stored::decode(entry).unwrap();

@@ -177,7 +177,8 @@ async fn a_voter_with_the_shorter_log_leaves_the_election_to_the_other() {
     let mut group = Group::start().await;
     let leader = group.leader().await;
     let mut others = (0..3).filter(|position| *position != leader);
-    let (ahead, lagging) = (others.next().unwrap(), others.next().unwrap());
+    let ahead = others.next().unwrap();
+    let lagging = others.next().unwrap();
     group.admit(leader, 1).await;
     group.stop_one(lagging).await;
     let index = group.admit(leader, 5).await;

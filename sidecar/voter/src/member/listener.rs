@@ -45,7 +45,8 @@ pub(super) async fn run_listener(voter: Arc<VoterContext>, listener: Listener) {
     let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let mut handshakes =
         PendingHandshakes::new(Descriptors::of_process().for_handshakes(PENDING_HANDSHAKES_MAX));
-    let (mut connections, not_accepted) = (JoinSet::new(), RareWarning::default());
+    let mut connections = JoinSet::new();
+    let not_accepted = RareWarning::default();
     loop {
         while connections.try_join_next().is_some() {}
         let (stream, from) = match listener.accept().await {
@@ -58,7 +59,8 @@ pub(super) async fn run_listener(voter: Arc<VoterContext>, listener: Listener) {
                 continue;
             }
         };
-        let (voter, slots) = (Arc::clone(&voter), Arc::clone(&slots));
+        let voter = Arc::clone(&voter);
+        let slots = Arc::clone(&slots);
         handshakes.serve(&mut connections, |handshake| async move {
             if let Err(error) = serve(&voter, stream, from, handshake, &slots).await {
                 tracing::debug!(%from, %error, "a connection ended");
@@ -202,7 +204,8 @@ async fn answer_to(voter: &Arc<VoterContext>, caller: &Caller, request: Request)
             Response::Ping(voter.report())
         }
         Request::Inquire(report) => {
-            let (id, introduction) = (caller.hello.greeting.id, caller.introduction.as_ref());
+            let id = caller.hello.greeting.id;
+            let introduction = caller.introduction.as_ref();
             voter.note_report(&report);
             // Record this with every ping, because a voter that is catching up discards the
             // introductions of members that it does not know yet.

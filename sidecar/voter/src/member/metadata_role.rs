@@ -226,8 +226,8 @@ impl MetadataRole {
     /// Waits up to `within` until this voter leads or knows the leader.
     pub(crate) async fn leader_known(&self, within: Duration) {
         let until = Instant::now() + within;
-        let (mut contacts, mut metrics) =
-            (self.voter.contacts.changed(), self.voter.node.metrics());
+        let mut contacts = self.voter.contacts.changed();
+        let mut metrics = self.voter.node.metrics();
         while self.voter.likely_leader().is_none() {
             tokio::select! {
                 Ok(()) = contacts.changed() => {}

@@ -81,7 +81,9 @@ impl ProposalBatches {
     /// Waits for the proposals of the next entry, and returns them with their replies in the same
     /// order. The batch is never empty. Returns `None` when the queue is closed.
     pub(crate) async fn next_batch(&mut self) -> Option<(Vec<AnyProposal>, Vec<Reply>)> {
-        let (mut proposals, mut replies, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let mut proposals = Vec::new();
+        let mut replies = Vec::new();
+        let mut bytes = 0;
         while bytes < ENTRY_BYTES_TARGET && proposals.len() < ENTRY_PROPOSALS_MAX {
             let queued = if proposals.is_empty() {
                 self.0.recv().await?

@@ -167,7 +167,8 @@ impl VoterContext {
         Box::pin(async move {
             let until = Instant::now() + deadline.min(DEADLINE_MAX);
             let unknown = Answer::Unknown { operation_id: asked.operation() };
-            let (mut contacts, mut metrics) = (self.contacts.changed(), self.node.metrics());
+            let mut contacts = self.contacts.changed();
+            let mut metrics = self.node.metrics();
             let mut may_be_in_log = false;
             loop {
                 let route = self.route();
@@ -292,7 +293,8 @@ impl VoterContext {
         if bytes <= COMMAND_BYTES_MAX {
             return Ok(bytes);
         }
-        let (bytes, bytes_max) = (bytes as u64, COMMAND_BYTES_MAX as u64);
+        let bytes = bytes as u64;
+        let bytes_max = COMMAND_BYTES_MAX as u64;
         Err(self.refuse(Refusal::TooLarge { bytes, bytes_max }))
     }
 

@@ -38,7 +38,8 @@ pub(crate) struct IncomingSessions {
 
 impl SessionQueue {
     pub(crate) fn new() -> SessionQueue {
-        let (plain, other) = (mpsc::channel(QUEUED_MAX), mpsc::channel(QUEUED_MAX));
+        let plain = mpsc::channel(QUEUED_MAX);
+        let other = mpsc::channel(QUEUED_MAX);
         let receivers = Mutex::new(Some(IncomingSessions { plain: plain.1, other: other.1 }));
         SessionQueue { plain: plain.0, other: other.0, receivers }
     }

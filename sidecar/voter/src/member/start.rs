@@ -84,12 +84,15 @@ async fn open_and_spawn(
     let founder = check(&config, &options)?;
     let bound = enable_keepalive(&listener).and_then(|()| listener.address());
     let bound = bound.map_err(|source| StartError::Listen { address: config.listen, source })?;
-    let (path, name) = (config.data_directory.clone(), config.name.clone());
+    let path = config.data_directory.clone();
+    let name = config.name.clone();
     let opened = spawn_blocking(move || open(&path, &name, founder)).await;
     let (directory, mut log, machine) = opened.map_err(raft_error)??;
     let halt = directory.halt().map_err(|error| directory_error(error, &config.name))?;
-    let (identity, followers) = (directory.identity().clone(), Followers::default());
-    let (id, was_in_cluster) = (identity.id, identity.cluster.is_some());
+    let identity = directory.identity().clone();
+    let followers = Followers::default();
+    let id = identity.id;
+    let was_in_cluster = identity.cluster.is_some();
     log.resign(id).await.map_err(raft_error)?;
     let peers = Peers::new(
         identity.clone(),
@@ -228,7 +231,8 @@ fn check(config: &VoterConfig, options: &VoterOptions) -> Result<Option<RaftId>,
     if let Some(address) = advertised.find(|address| check_address(address).is_err()) {
         return Err(StartError::BadAddress { name: config.name.clone(), address: address.clone() });
     }
-    let (mut names, mut addresses) = (BTreeSet::new(), BTreeSet::new());
+    let mut names = BTreeSet::new();
+    let mut addresses = BTreeSet::new();
     for (name, address) in &config.peers {
         if check_node_name(name).is_err() {
             return Err(StartError::BadName { name: name.clone() });

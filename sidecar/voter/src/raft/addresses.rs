@@ -126,7 +126,8 @@ mod tests {
 
     #[test]
     fn the_address_that_answered_comes_first_until_another_is_recorded() {
-        let (id, mut book) = (u64::MAX, book(u64::MAX, false));
+        let id = u64::MAX;
+        let mut book = book(u64::MAX, false);
         let added = member(id, "recorded:1");
         assert_eq!(book.candidates(&added, false), ["recorded:1", "told:1", "peers:1"]);
 

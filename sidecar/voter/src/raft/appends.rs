@@ -59,8 +59,9 @@ pub(super) struct Appends {
 
 impl Appends {
     pub(super) fn new(peers: Peers, followers: Followers, member: Member) -> Appends {
-        let (batches, heartbeats, batch_timeout) =
-            (Vec::new(), Vec::new(), peers.response_timeout());
+        let batches = Vec::new();
+        let heartbeats = Vec::new();
+        let batch_timeout = peers.response_timeout();
         Appends { peers, followers, member, batches, heartbeats, batch_timeout }
     }
 
@@ -70,7 +71,9 @@ impl Appends {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
     ) -> Result<Option<Answer>, CallError> {
-        let (vote, id, previous) = (rpc.vote, self.member.id, rpc.prev_log_id);
+        let vote = rpc.vote;
+        let id = self.member.id;
+        let previous = rpc.prev_log_id;
         let span = Span { previous, last: rpc.entries.last().map(|it| it.log_id).or(previous) };
         let is_heartbeat = rpc.entries.is_empty();
         // While an earlier request is outstanding, a heartbeat does not wait for its response,

@@ -51,7 +51,8 @@ fn change(old: Option<&Stream>, new: Option<&Stream>) -> u64 {
     let mut sum = new.map_or(0, hash_stream).wrapping_sub(old.map_or(0, hash_stream));
     let [old, new] = [old, new].map(|stream| stream.map_or(&[][..], |it| &it.partitions[..]));
     for index in 0..old.len().max(new.len()) {
-        let (old, new) = (old.get(index), new.get(index));
+        let old = old.get(index);
+        let new = new.get(index);
         if old.map(Arc::as_ptr) != new.map(Arc::as_ptr) {
             let [old, new] =
                 [old, new].map(|it| it.map_or(0, |it| hash_partition(uuid, index, it)));
@@ -158,7 +159,8 @@ mod tests {
         let uuid = |view: &View, name| view.stream_by_name(name).unwrap().uuid;
         let delete = |stream| Command::DeleteStream { stream, expected_version: None };
         let grow = |stream| GrowStream { stream, expected_version: None, partitions: 5 };
-        let (key, value) = ("owners.return", "never");
+        let key = "owners.return";
+        let value = "never";
         let steps: [&dyn Fn(&View) -> Command; 11] = [
             &|_| Command::FormCluster { cluster: Uuid::from_u128(1), voters: Vec::new() },
             &|_| register(1),
@@ -187,11 +189,13 @@ mod tests {
 
     #[test]
     fn every_change_alters_the_digest_and_a_snapshot_preserves_it() {
-        let (mut digester, mut seen) = (Digester::default(), BTreeSet::new());
+        let mut digester = Digester::default();
+        let mut seen = BTreeSet::new();
 
         for view in views() {
             let installed = Arc::new(View::decode(&view.encode()).unwrap());
-            let (index, digest) = (view.index, digester.digest(view));
+            let index = view.index;
+            let digest = digester.digest(view);
 
             assert_eq!(digest, Digester::default().digest(installed), "at {index}");
             assert!(seen.insert(digest), "the change at {index} did not change the digest");

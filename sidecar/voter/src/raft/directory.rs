@@ -205,7 +205,8 @@ impl VoterDirectory {
         log: &LogStore,
         machine: &StateMachine,
     ) -> Result<(), DirectoryError> {
-        let (first, index) = (log.first_index(), machine.view().index);
+        let first = log.first_index();
+        let index = machine.view().index;
         if first <= index + 1 {
             return Ok(());
         }
@@ -235,7 +236,8 @@ impl VoterDirectory {
 /// Replaces a file atomically: writes a temporary file, syncs it, renames it and syncs the
 /// directory. Returns the file, open for reading.
 pub(crate) fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<Box<dyn File>> {
-    let (files, temporary) = (host::files(), path.with_extension("aside"));
+    let files = host::files();
+    let temporary = path.with_extension("aside");
     let file = files.open(&temporary, Mode::Truncate)?;
     file.write(bytes, 0)?;
     file.sync_all()?;

@@ -38,7 +38,8 @@ impl Halt {
 
     /// Halts the voter at once, then persists the reason. Only the first reason is kept.
     pub(crate) async fn begin(&self, reason: String) -> io::Result<()> {
-        let (path, text) = (Arc::clone(&self.path), format!("{reason}\n"));
+        let path = Arc::clone(&self.path);
+        let text = format!("{reason}\n");
         if self.reason.set(reason).is_err() {
             return Ok(());
         }

@@ -52,8 +52,8 @@ pub(crate) struct OwnAddress {
 impl Introduction {
     /// Returns the introduction of a newly started process.
     pub(super) fn new(address: Option<OwnAddress>) -> Introduction {
-        let (version_newest, layout) =
-            (PROTOCOL_VERSION_NEWEST, palisade_sidecar_metadata::state::NEWEST_LAYOUT);
+        let version_newest = PROTOCOL_VERSION_NEWEST;
+        let layout = palisade_sidecar_metadata::state::NEWEST_LAYOUT;
         Introduction { version_newest, layout, run: host::random_uuid(), address }
     }
 }

@@ -134,7 +134,8 @@ mod tests {
 
     #[test]
     fn entries_of_different_leaders_at_one_index_differ_without_any_digest() {
-        let (behind, ahead) = (History::of(&[1, 1, 1], &[]), History::of(&[1, 1, 2, 2, 3], &[]));
+        let behind = History::of(&[1, 1, 1], &[]);
+        let ahead = History::of(&[1, 1, 2, 2, 3], &[]);
 
         assert_eq!(behind.compare(&ahead), Comparison::Different { index: 3 });
         assert_eq!(ahead.compare(&behind), Comparison::Different { index: 3 });

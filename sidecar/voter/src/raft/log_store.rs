@@ -118,7 +118,8 @@ fn commits_in(state: &impl ReadableTable<&'static str, &'static [u8]>) -> Result
 
 /// Creates the file under a temporary name, because a half-created file would never open again.
 fn create(path: &Path) -> Result<(), StoreError> {
-    let (files, temporary) = (host::files(), path.with_extension("new"));
+    let files = host::files();
+    let temporary = path.with_extension("new");
     // Discard the remains of an earlier attempt.
     if files.exists(&temporary).map_err(redb::StorageError::from)? {
         files.remove(&temporary).map_err(redb::StorageError::from)?;
@@ -176,7 +177,9 @@ impl LogStore {
         let database = Arc::new(RwLock::new(Some(database)));
         let first = Arc::new(purged.into());
         let purging = Arc::new(true.into());
-        let (sync_us, coverage, vote) = (Arc::default(), None, Arc::default());
+        let sync_us = Arc::default();
+        let coverage = None;
+        let vote = Arc::default();
         Ok(LogStore { database, sync_us, first, coverage, purging, vote, mark: None })
     }
 

@@ -99,7 +99,8 @@ impl VoterNetwork {
         action: openraft::RPCTypes,
         option: &RPCOption,
     ) -> RpcError<E> {
-        let (id, target) = (self.member.id, self.member.id);
+        let id = self.member.id;
+        let target = self.member.id;
         RPCError::Timeout(Timeout { action, id, target, timeout: option.hard_ttl() })
     }
 
@@ -141,7 +142,8 @@ impl RaftNetwork<TypeConfig> for VoterNetwork {
     ) -> Result<InstallSnapshotResponse<RaftId>, RpcError<RaftError<RaftId, InstallSnapshotError>>>
     {
         let action = openraft::RPCTypes::InstallSnapshot;
-        let (vote, completes) = (rpc.vote, rpc.meta.last_log_id.filter(|_| rpc.done));
+        let vote = rpc.vote;
+        let completes = rpc.meta.last_log_id.filter(|_| rpc.done);
         let answer = match self.call(Request::Snapshot(rpc), action, &option).await? {
             Response::Snapshot(answer) => answer.map_err(|error| self.remote(error))?,
             _ => return Err(self.unexpected_response()),

@@ -363,7 +363,8 @@ impl Peers {
         request: Request,
         response_timeout: Duration,
     ) -> Call {
-        let (peers, asked) = (self.clone(), member.clone());
+        let peers = self.clone();
+        let asked = member.clone();
         let asking = async move {
             let mut connection = match peers.take_idle(asked.id) {
                 Some(connection) => connection,
@@ -374,7 +375,8 @@ impl Peers {
             Ok(answered)
         };
         let late = CallError::TimedOut { name: member.name.clone(), after: response_timeout };
-        let (peers, id) = (self.clone(), member.id);
+        let peers = self.clone();
+        let id = member.id;
         let task = tokio::spawn(async move {
             timeout(response_timeout, asking).await.unwrap_or_else(|_elapsed| {
                 // The idle connections may be dead too, and each would cost another timeout.

@@ -320,7 +320,8 @@ async fn run_until(cut_at: u64) -> u64 {
     file.open().unwrap().close();
     let made = file.medium().changes;
     file.medium().cut_at = made.saturating_add(cut_at);
-    let (mut before, mut after) = (LogContent::default(), LogContent::default());
+    let mut before = LogContent::default();
+    let mut after = LogContent::default();
     if let Ok(mut log) = file.open() {
         for step in STEPS {
             step.note(&mut after);

@@ -231,7 +231,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     {
         // Stay off the runtime's worker threads: they handle heartbeats and leases, and one entry
         // may create 100,000 partitions.
-        let (machine, entries) = (self.clone(), entries.into_iter().collect());
+        let machine = self.clone();
+        let entries = entries.into_iter().collect();
         let applied = blocking(move || Ok(machine.apply_all(entries))).await;
         Ok(applied.map_err(|error| StorageIOError::write_state_machine(&error))?)
     }
@@ -308,7 +309,8 @@ pub(crate) struct SnapshotBuilder {
 impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>, StorageError<RaftId>> {
         let machine = self.machine.clone();
-        let (meta, view) = (self.meta.clone(), Arc::clone(&self.view));
+        let meta = self.meta.clone();
+        let view = Arc::clone(&self.view);
         // Lock the machine on the blocking thread too, because `apply` may be holding the lock.
         let written = blocking(move || {
             let bytes = snapshot::encode(&meta, &view);

@@ -166,7 +166,8 @@ async fn a_snapshot_with_any_flipped_bit_is_refused() {
 // log nor the new snapshot.
 #[tokio::test]
 async fn the_log_is_kept_until_the_snapshot_that_replaces_it_is_on_disk() {
-    let (elsewhere, directory) = (scratch(), scratch());
+    let elsewhere = scratch();
+    let directory = scratch();
     let (_log, mut ahead) = open(&elsewhere);
     let entries = std::iter::once(membership(0)).chain((1..10).map(entry));
     ahead.apply(entries.collect::<Vec<_>>()).await.unwrap();

@@ -20,10 +20,12 @@ pub struct Difference {
 /// Lists the differences in lineage, streams, nodes and settings between two states.
 #[must_use]
 pub fn differences(first: &View, second: &View) -> Vec<Difference> {
-    let (first, second) = (described(first), described(second));
+    let first = described(first);
+    let second = described(second);
     let keys: BTreeSet<_> = first.keys().chain(second.keys()).collect_tree();
     let compared = keys.into_iter().filter_map(|key| {
-        let (first, second) = (first.get(key).cloned(), second.get(key).cloned());
+        let first = first.get(key).cloned();
+        let second = second.get(key).cloned();
         (first != second).then(|| Difference { what: key.clone(), first, second })
     });
     compared.collect()

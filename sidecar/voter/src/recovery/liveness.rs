@@ -83,7 +83,8 @@ async fn probe_all<'m>(
 ) -> Vec<(String, Liveness)> {
     let is_tls = credentials.tls().is_some();
     let [peers, plaintext] = [credentials, Credentials::default()].map(|credentials| {
-        let (connector, wait) = (Connector::new(credentials), RESPONSE_TIMEOUT);
+        let connector = Connector::new(credentials);
+        let wait = RESPONSE_TIMEOUT;
         Peers::new(identity.clone(), machine.clone(), BTreeMap::new(), None, connector, wait, wait)
     });
     let asked = members.map(async |member| {
@@ -145,7 +146,8 @@ mod tests {
     fn broken_connection_does_not_show_that_a_voter_is_lost() {
         use ErrorKind::{BrokenPipe, ConnectionReset, InvalidData, TimedOut, UnexpectedEof};
         for kind in [BrokenPipe, ConnectionReset, InvalidData, TimedOut, UnexpectedEof] {
-            let (name, address) = ("v1".to_owned(), "v1:7001".to_owned());
+            let name = "v1".to_owned();
+            let address = "v1:7001".to_owned();
 
             let liveness =
                 liveness_of(Err(CallError::Connect { name, address, source: kind.into() }));

@@ -230,7 +230,8 @@ async fn apply_plan(
     }
     let own = stopped.own_member();
     let own = own.ok_or_else(|| RecoveryError::Removed { path: data_dir.to_owned() })?;
-    let (identity, machine) = (stopped.identity().clone(), stopped.machine.clone());
+    let identity = stopped.identity().clone();
+    let machine = stopped.machine.clone();
     check_no_majority(data_dir, identity, machine, &stopped.voters(), credentials).await?;
     let view = View::clone(&stopped.machine.view());
     let recovery = Recovery {

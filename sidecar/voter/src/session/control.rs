@@ -205,7 +205,8 @@ fn note_reports(context: &SessionContext, run: Run, reports: &[GrantReport]) {
             GrantReportOutcome::Released => EpochEvent::Released,
             GrantReportOutcome::Fenced { promised } => {
                 // The replica was reopened, or a learner has rejected the epoch.
-                let (id, view) = (id_of(report.partition), context.role.view());
+                let id = id_of(report.partition);
+                let view = context.role.view();
                 if *promised == report.epoch
                     || view.partition(id).is_some_and(|it| it.joining.is_some())
                 {
@@ -233,7 +234,8 @@ fn note_promises(context: &SessionContext, run: Run, answers: Vec<PromiseReport>
             },
             PromiseOutcome::Refused { promised } => Promise::Refused { promised: Epoch(promised) },
             PromiseOutcome::Unable { reason } => {
-                let (node, partition) = (context.name_of(run), answer.partition);
+                let node = context.name_of(run);
+                let partition = answer.partition;
                 if context.unable_warning.is_due() {
                     tracing::warn!(node, ?partition, reason, "a replica cannot promise");
                 }

@@ -30,7 +30,8 @@ const PASS_PAUSE: Duration = Duration::from_millis(2);
 /// from a node, and periodically.
 pub(super) async fn run(context: Arc<SessionContext>, mut stopped: watch::Receiver<bool>) {
     let mut applied = context.role.applied();
-    let (mut conditions, mut examined) = (Conditions::default(), Reading::now());
+    let mut conditions = Conditions::default();
+    let mut examined = Reading::now();
     loop {
         tokio::select! {
             () = context.elector_wakeup.notified() => {}
@@ -80,7 +81,8 @@ async fn change_sets(context: &SessionContext) {
     let Some(term) = term.filter(|_| !changes.is_empty()) else { return };
     let fallbacks = changes.iter().filter(|it| matches!(it.step, SetStep::FallBack(_))).count();
     tracing::info!(partitions = changes.len(), fallbacks, "changing replica sets");
-    let (command, deadline) = (DirectoryCommand::Reconcile(changes), context.timings.lease / 4);
+    let command = DirectoryCommand::Reconcile(changes);
+    let deadline = context.timings.lease / 4;
     let answer = context.role.propose_directory_in(term, command, deadline).await;
     if !matches!(answer, Answer::Admitted { .. }) {
         tracing::debug!(?answer, "a change of replica sets was not admitted");

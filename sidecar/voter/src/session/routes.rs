@@ -77,10 +77,12 @@ async fn feed(
     stream: &mut net::stream::Stream,
     mut out_of_sync: Option<OutOfSync>,
 ) -> Result<(), WireError> {
-    let (mut applied, mut sent) = (context.role.applied(), Arc::new(View::default()));
+    let mut applied = context.role.applied();
+    let mut sent = Arc::new(View::default());
     while !context.role.is_outdated() {
         applied.borrow_and_update();
-        let (view, began) = (context.role.view(), Instant::now());
+        let view = context.role.view();
+        let began = Instant::now();
         let mut updates = updates(&sent, &view);
         if let Some(sent) = &mut out_of_sync
             && let now = context.role.health().out_of_sync()
@@ -115,7 +117,8 @@ fn updates(before: &View, now: &View) -> Vec<RouteUpdate> {
     let deleted = before.streams().filter(|stream| now.stream(stream.uuid).is_none());
     updates.extend(deleted.map(|stream| RouteUpdate::StreamDeleted { name: stream.name.clone() }));
     for stream in now.streams() {
-        let (old, labelled) = (before.stream(stream.uuid), Labelled::Stream(stream.uuid));
+        let old = before.stream(stream.uuid);
+        let labelled = Labelled::Stream(stream.uuid);
         let changed = changed_partitions(old, stream);
         let update = |partitions: &[(u32, PartitionRoute)]| RouteUpdate::Stream {
             id: stream.uuid.as_u128(),

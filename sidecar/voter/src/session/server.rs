@@ -543,7 +543,8 @@ async fn declare_gone(context: &Arc<SessionContext>) {
             let command = Command::NodeGone { node, incarnation: run.incarnation };
             let answer = context.role.propose_in(term, command, context.timings.renew).await;
             if let palisade_sidecar_metadata::status::Answer::Admitted { index, .. } = answer {
-                let (node, incarnation) = (context.name_of(run), run.incarnation);
+                let node = context.name_of(run);
+                let incarnation = run.incarnation;
                 tracing::warn!(node, incarnation, index, "a node is gone");
                 context.counters.declared_gone.fetch_add(1, Ordering::Relaxed);
                 context.leases().forget(run);

@@ -21,7 +21,8 @@ pub(super) async fn feed(
     stream: &mut Stream,
     LookupV13::WatchUsers { mut known }: LookupV13,
 ) -> Result<(), WireError> {
-    let (mut applied, mut sent_at) = (context.role.applied(), Instant::now());
+    let mut applied = context.role.applied();
+    let mut sent_at = Instant::now();
     // A halted voter's metadata may differ from the cluster's.
     while context.role.halted().is_none() {
         applied.borrow_and_update();

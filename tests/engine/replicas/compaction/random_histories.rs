@@ -43,7 +43,8 @@ impl History {
     }
 
     fn elect(&mut self) {
-        let (cluster, owner) = (&self.cluster, self.nodes[0]);
+        let cluster = &self.cluster;
+        let owner = self.nodes[0];
         let asked: Vec<_> = (0..4).filter(|it| !self.is_isolated || *it != self.nodes[2]).collect();
         cluster.run(async {
             let outcome = cluster.elect(owner, &cluster.set(&self.nodes[..3], 2), &asked).await;
@@ -67,7 +68,8 @@ impl History {
     }
 
     fn step(&mut self) {
-        let (cluster, node) = (&self.cluster, self.random.usize(..4));
+        let cluster = &self.cluster;
+        let node = self.random.usize(..4);
         let owner = cluster.replica(self.nodes[0]);
         match self.random.u8(..20) {
             0 | 1 => {
@@ -117,15 +119,16 @@ impl History {
 
     fn settle(&mut self, pause: Duration) {
         self.isolate(false);
-        let (cluster, end) =
-            (&self.cluster, self.cluster.replica(self.nodes[0]).watermarks().log_end);
+        let cluster = &self.cluster;
+        let end = self.cluster.replica(self.nodes[0]).watermarks().log_end;
         cluster.run(cluster.sleep(pause));
         cluster.run(cluster.committed_on(&self.nodes[..3], end.0));
     }
 
     fn damage_and_repair(&mut self, node: usize) {
         self.settle(SETTLE);
-        let (cluster, owner) = (&self.cluster, self.cluster.replica(self.nodes[0]));
+        let cluster = &self.cluster;
+        let owner = self.cluster.replica(self.nodes[0]);
         // The value's segment is closed and out of the cache everywhere, so that a read finds it.
         cluster.run(async {
             self.log.append(&owner, [(200, 200)]).await;
@@ -147,7 +150,8 @@ impl History {
 
     /// A follower leaves the set with records that it has not cleaned, and returns after a purge.
     fn damage_a_former_member(&mut self) {
-        let (owner, node) = (self.cluster.replica(self.nodes[0]), self.nodes[2]);
+        let owner = self.cluster.replica(self.nodes[0]);
+        let node = self.nodes[2];
         self.settle(SETTLE);
         let key = self.random.u8(..self.keys);
         self.cluster.run(self.log.append(&owner, [(201, 201), (key, 0)]));

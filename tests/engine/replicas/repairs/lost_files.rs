@@ -72,7 +72,9 @@ fn journals_that_are_gone_with_their_markers_are_a_loss() {
 #[test]
 fn replica_that_falls_back_into_a_trimmed_epoch_rejoins() {
     for cluster in [Cluster::packed(1, 3), Cluster::crowded(2, 3, Rules::default())] {
-        let (set, start, end) = (cluster.set(&[0, 1, 2], 2), RECORDS + 7, RECORDS + 10);
+        let set = cluster.set(&[0, 1, 2], 2);
+        let start = RECORDS + 7;
+        let end = RECORDS + 10;
         fill(&cluster);
         // Recovery moves these records out of the journal.
         cluster.kill(1);

@@ -24,7 +24,8 @@ fn creation() -> AdminChange {
 
 /// Adds settings with which a pass is due in every round, or in none. Tombstones have no delay.
 fn with_passes(change: AdminChange, has_passes: bool) -> ConfigureRequest {
-    let (mut request, mut config) = (ConfigureRequest::new(change), CompactionConfig::default());
+    let mut request = ConfigureRequest::new(change);
+    let mut config = CompactionConfig::default();
     config.lag_min_ms = Some(if has_passes { 0 } else { u32::MAX.into() });
     (config.lag_max_ms, config.tombstone_delay_ms) = (Some(has_passes.into()), Some(0));
     (request.compaction, request.operation_id) = (Some(config), Some(OperationId::random()));

@@ -20,9 +20,11 @@ impl Replica {
     /// Fails unless the replica is readable, and has caught up with `end` and with its horizon.
     pub(super) async fn read(node: Member, end: u64) -> anyhow::Result<Replica> {
         let partition = node::replica(node, STREAM).with_context(|| format!("{node} is down"))?;
-        let (before, committed) = (partition.compaction().await?, partition.watermarks().committed);
+        let before = partition.compaction().await?;
+        let committed = partition.watermarks().committed;
         ensure!(committed >= before.horizon.max(Offset(end)), "{node} ends at {committed}");
-        let (mut reader, mut latest) = (partition.reader(Offset::ZERO), BTreeMap::new());
+        let mut reader = partition.reader(Offset::ZERO);
+        let mut latest = BTreeMap::new();
         while let Some(batch) = reader.next().await.transpose()? {
             for (offset, record) in batch.full_records()? {
                 let key =

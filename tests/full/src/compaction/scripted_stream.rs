@@ -31,7 +31,8 @@ impl ScriptedStream<'_> {
     ) -> anyhow::Result<(ScriptedStream<'_>, [Member; 3])> {
         let stream = ScriptedStream { cluster, latest: BTreeMap::new() };
         stream.configure(with_passes(creation(), false)).await?;
-        let (owner, mut nodes) = (stream.partition().await?.owner, [1, 2, 3].map(Member::Node));
+        let owner = stream.partition().await?.owner;
+        let mut nodes = [1, 2, 3].map(Member::Node);
         nodes.sort_by_key(|node| Some(node.to_string()) != owner);
         Ok((stream, nodes))
     }

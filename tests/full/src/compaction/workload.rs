@@ -54,15 +54,13 @@ impl Compacted<'_> {
 
     async fn write(&mut self) -> Result<(), ClientError> {
         let producer = ProducerClient::new(self.client.clone(), STREAM, 0);
-        let (mut producer, mut sent) =
-            (BatchingProducer::new(producer, BatchingOptions::default())?, Vec::new());
+        let mut producer = BatchingProducer::new(producer, BatchingOptions::default())?;
+        let mut sent = Vec::new();
         let doubtful = self.doubtful.clone();
         for _ in 0..fastrand::u8(1..=3) {
             // The higher keys are rare, so that some stay deleted.
-            let (key, value) = (
-                [fastrand::u8(..=fastrand::u8(..KEYS))],
-                fastrand::bool().then(|| fastrand::u8(..)),
-            );
+            let key = [fastrand::u8(..=fastrand::u8(..KEYS))];
+            let value = fastrand::bool().then(|| fastrand::u8(..));
             let record = match value {
                 Some(_) => Record::new(value.as_slice()).with_key(&key),
                 None => Record::tombstone(&key),

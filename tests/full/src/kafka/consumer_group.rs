@@ -21,7 +21,8 @@ const REBALANCE_TIMEOUT_MS: i32 = 6_000;
 
 /// Runs until it is dropped, and counts its `commits`.
 pub(crate) async fn take_turns_in_group(cluster: &Cluster, pace: &Pace, commits: &Cell<usize>) {
-    let (mut history, mut holders) = (PositionHistory::default(), BTreeMap::new());
+    let mut history = PositionHistory::default();
+    let mut holders = BTreeMap::new();
     let mut members = ["a", "b"].map(|id| GroupMember { id, epoch: 0, owned: Vec::new() });
     for at in [0, 1].into_iter().cycle() {
         let member = &mut members[at];
@@ -75,14 +76,17 @@ impl GroupMember {
             request.end_struct();
         };
         let mut response = to.connection.call_flexible(to.address, HEARTBEAT, write).await?;
-        let (_throttle, code): (i32, ErrorCode) = (response.read()?, response.read()?);
+        let _throttle: i32 = response.read()?;
+        let code: ErrorCode = response.read()?;
         if [ErrorCode::UNKNOWN_MEMBER_ID, ErrorCode::FENCED_MEMBER_EPOCH].contains(&code) {
             (self.epoch, self.owned) = (0, Vec::new());
         }
         check(code)?;
-        let (_message, _id): (String, String) = (response.read()?, response.read()?);
+        let _message: String = response.read()?;
+        let _id: String = response.read()?;
         self.epoch = response.read()?;
-        let (_interval, presence): (i32, i8) = (response.read()?, response.read()?);
+        let _interval: i32 = response.read()?;
+        let presence: i8 = response.read()?;
         assert_eq!(presence, 1, "a heartbeat with all settings gets the assignment");
         self.owned = response.read()?;
         Ok(())

@@ -61,7 +61,8 @@ impl GroupMember {
         };
         let joined = coordinator.call(&join).await?;
         check(joined.error_code)?;
-        let (id, generation) = (joined.member_id, joined.generation_id);
+        let id = joined.member_id;
+        let generation = joined.generation_id;
         let sync = SyncGroupRequest {
             group_id: GROUP.into(),
             generation_id: generation,

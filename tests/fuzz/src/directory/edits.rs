@@ -52,7 +52,8 @@ impl Edited {
             return Some(());
         }
         let (sample, bytes) = &mut self.files[index];
-        let (bytes, number) = (bytes.to_mut(), u16::from_le_bytes([at_low, at_high]));
+        let bytes = bytes.to_mut();
+        let number = u16::from_le_bytes([at_low, at_high]);
         let at = pick(&sample.structures, structure)?.position(number.into());
         let block_of = |at: usize| at - at % BLOCK_BYTES..(at + 1).next_multiple_of(BLOCK_BYTES);
         match kind % 16 {
@@ -100,12 +101,14 @@ fn forge(bytes: &mut [u8], bits: u8, distance: u8) -> Option<()> {
 
 /// Adds or replaces one whole edit. Changes of single bytes rarely give a field an extreme value.
 pub(crate) fn mutate(input: &mut Vec<u8>, random: &mut Rng) {
-    let (small, blocks) = (random.u64(..40), random.u64(..8) * BLOCK_BYTES as u64);
+    let small = random.u64(..40);
+    let blocks = random.u64(..8) * BLOCK_BYTES as u64;
     let values = [0, small, !small, blocks, blocks.wrapping_neg(), 1 << random.u8(..64)];
     let structures = [random.u8(..3), random.u8(..10), random.u8(..)];
     let positions = [4 * random.u16(3..24), random.u16(..500)];
     let place = [random.u8(..), random.u8(..), structures[random.usize(..3)]];
-    let (at, value) = (positions[random.usize(..2)], values[random.usize(..values.len())]);
+    let at = positions[random.usize(..2)];
+    let value = values[random.usize(..values.len())];
     let kept = random.usize(..=(input.len().saturating_sub(1) / EDIT_BYTES).min(EDITS_MAX - 1));
     input.resize(1 + kept * EDIT_BYTES, 0);
     input[0] ^= 1 << random.u8(..8);

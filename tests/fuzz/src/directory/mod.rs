@@ -107,7 +107,8 @@ async fn shorten(partition: &Partition) {
 
 /// Reads up to the end or to an error other than damage, and returns the last record's offset.
 async fn read_all(partition: &Partition, workload: Workload, is_forged: bool) -> Option<Offset> {
-    let (mut from, mut last) = (partition.watermarks().log_start, None);
+    let mut from = partition.watermarks().log_start;
+    let mut last = None;
     while from < partition.watermarks().committed {
         let next = match partition.read(Read::from(from)).await {
             Ok(answer) => {

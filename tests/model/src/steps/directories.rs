@@ -20,7 +20,8 @@ enum Start {
 }
 
 pub(super) fn steps(next: &mut Successors) {
-    let (from, limits) = (next.from, next.scope.limits);
+    let from = next.from;
+    let limits = next.scope.limits;
     for (slot, _) in from.running() {
         if from.used.crashes < limits.crashes {
             crash(next, slot);

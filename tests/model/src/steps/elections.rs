@@ -37,7 +37,8 @@ fn counts_for(next: &Successors, member: Member) -> u8 {
 
 fn promise(next: &mut Successors, place: usize, slot: Slot) {
     let from = next.from;
-    let (election, before) = (&from.elections[place], from.replica(slot));
+    let election = &from.elections[place];
+    let before = from.replica(slot);
     let asked = next.scope.members_of(&election.seal_sets);
     if before.promised >= election.epoch || asked & counts_for(next, before.member) == 0 {
         return;
@@ -111,7 +112,8 @@ fn stand(next: &mut Successors, slot: Slot) {
         seal_sets.push(descriptor.set);
     }
     let epoch = Epoch::new(term, ballot, before.member.node());
-    let (candidate, set) = (Some(slot), descriptor.set);
+    let candidate = Some(slot);
+    let set = descriptor.set;
     let mut election = Election { epoch, candidate, set, seal_sets, ..Election::default() };
     if next.scope.members_of(&seal_sets) & before.member.bit() != 0 {
         election.answers[before.member.index()] = Some(before.log.point(before.durable));

@@ -25,14 +25,16 @@ fn with_term(from: &State, set: SetId, seal_sets: &[SetId]) -> State {
     let mut state = *from;
     state.terms.push(Term { set, seal_sets: List::of(seal_sets), grant: None });
     state.elections.retain(|election| election.candidate.is_some());
-    let (epoch, seal_sets) = (Epoch::promise_of(state.current_term()), List::of(seal_sets));
+    let epoch = Epoch::promise_of(state.current_term());
+    let seal_sets = List::of(seal_sets);
     state.add_election(Election { epoch, set, seal_sets, ..Election::default() });
     state
 }
 
 fn elect(next: &mut Successors) {
     let from = next.from;
-    let (set, open) = (from.current_set(), &from.open_sets[..]);
+    let set = from.current_set();
+    let open = &from.open_sets[..];
     let seal_sets = match next.mutation {
         Some(Mutation::ElectionSealsNewOnly) => &open[open.len() - 1..],
         Some(Mutation::ElectionSealsOldOnly) => &open[..1],
@@ -43,7 +45,8 @@ fn elect(next: &mut Successors) {
 }
 
 fn change_set(next: &mut Successors) {
-    let (from, scope) = (next.from, next.scope);
+    let from = next.from;
+    let scope = next.scope;
     let may_overlap = next.has(Mutation::OverlappingChanges) && !from.open_sets.is_full();
     if from.open_sets.len() > 1 && !may_overlap {
         return;
@@ -65,7 +68,8 @@ fn withdraw_change(next: &mut Successors) {
 }
 
 fn fall_back(next: &mut Successors) {
-    let (from, scope) = (next.from, next.scope);
+    let from = next.from;
+    let scope = next.scope;
     if !scope.falls_back || from.open_sets.len() == 1 {
         return;
     }
@@ -95,7 +99,8 @@ fn settle(next: &mut Successors) {
 fn name_owner(next: &mut Successors) {
     let from = next.from;
     let Some(election) = from.elections.first().filter(|it| it.candidate.is_none()) else { return };
-    let (term, set) = (from.current_term(), next.scope.set(election.set));
+    let term = from.current_term();
+    let set = next.scope.set(election.set);
     for start in winning_points(next, election) {
         for (_, owner) in from.running().filter(|(_, replica)| set.has(replica.member)) {
             let epoch = Epoch::new(term, 0, owner.member.node());

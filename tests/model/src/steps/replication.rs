@@ -128,8 +128,8 @@ fn acknowledge(next: &mut Successors, place: usize) {
 /// A follower takes the first entry that it lacks, or reports that it lacks none.
 fn receive(next: &mut Successors, place: usize, slot: Slot) {
     let from = next.from;
-    let (Ownership { epoch, log, reported, .. }, before) =
-        (&from.ownerships[place], from.replica(slot));
+    let Ownership { epoch, log, reported, .. } = &from.ownerships[place];
+    let before = from.replica(slot);
     let common = before.log.common(log);
     let entry = log.get(usize::from(common));
     if entry.is_none() && before.promised == *epoch && reported[before.member.index()] >= common {

@@ -132,7 +132,8 @@ impl AbstractProtocol {
         let descriptor = Descriptor { set: set.clone(), seal_sets: Vec::new(), named: Some(first) };
         protocol.descriptors.insert(1, descriptor);
         let reported = set.members.iter().map(|member| (*member, 1)).collect();
-        let (entries, set) = (vec![marker], set.clone());
+        let entries = vec![marker];
+        let set = set.clone();
         let owner =
             Ownership { epoch: first, owner: 1, set, base: 0, entries, reported, committed: 1 };
         protocol.owners.insert(first, owner);
@@ -190,7 +191,8 @@ impl AbstractProtocol {
         let replica = self.replicas.get_mut(&to).expect("the node exists");
         replica.promise = epoch;
         replica.term = replica.term.max(epoch.term());
-        let (member, durable) = ((to, replica.storage), replica.durable.min(sent.len()));
+        let member = (to, replica.storage);
+        let durable = replica.durable.min(sent.len());
         let owner = self.owners.get_mut(&epoch).expect("the epoch was activated");
         let reported = owner.reported.entry(member).or_default();
         *reported = (*reported).max(durable);
@@ -332,8 +334,8 @@ impl AbstractProtocol {
         if keeps_descriptor {
             replica.term = replica.term.max(epoch.term());
         }
-        let (member, answer) =
-            ((node, replica.storage), point(&replica.entries[..replica.durable]));
+        let member = (node, replica.storage);
+        let answer = point(&replica.entries[..replica.durable]);
         if let Some(candidate) = self.candidates.get_mut(&epoch) {
             candidate.answers.insert(member, answer);
         }

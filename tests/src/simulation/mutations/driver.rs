@@ -136,7 +136,8 @@ impl Driver {
 
     pub(super) fn read(&mut self, node: usize, kind: ReadKind) {
         let freshness = if kind == ReadKind::Fresh { Freshness::Latest } else { Freshness::Known };
-        let (began, replica) = (self.cluster.now(), self.cluster.replica(node));
+        let began = self.cluster.now();
+        let replica = self.cluster.replica(node);
         let read = replica.read(Read { freshness, ..Read::from(Offset::ZERO) });
         let Some(answer) = self.answer_of(read) else { return };
         let batches = answer.batches.iter().map(content::placed).collect();
@@ -199,7 +200,8 @@ impl Driver {
         if !self.is_up[node] {
             return;
         }
-        let (events, by) = (self.cluster.engine(node).gate().events(), self.runs[node]);
+        let events = self.cluster.engine(node).gate().events();
+        let by = self.runs[node];
         while let Some(event) = events.next().now_or_never().flatten() {
             match event {
                 GateEvent::Ready { epoch, .. } => self.note_owner(node, epoch),
@@ -210,7 +212,8 @@ impl Driver {
     }
 
     fn note_owner(&mut self, node: usize, epoch: Epoch) {
-        let (by, began) = (self.runs[node], self.cluster.now());
+        let by = self.runs[node];
+        let began = self.cluster.now();
         self.note(Event::Owns { log: LOG, by, epoch, point: (0, 0) });
         let whole = self.answer_of(read_whole(&self.cluster.replica(node)));
         let (log_start, committed, batches) = whole.expect("no script damages a log");

@@ -124,7 +124,8 @@ fn follower_has_another_tail(driver: &mut Driver) {
 /// new connection, and then sends the next batch. B still has the old connection when the first
 /// attempt arrives.
 fn old_append_comes_late(driver: &mut Driver) {
-    let (a, b) = (driver.cluster.host(A), driver.cluster.host(B));
+    let a = driver.cluster.host(A);
+    let b = driver.cluster.host(B);
     let network = driver.cluster.network().clone();
     let ms = Duration::from_millis;
     let delay = |time| network.set_delay(a, b, ms(time)..ms(time + 1));
@@ -158,8 +159,8 @@ fn older_log_is_longer(driver: &mut Driver) {
 
 fn only_a_learner_follows(driver: &mut Driver) {
     let cluster = &driver.cluster;
-    let (gate, epoch) =
-        (cluster.engine(A).gate(), cluster.replica(A).epoch().expect("A is the owner"));
+    let gate = cluster.engine(A).gate();
+    let epoch = cluster.replica(A).epoch().expect("A is the owner");
     let named = cluster.run(gate.set_learners(PARTITION, epoch, cluster.set(&[D], 1).members));
     named.expect("A is the owner");
     driver.isolate(B);

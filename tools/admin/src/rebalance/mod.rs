@@ -52,7 +52,8 @@ enum State {
 }
 
 pub(crate) async fn run(args: &RebalanceArgs, json: bool) -> anyhow::Result<Outcome> {
-    let (admin, deadline) = (args.admin.client()?, args.admin.deadline);
+    let admin = args.admin.client()?;
+    let deadline = args.admin.deadline;
     let Plan { moves, nodes, skipped } = make_plan(&admin, deadline).await.map_err(classify)?;
     let planned = |change| MoveReport { change, state: State::Planned, error: None };
     let moves = moves.into_iter().map(planned).collect();
@@ -100,13 +101,17 @@ async fn make_plan(admin: &AdminClient, deadline: Duration) -> Result<Plan, Admi
 fn partition_of(stream: &str, entry: PartitionEntry) -> Partition {
     let is_changing = !entry.joining.is_empty();
     let replicas = if is_changing { entry.joining } else { entry.replicas };
-    let (stream, index, owner) = (stream.to_owned(), entry.index, entry.owner);
+    let stream = stream.to_owned();
+    let index = entry.index;
+    let owner = entry.owner;
     Partition { stream, index, replicas, owner, is_changing }
 }
 
 /// Runs the moves in order, `--parallel` at a time, and records the result of each.
 async fn execute(mover: &Mover, moves: &mut [MoveReport], args: &RebalanceArgs, json: bool) {
-    let (all, started, ended) = (moves.len(), &Cell::new(0), &Cell::new(0));
+    let all = moves.len();
+    let started = &Cell::new(0);
+    let ended = &Cell::new(0);
     let is_stuck = &Cell::new(false);
     stream::iter(moves)
         .for_each_concurrent(usize::from(args.parallel), |one| async move {
@@ -135,7 +140,8 @@ fn line_of(report: &MoveReport) -> String {
     let change = &report.change;
     let mut parts = Vec::new();
     if change.replicas != change.replicas_before {
-        let (before, after) = (change.replicas_before.join(","), change.replicas.join(","));
+        let before = change.replicas_before.join(",");
+        let after = change.replicas.join(",");
         parts.push(format!("replicas {before} -> {after}"));
     }
     if change.owner != change.owner_before {

@@ -111,7 +111,8 @@ impl Mover {
     /// Makes the planned node both the owner and the preferred owner, so that the partition stays
     /// there.
     async fn hand_over(&self, change: &Move) -> Result<(), MoveError> {
-        let (mut wait, mut ask_at) = (HAND_OVER_WAIT, Instant::now());
+        let mut wait = HAND_OVER_WAIT;
+        let mut ask_at = Instant::now();
         loop {
             match self.partition(change).await?.owner {
                 Some(owner) if owner == change.owner => return Ok(()),

@@ -86,7 +86,8 @@ pub(super) fn plan(nodes: &[Node], partitions: &[Partition]) -> Plan {
         nodes.iter().enumerate().map(|(number, node)| (node.name.as_str(), number)).collect();
     let number_of = |name: &String| numbers.get(name.as_str()).copied();
     let mut loads = Loads { nodes, replicas: vec![0; nodes.len()], owned: vec![0; nodes.len()] };
-    let (mut placements, mut skipped) = (Vec::new(), Vec::new());
+    let mut placements = Vec::new();
+    let mut skipped = Vec::new();
     for partition in interleaved(partitions) {
         let replicas: Vec<usize> = partition.replicas.iter().filter_map(number_of).collect();
         let owner = partition.owner.as_ref().and_then(number_of);
@@ -98,7 +99,8 @@ pub(super) fn plan(nodes: &[Node], partitions: &[Partition]) -> Plan {
             None => skipped.push(name_of(partition)),
         }
     }
-    let (replicas_before, owned_before) = (loads.replicas.clone(), loads.owned.clone());
+    let replicas_before = loads.replicas.clone();
+    let owned_before = loads.owned.clone();
 
     placements.iter_mut().for_each(|placement| loads.spread_over_racks(placement));
     loads.level_replicas(&mut placements);
@@ -208,7 +210,8 @@ impl Loads<'_> {
         let (low, high) = self.even_share(&self.replicas);
         for (from_min, to_max) in [(high + 1, low.saturating_sub(1)), (0, usize::MAX)] {
             let is_wanted = |loads: &Loads, placement: &Placement, from: usize, to: usize| {
-                let (gives, takes) = (loads.replicas[from], loads.replicas[to]);
+                let gives = loads.replicas[from];
+                let takes = loads.replicas[to];
                 gives >= from_min.max(takes + 2)
                     && takes <= to_max
                     && loads.rack_mates(placement, from, to)
@@ -262,7 +265,8 @@ impl Loads<'_> {
         offers: &[BTreeMap<usize, BTreeSet<usize>>],
     ) -> Option<Vec<(usize, usize)>> {
         let mut reached_by: BTreeMap<usize, (usize, usize)> = BTreeMap::new();
-        let (mut reached, mut next) = (vec![start], 0);
+        let mut reached = vec![start];
+        let mut next = 0;
         while let Some(from) = reached.get(next).copied() {
             next += 1;
             for (to, partitions) in &offers[from] {
@@ -289,7 +293,8 @@ impl Loads<'_> {
 impl Placement<'_> {
     fn to_move(&self, nodes: &[Node]) -> Option<Move> {
         let partition = self.partition;
-        let (owner, owner_before) = (&nodes[self.owner].name, partition.owner.as_ref()?);
+        let owner = &nodes[self.owner].name;
+        let owner_before = partition.owner.as_ref()?;
         let mut replicas: Vec<String> =
             self.replicas.iter().map(|node| nodes[*node].name.clone()).collect();
         if replicas.iter().all(|name| partition.replicas.contains(name)) {

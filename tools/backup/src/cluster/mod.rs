@@ -59,7 +59,8 @@ impl Streams for Cluster {
     /// The positions are read before the logs, so that no group skips a record.
     fn describe<'a>(&'a self, manifest: &'a mut Manifest) -> BoxFuture<'a, Result<Vec<Log>>> {
         Box::pin(async move {
-            let (catalog, mut logs) = (self.catalog().await?, Vec::new());
+            let catalog = self.catalog().await?;
+            let mut logs = Vec::new();
             let id =
                 catalog.cluster.ok_or("it has not formed yet").cannot("save", "the cluster")?;
             manifest.source = format!("cluster {id}");

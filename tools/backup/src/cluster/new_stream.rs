@@ -30,7 +30,9 @@ pub(super) async fn restore_all(
     let existing: BTreeMap<_, _> = catalog.streams.iter().map(|it| (&it.stream.name, it)).collect();
     let nodes = cluster.admin.nodes(cluster.deadline).await.cannot("list", "the nodes")?;
     let nodes = nodes.iter().filter(|it| it.duty == Duty::default()).count();
-    let (mut notes, mut logs, mut queues) = (Vec::new(), Vec::new(), Vec::new());
+    let mut notes = Vec::new();
+    let mut logs = Vec::new();
+    let mut queues = Vec::new();
     for saved in &manifest.streams {
         let mut new =
             NewStream::plan(cluster, saved, nodes.try_into().unwrap_or(u8::MAX), &mut notes);
@@ -153,7 +155,8 @@ impl<'a> NewStream<'a> {
         .await?;
         let client = GroupClient::new(self.cluster.client.clone(), name);
         for (group, positions) in groups {
-            let (mut offsets, mut unread) = (Vec::new(), Vec::new());
+            let mut offsets = Vec::new();
+            let mut unread = Vec::new();
             for (index, offset, metadata) in positions {
                 // The stream may have grown, or lost records, while it was saved.
                 let Some(log) = partitions.get(*index as usize) else { continue };
@@ -177,7 +180,8 @@ impl<'a> NewStream<'a> {
     }
 
     async fn restore_queue(&self, archive: &Archive, config: &QueueConfig) -> Result<()> {
-        let (Cluster { admin, client, deadline }, saved) = (self.cluster, self.saved);
+        let Cluster { admin, client, deadline } = self.cluster;
+        let saved = self.saved;
         self.admitted(
             admin
                 .create_queue(&CreateQueueRequest::new(self.request(), config.clone()), *deadline)

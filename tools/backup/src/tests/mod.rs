@@ -97,7 +97,8 @@ async fn only_what_the_archive_lacks_is_written() {
 
 #[tokio::test]
 async fn any_damage_is_refused_by_the_name_of_its_object() {
-    let (it, mut random) = (Fixture::new(), fastrand::Rng::with_seed(1));
+    let it = Fixture::new();
+    let mut random = fastrand::Rng::with_seed(1);
     it.append("s", 4).await;
     it.save().await;
     let files = [it.files("batches"), it.files("manifests")].concat();
@@ -105,7 +106,8 @@ async fn any_damage_is_refused_by_the_name_of_its_object() {
     for round in 0..600 {
         let file = &files[round % 3];
         let intact = fs::read(file).unwrap();
-        let (mut bytes, at) = (intact.clone(), random.usize(..intact.len()));
+        let mut bytes = intact.clone();
+        let at = random.usize(..intact.len());
         match round % 5 {
             0 => bytes.truncate(at / 100 * 100),
             1 => bytes = fs::read(&files[(round + 1) % 3]).unwrap(),
@@ -130,7 +132,9 @@ async fn any_damage_is_refused_by_the_name_of_its_object() {
 /// The checksum is corrected, so that the changes reach the parser and the restore.
 #[tokio::test]
 async fn forged_manifest_is_refused_or_restores_the_saved_records() {
-    let (it, mut random, mut restored) = (Fixture::new(), fastrand::Rng::with_seed(2), 0);
+    let it = Fixture::new();
+    let mut random = fastrand::Rng::with_seed(2);
+    let mut restored = 0;
     it.append("s", 4).await;
     it.save().await;
     let file = it.files("manifests").remove(0);
@@ -161,7 +165,8 @@ async fn forged_manifest_is_refused_or_restores_the_saved_records() {
 
 #[tokio::test]
 async fn nothing_is_overwritten_mixed_or_pruned_by_mistake() {
-    let (it, other) = (Fixture::new(), Fixture::new());
+    let it = Fixture::new();
+    let other = Fixture::new();
     for stream in ["a", "b"] {
         it.append(stream, 1).await;
         it.archive.create(&it.site, &[stream.into()]).await.unwrap();

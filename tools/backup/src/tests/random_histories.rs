@@ -49,7 +49,8 @@ impl Writer {
             _ => {
                 let mut batch = RecordBatch::builder();
                 for _ in 0..2 {
-                    let (key, value) = ([self.random.u8(..24)], self.random.u64(..).to_le_bytes());
+                    let key = [self.random.u8(..24)];
+                    let value = self.random.u64(..).to_le_bytes();
                     let record = if self.random.bool() {
                         Record::tombstone(&key)
                     } else {
@@ -68,7 +69,8 @@ impl Writer {
         let marks = copy.watermarks();
         let [start, end] =
             [marks.log_start, marks.committed].map(|it| usize::try_from(it.0).unwrap());
-        let (mut found, mut next) = (BTreeMap::new(), marks.log_start);
+        let mut found = BTreeMap::new();
+        let mut next = marks.log_start;
         while next < marks.committed {
             let read = copy.read(Read::from(next)).await.unwrap();
             for batch in &read.batches {
@@ -131,11 +133,15 @@ impl Store for BusyStore {
 }
 
 async fn run(seed: u64) {
-    let (it, is_compacted) = (Fixture::new(), seed.is_multiple_of(2));
-    let (log, mut settings) = (it.open("s").await, Compaction::default());
+    let it = Fixture::new();
+    let is_compacted = seed.is_multiple_of(2);
+    let log = it.open("s").await;
+    let mut settings = Compaction::default();
     settings.tombstone_delay = Duration::ZERO;
     log.set(Setting::Compaction(is_compacted.then_some(settings))).await.unwrap();
-    let (random, history, earlier) = (fastrand::Rng::with_seed(seed), Vec::new(), Vec::new());
+    let random = fastrand::Rng::with_seed(seed);
+    let history = Vec::new();
+    let earlier = Vec::new();
     let shared =
         Arc::new(Mutex::new(Writer { log, random, is_compacted, history, earlier, end_min: 0 }));
     let mut archive =

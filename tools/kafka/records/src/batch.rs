@@ -149,7 +149,10 @@ impl<'a> Batch<'a> {
     ///
     /// [`BatchError`]: the batch is invalid, or no record is left.
     pub fn retain(&self, keep: &[bool]) -> Result<Vec<u8>, BatchError> {
-        let (body, mut records, mut count, mut last_delta) = (self.body()?, Vec::new(), 0u32, None);
+        let body = self.body()?;
+        let mut records = Vec::new();
+        let mut count = 0u32;
+        let mut last_delta = None;
         for (record, keep) in body.records().zip(keep) {
             let record = record?;
             if *keep {

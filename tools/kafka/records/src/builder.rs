@@ -27,7 +27,8 @@ impl BatchBuilder {
     /// Starts the batch of an idempotent producer.
     #[must_use]
     pub fn of(producer: Producer) -> BatchBuilder {
-        let (bytes, record) = (vec![0; HEADER_BYTES], Vec::new());
+        let bytes = vec![0; HEADER_BYTES];
+        let record = Vec::new();
         BatchBuilder {
             bytes,
             record,

@@ -98,7 +98,8 @@ fn read_snappy(bytes: &[u8]) -> Result<Vec<u8>, BatchError> {
 }
 
 fn read_snappy_block(block: &[u8], records: &mut Vec<u8>) -> Result<(), BatchError> {
-    let (start, bytes) = (records.len(), snap::raw::decompress_len(block));
+    let start = records.len();
+    let bytes = snap::raw::decompress_len(block);
     let end = start + bytes.or(Err(BatchError::Decompression))?;
     if end > RECORDS_BYTES_MAX {
         return Err(BatchError::TooLarge);

@@ -52,7 +52,9 @@ impl<'a> Iterator for Headers<'a> {
 impl Body<'_> {
     /// Iterates over the records, whose offsets rise. It ends after the first error.
     pub fn records(&self) -> impl Iterator<Item = Result<Record<'_>, BatchError>> {
-        let (mut rest, mut next, mut delta_min) = (Cursor(&self.bytes), Some(0), 0);
+        let mut rest = Cursor(&self.bytes);
+        let mut next = Some(0);
+        let mut delta_min = 0;
         std::iter::from_fn(move || {
             let index = next.take()?;
             if index == self.count || rest.0.is_empty() {
@@ -84,7 +86,8 @@ impl<'a> Cursor<'a> {
             (Timestamps::All(timestamp), _) => timestamp,
         };
         let offset_delta = u32::try_from(fields.varint()?).ok()?;
-        let (key, value) = (fields.nullable()?, fields.nullable()?);
+        let key = fields.nullable()?;
+        let value = fields.nullable()?;
         let count = u32::try_from(fields.varint()?).ok()?;
         let headers = Headers(fields.clone());
         (0..count).try_for_each(|_| fields.header().map(drop))?;
@@ -112,7 +115,8 @@ impl<'a> Cursor<'a> {
 
     #[inline]
     fn varint(&mut self) -> Option<i64> {
-        let (mut zigzag, mut shift) = (0_u64, 0);
+        let mut zigzag = 0_u64;
+        let mut shift = 0;
         while shift < u64::BITS {
             let byte = *self.0.split_off_first()?;
             zigzag |= u64::from(byte & 0x7f) << shift;

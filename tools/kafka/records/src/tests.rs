@@ -26,7 +26,8 @@ fn compressed(records: &[u8]) -> Vec<Vec<u8>> {
     for block in records.chunks(records.len() / 2).map(snappy) {
         framed.extend(u32::try_from(block.len()).unwrap().to_be_bytes().into_iter().chain(block));
     }
-    let (gzip, lz4) = (gzip.finish().unwrap(), lz4.finish().unwrap());
+    let gzip = gzip.finish().unwrap();
+    let lz4 = lz4.finish().unwrap();
     let zstd = zstd::encode_all(records, 1).unwrap();
     let batch = |(code, body): (u8, Vec<u8>)| {
         let mut batch = [&plain()[..HEADER_BYTES], &body].concat();
@@ -56,7 +57,8 @@ fn records_come_back_in_every_codec() {
         let records: Vec<_> = body.records().map(Result::unwrap).collect();
 
         let fields: Vec<_> = records.iter().map(|it| (it.timestamp, it.key, it.value)).collect();
-        let (first, empty) = ((900, Some(&b"k"[..]), Some(&[7; 200][..])), Some(&b""[..]));
+        let first = (900, Some(&b"k"[..]), Some(&[7; 200][..]));
+        let empty = Some(&b""[..]);
         assert_eq!(fields, [first, (1_000, None, None), (5, empty, empty)]);
         let headers: Vec<_> = records[0].headers.clone().collect();
         assert_eq!(headers, [(&b"h"[..], Some(&b"1"[..])), (b"h", Some(b"2"))]);

@@ -57,7 +57,9 @@ pub(crate) async fn configure_all(
     deadline: Option<Duration>,
 ) -> Vec<Result<(), Failure>> {
     let (names, requests): (Vec<_>, Vec<_>) = topics.into_iter().unzip();
-    let (names, requests, mut results) = (&names, &requests, Vec::new());
+    let names = &names;
+    let requests = &requests;
+    let mut results = Vec::new();
     let check_deadline = || match deadline.is_some_and(|deadline| cluster.now() > deadline) {
         true => Err(unavailable("the request has timed out, and this topic was not created")),
         false => Ok(()),

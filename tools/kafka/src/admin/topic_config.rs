@@ -182,7 +182,8 @@ impl TopicConfig {
                 self.segment_bytes = number(1)?.map_or(0, clamp);
             }
             "min.insync.replicas" => {
-                let (replicas, majority) = (self.replicas, majority_of(self.replicas));
+                let replicas = self.replicas;
+                let majority = majority_of(self.replicas);
                 let asked = number(1)?.map_or(majority, |it| it.try_into().unwrap_or(u8::MAX));
                 if asked > replicas {
                     return Err(invalid(&format!("it exceeds the replication factor, {replicas}")));

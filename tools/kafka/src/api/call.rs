@@ -37,7 +37,8 @@ pub(crate) struct Call<'a> {
 
 impl Call<'_> {
     pub(super) fn client(&self) -> Client {
-        let (id, host) = (self.header.client_id.clone(), format!("/{}", self.peer.address));
+        let id = self.header.client_id.clone();
+        let host = format!("/{}", self.peer.address);
         Client { id, host, takes_member_id: false }
     }
 
@@ -79,7 +80,8 @@ impl Call<'_> {
         let names: Vec<String> = each(names.into_iter().take(AUDITED_NAMES_MAX), |name| {
             name.as_ref().chars().take(AUDITED_CHARACTERS_MAX).collect()
         });
-        let (who, from) = (self.peer.permissions.who(), self.peer.address);
+        let who = self.peer.permissions.who();
+        let from = self.peer.address;
         let api = self.header.api.map_or("", |api| api.name);
         tracing::info!(
             target: AUDIT_TARGET, who, %from, %api, ?names, is_allowed, "a change was requested"

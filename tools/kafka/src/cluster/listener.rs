@@ -83,7 +83,8 @@ impl Listener {
     }
 
     fn certificate_finding(&self) -> Option<Finding> {
-        let (tls, name) = (self.config.tls.as_ref()?, &self.config.name);
+        let tls = self.config.tls.as_ref()?;
+        let name = &self.config.name;
         let problem = match tls.reload_error() {
             Some(error) => format!("cannot be reloaded: {error}"),
             None if tls.is_renewal_overdue() => "expires soon, or has expired".to_owned(),

@@ -73,7 +73,8 @@ impl Cluster {
         config: BrokerConfig,
         metrics: Arc<Metrics>,
     ) -> Option<Cluster> {
-        let (mut routes, name) = (node.routes(), node.status().name);
+        let mut routes = node.routes();
+        let name = node.status().name;
         let own = |table: &RoutingTable| table.nodes().find(|it| it.name == name).map(|it| it.id);
         let id = own(&*routes.wait_for(|table| own(table).is_some()).await?)?;
         let (engine, data_address) = loop {

@@ -84,8 +84,8 @@ impl Coordinators {
         partition: u32,
         call: impl FnOnce(oneshot::Sender<T>) -> Call,
     ) -> Result<T, ErrorCode> {
-        let (inbox, (sender, receiver)) =
-            (self.inboxes().get(&partition).cloned(), oneshot::channel());
+        let inbox = self.inboxes().get(&partition).cloned();
+        let (sender, receiver) = oneshot::channel();
         let call = call(sender);
         let calling = async {
             inbox?.send(call).await.ok()?;
@@ -100,7 +100,8 @@ impl Coordinators {
 
     /// Follows the node's ownerships until its engine closes.
     pub(super) async fn run(self: Arc<Self>, cluster: Arc<Cluster>) {
-        let (mut events, mut tasks) = (cluster.engine.ownership_events(), JoinSet::new());
+        let mut events = cluster.engine.ownership_events();
+        let mut tasks = JoinSet::new();
         let mut running = BTreeMap::new();
         while let Some(event) = events.next().await {
             match event {
@@ -135,7 +136,8 @@ async fn coordinate(
     epoch: Epoch,
     mut calls: mpsc::Receiver<Call>,
 ) {
-    let (mut pause, report) = (TICK, FailureReport(&cluster.node, partition.name().to_string()));
+    let mut pause = TICK;
+    let report = FailureReport(&cluster.node, partition.name().to_string());
     while let Err(error) = serve(&cluster, &partition, epoch, &report, &mut calls).await {
         match error {
             StateError::InUse | StateError::NotOwner | StateError::Closed => {}

@@ -46,7 +46,10 @@ pub(crate) struct Summary {
 
 impl Group {
     pub(super) fn restore(records: Vec<Record>, config: &BrokerConfig, now: Duration) -> Group {
-        let (mut classic, mut epoch, mut members, mut usage) = (None, None, Vec::new(), None);
+        let mut classic = None;
+        let mut epoch = None;
+        let mut members = Vec::new();
+        let mut usage = None;
         for record in records {
             match record {
                 Record::Classic(stored) => classic = stored,

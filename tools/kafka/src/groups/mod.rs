@@ -67,8 +67,8 @@ pub(crate) struct Groups {
 impl Groups {
     /// Also spawns the coordinators, and the expiry of offsets.
     pub(crate) fn start(cluster: Arc<Cluster>, tasks: &mut JoinSet<()>) -> Arc<Groups> {
-        let (positions, coordinators) =
-            (Positions::new(cluster.clone()), Arc::<Coordinators>::default());
+        let positions = Positions::new(cluster.clone());
+        let coordinators = Arc::<Coordinators>::default();
         tasks.spawn(coordinators.clone().run(cluster.clone()));
         let groups = Arc::new(Groups { cluster, coordinators, positions });
         if let Some(retention) = groups.cluster.config.offsets_retention {

@@ -74,7 +74,9 @@ impl Positions {
         order: CommitOrder,
         member: Option<&ConsumerSession>,
     ) -> Vec<(i32, ErrorCode)> {
-        let (table, mut valid, mut results) = (self.cluster.table(), Vec::new(), Vec::new());
+        let table = self.cluster.table();
+        let mut valid = Vec::new();
+        let mut results = Vec::new();
         let stream = topic(&table, topic_name);
         for (index, change) in changes {
             let found = partition_of(stream, index);
@@ -185,7 +187,8 @@ impl Positions {
         topics: Vec<String>,
         work: impl Fn(GroupClient) -> F,
     ) -> Result<BTreeMap<String, T>, ErrorCode> {
-        let (table, mut calls) = (self.cluster.table(), Vec::new());
+        let table = self.cluster.table();
+        let mut calls = Vec::new();
         for name in topics {
             if let Some(topic) = topic(&table, &name).filter(|_| has_storage(&table, &name)) {
                 let call = work(self.client(topic));

@@ -100,7 +100,8 @@ fn encode(group: &StoredGroup) -> Vec<u8> {
 
 fn decode(bytes: Bytes) -> Option<StoredGroup> {
     let mut decoder = Decoder::new(bytes, CLASSIC_VERSION);
-    let (_length, version): (i32, i16) = (decoder.read().ok()?, decoder.read().ok()?);
+    let _length: i32 = decoder.read().ok()?;
+    let version: i16 = decoder.read().ok()?;
     decoder.read().ok().filter(|_| version == CLASSIC_VERSION)
 }
 

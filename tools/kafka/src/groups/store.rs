@@ -54,9 +54,11 @@ impl Store {
         name: &GroupName,
         records: &[Record],
     ) -> Result<(), StateError> {
-        let (mut batch, mut counts) = (StateBatch::new(), Vec::new());
+        let mut batch = StateBatch::new();
+        let mut counts = Vec::new();
         for record in records {
-            let ((key, value), mut count) = (record.encode(name), 0);
+            let (key, value) = record.encode(name);
+            let mut count = 0;
             let key_of = |piece: u32| [key.as_bytes(), b"/", &piece.to_be_bytes()].concat();
             for piece in value.chunks(VALUE_BYTES_MAX) {
                 (batch, count) = (batch.put(key_of(count), piece), count + 1);

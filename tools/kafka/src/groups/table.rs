@@ -108,7 +108,8 @@ impl<'a> GroupTable<'a> {
     }
 
     pub(super) async fn tick(&mut self) -> Result<(), StateError> {
-        let (now, mut changed) = (self.cluster.now(), Vec::new());
+        let now = self.cluster.now();
+        let mut changed = Vec::new();
         for (name, group) in &mut self.groups {
             group.tick(now);
             let outcome = group.take_outcome();

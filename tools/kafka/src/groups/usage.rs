@@ -65,7 +65,8 @@ mod tests {
 
     #[test]
     fn usage_is_stored_rarely_keeps_its_bytes_and_never_expires_early() {
-        let (at, mut usage) = (Duration::from_secs, Usage::default());
+        let at = Duration::from_secs;
+        let mut usage = Usage::default();
         let retention = Retention(at(80));
 
         assert_eq!(

@@ -106,7 +106,8 @@ impl Session {
             shard.until_stop(handshake::authenticate(&shard, &listener, connection.clone())).await;
         match login.unwrap_or(Err(Closed::Ended)) {
             Ok((connection, caller, unread)) => {
-                let (writers, streak) = (Writers::default(), (ShardIndex(0), 0));
+                let writers = Writers::default();
+                let streak = (ShardIndex(0), 0);
                 let consumer = Arc::new(ConsumerSession::new());
                 let session = Box::new(Session {
                     caller,
@@ -192,8 +193,11 @@ impl Session {
         turn: SemaphorePermit<'a>,
         budget: Option<SemaphorePermit<'a>>,
     ) -> Result<Pending<'a>, Closed> {
-        let (cluster, listener) = (&shard.port.cluster, self.listener.clone());
-        let (key, version, started) = (header.key, header.version, cluster.now());
+        let cluster = &shard.port.cluster;
+        let listener = self.listener.clone();
+        let key = header.key;
+        let version = header.version;
+        let started = cluster.now();
         let respond = move |Reply { parts, first_error }, fetched| {
             drop(budget);
             cluster.metrics.count_response(key, first_error, cluster.now().saturating_sub(started));
@@ -208,7 +212,8 @@ impl Session {
                 respond(response.map(|it| header.respond(&it)).unwrap_or_default(), None)
             }))
         } else if header.is::<FetchRequest>() {
-            let (request, mut session) = (body.read()?, self.fetches.clone().lock_owned().await);
+            let request = body.read()?;
+            let mut session = self.fetches.clone().lock_owned().await;
             let begun = session.begin(cluster, &self.caller, &request, version);
             self.note_shard(session.only_shard());
             Ok(Box::pin(async move {

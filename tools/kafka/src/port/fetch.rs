@@ -108,7 +108,8 @@ pub(super) async fn fetch<'a>(
     version: i16,
     listener: &Listener,
 ) -> (FetchResponse, FetchedBytes<'a>) {
-    let (cluster, wait) = (&shard.port.cluster, millis(request.max_wait_ms).min(WAIT_MAX));
+    let cluster = &shard.port.cluster;
+    let wait = millis(request.max_wait_ms).min(WAIT_MAX);
     let deadline = cluster.now() + wait;
     let mut room = Room {
         bytes: shard.start_fetch(),
@@ -135,7 +136,8 @@ pub(super) async fn fetch<'a>(
 
     // A leader that was replaced without knowing it must not pass off its high watermark as the end
     // of the log. A round for each response would slow a consumer of many idle partitions.
-    let (now, is_empty) = (cluster.now(), room.bytes.get() == 0);
+    let now = cluster.now();
+    let is_empty = room.bytes.get() == 0;
     let age_max = if is_empty { IDLE_CONFIRMATION_AGE_MAX } else { BUSY_CONFIRMATION_AGE_MAX };
     session.confirm(now.saturating_sub(age_max), now).await;
     if is_empty && session.has_failure() {

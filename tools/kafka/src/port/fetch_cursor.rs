@@ -213,10 +213,12 @@ impl Cursor {
         if self.next < partition.ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?.watermarks().log_start {
             return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
         }
-        let (mut served_end, mut epoch) = (self.next.0, Epoch::NONE);
+        let mut served_end = self.next.0;
+        let mut epoch = Epoch::NONE;
         while let Some(stored) = self.backlog.front() {
-            let (next, bytes, stored_epoch) =
-                (stored.next_offset(), stored.bytes().len(), stored.epoch());
+            let next = stored.next_offset();
+            let bytes = stored.bytes().len();
+            let stored_epoch = stored.epoch();
             if let Some((base, batch)) = as_kafka(stored)? {
                 let parsed = Batch::parse_compacted(&batch).expect("it is valid");
                 if parsed.compression() == Compression::Zstd && !room.allows_zstd {

@@ -90,7 +90,8 @@ impl FetchSession {
                 self.entries[*token].named_in = 0;
             }
         }
-        let (table, mut changed) = (cluster.table(), Vec::new());
+        let table = cluster.table();
+        let mut changed = Vec::new();
         let may_read = |name: &str| caller.check(Action::Consume(name)).is_ok();
         for (key, known) in &mut self.topics {
             let access = key.find_allowed(&table, may_read).map(|topic| topic.id);
@@ -249,8 +250,10 @@ impl FetchSession {
     }
 
     pub(super) fn finish(&mut self, mut hints: LeaderHints<'_>) -> FetchResponse {
-        let (mut responses, mut places) = (Vec::<FetchedTopic>::new(), HashMap::new());
-        let (mut place, mut last) = (0, None);
+        let mut responses = Vec::<FetchedTopic>::new();
+        let mut places = HashMap::new();
+        let mut place = 0;
+        let mut last = None;
         for token in &self.answered {
             let cursor = &mut self.entries[*token].cursor;
             if last.as_ref() != Some(&cursor.topic) {

@@ -127,10 +127,12 @@ impl Writers {
     ) -> Produce {
         let timeout = millis(request.timeout_ms).max(TIMEOUT_MIN);
         let terms = Terms { version, acks: request.acks, timeout };
-        let (cluster, mut topics) = (&shard.port.cluster, Vec::new());
+        let cluster = &shard.port.cluster;
+        let mut topics = Vec::new();
         let table = cluster.table();
         for data in request.topic_data {
-            let (stream, mut appends) = (topic(&table, &data.name), Vec::new());
+            let stream = topic(&table, &data.name);
+            let mut appends = Vec::new();
             let allowed = caller.check(Action::Produce(&data.name));
             for PartitionProduceData { index, mut records } in data.partition_data {
                 let submitting = async {
@@ -221,11 +223,13 @@ async fn check(
         return Err(ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT.because("the client is too old"));
     }
     if bytes.len() > rules.batch_bytes_max {
-        let (bytes, bytes_max) = (bytes.len(), rules.batch_bytes_max);
+        let bytes = bytes.len();
+        let bytes_max = rules.batch_bytes_max;
         return Err(append_failed(AppendError::BatchTooLarge { bytes, bytes_max }));
     }
     let batch = Batch::parse(&bytes).map_err(invalid)?;
-    let (count, producer) = (batch.count(), producer_of(&batch)?);
+    let count = batch.count();
+    let producer = producer_of(&batch)?;
     let validate = move |batch: Batch<'_>| {
         if rules.needs_keys { batch.validate_keyed() } else { batch.validate() }
     };
@@ -241,7 +245,8 @@ async fn check(
             validating.await.ok_or_else(|| append_failed(AppendError::Closed))?
         }
     };
-    let (mut timestamp, mut log_append_time_ms) = (validated.map_err(invalid)?, -1);
+    let mut timestamp = validated.map_err(invalid)?;
+    let mut log_append_time_ms = -1;
     let now_ms = || (shard.port.cluster.engine.clock().wall().0 / 1000).cast_signed();
     if rules.sets_append_time {
         timestamp = now_ms();
@@ -384,7 +389,8 @@ mod tests {
         let directory = tempfile::tempdir_in(".").unwrap();
         let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open().unwrap();
         let log = engine.open_partition(&"t/0".parse().unwrap()).await.unwrap();
-        let (mut writer, now) = (Writer::default(), Duration::ZERO);
+        let mut writer = Writer::default();
+        let now = Duration::ZERO;
         let not_leader = ErrorCode::NOT_LEADER_OR_FOLLOWER;
 
         assert!(writer.submit(Err(not_leader), batch(0), now).await.is_err());

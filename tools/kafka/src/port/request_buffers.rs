@@ -30,7 +30,8 @@ impl RequestBuffers {
 
     /// Freezes a request. Its buffer can be taken again once all slices of it are dropped.
     pub(super) fn share(&self, buffer: BytesMut) -> Bytes {
-        let (capacity, request) = (buffer.capacity(), buffer.freeze());
+        let capacity = buffer.capacity();
+        let request = buffer.freeze();
         if capacity <= KEPT_BYTES_MAX {
             let mut kept = self.0.borrow_mut();
             kept.truncate(KEPT_MAX - 1);

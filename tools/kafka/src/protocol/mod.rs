@@ -188,7 +188,8 @@ pub fn decode_response<R: Request>(
 
 /// Encodes a request as a client would. The tests and the benchmark use this.
 pub fn encode_request<R: Request>(request: &R, version: i16, correlation_id: i32) -> Vec<Bytes> {
-    let (api_key, client_id) = (R::API as i16, String::new());
+    let api_key = R::API as i16;
+    let client_id = String::new();
     let mut encoder = Encoder::new(version);
     encoder.write(&RequestHeader { api_key, api_version: version, correlation_id, client_id });
     encoder.is_flexible = R::API.is_flexible(version);

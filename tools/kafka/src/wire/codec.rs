@@ -69,7 +69,8 @@ impl Decoder {
     ) -> Result<(), DecodeError> {
         let count = if self.is_flexible { self.varint()? } else { 0 };
         for _ in 0..count {
-            let (tag, bytes) = (self.varint()?, self.varint()?);
+            let tag = self.varint()?;
+            let bytes = self.varint()?;
             let mut value = Decoder { rest: self.take(bytes)?, ..*self };
             read(tag, &mut value)?;
             self.elements_left = value.elements_left;

@@ -70,8 +70,10 @@ impl Header {
     ) -> Result<(Header, Decoder), DecodeError> {
         let mut body = Decoder::new(frame, 0);
         // These fields always have the classic encoding, but tagged fields may follow them.
-        let (key, version) = (body.read()?, body.read()?);
-        let (correlation_id, client_id) = (body.read()?, body.read()?);
+        let key = body.read()?;
+        let version = body.read()?;
+        let correlation_id = body.read()?;
+        let client_id = body.read()?;
         let api = served.iter().find(|api| api.key == key && api.versions.contains(&version));
         let header = Header { key, version, client_id, api, correlation_id };
         (body.version, body.is_flexible) = (version, header.is_flexible());

@@ -134,7 +134,8 @@ where
         return;
     }
 
-    let (mut rest, mut written) = (bytes.clone(), Vec::new());
+    let mut rest = bytes.clone();
+    let mut written = Vec::new();
     let read = O::decode(&mut rest, version).unwrap();
     read.encode(&mut written, version).unwrap();
 
@@ -153,7 +154,8 @@ fn fuzz<M: Wire + Debug + PartialEq>(valid: &Bytes, format: Format) {
     }
     let seeds = std::env::var("PALISADE_FUZZ_SEEDS").map_or(200, |it| it.parse().unwrap());
     for seed in (0..seeds).filter(|_| !valid.is_empty()) {
-        let (mut random, mut bytes) = (fastrand::Rng::with_seed(seed), valid.to_vec());
+        let mut random = fastrand::Rng::with_seed(seed);
+        let mut bytes = valid.to_vec();
         for _ in 0..random.u8(1..4) {
             let at = random.usize(..bytes.len().min(128));
             let word = [-1, i32::MAX, i32::MIN, 0, random.i32(..)][random.usize(..5)].to_be_bytes();

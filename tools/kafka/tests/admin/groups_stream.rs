@@ -23,7 +23,8 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 async fn records_retention_and_dead_letters_are_refused() {
     let broker = Broker::start(&[]);
     broker.connect().create("t", 1, &[]);
-    let (admin, data) = (AdminClient::new(vec![broker.admin.clone()]), broker.data_client());
+    let admin = AdminClient::new(vec![broker.admin.clone()]);
+    let data = broker.data_client();
     let retention = ChangeRequest::new(AdminChange::AlterStream {
         name: KAFKA_GROUPS_STREAM.to_owned(),
         expected_version: None,
@@ -57,17 +58,20 @@ async fn coordinators_discard_foreign_records_and_report_other_failures() {
     let unpin = |config: &mut NodeConfig| config.pin_shards = false;
     let cluster =
         InProcess::start(directory.path(), 1, unpin, |_| Security::default()).await.unwrap();
-    let (node, admin) = (&cluster.nodes[0], AdminClient::new(cluster.admin_urls()));
+    let node = &cluster.nodes[0];
+    let admin = AdminClient::new(cluster.admin_urls());
     let engine = node.engine().unwrap();
     let name = KAFKA_GROUPS_STREAM.to_owned();
     let stream = CreateStreamRequest { name, partitions: 8, ..Default::default() };
     admin.create_stream(&stream, TIMEOUT).await.unwrap();
-    let (mut events, mut logs) = (engine.ownership_events(), Vec::new());
+    let mut events = engine.ownership_events();
+    let mut logs = Vec::new();
     while logs.len() < 8 {
         if let Some(OwnershipEvent::Gained { partition, .. }) =
             timeout(TIMEOUT, events.next()).await.unwrap()
         {
-            let (log, batch) = (engine.partition(&partition).unwrap(), RecordBatch::single(b"x"));
+            let log = engine.partition(&partition).unwrap();
+            let batch = RecordBatch::single(b"x");
             log.append(batch.unwrap(), AppendOptions::default()).await.unwrap();
             logs.push(log);
         }

@@ -60,7 +60,8 @@ pub(in crate::bench) fn run(args: &ConsumeArgs, json: bool) -> anyhow::Result<Ou
     let mut meter =
         Meter::new(scratch.path(), common.runtime * if read.raw.raw { 2 } else { 1 }, common.quiet);
     let round = Round { side: "palisade", ramp: common.ramp, length: common.runtime / rounds };
-    let (mut results, mut bare_results) = (Vec::new(), Vec::new());
+    let mut results = Vec::new();
+    let mut bare_results = Vec::new();
     for _ in 0..rounds {
         results.push(check::measured(meter.run(round, &recorders, work, || {}))?);
         if read.raw.raw {
@@ -99,7 +100,8 @@ struct Scan<'a> {
 impl Scan<'_> {
     /// Reads one span after the other. The readers take different spans until all have been read.
     async fn run(&self, reader: u32) -> anyhow::Result<()> {
-        let (read, partitions) = (&self.args.read, self.cluster.partitions as usize);
+        let read = &self.args.read;
+        let partitions = self.cluster.partitions as usize;
         let bytes_max = usize::try_from(read.read_size)?;
         for turn in (reader as usize..).step_by(read.common.depth as usize) {
             let partition = u32::try_from(turn % partitions)?;
@@ -128,7 +130,8 @@ impl Scan<'_> {
 
 /// Receives blocks of `--read-size` from another thread that sends them without a pause.
 fn stream_bare(args: &ConsumeArgs, recorder: &Recorder, stop: &Stop) -> anyhow::Result<()> {
-    let (read, listener) = (&args.read, TcpListener::bind("127.0.0.1:0")?);
+    let read = &args.read;
+    let listener = TcpListener::bind("127.0.0.1:0")?;
     let mut receiver = TcpStream::connect(listener.local_addr()?)?;
     let (mut sender, _) = listener.accept()?;
     let records = (read.read_size / read.common.size).max(1);

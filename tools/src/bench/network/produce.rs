@@ -26,7 +26,8 @@ pub(in crate::bench) fn run(args: &ProduceArgs, json: bool) -> anyhow::Result<Ou
     let batch = make_batch(write.batch, common.size)?;
     let scratch =
         Scratch::new(common, cluster.local_bytes(disk_bytes(cluster.partitions, write.keep)))?;
-    let (host, group_bytes) = (Host::of(scratch.path()), batch.bytes() + GROUP_HEADER_BYTES);
+    let host = Host::of(scratch.path());
+    let group_bytes = batch.bytes() + GROUP_HEADER_BYTES;
     let raw_side = || {
         RawSide::writing(
             scratch.path(),
@@ -41,7 +42,8 @@ pub(in crate::bench) fn run(args: &ProduceArgs, json: bool) -> anyhow::Result<Ou
     let cluster = Cluster::open(cluster, common, &scratch, Some(write.keep))?;
     cluster.fill(&make_batch(1, 1)?.into(), 1)?;
 
-    let (batch, rounds) = (RecordBatch::from(batch), raw.rounds());
+    let batch = RecordBatch::from(batch);
+    let rounds = raw.rounds();
     let recorders: Vec<_> = (0..common.threads).map(|_| Recorder::new()).collect();
     let mut meter =
         Meter::new(scratch.path(), common.runtime * if raw.raw { 2 } else { 1 }, common.quiet);
@@ -49,7 +51,8 @@ pub(in crate::bench) fn run(args: &ProduceArgs, json: bool) -> anyhow::Result<Ou
     let work = |thread: usize, recorder: &Recorder, stop: &Stop| {
         run_on_this_thread(recorder, produce(&cluster, args, &batch, thread, recorder, stop));
     };
-    let (mut results, mut raw_results) = (Vec::new(), Vec::new());
+    let mut results = Vec::new();
+    let mut raw_results = Vec::new();
     for _ in 0..rounds {
         results.push(check::measured(meter.run(round, &recorders, work, || {}))?);
         if let Some(ring) = &mut ring {
@@ -73,10 +76,13 @@ async fn produce(
 ) -> anyhow::Result<()> {
     let threads = usize::from(args.common.threads);
     let depth = share_of(args.common.depth as usize, thread, threads);
-    let (client, pace) = (cluster.client(depth), pace_of(&args.write, thread, threads));
+    let client = cluster.client(depth);
+    let pace = pace_of(&args.write, thread, threads);
     let options =
         AppendOptions { durability: args.write.durability.into(), ..AppendOptions::default() };
-    let (clock, mut in_flight, mut begun) = (Stopwatch::start(), FuturesUnordered::new(), 0);
+    let clock = Stopwatch::start();
+    let mut in_flight = FuturesUnordered::new();
+    let mut begun = 0;
     let append = async |partition, started| {
         let appended = client.append(&cluster.stream, partition, batch.clone(), options).await;
         appended.map(|_| started)

@@ -47,7 +47,8 @@ pub(super) fn run(args: &SteadyArgs, json: bool) -> anyhow::Result<Outcome> {
     close(engine)?;
     // A new engine has none of the backlog in memory.
     let engine = bench.scratch.open("log", common)?;
-    let (backlog, live) = (find(&engine, &backlog)?, find(&engine, &live)?);
+    let backlog = find(&engine, &backlog)?;
+    let live = find(&engine, &live)?;
     allocate_first_segments(&live)?;
     settle(&engine);
     let (results, points) = bench.measure(&live, &backlog)?;
@@ -63,7 +64,8 @@ pub(super) fn run(args: &SteadyArgs, json: bool) -> anyhow::Result<Outcome> {
 
 /// Gives each partition its share of `--keep`, in segments that are small enough to expire.
 fn live_settings(args: &SteadyArgs) -> PartitionSettings {
-    let (settings, share) = (PartitionSettings::default(), args.keep / args.partitions);
+    let settings = PartitionSettings::default();
+    let share = args.keep / args.partitions;
     settings
         .with(Setting::SegmentBytes(settings.segment_bytes.min(share / 4)))
         .with(Setting::RetentionBytes(Some(share)))
@@ -125,13 +127,15 @@ impl Steady<'_> {
         let stream = LiveStream::new(live, &self.batches, self.args);
         let (produced, tailed, drained) = std::thread::scope(|scope| {
             let tail = || self.run_side(round("end to end"), 1, &|_, it, _| stream.tail(it));
-            let (tailed, drained) = (scope.spawn(tail), scope.spawn(|| run_drain(round("drain"))));
+            let tailed = scope.spawn(tail);
+            let drained = scope.spawn(|| run_drain(round("drain")));
             let produce = |thread, it: &Recorder, stop: &Stop| stream.produce(thread, it, stop);
             let produced = self.run_side(round("append"), common.threads, &produce);
             stream.end_appends();
             (produced, join(tailed), join(drained))
         });
-        let ((append, append_points), (end_to_end, tail_points)) = (produced?, tailed?);
+        let (append, append_points) = produced?;
+        let (end_to_end, tail_points) = tailed?;
         let (drain, drain_points) = drained?.unzip();
         let results = Results {
             append,

@@ -37,7 +37,8 @@ pub(super) fn run(args: &SweepArgs, json: bool) -> anyhow::Result<Outcome> {
     anyhow::ensure!(args.data >= 1 << 20, UsageError("--data must be at least 1 MiB".into()));
     let batches = args.batch_sizes.iter().map(|size| Batches::new(*size, common.size));
     let batches = batches.collect::<anyhow::Result<Vec<_>>>()?;
-    let (columns, mut cells) = (columns_of(args), Vec::new());
+    let columns = columns_of(args);
+    let mut cells = Vec::new();
     for (size, batches) in args.batch_sizes.iter().zip(batches) {
         let mut row = Row::new(args, *size, batches)?;
         for &(partitions, skew) in &columns {
@@ -102,14 +103,16 @@ impl<'a> Row<'a> {
 
     /// Measures one cell on a new engine. Its log grows from round to round.
     fn measure(&mut self, count: u64, skew: Skew) -> anyhow::Result<Cell> {
-        let (common, rounds) = (&self.args.common, u32::from(self.args.rounds));
+        let common = &self.args.common;
+        let rounds = u32::from(self.args.rounds);
         let mut engine = self.scratch.open("log", common)?;
         let mut partitions = create(&engine, "bench", count, PartitionSettings::default())?;
         let traffic = Traffic::new(&self.batches, partitions.len(), skew);
         let round = Round { side: "palisade", ramp: common.ramp, length: common.runtime / rounds };
         let mut meter = Meter::new(self.scratch.path(), Duration::ZERO, true)
             .with_round_bytes_max(self.args.data / u64::from(rounds));
-        let (mut appends, mut reads) = (Rounds::default(), Rounds::default());
+        let mut appends = Rounds::default();
+        let mut reads = Rounds::default();
         for _ in 0..rounds {
             allocate_first_segments(&partitions)?;
             let starts = ends_of(&partitions);
@@ -141,10 +144,11 @@ impl<'a> Row<'a> {
     ) -> anyhow::Result<Measured> {
         let common = &self.args.common;
         let recorders: Vec<_> = (0..common.threads).map(|_| Recorder::new()).collect();
-        let (depth, clock) = (usize::try_from(common.depth)?, Stopwatch::start());
+        let depth = usize::try_from(common.depth)?;
+        let clock = Stopwatch::start();
         let work = |thread, recorder: &Recorder, stop: &Stop| {
-            let (durability, depth) =
-                (Durability::Committed, share_of(depth, thread, recorders.len()));
+            let durability = Durability::Committed;
+            let depth = share_of(depth, thread, recorders.len());
             let appender = Appender { partitions, durability, depth, clock, pace: None };
             appender.run(&mut |_| traffic.next(), recorder, stop);
         };

@@ -97,7 +97,8 @@ impl Cell {
         appends: &Rounds,
         reads: &Rounds,
     ) -> Cell {
-        let (append, read) = (appends.summarise(), reads.summarise());
+        let append = appends.summarise();
+        let read = reads.summarise();
         Cell { batch_size: size.to_string(), partitions, skew: skew.name(), append, read }
     }
 }
@@ -162,14 +163,16 @@ impl SweepReport {
 
     /// The tables as HTML.
     pub(super) fn heat_maps(&self) -> Result<String, fmt::Error> {
-        let (mut html, names) = (String::new(), self.column_names().join("</th><th>"));
+        let mut html = String::new();
+        let names = self.column_names().join("</th><th>");
         html.push_str("<p>The colours run from red at 0, through white, to blue at 1.</p>\n");
         for (title, part) in TABLES {
             writeln!(html, "<h2>{title}</h2>\n<table><tr><th>batch</th><th>{names}</th></tr>")?;
             for row in self.cells.chunks(self.columns) {
                 write!(html, "<tr><th>{}</th>", row[0].batch_size)?;
                 for shown in row.iter().map(part) {
-                    let (ratio, rate) = (shown.raw_ratio.median.min(1.0), shown.mb_per_s.median);
+                    let ratio = shown.raw_ratio.median.min(1.0);
+                    let rate = shown.mb_per_s.median;
                     let hue = if ratio < 0.5 { 10 } else { 210 };
                     let lightness = 100.0 - 70.0 * (ratio - 0.5).abs();
                     write!(
@@ -189,7 +192,8 @@ impl SweepReport {
 impl fmt::Display for SweepReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.heading().join("\n"))?;
-        let (names, rule) = (self.column_names().join(" | "), "---|".repeat(self.columns));
+        let names = self.column_names().join(" | ");
+        let rule = "---|".repeat(self.columns);
         for (title, part) in TABLES {
             write!(f, "\n\n{title}:\n\n| batch | {names} |\n|---|{rule}")?;
             for row in self.cells.chunks(self.columns) {

@@ -52,7 +52,8 @@ impl Executor {
         host: Weak<dyn SimulatedHost>,
         span: Span,
     ) -> Executor {
-        let (runtime, input) = (RefCell::new(Some(seeded::runtime())), Input::default());
+        let runtime = RefCell::new(Some(seeded::runtime()));
+        let input = Input::default();
         let stepped_at = Cell::new(clock.now().monotonic_raw);
         let state = State {
             runtime,
@@ -64,7 +65,8 @@ impl Executor {
             span,
         };
         let executor = Executor(Rc::new(state));
-        let (ticking, mut tick) = (executor.clone(), group.sleep(Duration::ZERO));
+        let ticking = executor.clone();
+        let mut tick = group.sleep(Duration::ZERO);
         executor.0.group.spawn(Box::pin(poll_fn(move |context| {
             input.0.register(context.waker());
             while tick.poll_unpin(context).is_ready() {
@@ -150,7 +152,8 @@ impl Input {
     }
 
     pub(super) fn wait_for<T>(&self, future: impl Future<Output = T> + 'static) -> HostFuture<T> {
-        let (input, mut future) = (self.clone(), SendWrapper::new(Box::pin(future)));
+        let input = self.clone();
+        let mut future = SendWrapper::new(Box::pin(future));
         Box::pin(poll_fn(move |context| input.poll(&mut *future, context)))
     }
 }

@@ -102,7 +102,8 @@ impl SimulatedHost for Host {
     }
 
     fn connect(&self, address: SocketAddr) -> HostFuture<io::Result<Box<dyn SimulatedSocket>>> {
-        let (transport, input) = (self.transport.clone(), self.executor.input().clone());
+        let transport = self.transport.clone();
+        let input = self.executor.input().clone();
         self.executor.input().wait_for(async move {
             Ok(Socket::boxed(transport.connect(address).await.map_err(io_error)?, input))
         })

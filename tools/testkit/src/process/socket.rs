@@ -48,7 +48,8 @@ impl SimulatedListener for Listener {
     }
 
     fn accept(&self) -> HostFuture<io::Result<(net::Socket, SocketAddr)>> {
-        let (listener, input) = (self.listener.clone(), self.input.clone());
+        let listener = self.listener.clone();
+        let input = self.input.clone();
         self.input.wait_for(async move {
             let connection = listener.accept().await.map_err(io_error)?;
             let peer = connection.peer();
@@ -67,8 +68,8 @@ pub(super) struct Socket {
 
 impl Socket {
     pub(super) fn boxed(connection: SimulatedConnection, input: Input) -> Box<dyn SimulatedSocket> {
-        let (connection, unread) =
-            (SendWrapper::new(connection), SendWrapper::new(RefCell::default()));
+        let connection = SendWrapper::new(connection);
+        let unread = SendWrapper::new(RefCell::default());
         Box::new(Socket { connection, input, unread, sending: None })
     }
 
@@ -110,7 +111,8 @@ impl AsyncWrite for Socket {
     ) -> Poll<io::Result<usize>> {
         ready!(self.as_mut().poll_flush(context))?;
         let count = bytes.len().min(WRITE_BYTES_MAX);
-        let (connection, part) = (self.connection.clone(), Bytes::copy_from_slice(&bytes[..count]));
+        let connection = self.connection.clone();
+        let part = Bytes::copy_from_slice(&bytes[..count]);
         let sending = async move { connection.send_bytes(vec![part]).await.map_err(io_error) };
         self.sending = Some(self.input.wait_for(sending));
         let _may_wait = self.poll_flush(context)?;

@@ -20,8 +20,8 @@ const SECOND: Duration = Duration::from_secs(1);
 #[test]
 fn paused_process_runs_no_timer_and_its_clock_jumps() {
     let slept = World::run(1, |world| {
-        let (machine, slept) =
-            (world.machine([127, 0, 1, 1].into()), Rc::new(Cell::new(Duration::ZERO)));
+        let machine = world.machine([127, 0, 1, 1].into());
+        let slept = Rc::new(Cell::new(Duration::ZERO));
         let seen = slept.clone();
         let _process = Process::start(&machine, "p", async move {
             let started = Instant::now();
@@ -71,8 +71,8 @@ fn socket_exchanges_frames_larger_than_the_window_with_a_transport() {
     let frame = sent.clone();
     let echoed = World::run(3, |world| {
         let server = world.machine([127, 0, 1, 1].into());
-        let (address, transport) =
-            (SocketAddr::new(server.host(), 1), server.environment(1).transport);
+        let address = SocketAddr::new(server.host(), 1);
+        let transport = server.environment(1).transport;
         world.runtime.spawn(Box::pin(async move {
             let connection = transport.listen(address).await.unwrap().accept().await.unwrap();
             while let Some(frame) = connection.receive().await.unwrap() {
@@ -110,7 +110,8 @@ fn real_socket_in_a_detached_task_fails_the_run() {
 fn dropped_large_packet_blocks_its_connection_until_the_link_is_healed() {
     let received = World::run(5, |world| {
         let server = world.machine([127, 0, 1, 1].into());
-        let (address, received) = ((server.host(), 1), Rc::new(Cell::new(0)));
+        let address = (server.host(), 1);
+        let received = Rc::new(Cell::new(0));
         let count = received.clone();
         let _process = Process::start(&server, "p", async move {
             let (mut socket, _) = crate::Listener::bind(address).unwrap().accept().await.unwrap();

@@ -108,7 +108,8 @@ impl Cursors {
     /// Fails unless the first of `offsets` is in a pack, and no other cursor reads its
     /// segment.
     fn open_at(&mut self, key: usize, log: &StoredLog, offsets: Range<Offset>) -> Option<Rest> {
-        let (state, from) = (log.state.borrow(), offsets.start);
+        let state = log.state.borrow();
+        let from = offsets.start;
         let segment = state.segments.packed_at(from)?;
         log.check_quarantine(&state, from).ok()?;
         let end = state.intact_range(&segment, offsets).end;

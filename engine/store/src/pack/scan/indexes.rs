@@ -99,8 +99,8 @@ impl Indexes {
             && (runs.len() < count || !has_all)
         {
             self.continue_after(store, sequence, count);
-            let (state, earlier) =
-                (store.shared.table.state(), self.earlier.get_or_insert_default());
+            let state = store.shared.table.state();
+            let earlier = self.earlier.get_or_insert_default();
             let before = &state.packs()[..state.packs().index_after(sequence.saturating_sub(1))];
             let depth = if self.rewound == 0 { 1 } else { AHEAD_MAX };
             let unrequested = before.iter().rev().take(depth).skip(earlier.len());
@@ -145,7 +145,8 @@ fn load(
     pack: LocalBoxFuture<'static, Option<Rc<Pack>>>,
     blocks_max: usize,
 ) -> Loading {
-    let (owner, (sender, index)) = (store.clone(), oneshot::channel());
+    let owner = store.clone();
+    let (sender, index) = oneshot::channel();
     let load = async move {
         let pack = pack.await?;
         if pack.entry.index_blocks() > blocks_max as u64 {
@@ -153,7 +154,8 @@ fn load(
         }
         let mut runs = Vec::with_capacity(usize::try_from(pack.entry.runs).ok()?);
         owner.shared.reader.for_each_run(&pack, |run| runs.push(run)).await.ok()?;
-        let (sequence, data_bytes) = (pack.entry.sequence, pack.entry.data_bytes());
+        let sequence = pack.entry.sequence;
+        let data_bytes = pack.entry.data_bytes();
         Some(Index::Loaded { pack: Rc::downgrade(&pack), sequence, data_bytes, runs })
     };
     let send = |index: Option<Index>| drop(sender.send(index.unwrap_or(Index::Unavailable)));

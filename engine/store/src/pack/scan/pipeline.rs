@@ -137,7 +137,8 @@ impl Source {
         if let Some(pack) = pack.upgrade()
             && let Ok(file) = store.shared.reader.file(&pack).await
         {
-            let (arena, read_queue) = (store.disk.arena().clone(), store.read_queue.clone());
+            let arena = store.disk.arena().clone();
+            let read_queue = store.read_queue.clone();
             let runtime = store.runtime.clone();
             let source = ChunkSource { file, arena, runtime, read_queue, pin: None };
             store.memory.read_ahead().clone().load(source, positions, slot).await;
@@ -165,9 +166,11 @@ impl Source {
 
     /// Reads a chunk that was evicted, or for which the arena had no extent.
     async fn copy(self) -> Option<Bytes> {
-        let (store, bytes) = (&self.store, bytes_of(&self.positions));
+        let store = &self.store;
+        let bytes = bytes_of(&self.positions);
         let _permit = store.read_queue.acquire(bytes, ReadPriority::Demand).await;
-        let (pack, Range { start, end }) = (self.pack.upgrade()?, self.positions);
+        let pack = self.pack.upgrade()?;
+        let Range { start, end } = self.positions;
         let copy = store.shared.reader.bytes(&pack, start.0..end.0).await.ok()?;
         store.counters.copied_reads.add(1);
         (copy.len() == bytes).then(|| copy.into())

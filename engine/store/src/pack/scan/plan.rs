@@ -40,7 +40,8 @@ impl Plan {
     pub(super) fn new(runs: &[WantedRun], chunk_bytes: u64) -> Plan {
         let mut order: Vec<_> = runs.iter().map(|it| it.run.position).zip(0..runs.len()).collect();
         order.sort_unstable_by_key(|(position, _)| *position);
-        let (mut chunks, mut chunk_of) = (Vec::<PlannedChunk>::new(), vec![0; runs.len()]);
+        let mut chunks = Vec::<PlannedChunk>::new();
+        let mut chunk_of = vec![0; runs.len()];
         for &(Position(start), index) in &order {
             let end =
                 Position(runs[index].run.positions().end.0.next_multiple_of(BLOCK_BYTES as u64));
@@ -60,7 +61,8 @@ impl Plan {
         }
 
         let mut plan = Plan { chunks: Vec::new(), runs: Vec::with_capacity(runs.len()) };
-        let (mut is_planned, mut numbers) = (vec![false; runs.len()], vec![None; chunks.len()]);
+        let mut is_planned = vec![false; runs.len()];
+        let mut numbers = vec![None; chunks.len()];
         for (_, last) in order {
             // A former bulk file has a partition's short runs after its later, long ones.
             let is_due = |index: &usize| !is_planned[*index] && runs[*index].key == runs[last].key;

@@ -24,7 +24,8 @@ impl View {
             retention_ms: alter.retention_ms.unwrap_or(stream.settings.retention_ms),
         };
         check_retention(stream.role(), settings)?;
-        let (replicas, ack_quorum) = (stream.replicas, stream.ack_quorum);
+        let replicas = stream.replicas;
+        let ack_quorum = stream.ack_quorum;
         let policy = alter.policy.unwrap_or(stream.policy);
         if policy == Policy::SelfElect && !allows_self_elect(replicas, ack_quorum) {
             return Err(Refusal::SelfElectNotAllowed { replicas, ack_quorum });

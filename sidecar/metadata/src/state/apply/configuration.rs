@@ -65,7 +65,8 @@ impl View {
                 (stream.name.clone(), self.alter_with_groups(alter)?)
             }
         };
-        let (target, changes) = (LabelTarget::Stream(name), configuration.labels.clone());
+        let target = LabelTarget::Stream(name);
+        let changes = configuration.labels.clone();
         self.set_labels(&LabelChange { target, replaces_all: false, changes })?;
         Ok(done)
     }

@@ -157,7 +157,8 @@ impl View {
         next.wanted = None;
         next.deposed = match partition.owner() {
             Some(node) => {
-                let (incarnation, policy) = (partition.incarnation, partition.descriptor.policy);
+                let incarnation = partition.incarnation;
+                let policy = partition.descriptor.policy;
                 Some(Deposed { node, incarnation, policy })
             }
             None => partition.deposed,

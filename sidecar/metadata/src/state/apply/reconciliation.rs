@@ -123,8 +123,10 @@ impl View {
     /// Starts a term on `set` that seals every open set (`PROTOCOL.md` 20). The members that are
     /// left out stay learners, so they keep their records and return once they have caught up.
     fn fall_back(&mut self, id: PartitionId, set: &ReplicaSet) -> Result<Done, Refusal> {
-        let (stream, partition) = (self.existing(id.stream, None)?, self.expect_epoch(id, None)?);
-        let (open, ack_quorum) = (partition.open_sets(), set.1);
+        let stream = self.existing(id.stream, None)?;
+        let partition = self.expect_epoch(id, None)?;
+        let open = partition.open_sets();
+        let ack_quorum = set.1;
         if !open.contains(set) {
             // The operator may have raised the minimum since the reconciler has read it.
             let least = self.replication(id, &stream).map_or(u8::MAX, |it| it.min_replicas);

@@ -127,7 +127,8 @@ impl View {
             members.first().filter(|it| members.len() == 1 && self.host(it.0).is_none())
         else {
             let owner = partition.owner();
-            let (joining, version) = (Some(target), self.index);
+            let joining = Some(target);
+            let version = self.index;
             let next = Partition { joining, version, ..partition.clone() };
             let epoch = next.epoch;
             self.put_partition(id, next);

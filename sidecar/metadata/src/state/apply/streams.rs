@@ -266,7 +266,8 @@ pub(super) fn check_shape(create: &CreateStream) -> Result<(), Refusal> {
             partitions_max: STREAM_PARTITIONS_MAX,
         });
     }
-    let (replicas, ack_quorum) = (create.replicas, create.ack_quorum);
+    let replicas = create.replicas;
+    let ack_quorum = create.ack_quorum;
     if !(1..=replicas.max(1)).contains(&ack_quorum) {
         return Err(Refusal::BadAckQuorum { ack_quorum, replicas });
     }
@@ -285,7 +286,8 @@ pub(super) fn check_replica_count(replicas: u8) -> Result<(), Refusal> {
 
 /// Enough replicas must remain after one is lost (`PROTOCOL.md` 24).
 pub(super) fn allows_self_elect(replicas: u8, ack_quorum: u8) -> bool {
-    let (replicas, ack_quorum) = (u16::from(replicas), u16::from(ack_quorum));
+    let replicas = u16::from(replicas);
+    let ack_quorum = u16::from(ack_quorum);
     let seal = (replicas + 1).saturating_sub(ack_quorum);
     ack_quorum.max(seal) < replicas
 }

@@ -108,7 +108,8 @@ impl KnownStream {
         // Silent partitions must not take the places of the others, nor always of the same ones.
         fastrand::shuffle(&mut order);
         order.sort_by_cached_key(|partition| self.is_silent(*partition));
-        let (mut lookups, mut heard_at) = (self.look_up(order), Instant::now());
+        let mut lookups = self.look_up(order);
+        let mut heard_at = Instant::now();
         while let Ok(Some((partition, found))) =
             timeout_at(heard_at + SILENCE_MAX, lookups.next()).await
         {
@@ -165,8 +166,8 @@ impl KnownStream {
     }
 
     fn learn(&self, partition: u32, log: LogBounds) {
-        let (logs, age) =
-            (&mut *lock(&self.logs), |it: &LogBounds| (it.epoch(), it.watermarks.committed));
+        let logs = &mut *lock(&self.logs);
+        let age = |it: &LogBounds| (it.epoch(), it.watermarks.committed);
         logs.silent.remove(&partition);
         let known = logs.bounds.get(&partition);
         // Answers can overtake each other. An owner of an earlier release reports no epochs.

@@ -33,7 +33,8 @@ impl Elector {
             // The node may still be connected, and should win only if no other can.
             failed_replicas
                 .insert((*id, Run { node: owner.0, incarnation: partition.incarnation }));
-            let (partition, expected_epoch) = (*id, *epoch);
+            let partition = *id;
+            let expected_epoch = *epoch;
             let reason = Reason::OwnerGone;
             decisions.elect.push(ElectOwner { partition, expected_epoch, reason });
         }

@@ -400,7 +400,8 @@ impl Elector {
         wins: &mut BTreeMap<NodeId, usize>,
         decisions: &mut Decisions,
     ) {
-        let (term, expected_epoch) = (partition.descriptor.term, partition.epoch);
+        let term = partition.descriptor.term;
+        let expected_epoch = partition.epoch;
         let new = Election::new(term, last_owned(partition), input.now);
         let election = self.elections.entry(id).or_insert_with(|| new.clone());
         if election.term != term {
@@ -440,7 +441,8 @@ impl Elector {
         if is_lease_awaited || election.waits_for_first_owner(partition, &self.sessions, input) {
             return;
         }
-        let (election, sessions) = (&self.elections[&id], &self.sessions);
+        let election = &self.elections[&id];
+        let sessions = &self.sessions;
         let has_failed = |node| self.has_failed(id, node, input);
         let able = |node: NodeId| {
             let has_promised = election.has_promised(node);

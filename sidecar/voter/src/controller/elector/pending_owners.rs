@@ -86,8 +86,8 @@ mod tests {
     /// Node 1 has 100 pending partitions, and starts one a second for `busy_seconds`. Returns the
     /// second in which the last one is overdue.
     fn overdue_after(busy_seconds: u32) -> u32 {
-        let (id, epoch) =
-            (|index| PartitionId { stream: Uuid::nil(), index }, Epoch::named(1, NodeId(1)));
+        let id = |index| PartitionId { stream: Uuid::nil(), index };
+        let epoch = Epoch::named(1, NodeId(1));
         let at = |seconds| Reading::at(Duration::from_secs(u64::from(seconds)));
         let mut owners = PendingOwners::default();
         (0..100).for_each(|index| owners.insert(id(index), epoch, at(0)));

@@ -15,7 +15,8 @@ use crate::controller::lease_table::Run;
 impl Elector {
     /// Settles terms, records self-elected owners, and replaces owners that have failed.
     pub(super) fn handle_events(&mut self, input: ElectorInput, decisions: &mut Decisions) {
-        let (proposed, view) = (&mut self.proposed, input.view);
+        let proposed = &mut self.proposed;
+        let view = input.view;
         self.ready.retain(|id, (epoch, incarnation)| {
             let Some(partition) = view.partition(*id) else { return false };
             let found = partition.epoch;
@@ -61,7 +62,8 @@ impl Elector {
             if (has_others || self.ended.get(id) == Some(epoch))
                 && propose(proposed, *id, partition.epoch, input)
             {
-                let (partition, expected_epoch) = (*id, partition.epoch);
+                let expected_epoch = partition.epoch;
+                let partition = *id;
                 let reason = Reason::OwnerFailed;
                 decisions.elect.push(ElectOwner { partition, expected_epoch, reason });
             }
@@ -91,7 +93,8 @@ impl Elector {
                 && propose(&mut self.proposed, id, partition.epoch, input)
             {
                 self.preferred_owners.postpone(id, input.now);
-                let (expected_epoch, reason) = (partition.epoch, Reason::OwnerFailed);
+                let expected_epoch = partition.epoch;
+                let reason = Reason::OwnerFailed;
                 decisions.elect.push(ElectOwner { partition: id, expected_epoch, reason });
             }
         }
@@ -135,7 +138,8 @@ impl Elector {
                     && propose(&mut self.proposed, id, partition.epoch, input)
                 {
                     self.preferred_owners.postpone(id, input.now);
-                    let (expected_epoch, reason) = (partition.epoch, Reason::OwnerFailed);
+                    let expected_epoch = partition.epoch;
+                    let reason = Reason::OwnerFailed;
                     decisions.elect.push(ElectOwner { partition: id, expected_epoch, reason });
                 }
             }
@@ -181,7 +185,8 @@ impl Elector {
                 let run = Run { node: owner.0, incarnation: partition.incarnation };
                 failed_replicas.insert((*id, run));
                 preferred_owners.postpone(*id, input.now);
-                let (partition, expected_epoch) = (*id, *epoch);
+                let partition = *id;
+                let expected_epoch = *epoch;
                 let reason = Reason::OwnerFailed;
                 decisions.elect.push(ElectOwner { partition, expected_epoch, reason });
             }

@@ -50,10 +50,9 @@ impl Reconciler {
         }
         self.last_pass = Some(input.now);
         self.changes.clear();
-        let (mut planner, mut moves) = (
-            Planner::new(input, sessions, self.leaving(input), self.given_up(input, sessions)),
-            Vec::new(),
-        );
+        let mut planner =
+            Planner::new(input, sessions, self.leaving(input), self.given_up(input, sessions));
+        let mut moves = Vec::new();
         let planned = input.view.partitions().filter_map(|(id, stream, partition)| {
             Some((id, partition.epoch, planner.plan(id, stream, partition)?))
         });
@@ -99,7 +98,8 @@ impl Reconciler {
         {
             return Vec::new();
         }
-        let (delay, mut replicas) = (replace_delay(view), Vec::new());
+        let delay = replace_delay(view);
+        let mut replicas = Vec::new();
         for (&node, _) in
             self.impaired_since.iter().filter(|(_, since)| now.since(**since) >= delay)
         {
@@ -158,7 +158,8 @@ fn outage(view: &View, has_failed: &dyn Fn(&Node) -> bool) -> Option<(usize, usi
         named.collect_tree::<BTreeSet<_>>().len()
     };
     let is_missing = |node: &Node| has_failed(node) && view.replica_count(node.id) > 0;
-    let (gone, all) = (hosts(&is_missing), hosts(&|node| !node.gone || is_missing(node)));
+    let gone = hosts(&is_missing);
+    let all = hosts(&|node| !node.gone || is_missing(node));
     (gone > 1 && gone * 3 >= all).then_some((gone, all))
 }
 

@@ -96,8 +96,8 @@ impl<'a> Planner<'a> {
         stream: &Stream,
         partition: &Partition,
     ) -> Option<Action> {
-        let (members, wanted) =
-            (&partition.descriptor.replica_set, self.view.replication(id, stream));
+        let members = &partition.descriptor.replica_set;
+        let wanted = self.view.replication(id, stream);
         let suspects = || members.iter().filter(|member| !self.sound.contains(member));
         let has_quorum =
             members.len() - suspects().count() >= partition.descriptor.ack_quorum.into();
@@ -157,8 +157,8 @@ impl<'a> Planner<'a> {
         partition: &Partition,
         wanted: Replication,
     ) -> Option<ReplicaSet> {
-        let (members, ack_quorum) =
-            (&partition.descriptor.replica_set, partition.descriptor.ack_quorum);
+        let members = &partition.descriptor.replica_set;
+        let ack_quorum = partition.descriptor.ack_quorum;
         let owner =
             members.iter().find(|it| partition.owner() == Some(it.0) && !self.has_failed(id, **it));
         let is_cut_off = |node| {
@@ -337,7 +337,8 @@ impl<'a> Planner<'a> {
 }
 
 fn shared_hosts(view: &View) -> BTreeMap<NodeId, &str> {
-    let (mut seen, mut shared) = (BTreeMap::new(), BTreeMap::new());
+    let mut seen = BTreeMap::new();
+    let mut shared = BTreeMap::new();
     for node in view.nodes() {
         if let Some(host) = view.host(node.id).filter(|host| !host.is_empty())
             && let Some(other) = seen.insert(host, node.id)

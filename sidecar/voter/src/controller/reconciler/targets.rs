@@ -25,7 +25,8 @@ impl<'v> Targets<'v> {
     pub(super) fn new(view: &'v View, eligible: impl Iterator<Item = NodeId>) -> Targets<'v> {
         let mut nodes = BTreeMap::new();
         for node in eligible {
-            let (location, replicas) = (view.location(node), view.replica_count(node));
+            let location = view.location(node);
+            let replicas = view.replica_count(node);
             nodes.insert(node, Target { location, replicas, learners: 0 });
         }
         Targets { view, nodes, moving: 0 }

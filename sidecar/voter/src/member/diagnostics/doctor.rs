@@ -341,7 +341,8 @@ mod tests {
 
     #[test]
     fn advice_is_to_read_a_halted_replica_before_replacing_it() {
-        let (partition, node) = ("s/0".to_owned(), "n1".to_owned());
+        let partition = "s/0".to_owned();
+        let node = "n1".to_owned();
         let first = vec![palisade_sidecar_metadata::state::FailedCopy {
             partition,
             node,

@@ -20,7 +20,8 @@ impl VoterContext {
 
     /// Returns all such findings that this voter can see.
     pub(crate) fn peer_findings(&self) -> Vec<Finding> {
-        let (own, timings) = (self.name(), self.config.timings);
+        let own = self.name();
+        let timings = self.config.timings;
         if let Some(reason) = self.directory.halt_reason() {
             return vec![halted(own, reason)];
         }

@@ -54,7 +54,8 @@ impl VoterContext {
 
     /// Counts streams and partitions. With very many of them the result may be slightly stale.
     fn counts_by_policy(&self) -> (Policies, MetadataLoad) {
-        let (view, heard) = (self.node.view(), self.live_nodes());
+        let view = self.node.view();
+        let heard = self.live_nodes();
         self.stats.counts(view.index, heard.as_ref(), self.config.timings.renew, || {
             (self.health().policies(heard.as_ref()), MetadataLoad::counted(&view))
         })

@@ -60,7 +60,8 @@ fn check_presence(health: &ClusterHealth, node: &Node) -> Option<Finding> {
             "start it again, or check the network to it",
         ));
     }
-    let (new, old) = (&health.report(node.id)?.data_address, &node.data_address);
+    let new = &health.report(node.id)?.data_address;
+    let old = &node.data_address;
     (new != old).then(|| {
         let what = format!("node {name} listens at {new}, but nodes and clients are told {old}");
         let advice = "bring the majority back, which registers the new address, or start the node \
@@ -178,7 +179,8 @@ fn check_shares(view: &View) -> Vec<Finding> {
     let found = serving.iter().filter_map(|node| {
         // Replicas are spread over racks first, so each node of a large rack gets fewer.
         let by_rack = total / domains.len() as u64 / domains[&domain_of(node)];
-        let (replicas, share) = (replicas_of(node), by_rack.min(total / serving.len() as u64));
+        let replicas = replicas_of(node);
+        let share = by_rack.min(total / serving.len() as u64);
         (replicas * 2 < share && replicas + SHORTFALL_MIN <= share).then(|| {
             let name = &node.name;
             let what =

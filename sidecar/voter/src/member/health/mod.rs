@@ -45,10 +45,12 @@ impl MetadataRole {
         wall_ms: u64,
         report: Arc<HealthReport>,
     ) -> Option<u64> {
-        let (voter, view) = (&self.voter, self.view());
+        let voter = &self.voter;
+        let view = self.view();
         voter.health_reports.expect_reports(&view);
         if let Some(node) = hello.node.and_then(|node| view.node(NodeId(node))) {
-            let (incarnation, at) = (hello.incarnation, Instant::now());
+            let incarnation = hello.incarnation;
+            let at = Instant::now();
             let received = Received { report, incarnation, wall_ms, at, is_closed: false };
             voter.health_reports.post(node, received, voter.report_fresh_for());
         }
@@ -76,7 +78,8 @@ impl MetadataRole {
     /// Returns the findings of `doctor` about nodes, replicas and this voter's clock.
     pub(super) fn examine_health(&self) -> Vec<Finding> {
         let health = self.health();
-        let (view, conditions) = (health.view(), health.conditions(self.timings().unresponsive()));
+        let view = health.view();
+        let conditions = health.conditions(self.timings().unresponsive());
         let short_of_space = conditions.short_of_space.first().map(|node| view.node_name(*node));
         let mut found = findings::examine(&health);
         found.extend(placement_findings::examine(view));
@@ -93,7 +96,8 @@ impl VoterContext {
 
     pub(super) fn health(&self) -> ClusterHealth {
         let view = self.node.view();
-        let (reports, fresh_for) = (self.health_reports.all(), self.report_fresh_for());
+        let reports = self.health_reports.all();
+        let fresh_for = self.report_fresh_for();
         let mut health = ClusterHealth::new(Arc::clone(&view));
         // A leader declares silent nodes gone. Without a leader, only this voter's own contacts
         // count.
@@ -130,8 +134,8 @@ impl VoterContext {
 
     /// Returns the nodes whose reports still arrive.
     pub(super) fn reporting_nodes(&self) -> Vec<NodeId> {
-        let (reports, fresh_for) =
-            (self.health_reports.all(), self.config.timings.unresponsive() / 2);
+        let reports = self.health_reports.all();
+        let fresh_for = self.config.timings.unresponsive() / 2;
         reports.iter().filter(|(_, it)| it.is_current(fresh_for)).map(|(node, _)| *node).collect()
     }
 
@@ -161,9 +165,11 @@ impl VoterContext {
         voters: &BTreeMap<String, u64>,
         asker: Option<(&str, u64)>,
     ) -> Option<u64> {
-        let (view, board) = (self.node.view(), &self.health_reports);
+        let view = self.node.view();
+        let board = &self.health_reports;
         let count = || {
-            let (reports, fresh_for) = (board.all(), self.report_fresh_for());
+            let reports = board.all();
+            let fresh_for = self.report_fresh_for();
             let nodes = view.nodes().filter_map(|node| {
                 let received = reports.get(&node.id).filter(|it| it.is_current(fresh_for));
                 let is_expected = !node.gone && node.duty != Duty::Waiting;

@@ -45,8 +45,8 @@ pub(super) fn examine(view: &View) -> Vec<Finding> {
     let mut calculator = Calculator::new(view, OutOfSync::default());
     let mut found = BTreeMap::new();
     for (id, stream, partition) in view.partitions() {
-        let (members, ack_quorum) =
-            (partition.descriptor.replica_set.len(), partition.descriptor.ack_quorum);
+        let members = partition.descriptor.replica_set.len();
+        let ack_quorum = partition.descriptor.ack_quorum;
         let weakness = match calculator.of_partition(id, stream, partition) {
             _ if view.replication(id, stream).is_some_and(|it| members < it.replicas.into()) => {
                 MISSING

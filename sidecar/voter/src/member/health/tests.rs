@@ -60,7 +60,8 @@ fn cluster(racks: &[&str], partitions: u32) -> (View, PartitionId) {
     };
     apply(&mut view, Command::CreateStream(create));
     let partition = view.partitions().next().unwrap().0;
-    let (epoch, evidence) = (Epoch::named(1, NodeId(1)), "told".to_owned());
+    let epoch = Epoch::named(1, NodeId(1));
+    let evidence = "told".to_owned();
     let won = Won { partition, epoch, incarnation: 1, start: None, evidence };
     apply(&mut view, Command::RecordOwners(vec![won]));
     (view, partition)
@@ -210,7 +211,8 @@ fn nodes_of_a_large_rack_are_not_named_for_having_fewer_replicas() {
 
 #[tokio::test(start_paused = true)]
 async fn node_that_has_never_reported_is_silent_since_its_registration() {
-    let ((mut view, _), board) = (cluster(&["", "", ""], 1), HealthBoard::default());
+    let (mut view, _) = cluster(&["", "", ""], 1);
+    let board = HealthBoard::default();
 
     for node in [4, 5].map(NodeId) {
         let register = registration(node, "");

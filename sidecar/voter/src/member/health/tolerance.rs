@@ -69,7 +69,8 @@ impl<'v> Calculator<'v> {
     fn not_in_sync(&self, stream: &Stream) -> Vec<String> {
         let mut nodes = BTreeSet::new();
         for (index, partition) in (0..).zip(&stream.partitions) {
-            let (key, owner) = ((stream.uuid.as_u128(), index), partition.owner().map(|it| it.0));
+            let key = (stream.uuid.as_u128(), index);
+            let owner = partition.owner().map(|it| it.0);
             // A member that a fallback has left out is in the target.
             let learners = partition.joining.iter().flat_map(|(set, _)| set);
             for member @ (node, _) in partition.descriptor.replica_set.iter().chain(learners) {
@@ -88,8 +89,9 @@ impl<'v> Calculator<'v> {
         stream: &Stream,
         partition: &Partition,
     ) -> [usize; 3] {
-        let (view, key, owner) =
-            (self.view, (id.stream.as_u128(), id.index), partition.owner().map(|it| it.0));
+        let view = self.view;
+        let key = (id.stream.as_u128(), id.index);
+        let owner = partition.owner().map(|it| it.0);
         let own = (&partition.descriptor.replica_set, view.replicas_needed(id, stream, partition));
         let previous = partition.previous_sets().map(|(set, ack_quorum)| {
             (set, (set.len() + 1).saturating_sub(usize::from(*ack_quorum)))

@@ -139,7 +139,8 @@ async fn require_manual_admission(voter: &VoterContext) {
         host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
     };
     if !voter.config.peers.iter().all(|(_, address)| is_local(address)) {
-        let (key, value) = (ADMISSION.to_owned(), MANUAL.to_owned());
+        let key = ADMISSION.to_owned();
+        let value = MANUAL.to_owned();
         let command = Command::SetConfig { key, value, expected_version: Some(0) };
         // This is refused if an earlier leader has already set the key.
         propose_own(voter, command, voter.config.timings.lease).await;

@@ -26,12 +26,13 @@ struct Probed<'m> {
 
 /// Runs until it is dropped. `renewing` returns the nodes that renew their lease with this voter.
 pub(crate) async fn run(role: &MetadataRole, renewing: impl Fn() -> BTreeSet<NodeId>) {
-    let (voter, timings) = (&role.voter, role.timings());
+    let voter = &role.voter;
+    let timings = role.timings();
     let mut lost_comparisons = 0;
     loop {
         sleep(timings.unresponsive() / 6).await;
-        let (members, may_lead) =
-            (voter.members(), voter.leading_term().is_some() && !voter.drill.is_active());
+        let members = voter.members();
+        let may_lead = voter.leading_term().is_some() && !voter.drill.is_active();
         let followers = members.voters().into_iter().filter(|member| {
             may_lead
                 && member.id != voter.node.id()

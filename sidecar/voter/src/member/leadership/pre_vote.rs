@@ -62,7 +62,8 @@ enum Leader {
 pub(crate) async fn run_elections(voter: Arc<VoterContext>) {
     let timings = voter.config.timings;
     let mut contacts = voter.contacts.changed();
-    let (mut jitter, mut has_stood) = (fastrand::f64(), false);
+    let mut jitter = fastrand::f64();
+    let mut has_stood = false;
     while let Some(state) = voter.election_state().await {
         let pause = if state.leads || !voter.may_stand() {
             timings.heartbeat

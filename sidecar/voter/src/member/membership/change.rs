@@ -214,7 +214,8 @@ impl VoterContext {
         let greeted = self.peers.greet(name, address).await.map_err(|error| {
             Refusal::VoterUnreachable { name: name.to_owned(), why: error.to_string() }
         })?;
-        let (id, known) = (greeted.greeting.id, members.by_name(name));
+        let id = greeted.greeting.id;
+        let known = members.by_name(name);
         let node = VoterNode { name: name.to_owned(), address: address.to_owned() };
         if let Some(known) = known.filter(|known| self.is_member(known, &greeted)) {
             let is_same = known.address == address;

@@ -72,7 +72,8 @@ pub(crate) async fn run_progress_samples(voter: Arc<VoterContext>) {
 
 async fn ping_member(voter: Arc<VoterContext>, member: Member) {
     let timings = voter.config.timings;
-    let (mut last_error, mut run) = (String::new(), None);
+    let mut last_error = String::new();
+    let mut run = None;
     loop {
         let error = match voter.peers.connect(&member).await {
             Ok(connection) => {
@@ -145,7 +146,8 @@ async fn ping_until_lost(
     member: &Member,
     mut connection: Connection,
 ) -> bool {
-    let (timings, name) = (voter.config.timings, &member.name);
+    let timings = voter.config.timings;
+    let name = &member.name;
     let mut has_answered = false;
     loop {
         let own = voter.report();
@@ -162,7 +164,8 @@ async fn ping_until_lost(
         let lost_index = voter.node.lost_by(member.id, connection.run());
         let own_lost_index = account.lost_index;
         voter.note_report(&report);
-        let (greeting, run) = (connection.greeting, connection.run());
+        let greeting = connection.greeting;
+        let run = connection.run();
         let pong = Pong { report, account, greeting, run, round_trip, clock_ahead_ms, lost_index };
         voter.contacts.record_pong(name, pong);
         match own_lost_index {

@@ -36,7 +36,8 @@ mod tests {
 
     #[test]
     fn only_a_voter_that_stands_still_behind_another_is_stalled() {
-        let (progress, names) = (Progress::default(), ["idle", "slow", "hung"]);
+        let progress = Progress::default();
+        let names = ["idle", "slow", "hung"];
 
         for step in 0..=u64::from(SAMPLES) {
             assert!(!progress.is_stalled("hung"));

@@ -47,7 +47,8 @@ impl VoterStates {
     /// Checks that the other voters can still admit changes while this one is stopped.
     pub(crate) fn may_stop(&self, name: &str) -> Result<(), Refusal> {
         let voter = self.expect(name)?;
-        let (left, needed) = (self.steady_without(name), majority(self.0.len()));
+        let left = self.steady_without(name);
+        let needed = majority(self.0.len());
         // Stopping a voter that is already down costs nothing.
         if left >= needed || voter.live == Some(false) {
             return Ok(());
@@ -61,7 +62,8 @@ impl VoterStates {
         self.expect(name)?;
         let steady = self.0.iter().filter(|voter| self.is_steady(voter)).count();
         let before = margin(steady, majority(self.0.len()));
-        let (left, needed) = (self.steady_without(name), majority(self.0.len() - 1));
+        let left = self.steady_without(name);
+        let needed = majority(self.0.len() - 1);
         let after = margin(left, needed);
         if left < needed {
             return Err(Refusal::EndangersMajority { name: name.to_owned(), left, needed });

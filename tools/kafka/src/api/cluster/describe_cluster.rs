@@ -61,7 +61,8 @@ impl Handler for DescribeClusterRequest {
             }
             _ => return Err(ErrorCode::UNSUPPORTED_ENDPOINT_TYPE.into()),
         }
-        let (cluster, table) = (call.cluster, call.cluster.table());
+        let cluster = call.cluster;
+        let table = call.cluster.table();
         let describe = |node| {
             let Endpoint { node_id, host, port, rack } =
                 cluster.endpoint(node, &call.peer.listener)?;

@@ -54,7 +54,8 @@ impl Handler for DescribeLogDirsRequest {
     }
 
     async fn answer(&self, call: &Call<'_>) -> Result<DescribeLogDirsResponse, Failure> {
-        let (node, table) = (&call.cluster.node, call.cluster.table());
+        let node = &call.cluster.node;
+        let table = call.cluster.table();
         let mut wanted = BTreeSet::new();
         for asked in self.topics.iter().flatten() {
             wanted.extend(asked.partitions.iter().map(|index| (asked.topic.as_str(), *index)));

@@ -83,7 +83,8 @@ impl Handler for MetadataRequest {
     }
 
     async fn answer(&self, call: &Call<'_>) -> Result<MetadataResponse, Failure> {
-        let (cluster, keys) = (call.cluster, self.keys(call.header.version)?);
+        let cluster = call.cluster;
+        let keys = self.keys(call.header.version)?;
         let named = keys.as_deref().unwrap_or_default();
         let pending = provision(call, named, self.allow_auto_topic_creation).await;
         let is_settled = |table: &RoutingTable| {
@@ -162,7 +163,9 @@ fn find<'a>(
 /// Creates the missing topics, and prepares those that `palisade stream create` has made for
 /// groups. Returns the topics that are still being created.
 async fn provision(call: &Call<'_>, keys: &[TopicKey], wants_creation: bool) -> BTreeSet<String> {
-    let (table, provisioner, mut missing) = (call.cluster.table(), call.provisioner, Vec::new());
+    let table = call.cluster.table();
+    let provisioner = call.provisioner;
+    let mut missing = Vec::new();
     let creates =
         wants_creation && call.cluster.config.creates_topics && call.may(Action::Administer);
     for key in keys {

@@ -93,7 +93,8 @@ fn failed(id: &str, failure: &Failure) -> DescribedGroup {
 }
 
 async fn describe(call: &Call<'_>, id: &str) -> Result<DescribedGroup, Failure> {
-    let (group_id, table) = (id.to_owned(), call.cluster.table());
+    let group_id = id.to_owned();
+    let table = call.cluster.table();
     let inspect = move |group: &mut Group, _| {
         // After this error, clients ask for a classic group.
         let consumers = group.consumer().ok_or(ErrorCode::GROUP_ID_NOT_FOUND)?;

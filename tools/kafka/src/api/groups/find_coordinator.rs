@@ -64,7 +64,8 @@ impl Handler for FindCoordinatorRequest {
         let code = ErrorCode::COORDINATOR_NOT_AVAILABLE;
         let electing = || code.because("the group's coordinator is being elected");
         call.groups.create_coordinators().await.map_err(|failure| code.because(failure.message))?;
-        let (cluster, table) = (call.cluster, call.cluster.table());
+        let cluster = call.cluster;
+        let table = call.cluster.table();
         let stream = table.stream(COORDINATOR_STREAM).ok_or_else(electing)?;
         cluster.find_successors(&table, &[stream]).await;
         Ok(self.response(|id| {

@@ -37,7 +37,8 @@ impl Handler for HeartbeatRequest {
         let HeartbeatRequest { group_id, generation_id: generation, member_id, group_instance_id } =
             self.clone();
         let heartbeat = move |group: &mut Group, now| {
-            let (member_id, instance_id) = (&member_id, group_instance_id.as_deref());
+            let member_id = &member_id;
+            let instance_id = group_instance_id.as_deref();
             group.classic().heartbeat(Caller { member_id, instance_id, generation }, now)
         };
         call.groups.call(&group_id, heartbeat).await?;

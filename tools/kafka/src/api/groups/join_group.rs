@@ -65,7 +65,8 @@ impl Handler for JoinGroupRequest {
         if self.group_id.is_empty() {
             return Err(ErrorCode::INVALID_GROUP_ID.into());
         }
-        let (request, mut client) = (self.clone(), call.client());
+        let request = self.clone();
+        let mut client = call.client();
         client.takes_member_id = call.header.version >= MEMBER_ID_FIRST_SINCE;
         let join = |group: &mut Group, now| group.join_classic(request, client, now);
         let waiting = call.groups.call(&self.group_id, join).await?;

@@ -42,7 +42,8 @@ impl Handler for ListGroupsRequest {
 
     async fn answer(&self, call: &Call<'_>) -> Result<ListGroupsResponse, Failure> {
         let mut groups = call.groups.list().await?;
-        let (has_state, has_type) = (filter(&self.states_filter), filter(&self.types_filter));
+        let has_state = filter(&self.states_filter);
+        let has_type = filter(&self.types_filter);
         groups.retain(|_, group| has_state(group.state) && has_type(group.protocol));
         let groups = each(groups, |(group_id, group)| ListedGroup {
             group_id,

@@ -95,7 +95,9 @@ impl Handler for OffsetCommitRequest {
 
 impl OffsetCommitRequest {
     async fn check(&self, call: &Call<'_>, name: &GroupName) -> Result<CommitOrder, ErrorCode> {
-        let (table, mut topics, mut partitions) = (call.cluster.table(), Vec::new(), Vec::new());
+        let table = call.cluster.table();
+        let mut topics = Vec::new();
+        let mut partitions = Vec::new();
         for asked in &self.topics {
             if let Some(stream) = topic(&table, &asked.name) {
                 topics.push(asked.name.clone());
@@ -103,8 +105,10 @@ impl OffsetCommitRequest {
                 partitions.extend(indexes.map(|index| TopicPartition { index, topic: stream.id }));
             }
         }
-        let (member_id, instance_id) = (self.member_id.clone(), self.group_instance_id.clone());
-        let (generation, version) = (self.generation_id_or_member_epoch, call.header.version);
+        let member_id = self.member_id.clone();
+        let instance_id = self.group_instance_id.clone();
+        let generation = self.generation_id_or_member_epoch;
+        let version = call.header.version;
         let check = move |group: &mut Group, now| {
             let is_consumer =
                 group.consumer().is_some_and(|it| it.members().contains_key(&member_id));

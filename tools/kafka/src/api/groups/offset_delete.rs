@@ -52,7 +52,8 @@ impl Handler for OffsetDeleteRequest {
     }
 
     async fn answer(&self, call: &Call<'_>) -> Result<OffsetDeleteResponse, Failure> {
-        let (groups, name) = (call.groups, GroupName::of(&self.group_id)?);
+        let groups = call.groups;
+        let name = GroupName::of(&self.group_id)?;
         let inspect = |group: &mut Group, _| Ok((group.exists(), group.subscribed_topics()?));
         let ((exists, subscribed), order) =
             groups.coordinators.call_in_order(&name, inspect).await?;

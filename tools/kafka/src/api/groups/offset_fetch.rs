@@ -82,7 +82,8 @@ impl Handler for OffsetFetchRequest {
                 fetch(call, &self.group_id, self.topics.as_deref()).await;
             return Ok(OffsetFetchResponse { topics, error_code, ..Default::default() });
         }
-        let (mut groups, mut seen) = (Vec::new(), HashSet::new());
+        let mut groups = Vec::new();
+        let mut seen = HashSet::new();
         for asked in &self.groups {
             if seen.insert(&asked.group_id) {
                 groups.push(fetch(call, &asked.group_id, asked.topics.as_deref()).await);
@@ -116,7 +117,8 @@ fn result(
     topics: Option<&[OffsetFetchTopic]>,
     loaded: Result<BTreeMap<String, Offsets>, ErrorCode>,
 ) -> CommittedGroup {
-    let (error_code, mut loaded) = (ErrorCode::of(&loaded), loaded.unwrap_or_default());
+    let error_code = ErrorCode::of(&loaded);
+    let mut loaded = loaded.unwrap_or_default();
     let all = |(name, offsets): (&String, &Offsets)| OffsetFetchTopic {
         name: name.clone(),
         partition_indexes: offsets.keys().map(|index| index.cast_signed()).collect(),

@@ -66,7 +66,8 @@ impl Handler for AlterPartitionReassignmentsRequest {
         &self,
         call: &Call<'_>,
     ) -> Result<AlterPartitionReassignmentsResponse, Failure> {
-        let (may_resize, mut responses) = (self.allow_replication_factor_change, Vec::new());
+        let may_resize = self.allow_replication_factor_change;
+        let mut responses = Vec::new();
         for TopicMoves { name, partitions } in &self.topics {
             let moving = in_parallel(partitions, CHANGES_AT_ONCE, |asked| async move {
                 let moved = reassign(call.cluster, name, asked, may_resize).await;

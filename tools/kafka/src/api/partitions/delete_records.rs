@@ -63,7 +63,8 @@ impl Handler for DeleteRecordsRequest {
     }
 
     async fn answer(&self, call: &Call<'_>) -> Result<DeleteRecordsResponse, Failure> {
-        let (table, mut topics) = (call.cluster.table(), Vec::new());
+        let table = call.cluster.table();
+        let mut topics = Vec::new();
         for DeleteRecordsTopic { name, partitions } in &self.topics {
             let stream = topic(&table, name);
             let trimming = in_parallel(partitions, TRIMS_MAX, |asked| async move {
@@ -76,7 +77,8 @@ impl Handler for DeleteRecordsRequest {
 }
 
 fn result(asked: &DeleteRecordsPartition, start: Result<i64, ErrorCode>) -> TrimmedPartition {
-    let (error_code, low_watermark) = (ErrorCode::of(&start), start.unwrap_or(-1));
+    let error_code = ErrorCode::of(&start);
+    let low_watermark = start.unwrap_or(-1);
     TrimmedPartition { partition_index: asked.partition_index, low_watermark, error_code }
 }
 

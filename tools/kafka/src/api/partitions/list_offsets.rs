@@ -65,7 +65,8 @@ impl Handler for ListOffsetsRequest {
     }
 
     async fn answer(&self, call: &Call<'_>) -> Result<ListOffsetsResponse, Failure> {
-        let (table, mut asked) = (call.cluster.table(), Vec::new());
+        let table = call.cluster.table();
+        let mut asked = Vec::new();
         for ListOffsetsTopic { name, partitions } in &self.topics {
             asked.extend(partitions.iter().map(|it| (topic(&table, name), it)));
         }
@@ -104,8 +105,8 @@ async fn list(
 ) -> Result<ListedOffset, ErrorCode> {
     let (partition, epoch, bounds) =
         call.cluster.confirmed(topic, asked.partition_index, asked.current_leader_epoch).await?;
-    let (_permit, search) =
-        (searches.acquire().await, TimeSearch::new(&partition, call.decompressor));
+    let _permit = searches.acquire().await;
+    let search = TimeSearch::new(&partition, call.decompressor);
     let found = match asked.timestamp {
         LATEST => Some((bounds.watermarks.committed, -1)),
         EARLIEST => Some((bounds.watermarks.log_start, -1)),

@@ -59,7 +59,8 @@ impl Handler for ListPartitionReassignmentsRequest {
     }
 
     async fn answer(&self, call: &Call<'_>) -> Result<ListPartitionReassignmentsResponse, Failure> {
-        let (table, mut wanted) = (call.cluster.table(), BTreeSet::new());
+        let table = call.cluster.table();
+        let mut wanted = BTreeSet::new();
         for asked in self.topics.iter().flatten() {
             wanted
                 .extend(asked.partition_indexes.iter().map(|it| (&asked.name, it.cast_unsigned())));

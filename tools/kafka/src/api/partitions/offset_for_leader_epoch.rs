@@ -59,7 +59,8 @@ impl Handler for OffsetForLeaderEpochRequest {
     }
 
     async fn answer(&self, call: &Call<'_>) -> Result<OffsetForLeaderEpochResponse, Failure> {
-        let (table, mut asked) = (call.cluster.table(), Vec::new());
+        let table = call.cluster.table();
+        let mut asked = Vec::new();
         for EpochTopic { topic: name, partitions } in &self.topics {
             asked.extend(partitions.iter().map(|it| (topic(&table, name), it)));
         }
@@ -78,8 +79,8 @@ impl OffsetForLeaderEpochRequest {
         let topics = each(&self.topics, |asked| EpochTopicResult {
             topic: asked.topic.clone(),
             partitions: each(asked.partitions.iter().zip(&mut ends), |(asked, end)| {
-                let (error_code, (leader_epoch, end_offset)) =
-                    (ErrorCode::of(&end), end.unwrap_or(UNDEFINED));
+                let error_code = ErrorCode::of(&end);
+                let (leader_epoch, end_offset) = end.unwrap_or(UNDEFINED);
                 EpochEndOffset { error_code, partition: asked.partition, leader_epoch, end_offset }
             }),
         });

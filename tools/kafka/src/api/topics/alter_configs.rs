@@ -67,7 +67,8 @@ impl Handler for AlterConfigsRequest {
                         config.check_in_force(name)?;
                     }
                 }
-                let (mut names, quorum) = (config.names(), "min.insync.replicas");
+                let mut names = config.names();
+                let quorum = "min.insync.replicas";
                 // An omission must not weaken the ack quorum that `palisade stream create` has
                 // chosen.
                 if before.asked(quorum).is_none() && config.asked(quorum).is_none() {

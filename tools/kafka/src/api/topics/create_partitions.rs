@@ -75,7 +75,8 @@ impl CreatePartitionsRequest {
 }
 
 async fn grow(cluster: &Cluster, asked: &GrowableTopic, dry_run: bool) -> Result<(), Failure> {
-    let (table, name) = (cluster.table(), &asked.name);
+    let table = cluster.table();
+    let name = &asked.name;
     let before = topic(&table, name).ok_or_else(|| unknown_topic(name))?.partitions.len();
     let partitions = u32::try_from(asked.count).unwrap_or(0);
     if partitions as usize <= before {

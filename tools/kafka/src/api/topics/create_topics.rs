@@ -150,7 +150,8 @@ struct Creation<'a> {
 
 impl<'a> Creation<'a> {
     async fn check(&self, asked: &'a CreatableTopic) -> Result<Plan<'a>, Failure> {
-        let (cluster, name) = (self.cluster, &asked.name);
+        let cluster = self.cluster;
+        let name = &asked.name;
         self.repeats.check(name)?;
         check_name(name)?;
         // Kafka reports an existing topic before any mistake in its settings.
@@ -163,8 +164,8 @@ impl<'a> Creation<'a> {
 
     /// Moves a new topic's replicas to the brokers that the request names, and describes the topic.
     async fn place(&self, plan: &Plan<'_>) -> Result<CreatedTopic, Failure> {
-        let (cluster, &Plan { name, partitions, replicas, ref placement, ref config }) =
-            (self.cluster, plan);
+        let cluster = self.cluster;
+        let &Plan { name, partitions, replicas, ref placement, ref config } = plan;
         if !self.dry_run && !placement.is_empty() {
             wait_for_leaders(cluster, name, partitions).await;
             place(cluster, name, 0, placement.clone()).await?;

@@ -91,7 +91,8 @@ async fn delete(cluster: &Cluster, asked: &DeletableTopic) -> Result<DeletedTopi
         }
         _ => return Err(ErrorCode::INVALID_REQUEST.because("give either a name or an id")),
     };
-    let (name, topic_id) = (stream.name.clone(), stream.id);
+    let name = stream.name.clone();
+    let topic_id = stream.id;
     propose(cluster, AdminChange::DeleteStream { name: name.clone(), expected_version }, false)
         .await?;
     cluster.table_where(VISIBLE_WAIT, |table| table.stream_by_id(topic_id).is_none()).await;

@@ -76,10 +76,12 @@ impl Handler for DescribeConfigsRequest {
     }
 
     async fn answer(&self, call: &Call<'_>) -> Result<DescribeConfigsResponse, Failure> {
-        let (mut resources, mut seen) = (Vec::from_iter(&self.resources), HashSet::new());
+        let mut resources = Vec::from_iter(&self.resources);
+        let mut seen = HashSet::new();
         resources.retain(|it| seen.insert((it.resource_type, &it.resource_name)));
         let describing = in_parallel(&resources, CHANGES_AT_ONCE, |asked| async move {
-            let (cluster, name) = (call.cluster, &asked.resource_name);
+            let cluster = call.cluster;
+            let name = &asked.resource_name;
             let described = match asked.resource_type {
                 TOPIC => load(cluster, name).await.map(|config| describe_topic(&config)),
                 BROKER => describe_broker(cluster, name).await,
@@ -101,11 +103,12 @@ impl DescribeConfigsRequest {
     ) -> DescribedResource {
         let ConfigResource { resource_type, resource_name, configuration_keys } = asked.clone();
         let (error_code, error_message) = Failure::fields_of(&described);
-        let (mut configs, keys) =
-            (described.unwrap_or_default(), configuration_keys.unwrap_or_default());
+        let mut configs = described.unwrap_or_default();
+        let keys = configuration_keys.unwrap_or_default();
         configs.retain(|config| keys.is_empty() || keys.contains(&config.name));
         for config in configs.iter_mut().filter(|_| self.include_synonyms) {
-            let (name, value) = (config.name.clone(), config.value.clone());
+            let name = config.name.clone();
+            let value = config.value.clone();
             config.synonyms.push(ConfigSynonym { name, value, source: config.config_source });
         }
         DescribedResource { error_code, error_message, resource_type, resource_name, configs }
@@ -118,7 +121,8 @@ pub(super) fn describe_topic(config: &TopicConfig) -> Vec<DescribedConfig> {
     let describe = |(name, value): (&str, String)| {
         let is_default = defaults.get(name) == Some(&value) && config.asked(name).is_none();
         let config_source = if is_default { FROM_DEFAULT } else { FROM_TOPIC };
-        let (name, value) = (name.to_owned(), Some(value));
+        let name = name.to_owned();
+        let value = Some(value);
         DescribedConfig { name, value, is_default, config_source, ..Default::default() }
     };
     config.values().into_iter().map(describe).collect()

@@ -77,12 +77,14 @@ impl Handler for IncrementalAlterConfigsRequest {
 }
 
 fn apply(change: &ConfigChange, config: &mut TopicConfig) -> Result<(), Failure> {
-    let (name, value) = (change.name.as_str(), change.value.as_deref());
+    let name = change.name.as_str();
+    let value = change.value.as_deref();
     match change.config_operation {
         SET => config.set(name, value),
         DELETE => config.set(name, None),
         operation @ (APPEND | SUBTRACT) if name == "cleanup.policy" => {
-            let (current, given) = (config.values()[name].clone(), value.unwrap_or_default());
+            let current = config.values()[name].clone();
+            let given = value.unwrap_or_default();
             let mut items: Vec<_> = current
                 .split(',')
                 .map(str::trim)

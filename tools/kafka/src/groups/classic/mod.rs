@@ -85,7 +85,8 @@ impl ClassicGroup {
         let StoredGroup { generation, protocol_type, protocol, leader, members } =
             stored.unwrap_or_default();
         let members = members.into_iter().map(|it| (it.id.clone(), Member::new(it, now))).collect();
-        let (offered_ids, effects) = (HashMap::new(), Effects::default());
+        let offered_ids = HashMap::new();
+        let effects = Effects::default();
         ClassicGroup {
             state,
             generation,
@@ -146,7 +147,8 @@ impl ClassicGroup {
     ) -> Result<Receiver<JoinGroupResponse>, ErrorCode> {
         self.check_join(&request)?;
         let (sender, receiver) = oneshot::channel();
-        let (mut id, leader) = (request.member_id.clone(), self.leader.clone());
+        let mut id = request.member_id.clone();
+        let leader = self.leader.clone();
         let mut is_replacement = false;
         if id.is_empty() {
             id = Member::new_id(&request, &client);
@@ -175,8 +177,8 @@ impl ClassicGroup {
         self.protocol_type.clone_from(&request.protocol_type);
         let new = || Member::new(StoredMember { id: id.clone(), ..Default::default() }, now);
         let member = self.members.entry(id.clone()).or_insert_with(new);
-        let (is_new, is_unchanged) =
-            (member.stored.protocols.is_empty(), member.stored.protocols == request.protocols);
+        let is_new = member.stored.protocols.is_empty();
+        let is_unchanged = member.stored.protocols == request.protocols;
         member.update(request, client, now);
         let superseded = member.joining.replace(sender);
         self.effects.respond(superseded, refused_join(ErrorCode::REBALANCE_IN_PROGRESS));
@@ -219,7 +221,8 @@ impl ClassicGroup {
         request: SyncGroupRequest,
         now: Duration,
     ) -> Result<Receiver<SyncGroupResponse>, ErrorCode> {
-        let (member_id, instance_id) = (&request.member_id, request.group_instance_id.as_deref());
+        let member_id = &request.member_id;
+        let instance_id = request.group_instance_id.as_deref();
         self.heartbeat(Caller { member_id, instance_id, generation: request.generation_id }, now)?;
         if request.protocol_type.is_some_and(|it| it != self.protocol_type)
             || request.protocol_name.is_some_and(|it| it != self.protocol)
@@ -353,7 +356,8 @@ impl ClassicGroup {
     }
 
     fn static_member(&self, instance_id: Option<&str>) -> Option<&str> {
-        let (wanted, mut members) = (Some(instance_id?), self.members.values());
+        let wanted = Some(instance_id?);
+        let mut members = self.members.values();
         Some(&members.find(|member| member.stored.instance_id.as_deref() == wanted)?.stored.id)
     }
 

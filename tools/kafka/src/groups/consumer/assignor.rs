@@ -56,7 +56,8 @@ fn range(members: &[(Topics, &Partitions)], topics: &Topics) -> Vec<Partitions> 
     for (&topic, &count) in topics {
         let readers: Vec<_> =
             (0..members.len()).filter(|at| members[*at].0.contains_key(&topic)).collect();
-        let (share, extra) = (count as usize / readers.len(), count as usize % readers.len());
+        let share = count as usize / readers.len();
+        let extra = count as usize % readers.len();
         let mut left = partitions(topic, count);
         for (rank, member) in readers.into_iter().enumerate() {
             targets[member].extend(left.by_ref().take(share + usize::from(rank < extra)));
@@ -100,7 +101,8 @@ struct Loads {
 
 impl Loads {
     fn new<'a>(members: impl Iterator<Item = &'a Topics>) -> Loads {
-        let (mut loads, mut known) = (Loads::default(), BTreeMap::new());
+        let mut loads = Loads::default();
+        let mut known = BTreeMap::new();
         for (member, topics) in members.enumerate() {
             let class = *known.entry(topics).or_insert(loads.classes.len());
             if class == loads.classes.len() {
@@ -122,8 +124,8 @@ impl Loads {
     }
 
     fn change<T>(&mut self, member: usize, edit: impl FnOnce(&mut Partitions) -> T) {
-        let (class, target) =
-            (&mut self.classes[self.class_of_member[member]], &mut self.targets[member]);
+        let class = &mut self.classes[self.class_of_member[member]];
+        let target = &mut self.targets[member];
         class.remove(&(target.len(), member));
         edit(target);
         class.insert((target.len(), member));
@@ -132,7 +134,8 @@ impl Loads {
     /// Offers each partition once to a lighter member, always from the heaviest one. Returns
     /// whether any has moved.
     fn level(&mut self) -> bool {
-        let (mut unoffered, mut has_moved) = (self.targets.clone(), false);
+        let mut unoffered = self.targets.clone();
+        let mut has_moved = false;
         let mut donors: BTreeSet<_> = self.classes.iter().flatten().copied().collect();
         while let Some((_, donor)) = donors.pop_last() {
             let Some(partition) = unoffered[donor].pop_last() else { continue };

@@ -149,7 +149,8 @@ impl ConsumerGroup {
         heartbeat: &Heartbeat,
         now: Duration,
     ) -> Result<Standing, ErrorCode> {
-        let (id, instance_id) = (&heartbeat.member_id, heartbeat.instance_id.as_deref());
+        let id = &heartbeat.member_id;
+        let instance_id = heartbeat.instance_id.as_deref();
         if heartbeat.epoch < JOINING {
             match heartbeat.epoch {
                 RESTARTING => self.suspend(id, instance_id, now)?,
@@ -171,7 +172,8 @@ impl ConsumerGroup {
         if self.target_epoch != Some(self.epoch) {
             self.assign();
         }
-        let (epoch, free) = (self.epoch, self.free_for(id));
+        let epoch = self.epoch;
+        let free = self.free_for(id);
         let member = self.member(id, None)?;
         member.reconcile(heartbeat, epoch, free, now);
 
@@ -263,7 +265,8 @@ impl ConsumerGroup {
         if caller.generation < 0 && self.members.is_empty() {
             return Ok(());
         }
-        let (member, epoch) = (self.member(caller.member_id, None)?, caller.generation);
+        let member = self.member(caller.member_id, None)?;
+        let epoch = caller.generation;
         let is_kept = |partition| member.held_since(partition).is_some_and(|since| since <= epoch);
         let is_valid = epoch == member.stored.epoch
             || (epoch < member.stored.epoch && partitions.iter().all(is_kept));
@@ -332,7 +335,8 @@ impl ConsumerGroup {
     }
 
     fn static_member(&self, instance_id: Option<&str>) -> Option<String> {
-        let (wanted, mut members) = (Some(instance_id?), self.members.iter());
+        let wanted = Some(instance_id?);
+        let mut members = self.members.iter();
         Some(members.find(|(_, it)| it.stored.instance_id.as_deref() == wanted)?.0.clone())
     }
 

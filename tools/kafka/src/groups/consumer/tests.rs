@@ -37,7 +37,8 @@ fn owned(client: &Heartbeat) -> &Partitions {
 
 impl World {
     fn new(topics: &[u32]) -> World {
-        let (now, store) = (Duration::ZERO, BTreeMap::new());
+        let now = Duration::ZERO;
+        let store = BTreeMap::new();
         let group = ConsumerGroup::new(0, Vec::new(), SESSION, now);
         World { group, store, writes: 0, topics: topics.to_vec(), table_index: 1, now }
     }
@@ -67,7 +68,8 @@ impl World {
     }
 
     fn fail_over(&mut self) {
-        let (mut epoch, mut members) = (0, Vec::new());
+        let mut epoch = 0;
+        let mut members = Vec::new();
         for (key, value) in self.store.iter().filter(|(_, value)| !value.is_empty()) {
             match Record::decode(key, value.clone().into()).unwrap().1 {
                 Record::Epoch(Some(stored)) => epoch = stored,
@@ -83,7 +85,8 @@ impl World {
 fn partitions_never_have_two_holders_and_all_end_up_assigned() {
     let seeds = std::env::var("PALISADE_FUZZ_SEEDS").map_or(200, |it| it.parse().unwrap());
     for seed in 0..seeds {
-        let (mut random, mut world) = (fastrand::Rng::with_seed(seed), World::new(&[3, 7]));
+        let mut random = fastrand::Rng::with_seed(seed);
+        let mut world = World::new(&[3, 7]);
         let assignor = random.choice([Assignor::Uniform, Assignor::Range]);
         let new =
             |id: String, instance_id| Heartbeat { assignor, instance_id, ..client(&id, &[0, 1]) };
@@ -127,8 +130,8 @@ fn partitions_never_have_two_holders_and_all_end_up_assigned() {
 
 #[test]
 fn new_member_moves_only_its_own_share_and_old_epochs_commit_the_rest() {
-    let (mut world, mut clients) =
-        (World::new(&[6, 6]), ["a", "b", "c"].map(|id| client(id, &[0, 1])));
+    let mut world = World::new(&[6, 6]);
+    let mut clients = ["a", "b", "c"].map(|id| client(id, &[0, 1]));
     world.settle(&mut clients[..2]);
     let before = clients.clone();
 
@@ -144,7 +147,8 @@ fn new_member_moves_only_its_own_share_and_old_epochs_commit_the_rest() {
 
 #[test]
 fn successor_with_an_older_routing_table_changes_and_writes_nothing() {
-    let (mut world, mut clients) = (World::new(&[4, 2]), ["a", "b"].map(|id| client(id, &[0, 1])));
+    let mut world = World::new(&[4, 2]);
+    let mut clients = ["a", "b"].map(|id| client(id, &[0, 1]));
     world.settle(&mut clients);
     let writes = world.writes;
 
@@ -161,8 +165,8 @@ fn successor_with_an_older_routing_table_changes_and_writes_nothing() {
 #[test]
 fn member_that_is_silent_or_does_not_release_is_removed() {
     for timeout in [SESSION, REBALANCE] {
-        let (mut world, [mut old, mut new]) =
-            (World::new(&[2]), ["a", "b"].map(|id| client(id, &[0])));
+        let mut world = World::new(&[2]);
+        let [mut old, mut new] = ["a", "b"].map(|id| client(id, &[0]));
         world.beat(&mut old).and(world.beat(&mut new)).unwrap();
         if timeout == REBALANCE {
             world.beat(&mut old.clone()).unwrap();
@@ -181,7 +185,9 @@ fn member_that_is_silent_or_does_not_release_is_removed() {
 #[test]
 fn static_member_inherits_only_after_its_predecessor_has_left() {
     let new = |id| Heartbeat { instance_id: Some("i".into()), ..client(id, &[0]) };
-    let (mut world, mut old, mut new) = (World::new(&[2]), new("a"), new("b"));
+    let mut world = World::new(&[2]);
+    let mut old = new("a");
+    let mut new = new("b");
     world.beat(&mut old).unwrap();
 
     assert_eq!(world.beat(&mut new), Err(ErrorCode::UNRELEASED_INSTANCE_ID));

@@ -5,7 +5,8 @@ use super::*;
 #[test]
 fn gracefully_stopping_owner_is_replaced_at_once_and_not_reelected() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::FailClosed);
-    let (old, epoch) = (cluster.owner(0).unwrap(), cluster.partition(0).epoch);
+    let old = cluster.owner(0).unwrap();
+    let epoch = cluster.partition(0).epoch;
 
     // The node's connection is still open.
     let run = Run { node: old, incarnation: 1 };
@@ -55,8 +56,11 @@ fn drained_node_keeps_a_partition_without_a_better_candidate() {
 
     // One other replica is offline, and the other has failed in its node's current incarnation.
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
-    let (id, epoch, old) = (cluster.id(0), cluster.partition(0).epoch, cluster.owner(0).unwrap());
-    let (away, failed) = (1 + old % 3, 1 + (old + 1) % 3);
+    let id = cluster.id(0);
+    let epoch = cluster.partition(0).epoch;
+    let old = cluster.owner(0).unwrap();
+    let away = 1 + old % 3;
+    let failed = 1 + (old + 1) % 3;
     cluster.lose(away);
     let run = Run { node: failed, incarnation: 1 };
     cluster.elector.tell(run, id, epoch, EpochEvent::Failed);
@@ -71,7 +75,8 @@ fn drained_node_keeps_a_partition_without_a_better_candidate() {
 fn replica_that_cannot_promise_causes_no_election_loop_in_a_drain() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
     let old = cluster.owner(0).unwrap();
-    let (drained, unable) = (1 + old % 3, 1 + (old + 1) % 3);
+    let drained = 1 + old % 3;
+    let unable = 1 + (old + 1) % 3;
     for node in [old, drained] {
         let duty = Duty::Drained;
         cluster.apply(Command::SetDuty { node: NodeId(node), duty, expected_version: None });
@@ -80,7 +85,9 @@ fn replica_that_cannot_promise_causes_no_election_loop_in_a_drain() {
     cluster.look();
     cluster.pass(1001);
     cluster.look();
-    let (id, run, now) = (cluster.id(0), Run { node: unable, incarnation: 1 }, cluster.now);
+    let id = cluster.id(0);
+    let run = Run { node: unable, incarnation: 1 };
+    let now = cluster.now;
     cluster.elector.answer(run, id, 2, Promise::Unable, now);
     [old, drained].iter().for_each(|node| cluster.promise(*node, 0, (1, 3)));
 

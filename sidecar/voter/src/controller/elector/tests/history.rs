@@ -16,7 +16,8 @@ fn history(cluster: &Cluster) -> Vec<Epoch> {
 /// its log.
 fn after_ballots(last: usize) -> Cluster {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::SelfElect);
-    let (id, run) = (cluster.id(0), Run { node: 2, incarnation: 1 });
+    let id = cluster.id(0);
+    let run = Run { node: 2, incarnation: 1 };
     cluster.elector.tell_self_elected(id, (1..=last).map(ballot));
     cluster.elector.tell(run, id, ballot(last), EpochEvent::Ready);
     assert!(cluster.look().unseen.is_empty(), "the serving owner is recorded first");
@@ -59,7 +60,8 @@ fn successors_older_than_the_history_are_not_proposed() {
 #[test]
 fn a_successor_is_not_recorded_under_the_election_that_replaces_it() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::SelfElect);
-    let (id, expected_epoch) = (cluster.id(0), cluster.partition(0).epoch);
+    let id = cluster.id(0);
+    let expected_epoch = cluster.partition(0).epoch;
     let reason = Reason::OwnerGone;
     cluster.apply(Command::ElectOwner(ElectOwner { partition: id, expected_epoch, reason }));
 

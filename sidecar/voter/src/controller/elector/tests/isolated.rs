@@ -5,7 +5,8 @@ use super::*;
 #[test]
 fn isolated_owner_is_replaced_without_its_promise() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
-    let (id, old) = (cluster.id(0), cluster.owner(0).unwrap());
+    let id = cluster.id(0);
+    let old = cluster.owner(0).unwrap();
     let run = Run { node: old, incarnation: 1 };
     let others: Vec<u32> = (1..=3).filter(|node| *node != old).collect();
 
@@ -25,8 +26,10 @@ fn isolated_owner_is_replaced_without_its_promise() {
 #[test]
 fn isolated_owner_stays_while_the_others_cannot_continue() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
-    let (id, old) = (cluster.id(0), cluster.owner(0).unwrap());
-    let (run, epoch) = (Run { node: old, incarnation: 1 }, Epoch::named(1, NodeId(old)));
+    let id = cluster.id(0);
+    let old = cluster.owner(0).unwrap();
+    let run = Run { node: old, incarnation: 1 };
+    let epoch = Epoch::named(1, NodeId(old));
     let gone = 1 + old % 3;
     cluster.elector.disconnect(Run { node: gone, incarnation: 1 }, cluster.now);
 
@@ -46,7 +49,8 @@ fn isolated_owner_stays_while_the_others_cannot_continue() {
 #[test]
 fn isolated_owner_is_asked_once_the_others_cannot_promise() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
-    let (id, old) = (cluster.id(0), cluster.owner(0).unwrap());
+    let id = cluster.id(0);
+    let old = cluster.owner(0).unwrap();
     let run = |node| Run { node, incarnation: 1 };
     cluster.elector.tell(run(old), id, Epoch::named(1, NodeId(old)), EpochEvent::CutOff);
     cluster.look();
@@ -63,7 +67,8 @@ fn isolated_owner_is_asked_once_the_others_cannot_promise() {
 fn where_no_node_reaches_another_every_owner_stays() {
     let mut cluster = Cluster::new(3, 3, 2, 3, Policy::ServeSettled);
     for index in 0..3 {
-        let (id, owner) = (cluster.id(index), cluster.owner(index).unwrap());
+        let id = cluster.id(index);
+        let owner = cluster.owner(index).unwrap();
         let run = Run { node: owner, incarnation: 1 };
         cluster.elector.tell(run, id, Epoch::named(1, NodeId(owner)), EpochEvent::CutOff);
     }
@@ -77,10 +82,12 @@ fn where_no_node_reaches_another_every_owner_stays() {
 #[test]
 fn partition_does_not_return_at_once_to_an_owner_that_was_isolated() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
-    let (key, value) = ("owners.return".to_owned(), "60s".to_owned());
+    let key = "owners.return".to_owned();
+    let value = "60s".to_owned();
     cluster.apply(Command::SetConfig { key, value, expected_version: None });
     cluster.pass(60_001);
-    let (id, old) = (cluster.id(0), cluster.owner(0).unwrap());
+    let id = cluster.id(0);
+    let old = cluster.owner(0).unwrap();
     let run = Run { node: old, incarnation: 1 };
     cluster.elector.tell(run, id, Epoch::named(1, NodeId(old)), EpochEvent::CutOff);
     cluster.look();
@@ -103,7 +110,8 @@ fn partition_does_not_return_at_once_to_an_owner_that_was_isolated() {
 #[test]
 fn node_that_misses_only_the_isolated_owner_can_replace_it() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
-    let (id, old) = (cluster.id(0), cluster.owner(0).unwrap());
+    let id = cluster.id(0);
+    let old = cluster.owner(0).unwrap();
     let created = cluster.apply(Command::CreateStream(CreateStream {
         name: "all".into(),
         kind: StreamKind::Log,
@@ -143,7 +151,8 @@ fn node_that_misses_only_the_isolated_owner_can_replace_it() {
 fn a_successor_that_a_member_refuses_before_it_is_recorded_gets_a_new_term() {
     for told in [&[EpochEvent::Ready, EpochEvent::Fenced][..], &[EpochEvent::Fenced]] {
         let mut cluster = Cluster::new(3, 3, 2, 1, Policy::SelfElect);
-        let (id, node) = (cluster.id(0), 1 + cluster.owner(0).unwrap() % 3);
+        let id = cluster.id(0);
+        let node = 1 + cluster.owner(0).unwrap() % 3;
         let epoch = Epoch(Epoch::named(1, NodeId(node)).0 | 1 << 24);
 
         for event in told {

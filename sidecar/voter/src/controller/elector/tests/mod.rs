@@ -49,7 +49,8 @@ impl Cluster {
         };
         let voters = vec![("v1".to_owned(), StorageId(Uuid::from_u128(99)))];
         cluster.apply(Command::FormCluster { cluster: Uuid::from_u128(7), voters });
-        let (key, value) = ("owners.return".to_owned(), "never".to_owned());
+        let key = "owners.return".to_owned();
+        let value = "never".to_owned();
         cluster.apply(Command::SetConfig { key, value, expected_version: None });
         for node in 1..=nodes {
             cluster.register(node, 1);
@@ -242,7 +243,8 @@ fn requests_back_off_for_a_silent_node_but_not_for_one_that_cannot_promise() {
         for node in cluster.look().ask.into_keys() {
             *asked.entry(node.0).or_default() += 1;
             if node.0 == unable {
-                let (run, term) = (Run { node: unable, incarnation: 1 }, 2);
+                let run = Run { node: unable, incarnation: 1 };
+                let term = 2;
                 let id = cluster.id(0);
                 assert_eq!(cluster.partition(0).descriptor.term, term);
                 cluster.elector.answer(run, id, term, Promise::Unable, cluster.now);
@@ -309,7 +311,8 @@ fn fail_closed_waits_for_the_lease_of_an_owner_between_two_passes() {
     cluster.look();
     cluster.pass(5000);
 
-    let (term, epoch) = (cluster.partition(0).descriptor.term, cluster.partition(0).epoch);
+    let term = cluster.partition(0).descriptor.term;
+    let epoch = cluster.partition(0).epoch;
     cluster.apply(Command::RecordOwners(vec![Won {
         partition: cluster.id(0),
         epoch: Epoch::named(term, NodeId(next)),
@@ -318,7 +321,8 @@ fn fail_closed_waits_for_the_lease_of_an_owner_between_two_passes() {
         evidence: String::new(),
     }]));
     assert!(cluster.partition(0).epoch > epoch);
-    let (partition, expected_epoch) = (cluster.id(0), cluster.partition(0).epoch);
+    let partition = cluster.id(0);
+    let expected_epoch = cluster.partition(0).epoch;
     let reason = Reason::OwnerFailed;
     cluster.apply(Command::ElectOwners(vec![ElectOwner { partition, expected_epoch, reason }]));
     cluster.look();
@@ -386,7 +390,8 @@ fn owner_that_never_serves_is_replaced_and_the_timeout_doubles() {
 #[test]
 fn briefly_failed_replicas_can_still_be_elected() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
-    let (id, run) = (cluster.id(0), |node| Run { node, incarnation: 1 });
+    let id = cluster.id(0);
+    let run = |node| Run { node, incarnation: 1 };
     let old = cluster.owner(0).unwrap();
     for node in 1..=3 {
         cluster.elector.tell(run(node), id, Epoch::named(1, NodeId(old)), EpochEvent::Failed);
@@ -412,7 +417,8 @@ fn briefly_failed_replicas_can_still_be_elected() {
 fn events_about_an_older_or_another_nodes_epoch_are_ignored() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
     let old = cluster.owner(0).unwrap();
-    let (id, run) = (cluster.id(0), |node| Run { node, incarnation: 1 });
+    let id = cluster.id(0);
+    let run = |node| Run { node, incarnation: 1 };
     let follower = 1 + old % 3;
 
     cluster.elector.tell(run(follower), id, Epoch::named(1, NodeId(old)), EpochEvent::Failed);
@@ -526,9 +532,11 @@ fn unrecorded_successor_that_restarted_does_not_block_the_election() {
 fn after_an_accepted_loss_the_lease_of_the_old_owner_is_waited_for() {
     let mut cluster = Cluster::new(3, 3, 3, 1, Policy::FailClosed);
     let old = cluster.owner(0).unwrap();
-    let (survivor, gone) = (1 + old % 3, 1 + (old + 1) % 3);
+    let survivor = 1 + old % 3;
+    let gone = 1 + (old + 1) % 3;
     cluster.apply(Command::NodeGone { node: NodeId(gone), incarnation: 1 });
-    let (partition, expected_epoch) = (cluster.id(0), cluster.partition(0).epoch);
+    let partition = cluster.id(0);
+    let expected_epoch = cluster.partition(0).epoch;
 
     let replica = NodeId(survivor);
     cluster.apply(Command::AcceptLoss { partition, expected_epoch, replica });

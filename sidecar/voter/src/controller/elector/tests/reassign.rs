@@ -6,7 +6,8 @@ use super::*;
 #[test]
 fn learners_become_members_only_once_all_follow_the_owner() {
     let mut cluster = Cluster::new(4, 3, 2, 1, Policy::ServeSettled);
-    let (id, epoch) = (cluster.id(0), cluster.partition(0).epoch);
+    let id = cluster.id(0);
+    let epoch = cluster.partition(0).epoch;
     let old: Vec<NodeId> =
         cluster.partition(0).descriptor.replica_set.iter().map(|(node, _)| *node).collect();
     let new_node = (1..=4).map(NodeId).find(|node| !old.contains(node)).unwrap();
@@ -28,7 +29,8 @@ fn learners_become_members_only_once_all_follow_the_owner() {
 #[test]
 fn offline_old_member_does_not_block_a_learner() {
     let mut cluster = Cluster::new(4, 3, 2, 1, Policy::ServeSettled);
-    let (id, epoch) = (cluster.id(0), cluster.partition(0).epoch);
+    let id = cluster.id(0);
+    let epoch = cluster.partition(0).epoch;
     let old: Vec<NodeId> =
         cluster.partition(0).descriptor.replica_set.iter().map(|(node, _)| *node).collect();
     let new_node = (1..=4).map(NodeId).find(|node| !old.contains(node)).unwrap();
@@ -125,7 +127,8 @@ fn emptying_a_gone_node_cancels_its_learner() {
 fn partitions_return_to_their_preferred_owners_sixteen_at_a_time() {
     let mut cluster = Cluster::new(3, 3, 2, 60, Policy::ServeSettled);
     let set = |cluster: &mut Cluster, value: &str| {
-        let (key, value) = ("owners.return".to_owned(), value.to_owned());
+        let key = "owners.return".to_owned();
+        let value = value.to_owned();
         cluster.apply(Command::SetConfig { key, value, expected_version: None });
     };
     let hold = |cluster: &mut Cluster| {
@@ -225,7 +228,8 @@ fn sole_replica_serves_until_another_has_caught_up() {
 #[test]
 fn stuck_reassignment_does_not_block_an_election() {
     let mut cluster = Cluster::new(4, 3, 2, 1, Policy::ServeSettled);
-    let (id, epoch) = (cluster.id(0), cluster.partition(0).epoch);
+    let id = cluster.id(0);
+    let epoch = cluster.partition(0).epoch;
     let owner = cluster.partition(0).owner().unwrap();
     let set = cluster.partition(0).descriptor.replica_set.clone();
     let other = set.iter().map(|(node, _)| *node).find(|node| *node != owner).unwrap();
@@ -244,9 +248,11 @@ fn stuck_reassignment_does_not_block_an_election() {
 #[test]
 fn a_node_that_failed_once_as_owner_gets_its_partition_back() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::ServeSettled);
-    let (key, value) = ("owners.return".to_owned(), "60s".to_owned());
+    let key = "owners.return".to_owned();
+    let value = "60s".to_owned();
     cluster.apply(Command::SetConfig { key, value, expected_version: None });
-    let (id, first) = (cluster.id(0), cluster.owner(0).unwrap());
+    let id = cluster.id(0);
+    let first = cluster.owner(0).unwrap();
     let run = Run { node: first, incarnation: 1 };
     cluster.elector.tell(run, id, Epoch::named(1, NodeId(first)), EpochEvent::Failed);
     let elect = |cluster: &mut Cluster| {

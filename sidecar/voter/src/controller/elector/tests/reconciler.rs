@@ -168,7 +168,8 @@ fn partition_keeps_the_replicas_that_an_operator_has_named() {
     let mut cluster = Cluster::located("a b c d e");
     cluster.create(1, 3).unwrap();
 
-    let (partition, replicas) = (cluster.id(0), (1..=5).map(NodeId).collect());
+    let partition = cluster.id(0);
+    let replicas = (1..=5).map(NodeId).collect();
     cluster.apply(Command::ChangeReplicas { partition, expected_epoch: None, replicas });
     cluster.settle();
 
@@ -209,7 +210,8 @@ fn groups_of_an_unreplicated_stream_have_three_replicas() {
     let mut cluster = Cluster::located("a b c");
     cluster.create(1, 1).unwrap();
 
-    let (operation, stream) = (OperationId(Uuid::nil()), NewStream::Groups { of: "s".into() });
+    let operation = OperationId(Uuid::nil());
+    let stream = NewStream::Groups { of: "s".into() };
     cluster.command(DirectoryCommand::Create(Creation { operation, stream })).unwrap();
 
     assert_eq!(cluster.sets(), [(vec![1], 1), (vec![1, 2, 3], 2)]);
@@ -231,7 +233,8 @@ fn missing_replica_leaves_the_set_after_the_delay_and_joins_again() {
     for ack_quorum in [2, 3] {
         let mut cluster = Cluster::located("a b c");
         cluster.create(1, 3).unwrap();
-        let (id, node) = (cluster.id(0), NodeId(3));
+        let id = cluster.id(0);
+        let node = NodeId(3);
         let report = |failed, well| {
             Command::NoteCopies(vec![CopiesTold { node, incarnation: 1, failed, well }])
         };
@@ -256,7 +259,8 @@ fn growing_set_does_not_wait_for_a_new_directory_that_has_lost_the_replica() {
     cluster.start(3, "c");
     cluster.kill(2);
     cluster.start_with(2, "b", storage(9));
-    let (node, failed) = (NodeId(2), vec![(cluster.id(0), ReplicaFault::Missing)]);
+    let node = NodeId(2);
+    let failed = vec![(cluster.id(0), ReplicaFault::Missing)];
     let incarnation = cluster.view.node(node).unwrap().incarnation;
     cluster.apply(Command::NoteCopies(vec![CopiesTold {
         node,
@@ -278,8 +282,10 @@ fn change_is_cancelled_if_its_quorum_needs_a_member_that_was_given_up() {
     let mut cluster = Cluster::located("a b c");
     cluster.create(1, 3).unwrap();
     cluster.start(4, "d");
-    let (partition, node) = (cluster.id(0), NodeId(3));
-    let (replicas, failed) = (vec![node, NodeId(4)], vec![(partition, ReplicaFault::Missing)]);
+    let partition = cluster.id(0);
+    let node = NodeId(3);
+    let replicas = vec![node, NodeId(4)];
+    let failed = vec![(partition, ReplicaFault::Missing)];
 
     cluster.apply(Command::ChangeReplicas { partition, expected_epoch: None, replicas });
     cluster.apply(Command::NoteCopies(vec![CopiesTold {
@@ -386,7 +392,8 @@ fn only_groups_leave_the_ends_of_a_broken_link() {
 fn replica_that_failed_with_its_node_takes_over_once_the_node_works() {
     let mut cluster = Cluster::located("a b c");
     cluster.create_named(KAFKA_GROUPS_STREAM, 1, 3).unwrap();
-    let (id, epoch) = (cluster.id(0), cluster.partition(0).epoch);
+    let id = cluster.id(0);
+    let epoch = cluster.partition(0).epoch;
     cluster.conditions.broken_links.extend([(NodeId(1), NodeId(2)), (NodeId(2), NodeId(1))]);
     cluster.conditions.impaired.insert(NodeId(3));
     cluster.elector.tell(Run { node: 3, incarnation: 1 }, id, epoch, EpochEvent::Failed);
@@ -404,8 +411,10 @@ fn former_member_that_the_new_set_cannot_reach_is_not_asked() {
     let mut cluster = Cluster::located("a b c");
     cluster.create(1, 3).unwrap();
     cluster.conditions.broken_links.insert((NodeId(1), NodeId(3)));
-    let (partition, replicas) = (cluster.id(0), vec![NodeId(1), NodeId(2)]);
-    let (run, epoch) = (Run { node: 1, incarnation: 2 }, cluster.partition(0).epoch);
+    let partition = cluster.id(0);
+    let replicas = vec![NodeId(1), NodeId(2)];
+    let run = Run { node: 1, incarnation: 2 };
+    let epoch = cluster.partition(0).epoch;
 
     cluster.apply(Command::ChangeReplicas { partition, expected_epoch: None, replicas });
     cluster.elector.tell(run, partition, epoch, EpochEvent::Released);
@@ -418,7 +427,8 @@ fn status_names_a_failed_learner() {
     let mut cluster = Cluster::located("a b");
     cluster.create(1, 2).unwrap();
     cluster.start(3, "c");
-    let (partition, replicas) = (cluster.id(0), [1, 2, 3].map(NodeId).into());
+    let partition = cluster.id(0);
+    let replicas = [1, 2, 3].map(NodeId).into();
     let failed = vec![(partition, ReplicaFault::Missing)];
     let told = CopiesTold { node: NodeId(3), incarnation: 1, failed, well: Vec::new() };
     cluster.apply(Command::NoteCopies(vec![told]));
@@ -495,7 +505,8 @@ fn change_to_a_pair_with_a_missing_replica_falls_back_and_can_be_corrected() {
         expected_epoch: None,
         replicas: nodes.map(NodeId).into(),
     };
-    let (node, failed) = (NodeId(3), vec![(partition, ReplicaFault::Missing)]);
+    let node = NodeId(3);
+    let failed = vec![(partition, ReplicaFault::Missing)];
     cluster.apply(Command::NoteCopies(vec![CopiesTold {
         node,
         incarnation: 1,
