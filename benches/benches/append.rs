@@ -188,9 +188,10 @@ fn append(log: &OpenLog, caller: Caller, case: &Case) -> Duration {
     let work = case.append;
     let options = case.options;
     let clock = Stopwatch::start();
-    match case.is_reserved {
-        true => log.run(caller, move |partition| append_reserved(partition, batch, work, options)),
-        false => log.run(caller, move |partition| append_many_as(partition, batch, work, options)),
+    if case.is_reserved {
+        log.run(caller, move |partition| append_reserved(partition, batch, work, options))
+    } else {
+        log.run(caller, move |partition| append_many_as(partition, batch, work, options))
     };
     // Appends that were acknowledged from memory may still be in flight.
     let is_writing = || log.engine.metrics().shards.iter().any(|shard| shard.groups_in_flight > 0);
@@ -248,10 +249,8 @@ fn compare(table: &mut RatioTable, log: &OpenLog, raw: &mut Raw, case: &Case) {
         };
         let beside = || {
             let _placed = Placed::beside_the_shard(&log.engine);
-            let elapsed = match case.is_bounded {
-                true => raw.elapsed_bounded(raw_work),
-                false => raw.elapsed(raw_work),
-            };
+            let elapsed =
+                if case.is_bounded { raw.elapsed_bounded(raw_work) } else { raw.elapsed(raw_work) };
             rate(raw_work.count, block_units, elapsed)
         };
         table.alternate(comparison, engine, beside);

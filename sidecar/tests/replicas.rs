@@ -188,10 +188,7 @@ async fn a_reader_leaves_a_node_that_has_no_replica_any_more() {
 /// Returns the segment files of a node.
 fn segments(directory: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
-    let found = entries.flat_map(|path| match path.is_dir() {
-        true => segments(&path),
-        false => vec![path],
-    });
+    let found = entries.flat_map(|path| if path.is_dir() { segments(&path) } else { vec![path] });
     found.filter(|path| path.extension().is_some_and(|extension| extension == "segment")).collect()
 }
 

@@ -92,14 +92,13 @@ async fn count(case: Case, partitions: Vec<Partition>) -> Vec<u64> {
             oldest.await.expect("it is appended");
         }
         let partition = &partitions[number % partitions.len()];
-        in_flight.push_back(match case.reserves {
-            false => partition.append(batch.clone(), options),
-            true => {
-                let mut reservation = partition.reserve(payload.len()).await.expect("memory");
-                reservation.as_mut_slice().copy_from_slice(&payload);
-                let payload_crc = reservation.payload_crc();
-                reservation.commit(1, payload_crc, options).expect("it is well-formed")
-            }
+        in_flight.push_back(if case.reserves {
+            let mut reservation = partition.reserve(payload.len()).await.expect("memory");
+            reservation.as_mut_slice().copy_from_slice(&payload);
+            let payload_crc = reservation.payload_crc();
+            reservation.commit(1, payload_crc, options).expect("it is well-formed")
+        } else {
+            partition.append(batch.clone(), options)
         });
         if number >= case.warm_up && (number - case.warm_up) % case.window == case.window - 1 {
             let now = HeapStats::get().total_blocks;
@@ -143,16 +142,15 @@ fn counted(case: Case) -> Option<Vec<u64>> {
         Some(path) => Profiler::builder().trim_backtraces(None).file_name(path).build(),
         None => Profiler::builder().testing().build(),
     };
-    let windows = match case.on_shard {
-        false => run_real(count(case, partitions)),
-        true => {
-            let (sender, receiver) = sync_channel(1);
-            let task = move || async move {
-                sender.send(count(case, partitions).await).expect("the test is waiting");
-            };
-            engine.spawn_on(ShardIndex(0), task).expect("the shard accepts the task");
-            receiver.recv().expect("it completes")
-        }
+    let windows = if case.on_shard {
+        let (sender, receiver) = sync_channel(1);
+        let task = move || async move {
+            sender.send(count(case, partitions).await).expect("the test is waiting");
+        };
+        engine.spawn_on(ShardIndex(0), task).expect("the shard accepts the task");
+        receiver.recv().expect("it completes")
+    } else {
+        run_real(count(case, partitions))
     };
     drop(profiler);
     run_real(engine.close()).expect("it closes");

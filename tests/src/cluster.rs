@@ -269,10 +269,7 @@ impl Cluster {
     /// Pauses or resumes a node's process.
     pub fn pause(&self, node: usize, is_paused: bool) {
         let process = self.nodes[node].machine.group();
-        match is_paused {
-            true => process.pause(),
-            false => process.resume(),
-        }
+        if is_paused { process.pause() } else { process.resume() }
     }
 
     /// Cuts a node's power. All unsynced writes are lost.
@@ -321,12 +318,11 @@ impl Cluster {
     /// Partitions a node from all others, or reconnects it.
     pub fn isolate(&self, node: usize, is_isolated: bool) {
         for other in (0..self.nodes.len()).filter(|other| *other != node) {
-            match is_isolated {
-                true => self.network.cut_both(self.host(node), self.host(other)),
-                false => {
-                    self.network.heal(self.host(node), self.host(other));
-                    self.network.heal(self.host(other), self.host(node));
-                }
+            if is_isolated {
+                self.network.cut_both(self.host(node), self.host(other))
+            } else {
+                self.network.heal(self.host(node), self.host(other));
+                self.network.heal(self.host(other), self.host(node));
             }
         }
     }

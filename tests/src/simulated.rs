@@ -121,12 +121,11 @@ impl SimulatedWorld {
     /// Runs `work` until it completes or the planned crash happens. Returns whether it crashed.
     pub fn run_to_crash(&self, work: impl Future<Output = ()>) -> bool {
         let crashed = self.storage().crashed();
-        match self.run(async { matches!(select(crashed, pin!(work)).await, Either::Left(_)) }) {
-            true => true,
-            false => {
-                self.storage().cancel_crash();
-                false
-            }
+        if self.run(async { matches!(select(crashed, pin!(work)).await, Either::Left(_)) }) {
+            true
+        } else {
+            self.storage().cancel_crash();
+            false
         }
     }
 

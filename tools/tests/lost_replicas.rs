@@ -161,9 +161,10 @@ fn killed_replica_with_a_damaged_last_write_answers_unknown() {
     });
 
     // A stalled writer also lets it become idle. It then knows its log end, and may be elected.
-    match log_end(&last.cluster, last.holder) > last.record.0 {
-        true => eprintln!("a checkpoint covers the damaged write"),
-        false => last.assert_no_owner_is_elected(),
+    if log_end(&last.cluster, last.holder) > last.record.0 {
+        eprintln!("a checkpoint covers the damaged write")
+    } else {
+        last.assert_no_owner_is_elected()
     }
     last.restore_and_check();
 }

@@ -92,10 +92,8 @@ struct Target {
 
 impl Arguments {
     fn limits(&self) -> Limits {
-        let (warm_up, seconds) = match self.short {
-            true => SHORT_SECONDS,
-            false => (self.warm_up, self.seconds),
-        };
+        let (warm_up, seconds) =
+            if self.short { SHORT_SECONDS } else { (self.warm_up, self.seconds) };
         Limits {
             warm_up: Duration::from_secs_f64(warm_up),
             span: Duration::from_secs_f64(seconds),

@@ -98,21 +98,20 @@ pub(crate) fn decode_checkpoint(
     let closed = fields.list(57, decode_closed)?;
     let quarantined = fields.list(40, decode_range)?;
     let active = decode_active(fields)?;
-    let next = match decode_flag(fields, "next segment")? {
-        true => Some(NextSegment {
+    let next = if decode_flag(fields, "next segment")? {
+        Some(NextSegment {
             segment: SegmentId(fields.u64()?),
             file_bytes: fields.bounded("file bytes")?,
-        }),
-        false => None,
+        })
+    } else {
+        None
     };
     let settings = decode_settings(fields)?;
     let has_journal = version > 1 && decode_flag(fields, "journal")?;
-    let journal = match has_journal {
-        true => Some(JournalMark {
-            journal: JournalId(fields.u64()?),
-            from: FrameSequence(fields.u64()?),
-        }),
-        false => None,
+    let journal = if has_journal {
+        Some(JournalMark { journal: JournalId(fields.u64()?), from: FrameSequence(fields.u64()?) })
+    } else {
+        None
     };
     let (doubt, committed_generation) = match version {
         1 | 2 => (SuspectFlags::default(), loss_generation),
@@ -146,13 +145,12 @@ pub(crate) fn decode_checkpoint(
 }
 
 fn decode_doubt(fields: &mut FieldReader<'_>) -> Result<SuspectFlags, FormatError> {
-    let lost_end = match decode_flag(fields, "lost end")? {
-        true => {
-            let end = fields.u64()?;
-            let end = (end != UNKNOWN_END).then_some(Offset(end));
-            Some(LostEnd { end, term: fields.u32()? })
-        }
-        false => None,
+    let lost_end = if decode_flag(fields, "lost end")? {
+        let end = fields.u64()?;
+        let end = (end != UNKNOWN_END).then_some(Offset(end));
+        Some(LostEnd { end, term: fields.u32()? })
+    } else {
+        None
     };
     Ok(SuspectFlags { lost_end, is_halted: decode_flag(fields, "halted")? })
 }

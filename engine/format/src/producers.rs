@@ -175,9 +175,10 @@ impl Producers {
             oldest = entry.producer.sequence;
         }
         let behind = oldest.wrapping_sub(producer.sequence) % RECORD_SEQUENCE_END;
-        match behind < RECORD_SEQUENCE_END / 2 && self.by_id[&producer.id].has_committed(producer) {
-            true => Verdict::Forgotten { oldest },
-            false => Verdict::Gap { expected },
+        if behind < RECORD_SEQUENCE_END / 2 && self.by_id[&producer.id].has_committed(producer) {
+            Verdict::Forgotten { oldest }
+        } else {
+            Verdict::Gap { expected }
         }
     }
 

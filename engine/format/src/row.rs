@@ -92,9 +92,10 @@ fn decode_spans(bytes: &[u8]) -> Result<Vec<TimestampSpan>, FormatError> {
         let timestamp_max = WallTime(fields.u64()?);
         Ok(TimestampSpan { end, timestamp_max, lead_max: fields.u64()?.cast_signed() })
     })?;
-    match spans.is_sorted_by_key(|span| span.end) {
-        true => Ok(spans),
-        false => Err(fields.refuse("order of the timestamp index", spans.len() as u64)),
+    if spans.is_sorted_by_key(|span| span.end) {
+        Ok(spans)
+    } else {
+        Err(fields.refuse("order of the timestamp index", spans.len() as u64))
     }
 }
 

@@ -95,9 +95,10 @@ impl disk::Disk for AnyDisk {
     }
 
     async fn sync_in_place(&self, files: &[AnyFile]) -> Result<(), DiskError> {
-        match (&*self.0 as &dyn Any).is::<RingDisk>() {
-            true => RingFile::sync_in_place(files, AnyFile::downcast).await,
-            false => self.0.sync_in_place(files).await,
+        if (&*self.0 as &dyn Any).is::<RingDisk>() {
+            RingFile::sync_in_place(files, AnyFile::downcast).await
+        } else {
+            self.0.sync_in_place(files).await
         }
     }
 

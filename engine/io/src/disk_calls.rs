@@ -268,10 +268,8 @@ fn open(path: &Path, mode: OpenMode, direct: bool) -> io::Result<OpenedFile> {
     let writes_direct = is_direct && mode != OpenMode::Read;
     let device = writes_direct.then(|| direct_device(&descriptor)).flatten();
     // `None` if this is unknown or irrelevant.
-    let is_prewritten = match writes_direct {
-        true => is_written(&descriptor, length_of(&descriptor)?).ok(),
-        false => None,
-    };
+    let is_prewritten =
+        if writes_direct { is_written(&descriptor, length_of(&descriptor)?).ok() } else { None };
     let cache = device.filter(|_| is_prewritten.is_some() && writes_in_place(&descriptor));
     let has_unwritten = AtomicBool::new(is_prewritten == Some(false));
     let has_one_name = mode == OpenMode::Write && rustix::fs::fstat(&descriptor)?.st_nlink == 1;
@@ -466,9 +464,10 @@ fn list(path: &Path) -> io::Result<Vec<DirectoryEntry>> {
 fn describe(entry: &std::fs::DirEntry) -> io::Result<DirectoryEntry> {
     let name = lossy(&entry.file_name());
     let is_directory = entry.file_type()?.is_dir();
-    let (length_bytes, file_system) = match is_directory {
-        true => (0, 0),
-        false => entry.metadata().map(|file| (file.len(), file.st_dev()))?,
+    let (length_bytes, file_system) = if is_directory {
+        (0, 0)
+    } else {
+        entry.metadata().map(|file| (file.len(), file.st_dev()))?
     };
     Ok(DirectoryEntry { name, is_directory, length_bytes, file_system })
 }

@@ -56,9 +56,10 @@ pub fn next_ballot(
 /// Returns the replica sets that the election of `epoch` seals.
 pub fn sets_to_seal(descriptor: &Descriptor, epoch: Epoch, committed: LogPoint) -> Vec<ReplicaSet> {
     // A commit in this term proves that the earlier sets have already been sealed.
-    let mut sets = match committed.epoch.term() == descriptor.term {
-        true => Vec::new(),
-        false => descriptor.seal_sets.clone(),
+    let mut sets = if committed.epoch.term() == descriptor.term {
+        Vec::new()
+    } else {
+        descriptor.seal_sets.clone()
     };
     if epoch.ballot() > 0 {
         sets.push(descriptor.set.clone());
@@ -70,9 +71,10 @@ pub fn sets_to_seal(descriptor: &Descriptor, epoch: Epoch, committed: LogPoint) 
 fn decide(rules: Rules, sets: &[ReplicaSet], answers: &[Answer]) -> Option<LogPoint> {
     let fewer = usize::from(!rules.keeps(Rule::SealQuorum));
     let start = decide_with(sets, answers, |set| seal_quorum(set) - fewer)?;
-    match rules.keeps(Rule::EpochBeforeLength) {
-        true => Some(start),
-        false => answers.iter().map(|answer| answer.last).max_by_key(|last| last.end),
+    if rules.keeps(Rule::EpochBeforeLength) {
+        Some(start)
+    } else {
+        answers.iter().map(|answer| answer.last).max_by_key(|last| last.end)
     }
 }
 

@@ -113,9 +113,10 @@ impl<'a> Points<'a> {
                 common = entry;
                 continue;
             }
-            return match common == self.last() {
-                true => Judgement::New { present },
-                false => Judgement::Differs { at: common },
+            return if common == self.last() {
+                Judgement::New { present }
+            } else {
+                Judgement::Differs { at: common }
             };
         }
         Judgement::Present

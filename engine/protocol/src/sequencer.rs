@@ -173,9 +173,10 @@ impl Sequencer {
     ) -> BatchStamp {
         self.last_time = self.last_time.max(now);
         let base_offset = self.watermarks.log_end;
-        match is_replicated {
-            true => self.epochs.push(epoch, base_offset),
-            false => self.epochs.begin(epoch, base_offset),
+        if is_replicated {
+            self.epochs.push(epoch, base_offset)
+        } else {
+            self.epochs.begin(epoch, base_offset)
         }
         BatchStamp { base_offset, epoch, append_time: self.last_time, ..BatchStamp::default() }
     }
@@ -185,9 +186,10 @@ impl Sequencer {
         let stamp = &header.stamp;
         assert!(stamp.base_offset == self.watermarks.log_end, "a log has no gaps");
         self.last_time = self.last_time.max(stamp.append_time);
-        match header.kind == BatchKind::Marker {
-            true => self.epochs.push(stamp.epoch, stamp.base_offset),
-            false => self.push_records(stamp, header.records),
+        if header.kind == BatchKind::Marker {
+            self.epochs.push(stamp.epoch, stamp.base_offset)
+        } else {
+            self.push_records(stamp, header.records)
         }
     }
 

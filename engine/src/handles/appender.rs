@@ -153,9 +153,10 @@ impl Appender {
                 self.window.register(context.waker());
                 self.released_bytes = self.window.released_bytes();
             }
-            match self.submitted_bytes - self.released_bytes > in_flight_bytes {
-                true => Poll::Pending,
-                false => Poll::Ready(()),
+            if self.submitted_bytes - self.released_bytes > in_flight_bytes {
+                Poll::Pending
+            } else {
+                Poll::Ready(())
             }
         })
         .await;

@@ -452,9 +452,10 @@ impl Plan {
                 let _lock = lock;
                 let _end = EndOnDrop(mailbox);
                 counters.note_core(is_pinned.then(|| pin_to_core(index, &directory)).flatten());
-                let ended = match is_ring {
-                    true => RingRuntime::run(options, main),
-                    false => BlockingRuntime::run(options, main),
+                let ended = if is_ring {
+                    RingRuntime::run(options, main)
+                } else {
+                    BlockingRuntime::run(options, main)
                 };
                 if let (Err(error), Some(started)) = (ended, take(&started)) {
                     drop(started.send(Err(OpenError::start(index, error))));

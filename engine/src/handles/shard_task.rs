@@ -42,9 +42,10 @@ impl EnvironmentType {
 
     /// Returns the environment type of an engine that starts its own threads.
     pub(super) fn of_threads(is_ring: bool) -> EnvironmentType {
-        match is_ring {
-            true => EnvironmentType::of::<RingDisk, RingTransport>(),
-            false => EnvironmentType::of::<BlockingDisk, TokioTransport>(),
+        if is_ring {
+            EnvironmentType::of::<RingDisk, RingTransport>()
+        } else {
+            EnvironmentType::of::<BlockingDisk, TokioTransport>()
         }
     }
 

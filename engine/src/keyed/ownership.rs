@@ -110,9 +110,10 @@ impl Ownership {
 
     /// Fails for a request that has waited through an outage, because its caller may have given up.
     pub(crate) fn check_no_outage_since(&self, asked: Duration) -> Result<(), StateError> {
-        match asked < self.outage_end.get() {
-            true => Err(ReadError::NotConfirmed { retry_after: RETRY_AFTER }.into()),
-            false => Ok(()),
+        if asked < self.outage_end.get() {
+            Err(ReadError::NotConfirmed { retry_after: RETRY_AFTER }.into())
+        } else {
+            Ok(())
         }
     }
 

@@ -191,9 +191,10 @@ impl StateTask for Transaction {
         let bytes_max = if purpose == Purpose::Groups { GROUPS_BYTES_MAX } else { STATE_BYTES_MAX };
         let mut opened =
             Transaction { table, bytes_max, log, undo: VecDeque::new(), is_disk_full: false };
-        match is_new {
-            true => opened.snapshot().await?,
-            false => opened.log.trim(None),
+        if is_new {
+            opened.snapshot().await?
+        } else {
+            opened.log.trim(None)
         }
         Ok(opened)
     }
@@ -214,9 +215,10 @@ impl StateTask for Transaction {
                     break;
                 }
             }
-            match self.is_disk_full && self.log.unwritten_bytes() > 0 {
-                true => self.log.flush().await?,
-                false => self.log.write().await?,
+            if self.is_disk_full && self.log.unwritten_bytes() > 0 {
+                self.log.flush().await?
+            } else {
+                self.log.write().await?
             }
         }
     }

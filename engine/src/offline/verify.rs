@@ -217,9 +217,10 @@ async fn verify_partition(
             }
             for closed in &checkpoint.closed {
                 let path = segment_path(&partition.path, closed.segment);
-                let walked = match closed.is_packed() {
-                    true => walk.packed(checkpoint, closed).await,
-                    false => walk.closed(checkpoint, closed).await,
+                let walked = if closed.is_packed() {
+                    walk.packed(checkpoint, closed).await
+                } else {
+                    walk.closed(checkpoint, closed).await
                 };
                 walk.report_if_unreadable(path, walked)?;
             }
@@ -450,10 +451,7 @@ impl PartitionVerifier<'_> {
             let is_refused = checkpoint.quarantined.iter().any(|known| {
                 known.segment == segment && known.positions.contains(&range.positions.start)
             });
-            let unreadable = match is_refused {
-                true => None,
-                false => unreadable_in(&reader, &range).await,
-            };
+            let unreadable = if is_refused { None } else { unreadable_in(&reader, &range).await };
             match unreadable {
                 Some(batches) => refined.extend(batches),
                 None => refined.push(range),

@@ -232,11 +232,11 @@ impl PartitionLog {
             GateError::LeaseExpired { epoch } => AppendError::LeaseExpired { epoch },
         });
         // An elected owner serves only once its marker is committed (`PROTOCOL.md` 10).
-        match state.role.reconciliation().is_some()
-            || (admitted.is_ok() && state.role.awaits_quorum())
+        if state.role.reconciliation().is_some() || (admitted.is_ok() && state.role.awaits_quorum())
         {
-            true => Err(AppendError::NotReady { retry_after: READY_RETRY_AFTER }),
-            false => admitted,
+            Err(AppendError::NotReady { retry_after: READY_RETRY_AFTER })
+        } else {
+            admitted
         }
     }
 
@@ -440,9 +440,10 @@ impl PartitionLog {
             Some((cached_epoch, verdict)) if cached_epoch == epoch => verdict,
             _ => {
                 let lease = || context.gate.lease.state_at(context.clock.now());
-                let verdict = match context.gate.rules.keeps(Rule::LateWritesIgnored) {
-                    true => standing.acknowledge(epoch, lease),
-                    false => Ok(()),
+                let verdict = if context.gate.rules.keeps(Rule::LateWritesIgnored) {
+                    standing.acknowledge(epoch, lease)
+                } else {
+                    Ok(())
                 };
                 cached = Some((epoch, verdict));
                 verdict
@@ -512,9 +513,10 @@ impl PartitionLog {
         self.stored.lifecycle.check_open()?;
         let watermarks = state.sequencer.watermarks();
         // A standalone log has no epoch before its first append.
-        match self.context.is_standalone() && watermarks.committed == watermarks.log_end {
-            true => Ok(state.sequencer.durable_point().epoch),
-            false => self.check_gate(state),
+        if self.context.is_standalone() && watermarks.committed == watermarks.log_end {
+            Ok(state.sequencer.durable_point().epoch)
+        } else {
+            self.check_gate(state)
         }
     }
 

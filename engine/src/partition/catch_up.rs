@@ -167,9 +167,10 @@ impl PartitionLog {
             self.context.schedule_send(self);
             return Next::Over;
         }
-        match replica.has_window() && !self.context.connections.is_full(&connection) {
-            true => Next::Send(SendPosition { member, number: replica.number, to: replica.sent }),
-            false => Next::Wait,
+        if replica.has_window() && !self.context.connections.is_full(&connection) {
+            Next::Send(SendPosition { member, number: replica.number, to: replica.sent })
+        } else {
+            Next::Wait
         }
     }
 

@@ -168,9 +168,10 @@ impl<'a> NodeScan<'a> {
         while let Ok(replica) = self.joins.try_recv() {
             let key = self.free_keys.pop().unwrap_or(self.replicas.len());
             self.replicas.resize_with(self.replicas.len().max(key + 1), || None);
-            match self.scan.insert(key, &replica.log.stored, replica.sent.end) {
-                true => self.replicas[key] = Some(replica),
-                false => self.free_keys.push(key),
+            if self.scan.insert(key, &replica.log.stored, replica.sent.end) {
+                self.replicas[key] = Some(replica)
+            } else {
+                self.free_keys.push(key)
             }
         }
         let mut events = Vec::new();

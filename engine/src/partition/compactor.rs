@@ -279,9 +279,10 @@ impl Compactor {
 
     fn committed(&self) -> Offset {
         let watermarks = self.0.state.borrow().sequencer.watermarks();
-        match self.0.stored.enforces(CompactionRule::OnlyCommittedReplaces) {
-            true => watermarks.committed,
-            false => watermarks.durable,
+        if self.0.stored.enforces(CompactionRule::OnlyCommittedReplaces) {
+            watermarks.committed
+        } else {
+            watermarks.durable
         }
     }
 

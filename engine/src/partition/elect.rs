@@ -343,9 +343,10 @@ impl PartitionLog {
         if state.must_reset(start, &self.stored) {
             return Gap::Dropped;
         }
-        match points.has(start) {
-            true => Gap::Beyond,
-            false => Gap::Missing { from: from.unwrap_or_else(|| points.floor(start)) },
+        if points.has(start) {
+            Gap::Beyond
+        } else {
+            Gap::Missing { from: from.unwrap_or_else(|| points.floor(start)) }
         }
     }
 

@@ -100,9 +100,10 @@ impl PartitionLog {
                     break;
                 }
                 Step::NoMemory(bytes) => {
-                    match self.context.store.memory.could_allocate(bytes) {
-                        true => self.stored.resume_later(),
-                        false => self.stop_following_for_memory(bytes),
+                    if self.context.store.memory.could_allocate(bytes) {
+                        self.stored.resume_later()
+                    } else {
+                        self.stop_following_for_memory(bytes)
                     }
                     break;
                 }
@@ -183,12 +184,13 @@ impl PartitionLog {
             Judgement::Present => Step::Applied,
             Judgement::Differs { at } => {
                 let committed = state.truncation_floor();
-                match at < committed {
-                    true => Step::Halt { committed, asked: at },
-                    false => Step::Truncate(
+                if at < committed {
+                    Step::Halt { committed, asked: at }
+                } else {
+                    Step::Truncate(
                         epoch,
                         TruncationRequest { last: state.sequencer.points().last(), at },
-                    ),
+                    )
                 }
             }
             Judgement::New { present } => {
@@ -259,9 +261,10 @@ impl PartitionLog {
         let durable = state.sequencer.durable_point();
         let Some(follower) = state.role.follower_mut() else { return };
         let matched = follower.report(self.id, durable);
-        let committed = match self.context.gate.rules.keeps(Rule::CommittedOnlyMatched) {
-            true => follower.committed().min(matched),
-            false => follower.committed().min(durable),
+        let committed = if self.context.gate.rules.keeps(Rule::CommittedOnlyMatched) {
+            follower.committed().min(matched)
+        } else {
+            follower.committed().min(durable)
         };
         let epoch = follower.epoch();
         let lost_tail_target = follower.lost_tail_target();

@@ -42,10 +42,7 @@ impl LogState {
     /// The point below which no owner may truncate (I10): the committed point, unless an unclean
     /// election has happened since it was learned.
     pub(crate) fn truncation_floor(&self) -> LogPoint {
-        match self.fence.is_confirmed() {
-            true => self.sequencer.committed_point(),
-            false => LogPoint::START,
-        }
+        if self.fence.is_confirmed() { self.sequencer.committed_point() } else { LogPoint::START }
     }
 
     /// Returns whether the log must be reset because `point` cannot be matched: it has been

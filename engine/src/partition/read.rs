@@ -198,9 +198,10 @@ impl PartitionLog {
             }
         }
         let disk_reads = &self.context.load.disk_reads;
-        let permit = match mode.waits_for_room {
-            true => disk_reads.acquire().await.ok(),
-            false => disk_reads.try_acquire().ok(),
+        let permit = if mode.waits_for_room {
+            disk_reads.acquire().await.ok()
+        } else {
+            disk_reads.try_acquire().ok()
         };
         let _permit = permit.ok_or(ReadError::Busy { retry_after: LIMIT_RETRY_AFTER })?;
         self.context.counters.cold_reads.add(1);

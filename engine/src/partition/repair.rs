@@ -103,9 +103,10 @@ impl PartitionLog {
     ) -> Option<(NodeId, Marks, Vec<StoredBatch>)> {
         let (at, end, sources) = {
             let state = self.state.borrow();
-            let at = match start <= state.sequencer.watermarks().log_start {
-                true => state.sequencer.points().first(),
-                false => LogPoint::new(state.sequencer.epochs().epoch_below(start), start),
+            let at = if start <= state.sequencer.watermarks().log_start {
+                state.sequencer.points().first()
+            } else {
+                LogPoint::new(state.sequencer.epochs().epoch_below(start), start)
             };
             let end = LogPoint::new(state.sequencer.epochs().epoch_below(until), until);
             (at, end, self.sources(&state))

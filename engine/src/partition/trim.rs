@@ -387,10 +387,11 @@ impl LogState {
     /// unclean election, that replica may have trimmed other records at the same offsets.
     fn shares(&self, committed: LogPoint, last: LogPoint) -> bool {
         let points = self.sequencer.points();
-        let is_same = match committed.epoch == Epoch::NONE {
+        let is_same = if committed.epoch == Epoch::NONE {
             // A replica that restarts after a reset no longer knows that epoch.
-            true => self.fence.loss_generation() == 0 || points.has(last),
-            false => points.has(committed),
+            self.fence.loss_generation() == 0 || points.has(last)
+        } else {
+            points.has(committed)
         };
         is_same && committed.end <= self.sequencer.watermarks().durable
     }

@@ -113,9 +113,10 @@ impl Scanner {
             Some(Next::Other(chunk)) => {
                 scan_records(&chunk, machine, now);
                 let end = machine.scanned();
-                match end < chunk.records_end() {
-                    true => self.next = Some(Next::Other(chunk)),
-                    false => machine.scan(0, chunk.offsets.end),
+                if end < chunk.records_end() {
+                    self.next = Some(Next::Other(chunk))
+                } else {
+                    machine.scan(0, chunk.offsets.end)
                 }
                 end
             }

@@ -83,9 +83,10 @@ impl QueueSettings {
 }
 
 pub(super) fn check_lock(lock: Duration) -> Result<(), QueueError> {
-    match (Duration::from_millis(1)..=LOCK_MAX).contains(&lock) {
-        true => Ok(()),
-        false => Err(QueueError::OutOfRange { rule: "a lock must last from 1 ms to 12 hours" }),
+    if (Duration::from_millis(1)..=LOCK_MAX).contains(&lock) {
+        Ok(())
+    } else {
+        Err(QueueError::OutOfRange { rule: "a lock must last from 1 ms to 12 hours" })
     }
 }
 

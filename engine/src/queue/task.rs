@@ -274,9 +274,10 @@ impl QueueTask {
                 let chunk = self.records.in_backlog(offset).await?;
                 let first = chunk.records(offset..chunk.offsets.end).next();
                 let appended = first.map_or(now.wall, |record| record.append_time());
-                match chunk.is_damaged {
-                    true => self.machine.admit_unreadable(chunk.offsets.end, now),
-                    false => self.machine.admit(chunk.records_end(), chunk.offsets.end, appended),
+                if chunk.is_damaged {
+                    self.machine.admit_unreadable(chunk.offsets.end, now)
+                } else {
+                    self.machine.admit(chunk.records_end(), chunk.offsets.end, appended)
                 }
             } else if !self.expire() && !self.scan_step(end).await? {
                 return Ok(false);

@@ -161,9 +161,10 @@ impl Shard {
             let needed_bytes = BLOCK_BYTES as u64;
             return ChangeError::DiskFull { path: path.into(), available_bytes: 0, needed_bytes };
         }
-        match error.is_out_of_files() {
-            true => ChangeError::TooFewFiles { error: Arc::new(error) },
-            false => ChangeError::Stopped { error: Arc::new(error) },
+        if error.is_out_of_files() {
+            ChangeError::TooFewFiles { error: Arc::new(error) }
+        } else {
+            ChangeError::Stopped { error: Arc::new(error) }
         }
     }
 

@@ -148,9 +148,10 @@ pub enum CreateError {
 
 impl CreateError {
     pub(super) fn of_disk(error: Arc<DiskError>) -> CreateError {
-        match error.is_out_of_files() {
-            true => CreateError::TooFewFiles { error },
-            false => CreateError::Disk(error),
+        if error.is_out_of_files() {
+            CreateError::TooFewFiles { error }
+        } else {
+            CreateError::Disk(error)
         }
     }
 

@@ -216,10 +216,11 @@ impl Shard {
         let mut logs = Vec::with_capacity(found.len());
         let mut with_files = Vec::new();
         for found in found {
-            match found.is_only_a_row() {
+            if found.is_only_a_row() {
                 // This hardly ever waits, and 100,000 concurrent futures would cost more than it.
-                true => logs.push(open(found).await),
-                false => with_files.push(found),
+                logs.push(open(found).await)
+            } else {
+                with_files.push(found)
             }
         }
 

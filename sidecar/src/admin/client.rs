@@ -626,9 +626,10 @@ impl AdminClient {
                 };
                 return Ok(outcomes.into_iter().zip(ids).map(or_unknown).collect());
             }
-            match self.urls.is_empty() {
-                true => Err(AdminError::NoAddress),
-                false => Err(AdminError::Unreachable { tried }),
+            if self.urls.is_empty() {
+                Err(AdminError::NoAddress)
+            } else {
+                Err(AdminError::Unreachable { tried })
             }
         })
     }

@@ -79,9 +79,10 @@ impl Call<'_> {
             Some(owner) => owner,
             None => self.find_owner().await?,
         };
-        let (connection, slot) = match self.wait.is_zero() {
-            true => (self.nodes.connection(&owner.address, owner.key).await?, None),
-            false => self.nodes.long_poll_connection(&owner.address, owner.key).await?,
+        let (connection, slot) = if self.wait.is_zero() {
+            (self.nodes.connection(&owner.address, owner.key).await?, None)
+        } else {
+            self.nodes.long_poll_connection(&owner.address, owner.key).await?
         };
         let request = connection.adapt(make(owner.key));
         if !connection.understands(&request, payload.1) {

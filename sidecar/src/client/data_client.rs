@@ -541,9 +541,10 @@ impl DataClient {
         Box::pin(async move {
             let make = |partition| {
                 let request = ConsumerRequest { partition, call };
-                match origin == Origin::default() {
-                    true => Outgoing::Consumer(request),
-                    false => Outgoing::V14(RequestV14::WithOrigin { origin, request }),
+                if origin == Origin::default() {
+                    Outgoing::Consumer(request)
+                } else {
+                    Outgoing::V14(RequestV14::WithOrigin { origin, request })
                 }
             };
             match self.ask(stream, partition, make, wait).await? {

@@ -147,9 +147,10 @@ impl ProducerClient {
         options: AppendOptions,
         answered: impl FnMut(T, Result<Appended, ClientError>),
     ) -> Result<(), ClientError> {
-        let fresh_from = match self.is_new {
-            true => 0,
-            false => self.client.watermarks(&self.stream, self.partition).await?.log_end,
+        let fresh_from = if self.is_new {
+            0
+        } else {
+            self.client.watermarks(&self.stream, self.partition).await?.log_end
         };
         Pipeline::new(self, options, fresh_from).run(batches, answered).await
     }

@@ -29,9 +29,10 @@ pub struct TransferClient {
 impl TransferClient {
     pub async fn bounds(&self) -> Result<LogBounds, ClientError> {
         let bounds = self.client.bounds(&self.stream, self.partition).await?;
-        match self.client.known_stream_id(&self.stream).await? == self.stream_id {
-            true => Ok(bounds.to_log()),
-            false => Err(ClientError::StreamReplaced { stream: self.stream.clone() }),
+        if self.client.known_stream_id(&self.stream).await? == self.stream_id {
+            Ok(bounds.to_log())
+        } else {
+            Err(ClientError::StreamReplaced { stream: self.stream.clone() })
         }
     }
 

@@ -188,9 +188,10 @@ fn commits_take_effect_in_their_order_however_they_arrive() {
 
             let stored = world.run(ordered.store("g", vec![position]));
 
-            match number / 8 < newest / 8 {
-                true => assert!(matches!(stored, Err(GroupError::Fenced { partition: 0 }))),
-                false => stored.expect("its epoch is the newest"),
+            if number / 8 < newest / 8 {
+                assert!(matches!(stored, Err(GroupError::Fenced { partition: 0 })))
+            } else {
+                stored.expect("its epoch is the newest")
             }
             newest = newest.max(number);
             assert_eq!(world.run(offsets(&groups, "g")).unwrap(), [(0, newest)], "seed {writer}");

@@ -52,9 +52,10 @@ fn owner_that_missed_a_deletion_adopts_it_before_it_serves() {
         cluster.start(2);
 
         cluster.run(async {
-            let elected = match elects_itself {
-                true => cluster.engine(2).gate().self_elect(PARTITION).await.expect("it seals"),
-                false => cluster.elect(2, &set, &[1, 2]).await.expect("the grant is the newest"),
+            let elected = if elects_itself {
+                cluster.engine(2).gate().self_elect(PARTITION).await.expect("it seals")
+            } else {
+                cluster.elect(2, &set, &[1, 2]).await.expect("the grant is the newest")
             };
             cluster.ready(2, elected.epoch).await;
         });

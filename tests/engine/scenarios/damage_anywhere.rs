@@ -32,10 +32,7 @@ fn prepared(is_killed: bool) -> (SimulatedWorld, Vec<Bytes>) {
             }
         });
         drop(partition);
-        match run == 1 && is_killed {
-            true => world.kill(engine),
-            false => world.close(engine),
-        }
+        if run == 1 && is_killed { world.kill(engine) } else { world.close(engine) }
     }
     (world, records)
 }

@@ -111,9 +111,10 @@ fn trim_or_truncation_without_space_changes_nothing() {
         let before = world.run(read_log(&partition)).expect("the read succeeds");
         deny_space_to_the_table(&world);
 
-        let refused = match is_trim {
-            true => world.run(partition.trim(Offset(6))),
-            false => world.run(partition.truncate(Offset(6))),
+        let refused = if is_trim {
+            world.run(partition.trim(Offset(6)))
+        } else {
+            world.run(partition.truncate(Offset(6)))
         };
 
         let Err(ChangeError::DiskFull { path, .. }) = &refused else { panic!("{refused:?}") };
@@ -364,13 +365,12 @@ fn fill_real_disk_and_free_space(kind: FileSystem, ballast_bytes: u64, is_crowde
     let partition = run_real(engine.open_partition(&name("s/0"))).expect("the disk has space");
     let mut workload = Workload::new(19);
 
-    let end = match is_crowded {
-        true => {
-            // Small enough for the journal.
-            let filling = fill_with(&partition, &mut workload, 20_000);
-            run_real(run_real(Neighbours::start(&engine)).run_alongside(filling))
-        }
-        false => run_real(fill(&partition, &mut workload)),
+    let end = if is_crowded {
+        // Small enough for the journal.
+        let filling = fill_with(&partition, &mut workload, 20_000);
+        run_real(run_real(Neighbours::start(&engine)).run_alongside(filling))
+    } else {
+        run_real(fill(&partition, &mut workload))
     };
 
     assert_eq!(engine.metrics().shards[0].journal_frames > 0, is_crowded);

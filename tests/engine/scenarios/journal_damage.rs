@@ -246,11 +246,10 @@ fn truncated_or_zeroed_segment_loses_no_records_that_are_still_journaled() {
         let longest = of_others.max_by_key(|segment| segment.groups.len());
         let segment = longest.expect("the first frames have left the journal");
         let first = segment.groups.first().expect("it has groups");
-        match is_wiped {
-            true => {
-                world.overwrite(&segment.path, 0, &vec![0; world.read_file(&segment.path).len()])
-            }
-            false => world.set_length(&segment.path, first.positions.start),
+        if is_wiped {
+            world.overwrite(&segment.path, 0, &vec![0; world.read_file(&segment.path).len()])
+        } else {
+            world.set_length(&segment.path, first.positions.start)
         }
 
         let verified = offline::verify(&world.directory(), None).expect("verification runs");

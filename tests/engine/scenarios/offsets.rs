@@ -40,9 +40,10 @@ fn lookups_are_exact(world: &impl World, start: u64, is_crowded: bool) {
             }
         }
     };
-    match is_crowded {
-        true => world.run(world.run(Neighbours::start(&engine)).run_alongside(appends)),
-        false => world.run(appends),
+    if is_crowded {
+        world.run(world.run(Neighbours::start(&engine)).run_alongside(appends))
+    } else {
+        world.run(appends)
     }
 
     assert_eq!(engine.metrics().shards[0].journal_frames > 0, is_crowded);

@@ -165,11 +165,10 @@ fn close_in_the_turn_of_the_first_append_leaves_the_log_closed() {
         let partition = world.partition(&engine);
 
         let close = async {
-            match is_whole_engine {
-                true => {
-                    engine.close().await.map(|report| assert!(report.unclean.is_empty())).is_ok()
-                }
-                false => partition.close_partition().await.is_ok(),
+            if is_whole_engine {
+                engine.close().await.map(|report| assert!(report.unclean.is_empty())).is_ok()
+            } else {
+                partition.close_partition().await.is_ok()
             }
         };
         let (is_closed, appended) = world.run(join(close, async { append(&partition).await }));

@@ -175,9 +175,10 @@ impl Operator<'_> {
             }
             Action::Voters => {
                 let name = Member::Voter(fastrand::u8(1..=3)).to_string();
-                AdminChange::Voters(match fastrand::bool() {
-                    true => VoterChange::Transfer { name },
-                    false => VoterChange::Maintain { name, on: fastrand::bool() },
+                AdminChange::Voters(if fastrand::bool() {
+                    VoterChange::Transfer { name }
+                } else {
+                    VoterChange::Maintain { name, on: fastrand::bool() }
                 })
             }
             Action::Restart => {
@@ -217,9 +218,10 @@ impl Operator<'_> {
         });
         (request.replicas, request.ack_quorum, request.min_replicas) =
             (Some(replicas), Some(ack_quorum), Some(min_replicas));
-        self.count(match replicas == ack_quorum {
-            true => admin.configure_many(&[request], ADMIN_DEADLINE).await?.remove(0),
-            false => admin.configure(&request, ADMIN_DEADLINE).await?,
+        self.count(if replicas == ack_quorum {
+            admin.configure_many(&[request], ADMIN_DEADLINE).await?.remove(0)
+        } else {
+            admin.configure(&request, ADMIN_DEADLINE).await?
         });
         Ok(())
     }

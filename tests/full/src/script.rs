@@ -58,9 +58,10 @@ pub(crate) async fn run(
     let background = FuturesUnordered::new();
     background.push(hurry_before_faults(cluster, pace).boxed_local());
     if let Some(commits) = &script.kafka_commits {
-        background.push(match one_in(2) {
-            true => kafka::consume_in_group(cluster, pace, commits).boxed_local(),
-            false => kafka::take_turns_in_group(cluster, pace, commits).boxed_local(),
+        background.push(if one_in(2) {
+            kafka::consume_in_group(cluster, pace, commits).boxed_local()
+        } else {
+            kafka::take_turns_in_group(cluster, pace, commits).boxed_local()
         });
     }
     if one_in(3) {

@@ -210,9 +210,10 @@ impl Model {
         if sender.horizon > at && !self.has(Mutation::HorizonKept) {
             new.horizon = own.horizon.max(sender.horizon);
         }
-        let (name, unchecked) = match at < own.end {
-            true => ("repair", Mutation::RepairUnchecked),
-            false => ("catch up", Mutation::CatchUpUnchecked),
+        let (name, unchecked) = if at < own.end {
+            ("repair", Mutation::RepairUnchecked)
+        } else {
+            ("catch up", Mutation::CatchUpUnchecked)
         };
         if new.purged <= new.cleaned || self.has(unchecked) {
             self.found.push((name, state.with(index, new)));
@@ -248,9 +249,10 @@ impl Model {
         let truncate = |it: Replica| {
             let stays = (it.horizon <= end || self.has(Mutation::TruncateBelowHorizon))
                 && (is_whole || self.has(Mutation::OwnersHorizonIgnored));
-            match stays {
-                true => Replica { end: it.end.min(end), records: it.records & below(end), ..it },
-                false => Replica::default(),
+            if stays {
+                Replica { end: it.end.min(end), records: it.records & below(end), ..it }
+            } else {
+                Replica::default()
             }
         };
         let known = if is_whole || self.has(Mutation::WinnersMarksKept) { end } else { 0 };

@@ -106,9 +106,12 @@ impl Log {
 
 impl fmt::Display for Log {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let show = |entry: &Entry| match entry.is_marker() {
-            true => format!("marker{}", entry.epoch),
-            false => format!("r{}{}", entry.record, entry.epoch),
+        let show = |entry: &Entry| {
+            if entry.is_marker() {
+                format!("marker{}", entry.epoch)
+            } else {
+                format!("r{}{}", entry.record, entry.epoch)
+            }
         };
         write!(f, "[{}]", self.iter().map(show).collect::<Vec<_>>().join(" "))
     }

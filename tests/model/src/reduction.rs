@@ -32,9 +32,8 @@ fn forget_reports(scope: &Scope, state: &mut State) {
         let epoch = ownership.epoch;
         if replicas.iter().all(|replica| replica.promised > epoch) {
             let set = scope.set(ownership.set);
-            let length = quorum_length(set.ack_quorum, |member| match set.has(member) {
-                true => ownership.reported[member.index()],
-                false => 0,
+            let length = quorum_length(set.ack_quorum, |member| {
+                if set.has(member) { ownership.reported[member.index()] } else { 0 }
             });
             if ownership.is_live && length > ownership.acknowledged.max(ownership.start) {
                 ownership.reported = ownership.reported.map(|it| u8::from(it >= length) * length);

@@ -443,9 +443,12 @@ impl Applier {
             };
             let news = push.grants.iter().map(|grant| grants::grant_of(grant, push.point));
             let news: Vec<_> = news
-                .filter(|new| match is_late {
-                    true => !is_owed(new.partition),
-                    false => held.get(&new.partition) != Some(&new.epoch),
+                .filter(|new| {
+                    if is_late {
+                        !is_owed(new.partition)
+                    } else {
+                        held.get(&new.partition) != Some(&new.epoch)
+                    }
                 })
                 .collect();
             let activated = join_all(news.iter().map(|grant| self.activate(&push, grant))).await;

@@ -109,9 +109,10 @@ fn issue(args: &CertIssueArgs) -> anyhow::Result<Written> {
 }
 
 fn read_authority(files: &[PathBuf; 2]) -> anyhow::Result<Certified> {
-    let advice = match files.iter().any(|path| path.exists()) {
-        true => "copy it here from where the authority is kept",
-        false => "`palisade cert init` creates an authority",
+    let advice = if files.iter().any(|path| path.exists()) {
+        "copy it here from where the authority is kept"
+    } else {
+        "`palisade cert init` creates an authority"
     };
     let [certificate, key] = files.each_ref().map(|path| match std::fs::read_to_string(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => {
@@ -156,9 +157,10 @@ pub fn paths(directory: &Path, name: &str) -> [PathBuf; 2] {
 pub fn save(paths: [PathBuf; 2], new: &Certified, replaces: bool) -> anyhow::Result<[PathBuf; 2]> {
     if let Some(path) = paths.iter().find(|path| !replaces && path.exists()) {
         let is_authority = path.file_stem().is_some_and(|stem| stem == AUTHORITY);
-        let advice = match is_authority {
-            true => "a new authority needs another --dir",
-            false => "--renew replaces it",
+        let advice = if is_authority {
+            "a new authority needs another --dir"
+        } else {
+            "--renew replaces it"
         };
         return Err(new_file::exists(path, advice).into());
     }

@@ -36,9 +36,10 @@ pub(crate) async fn run(args: &AdminArgs, json: bool) -> anyhow::Result<Outcome>
     }
     show(&findings, json, |findings| {
         let line = |f: &Finding| format!("{}: {}\n  {}\n", f.code, f.what, f.advice);
-        match findings.is_empty() {
-            true => "nothing found\n".to_owned(),
-            false => findings.iter().map(line).collect(),
+        if findings.is_empty() {
+            "nothing found\n".to_owned()
+        } else {
+            findings.iter().map(line).collect()
         }
     })?;
     Ok(if findings.is_empty() { Outcome::Done } else { Outcome::Failed })

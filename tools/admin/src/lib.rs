@@ -100,9 +100,10 @@ fn show<T: Serialize>(
     json: bool,
     text: impl FnOnce(&T) -> String,
 ) -> anyhow::Result<Outcome> {
-    let text = match json {
-        true => serde_json::to_string(value).context("writing JSON")? + "\n",
-        false => text(value),
+    let text = if json {
+        serde_json::to_string(value).context("writing JSON")? + "\n"
+    } else {
+        text(value)
     };
     // `print!` would panic if the reader has closed the pipe. That is not a failure, and it must
     // not change the exit code.

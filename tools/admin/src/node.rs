@@ -62,9 +62,10 @@ async fn show_one(args: &NodeShowArgs, json: bool) -> anyhow::Result<Outcome> {
 async fn set_duty(args: &NodeDutyArgs, duty: Duty, json: bool) -> anyhow::Result<Outcome> {
     let answer = submit_duty(&args.name, args, duty).await?;
     let admin = &args.change.admin;
-    let on_host = match answer.is_not_found() {
-        true => admin.client()?.hosts(admin.deadline).await.map_err(classify)?.remove(&args.name),
-        false => None,
+    let on_host = if answer.is_not_found() {
+        admin.client()?.hosts(admin.deadline).await.map_err(classify)?.remove(&args.name)
+    } else {
+        None
     };
     let Some(nodes) = on_host else { return print_duty(&answer, &args.name, duty, json) };
     if args.expected_version.is_some() || args.change.operation_id.is_some() {

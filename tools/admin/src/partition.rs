@@ -94,9 +94,10 @@ fn table(partitions: &[PartitionHealth]) -> String {
 
 pub(crate) fn describe_replicas(partition: &PartitionEntry) -> String {
     let replicas = partition.replicas.join(", ");
-    match partition.joining.is_empty() {
-        true => replicas,
-        false => format!("{replicas} (changing to {})", partition.joining.join(", ")),
+    if partition.joining.is_empty() {
+        replicas
+    } else {
+        format!("{replicas} (changing to {})", partition.joining.join(", "))
     }
 }
 

@@ -68,9 +68,10 @@ pub(super) fn page(status: &StatusReport, with_colours: bool) -> String {
 
 pub(super) fn counts(majority: &Majority) -> String {
     let Majority { live, needed, margin, missing, .. } = majority;
-    let missing = match missing.is_empty() {
-        true => String::new(),
-        false => format!("; missing {}", missing.join(", ")),
+    let missing = if missing.is_empty() {
+        String::new()
+    } else {
+        format!("; missing {}", missing.join(", "))
     };
     match margin {
         ..0 => format!("{live} live, {needed} needed{missing}"),

@@ -32,8 +32,9 @@ pub(crate) fn describe(survives: &Tolerance) -> String {
         Tolerance { racks: 0, .. } => format!("the loss of {nodes} or {hosts}, but not of a rack"),
         _ => format!("the loss of {nodes}, {hosts} or {racks}"),
     };
-    match survives.not_in_sync.is_empty() {
-        true => survived,
-        false => format!("{survived} ({} not in sync)", survives.not_in_sync.join(", ")),
+    if survives.not_in_sync.is_empty() {
+        survived
+    } else {
+        format!("{survived} ({} not in sync)", survives.not_in_sync.join(", "))
     }
 }

@@ -72,12 +72,13 @@ pub(crate) async fn drill(command: &DrillCommand, json: bool) -> anyhow::Result<
     let DrillCommand::LoseMajority { lasts, admin } = command;
     let answer = admin.client()?.drill(*lasts, admin.deadline).await.map_err(classify)?;
     show(&answer, json, |answer| {
-        let mut text = match lasts.is_zero() {
-            true => "the drill has ended\n".to_owned(),
-            false => format!(
+        let mut text = if lasts.is_zero() {
+            "the drill has ended\n".to_owned()
+        } else {
+            format!(
                 "drill started for {lasts:?}: the voters act as if the majority were lost\n\
                  `palisade drill lose-majority --for 0s` ends it early\n"
-            ),
+            )
         };
         if !answer.missed.is_empty() {
             text += &format!("these voters could not be reached: {}\n", answer.missed.join(", "));

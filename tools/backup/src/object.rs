@@ -78,9 +78,10 @@ impl Object {
         let bytes = store.get(self.to_string()).await?.ok_or_else(|| self.bad("is missing"))?;
         let batches =
             split(bytes.clone()).map_err(|error| self.bad(format!("is damaged: {error}")))?;
-        match Object::of(self.log, &batches, self.last == 0) == Some(self) {
-            true => Ok((bytes, batches)),
-            false => Err(self.bad("has other batches than the backup has written")),
+        if Object::of(self.log, &batches, self.last == 0) == Some(self) {
+            Ok((bytes, batches))
+        } else {
+            Err(self.bad("has other batches than the backup has written"))
         }
     }
 

@@ -41,9 +41,10 @@ pub(crate) async fn restore_log(archive: &Archive, saved: &SavedLog, log: Log) -
     if saved.objects.is_empty() {
         log.import(saved.start, Bytes::new()).await?;
     }
-    match log.bounds().await?.watermarks.committed.0 == saved.end() {
-        true => Ok(()),
-        false => Err("another writer has changed the log").cannot("restore", log),
+    if log.bounds().await?.watermarks.committed.0 == saved.end() {
+        Ok(())
+    } else {
+        Err("another writer has changed the log").cannot("restore", log)
     }
 }
 

@@ -50,9 +50,10 @@ impl<T: Copy + Ord> Repeats<T> {
     }
 
     pub(crate) fn check(&self, item: T) -> Result<(), Failure> {
-        match self.0.contains(&item) {
-            true => Err(ErrorCode::INVALID_REQUEST.because("the request names this twice")),
-            false => Ok(()),
+        if self.0.contains(&item) {
+            Err(ErrorCode::INVALID_REQUEST.because("the request names this twice"))
+        } else {
+            Ok(())
         }
     }
 }

@@ -83,9 +83,10 @@ async fn run(
             let id = broker.id();
             let listen = broker.address();
             let event = json!({ "event": "serving", "broker": id, "kafka_listen": listen });
-            match json {
-                true => println!("{event}"),
-                false => println!("Kafka broker {id} at {listen}"),
+            if json {
+                println!("{event}")
+            } else {
+                println!("Kafka broker {id} at {listen}")
             }
             std::future::pending().await
         }

@@ -212,9 +212,12 @@ fn rights_on_topics_and_groups_follow_the_prefixes() {
         reader.call(&fetch("mine", &[1, 0], 2 << 20)).responses.remove(0).partitions.remove(1);
     assert_eq!(base_offsets(&fetched.records), Vec::from_iter(0..10));
     secured.change(UserChange::Delete { name: "reader".into() });
-    reader.until(|reader| match refuses(reader, &fetch("mine", &[0], 99), TOPIC) {
-        true => (ErrorCode::NONE, ()),
-        false => (ErrorCode::LEADER_NOT_AVAILABLE, ()),
+    reader.until(|reader| {
+        if refuses(reader, &fetch("mine", &[0], 99), TOPIC) {
+            (ErrorCode::NONE, ())
+        } else {
+            (ErrorCode::LEADER_NOT_AVAILABLE, ())
+        }
     });
 }
 

@@ -48,10 +48,7 @@ pub(crate) fn run(args: &ReadArgs, json: bool) -> anyhow::Result<Outcome> {
     let partition = engine.find(&name).context("reopening the filled partition")?;
     let marks = partition.watermarks();
     let whole = Span { from: marks.log_start, end: marks.committed };
-    let mut ring = match args.raw.raw {
-        true => Some(raw_side(&scratch, args, batches)?),
-        false => None,
-    };
+    let mut ring = if args.raw.raw { Some(raw_side(&scratch, args, batches)?) } else { None };
     let mut meter = Meter::new(
         scratch.path(),
         common.runtime * if ring.is_some() { 2 } else { 1 },

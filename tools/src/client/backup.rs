@@ -137,9 +137,10 @@ fn print(
     value: &Value,
     lines: impl IntoIterator<Item = String>,
 ) -> anyhow::Result<Outcome> {
-    match json {
-        true => writeln!(stdout(), "{value}")?,
-        false => lines.into_iter().try_for_each(|line| writeln!(stdout(), "{line}"))?,
+    if json {
+        writeln!(stdout(), "{value}")?
+    } else {
+        lines.into_iter().try_for_each(|line| writeln!(stdout(), "{line}"))?
     }
     Ok(Outcome::Done)
 }

@@ -82,9 +82,10 @@ impl Batcher {
                 }
                 let batches = &mut input.get_mut().0;
                 let record = self.record_of(&line, &headers);
-                let pushed = match self.is_tombstone(&record) {
-                    true => batches.push(&record.with_headers(&tombstone_headers)),
-                    false => batches.push(&record),
+                let pushed = if self.is_tombstone(&record) {
+                    batches.push(&record.with_headers(&tombstone_headers))
+                } else {
+                    batches.push(&record)
                 };
                 pushed.with_context(|| format!("record {number} of standard input"))?;
                 if batches.has_failed {

@@ -47,9 +47,10 @@ pub(crate) async fn run(command: &GroupCommand, json: bool) -> anyhow::Result<Ou
         GroupCommand::Delete(args) => {
             let (client, stream) = find(args).await?;
             GroupClient::new(client, &stream).delete(&args.name).await.map_err(classify)?;
-            match json {
-                true => serde_json::json!({ "stream": stream, "deleted": args.name }).to_string(),
-                false => format!("deleted the group {} of {stream}", args.name),
+            if json {
+                serde_json::json!({ "stream": stream, "deleted": args.name }).to_string()
+            } else {
+                format!("deleted the group {} of {stream}", args.name)
             }
         }
     };
@@ -74,9 +75,10 @@ async fn list(args: &GroupListArgs, json: bool) -> anyhow::Result<Outcome> {
     }
     let row =
         |it: Progress| [it.group, it.stream, it.partitions.len().to_string(), it.lag.to_string()];
-    let text = match json {
-        true => serde_json::to_string(&all)?,
-        false => table(["group", "stream", "partitions", "lag"], all.into_iter().map(row)),
+    let text = if json {
+        serde_json::to_string(&all)?
+    } else {
+        table(["group", "stream", "partitions", "lag"], all.into_iter().map(row))
     };
     writeln!(stdout(), "{text}")?;
     Ok(outcome)

@@ -42,9 +42,10 @@ const GROWTH_PAUSE: Duration = Duration::from_secs(2);
 async fn connect(args: &ClientArgs, stream: &str) -> anyhow::Result<DataClient> {
     let credentials = args.credentials.load()?;
     let admin = AdminClient::with_credentials(args.admin.clone(), credentials.clone());
-    let nodes = match args.nodes.is_empty() {
-        true => listed_nodes(&admin, args.deadline).await?,
-        false => args.nodes.clone(),
+    let nodes = if args.nodes.is_empty() {
+        listed_nodes(&admin, args.deadline).await?
+    } else {
+        args.nodes.clone()
     };
     let asked = format!("asking {} about {stream}", nodes.join(", "));
     let config = DataClientConfig { deadline: args.deadline, ..DataClientConfig::new(nodes) };

@@ -260,9 +260,12 @@ async fn send_all(
     mut is_stopped: watch::Receiver<bool>,
 ) -> Result<(), ClientError> {
     let has_differed = AtomicBool::new(false);
-    let batches = stream::poll_fn(|context| match has_differed.load(Ordering::Relaxed) {
-        true => Poll::Ready(None),
-        false => batches.poll_recv(context),
+    let batches = stream::poll_fn(|context| {
+        if has_differed.load(Ordering::Relaxed) {
+            Poll::Ready(None)
+        } else {
+            batches.poll_recv(context)
+        }
     });
     let stopped = async move { drop(is_stopped.wait_for(|is_stopped| *is_stopped).await) };
     let batches = batches.take_until(stopped).map(|batch| {
@@ -275,9 +278,10 @@ async fn send_all(
             // This is the stored response to the batch that an earlier invocation sent with this
             // sequence number.
             Ok(Appended { base_offset, records: first, .. }) if base_offset < begins_at => {
-                match u64::from(first) == records {
-                    true => sent.repeated += records,
-                    false => has_differed.store(true, Ordering::Relaxed),
+                if u64::from(first) == records {
+                    sent.repeated += records
+                } else {
+                    has_differed.store(true, Ordering::Relaxed)
                 }
             }
             Ok(Appended { base_offset, .. }) => {

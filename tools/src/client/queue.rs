@@ -73,9 +73,10 @@ async fn settle(
 }
 
 fn print_count(done: &str, records: u64, json: bool) -> anyhow::Result<Outcome> {
-    match json {
-        true => writeln!(stdout(), "{}", json!({ done: records }))?,
-        false => writeln!(stdout(), "{done} {}", counted(records, "record"))?,
+    if json {
+        writeln!(stdout(), "{}", json!({ done: records }))?
+    } else {
+        writeln!(stdout(), "{done} {}", counted(records, "record"))?
     }
     Ok(Outcome::Done)
 }

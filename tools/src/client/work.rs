@@ -112,11 +112,10 @@ async fn work(
     }
     // The commands own standard output.
     let Totals { acknowledged, released, unsettled } = totals;
-    match json {
-        true => eprintln!("{}", serde_json::json!(totals)),
-        false => {
-            eprintln!("{acknowledged} acknowledged, {released} released, {unsettled} unsettled")
-        }
+    if json {
+        eprintln!("{}", serde_json::json!(totals))
+    } else {
+        eprintln!("{acknowledged} acknowledged, {released} released, {unsettled} unsettled")
     }
     failure.map_or(Ok(Outcome::Done), Err)
 }

@@ -25,9 +25,10 @@ pub(crate) async fn run(args: &LogDeleteArgs, json: bool) -> anyhow::Result<Outc
             "{name} is offline, and its files are kept; move streams/{id} away, then delete it"
         ))));
     }
-    let line = match json {
-        true => serde_json::json!({ "outcome": "done", "partition": name.to_string() }).to_string(),
-        false => format!("{name}: deleted"),
+    let line = if json {
+        serde_json::json!({ "outcome": "done", "partition": name.to_string() }).to_string()
+    } else {
+        format!("{name}: deleted")
     };
     super::print(|out| writeln!(out, "{line}"))?;
     Ok(Outcome::Done)

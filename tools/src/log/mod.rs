@@ -36,9 +36,12 @@ fn builder_of(directory: &Path) -> EngineBuilder {
 /// Opens a directory. If it is in use, belongs to another cluster or cannot be written, the error
 /// is a refusal.
 fn open_engine(directory: &Path, builder: EngineBuilder) -> anyhow::Result<Engine> {
-    builder.open().map_err(|error| match is_refusal(&error) {
-        true => anyhow!(Refusal(error.to_string())),
-        false => anyhow!(error).context(format!("opening {}", directory.display())),
+    builder.open().map_err(|error| {
+        if is_refusal(&error) {
+            anyhow!(Refusal(error.to_string()))
+        } else {
+            anyhow!(error).context(format!("opening {}", directory.display()))
+        }
     })
 }
 

@@ -138,9 +138,10 @@ async fn sample(
 }
 
 fn print(verdict: &Verdict, json: bool) -> anyhow::Result<Outcome> {
-    match json {
-        true => writeln!(stdout(), "{}", serde_json::to_string(verdict)?)?,
-        false => writeln!(stdout(), "{}", verdict.lines().join("\n"))?,
+    if json {
+        writeln!(stdout(), "{}", serde_json::to_string(verdict)?)?
+    } else {
+        writeln!(stdout(), "{}", verdict.lines().join("\n"))?
     }
     Ok(if verdict.passed { Outcome::Done } else { Outcome::Failed })
 }

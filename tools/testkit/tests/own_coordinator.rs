@@ -83,9 +83,10 @@ async fn elect(engine: &Engine, node: NodeId, seals: bool) -> Result<(), Error> 
     };
     let answers = join_all(GATES.with_borrow(Clone::clone).into_iter().map(&ask)).await;
     let answers: Vec<_> = answers.into_iter().flatten().collect();
-    let start = match seals {
-        true => seal::decide(&descriptor.seal_sets, &answers),
-        false => answers.iter().find(|answer| answer.member.node == node).map(|own| own.last),
+    let start = if seals {
+        seal::decide(&descriptor.seal_sets, &answers)
+    } else {
+        answers.iter().find(|answer| answer.member.node == node).map(|own| own.last)
     };
     let epoch = Epoch::named(term, node);
     let start = Some(start.ok_or("too few promises")?);

@@ -150,9 +150,10 @@ fn assert_served(release: &str, replay_data: fn(&str, &[u8]) -> String) {
         let (connection, hex) = line.rsplit_once(' ').unwrap();
         let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
         let sent: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect();
-        match connection.ends_with("admin") {
-            true => replay_admin(&cluster, release, &sent),
-            false => read += &replay_data(&owner, &sent),
+        if connection.ends_with("admin") {
+            replay_admin(&cluster, release, &sent)
+        } else {
+            read += &replay_data(&owner, &sent)
         }
     }
 

@@ -106,9 +106,10 @@ impl System {
     pub fn sample(self, directory: &Path, work: &Work, limits: Limits) -> Result<Sample> {
         // The raw ring overwrites one file, so it needs no limit either.
         let is_bounded = self.has_retention() || self == System::Raw;
-        let limits = match is_bounded && work.operation != Operation::ReadBack {
-            true => Limits { bytes_max: u64::MAX, ..limits },
-            false => limits,
+        let limits = if is_bounded && work.operation != Operation::ReadBack {
+            Limits { bytes_max: u64::MAX, ..limits }
+        } else {
+            limits
         };
         let run = Run { directory, work, limits };
         match self {

@@ -304,9 +304,10 @@ fn certificates(file: &PemFile) -> Result<Vec<CertificateDer<'static>>, TlsError
     let found = found.filter(|found| !found.is_empty()).ok_or_else(invalid)?;
     // The parser skips a certificate whose first line has anything before it.
     let begun = file.bytes.windows(BEGIN.len()).filter(|it| *it == BEGIN).count();
-    match begun == found.len() {
-        true => Ok(found),
-        false => Err(file.invalid("has a certificate that does not start on a line of its own")),
+    if begun == found.len() {
+        Ok(found)
+    } else {
+        Err(file.invalid("has a certificate that does not start on a line of its own"))
     }
 }
 

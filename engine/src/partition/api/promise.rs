@@ -37,9 +37,10 @@ impl PromiseRequest {
 
     /// Rejects the removal of a replica that is a member of the request's replica set.
     pub(crate) fn check_removal(&self, storage: StorageId) -> Result<(), PromiseError> {
-        match self.descriptor.set.members.iter().any(|member| member.storage == storage) {
-            true => Err(PromiseError::IsMember { epoch: self.epoch }),
-            false => Ok(()),
+        if self.descriptor.set.members.iter().any(|member| member.storage == storage) {
+            Err(PromiseError::IsMember { epoch: self.epoch })
+        } else {
+            Ok(())
         }
     }
 }

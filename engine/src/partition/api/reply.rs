@@ -131,9 +131,10 @@ impl<T> Answer<T> {
     fn try_take(&self) -> Poll<Option<T>> {
         let slot = &self.end.slot;
         // Sending drops the sender, so the flag follows every value.
-        match slot.is_ended.load(Ordering::Acquire) {
-            true => Poll::Ready(slot.answer.pop()),
-            false => Poll::Pending,
+        if slot.is_ended.load(Ordering::Acquire) {
+            Poll::Ready(slot.answer.pop())
+        } else {
+            Poll::Pending
         }
     }
 }

@@ -23,9 +23,10 @@ impl CommittedRetention {
     pub(crate) fn set(&self, partition: PartitionId, limits: RetentionLimits) {
         let mut committed = self.lock();
         let all = committed.get_or_insert_default();
-        match limits.is_limited() {
-            true => all.insert(partition, limits),
-            false => all.remove(&partition),
+        if limits.is_limited() {
+            all.insert(partition, limits)
+        } else {
+            all.remove(&partition)
         };
     }
 

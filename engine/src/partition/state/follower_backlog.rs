@@ -165,9 +165,10 @@ mod tests {
         let LogPoint { epoch, end: base_offset } = at(number);
         let stamp = BatchStamp { base_offset, epoch, ..BatchStamp::default() };
         BatchHeader::write_marker(&mut marker, &[], &stamp);
-        let entries = match has_entry {
-            true => Entries::new(at(number - 1), vec![marker.freeze()]),
-            false => Entries::new(at(number - 1), Vec::new()),
+        let entries = if has_entry {
+            Entries::new(at(number - 1), vec![marker.freeze()])
+        } else {
+            Entries::new(at(number - 1), Vec::new())
         };
         let committed = LogPoint::START;
         let log_start = Offset::ZERO;

@@ -74,12 +74,10 @@ impl Formats {
             }
         });
         listed.map_err(|it| undecodable(batch, it))?;
-        match is_valid {
-            true => Ok(()),
-            false => Err(undecodable(
-                batch,
-                BatchError::Malformed { payload_bytes: payload.len(), records },
-            )),
+        if is_valid {
+            Ok(())
+        } else {
+            Err(undecodable(batch, BatchError::Malformed { payload_bytes: payload.len(), records }))
         }
     }
 

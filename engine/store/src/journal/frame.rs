@@ -69,9 +69,10 @@ impl OpenFrame {
         write: impl FnOnce(&mut [u8]),
     ) -> Range<u32> {
         assert!(self.fits(bytes), "the caller has made room");
-        let start = match GROUP_HEADER_BYTES + bytes > FRAME_BYTES_MAX {
-            true => GROUP_HEADER_BYTES,
-            false => FRAME_HEADER_BYTES + self.batches_bytes,
+        let start = if GROUP_HEADER_BYTES + bytes > FRAME_BYTES_MAX {
+            GROUP_HEADER_BYTES
+        } else {
+            FRAME_HEADER_BYTES + self.batches_bytes
         };
         let buffer = self.buffer.as_mut().expect("a frame with room has a buffer");
         write(&mut buffer.as_mut_slice()[start..start + bytes]);

@@ -117,9 +117,10 @@ impl<O> Journal<O> {
             id,
             file_bytes: file_bytes.next_multiple_of(BLOCK_BYTES as u64),
             memory_bytes_max: memory_bytes_max.max(2 * frame_for(SHARED_BYTES_MAX_SMALL)),
-            group_bytes_max: match is_large {
-                true => share_bytes.clamp(shared_bytes_max, GROUP_HEADER_BYTES + BATCH_BYTES_MAX),
-                false => shared_bytes_max,
+            group_bytes_max: if is_large {
+                share_bytes.clamp(shared_bytes_max, GROUP_HEADER_BYTES + BATCH_BYTES_MAX)
+            } else {
+                shared_bytes_max
             },
             shared_bytes_max,
             bulk: BulkFiles::new(if is_large { bulk_bytes } else { 0 }),

@@ -46,9 +46,10 @@ impl StoredLog {
             state.journaled.begin_write_back(&mut journal.borrow_mut().frames, plan, target);
         self.store.counters.written_back_groups.add(1);
         let active = state.segments.active().expect("a running log has an active segment");
-        let mode = match is_awaited || !self.store.may_sync_later() {
-            true => WriteMode::Durable,
-            false => active.shared_sync_mode(bytes),
+        let mode = if is_awaited || !self.store.may_sync_later() {
+            WriteMode::Durable
+        } else {
+            active.shared_sync_mode(bytes)
         };
         let kind =
             GroupKind { mode, is_small: false, was_journaled: true, may_share_sync: true, epoch };

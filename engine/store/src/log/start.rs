@@ -30,9 +30,10 @@ impl StoredLog {
             if is_starting {
                 // A standalone log activates its epoch on the first append, and can trim without
                 // one, so its marker may not use the reserve.
-                let purpose = match promise.is_some() && !self.store.is_standalone() {
-                    true => Purpose::Marker,
-                    false => Purpose::Appends,
+                let purpose = if promise.is_some() && !self.store.is_standalone() {
+                    Purpose::Marker
+                } else {
+                    Purpose::Appends
                 };
                 // Boxed, because thousands of partitions activate epochs at once, and most are
                 // running.

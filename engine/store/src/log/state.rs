@@ -87,9 +87,10 @@ impl StoredState {
     /// The size of the buffer to open before a batch of `batch_bytes`; `None` if it fits into the
     /// open one.
     pub(crate) fn buffer_needed(&self, batch_bytes: usize) -> Option<usize> {
-        match self.segments.is_packed() {
-            true => self.buffer.extent_bytes_within(batch_bytes, PACKED_GROUP_BYTES_MAX),
-            false => self.buffer.extent_bytes_needed(batch_bytes),
+        if self.segments.is_packed() {
+            self.buffer.extent_bytes_within(batch_bytes, PACKED_GROUP_BYTES_MAX)
+        } else {
+            self.buffer.extent_bytes_needed(batch_bytes)
         }
     }
 
@@ -97,11 +98,10 @@ impl StoredState {
     /// append therefore fails on a full disk before it gets an offset, never after.
     #[inline]
     pub(crate) fn has_space(&self, store: &Store, batch_bytes: usize) -> bool {
-        match self.segments.is_packed() {
-            true => {
-                self.segments.promotion() != Promotion::Switching && store.can_pack(batch_bytes)
-            }
-            false => self.has_file_space(batch_bytes),
+        if self.segments.is_packed() {
+            self.segments.promotion() != Promotion::Switching && store.can_pack(batch_bytes)
+        } else {
+            self.has_file_space(batch_bytes)
         }
     }
 

@@ -40,9 +40,10 @@ impl Store {
     }
 
     fn released_end(&self) -> FrameSequence {
-        match self.keeps(StorageRule::BulkFileKept) {
-            true => self.journal.borrow().frames.durable_tail(),
-            false => FrameSequence(u64::MAX),
+        if self.keeps(StorageRule::BulkFileKept) {
+            self.journal.borrow().frames.durable_tail()
+        } else {
+            FrameSequence(u64::MAX)
         }
     }
 

@@ -303,13 +303,16 @@ impl StoredLog {
 
     /// Like [`request_flush`](Self::request_flush), for a change that waits for it.
     pub(crate) fn request_flush_for_change(&self, failures: u64) -> Result<(), ChangeError> {
-        self.request_flush(failures).map_err(|error| match error.is_full() {
-            true => ChangeError::DiskFull {
-                path: self.store.directory.as_path().into(),
-                available_bytes: 0,
-                needed_bytes: self.store.shared.space.reserve_bytes(),
-            },
-            false => ChangeError::TooFewFiles { error },
+        self.request_flush(failures).map_err(|error| {
+            if error.is_full() {
+                ChangeError::DiskFull {
+                    path: self.store.directory.as_path().into(),
+                    available_bytes: 0,
+                    needed_bytes: self.store.shared.space.reserve_bytes(),
+                }
+            } else {
+                ChangeError::TooFewFiles { error }
+            }
         })
     }
 }

@@ -129,9 +129,10 @@ impl StoredLog {
         };
         let bytes_max =
             step.bytes_max.min(self.store.read_queue.window_bytes().unwrap_or(usize::MAX));
-        let read = match offsets.is_empty() {
-            true => Ok(Vec::new()),
-            false => self.read_packed(segment, offsets, bytes_max, ReadPriority::Demand).await,
+        let read = if offsets.is_empty() {
+            Ok(Vec::new())
+        } else {
+            self.read_packed(segment, offsets, bytes_max, ReadPriority::Demand).await
         };
         let batches = read.map_err(|error| self.packed_read_failed(segment, step.from, error))?;
         let next_offset = batches.last().map_or(step.from, StoredBatch::next_offset);

@@ -170,10 +170,11 @@ impl PackedRead {
                     batches.push(StoredBatch::from_checked(bytes.slice(part.range), header));
                 }
             }
-            match batches.is_empty() {
+            if batches.is_empty() {
                 // Only an index that contradicts itself gets here.
-                true => Err(gap_error(None, directory, from..end)),
-                false => Ok(batches),
+                Err(gap_error(None, directory, from..end))
+            } else {
+                Ok(batches)
             }
         })
     }
@@ -345,9 +346,10 @@ impl PackedRead {
             return Ok(Probe::Absent);
         }
         let block = summary.last_keys.partition_point(is_before);
-        let runs = match block < summary.last_keys.len() {
-            true => reader.cached_index_block(pack, block as u64).await?,
-            false => Rc::default(),
+        let runs = if block < summary.last_keys.len() {
+            reader.cached_index_block(pack, block as u64).await?
+        } else {
+            Rc::default()
         };
         let has_earlier = summary.last_keys[..block].last().is_some_and(|it| it.segment == segment)
             || runs.iter().any(|run| run.segment == segment);

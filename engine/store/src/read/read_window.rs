@@ -46,9 +46,10 @@ impl ReadWindow {
         let (min, max) = self.limits.clone().into_inner();
         // Reads may never pause, so the smallest window must also correct the baseline.
         if read_bytes == 0 || self.is_smallest() {
-            self.baselines[class] = match baseline.is_zero() {
-                true => latency,
-                false => (baseline * 15 + latency.min(baseline * 2)) / 16,
+            self.baselines[class] = if baseline.is_zero() {
+                latency
+            } else {
+                (baseline * 15 + latency.min(baseline * 2)) / 16
             };
         }
         if read_bytes > 0 && latency > baseline * 3 / 2 {

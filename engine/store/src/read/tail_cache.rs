@@ -233,9 +233,10 @@ impl TailCache {
             if group.base_offset >= end {
                 break;
             }
-            let sharing = match group.batches.is_lent() {
-                true => Sharing::Lend,
-                false => sharing(group.batches.held_bytes()),
+            let sharing = if group.batches.is_lent() {
+                Sharing::Lend
+            } else {
+                sharing(group.batches.held_bytes())
             };
             let bytes = group.bytes();
             let mut at = 0;

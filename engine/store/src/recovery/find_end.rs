@@ -121,10 +121,11 @@ async fn scan_segments(
     let (file, next) = opened.map_err(|error| failed(directory, error))?;
     let length = file.length().await.map_err(|error| failed(directory, error))?;
     let is_truncated = length < active.durable.position.0;
-    let start = match is_truncated {
+    let start = if is_truncated {
         // The file ends before the checkpoint's durable point, so scan it from the start.
-        true => first_point(active.segment, active.base_offset, before),
-        false => active.durable,
+        first_point(active.segment, active.base_offset, before)
+    } else {
+        active.durable
     };
     let is_from_start = start.group == 0;
     // The segment that the first group is chained to may have been trimmed.
@@ -183,9 +184,10 @@ fn as_active(next: NextSegment, start: SegmentPoint) -> ActiveSegment {
 
 fn closed_of(active: &ActiveSegment, report: &ScanReport, is_from_start: bool) -> ClosedSegment {
     let quarantined = !report.corrupt.is_empty();
-    let first_time = match is_from_start || active.first_time == WallTime::UNKNOWN {
-        true => report.first_time,
-        false => active.first_time,
+    let first_time = if is_from_start || active.first_time == WallTime::UNKNOWN {
+        report.first_time
+    } else {
+        active.first_time
     };
     ClosedSegment {
         segment: active.segment,

@@ -96,9 +96,10 @@ impl Store {
         let is_due = |found: &&mut FoundPartition| found.row().is_some_and(needs_packed_recovery);
         let mut due: Vec<_> = found.iter_mut().filter(is_due).collect();
         let mut rows: Vec<_> = due.iter_mut().filter_map(|found| found.checkpoint_mut()).collect();
-        let recovered = match rows.is_empty() {
-            true => Ok((Vec::new(), None)),
-            false => recover_packed(self, &mut rows).await,
+        let recovered = if rows.is_empty() {
+            Ok((Vec::new(), None))
+        } else {
+            recover_packed(self, &mut rows).await
         };
         let mut state = shared.table.state_mut();
         match recovered {

@@ -178,10 +178,7 @@ pub(super) fn epochs_up_to(
         let start = (*start).min(end).max(last.start);
         // In a cluster, a marker without records is an entry like any other, because other replicas
         // may have it.
-        match is_standalone {
-            true => history.begin(*epoch, start),
-            false => history.push(*epoch, start),
-        }
+        if is_standalone { history.begin(*epoch, start) } else { history.push(*epoch, start) }
     }
     history.entries().to_vec()
 }

@@ -90,9 +90,10 @@ impl<'a> GroupBatches<'a> {
             return Err(refuse("base offset in its group", batch.stamp.base_offset.0));
         }
         let is_last = self.left == 1;
-        let fits = match is_last {
-            true => end == self.header.length_bytes as usize,
-            false => end < self.header.length_bytes as usize,
+        let fits = if is_last {
+            end == self.header.length_bytes as usize
+        } else {
+            end < self.header.length_bytes as usize
         };
         if !fits {
             return Err(refuse("total bytes in its group", batch.total_bytes() as u64));

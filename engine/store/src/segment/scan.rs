@@ -220,9 +220,10 @@ impl<V: FnMut(&BatchHeader)> Scan<V> {
         };
         let header = &found.header;
         let is_next = header.number == point.group && header.base_offset == point.offset;
-        let is_chained = match self.report.is_chain_known {
-            true => header.chain == point.chain,
-            false => self.is_durable(header.position, header.base_offset, self.range.durable),
+        let is_chained = if self.report.is_chain_known {
+            header.chain == point.chain
+        } else {
+            self.is_durable(header.position, header.base_offset, self.range.durable)
         };
         Ok((is_next && is_chained).then_some(found))
     }

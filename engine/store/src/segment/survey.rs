@@ -153,9 +153,10 @@ pub async fn durable_claim<D: Disk>(
     let mut window = Window::new(disk, file);
     let found = survey(&mut window, segment, &start, end, SurveyDepth::Whole).await?;
     // If part of this segment was durable, so was every record before its first one.
-    let before = match found.durable.position > FIRST_GROUP_POSITION {
-        true => found.first_offset.unwrap_or(found.durable_before),
-        false => found.durable_before,
+    let before = if found.durable.position > FIRST_GROUP_POSITION {
+        found.first_offset.unwrap_or(found.durable_before)
+    } else {
+        found.durable_before
     };
     let is_empty = found.own_end == FIRST_GROUP_POSITION;
     Ok(DurableClaim { own: found.durable, before, is_empty })

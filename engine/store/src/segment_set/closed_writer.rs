@@ -90,9 +90,10 @@ impl<'a> ClosedWriter<'a> {
                 last_chain: footer.last_chain,
                 first_time: footer.first_time,
                 last_time: footer.last_time,
-                state: match self.quarantined.is_empty() {
-                    true => SegmentState::Healthy,
-                    false => SegmentState::Quarantined,
+                state: if self.quarantined.is_empty() {
+                    SegmentState::Healthy
+                } else {
+                    SegmentState::Quarantined
                 },
             };
             Ok((closed, self.quarantined))

@@ -109,9 +109,10 @@ impl StoredLog {
                 index.note(IndexEntry { offset, position, time: first.append_time() });
             }
             // The next chunk also starts at a group, unless this group is larger than a chunk.
-            read.from = match answer.cursor.position > position {
-                true => answer.cursor.offset,
-                false => answer.next_offset,
+            read.from = if answer.cursor.position > position {
+                answer.cursor.offset
+            } else {
+                answer.next_offset
             };
             read.cursor = answer.cursor;
         }

@@ -105,9 +105,10 @@ impl WritableSegment {
     pub(crate) fn shared_sync_mode(&self, bytes: usize) -> WriteMode {
         let file = self.file.as_ref().expect("a running log has opened its segment");
         let end = self.writer.point().position.plus(bytes.next_multiple_of(BLOCK_BYTES) as u64);
-        match end <= self.allocated_end && file.shares_syncs() {
-            true => WriteMode::Written,
-            false => WriteMode::Durable,
+        if end <= self.allocated_end && file.shares_syncs() {
+            WriteMode::Written
+        } else {
+            WriteMode::Durable
         }
     }
 }

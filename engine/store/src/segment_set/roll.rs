@@ -49,9 +49,10 @@ impl StoredLog {
             let is_due = state.segments.active().is_some_and(|active| {
                 let file_bytes = active.writer.file_bytes();
 
-                let threshold_bytes = match demand.is_epoch_empty {
-                    false => file_bytes / PREALLOCATE_NEXT_AT,
-                    true => file_bytes - file_bytes / PREALLOCATE_NEXT_AT,
+                let threshold_bytes = if demand.is_epoch_empty {
+                    file_bytes - file_bytes / PREALLOCATE_NEXT_AT
+                } else {
+                    file_bytes / PREALLOCATE_NEXT_AT
                 };
                 // Reusing a recycled file takes no additional disk space, so it can start early.
                 state.filled_bytes(active) >= threshold_bytes

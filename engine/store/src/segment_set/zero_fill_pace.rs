@@ -53,9 +53,10 @@ pub(crate) struct ZeroFill {
 /// Returns the pause before the next chunk.
 pub(crate) fn pause_after_chunk(zero_fill: ZeroFill) -> Duration {
     let is_streaming = is_streaming(zero_fill.group_bytes, zero_fill.groups_in_flight);
-    match zero_fill.is_appending && !is_urgent(zero_fill) && !is_streaming {
-        true => zero_fill.last_chunk_time.min(PAUSE_MAX),
-        false => Duration::ZERO,
+    if zero_fill.is_appending && !is_urgent(zero_fill) && !is_streaming {
+        zero_fill.last_chunk_time.min(PAUSE_MAX)
+    } else {
+        Duration::ZERO
     }
 }
 

@@ -135,9 +135,10 @@ impl TableFiles {
         is_space_short: bool,
     ) -> Result<(), DiskError> {
         let needed_end = self.end.plus(bytes as u64);
-        let mut step_bytes = match is_space_short {
-            true => (bytes as u64).next_power_of_two().clamp(SMALL_STEP_BYTES, SLACK_BYTES),
-            false => SLACK_BYTES,
+        let mut step_bytes = if is_space_short {
+            (bytes as u64).next_power_of_two().clamp(SMALL_STEP_BYTES, SLACK_BYTES)
+        } else {
+            SLACK_BYTES
         };
         while needed_end.plus(SLACK_BYTES / 2) > self.allocated_end {
             // Whole steps, so that a restart on a full disk takes no more space than it frees.

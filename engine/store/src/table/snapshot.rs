@@ -47,18 +47,20 @@ impl StoredLog {
     /// Writes the row if it lacks runs of a pack.
     pub(crate) async fn save_row(&self) -> Result<(), DiskError> {
         let mut writer = self.files.checkpoints.lock().await;
-        match self.files.is_unsaved() {
-            true => self.write_locked(&mut writer, CheckpointIntent::default()).await,
-            false => Ok(()),
+        if self.files.is_unsaved() {
+            self.write_locked(&mut writer, CheckpointIntent::default()).await
+        } else {
+            Ok(())
         }
     }
 
     /// Writes the row again if it names the journal.
     pub(crate) async fn save_journal_mark(&self) -> Result<(), DiskError> {
         let mut writer = self.files.checkpoints.lock().await;
-        match self.files.is_clean() || self.has_ended() {
-            true => Ok(()),
-            false => self.write_locked(&mut writer, CheckpointIntent::default()).await,
+        if self.files.is_clean() || self.has_ended() {
+            Ok(())
+        } else {
+            self.write_locked(&mut writer, CheckpointIntent::default()).await
         }
     }
 

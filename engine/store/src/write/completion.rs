@@ -87,10 +87,7 @@ impl StoredLog {
         state.journaled.mark_durable(span);
         let has_nothing_to_submit = self.has_nothing_to_submit(&state, &self.demand());
         self.report_durable(state);
-        match has_nothing_to_submit {
-            true => self.progress.notify_waiters(),
-            false => self.resume(),
-        }
+        if has_nothing_to_submit { self.progress.notify_waiters() } else { self.resume() }
     }
 
     /// Stops the log at its durable end. After the first disk error nothing more becomes durable

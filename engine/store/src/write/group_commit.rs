@@ -73,9 +73,10 @@ pub struct GroupToWrite {
 /// later fsync. A small group costs the device the same either way, so it is written synchronously.
 #[must_use]
 pub fn write_mode(group: GroupToWrite) -> WriteMode {
-    match group.is_awaited || group.bytes < GROUP_BYTES_TARGET {
-        true => WriteMode::Durable,
-        false => WriteMode::Written,
+    if group.is_awaited || group.bytes < GROUP_BYTES_TARGET {
+        WriteMode::Durable
+    } else {
+        WriteMode::Written
     }
 }
 

@@ -151,9 +151,10 @@ impl StoredLog {
         let number = state.in_flight.submit(end, reserved.bytes, mode);
         let extent = extent.freeze();
         let batches = extent.slice(GROUP_HEADER_BYTES..filled_bytes);
-        match kind.was_journaled {
-            true => state.tail.get_mut().replace(base_offset, after, batches),
-            false => state.tail.get_mut().push(base_offset, after, batches),
+        if kind.was_journaled {
+            state.tail.get_mut().replace(base_offset, after, batches)
+        } else {
+            state.tail.get_mut().push(base_offset, after, batches)
         }
         if self.is_replicating.get() {
             self.notify(StoreEvent::Cached);
@@ -174,9 +175,10 @@ impl StoredLog {
     pub(crate) async fn write(self: &Rc<Self>, write: GroupWrite) {
         let GroupWrite { file, extent, position, number, kind } = write;
         let written = file.write(extent, position, kind.mode).await;
-        match kind.may_share_sync {
-            true => self.complete_write_back(file, number, kind, written),
-            false => self.complete(number, kind, written),
+        if kind.may_share_sync {
+            self.complete_write_back(file, number, kind, written)
+        } else {
+            self.complete(number, kind, written)
         }
     }
 }

@@ -114,9 +114,10 @@ impl Access {
 
     /// Returns the caller for a user that has proved its identity, with this token if any.
     pub(super) fn caller(&self, name: &str, verifier: Option<Verifier>) -> Caller {
-        match self.security.requires_authentication() {
-            true => Caller::user(name, verifier, self.users.clone()),
-            false => Caller::unrestricted(&format!("user {name}")),
+        if self.security.requires_authentication() {
+            Caller::user(name, verifier, self.users.clone())
+        } else {
+            Caller::unrestricted(&format!("user {name}"))
         }
     }
 }

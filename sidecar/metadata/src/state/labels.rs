@@ -83,9 +83,10 @@ impl Labels {
     }
 
     pub(super) fn set(&mut self, labelled: Labelled, labels: BTreeMap<String, String>) {
-        match labels.is_empty() {
-            true => self.0.remove(&labelled),
-            false => self.0.insert(labelled, Arc::new(labels)),
+        if labels.is_empty() {
+            self.0.remove(&labelled)
+        } else {
+            self.0.insert(labelled, Arc::new(labels))
         };
     }
 }

@@ -81,11 +81,12 @@ impl Stream {
 
     /// Returns the ack quorum of a partition that has this many replicas.
     pub(super) fn ack_quorum_for(&self, replicas: u8) -> u8 {
-        match self.has_majority_quorum() || (self.stores_groups() && replicas >= GROUP_REPLICAS) {
+        if self.has_majority_quorum() || (self.stores_groups() && replicas >= GROUP_REPLICAS) {
             // A replicated stream is never acknowledged by one replica unless it has asked for
             // that.
-            true => majority_of(replicas).max(self.ack_quorum.min(2)),
-            false => self.ack_quorum,
+            majority_of(replicas).max(self.ack_quorum.min(2))
+        } else {
+            self.ack_quorum
         }
     }
 }

@@ -82,9 +82,10 @@ impl Stream {
     /// the Kafka groups, which would delete live state.
     #[doc(hidden)]
     pub fn settings_in_force(&self) -> StreamSettings {
-        match self.name == KAFKA_GROUPS_STREAM {
-            true => StreamSettings { retention_bytes: 0, retention_ms: 0, ..self.settings },
-            false => self.settings,
+        if self.name == KAFKA_GROUPS_STREAM {
+            StreamSettings { retention_bytes: 0, retention_ms: 0, ..self.settings }
+        } else {
+            self.settings
         }
     }
 }

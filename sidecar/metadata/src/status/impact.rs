@@ -161,10 +161,11 @@ impl PolicyShape {
             Policy::ServeSettled => "serve-settled",
             Policy::SelfElect => "self-elect",
         };
-        match self.streams > 1 && partitions < self.total() {
+        if self.streams > 1 && partitions < self.total() {
             // The counts do not say which of the streams these partitions belong to.
-            true => format!("{partitions} of {} partitions ({policy})", self.total()),
-            false => format!("{} ({policy})", partitions_of(partitions, &self.names, self.streams)),
+            format!("{partitions} of {} partitions ({policy})", self.total())
+        } else {
+            format!("{} ({policy})", partitions_of(partitions, &self.names, self.streams))
         }
     }
 }
@@ -213,9 +214,10 @@ pub fn describe_impact(
             )),
         }
     } else {
-        let why = match seen.live < seen.needed {
-            true => format!("{} of {} voters needed are live", seen.live, seen.needed),
-            false => "enough voters are live, but no change is admitted".into(),
+        let why = if seen.live < seen.needed {
+            format!("{} of {} voters needed are live", seen.live, seen.needed)
+        } else {
+            "enough voters are live, but no change is admitted".into()
         };
         stops.push(format!(
             "create, alter, grow and delete streams; admit, drain and retire nodes; move \

@@ -33,9 +33,10 @@ pub(crate) async fn run(context: Arc<NodeContext>, engine: Engine, outbox: mpsc:
         let is_concerned = |shard| latest.is_cut_off || stalled.contains(&shard);
         let owned = engine.partitions().into_iter().filter(|p| is_concerned(p.shard.0));
         let reports = owned.filter_map(|partition| {
-            let reason = match stalled.contains(&partition.shard.0) {
-                true => "its shard is stalled",
-                false => "the shard that serves clients is stalled",
+            let reason = if stalled.contains(&partition.shard.0) {
+                "its shard is stalled"
+            } else {
+                "the shard that serves clients is stalled"
             };
             Some(GrantReport {
                 partition: PartitionKey {

@@ -276,9 +276,10 @@ async fn publish_lags(hosting: &Hosting, service: &GroupService) -> Infallible {
         let bytes = positions.iter().map(|it| POSITION_BYTES + it.group.len() + it.metadata.len());
         let crowded = &hosting.host.crowded;
         let id = hosting.partition.id();
-        match bytes.sum::<usize>() >= CROWDED_BYTES {
-            true => lock(crowded).insert(id, service.stream.name().to_owned()),
-            false => lock(crowded).remove(&id),
+        if bytes.sum::<usize>() >= CROWDED_BYTES {
+            lock(crowded).insert(id, service.stream.name().to_owned())
+        } else {
+            lock(crowded).remove(&id)
         };
         let groups = service.lags(&positions);
         hosting.publish_measured(Consumers::new(Vec::new(), groups));

@@ -93,9 +93,10 @@ async fn measure(hosting: &Hosting, queue: &Queue) -> Infallible {
                 let counts = QueueCounts::of(stats);
                 let queues = vec![QueueSummary::new(name, 1, counts)];
                 hosting.publish_measured(Consumers::new(queues, Vec::new()));
-                match stats.is_stalled {
-                    true => lock(&hosting.host.stalled).insert(id, partition.clone()),
-                    false => lock(&hosting.host.stalled).remove(&id),
+                if stats.is_stalled {
+                    lock(&hosting.host.stalled).insert(id, partition.clone())
+                } else {
+                    lock(&hosting.host.stalled).remove(&id)
                 };
             }
             Err(error) => {

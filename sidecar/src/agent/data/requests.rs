@@ -199,9 +199,10 @@ impl<'a, C: Connection> Requests<'a, C> {
             Err(error) => return self.discard(payload_bytes).await.map(|()| Err(error)),
         };
         // A reservation on another shard would wait for that shard, and delay the other requests.
-        let reservation = match partition.shard() == self.port.index {
-            true => partition.reserve(payload_bytes).await.ok(),
-            false => None,
+        let reservation = if partition.shard() == self.port.index {
+            partition.reserve(payload_bytes).await.ok()
+        } else {
+            None
         };
         let Some(reservation) = reservation else {
             // The append reports any error that has refused the reservation.

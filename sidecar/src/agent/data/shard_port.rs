@@ -145,9 +145,10 @@ impl ShardPort {
         key: PartitionKey,
         is_stale: bool,
     ) -> Result<Bounds, DataError> {
-        let bounds = match is_stale {
-            true => self.find(key)?.bounds(Freshness::Known).await,
-            false => self.find_to_read(key)?.bounds(Freshness::Latest).await,
+        let bounds = if is_stale {
+            self.find(key)?.bounds(Freshness::Known).await
+        } else {
+            self.find_to_read(key)?.bounds(Freshness::Latest).await
         };
         bounds.map(|log| Bounds::of(&log)).map_err(|error| read_failed(error, false))
     }

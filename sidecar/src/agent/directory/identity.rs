@@ -184,9 +184,10 @@ impl IdentityFile {
 
     /// Adopts the incarnation that the metadata leader has assigned.
     pub(crate) fn set_incarnation(&mut self, incarnation: u64) -> Result<(), IdentityError> {
-        match incarnation == self.identity.incarnation {
-            true => Ok(()),
-            false => self.replace(NodeIdentity { incarnation, ..self.identity.clone() }),
+        if incarnation == self.identity.incarnation {
+            Ok(())
+        } else {
+            self.replace(NodeIdentity { incarnation, ..self.identity.clone() })
         }
     }
 

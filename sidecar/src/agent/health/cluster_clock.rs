@@ -55,9 +55,10 @@ impl ClusterClock {
     /// Resumes with the time that an earlier process stored since the last boot. That time is used
     /// for append timestamps, but retention trusts it only if the machine's clock, `own`, agrees.
     pub(super) fn resume(&self, stored: BootedAt, own: BootedAt) {
-        match stored.agrees_with(own) {
-            true => self.trust(own),
-            false => self.booted_at_us.store(stored.0, Ordering::Relaxed),
+        if stored.agrees_with(own) {
+            self.trust(own)
+        } else {
+            self.booted_at_us.store(stored.0, Ordering::Relaxed)
         }
     }
 

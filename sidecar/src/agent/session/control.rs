@@ -161,10 +161,13 @@ fn retry_delay(
     context.lifecycle().set_phase(Phase::Waiting { reason });
     match outcome {
         Ok(SessionEnd::Again) => Ok(Duration::ZERO),
-        Ok(SessionEnd::NotLeading(Some(leader))) => match voters.follow(leader.address) {
-            true => Ok(Duration::ZERO),
-            false => Ok(backoff.next(fastrand::f64())),
-        },
+        Ok(SessionEnd::NotLeading(Some(leader))) => {
+            if voters.follow(leader.address) {
+                Ok(Duration::ZERO)
+            } else {
+                Ok(backoff.next(fastrand::f64()))
+            }
+        }
         Ok(SessionEnd::DeclaredGone) => {
             context.directory().next_incarnation()?;
             Ok(backoff.next(fastrand::f64()))

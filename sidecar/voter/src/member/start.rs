@@ -266,9 +266,12 @@ fn open(
     let machine = StateMachine::open(directory.snapshots_path())
         .map_err(|error| snapshot_error(error, directory.snapshots_path()))?;
     let path = directory.log_path();
-    let log = LogStore::open(&path).map_err(|source| match source.is_damage() {
-        true => StartError::Damaged { path, what: source.to_string() },
-        false => StartError::Store { path, source: Box::new(source) },
+    let log = LogStore::open(&path).map_err(|source| {
+        if source.is_damage() {
+            StartError::Damaged { path, what: source.to_string() }
+        } else {
+            StartError::Store { path, source: Box::new(source) }
+        }
     })?;
     directory
         .check_snapshot_covers_purge(&log, &machine)

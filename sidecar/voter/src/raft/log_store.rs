@@ -432,10 +432,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let encoded = encoded.collect();
         // The entries may follow a gap that only the pending snapshot fills.
         let is_intact = *self.purging.lock().await;
-        let written = match is_intact {
-            true => self.write_entries(encoded).await,
-            false => Err(StoreError::NoSnapshot),
-        };
+        let written =
+            if is_intact { self.write_entries(encoded).await } else { Err(StoreError::NoSnapshot) };
         match written {
             Ok(()) => {
                 callback.log_io_completed(Ok(()));
@@ -471,9 +469,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let mut is_intact = Arc::clone(&self.purging).lock_owned().await;
         let store = self.clone();
         tokio::spawn(async move {
-            let purged = match coverage.wait_until_covered(log_id.index).await {
-                true => store.purge_through(log_id).await,
-                false => Err(StoreError::NoSnapshot),
+            let purged = if coverage.wait_until_covered(log_id.index).await {
+                store.purge_through(log_id).await
+            } else {
+                Err(StoreError::NoSnapshot)
             };
             if let Err(error) = purged {
                 // The next append reports the failure to the Raft core.

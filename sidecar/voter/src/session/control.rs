@@ -50,11 +50,12 @@ pub(super) async fn serve(
             (registration, Some(history), Some(host))
         }
         V10(DirectoryRequest::Check(history)) => {
-            let answer =
-                match context.role.view().is_behind(&hello.name, hello.incarnation, &history) {
-                    true => DirectoryAnswer::Behind,
-                    false => DirectoryAnswer::NotBehind,
-                };
+            let answer = if context.role.view().is_behind(&hello.name, hello.incarnation, &history)
+            {
+                DirectoryAnswer::Behind
+            } else {
+                DirectoryAnswer::NotBehind
+            };
             return VoterMessage::V10(answer).send(&mut stream).await;
         }
         _ => return Err(WireError::Unexpected { expected: "a registration" }),

@@ -46,9 +46,10 @@ pub(super) async fn serve(
 
 async fn decide(context: &Arc<SessionContext>, run: Run) -> RenewalOutcome {
     if let Err(not_leading) = context.confirm().await {
-        return match context.is_elected() {
-            true => RenewalOutcome::Later,
-            false => RenewalOutcome::NotLeading(not_leading),
+        return if context.is_elected() {
+            RenewalOutcome::Later
+        } else {
+            RenewalOutcome::NotLeading(not_leading)
         };
     }
     renew(context, run)

@@ -100,9 +100,10 @@ fn check_name_is_free(
         Presence::Expected => node.data_address != registration.data_address,
         Presence::Absent => false,
     };
-    match is_in_use {
-        true => Err(Versioned::V10(DirectoryAnswer::InUse { address: node.data_address.clone() })),
-        false => Ok(()),
+    if is_in_use {
+        Err(Versioned::V10(DirectoryAnswer::InUse { address: node.data_address.clone() }))
+    } else {
+        Ok(())
     }
 }
 

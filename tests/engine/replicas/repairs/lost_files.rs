@@ -136,13 +136,15 @@ fn replica_without_all_of_a_pack_or_segment_abstains_until_it_is_repaired() {
         let file = files_with(&cluster, if is_packed { "shared" } else { "streams" }, "record 10")
             .remove(0);
 
-        match is_truncated {
-            true => cluster.storage(1).cut(&file, 8192).unwrap(),
-            false => cluster.storage(1).move_away(&file, Path::new("/gone")).unwrap(),
+        if is_truncated {
+            cluster.storage(1).cut(&file, 8192).unwrap()
+        } else {
+            cluster.storage(1).move_away(&file, Path::new("/gone")).unwrap()
         }
-        match is_running {
-            true => cluster.run(cluster.sleep(Duration::from_secs(6))),
-            false => cluster.start(1),
+        if is_running {
+            cluster.run(cluster.sleep(Duration::from_secs(6)))
+        } else {
+            cluster.start(1)
         }
 
         assert_eq!(abstention(&cluster), Some(UnknownLog::FilesLost), "variant {variant}");

@@ -31,9 +31,10 @@ pub fn mutate_compaction(seed: u64) -> impl Iterator<Item = Result<(), String>> 
             return describe("with", enabled);
         }
         let disabled = run(rule, rule.disabled(), seed);
-        match disabled.violations.iter().any(|it| it.check == Check::Safety) {
-            true => Ok(()),
-            false => describe("without", disabled),
+        if disabled.violations.iter().any(|it| it.check == Check::Safety) {
+            Ok(())
+        } else {
+            describe("without", disabled)
         }
     })
 }

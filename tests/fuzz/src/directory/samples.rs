@@ -88,9 +88,10 @@ fn build(workload: Workload, is_killed: bool) -> Vec<SampleFile> {
     }
     world.run(partitions[1].trim(Offset(2))).expect("no fault occurs");
     world.run(append_rounds(workload, &partitions, 3));
-    match is_killed {
-        true => world.kill(engine),
-        false => world.close(engine),
+    if is_killed {
+        world.kill(engine)
+    } else {
+        world.close(engine)
     }
     let read = |path: PathBuf| {
         let bytes = world.read_file(&path);

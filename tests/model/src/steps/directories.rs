@@ -144,9 +144,10 @@ fn start(next: &mut Successors, slot: Slot, kind: Start) {
     let from = next.from;
     let Replica { member: was, presence, .. } = *from.replica(slot);
     let is_behind = presence == Presence::Behind;
-    let member = match is_behind && !next.has(Mutation::RestoreKeepsStorageId) {
-        true => new_storage(from, was),
-        false => Some(was),
+    let member = if is_behind && !next.has(Mutation::RestoreKeepsStorageId) {
+        new_storage(from, was)
+    } else {
+        Some(was)
     };
     let Some(member) = member else { return };
     let twin = from.running().find(|(_, other)| other.member == member);

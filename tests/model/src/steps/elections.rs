@@ -45,9 +45,10 @@ fn promise(next: &mut Successors, place: usize, slot: Slot) {
     }
     let mut state = *from;
     state.elections[place].answers[before.member.index()] = Some(before.log.point(before.durable));
-    match next.has(Mutation::PromiseWithoutDescriptor) {
-        true => state.replica_mut(slot).promised = election.epoch,
-        false => state.replica_mut(slot).promise(election.epoch),
+    if next.has(Mutation::PromiseWithoutDescriptor) {
+        state.replica_mut(slot).promised = election.epoch
+    } else {
+        state.replica_mut(slot).promise(election.epoch)
     }
     next.add(Step::Promise(before.member, election.epoch), state);
 }
@@ -71,12 +72,11 @@ pub(super) fn winning_points(next: &Successors, election: &Election) -> Vec<Poin
             continue;
         }
         let points = heard.map(|(_, point)| point);
-        match next.has(Mutation::CompareEndOnly) {
-            true => {
-                let end = points.clone().map(|point| point.end).max();
-                winners.extend(points.filter(|point| Some(point.end) == end));
-            }
-            false => winners.push(points.max().unwrap_or_default()),
+        if next.has(Mutation::CompareEndOnly) {
+            let end = points.clone().map(|point| point.end).max();
+            winners.extend(points.filter(|point| Some(point.end) == end));
+        } else {
+            winners.push(points.max().unwrap_or_default())
         }
     }
     winners.sort_unstable();
@@ -163,9 +163,10 @@ fn become_owner(
 ) {
     let from = next.from;
     let before = from.replica(slot);
-    let logs = match next.has(Mutation::StartFromOwnLog) {
-        true => vec![before.log],
-        false => supplied_logs(next, start),
+    let logs = if next.has(Mutation::StartFromOwnLog) {
+        vec![before.log]
+    } else {
+        supplied_logs(next, start)
     };
     for mut log in logs {
         let violation = if from.has_had_owner(epoch) && !next.has(Mutation::ResumeEpoch) {

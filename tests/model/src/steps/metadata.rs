@@ -86,9 +86,10 @@ fn fall_back(next: &mut Successors) {
 fn settle(next: &mut Successors) {
     let from = next.from;
     let term = from.current_term();
-    let is_reported = match next.has(Mutation::LateSettledReport) {
-        true => from.settled_terms >> 2 != 0,
-        false => from.settled_terms >> term & 1 == 1,
+    let is_reported = if next.has(Mutation::LateSettledReport) {
+        from.settled_terms >> 2 != 0
+    } else {
+        from.settled_terms >> term & 1 == 1
     };
     if from.open_sets.len() > 1 && is_reported {
         let open_sets = List::of(&[from.current_set()]);

@@ -38,10 +38,8 @@ fn continue_read(next: &mut Successors, read: Read) {
             next.add(Step::ConfirmRead(replica.member), State { read, ..*from });
         }
     }
-    let quorum = match next.has(Mutation::ReadBySealQuorum) {
-        true => set.seal_quorum(),
-        false => set.ack_quorum,
-    };
+    let quorum =
+        if next.has(Mutation::ReadBySealQuorum) { set.seal_quorum() } else { set.ack_quorum };
     if ownership.is_live && read.confirmed.count_ones() >= quorum {
         let owner = from.replica(ownership.owner);
         let records = ownership.log.records(ownership.acknowledged);

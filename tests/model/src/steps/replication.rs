@@ -37,9 +37,10 @@ pub(crate) fn quorum_length(ack_quorum: u32, reports: impl Fn(Member) -> u8) -> 
 /// What the owner of an epoch may count as being on `w` members.
 fn counted_length(next: &Successors, state: &State, ownership: &Ownership) -> u8 {
     let owner = state.replica(ownership.owner);
-    let set = next.scope.set(match next.has(Mutation::CountOnLatestSet) && owner.described > 0 {
-        true => state.term(owner.described).set,
-        false => ownership.set,
+    let set = next.scope.set(if next.has(Mutation::CountOnLatestSet) && owner.described > 0 {
+        state.term(owner.described).set
+    } else {
+        ownership.set
     });
     let skips_sync = next.has(Mutation::CountUnsyncedOwner) && owner.promised == ownership.epoch;
     quorum_length(set.ack_quorum, |member| {
@@ -94,9 +95,10 @@ fn write(next: &mut Successors, place: usize) {
         let entry = Entry { epoch, record: state.used.appends };
         state.ownerships[place].log.push(entry);
         state.replica_mut(slot).log.push(entry);
-        let violation = match next.scope.syncs_at_once {
-            true => sync_and_report(next, &mut state, place, slot, log.count() + 1),
-            false => None,
+        let violation = if next.scope.syncs_at_once {
+            sync_and_report(next, &mut state, place, slot, log.count() + 1)
+        } else {
+            None
         };
         next.add_checked(Step::Append(owner.member, epoch), state, violation);
     }

@@ -376,9 +376,10 @@ impl AbstractProtocol {
         }
         self.note(Event::Sealed { log: LOG, epoch: asked, winner });
         let replica = &self.replicas[&node];
-        let is_free = match is_named {
-            true => judge_take_up(replica.promise, None, taken) == PromiseVerdict::Raise,
-            false => replica.promise == taken,
+        let is_free = if is_named {
+            judge_take_up(replica.promise, None, taken) == PromiseVerdict::Raise
+        } else {
+            replica.promise == taken
         };
         let source = if self.is_disabled(Rule::WinnersLog) {
             Some(replica.entries.clone())

@@ -178,9 +178,8 @@ fn text_of(report: &Report) -> String {
 }
 
 fn table_of(nodes: &[Share]) -> String {
-    let change = |before: usize, after: usize| match before == after {
-        true => before.to_string(),
-        false => format!("{before} -> {after}"),
+    let change = |before: usize, after: usize| {
+        if before == after { before.to_string() } else { format!("{before} -> {after}") }
     };
     let mut table = Table::new();
     table.load_preset(UTF8_FULL_CONDENSED);

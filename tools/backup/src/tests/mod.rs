@@ -144,11 +144,10 @@ async fn forged_manifest_is_refused_or_restores_the_saved_records() {
 
     for _ in 0..1000 {
         let mut forged = fields.clone();
-        forged[random.usize(..fields.len())] = match random.bool() {
-            true => fields[random.usize(..fields.len())],
-            false => {
-                random.choice(["", "0,", "3,", "4294967295,", "18446744073709551615,"]).unwrap()
-            }
+        forged[random.usize(..fields.len())] = if random.bool() {
+            fields[random.usize(..fields.len())]
+        } else {
+            random.choice(["", "0,", "3,", "4294967295,", "18446744073709551615,"]).unwrap()
         };
         let body = forged.concat();
         let crc = crc32fast::hash(body.as_bytes());

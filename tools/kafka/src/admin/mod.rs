@@ -60,9 +60,12 @@ pub(crate) async fn configure_all(
     let names = &names;
     let requests = &requests;
     let mut results = Vec::new();
-    let check_deadline = || match deadline.is_some_and(|deadline| cluster.now() > deadline) {
-        true => Err(unavailable("the request has timed out, and this topic was not created")),
-        false => Ok(()),
+    let check_deadline = || {
+        if deadline.is_some_and(|deadline| cluster.now() > deadline) {
+            Err(unavailable("the request has timed out, and this topic was not created"))
+        } else {
+            Ok(())
+        }
     };
     while let rest @ [_, ..] = &requests[results.len()..] {
         let send = async {

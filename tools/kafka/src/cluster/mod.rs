@@ -149,9 +149,10 @@ impl Cluster {
 
     /// Like [`broker`](Self::broker), also for a node that is gone.
     pub(crate) fn endpoint(&self, node: &NodeRoute, listener: &Listener) -> Option<Endpoint> {
-        let address = match node.id == self.id {
-            true => &listener.advertised(),
-            false => node.labels.get(&listener.label)?,
+        let address = if node.id == self.id {
+            &listener.advertised()
+        } else {
+            node.labels.get(&listener.label)?
         };
         let (host, port) = split_address(address)?;
         let rack = Some(node.rack.clone()).filter(|rack| !rack.is_empty());
@@ -187,9 +188,10 @@ impl Cluster {
 
     /// Makes [`leader`](Self::leader) current for these streams, even without a majority.
     pub(crate) async fn find_successors(&self, table: &RoutingTable, streams: &[&StreamRoute]) {
-        match self.node.majority().held {
-            true => self.successors.clear(),
-            false => self.successors.search(table, streams).await,
+        if self.node.majority().held {
+            self.successors.clear()
+        } else {
+            self.successors.search(table, streams).await
         }
     }
 

@@ -134,18 +134,20 @@ impl Group {
         instance_id: Option<&str>,
         now: Duration,
     ) -> Result<(), ErrorCode> {
-        match self.consumer.exists() {
-            true => self.consumer.leave(id, instance_id, now),
-            false => self.classic.leave(id, instance_id, now),
+        if self.consumer.exists() {
+            self.consumer.leave(id, instance_id, now)
+        } else {
+            self.classic.leave(id, instance_id, now)
         }
     }
 
     /// Returns the answer to a commit after which its sender must join again and fetch its offsets.
     pub(crate) fn fence(&mut self, member_id: &str) -> ErrorCode {
         self.consumer.fence(member_id);
-        match self.consumer.exists() {
-            true => ErrorCode::UNKNOWN_MEMBER_ID,
-            false => ErrorCode::ILLEGAL_GENERATION,
+        if self.consumer.exists() {
+            ErrorCode::UNKNOWN_MEMBER_ID
+        } else {
+            ErrorCode::ILLEGAL_GENERATION
         }
     }
 
@@ -156,9 +158,10 @@ impl Group {
         partitions: &[TopicPartition],
         now: Duration,
     ) -> Result<(), ErrorCode> {
-        match self.consumer.exists() {
-            true => self.consumer.check_commit(caller, partitions)?,
-            false => self.classic.check_commit(caller, now)?,
+        if self.consumer.exists() {
+            self.consumer.check_commit(caller, partitions)?
+        } else {
+            self.classic.check_commit(caller, now)?
         }
         self.committed = topics;
         Ok(())

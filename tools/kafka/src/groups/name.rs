@@ -16,9 +16,12 @@ impl GroupName {
         if StreamName::new(id).is_ok() && !id.starts_with(ESCAPED_PREFIX) {
             return Ok(GroupName(id.to_owned()));
         }
-        let escape = |byte: u8| match byte.is_ascii_alphanumeric() || b".-".contains(&byte) {
-            true => char::from(byte).to_string(),
-            false => format!("_{byte:02x}"),
+        let escape = |byte: u8| {
+            if byte.is_ascii_alphanumeric() || b".-".contains(&byte) {
+                char::from(byte).to_string()
+            } else {
+                format!("_{byte:02x}")
+            }
         };
         let name = id.bytes().map(escape).fold(ESCAPED_PREFIX.to_owned(), |name, it| name + &it);
         let fits = name.len() <= StreamName::BYTES_MAX;

@@ -36,9 +36,10 @@ pub(super) async fn authenticate<C: Connection>(
         unread.extend(stream.read_exact(stream.buffered_bytes()).await?.unwrap_or_default());
         Ok((connection, caller, unread.into()))
     };
-    match access.security().requires_authentication() {
-        true => shard.within(LOGIN_TIMEOUT, logging_in).await.ok_or(Closed::Timeout)?,
-        false => logging_in.await,
+    if access.security().requires_authentication() {
+        shard.within(LOGIN_TIMEOUT, logging_in).await.ok_or(Closed::Timeout)?
+    } else {
+        logging_in.await
     }
 }
 

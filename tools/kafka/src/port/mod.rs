@@ -91,9 +91,10 @@ impl PortMain {
     fn spawn(self, engine: &Engine) -> Result<(), SpawnError> {
         use palisade_engine::io::blocking::{BlockingDisk, TokioTransport};
         use palisade_engine::io::ring::{RingDisk, RingTransport};
-        match engine.report().is_ring {
-            true => engine.spawn_main_as::<RingDisk, RingTransport>(self.index, self),
-            false => engine.spawn_main_as::<BlockingDisk, TokioTransport>(self.index, self),
+        if engine.report().is_ring {
+            engine.spawn_main_as::<RingDisk, RingTransport>(self.index, self)
+        } else {
+            engine.spawn_main_as::<BlockingDisk, TokioTransport>(self.index, self)
         }
     }
 }

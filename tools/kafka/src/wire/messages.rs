@@ -48,10 +48,11 @@ macro_rules! messages {
             ) -> Result<$name, $crate::wire::DecodeError> {
                 $(let $field = messages!(@has decoder.version $(, $versions)?);)*
                 let mut message = $name {
-                    $($field: match $field && messages!(@untagged $($tag)?) {
-                        true => decoder.read()?,
-                        false => messages!(@default $($default)?),
-                    },)*
+                    $($field: if $field && messages!(@untagged $($tag)?) {
+decoder.read()?
+} else {
+messages!(@default $($default)?)
+},)*
                 };
                 decoder.read_tagged(|tag, value| {
                     $($(if $field && tag == $tag {
@@ -68,10 +69,11 @@ macro_rules! messages {
         impl $crate::wire::oracle::Sample for $name {
             fn sample(sampler: &mut $crate::wire::oracle::Sampler) -> $name {
                 $name {
-                    $($field: match messages!(@has sampler.version $(, $versions)?) {
-                        true => sampler.field(stringify!($field)),
-                        false => messages!(@default $($default)?),
-                    },)*
+                    $($field: if messages!(@has sampler.version $(, $versions)?) {
+sampler.field(stringify!($field))
+} else {
+messages!(@default $($default)?)
+},)*
                 }
             }
         }

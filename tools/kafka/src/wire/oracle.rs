@@ -22,9 +22,10 @@ pub(crate) trait Sample: Debug {
 impl Sampler {
     pub(crate) fn field<T: Sample>(&mut self, name: &'static str) -> T {
         let value = T::sample(self);
-        let text = match name.ends_with("topic_id") || name.ends_with("directory_id") {
-            true => format!("00000000-0000-0000-0000-{:012x}", self.last),
-            false => bare(&value),
+        let text = if name.ends_with("topic_id") || name.ends_with("directory_id") {
+            format!("00000000-0000-0000-0000-{:012x}", self.last)
+        } else {
+            bare(&value)
         };
         if !text.contains(['[', '{']) {
             self.fields.push((name, text));

@@ -98,15 +98,14 @@ async fn produce(
             begun += 1;
             continue;
         }
-        let answer = match may_begin {
-            true => {
-                let pause = (due - now).min(crate::bench::appender::STOP_CHECK_INTERVAL);
-                tokio::select! {
-                    Some(answer) = in_flight.next() => Some(answer),
-                    () = tokio::time::sleep(pause) => None,
-                }
+        let answer = if may_begin {
+            let pause = (due - now).min(crate::bench::appender::STOP_CHECK_INTERVAL);
+            tokio::select! {
+                Some(answer) = in_flight.next() => Some(answer),
+                () = tokio::time::sleep(pause) => None,
             }
-            false => in_flight.next().await,
+        } else {
+            in_flight.next().await
         };
         if let Some(started) = answer.transpose()? {
             let records = u64::from(batch.records());

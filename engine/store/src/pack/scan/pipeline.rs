@@ -108,9 +108,10 @@ impl Pipeline {
         self.runs.pop_front();
         let (chunk, bytes) = &mut self.arrived[number - self.first];
         let start = bytes_of(&(chunk.positions.start..wanted.run.position));
-        let run_bytes = match bytes.is_empty() {
-            true => Bytes::new(),
-            false => bytes.slice(start..start + wanted.run.bytes as usize),
+        let run_bytes = if bytes.is_empty() {
+            Bytes::new()
+        } else {
+            bytes.slice(start..start + wanted.run.bytes as usize)
         };
         chunk.runs -= 1;
         if chunk.runs == 0 {

@@ -197,9 +197,10 @@ fn check_domains(voters: &[VoterSummary]) -> Vec<Finding> {
     }
     for (domain, names) in by_domain.into_iter().filter(|(_, names)| names.len() > 1) {
         let names = (names.len(), names.join(", "));
-        let what = match names.0 >= majority {
-            true => format!("{} share {domain}: if it fails, the majority is lost", names.1),
-            false => format!("{} share {domain} and fail together", names.1),
+        let what = if names.0 >= majority {
+            format!("{} share {domain}: if it fails, the majority is lost", names.1)
+        } else {
+            format!("{} share {domain} and fail together", names.1)
         };
         let advice = "move one of them: `palisade voter replace`";
         findings.push(Finding::new("shared_failure_domain", what, advice));

@@ -18,9 +18,12 @@ pub(crate) fn check(view: &View) -> Vec<Finding> {
             names.push(format!("{}/{}", stream.name, id.index));
         }
     }
-    let finding = |((can_rejoin, node), names): ((bool, NodeId), Vec<String>)| match can_rejoin {
-        true => rejoining(&view.node_name(node), &names),
-        false => needs_recovery(&view.node_name(node), &names),
+    let finding = |((can_rejoin, node), names): ((bool, NodeId), Vec<String>)| {
+        if can_rejoin {
+            rejoining(&view.node_name(node), &names)
+        } else {
+            needs_recovery(&view.node_name(node), &names)
+        }
     };
     affected.into_iter().map(finding).collect()
 }

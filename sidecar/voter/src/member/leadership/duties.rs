@@ -192,9 +192,10 @@ pub(crate) async fn run_stale_leader_guard(voter: Arc<VoterContext>) {
         // A leadership transfer controls the heartbeats itself.
         if is_stale != is_off && !voter.leadership.is_transferring() {
             is_off = is_stale;
-            match is_off {
-                true => tracing::warn!("a leader without a majority stops its heartbeats"),
-                false => tracing::info!("this voter resumes its heartbeats"),
+            if is_off {
+                tracing::warn!("a leader without a majority stops its heartbeats")
+            } else {
+                tracing::info!("this voter resumes its heartbeats")
             }
             voter.node.raft().runtime_config().heartbeat(!is_off);
         }

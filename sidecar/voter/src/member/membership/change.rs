@@ -244,9 +244,10 @@ impl VoterContext {
     /// Returns whether the greeted process is this member: it has the member's directory, and is
     /// not a clone that runs beside the original.
     fn is_member(&self, member: &Member, greeted: &Connection) -> bool {
-        let running = match member.id == self.node.id() {
-            true => Some(self.peers.introduction().run),
-            false => self.contacts.get(&member.name).and_then(|contact| contact.run),
+        let running = if member.id == self.node.id() {
+            Some(self.peers.introduction().run)
+        } else {
+            self.contacts.get(&member.name).and_then(|contact| contact.run)
         };
         let told = &greeted.greeting;
         member.id == told.id
@@ -267,9 +268,12 @@ impl VoterContext {
     pub(crate) fn is_reached_at(&self, member: &Member, address: &str) -> bool {
         let silent = self.config.timings.voter_silent;
         let live = self.contacts.all().into_iter().filter(|(_, contact)| contact.is_live(silent));
-        let mut reached = live.filter_map(|(name, contact)| match member.id == self.node.id() {
-            true => contact.account.reaches_you,
-            false => self.peers.reached(member.id).filter(|_| name == member.name),
+        let mut reached = live.filter_map(|(name, contact)| {
+            if member.id == self.node.id() {
+                contact.account.reaches_you
+            } else {
+                self.peers.reached(member.id).filter(|_| name == member.name)
+            }
         });
         reached.any(|reached| reached.address == address && reached.recorded == member.address)
     }
@@ -288,9 +292,10 @@ impl VoterContext {
             Step::HandOver { to } => {
                 let target = self.other_member(&to).ok_or(StepError::NotLeading)?;
                 let why = "it did not take over the leadership".to_owned();
-                return match self.hand_over(&target).await {
-                    true => Ok(()),
-                    false => Err(StepError::Refused(Refusal::VoterUnreachable { name: to, why })),
+                return if self.hand_over(&target).await {
+                    Ok(())
+                } else {
+                    Err(StepError::Refused(Refusal::VoterUnreachable { name: to, why }))
                 };
             }
             Step::SetMaintenance { value, version } => {

@@ -126,11 +126,10 @@ impl OffsetCommitRequest {
 /// A negative offset deletes the stored one.
 fn change(asked: &CommitPartition) -> Change {
     let metadata = asked.committed_metadata.clone().unwrap_or_default().into_bytes();
-    let offset = match metadata.len() > METADATA_BYTES_MAX {
-        true => Err(ErrorCode::OFFSET_METADATA_TOO_LARGE),
-        false => {
-            Ok(asked.committed_offset.try_into().ok().map(|it| StoredOffset::new(it, metadata)))
-        }
+    let offset = if metadata.len() > METADATA_BYTES_MAX {
+        Err(ErrorCode::OFFSET_METADATA_TOO_LARGE)
+    } else {
+        Ok(asked.committed_offset.try_into().ok().map(|it| StoredOffset::new(it, metadata)))
     };
     (asked.partition_index, offset)
 }

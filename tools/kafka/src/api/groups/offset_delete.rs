@@ -62,9 +62,10 @@ impl Handler for OffsetDeleteRequest {
         }
         let mut topics = Vec::new();
         for asked in &self.topics {
-            let change = match subscribed.contains(&asked.name) {
-                true => Err(ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC),
-                false => Ok(None),
+            let change = if subscribed.contains(&asked.name) {
+                Err(ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC)
+            } else {
+                Ok(None)
             };
             let changes = each(&asked.partitions, |it| (it.partition_index, change.clone()));
             let results = groups.positions.change(&name, &asked.name, changes, order, None).await;

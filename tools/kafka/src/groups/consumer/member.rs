@@ -68,9 +68,10 @@ impl Member {
             && heartbeat.epoch < self.stored.epoch
             && heartbeat.owned.as_ref().is_some_and(is_held);
         let is_current = heartbeat.epoch == self.stored.epoch || has_missed_response;
-        match heartbeat.epoch == JOINING || (is_current && !self.must_rejoin) {
-            true => Ok(()),
-            false => Err(ErrorCode::FENCED_MEMBER_EPOCH),
+        if heartbeat.epoch == JOINING || (is_current && !self.must_rejoin) {
+            Ok(())
+        } else {
+            Err(ErrorCode::FENCED_MEMBER_EPOCH)
         }
     }
 
