@@ -15,7 +15,6 @@ use super::error::{FormatError, Structure};
 use super::fields::FieldVec;
 use super::ledger::{duplicate, read_either};
 use crate::id::{PartitionId, PartitionIndex, StreamId};
-use crate::order::CollectTree as _;
 
 const ENVELOPE: Envelope = Envelope::of_payload(Structure::CopyList, *b"PCPY", 1);
 
@@ -55,7 +54,7 @@ pub fn decode_copy_list(file: &[u8]) -> Result<CopyList, FormatError> {
             Ok((partition, fields.u64()?))
         })?;
         fields.end()?;
-        Ok(entries.into_iter().collect_tree())
+        Ok(entries.into_iter().collect())
     })
 }
 

@@ -33,7 +33,6 @@ pub mod id;
 pub mod identity;
 pub mod journal;
 pub mod ledger;
-pub mod order;
 #[doc(hidden)]
 pub mod pack;
 mod packed_segment;

@@ -7,7 +7,6 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::id::{Epoch, Offset};
-use crate::order::IndirectSort as _;
 use crate::{BatchHeader, Producer, ProducerEntry, WallTime};
 
 /// The number of batches remembered per producer, and so the most that a producer may have
@@ -287,7 +286,7 @@ impl Producers {
                 epoch: Epoch::NONE,
             });
         }
-        entries.sort_indirect_by_key(|entry| entry.base_offset);
+        entries.sort_by_key(|entry| entry.base_offset);
         entries
     }
 }

@@ -2,7 +2,6 @@
 //! It does no I/O.
 
 use palisade_engine_format::id::{Epoch, NodeId, StorageId};
-use palisade_engine_format::order::IndirectSort as _;
 use palisade_engine_format::rules::{Rule, Rules};
 use palisade_engine_format::{Descriptor, LogPoint, Member, Policy, ReplicaSet};
 
@@ -115,7 +114,7 @@ impl SelfElection {
     /// The other nodes to ask for their promise.
     pub fn nodes(&self) -> Vec<NodeId> {
         let mut nodes: Vec<_> = self.members().map(|member| member.node).collect();
-        nodes.sort_indirect();
+        nodes.sort();
         nodes.dedup();
         nodes.retain(|node| Some(*node) != self.epoch.node());
         nodes

@@ -9,7 +9,6 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::Identity;
 use palisade_engine_format::id::{JournalId, PartitionId, StorageId, StreamId};
-use palisade_engine_format::order::{CollectTree as _, IndirectSort as _};
 use palisade_engine_format::rules::{CompactionRule, Rule, StorageRule};
 use palisade_engine_io::blocking::BlockingRuntime;
 use palisade_engine_io::clock::Clock;
@@ -516,7 +515,7 @@ impl Plan {
         for shard in opened {
             records.extend(shard.records);
             let streams = shard.deleted.iter().map(|id| id.stream).chain(shard.empty_streams);
-            deleted_streams.push(streams.collect_tree::<BTreeSet<_>>());
+            deleted_streams.push(streams.collect::<BTreeSet<_>>());
             catalog.add_deleted(shard.deleted);
             shard.missing.iter().for_each(|id| catalog.add_missing(*id));
             report.missing.extend(shard.missing);
@@ -530,20 +529,20 @@ impl Plan {
             journals.retain(|journal| !shard.needed_journals.contains(journal));
         }
         // If several partitions share a name, the one with the highest promise gets it.
-        records.sort_indirect_by_key(|record| record.status.promised());
+        records.sort_by_key(|record| record.status.promised());
         records.into_iter().for_each(|record| catalog.insert(record));
         self.forget_deleted_streams(deleted_streams, &catalog);
         catalog.ambiguous_names().for_each(|error| tracing::error!("{error}"));
         // After a change in the number of shards, several shards can report the same journal.
         report
             .journal_faults
-            .sort_indirect_by_key(|fault| (fault.journal, fault.positions.start, fault.kind));
+            .sort_by_key(|fault| (fault.journal, fault.positions.start, fault.kind));
         report.journal_faults.dedup();
         for JournalFault { path, positions, kind, .. } in &report.journal_faults {
             tracing::warn!(path = %path.display(), ?positions, "{kind}");
         }
-        report.partitions.sort_indirect_by_key(|partition| partition.id);
-        report.missing.sort_indirect();
+        report.partitions.sort_by_key(|partition| partition.id);
+        report.missing.sort();
         // The promise batches may hold the promise of an offline or missing partition.
         if !report.set_aside.is_empty() || !report.missing.is_empty() || keeps_all {
             promise_batches.clear();

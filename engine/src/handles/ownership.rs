@@ -4,7 +4,6 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
 use palisade_engine_format::id::{Epoch, PartitionId};
-use palisade_engine_format::order::CollectTree as _;
 
 use super::Engine;
 use crate::partition::OwnershipInbox;
@@ -49,7 +48,7 @@ impl Engine {
         let served = || {
             self.shared.catalog(|catalog| {
                 let records = catalog.records();
-                records.filter_map(|it| Some((it.id, Some(it.status.served()?)))).collect_tree()
+                records.filter_map(|it| Some((it.id, Some(it.status.served()?)))).collect()
             })
         };
         let inbox = self.shared.gate.ownership.subscribe(served);

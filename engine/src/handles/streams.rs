@@ -4,7 +4,6 @@ use std::collections::HashSet;
 
 use futures_util::stream::{self, StreamExt};
 use palisade_engine_format::id::StreamName;
-use palisade_engine_format::order::IndirectSort as _;
 use palisade_engine_store::ChangeError;
 
 use super::{Engine, Partition};
@@ -19,7 +18,7 @@ impl Engine {
         self.shared.catalog(|catalog| {
             let names: HashSet<_> = catalog.records().map(|record| &record.name.stream).collect();
             let mut names: Vec<_> = names.into_iter().cloned().collect();
-            names.sort_indirect();
+            names.sort();
             names
         })
     }
@@ -30,7 +29,7 @@ impl Engine {
         let mut records: Vec<_> = self.shared.catalog(|catalog| {
             catalog.records().filter(|it| it.name.stream.as_str() == stream).cloned().collect()
         });
-        records.sort_indirect_by_key(|record| record.name.index);
+        records.sort_by_key(|record| record.name.index);
         records.into_iter().map(|record| self.handle(record)).collect()
     }
 

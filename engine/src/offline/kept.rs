@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 
 use bytes::BytesMut;
 use palisade_engine_format::id::{BLOCK_BYTES, Offset, PartitionName, Position};
-use palisade_engine_format::order::IndirectSort as _;
 use palisade_engine_format::{BATCH_HEADER_BYTES, BatchHeader, FormatError, IDENTITY, StoredBatch};
 use palisade_engine_io::open_regular;
 use palisade_engine_store::{SET_ASIDE, parse_kept_name};
@@ -76,7 +75,7 @@ pub fn kept_files(directory: &Path) -> Result<Vec<KeptFile>, KeptError> {
     for entry in entries {
         files.extend(KeptFile::at(&entry.map_err(io_error(&aside))?.path()));
     }
-    files.sort_indirect_by(|one, other| one.path.cmp(&other.path));
+    files.sort_by(|one, other| one.path.cmp(&other.path));
     Ok(files)
 }
 

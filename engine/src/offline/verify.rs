@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use palisade_engine_format::id::{JournalId, Offset, PartitionName, Position, SegmentId};
-use palisade_engine_format::order::{CollectTree as _, IndirectSort as _};
 use palisade_engine_format::{
     ActiveSegment, BelievedCheckpoint, Chain, Checkpoint, ClosedSegment, DurableMark,
     FIRST_GROUP_POSITION, JournalMark, PackedSegment, SegmentPoint,
@@ -112,7 +111,7 @@ impl Task for Verify {
         let mut report = VerifyReport::default();
         let checkpoints = chosen.iter().filter_map(|partition| partition.checkpoint.as_ref().ok());
         let marks = checkpoints.filter_map(|believed| journal_of(&believed.checkpoint));
-        let needed: BTreeSet<_> = marks.map(|mark| mark.journal).collect_tree();
+        let needed: BTreeSet<_> = marks.map(|mark| mark.journal).collect();
         let mut journals = BTreeMap::new();
         for journal in needed {
             match replay(&disk, runtime.as_ref(), directory, journal).await {
@@ -180,7 +179,7 @@ async fn missing_copies(
         }
         Err(ReplicaListError::Disk(error)) => return Err(error.into()),
     };
-    let ids: BTreeSet<_> = listed.keys().chain(&tables.lost).collect_tree();
+    let ids: BTreeSet<_> = listed.keys().chain(&tables.lost).collect();
     let places = ids.into_iter().map(|id| partition_directory(directory, id));
     let found: HashSet<_> = found.iter().map(|found| &found.path).collect();
     let missing = places.filter(|path| !found.contains(path) && !tables.deleted.contains(path));
@@ -420,7 +419,7 @@ impl PartitionVerifier<'_> {
             }
             entries => entries?,
         };
-        entries.sort_indirect_by(|one, other| one.name.cmp(&other.name));
+        entries.sort_by(|one, other| one.name.cmp(&other.name));
         for entry in entries {
             let is_ours = entry.name == palisade_engine_store::CHECKPOINT
                 || is_recycled_name(&entry.name)

@@ -14,7 +14,6 @@ use std::time::Duration;
 use futures_util::future::{Either, select};
 use palisade_engine_format::entries::{Entries, EntryChunk};
 use palisade_engine_format::id::{Epoch, NodeId};
-use palisade_engine_format::order::IndirectSort as _;
 use palisade_engine_format::{LogPoint, Member};
 use palisade_engine_store::{PackScan, ScanEvent};
 use tokio::sync::{SemaphorePermit, mpsc, oneshot};
@@ -118,7 +117,7 @@ impl<'a> NodeScan<'a> {
         while !(self.scan.is_empty() && self.joins.is_empty()) {
             let mut reserved = self.reserve().await;
             let mut events = poll_fn(|task| self.poll_events(task)).await;
-            events.sort_indirect_by_key(|(key, _)| *key);
+            events.sort_by_key(|(key, _)| *key);
             let mut gained_bytes = 0;
             for events in events.chunk_by(|one, other| one.0 == other.0) {
                 let key = events[0].0;

@@ -15,7 +15,6 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use palisade_engine_format::id::{Offset, PartitionId};
-use palisade_engine_format::order::IndirectSort as _;
 
 use super::Compactor;
 use super::context::LogContext;
@@ -50,7 +49,7 @@ impl Schedule {
             }
             self.unsaved.insert(id, (committed, rounds));
         }
-        due.sort_indirect();
+        due.sort();
         due.truncate(SAVED_PER_ROUND_MAX);
         for (_, id) in &due {
             self.unsaved.remove(id);

@@ -8,7 +8,6 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use palisade_engine_format::id::{Epoch, NodeId, Offset, StorageId};
-use palisade_engine_format::order::CollectTree as _;
 use palisade_engine_format::{LogPoint, Member};
 use palisade_engine_io::tls::{MemberError, PeerIdentity, Tls};
 use palisade_engine_protocol::{
@@ -79,7 +78,7 @@ impl PartitionLog {
             // happen.
             self.status.set_lost_quorum(epoch);
             let members = leader.unreached().into_iter().chain(leader.log_start().unheard());
-            let nodes = members.map(|it| it.node).filter(|node| *node != own.node).collect_tree();
+            let nodes = members.map(|it| it.node).filter(|node| *node != own.node).collect();
             state.role.lead(leader);
             nodes
         };

@@ -15,7 +15,6 @@ use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::compaction::Marks;
 use palisade_engine_format::entries::Reset;
 use palisade_engine_format::id::{Epoch, Offset};
-use palisade_engine_format::order::{CollectTree as _, IndirectSort as _};
 use palisade_engine_format::producers::{BATCHES_KEPT, Producers};
 use palisade_engine_format::{
     LogPoint, Producer, ProducerEntry, StoredBatch, WallTime, Watermarks,
@@ -79,8 +78,7 @@ impl ProducerSearch {
     fn new(table: &[ProducerEntry], to: Offset) -> ProducerSearch {
         let dropped =
             table.iter().filter(|entry| entry.producer.id != 0 && entry.base_offset >= to);
-        let wanted =
-            dropped.map(|entry| (entry.producer.id, ProducerMatches::default())).collect_tree();
+        let wanted = dropped.map(|entry| (entry.producer.id, ProducerMatches::default())).collect();
         ProducerSearch { to, wanted }
     }
 
@@ -127,7 +125,7 @@ impl ProducerSearch {
                 epoch: Epoch::NONE,
             });
         }
-        entries.sort_indirect_by_key(|entry| entry.base_offset);
+        entries.sort_by_key(|entry| entry.base_offset);
         entries
     }
 }

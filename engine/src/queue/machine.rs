@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use palisade_engine_format::WallTime;
 use palisade_engine_format::id::{Offset, StreamId};
-use palisade_engine_format::order::IndirectSort as _;
 
 use super::lock_note::HeldLock;
 use super::progress::Progress;
@@ -490,7 +489,7 @@ impl Machine {
         let runs =
             self.runs.from(0).map(|(start, run)| (run.copy.unwrap_or(start), start..run.end));
         let mut old: Vec<_> = runs.filter(|(location, _)| *location < end).collect();
-        old.sort_indirect_by_key(|(location, _)| *location);
+        old.sort_by_key(|(location, _)| *location);
         old
     }
 

@@ -15,7 +15,6 @@ use std::task::Poll;
 use futures_util::future::{Either, select};
 use futures_util::stream::{self, StreamExt};
 use palisade_engine_format::id::{JournalId, Offset, PartitionId, StreamId};
-use palisade_engine_format::order::IndirectSort as _;
 use palisade_engine_format::{DirectoryMode, Identity};
 use palisade_engine_io::runtime::Turn;
 use palisade_engine_store::{
@@ -226,7 +225,7 @@ impl Shard {
 
         let opens = stream::iter(with_files).map(open).buffer_unordered(self.setup.opened_at_once);
         logs.extend(opens.collect::<Vec<_>>().await);
-        logs.sort_indirect_by_key(|(id, _)| *id);
+        logs.sort_by_key(|(id, _)| *id);
         for (id, log) in logs {
             match log {
                 Ok((log, recovery, set_aside)) => {
@@ -384,7 +383,7 @@ impl Shard {
         }
         self.context.connections.close();
         self.context.store.close(report.unclean.is_empty()).await;
-        report.unclean.sort_indirect();
+        report.unclean.sort();
         for reply in self.setup.mailbox.take_closers() {
             drop(reply.send(Ok(report.clone())));
         }

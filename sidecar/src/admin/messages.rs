@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::state::{
     CANARY_INTERVAL, Command, CompactionConfig, CreateStream, Done, Duty, Election, FailedCopies,
     Kept, Node, Operation, OperationId, Outcome, Partition, PartitionId, Policy, Progress, Refusal,
@@ -505,7 +504,7 @@ impl ConfigEntry {
     #[must_use]
     #[doc(hidden)]
     pub fn all(view: &View, canary: Duration) -> Vec<ConfigEntry> {
-        let set: std::collections::BTreeMap<_, _> = view.config().collect_tree();
+        let set: std::collections::BTreeMap<_, _> = view.config().collect();
         let entry = |setting: &Setting| {
             let found = set.get(setting.key);
             ConfigEntry {

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use palisade_engine::groups::CommitOrder;
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::state::{GROUPS_SUFFIX, StreamRole};
 use palisade_sidecar_metadata::wire::consumers::{
     ConsumerCall, ConsumerResponse, GroupCall, GroupPosition, LIST_MAX, StoredOffset,
@@ -93,7 +92,7 @@ impl GroupClient {
             ConsumerResponse::Joined { generation, offsets }
                 if offsets.len() == partitions.len() =>
             {
-                let positions = partitions.iter().copied().zip(offsets).collect_tree();
+                let positions = partitions.iter().copied().zip(offsets).collect();
                 Ok(GroupMember {
                     groups: self.clone(),
                     group: group.to_owned(),

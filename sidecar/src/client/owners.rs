@@ -1,6 +1,5 @@
 //! The client's cache of owners: the highest epoch seen for each partition. It does no I/O.
 
-use palisade_engine_format::order::IndirectSort as _;
 use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::wire::session::{MetadataPoint, PartitionOwner, StreamOwners};
 
@@ -57,7 +56,7 @@ impl KnownStream {
     /// Returns the cached owners in the form of an answer.
     pub(super) fn owners(&self) -> StreamOwners {
         let mut owners: Vec<_> = self.owners.values().cloned().collect();
-        owners.sort_indirect_by_key(|owner| owner.index);
+        owners.sort_by_key(|owner| owner.index);
         StreamOwners { stream: self.stream, at: self.at, partitions: self.partitions, owners }
     }
 }

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
-use palisade_engine_format::order::{CollectTree as _, IndirectSort as _};
 use palisade_sidecar_metadata::state::{
     Node, NodeId, Partition, PartitionId, Policy, Refusal, View, name,
 };
@@ -112,7 +111,7 @@ fn explain_by(
     let needed = quorum.majority.needed;
     let majority_held = live >= needed;
     let nodes_lost: BTreeSet<NodeId> =
-        lost.iter().flat_map(|name| nodes_named(view, name)).map(|node| node.id).collect_tree();
+        lost.iter().flat_map(|name| nodes_named(view, name)).map(|node| node.id).collect();
     let mut fates: BTreeMap<uuid::Uuid, BTreeMap<Fate, u32>> = BTreeMap::new();
     for (id, stream, partition) in view.partitions() {
         let serves = |node| is_sound(id, partition, node) && !nodes_lost.contains(&node);
@@ -126,7 +125,7 @@ fn explain_by(
         partitions: fates.remove(&stream.uuid).unwrap_or_default(),
     });
     let mut streams: Vec<_> = streams.collect();
-    streams.sort_indirect_by(|a, b| a.stream.cmp(&b.stream));
+    streams.sort_by(|a, b| a.stream.cmp(&b.stream));
     let seen = MajorityView {
         held: majority_held,
         live,
@@ -357,7 +356,7 @@ fn first_stopped<'v>(
     name: &str,
     counted_on: impl Fn(PartitionId, &Partition, NodeId) -> bool,
 ) -> Option<Stopped<'v>> {
-    let stopping: BTreeSet<_> = nodes_named(view, name).map(|node| node.id).collect_tree();
+    let stopping: BTreeSet<_> = nodes_named(view, name).map(|node| node.id).collect();
     let mut stopped = view.partitions().filter(|(id, stream, partition)| {
         let serves = |node| view.serves(node, *id);
         let will_serve = |node| !stopping.contains(&node) && counted_on(*id, partition, node);

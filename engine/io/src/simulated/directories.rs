@@ -9,7 +9,6 @@ use std::io;
 use std::path::{Component, Path};
 
 use fastrand::Rng;
-use palisade_engine_format::order::CollectTree as _;
 
 use super::file_content::PowerLoss;
 
@@ -62,7 +61,7 @@ pub(super) struct DirectoryTree {
 impl DirectoryTree {
     pub(super) fn new() -> DirectoryTree {
         DirectoryTree {
-            directories: std::iter::once((ROOT, Directory::default())).collect_tree(),
+            directories: std::iter::once((ROOT, Directory::default())).collect(),
             changes: Vec::new(),
             last_inode: ROOT,
         }
@@ -234,9 +233,8 @@ impl DirectoryTree {
         for directory in self.directories.values_mut() {
             directory.durable.retain(|_, (_, entry)| entry.is_some());
             let names = directory.durable.iter();
-            directory.current = names
-                .filter_map(|(name, (_, entry))| Some((name.clone(), (*entry)?)))
-                .collect_tree();
+            directory.current =
+                names.filter_map(|(name, (_, entry))| Some((name.clone(), (*entry)?))).collect();
         }
     }
 
@@ -289,8 +287,7 @@ impl DirectoryTree {
                 None => directory.current.remove(&entry_change.name),
             };
         }
-        let unsynced =
-            entry_changes.iter().map(|entry_change| entry_change.directory).collect_tree();
+        let unsynced = entry_changes.iter().map(|entry_change| entry_change.directory).collect();
         self.changes.push(Change { number, entry_changes, unsynced, has_failed_sync: false });
     }
 

@@ -16,8 +16,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
-use palisade_engine_format::order::CollectTree as _;
-
 use crate::runtime::{LocalFuture, Runtime, Turn};
 
 /// The number of polls at one instant after which the run counts as a livelock.
@@ -56,7 +54,7 @@ impl SimulatedRuntime {
     /// Creates a runtime whose choices are all determined by `seed`.
     #[must_use]
     pub fn new(seed: u64) -> SimulatedRuntime {
-        let groups = std::iter::once((ROOT_GROUP, GroupState::default())).collect_tree();
+        let groups = std::iter::once((ROOT_GROUP, GroupState::default())).collect();
         SimulatedRuntime {
             scheduler: Rc::new(Scheduler {
                 seed,

@@ -11,7 +11,6 @@ use std::task::Poll;
 use std::time::Duration;
 
 use palisade_engine_format::id::{BootId, Position};
-use palisade_engine_format::order::IndirectSort as _;
 
 use super::disk::SimulatedDisk;
 use super::disk_state::DiskState;
@@ -219,7 +218,7 @@ impl SimulatedStorage {
                 if entry.is_directory { visit.push(path) } else { files.push(path) }
             }
         }
-        files.sort_indirect();
+        files.sort();
         files
     }
 

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use palisade_engine_format::order::IndirectSort as _;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
 use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, aws_lc_rs};
@@ -275,9 +274,7 @@ impl ServerCertVerifier for MemberVerifier {
 /// Prefers AES-128, which needs four rounds fewer than AES-256.
 fn provider() -> Arc<CryptoProvider> {
     let mut provider = aws_lc_rs::default_provider();
-    provider
-        .cipher_suites
-        .sort_indirect_by_key(|it| it.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);
+    provider.cipher_suites.sort_by_key(|it| it.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);
     // The first draw seeds the generator from CPU jitter, which can take 0.1 s of CPU time. That
     // must not count against the deadline of the first handshake.
     if let Err(error) = provider.secure_random.fill(&mut [0]) {

@@ -8,7 +8,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{BLOCK_BYTES, Position};
-use palisade_engine_format::order::IndirectSort as _;
 use palisade_engine_io::arena::Extent;
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile, OpenMode, WriteMode};
 use palisade_engine_io::runtime::Runtime;
@@ -213,7 +212,7 @@ impl FileIo {
                 entries => entries?,
             };
             let mut names: Vec<_> = entries.into_iter().map(|entry| entry.name).collect();
-            names.sort_indirect();
+            names.sort();
             Ok(Some(names))
         })
     }

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use palisade_engine_format::id::JournalId;
-use palisade_engine_format::order::CollectTree as _;
 use palisade_engine_format::{FIRST_FRAME_POSITION, JournalHeader};
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile, OpenMode};
 use palisade_engine_io::runtime::Runtime;
@@ -45,7 +44,7 @@ pub(super) async fn list_bulk_files(
     let names = names(disk, directory).await?;
     let digits = journal.to_string();
     let files = names.iter().filter_map(|name| split_name(name));
-    Ok(files.filter(|(of, _)| *of == digits).map(|(_, number)| number).collect_tree())
+    Ok(files.filter(|(of, _)| *of == digits).map(|(_, number)| number).collect())
 }
 
 /// Returns whether a bulk file was completely created, and its removal has not begun.

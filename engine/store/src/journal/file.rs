@@ -14,7 +14,6 @@ use std::path::{Path, PathBuf};
 
 use palisade_engine_format::JournalHeader;
 use palisade_engine_format::id::{BLOCK_BYTES, JournalId, Position};
-use palisade_engine_format::order::IndirectSort as _;
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile, OpenMode, WriteMode};
 use palisade_engine_io::runtime::Runtime;
 use palisade_engine_io::zeros::{write_zeros, zeros};
@@ -114,7 +113,7 @@ pub async fn list_journals(disk: &AnyDisk, directory: &Path) -> Result<Vec<Journ
         .iter()
         .map(|name| name.strip_suffix(MARKER).or(name.strip_suffix(FAILED)).unwrap_or(name));
     let mut found: Vec<_> = journals.filter_map(journal_id_of_name).collect();
-    found.sort_indirect();
+    found.sort();
     found.dedup();
     Ok(found)
 }

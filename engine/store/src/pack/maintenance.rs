@@ -11,7 +11,6 @@ use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{self, StreamExt};
 use palisade_engine_format::WallTime;
 use palisade_engine_format::id::SegmentId;
-use palisade_engine_format::order::IndirectSort as _;
 use palisade_engine_format::pack::PackId;
 use palisade_engine_format::rules::StorageRule;
 use palisade_engine_io::disk::{Disk, DiskError};
@@ -324,7 +323,7 @@ impl Store {
             sparse = shared.table.state().packs().iter().filter_map(as_sparse).collect();
         }
         let mut pressure = Pressure::None;
-        sparse.sort_indirect_by_key(|(usage, _)| usage.live_bytes);
+        sparse.sort_by_key(|(usage, _)| usage.live_bytes);
         for (usage, pack) in sparse.into_iter().take_while(|_| !self.is_closing()) {
             // Stopping just above the reserve would have appends rejected again at once.
             pressure = match shared.space.pressure() {

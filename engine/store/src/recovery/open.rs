@@ -12,7 +12,6 @@ use std::rc::Rc;
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use palisade_engine_format::id::{PartitionId, PartitionIndex, StreamId};
-use palisade_engine_format::order::IndirectSort as _;
 use palisade_engine_format::{Checkpoint, IDENTITY};
 use palisade_engine_io::disk::{DirectoryLook, Disk, DiskError, DiskOperation, OpenMode};
 
@@ -134,7 +133,7 @@ async fn find_directories(
         }
         directories.extend(stream.partitions.into_iter().filter(|it| is_ours(&it.id)));
     }
-    directories.sort_indirect_by_key(|directory| directory.id);
+    directories.sort_by_key(|directory| directory.id);
     let inspections =
         directories.chunks(DIRECTORIES_PER_INSPECTION).map(|some| inspect_directories(store, some));
     let inspections = stream::iter(inspections).buffered(INSPECTIONS_AT_ONCE);

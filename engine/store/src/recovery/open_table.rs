@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use palisade_engine_format::id::{PartitionId, StreamId};
-use palisade_engine_format::order::CollectTree as _;
 use palisade_engine_format::{Checkpoint, PackedSegment};
 use palisade_engine_io::disk::DiskError;
 
@@ -56,7 +55,7 @@ impl Store {
         shared.table.restore(state, Some(version), spare_copy);
 
         let mut directories: BTreeMap<_, _> =
-            found.partitions.drain(..).map(|it| (it.id, it)).collect_tree();
+            found.partitions.drain(..).map(|it| (it.id, it)).collect();
         let mut kept = Vec::new();
         found.partitions.reserve_exact(rows.len() + directories.len());
         for row in rows {

@@ -6,7 +6,6 @@
 
 use std::rc::Rc;
 
-use palisade_engine_format::order::IndirectSort as _;
 use palisade_engine_format::pack::PackEntry;
 use palisade_engine_format::producers::Producers;
 use palisade_engine_format::{
@@ -122,7 +121,7 @@ async fn write_pack(
     if batches.is_empty() {
         return Ok(None);
     }
-    batches.sort_indirect_by_key(|(segment, _)| *segment);
+    batches.sort_by_key(|(segment, _)| *segment);
     let items = replayed.iter().flat_map(|replayed| &replayed.following);
     let holes = items.filter(|item| matches!(item, ReplayItem::Lost { .. })).count();
     let stretches = batches.chunk_by(|one, other| one.0 == other.0).count() + holes;

@@ -5,7 +5,6 @@ use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{Offset, SegmentId};
-use palisade_engine_format::order::CollectTree as _;
 use palisade_engine_format::rules::CompactionRule;
 use palisade_engine_format::{ClosedSegment, SegmentState};
 use palisade_engine_io::disk::Disk;
@@ -263,7 +262,7 @@ impl StoredLog {
             state.segments.quarantined().iter().filter(|range| range.offsets.end > log_start);
 
         let reported = self.files.known_repairs().into_iter().flat_map(Repairs::damaged);
-        quarantined.map(|range| range.segment).chain(reported).collect_tree()
+        quarantined.map(|range| range.segment).chain(reported).collect()
     }
 
     /// Publishes the number of damaged segments.

@@ -6,7 +6,6 @@
 use std::path::PathBuf;
 
 use palisade_engine_format::id::Position;
-use palisade_engine_format::order::IndirectSort as _;
 use palisade_engine_io::disk::{Disk, DiskError, OpenMode};
 
 use crate::files::file_io::FileIo;
@@ -38,7 +37,7 @@ impl EndMark {
     /// A directory's marks, oldest first. Release 0.2.0 wrote none, and a crash can leave two.
     pub(super) fn all_in(listing: &Listing) -> Vec<EndMark> {
         let mut marks: Vec<_> = listing.names().filter_map(EndMark::parse).collect();
-        marks.sort_indirect();
+        marks.sort();
         marks
     }
 

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use palisade_engine_format::WallTime;
 use palisade_engine_format::id::SegmentId;
-use palisade_engine_format::order::IndirectSort as _;
 
 /// The last time of a segment that is still growing.
 pub(crate) const OPEN_TIME: WallTime = WallTime(u64::MAX);
@@ -35,7 +34,7 @@ impl GarbageScope {
     pub(crate) fn into_latest_first(self) -> Option<Vec<(SegmentId, WallTime)>> {
         let GarbageScope::In(segments) = self else { return None };
         let mut segments = Vec::from_iter(segments);
-        segments.sort_indirect_by_key(|(_, last_time)| std::cmp::Reverse(*last_time));
+        segments.sort_by_key(|(_, last_time)| std::cmp::Reverse(*last_time));
         Some(segments)
     }
 }

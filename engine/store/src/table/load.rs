@@ -9,7 +9,6 @@ use std::path::PathBuf;
 
 use futures_util::future::{LocalBoxFuture, join};
 use palisade_engine_format::id::{BLOCK_BYTES, PartitionId};
-use palisade_engine_format::order::IndirectSort as _;
 use palisade_engine_format::pack::{PackEntry, PackId};
 use palisade_engine_format::row::{RowTail, tail_of_row};
 use palisade_engine_format::table::{Commit, TableEntry, TableVersion};
@@ -50,7 +49,7 @@ impl StoredTable {
         let named: HashSet<_> = self.packs.iter().map(|pack| pack.id).collect();
         let found = self.listing.names().filter_map(ShardDirectory::pack_of);
         let mut orphans: Vec<_> = found.filter(|pack| !named.contains(pack)).collect();
-        orphans.sort_indirect_by_key(|pack| pack.0);
+        orphans.sort_by_key(|pack| pack.0);
         orphans
     }
 
@@ -202,7 +201,7 @@ fn decode(
     }
     let Content { rows, deleted, lost, mut packs, removed, .. } = content;
     packs.retain(|pack| !removed.contains(&pack.id));
-    packs.sort_indirect_by_key(|pack| pack.sequence);
+    packs.sort_by_key(|pack| pack.sequence);
     let damaged_copy = damaged.map(|copy: usize| paths[copy].clone());
     let spare_copy = is_complete.iter().position(|it| *it).map(|complete| 1 - complete);
     let (rows, tails) = decode_rows(rows).map_err(|error| (0, error))?;

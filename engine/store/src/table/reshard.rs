@@ -14,7 +14,6 @@ use std::rc::Rc;
 use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::PackedSegment;
 use palisade_engine_format::id::PartitionId;
-use palisade_engine_format::order::IndirectSort as _;
 use palisade_engine_format::pack::{PackEntry, PackId};
 use palisade_engine_io::disk::{Disk, DiskError, DiskOperation};
 
@@ -118,7 +117,7 @@ async fn needed_bytes(
 /// among equal sequences it would pass packs with later records.
 fn renumber_packs(tables: &mut [(ShardDirectory, StoredTable)]) {
     let mut packs: Vec<_> = tables.iter_mut().flat_map(|(_, table)| &mut table.packs).collect();
-    packs.sort_indirect_by_key(|pack| pack.sequence);
+    packs.sort_by_key(|pack| pack.sequence);
     let renumber =
         |(pack, sequence): (&mut PackEntry, u64)| std::mem::replace(&mut pack.sequence, sequence);
     let old: Vec<_> = packs.into_iter().zip(1..).map(renumber).collect();

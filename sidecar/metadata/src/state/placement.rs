@@ -3,8 +3,6 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
-use palisade_engine_format::order::CollectTree as _;
-
 use super::id::NodeId;
 
 /// Chooses an owner for each of `partitions`. `nodes` yields each node with the number of
@@ -84,11 +82,8 @@ pub(crate) fn place(partitions: u32, replicas: u8, candidates: &[Candidate]) -> 
         partitions,
         candidates.iter().filter(|it| !it.is_away).map(|it| (it.node, it.owned)),
     );
-    let places: BTreeMap<NodeId, usize> = candidates
-        .iter()
-        .enumerate()
-        .map(|(place, eligible)| (eligible.node, place))
-        .collect_tree();
+    let places: BTreeMap<NodeId, usize> =
+        candidates.iter().enumerate().map(|(place, eligible)| (eligible.node, place)).collect();
     let mut load: Vec<u32> = candidates.iter().map(|eligible| eligible.replicas).collect();
     let mut sets = Vec::with_capacity(owners.len());
     for (number, owner) in (0u64..).zip(owners) {

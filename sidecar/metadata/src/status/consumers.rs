@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use palisade_engine_format::order::{CollectTree as _, IndirectSort as _};
 use serde::{Deserialize, Serialize};
 
 use crate::wire::consumers::QueueCounts;
@@ -85,8 +84,7 @@ impl Consumers {
     /// Adds those of the named queues that are missing, so that an outage does not hide them.
     #[doc(hidden)]
     pub fn with_uncounted<'a>(mut self, names: impl Iterator<Item = &'a str>) -> Consumers {
-        let counted: BTreeSet<_> =
-            self.queues.iter().map(|queue| queue.name.clone()).collect_tree();
+        let counted: BTreeSet<_> = self.queues.iter().map(|queue| queue.name.clone()).collect();
         let uncounted = |name: &str| QueueSummary {
             name: name.to_owned(),
             partitions_counted: 0,
@@ -99,11 +97,11 @@ impl Consumers {
     /// Keeps the entries that need the most attention, and puts them first.
     #[doc(hidden)]
     pub fn worst(mut self) -> Consumers {
-        self.queues.sort_indirect_by_key(|QueueSummary { partitions_counted, counts, .. }| {
+        self.queues.sort_by_key(|QueueSummary { partitions_counted, counts, .. }| {
             (*partitions_counted > 0, Reverse(counts.ready.saturating_add(counts.dead)))
         });
         self.queues.truncate(LISTED_MAX);
-        self.groups.sort_indirect_by_key(|group| Reverse(group.lag));
+        self.groups.sort_by_key(|group| Reverse(group.lag));
         self.groups.truncate(LISTED_MAX);
         self
     }

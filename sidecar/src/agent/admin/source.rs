@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use palisade_engine::engine::PartitionStatus;
 use palisade_engine::partition::LeaseState;
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::host::HashSet;
 use palisade_sidecar_metadata::security::Access;
 use palisade_sidecar_metadata::state::{Duty, Refusal, View};
@@ -213,7 +212,7 @@ impl NodeAdmin {
         let closed: HashSet<_> = {
             let inbox = self.node.assignments.inbox();
             let closed = inbox.held().filter(|grant| grant.policy == Policy::FailClosed);
-            closed.map(|grant| partition_id(grant.partition)).collect_tree()
+            closed.map(|grant| partition_id(grant.partition)).collect()
         };
         able.iter().any(|partition| !closed.contains(&partition.id))
     }
@@ -223,8 +222,7 @@ impl NodeAdmin {
     fn cut_off(&self) -> Option<String> {
         let mut cut_off = self.node.context.engine()?.partitions();
         cut_off.retain(|partition| partition.is_cut_off);
-        let streams: BTreeSet<_> =
-            cut_off.iter().map(|it| it.name.stream.to_string()).collect_tree();
+        let streams: BTreeSet<_> = cut_off.iter().map(|it| it.name.stream.to_string()).collect();
         let names = Vec::from_iter(streams);
         (!names.is_empty()).then(|| {
             let partitions = partitions_of(cut_off.len() as u64, &names, names.len() as u64);

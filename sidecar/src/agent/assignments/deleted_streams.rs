@@ -10,7 +10,6 @@ use futures_util::stream::{self, StreamExt};
 use palisade_engine::engine::Engine;
 use palisade_engine::id::PartitionId;
 use palisade_engine::partition::ChangeError;
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::timings::Timings;
 use palisade_sidecar_metadata::wire::session::FromNode;
 use tokio::sync::mpsc;
@@ -52,7 +51,7 @@ pub(crate) async fn run(
 
 /// Sends the streams that have local replicas but no grant for this node.
 async fn ask(assignments: &Assignments, engine: &Engine, outbox: &mpsc::Sender<FromNode>) {
-    let mut streams: BTreeSet<u128> = replicas(engine).map(|id| id.stream.0).collect_tree();
+    let mut streams: BTreeSet<u128> = replicas(engine).map(|id| id.stream.0).collect();
     for grant in assignments.inbox().held() {
         streams.remove(&grant.partition.stream);
     }
@@ -72,7 +71,7 @@ fn replicas(engine: &Engine) -> impl Iterator<Item = PartitionId> {
 /// is retried after the next request.
 pub(crate) async fn delete(assignments: Arc<Assignments>, engine: Engine, streams: Vec<u128>) {
     let _one_at_a_time = assignments.begin_deletion().await;
-    let streams: BTreeSet<u128> = streams.into_iter().collect_tree();
+    let streams: BTreeSet<u128> = streams.into_iter().collect();
     assignments.forget_streams(&streams);
     let replicas: Vec<_> = replicas(&engine).filter(|id| streams.contains(&id.stream.0)).collect();
     let deleting = stream::iter(replicas).map(|id| delete_one(&engine, id));

@@ -9,7 +9,6 @@ use palisade_engine::engine::{Engine, Gate};
 use palisade_engine::format::Member;
 use palisade_engine::id::{Epoch, NodeId, StorageId};
 use palisade_engine::partition::GrantError;
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::wire::session::{CopiesReport, FromNode, GrantFrame, PartitionKey};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
@@ -50,7 +49,7 @@ pub(crate) async fn run(
         let changing: BTreeMap<PartitionKey, GrantFrame> = {
             let inbox = assignments.inbox();
             let changing = inbox.held().filter(|grant| !grant.joining.is_empty());
-            changing.map(|grant| (grant.partition, grant.clone())).collect_tree()
+            changing.map(|grant| (grant.partition, grant.clone())).collect()
         };
         for (partition, epoch) in &watched {
             // The change was withdrawn, or the epoch has ended and the call has no effect.
@@ -70,8 +69,7 @@ pub(crate) async fn run(
                 }
             }
         }
-        watched =
-            changing.into_iter().map(|(partition, grant)| (partition, grant.epoch)).collect_tree();
+        watched = changing.into_iter().map(|(partition, grant)| (partition, grant.epoch)).collect();
         if !reports.is_empty() && outbox.send(FromNode::Copies(reports)).await.is_err() {
             return;
         }

@@ -6,7 +6,6 @@ use std::ops::Deref;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use palisade_engine_format::order::IndirectSort as _;
 use palisade_sidecar_metadata::state::CompactionConfig;
 use palisade_sidecar_metadata::wire::session::{
     GrantFrame, GrantReport, GrantReportOutcome, MetadataPoint, PartitionKey, Push,
@@ -170,7 +169,7 @@ impl Assignments {
     /// grants up and released ones down, and it never counted the grants that these releases end.
     pub(crate) fn retained_reports(&self) -> Vec<GrantReport> {
         let mut reports: Vec<_> = lock(&self.retained).values().cloned().collect();
-        reports.sort_indirect_by_key(|report| !is_release(report));
+        reports.sort_by_key(|report| !is_release(report));
         reports
     }
 

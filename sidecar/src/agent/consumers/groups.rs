@@ -12,7 +12,6 @@ use std::sync::{Arc, Mutex, Weak};
 use palisade_engine::Offset;
 use palisade_engine::groups::{GroupError, Groups, Joined, Position};
 use palisade_engine::keyed::{STATE_BYTES_MAX, StateError};
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::state::GROUPS_SUFFIX;
 use palisade_sidecar_metadata::status::{Consumers, GroupSummary};
@@ -51,7 +50,7 @@ impl GroupService {
         group: &str,
         partitions: Vec<u32>,
     ) -> Result<Joined, DataError> {
-        self.refresh(partitions.iter().copied().collect_tree()).await?;
+        self.refresh(partitions.iter().copied().collect()).await?;
         self.follow_growth().await.map_err(state_failed)?;
         let groups = self.groups.against(self.stream.view(partitions.iter().copied()));
         groups.join(group, partitions).await.map_err(group_failed)
@@ -69,7 +68,7 @@ impl GroupService {
     }
 
     pub(crate) async fn reset(&self, group: &str, offsets: &[(u32, u64)]) -> Result<(), DataError> {
-        self.refresh(offsets.iter().map(|(partition, _)| *partition).collect_tree()).await?;
+        self.refresh(offsets.iter().map(|(partition, _)| *partition).collect()).await?;
         let (groups, offsets) = self.checked(offsets).await?;
         groups.reset(group, offsets).await.map_err(group_failed)
     }
@@ -238,7 +237,7 @@ fn in_order(groups: Groups, origin: Origin) -> Groups {
 }
 
 fn partitions_of(positions: &[Position]) -> BTreeSet<u32> {
-    positions.iter().map(|position| position.partition).collect_tree()
+    positions.iter().map(|position| position.partition).collect()
 }
 
 /// Serves the groups until they fail, and returns the reason.

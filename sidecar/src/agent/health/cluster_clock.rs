@@ -9,7 +9,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use palisade_engine::io::clock::{Clock, ClockReading, WallTime};
-use palisade_engine_format::order::IndirectSort as _;
 use palisade_sidecar_metadata::host::clock::HostClock;
 use palisade_sidecar_metadata::wire::session::health::CLOCKS_AGREE_WITHIN;
 
@@ -68,7 +67,7 @@ impl ClusterClock {
         answers.retain(|_, (_, at)| now.saturating_sub(*at) <= ANSWER_VALID_FOR);
         answers.insert(voter.to_owned(), (reported, now));
         let mut all: Vec<_> = answers.values().map(|(reported, _)| *reported).collect();
-        all.sort_indirect();
+        all.sort();
         // A correct local clock is more precise than an answer that has crossed the network.
         let is_right = all.iter().any(|reported| reported.agrees_with(own));
         self.trust(if is_right { own } else { all[all.len() / 2] });

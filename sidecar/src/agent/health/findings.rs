@@ -8,7 +8,6 @@ use palisade_engine::compaction::CompactionError;
 use palisade_engine::error::ChangeError;
 use palisade_engine::io::clock::Clock;
 use palisade_engine::partition::LeaseState;
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::status::{Finding, NodeLoad};
@@ -63,7 +62,7 @@ impl Findings {
         for finding in found.iter().filter(|finding| !self.logged.contains(&finding.code)) {
             tracing::warn!(code = finding.code, "{}; {}", finding.what, finding.advice);
         }
-        self.logged = found.iter().map(|finding| finding.code.clone()).collect_tree();
+        self.logged = found.iter().map(|finding| finding.code.clone()).collect();
         // The engine has logged these when it opened.
         found.extend_from_slice(health.storage_findings());
         found

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use palisade_engine::engine::Engine;
 use palisade_engine::id::{Epoch, PartitionId as EngineId};
-use palisade_engine_format::order::IndirectSort as _;
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::state::PartitionId;
 use palisade_sidecar_metadata::wire::session::MetadataPoint;
@@ -70,7 +69,7 @@ fn list(assignments: &Assignments, engine: &Engine) -> Vec<(u32, PartitionLag)> 
 
 /// Sums the lags up by node, and lists the longest ones.
 fn by_peer(mut lags: Vec<(u32, PartitionLag)>) -> Vec<PeerLag> {
-    lags.sort_indirect_by_key(|(_, lag)| Reverse(lag.lag_ms));
+    lags.sort_by_key(|(_, lag)| Reverse(lag.lag_ms));
     let mut peers: BTreeMap<u32, PeerLag> = BTreeMap::new();
     // Each node gets its part of the list, so that a dead one does not crowd the others out.
     for (node, _) in &lags {

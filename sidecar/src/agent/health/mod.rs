@@ -21,7 +21,6 @@ use std::time::Duration;
 use palisade_engine::engine::Engine;
 use palisade_engine::io::clock::Clock;
 use palisade_engine::status::ReplicaFault;
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::host::task::spawn_blocking;
 use palisade_sidecar_metadata::millis::millis;
@@ -234,7 +233,7 @@ pub(crate) fn describe(context: &NodeContext, health: &Health, peers: &PeerTable
     let report = health.report();
     let lagging = context.engine().map_or_else(Vec::new, |engine| {
         let names: BTreeMap<_, _> =
-            engine.partitions().into_iter().map(|it| (it.id, it.name)).collect_tree();
+            engine.partitions().into_iter().map(|it| (it.id, it.name)).collect();
         let lags = engine.lagging_replicas().into_iter().map(|(id, lag)| {
             json!({
                 "partition": names.get(&id).map(ToString::to_string),

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::wire::probe::ProbeAnswer;
 
 use crate::agent::sync::lock;
@@ -40,7 +39,7 @@ impl Reachability {
 
     /// Returns whether the last probe of each neighbour has succeeded.
     pub(crate) fn results(&self) -> BTreeMap<u32, bool> {
-        lock(&self.0).iter().map(|(node, it)| (*node, it.is_reached)).collect_tree()
+        lock(&self.0).iter().map(|(node, it)| (*node, it.is_reached)).collect()
     }
 
     /// Returns whether no neighbour that answers can reach this node.

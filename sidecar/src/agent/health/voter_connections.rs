@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use palisade_engine::io::clock::Clock;
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::host::clock::HostClock;
 use palisade_sidecar_metadata::net::stream::Stream;
 use palisade_sidecar_metadata::wire::WireError;
@@ -53,12 +52,11 @@ impl VoterConnections {
     ) {
         let configured = &context.config().sidecars;
         let connections = configured.iter().filter_map(|address| self.connections.get(address));
-        let reached: BTreeSet<_> =
-            connections.map(|(_, name)| name.borrow().clone()).collect_tree();
+        let reached: BTreeSet<_> = connections.map(|(_, name)| name.borrow().clone()).collect();
         let quorum = quorum.status(context.now(), configured, Duration::ZERO);
         let added = quorum.voters.into_iter().filter(|voter| !reached.contains(&voter.name));
         let wanted: BTreeSet<_> =
-            added.map(|voter| voter.address).chain(configured.iter().cloned()).collect_tree();
+            added.map(|voter| voter.address).chain(configured.iter().cloned()).collect();
         for (_, (task, _)) in
             self.connections.extract_if(.., |address, _| !wanted.contains(address))
         {

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use palisade_engine::id::NodeId;
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::host::net::Socket;
 use palisade_sidecar_metadata::rare_warning::RareWarning;
 use palisade_sidecar_metadata::wire::resolver::Resolver;
@@ -39,7 +38,7 @@ impl PeerAddresses {
             let named = || self.by_name.get(&peer.address).copied();
             Some((NodeId::new(peer.node)?, peer.address.parse().ok().or_else(named)?))
         });
-        known.collect_tree()
+        known.collect()
     }
 
     /// Resolves all names again, concurrently. Returns whether every name resolved.

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use palisade_engine::id::NodeId;
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::host::task::spawn_blocking;
 use palisade_sidecar_metadata::stop_flag::raised;
@@ -105,10 +104,7 @@ fn load(path: &Path) -> Peers {
 }
 
 fn names_of(known: &Peers) -> BTreeMap<NodeId, String> {
-    known
-        .values()
-        .filter_map(|peer| Some((NodeId::new(peer.node)?, peer.name.clone())))
-        .collect_tree()
+    known.values().filter_map(|peer| Some((NodeId::new(peer.node)?, peer.name.clone()))).collect()
 }
 
 #[cfg(test)]

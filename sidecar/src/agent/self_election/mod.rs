@@ -19,7 +19,6 @@ use futures_util::stream::{self, StreamExt};
 use palisade_engine::engine::Engine;
 use palisade_engine::id::{Epoch, NodeId, PartitionId};
 use palisade_engine::io::clock::ClockReading;
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::timings::Timings;
 
@@ -205,7 +204,7 @@ async fn self_elect_all(quorum: &QuorumView, engine: &Engine, due: Vec<Vacant>) 
         // An election for a partition that another successor has just won would depose that
         // successor.
         let promises: BTreeSet<_> =
-            engine.partitions().iter().map(|replica| (replica.id, replica.promised)).collect_tree();
+            engine.partitions().iter().map(|replica| (replica.id, replica.promised)).collect();
         let still_vacant =
             part.iter().filter(|replica| promises.contains(&(replica.id, replica.promised)));
         let still_vacant: Vec<_> = still_vacant.map(|replica| replica.id).collect();

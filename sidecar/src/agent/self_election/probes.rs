@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::stream::{self, StreamExt};
 use palisade_engine::id::{Epoch, NodeId, PartitionId, StreamName};
-use palisade_engine_format::order::CollectTree as _;
 use tokio::task::JoinSet;
 
 use crate::agent::context::NodeContext;
@@ -120,10 +119,10 @@ async fn probe(
 ) -> Answers {
     let key = |replica: &Followed| (replica.id, replica.promised);
     let unreachable =
-        || replicas.iter().map(|replica| (key(replica), Some(Absence::Unreachable))).collect_tree();
+        || replicas.iter().map(|replica| (key(replica), Some(Absence::Unreachable))).collect();
     let Some(address) = address else { return unreachable() };
     let streams: BTreeSet<String> =
-        replicas.iter().map(|replica| replica.stream.to_string()).collect_tree();
+        replicas.iter().map(|replica| replica.stream.to_string()).collect();
     let asking = streams.into_iter().map(|stream| {
         let client = client.clone();
         let address = address.clone();
@@ -147,7 +146,7 @@ async fn probe(
         let is_served = served.get(replica.stream.as_str())?.contains(&replica.id.index.0);
         Some((key(replica), (!is_served).then_some(Absence::NotServing)))
     });
-    answered.collect_tree()
+    answered.collect()
 }
 
 /// Returns the partitions of a stream that a node says it serves, or `None` if its answer is
@@ -156,7 +155,7 @@ fn served_by(node: u32, answer: Result<StreamOwners, ClientError>) -> Option<BTr
     match answer {
         Ok(reported) => {
             let own = reported.owners.iter().filter(|owner| owner.node == node);
-            Some(own.map(|owner| owner.index).collect_tree())
+            Some(own.map(|owner| owner.index).collect())
         }
         Err(
             ClientError::UnknownStream { .. } | ClientError::Data(DataError::Unavailable { .. }),

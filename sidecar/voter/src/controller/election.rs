@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use palisade_engine::format;
 use palisade_engine::replica::seal::{self, Answer};
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::state::{
     Duty, Epoch, LogPoint, NodeId, Partition, PartitionId, Reason, ReplicaSet, StorageId, View,
     Won, name,
@@ -127,7 +126,7 @@ impl Election {
         };
         // A node with a new directory cannot answer for the storage that the replica set names.
         let present = storages(partition).filter(|member| input.view.is_present(*member));
-        let present: BTreeSet<NodeId> = present.map(|(node, _)| node).collect_tree();
+        let present: BTreeSet<NodeId> = present.map(|(node, _)| node).collect();
         present.into_iter().filter(is_to_ask).collect()
     }
 
@@ -152,7 +151,7 @@ pub(crate) fn last_owned(partition: &Partition) -> Option<Epoch> {
 
 /// Returns the distinct nodes whose promises the term needs.
 pub(crate) fn members(partition: &Partition) -> BTreeSet<NodeId> {
-    storages(partition).map(|(node, _)| node).collect_tree()
+    storages(partition).map(|(node, _)| node).collect()
 }
 
 /// Returns the members of the term's replica set and of the sets that it must seal.

@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::state::NodeId;
 
 use super::clock_reading::Reading;
@@ -129,8 +128,7 @@ impl LeaseTable {
         self.leading_term = Some(term);
         self.mass_expiry_since = None;
         self.last_tick = Some(now);
-        self.nodes =
-            members.map(|run| (run.node, NodeLease::unregistered(run, now))).collect_tree();
+        self.nodes = members.map(|run| (run.node, NodeLease::unregistered(run, now))).collect();
     }
 
     /// Records that this voter may have lost the leadership. The table decides nothing until it
@@ -270,7 +268,7 @@ impl LeaseTable {
     pub fn silent(&self, now: Reading) -> BTreeSet<NodeId> {
         let is_silent = |lease: &NodeLease| now.since(lease.heard) > self.rules.node_silent;
         let silent = self.nodes.iter().filter(|(_, lease)| is_silent(lease));
-        let silent: BTreeSet<_> = silent.map(|(node, _)| NodeId(*node)).collect_tree();
+        let silent: BTreeSet<_> = silent.map(|(node, _)| NodeId(*node)).collect();
         let is_mass = silent.len() > 1 && silent.len() * 5 > self.nodes.len();
         if is_mass { BTreeSet::new() } else { silent }
     }
@@ -283,12 +281,7 @@ impl LeaseTable {
     }
 
     pub(crate) fn renewing(&self, now: Reading) -> BTreeSet<NodeId> {
-        self.nodes
-            .keys()
-            .copied()
-            .map(NodeId)
-            .filter(|node| self.is_renewing(*node, now))
-            .collect_tree()
+        self.nodes.keys().copied().map(NodeId).filter(|node| self.is_renewing(*node, now)).collect()
     }
 
     pub(crate) fn presence(&self, node: NodeId, now: Reading) -> Presence {

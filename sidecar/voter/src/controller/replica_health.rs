@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::state::{CopiesTold, NodeId, PartitionId, ReplicaFault, View};
 
 use super::lease_table::Run;
@@ -72,7 +71,7 @@ fn change_of(
         .failed_copies()
         .filter(|(of, ..)| *of == node)
         .map(|(_, partition, fault)| (partition, fault))
-        .collect_tree();
+        .collect();
     let failed =
         report.failed.iter().filter(|(id, fault)| counts(id) && noted.get(id) != Some(fault));
     let failed: Vec<_> = failed.map(|(id, fault)| (*id, *fault)).take(capacity).collect();

@@ -7,7 +7,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::state::{
     Adopted, NodeId, Partition, PartitionId, ReplicaSet, StorageId,
 };
@@ -63,7 +62,7 @@ impl Inquiry {
     pub(crate) fn silent(&self, partition: &Partition) -> BTreeSet<NodeId> {
         let sets = self.sets(partition);
         let members = sets.iter().flat_map(|(set, _)| set).map(|(node, _)| *node);
-        members.filter(|node| !self.reports.contains_key(node)).collect_tree()
+        members.filter(|node| !self.reports.contains_key(node)).collect()
     }
 
     /// Returns the basis of the next term, once `ack_quorum` members of every set have answered.

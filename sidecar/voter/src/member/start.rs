@@ -9,7 +9,6 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use openraft::{Config, SnapshotPolicy};
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::host::net::Listener;
 use palisade_sidecar_metadata::host::task::spawn_blocking;
 use palisade_sidecar_metadata::millis::millis;
@@ -97,7 +96,7 @@ async fn open_and_spawn(
     let peers = Peers::new(
         identity.clone(),
         machine.clone(),
-        config.peers.iter().cloned().collect_tree(),
+        config.peers.iter().cloned().collect(),
         own_address(&config, &options, bound),
         Connector::new(options.security.credentials()),
         config.timings.voter_silent / 2,

@@ -15,7 +15,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use openraft::SnapshotMeta;
-use palisade_engine_format::order::IndirectSort as _;
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::host::files::{File, Mode};
 use palisade_sidecar_metadata::state::{DecodeError, View};
@@ -165,6 +164,6 @@ fn list(directory: &Path) -> Result<Vec<PathBuf>, SnapshotError> {
     let at = |source| SnapshotError::Io { path: directory.to_owned(), source };
     let mut paths = host::files().list(directory).map_err(at)?;
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "snapshot"));
-    paths.sort_indirect();
+    paths.sort();
     Ok(paths)
 }

@@ -9,7 +9,6 @@ use std::path::Path;
 
 use openraft::storage::{RaftLogStorage as _, RaftStateMachine as _};
 use openraft::{CommittedLeaderId, LogId, Membership, RaftLogReader as _, StoredMembership, Vote};
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::state::{Recovery, View};
 
 use super::directory::{DirectoryError, Identity, VoterDirectory};
@@ -82,7 +81,7 @@ impl StoppedVoter {
 
     /// Returns the voters of the newest membership in the log.
     pub(crate) fn voters(&self) -> Vec<Member> {
-        let voters: BTreeSet<_> = self.membership.membership().voter_ids().collect_tree();
+        let voters: BTreeSet<_> = self.membership.membership().voter_ids().collect();
         let mut members = members_of(&self.membership);
         members.retain(|member| voters.contains(&member.id));
         members

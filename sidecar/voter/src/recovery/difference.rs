@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::state::View;
 use serde::{Deserialize, Serialize};
 
@@ -22,7 +21,7 @@ pub struct Difference {
 pub fn differences(first: &View, second: &View) -> Vec<Difference> {
     let first = described(first);
     let second = described(second);
-    let keys: BTreeSet<_> = first.keys().chain(second.keys()).collect_tree();
+    let keys: BTreeSet<_> = first.keys().chain(second.keys()).collect();
     let compared = keys.into_iter().filter_map(|key| {
         let first = first.get(key).cloned();
         let second = second.get(key).cloned();

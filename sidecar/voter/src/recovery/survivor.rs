@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 
 use futures_util::future::BoxFuture;
-use palisade_engine_format::order::IndirectSort as _;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -49,7 +48,7 @@ impl Survivor {
             return Err(RecoveryError::NoLog { path: path.to_owned() });
         };
         let mut voters: Vec<_> = stopped.voters().into_iter().map(|member| member.name).collect();
-        voters.sort_indirect();
+        voters.sort();
         Ok(Survivor {
             data_dir: path.to_owned(),
             name: stopped.identity().name.clone(),
@@ -89,7 +88,7 @@ async fn read_survivor(data_dir: &Path) -> Result<Survivor, RecoveryError> {
 
 /// Sorts the survivors, most recent log first. Recover from the first one.
 pub fn rank(survivors: &mut [Survivor]) {
-    survivors.sort_indirect_by_key(|survivor| std::cmp::Reverse(survivor.position()));
+    survivors.sort_by_key(|survivor| std::cmp::Reverse(survivor.position()));
 }
 
 #[cfg(test)]

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use futures_util::FutureExt;
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::net::stream::Stream;
 use palisade_sidecar_metadata::state::{Duty, Epoch, LogPoint, Node, NodeId, StorageId, View};
 use palisade_sidecar_metadata::wire::WireError;
@@ -156,7 +155,7 @@ fn note(context: &SessionContext, run: Run, since: MetadataPoint, message: FromN
         FromNode::Copies(reports) => {
             let mut elector = context.elector();
             for report in reports {
-                let following = report.following.into_iter().map(NodeId).collect_tree();
+                let following = report.following.into_iter().map(NodeId).collect();
                 elector.follow(id_of(report.partition), Epoch(report.epoch), following);
             }
             drop(elector);
@@ -179,7 +178,7 @@ fn note(context: &SessionContext, run: Run, since: MetadataPoint, message: FromN
         FromNode::HasCopies(_) => {}
         FromNode::Failed(copies) => {
             let failed = copies.into_iter().map(|copy| (id_of(copy.partition), copy.fault));
-            context.replica_health().record(run, failed.collect_tree());
+            context.replica_health().record(run, failed.collect());
             context.elector_wakeup.notify_one();
         }
         FromNode::Register(_) => {

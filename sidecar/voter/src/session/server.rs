@@ -9,7 +9,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use palisade_engine_format::order::IndirectSort as _;
 use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::rare_warning::RareWarning;
 use palisade_sidecar_metadata::state::{Command, Duty, NodeId, PartitionId, View};
@@ -230,7 +229,7 @@ impl SessionObserver {
         };
         let counters = &self.context.counters;
         let mut nodes: Vec<_> = lock(&self.context.health).values().cloned().collect();
-        nodes.sort_indirect_by_key(|health| health.node);
+        nodes.sort_by_key(|health| health.node);
         SessionStatus {
             is_leading,
             sessions,

@@ -7,7 +7,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::state::{NodeId, View};
 use uuid::Uuid;
 
@@ -24,7 +23,7 @@ impl UnknownStreams {
             .map(Uuid::from_u128)
             .partition(|stream| view.tombstone(*stream).is_some());
         let unknown_streams: BTreeSet<Uuid> =
-            others.into_iter().filter(|stream| view.stream(*stream).is_none()).collect_tree();
+            others.into_iter().filter(|stream| view.stream(*stream).is_none()).collect();
         let mut known = self.lock();
         let before = known.get(&node).map_or(0, BTreeSet::len);
         if unknown_streams.len() > before {
@@ -43,7 +42,7 @@ impl UnknownStreams {
     pub(super) fn count(&self, view: &View) -> usize {
         let mut known = self.lock();
         known.retain(|node, _| view.node(*node).is_some_and(|node| !node.gone));
-        let streams: BTreeSet<&Uuid> = known.values().flatten().collect_tree();
+        let streams: BTreeSet<&Uuid> = known.values().flatten().collect();
         streams.into_iter().filter(|stream| view.stream(**stream).is_none()).count()
     }
 

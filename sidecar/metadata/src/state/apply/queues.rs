@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use palisade_engine::id::StreamName;
-use palisade_engine_format::order::IndirectSort as _;
 use uuid::Uuid;
 
 use crate::state::command::{AlterStream, CreateStream};
@@ -83,7 +82,7 @@ impl View {
         }
         let first = &stream.partitions[0];
         let mut set: Vec<_> = first.descriptor.replica_set.iter().map(|(node, _)| *node).collect();
-        set.sort_indirect_by_key(|node| Some(*node) != first.owner());
+        set.sort_by_key(|node| Some(*node) != first.owner());
         let mut create = CreateStream {
             name: format!("{name}{GROUPS_SUFFIX}"),
             kind: StreamKind::Log,

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use palisade_engine_format::order::CollectTree as _;
-
 use super::elections::changed;
 use super::streams::allows_self_elect;
 use crate::state::command::Moved;
@@ -206,7 +204,7 @@ impl View {
         let (created_with, chosen, policy) = self
             .stream(partition_id.stream)
             .map_or((1, 1, Policy::ServeSettled), |s| (s.replicas, s.ack_quorum, s.policy));
-        let distinct = replicas.iter().collect_tree::<BTreeSet<_>>().len();
+        let distinct = replicas.iter().collect::<BTreeSet<_>>().len();
         let copies = u8::try_from(distinct).unwrap_or(REPLICAS_MAX);
         let mut dropped =
             partition.descriptor.replica_set.iter().filter(|it| !replicas.contains(&it.0));

@@ -4,7 +4,6 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::collections::btree_map::{BTreeMap, Entry};
 
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::state::{
     ElectOwner, Epoch, NodeId, PartitionId, Reason, ReplicaFault, Won,
 };
@@ -104,7 +103,7 @@ impl Elector {
     /// Their failure may have ended with an earlier fault, and they may be needed now.
     pub(super) fn forget_past_failures(&mut self, input: ElectorInput) {
         let unlinked = input.conditions.broken_links.iter().map(|(from, _)| from);
-        let troubled = unlinked.chain(&input.conditions.impaired).copied().collect_tree();
+        let troubled = unlinked.chain(&input.conditions.impaired).copied().collect();
         let before = std::mem::replace(&mut self.troubled, troubled);
         if before == self.troubled {
             return;
@@ -125,7 +124,7 @@ impl Elector {
         input: ElectorInput,
         decisions: &mut Decisions,
     ) {
-        let ends: BTreeSet<_> = input.conditions.broken_links.iter().map(|it| it.0).collect_tree();
+        let ends: BTreeSet<_> = input.conditions.broken_links.iter().map(|it| it.0).collect();
         for owner in ends {
             for id in
                 input.view.owned(owner).filter(|id| input.lacks_link(&self.sessions, owner, *id))
@@ -203,7 +202,7 @@ impl Elector {
             let Some((partition, owner)) = found.zip(epoch.node()) else { continue };
             let members = partition.descriptor.replica_set.iter().map(|(node, _)| *node);
             let there: BTreeSet<_> =
-                members.filter(|node| input.is_live(&self.sessions, *node)).collect_tree();
+                members.filter(|node| input.is_live(&self.sessions, *node)).collect();
             let explained_by = match there.len().cmp(&partition.descriptor.ack_quorum.into()) {
                 Ordering::Less => continue,
                 Ordering::Equal => there,

@@ -9,7 +9,6 @@ mod targets;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::state::{
     Duty, Moved, Node, NodeId, PartitionId, ReplicaFault, SetChange, View,
 };
@@ -84,7 +83,7 @@ impl Reconciler {
         let delay = replace_delay(view);
         let overdue = self.gone_since.iter().filter(|(_, (_, since))| now.since(*since) >= delay);
         let emptying = view.nodes().filter(|node| node.duty == Duty::Emptying);
-        overdue.map(|(id, _)| *id).chain(emptying.map(|node| node.id)).collect_tree()
+        overdue.map(|(id, _)| *id).chain(emptying.map(|node| node.id)).collect()
     }
 
     /// Returns the replicas and learners on nodes that have been unreachable or unable to write for
@@ -92,7 +91,7 @@ impl Reconciler {
     fn on_impaired_nodes(&mut self, input: ElectorInput) -> Vec<(NodeId, PartitionId)> {
         let ElectorInput { view, now, conditions, .. } = input;
         let since = |node: &NodeId| (*node, self.impaired_since.get(node).copied().unwrap_or(now));
-        self.impaired_since = conditions.impaired.iter().map(since).collect_tree();
+        self.impaired_since = conditions.impaired.iter().map(since).collect();
         if conditions.impaired.is_empty()
             || outage(view, &|node| node.gone || input.is_impaired(node.id)).is_some()
         {
@@ -125,7 +124,7 @@ impl Reconciler {
             .failed_copies()
             .filter(|(.., fault)| !fault.may_promise() && *fault != ReplicaFault::Halted);
         let since = |key| (key, self.offline_since.get(&key).copied().unwrap_or(now));
-        self.offline_since = offline.map(|(node, id, _)| since((node, id))).collect_tree();
+        self.offline_since = offline.map(|(node, id, _)| since((node, id))).collect();
         let is_dispensable = |&(node, id): &(NodeId, PartitionId)| {
             let Some(partition) = view.partition(id) else { return false };
             // A damaged replica is being repaired, and may have records that another one has lost.
@@ -139,7 +138,7 @@ impl Reconciler {
         };
         let delay = replace_delay(view);
         let overdue = self.offline_since.iter().filter(|(_, since)| now.since(**since) >= delay);
-        overdue.map(|(key, _)| *key).chain(impaired).filter(is_dispensable).collect_tree()
+        overdue.map(|(key, _)| *key).chain(impaired).filter(is_dispensable).collect()
     }
 }
 
@@ -155,7 +154,7 @@ fn outage(view: &View, has_failed: &dyn Fn(&Node) -> bool) -> Option<(usize, usi
             .lasting_nodes()
             .filter(|node| counts(node))
             .map(|node| view.host(node.id).filter(|host| !host.is_empty()).ok_or(node.id));
-        named.collect_tree::<BTreeSet<_>>().len()
+        named.collect::<BTreeSet<_>>().len()
     };
     let is_missing = |node: &Node| has_failed(node) && view.replica_count(node.id) > 0;
     let gone = hosts(&is_missing);

@@ -14,7 +14,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::state::{
     Duty, NodeId, OPEN_SETS_MAX, Partition, PartitionId, ReplicaFault, ReplicaSet, Replication,
     SetStep, StorageId, Stream, View,
@@ -64,11 +63,11 @@ impl<'a> Planner<'a> {
         let working = || view.lasting_nodes().filter(|node| works(node.id));
         let unreached = conditions.broken_links.iter().map(|(_, to)| *to);
         let suspect: BTreeSet<_> =
-            view.failed_copies().map(|(node, ..)| node).chain(unreached).collect_tree();
+            view.failed_copies().map(|(node, ..)| node).chain(unreached).collect();
         let sound = working()
             .filter(|it| !suspect.contains(&it.id))
             .map(|it| (it.id, it.storage))
-            .collect_tree();
+            .collect();
         let eligible = working()
             .filter(|it| it.duty == Duty::Serving && !conditions.short_of_space.contains(&it.id));
         let mut targets = Targets::new(view, eligible.map(|node| node.id));

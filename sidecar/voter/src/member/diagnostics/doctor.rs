@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::state::{FailedCopies, ReplicaFault};
 use palisade_sidecar_metadata::status::{Finding, PolicyShape};
 
@@ -209,11 +208,8 @@ fn check_domains(voters: &[VoterSummary]) -> Vec<Finding> {
 }
 
 fn check_versions(voters: &[VoterSummary]) -> Option<Finding> {
-    let versions: BTreeSet<_> = voters
-        .iter()
-        .map(|voter| &*voter.version)
-        .filter(|version| !version.is_empty())
-        .collect_tree();
+    let versions: BTreeSet<_> =
+        voters.iter().map(|voter| &*voter.version).filter(|version| !version.is_empty()).collect();
     (versions.len() > 1).then(|| {
         let each = voters.iter().filter(|voter| !voter.version.is_empty());
         let each: Vec<_> = each.map(|voter| format!("{} {}", voter.name, voter.version)).collect();
@@ -224,7 +220,7 @@ fn check_versions(voters: &[VoterSummary]) -> Option<Finding> {
 
 fn check_leases(voters: &[VoterSummary]) -> Option<Finding> {
     let told = || voters.iter().filter(|voter| voter.lease_ms > 0);
-    let leases: BTreeSet<_> = told().map(|voter| voter.lease_ms).collect_tree();
+    let leases: BTreeSet<_> = told().map(|voter| voter.lease_ms).collect();
     (leases.len() > 1).then(|| {
         let each: Vec<_> = told().map(|v| format!("{} {} ms", v.name, v.lease_ms)).collect();
         let what = format!("the voters grant leases of different length: {}", each.join(", "));

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::state::NodeId;
 use tokio::time::Instant;
@@ -26,7 +25,7 @@ impl LastSeen {
     pub(crate) fn within(&self, time: Duration) -> BTreeMap<NodeId, u64> {
         let heard = self.lock();
         let recent = heard.iter().filter(|(_, (at, _))| at.elapsed() <= time);
-        recent.map(|(node, (_, incarnation))| (*node, *incarnation)).collect_tree()
+        recent.map(|(node, (_, incarnation))| (*node, *incarnation)).collect()
     }
 
     pub(crate) fn is_any_after(&self, time: Instant) -> bool {

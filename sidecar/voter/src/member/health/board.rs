@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::state::{Node, NodeId, View};
 use palisade_sidecar_metadata::wire::session::health::HealthReport;
@@ -66,7 +65,7 @@ impl HealthBoard {
         if std::mem::replace(&mut known.nodes_index, view.nodes_index()) != view.nodes_index() {
             let expected = view.nodes().filter(|it| !it.gone && view.host(it.id).is_some());
             let since = |key| (key, known.since.get(&key).copied().unwrap_or_else(Instant::now));
-            known.since = expected.map(|it| since((it.id, it.incarnation))).collect_tree();
+            known.since = expected.map(|it| since((it.id, it.incarnation))).collect();
         }
     }
 

@@ -5,8 +5,6 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use palisade_engine_format::order::CollectTree as _;
-use palisade_engine_format::order::IndirectSort as _;
 use palisade_sidecar_metadata::state::{Duty, Node, NodeId, Partition, PartitionId, Stream, View};
 use palisade_sidecar_metadata::status::PolicyShape;
 use palisade_sidecar_metadata::wire::routes::OutOfSync;
@@ -235,11 +233,7 @@ impl ClusterHealth {
     /// A node is impaired if a write takes longer than `unresponsive`.
     pub(crate) fn conditions(&self, unresponsive: Duration) -> Conditions {
         let nodes = |is: &dyn Fn(&HealthReport) -> bool| {
-            self.reports
-                .iter()
-                .filter(|(_, report)| is(report))
-                .map(|(node, _)| *node)
-                .collect_tree()
+            self.reports.iter().filter(|(_, report)| is(report)).map(|(node, _)| *node).collect()
         };
         let mut impaired: BTreeSet<_> = nodes(&|it| !it.can_write(unresponsive));
         impaired.extend(self.failed_probes.keys().filter(|node| self.is_unreachable(**node)));
@@ -247,7 +241,7 @@ impl ClusterHealth {
             impaired,
             short_of_space: nodes(&|it| it.disk != DiskCondition::Good),
             damaged: nodes(&|it| it.findings.iter().any(|it| it.code == "records_damaged")),
-            broken_links: self.broken_links().collect_tree(),
+            broken_links: self.broken_links().collect(),
         }
     }
 
@@ -344,9 +338,7 @@ impl ClusterHealth {
         let mut calculator = Calculator::new(self.view(), self.out_of_sync());
         let mut all: Vec<_> = streams.into_iter().map(|it| calculator.of_stream(it)).collect();
         let rank = |it: &Tolerance| (it.replicas == 1, it.nodes, it.hosts, it.racks);
-        all.sort_indirect_by(|one, other| {
-            (rank(one), &one.stream).cmp(&(rank(other), &other.stream))
-        });
+        all.sort_by(|one, other| (rank(one), &one.stream).cmp(&(rank(other), &other.stream)));
         all
     }
 

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use palisade_engine_format::order::{CollectTree as _, IndirectSort as _};
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::wire::session::health::CLOCKS_AGREE_WITHIN;
 
@@ -19,14 +18,14 @@ pub(super) fn by_all<'n>(
     voters: &'n BTreeMap<String, u64>,
     nodes: impl Iterator<Item = (&'n str, Option<u64>)>,
 ) -> Option<u64> {
-    let mut clocks: BTreeMap<_, _> = nodes.collect_tree();
+    let mut clocks: BTreeMap<_, _> = nodes.collect();
     clocks.extend(voters.iter().map(|(name, clock)| (name.as_str(), Some(*clock))));
     agreed(clocks.values().flatten().copied().collect(), clocks.len() / 2 + 1)
 }
 
 /// Returns the median of the largest group of agreeing clocks, if it has at least `needed` members.
 fn agreed(mut clocks: Vec<u64>, needed: usize) -> Option<u64> {
-    clocks.sort_indirect();
+    clocks.sort();
     let group_from = |first: usize| {
         let rest = &clocks[first..];
         &rest[..rest.partition_point(|clock| clock - rest[0] <= millis(CLOCKS_AGREE_WITHIN))]

@@ -16,7 +16,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use palisade_engine_format::order::CollectTree as _;
 use tokio::time::Instant;
 
 pub(crate) use self::board::HealthBoard;
@@ -155,7 +154,7 @@ impl VoterContext {
         };
         let voters = members.voters();
         let clocks = voters.iter().filter_map(|it| Some((it.name.clone(), clock_of(&it.name)?)));
-        let clocks: BTreeMap<_, _> = clocks.collect_tree();
+        let clocks: BTreeMap<_, _> = clocks.collect();
         cluster_time::by_voters(&clocks, voters.len()).or_else(|| self.count_clocks(&clocks, asker))
     }
 

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::state::View;
 use palisade_sidecar_metadata::status::Finding;
 use palisade_sidecar_metadata::wire::routes::OutOfSync;
@@ -40,7 +39,7 @@ const IN_ONE_RACK: Weakness = (
 );
 
 pub(super) fn examine(view: &View) -> Vec<Finding> {
-    let racks: BTreeSet<_> = view.lasting_nodes().map(|node| &node.rack).collect_tree();
+    let racks: BTreeSet<_> = view.lasting_nodes().map(|node| &node.rack).collect();
     // Replicas that are out of sync have their own findings.
     let mut calculator = Calculator::new(view, OutOfSync::default());
     let mut found = BTreeMap::new();

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use palisade_engine_format::order::IndirectSort as _;
 use palisade_sidecar_metadata::state::{NodeId, Partition, PartitionId, Stream, View};
 use palisade_sidecar_metadata::wire::routes::OutOfSync;
 use serde::{Deserialize, Serialize};
@@ -128,7 +127,7 @@ fn survived<'v>(replicas: impl Iterator<Item = Domain<'v>>, needed: usize) -> us
     let mut sizes = BTreeMap::<_, usize>::new();
     replicas.for_each(|domain| *sizes.entry(domain).or_default() += 1);
     let mut sizes = Vec::from_iter(sizes.into_values());
-    sizes.sort_indirect_by_key(|size| *size);
+    sizes.sort_by_key(|size| *size);
     (1..sizes.len()).filter(|left| sizes[..*left].iter().sum::<usize>() >= needed).count()
 }
 

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use openraft::ChangeMembers;
 use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
-use palisade_engine_format::order::CollectTree as _;
 use palisade_sidecar_metadata::state::{
     Command, Done, OperationId, Proposal, Refusal, VOTERS_MAX, name,
 };
@@ -344,7 +343,7 @@ impl VoterContext {
         let set = view.config().find(|(key, _)| *key == MAINTENANCE_KEY);
         set.map_or_else(Default::default, |(_, entry)| {
             let names = entry.value.split(',').filter(|name| !name.is_empty());
-            (names.map(str::to_owned).collect_tree(), entry.version)
+            (names.map(str::to_owned).collect(), entry.version)
         })
     }
 

@@ -5,7 +5,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::{LogId, StoredMembership};
-use palisade_engine_format::order::{CollectTree as _, IndirectSort as _};
 
 use crate::raft::{Member, RaftId, VoterNode};
 
@@ -56,19 +55,18 @@ impl Members {
         };
         Members {
             sets: membership.get_joint_config().clone(),
-            by_id: membership.nodes().map(member).collect_tree(),
+            by_id: membership.nodes().map(member).collect(),
             log_id: *stored.log_id(),
         }
     }
 
     /// Returns the initial members. Their ids count from 1 in the order of their names.
     pub(crate) fn founding(peers: &[(String, String)]) -> Members {
-        let sorted: BTreeMap<_, _> = peers.iter().cloned().collect_tree();
+        let sorted: BTreeMap<_, _> = peers.iter().cloned().collect();
         let members = (1..).zip(sorted);
         let by_id: BTreeMap<_, _> =
-            members.map(|(id, (name, address))| (id, Member { id, name, address })).collect_tree();
-        let sets =
-            if by_id.is_empty() { vec![] } else { vec![by_id.keys().copied().collect_tree()] };
+            members.map(|(id, (name, address))| (id, Member { id, name, address })).collect();
+        let sets = if by_id.is_empty() { vec![] } else { vec![by_id.keys().copied().collect()] };
         Members { sets, by_id, log_id: None }
     }
 
@@ -78,7 +76,7 @@ impl Members {
             name: member.name.clone(),
             address: member.address.clone(),
         };
-        self.by_id.iter().map(|(id, member)| (*id, node(member))).collect_tree()
+        self.by_id.iter().map(|(id, member)| (*id, node(member))).collect()
     }
 
     pub(crate) fn log_id(&self) -> Option<LogId<RaftId>> {
@@ -93,7 +91,7 @@ impl Members {
     /// Returns the members that vote in either set, sorted by name.
     pub(crate) fn voters(&self) -> Vec<&Member> {
         let mut voters: Vec<_> = self.all().filter(|member| self.is_voter(member.id)).collect();
-        voters.sort_indirect_by(|a, b| a.name.cmp(&b.name));
+        voters.sort_by(|a, b| a.name.cmp(&b.name));
         voters
     }
 
@@ -133,7 +131,7 @@ impl Members {
         let counted = self.sets.iter().map(|set| {
             let names = set.iter().filter_map(|id| self.by_id(*id)).map(|m| m.name.clone());
             let mut names: Vec<String> = names.collect();
-            names.sort_indirect();
+            names.sort();
             let needed = names.len() / 2 + 1;
             let (live, missing): (Vec<_>, Vec<_>) = names.into_iter().partition(|n| is_live(n));
             Quorum { live: live.len(), needed, missing }
