@@ -111,7 +111,7 @@ impl Store {
         let shared = &self.shared;
         let bulk = &mut self.journal.borrow_mut().bulk;
         let is_kept = bulk.wants_recycled(&file)
-            && shared.collections.may_recycle(shared.space.pressure())
+            && shared.collection_schedule.may_recycle(shared.space.pressure())
             && self.limits.recycled_bytes_max > 0;
         if is_kept {
             self.add_recycled(file.bytes());
@@ -145,7 +145,7 @@ impl Store {
     /// Gives up all bulk files and recycled packs, which may hold dropped records. No pack is
     /// recycled before the next erasure has ended.
     pub(crate) async fn abandon_bulk_files(&self) {
-        self.shared.collections.announce_erasure();
+        self.shared.collection_schedule.announce_erasure();
         let _lock = self.shared.bulk_files.lock.lock().await;
         self.journal.borrow_mut().bulk.close_all();
         self.run_queue.push_journal();

@@ -67,7 +67,7 @@ impl Store {
                 self.flushed.notify_waiters();
             }
             self.measure_write_space().await;
-            return self.request_compaction();
+            return self.request_collection();
         };
         let logs = flush.members.iter().filter_map(|member| member.log.upgrade());
         if !error.is_full() && !error.is_out_of_files() {

@@ -87,10 +87,10 @@ impl Store {
                 let now = store.clock.now().boottime;
                 let pressure = shared.space.pressure();
                 if shared
-                    .collections
+                    .collection_schedule
                     .check(now, pressure, || shared.table.state_mut().take_garbage())
                 {
-                    store.request_compaction();
+                    store.request_collection();
                 }
             }
         }));
@@ -111,21 +111,21 @@ impl Store {
         self.shared.table.is_space_short.set(self.shared.space.pressure() != Pressure::None);
     }
 
-    pub(super) fn request_compaction(self: &Rc<Self>) {
-        if self.is_closing() || !self.shared.compaction.request() {
+    pub(super) fn request_collection(self: &Rc<Self>) {
+        if self.is_closing() || !self.shared.collection.request() {
             return;
         }
         let store = self.clone();
         self.runtime.spawn(Box::pin(async move {
             let shared = &store.shared;
-            while shared.compaction.next_run() {
-                let lock = shared.compaction.lock.lock().await;
-                let compacted = store.compact().await;
+            while shared.collection.next_run() {
+                let lock = shared.collection.lock.lock().await;
+                let result = store.collect_and_merge().await;
                 drop(lock);
-                let was_failing = shared.is_compaction_failing.replace(compacted.is_err());
-                if let Err(error) = compacted {
+                let was_failing = shared.is_collection_failing.replace(result.is_err());
+                if let Err(error) = result {
                     if !was_failing {
-                        tracing::warn!(%error, "cannot compact packs; retrying later");
+                        tracing::warn!(%error, "cannot merge or collect packs; retrying later");
                     }
                     shared.table.state_mut().note_garbage();
                     store.runtime.sleep(TICK).await;
@@ -134,16 +134,16 @@ impl Store {
         }));
     }
 
-    async fn compact(&self) -> Result<(), SharedError> {
+    async fn collect_and_merge(&self) -> Result<(), SharedError> {
         let shared = &self.shared;
         while !self.is_closing() {
-            if let Some(erases) = shared.collections.begin(shared.space.pressure()) {
+            if let Some(erases) = shared.collection_schedule.begin(shared.space.pressure()) {
                 let began = self.clock.now().boottime;
                 let collected = self.collect_garbage(erases).await;
-                shared.collections.end(began, self.clock.now().boottime);
+                shared.collection_schedule.end(began, self.clock.now().boottime);
                 self.measure_write_space().await;
                 if erases {
-                    shared.collections.end_erasure(collected.is_err());
+                    shared.collection_schedule.end_erasure(collected.is_err());
                 }
                 collected?;
             }
@@ -188,7 +188,7 @@ impl Store {
     /// pack, but would cancel every merge in the background.
     async fn merge_tiny_packs(&self) {
         let shared = &self.shared;
-        let _compaction = shared.compaction.lock.lock().await;
+        let _collection = shared.collection.lock.lock().await;
         let is_tiny = |packs: &Vec<Rc<Pack>>| {
             packs.iter().all(|pack| pack.is_covered())
                 && packs.iter().map(|pack| pack.entry.data_bytes()).sum::<u64>() <= TINY_BYTES_MAX
@@ -330,7 +330,7 @@ impl Store {
                 Pressure::None => Pressure::None,
                 now => now.max(pressure),
             };
-            shared.collections.note_pressure(pressure);
+            shared.collection_schedule.note_pressure(pressure);
             let is_due = usage.is_worth_rewriting(pressure, is_mostly_garbage())
                 || (erases && usage.dropped_bytes > 0);
             let Some(pack) = pack.upgrade().filter(|_| is_due) else { continue };

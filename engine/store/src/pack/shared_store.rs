@@ -52,12 +52,12 @@ pub(crate) struct SharedStore {
     pub(crate) reader: PackReader,
     pub(super) space: WriteSpace,
     pub(super) flush: Job,
-    pub(super) compaction: Job,
+    pub(super) collection: Job,
     pub(super) bulk_files: Job,
-    pub(super) collections: CollectionSchedule,
+    pub(super) collection_schedule: CollectionSchedule,
     pub(super) shares: RefCell<TrafficShares>,
     pub(super) is_maintained: Cell<bool>,
-    pub(super) is_compaction_failing: Cell<bool>,
+    pub(super) is_collection_failing: Cell<bool>,
     pub(crate) lacked_packs_at_open: Cell<bool>,
     next_sequence: Cell<u64>,
     /// The number of flushes that have failed for lack of space or descriptors, and the last error
@@ -83,12 +83,12 @@ impl SharedStore {
             reader: PackReader::new(io),
             space: WriteSpace::default(),
             flush: Job::default(),
-            compaction: Job::default(),
+            collection: Job::default(),
             bulk_files: Job::default(),
-            collections: CollectionSchedule::default(),
+            collection_schedule: CollectionSchedule::default(),
             shares: RefCell::default(),
             is_maintained: Cell::new(false),
-            is_compaction_failing: Cell::new(false),
+            is_collection_failing: Cell::new(false),
             lacked_packs_at_open: Cell::new(false),
             next_sequence: Cell::new(1),
             flush_failure: RefCell::default(),
@@ -106,7 +106,7 @@ impl SharedStore {
 
     /// Makes the next collection remove every dropped record from the packs.
     pub(crate) fn request_erasure(&self) {
-        self.collections.request_erasure();
+        self.collection_schedule.request_erasure();
     }
 
     /// The partitions that have, or are getting, an open segment file.
@@ -188,7 +188,7 @@ impl SharedStore {
 
     /// Waits for the background tasks of a closing shard, and closes its files.
     pub(crate) async fn close(&self) {
-        let _compaction = self.compaction.lock.lock().await;
+        let _collection = self.collection.lock.lock().await;
         let _flush = self.flush.lock.lock().await;
         let _bulk_files = self.bulk_files.lock.lock().await;
         self.table.close().await;
