@@ -123,6 +123,11 @@ pub use palisade_sidecar_voter::member::{StartError, VoterConfig, VoterOptions};
 #[doc(inline)]
 pub use voter::Voter;
 
+/// The release of Palisade that this library belongs to, such as `0.4.0`.
+///
+/// The version of the crate stays at 0.1.x, so that Cargo accepts every release as an update.
+pub const RELEASE: &str = env!("PALISADE_RELEASE");
+
 /// Returns a random UUID from the operating system. Under `palisade-testkit` it comes from the
 /// seed, so a broker that takes its ids from here can be replayed.
 #[must_use]

@@ -107,7 +107,7 @@ impl Voter {
         let listener = bound.map_err(listen)?;
         // Nodes forward changes to this address, so it must have the real port instead of 0.
         let config = VoterConfig { admin_listen: listener.address().map_err(listen)?, ..config };
-        let role = MetadataRole::start_with(config, options).await?;
+        let role = MetadataRole::start_as_version(config, options, env!("PALISADE_BUILD")).await?;
         let sessions = SessionServer::start(role.clone());
         let started = {
             // Run the admin API on the side runtime, so that its requests never delay leases.

@@ -23,13 +23,18 @@ use palisade_process::{manuals, node, outcome, sidecar, signals};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    let cli = Cli::from_arguments();
+    let cli = Cli::from_arguments(command_line());
     start_tracing(log_level(&cli), cli.json);
     let json = cli.json;
     match run(cli) {
         Ok(outcome) => outcome.into(),
         Err(error) => outcome::report(&error, json).into(),
     }
+}
+
+/// Returns the definition of the command line, with the version of this build.
+fn command_line() -> clap::Command {
+    Cli::command().version(palisade_process::version(option_env!("PALISADE_COMMIT")))
 }
 
 fn run(cli: Cli) -> anyhow::Result<Outcome> {
@@ -49,7 +54,7 @@ fn run(cli: Cli) -> anyhow::Result<Outcome> {
         Command::Queue(command) => run_detached(client::queue(&command, json)),
         Command::Backup(command) => run_detached(client::backup(&command, json)),
         Command::Restore(args) => run_detached(client::restore(&args, json)),
-        Command::WriteManuals { share } => manuals::write(Cli::command(), &share),
+        Command::WriteManuals { share } => manuals::write(command_line(), &share),
     }
 }
 

@@ -150,8 +150,9 @@ fn invalid_arguments_exit_with_two_and_start_nothing() {
         assert!(!output.stderr.is_empty(), "{arguments:?} says why");
     }
     let version = palisade(&["--version"], &[]);
-    let expected = format!("palisade {}\n", env!("CARGO_PKG_VERSION"));
-    assert_eq!(String::from_utf8_lossy(&version.stdout), expected);
+    let version = String::from_utf8_lossy(&version.stdout);
+    let words: Vec<&str> = version.split_whitespace().take(2).collect();
+    assert_eq!(words, ["palisade", env!("CARGO_PKG_VERSION")]);
 }
 
 /// Otherwise the node would register an address that belongs to another process.

@@ -170,7 +170,7 @@ fn escaped(label: &str) -> String {
 /// Writes the metrics that derive from the status, which every process has.
 pub(super) fn of_status(status: &StatusReport, readiness: &Readiness, text: &mut MetricsText) {
     let majority = &status.majority;
-    let version = env!("CARGO_PKG_VERSION").to_owned();
+    let version = crate::RELEASE.to_owned();
     text.gauges("build_info", "The version that runs, as a label", "version", [(version, 1)]);
     text.gauge(
         "majority_held",

@@ -28,7 +28,7 @@ mod voter;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{Args, FromArgMatches, Parser, Subcommand};
 use palisade_process::paths::expand_path_arguments;
 use palisade_process::quantities::parse_duration;
 use palisade_sidecar::admin::AdminClient;
@@ -68,7 +68,7 @@ pub use voter::{
 ///
 /// Exit codes: 0 done, 1 failed, 2 usage error, 3 refused (nothing changed), 4 outcome unknown.
 #[derive(Debug, Parser)]
-#[command(name = "palisade", version, max_term_width = 100)]
+#[command(name = "palisade", max_term_width = 100)]
 pub struct Cli {
     /// Print the result as JSON on standard output.
     #[arg(long, global = true)]
@@ -79,9 +79,10 @@ pub struct Cli {
 }
 
 impl Cli {
-    /// Parses the process's arguments and environment. Exits on a usage error.
-    pub fn from_arguments() -> Cli {
-        let matches = expand_path_arguments(Cli::command()).get_matches();
+    /// Parses the process's arguments and environment with `command`, which is this type's
+    /// definition with the version set. Exits on a usage error.
+    pub fn from_arguments(command: clap::Command) -> Cli {
+        let matches = expand_path_arguments(command).get_matches();
         Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
     }
 }

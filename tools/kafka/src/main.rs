@@ -25,7 +25,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// Without a command, it runs a single broker on 127.0.0.1:9092, with one shard, its own voter, and
 /// its data in ./palisade-kafka-data. It takes the flags of `run`.
 #[derive(Debug, Parser)]
-#[command(name = "palisade-kafka", version, max_term_width = 100)]
+#[command(name = "palisade-kafka", max_term_width = 100)]
+#[command(version = palisade_process::version(option_env!("PALISADE_COMMIT")))]
 #[command(args_conflicts_with_subcommands = true)]
 struct Cli {
     #[command(subcommand)]

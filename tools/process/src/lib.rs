@@ -44,6 +44,14 @@ use crate::outcome::UsageError;
 /// The largest configuration file that is read.
 const CONFIG_BYTES_MAX: u64 = 1 << 20;
 
+/// Returns what `--version` prints after the name: the release, and the commit if it is known.
+#[must_use]
+pub fn version(commit: Option<&str>) -> &'static str {
+    let release = palisade_sidecar::RELEASE;
+    // clap keeps the text for the life of the process.
+    commit.map_or(release, |commit| format!("{release} ({commit})").leak())
+}
+
 /// Reads a configuration file. Without a path, all settings are unset.
 pub fn configuration<T: DeserializeOwned + Default>(path: Option<&Path>) -> anyhow::Result<T> {
     let Some(path) = path else { return Ok(T::default()) };

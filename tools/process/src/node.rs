@@ -127,7 +127,7 @@ fn announce(config: &NodeConfig, options: &NodeOptions, agent: &NodeAgent, json:
     if json {
         let started = serde_json::json!({
             "event": "started", "node": name, "listen": listen, "admin": admin,
-            "data_dir": directory, "version": env!("CARGO_PKG_VERSION"),
+            "data_dir": directory, "version": palisade_sidecar::RELEASE,
             "advertise": options.advertise, "advertise_admin": options.advertise_admin,
         });
         println!("{started}");

@@ -64,7 +64,7 @@ pub(crate) async fn start(
     if json {
         let started = serde_json::json!({
             "event": "started", "voter": name, "listen": listen, "admin": admin,
-            "data_dir": directory, "version": env!("CARGO_PKG_VERSION"),
+            "data_dir": directory, "version": palisade_sidecar::RELEASE,
             "advertise": advertise, "advertise_admin": advertise_admin,
         });
         println!("{started}");

@@ -40,6 +40,8 @@ pub(crate) struct VoterContext {
     /// The advertised address of the admin API.
     pub(super) admin_address: String,
     pub(crate) security: Security,
+    /// The release and build that this voter reports to the others.
+    pub(super) version: &'static str,
     pub(super) lifecycle: Lifecycle,
     pub(super) directory: LocalDirectory,
     pub(super) node: RaftNode,
@@ -281,7 +283,7 @@ impl VoterContext {
     /// Describes this voter's process and machine.
     pub(crate) fn host_info(&self) -> HostInfo {
         HostInfo {
-            version: concat!(env!("CARGO_PKG_VERSION"), "+", env!("PALISADE_BUILD")).to_owned(),
+            version: self.version.to_owned(),
             failure_domain: self.config.failure_domain.clone(),
             clock_ms: host_info::wall_clock_ms(),
             file_system: self.directory.file_system().to_owned(),

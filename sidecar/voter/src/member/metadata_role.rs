@@ -27,6 +27,9 @@ use super::proposer::LeaderRequest;
 use super::session_queue::{IncomingSessions, SessionConnection};
 use super::start;
 
+/// The version that a role reports if its caller has named none.
+const UNKNOWN_VERSION: &str = "unknown";
+
 /// A handle to one running voter. Clones are cheap and refer to the same voter. Dropping the last
 /// clone stops the voter.
 #[derive(Clone, Debug)]
@@ -67,10 +70,24 @@ impl MetadataRole {
         config: VoterConfig,
         options: VoterOptions,
     ) -> Result<MetadataRole, StartError> {
+        MetadataRole::start_as_version(config, options, UNKNOWN_VERSION).await
+    }
+
+    /// Like [`start_with`](MetadataRole::start_with), for a voter that reports `version` to the
+    /// others. Only the crate above this one knows the version of the whole build.
+    ///
+    /// # Errors
+    ///
+    /// As for [`start`](MetadataRole::start).
+    pub async fn start_as_version(
+        config: VoterConfig,
+        options: VoterOptions,
+        version: &'static str,
+    ) -> Result<MetadataRole, StartError> {
         let address = config.listen;
         let bound = Listener::bind(address).await;
         let listener = bound.map_err(|source| StartError::Listen { address, source })?;
-        Ok(MetadataRole::of(start::start(config, options, listener).await?))
+        Ok(MetadataRole::of(start::start(config, options, version, listener).await?))
     }
 
     /// Like [`start`](MetadataRole::start), but uses a socket that is already bound instead of
@@ -83,9 +100,9 @@ impl MetadataRole {
         config: VoterConfig,
         listener: TcpListener,
     ) -> Result<MetadataRole, StartError> {
-        Ok(MetadataRole::of(
-            start::start(config, VoterOptions::default(), Listener::Tcp(listener)).await?,
-        ))
+        let options = VoterOptions::default();
+        let started = start::start(config, options, UNKNOWN_VERSION, Listener::Tcp(listener));
+        Ok(MetadataRole::of(started.await?))
     }
 
     fn of(voter: Arc<VoterContext>) -> MetadataRole {

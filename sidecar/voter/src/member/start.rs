@@ -70,14 +70,16 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) fn start(
     config: VoterConfig,
     options: VoterOptions,
+    version: &'static str,
     listener: Listener,
 ) -> BoxFuture<'static, Result<Arc<VoterContext>, StartError>> {
-    Box::pin(open_and_spawn(config, options, listener))
+    Box::pin(open_and_spawn(config, options, version, listener))
 }
 
 async fn open_and_spawn(
     config: VoterConfig,
     options: VoterOptions,
+    version: &'static str,
     listener: Listener,
 ) -> Result<Arc<VoterContext>, StartError> {
     let founder = check(&config, &options)?;
@@ -113,6 +115,7 @@ async fn open_and_spawn(
     let voter = Arc::new(VoterContext {
         admin_address: options.advertise_admin.unwrap_or_else(|| config.admin_listen.to_string()),
         security: options.security,
+        version,
         lifecycle: Lifecycle::new(),
         directory: LocalDirectory::new(directory, halt, file_system),
         node: RaftNode::new(id, raft, machine, log, followers),

@@ -1,5 +1,5 @@
-//! Identifies this build by a digest of both libraries' sources, so that `doctor` can distinguish
-//! builds of the same version.
+//! Names the release, and identifies this build by a digest of both libraries' sources, so that
+//! `doctor` can distinguish builds of the same release.
 //!
 //! It hashes the sources because a source archive has no commit, and because the same code compiles
 //! to different binaries on different architectures.
@@ -7,15 +7,18 @@
 use std::path::Path;
 use std::{fs, io};
 
+/// The version in `tools/Cargo.toml` must be the same, and a test checks that.
+const RELEASE: &str = "0.4.0";
+
 const SOURCES: &[&str] = &[
     "src",
-    "../metadata/src",
-    "../src",
-    "../../engine/src",
-    "../../engine/format/src",
-    "../../engine/io/src",
-    "../../engine/protocol/src",
-    "../../engine/store/src",
+    "metadata/src",
+    "voter/src",
+    "../engine/src",
+    "../engine/format/src",
+    "../engine/io/src",
+    "../engine/protocol/src",
+    "../engine/store/src",
 ];
 
 /// Source: FNV-1a, 32 bits.
@@ -29,7 +32,8 @@ fn main() -> io::Result<()> {
         println!("cargo::rerun-if-changed={directory}");
         digest = add(digest, Path::new(directory))?;
     }
-    println!("cargo::rustc-env=PALISADE_BUILD={digest:08x}");
+    println!("cargo::rustc-env=PALISADE_RELEASE={RELEASE}");
+    println!("cargo::rustc-env=PALISADE_BUILD={RELEASE}+{digest:08x}");
     Ok(())
 }
 
