@@ -4,14 +4,11 @@
 //! against the trait runs on both.
 #![expect(clippy::missing_panics_doc, reason = "a harness fails its test by panicking")]
 
-use std::io::Write as _;
-
 pub mod child;
 pub mod cluster;
 pub mod keyed_log;
 pub mod layout;
 pub mod log;
-pub mod mounted;
 pub mod neighbours;
 pub mod real;
 pub mod rows;
@@ -27,17 +24,9 @@ pub use keyed_log::KeyedLog;
 pub use layout::{GroupSpan, SegmentFile, segment_files};
 pub use log::{Damage, ReadLog, read_log};
 pub use neighbours::Neighbours;
+pub use palisade_test_host::{mounted, skipped};
 pub use real::RealWorld;
 pub use simulated::{Crash, FailureContext, SimulatedWorld, crash_everywhere, crash_in};
 pub use slow_partitions::SlowPartitions;
 pub use workload::{Workload, batch};
 pub use world::World;
-
-/// Reports that this machine cannot run a test, or a part of one. `.ci/run` prints the reasons.
-pub fn skipped(reason: &str) {
-    eprintln!("skipped: {reason}");
-    if let Some(path) = std::env::var_os("PALISADE_SKIPS") {
-        let file = std::fs::File::options().create(true).append(true).open(path);
-        file.and_then(|mut file| writeln!(file, "{reason}")).expect("the skips file is writable");
-    }
-}

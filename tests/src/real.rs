@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use palisade_engine::error::OpenError;
 use palisade_engine::{Engine, EngineConfig, IoChoice};
+pub use palisade_test_host::files_below;
 use tempfile::TempDir;
 
 use crate::world::{World, small_segments};
@@ -123,21 +124,6 @@ pub fn run_real<F: Future>(work: F) -> F::Output {
     runtime.block_on(async {
         tokio::time::timeout(TIMEOUT, work).await.expect("the future completes before the timeout")
     })
-}
-
-/// Lists every file under `directory`, sorted by path.
-#[must_use]
-pub fn files_below(directory: &Path) -> Vec<PathBuf> {
-    let mut files = Vec::new();
-    let mut visit = vec![directory.to_path_buf()];
-    while let Some(directory) = visit.pop() {
-        for entry in fs::read_dir(&directory).expect("the directory exists") {
-            let path = entry.expect("the directory can be listed").path();
-            if path.is_dir() { visit.push(path) } else { files.push(path) }
-        }
-    }
-    files.sort();
-    files
 }
 
 fn copy_directory(from: &Path, to: &Path) {

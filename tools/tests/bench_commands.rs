@@ -286,7 +286,7 @@ fn whole_run(arguments: &str) -> Option<(Value, String)> {
         .unwrap();
     assert_empty(data.path());
     if String::from_utf8_lossy(&output.stdout).contains("the raw ring needs io_uring") {
-        palisade_tests::skipped("no raw ring here: `bench sweep` did not run");
+        palisade_test_host::skipped("no raw ring here: `bench sweep` did not run");
         return None;
     }
     assert_eq!(output.status.code(), Some(0), "{output:?}");

@@ -9,8 +9,8 @@ use std::time::Duration;
 use palisade_sidecar::client::{
     AppendOptions, ClientError, DataClient, DataClientConfig, DataError, RecordBatch,
 };
-use palisade_tests::mounted::{EXT4, FileSystem, Mounted};
-use palisade_tests::real::files_below;
+use palisade_test_host::files_below;
+use palisade_test_host::mounted::{EXT4, FileSystem, Mounted};
 
 use crate::harness::{Cluster, TIMEOUT};
 

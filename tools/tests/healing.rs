@@ -2,7 +2,7 @@
 
 use std::os::unix::fs::symlink;
 
-use palisade_tests::mounted::{EXT4, FileSystem, Mounted};
+use palisade_test_host::mounted::{EXT4, FileSystem, Mounted};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use palisade_sidecar::client::{AppendOptions, DataClient, DataClientConfig};
 use palisade_sidecar::wire::records::RecordBatch;
-use palisade_tests::mounted::{EXT4, FileSystem, Mounted};
+use palisade_test_host::mounted::{EXT4, FileSystem, Mounted};
 use serde_json::Value;
 
 use crate::harness::partitions::{NODES, change, create, owned, owner, partition};
@@ -243,7 +243,7 @@ fn without_a_majority_a_node_is_shown_where_it_listens_or_as_silent() {
 #[test]
 fn node_that_keeps_its_records_in_memory_is_a_finding() {
     let Ok(memory) = tempfile::tempdir_in("/dev/shm") else {
-        return palisade_tests::skipped("a node on tmpfs: there is no /dev/shm");
+        return palisade_test_host::skipped("a node on tmpfs: there is no /dev/shm");
     };
     let mut cluster = Cluster::new(1, 1);
     symlink(memory.path(), cluster.directory("n1")).unwrap();

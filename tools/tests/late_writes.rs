@@ -53,7 +53,7 @@ fn write_still_in_flight_is_not_mistaken_for_damage() {
     let scratch = scratch();
     let throttle = match Throttle::of(scratch.path()) {
         Ok(throttle) => throttle,
-        Err(error) => return palisade_tests::skipped(&format!("a blkio cgroup: {error}")),
+        Err(error) => return palisade_test_host::skipped(&format!("a blkio cgroup: {error}")),
     };
     let directory = scratch.path().join("d");
     let path = directory.to_str().unwrap();

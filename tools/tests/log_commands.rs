@@ -381,7 +381,7 @@ impl<'a> Small<'a> {
         let mounted = Command::new("mount").args(options).arg(at).output();
         let mounted = mounted.is_ok_and(|output| output.status.success());
         if !mounted {
-            palisade_tests::skipped("a mount needs root");
+            palisade_test_host::skipped("a mount needs root");
         }
         mounted.then_some(Small(at))
     }

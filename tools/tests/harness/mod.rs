@@ -374,7 +374,7 @@ pub fn writes_directly_or_skips(what: &str) -> bool {
     let is_direct = told.is_ok_and(|told| told.stx_dio_offset_align > 0)
         && !findings.iter().any(|found| found.forbids_ring());
     if !is_direct {
-        palisade_tests::skipped(&format!("{what}: no io_uring with O_DIRECT"));
+        palisade_test_host::skipped(&format!("{what}: no io_uring with O_DIRECT"));
     }
     is_direct
 }

@@ -65,7 +65,7 @@ impl Network {
         let is_ci = std::env::var("CI").is_ok_and(|value| value == "true");
         let is_required = is_ci && rustix::process::geteuid().is_root();
         assert!(!is_required, "{what}: CI needs network namespaces and nft: {reason}");
-        palisade_tests::skipped(&format!("{what}: {reason}"));
+        palisade_test_host::skipped(&format!("{what}: {reason}"));
         false
     }
 

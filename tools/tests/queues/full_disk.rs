@@ -7,7 +7,7 @@ use palisade_sidecar::client::{
     AppendOptions, ClientError, DataClient, DataClientConfig, DataError, QueueClient, RecordBatch,
     Settlement,
 };
-use palisade_tests::mounted::{EXT4, FileSystem, Mounted};
+use palisade_test_host::mounted::{EXT4, FileSystem, Mounted};
 use tokio::runtime::Runtime;
 
 use super::{counts, create};

@@ -85,7 +85,7 @@ fn renewal_keeps_the_owner_group_and_mode_of_the_files() {
         if rustix::process::geteuid().is_root() {
             std::os::unix::fs::chown(file, Some(65_534), Some(65_533)).unwrap();
         } else {
-            palisade_tests::skipped("a change of a file's owner needs root");
+            palisade_test_host::skipped("a change of a file's owner needs root");
         }
     }
     let access = || {
@@ -111,7 +111,7 @@ fn renewal_that_would_take_away_access_replaces_neither_file() {
     };
     let can_drop_chown = without_chown("true", "").is_ok_and(|it| it.status.success());
     if !rustix::process::geteuid().is_root() || !can_drop_chown {
-        return palisade_tests::skipped("a renewal without CAP_CHOWN needs root and setpriv");
+        return palisade_test_host::skipped("a renewal without CAP_CHOWN needs root and setpriv");
     }
     for arguments in ["init --dir d", "issue --dir d --member n1"] {
         assert_eq!(palisade(&pki, &format!("cert {arguments}")).0, 0);
