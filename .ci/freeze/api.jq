@@ -1,9 +1,10 @@
 # Turns the rustdoc JSON of a library into Rust source that compiles only while the library keeps
-# that API. $libraries holds the JSON of both libraries and their inner crates;
+# its documented API. $libraries holds the JSON of all libraries and their inner crates;
 # $name is the crate to describe.
 
 def kind: .inner | keys[0];
 def is_open: any(.attrs[]; . == "non_exhaustive");
+def is_documented: any(.attrs[]; . == {other: "#[doc(hidden)]"}) | not;
 def commas: join(", ");
 def angled: if length == 0 then "" else "<\(commas)>" end;
 
@@ -16,11 +17,12 @@ def origin($id): .paths[$id | tostring] // empty | "\(.kind) \(.path | join("::"
 | ([$libraries[] | . as $crate | .index | keys[] as $id
     | {key: ($crate | origin($id)), value: {crate: ($crate | crate_name), $id}}] | from_entries) as $defined
 
-# Every public path below the module {crate, id}, as {path, crate, id}.
-| def exports($prefix):
+# Every public path below the module {crate, id}, as {path, crate, id, is_hidden}.
+| def exports($prefix; $is_hidden):
     .crate as $name | $crates[$name] as $crate
     | $crate.index[$crate.index[.id].inner.module.items // [] | .[] | tostring] // empty
     | select(kind != "impl")
+    | ($is_hidden or (is_documented | not)) as $is_hidden
     | (if kind == "use" then .inner.use else . end) as $item
     # The fuzzer's entry points are not part of the API.
     | select($item.name != "fuzzing")
@@ -28,19 +30,20 @@ def origin($id): .paths[$id | tostring] // empty | "\(.kind) \(.path | join("::"
     | "\($prefix)::\($item.name)" as $path
     | if $crate.index[$id] then {crate: $name, $id}
       else $defined[$crate | origin($id)] // error("no JSON describes \($path)") end
-    | if $item.is_glob then exports($prefix) else . + {$path}, exports($path) end;
-  def all_exports($name): {crate: $name, id: ($crates[$name].root | tostring)} | exports($name);
+    | if $item.is_glob then exports($prefix; $is_hidden)
+      else . + {$path, $is_hidden}, exports($path; $is_hidden) end;
+  def all_exports($name): {crate: $name, id: ($crates[$name].root | tostring)} | exports($name; false);
 
   # From where an item is defined to a public path of it. The engine's own paths win over the
-  # sidecar's re-exports.
-  ([all_exports("palisade_sidecar", "palisade_engine")
+  # sidecar's re-exports. A hidden path is used only if a signature needs it.
+  ([[all_exports($name, "palisade_sidecar", "palisade_engine")] | sort_by(.is_hidden | not)[]
     | {key: ($crates[.crate].paths[.id].path // empty | join("::")), value: .path}]
    | from_entries) as $public
 
 | ($libraries[] | select(crate_name | startswith($name))) as $crate
 | def item: $crate.index[tostring];
 
-  def short: sub("^palisade_engine::"; "e::") | sub("^palisade_sidecar::"; "s::");
+  def short: sub("^palisade_(?<initial>.)[a-z]+::"; "\(.initial)::");
   def path_of_id:
     ($crate.paths[tostring].path // error("unnamed")) as $path
     | $public[$path | join("::")] // (
@@ -48,6 +51,7 @@ def origin($id): .paths[$id | tostring] // empty | "\(.kind) \(.path | join("::"
         elif $path[0] | test("^(core|alloc|std)$") then
           ["std", $path[1], ($path[2] | select(test("^(atomic|mpsc|fd)$"))), $path[-1]] | join("::")
         elif $path[0] | test("^serde(_core)?$") then "serde::\($path[-1] | sub("DeserializeOwned"; "de::DeserializeOwned"))"
+        elif $path[-1] == "BoxFuture" then "futures_util::future::BoxFuture"
         elif $path[0] == "tokio" then [$path[0, 1], ($path[2] | select(test("^(watch|mpsc|oneshot)$"))), $path[-1]] | join("::")
         else "\($path[0] | sub("^http$"; "axum::http") | sub("^futures_core$"; "futures_util"))::\($path[-1])" end)
     | short | sub("^std::\\w+::(?<name>Option|Result|String|Vec|Box|Send|Sync|Unpin|Clone|Copy|Default|From|Eq|Ord|PartialEq|PartialOrd|Future|Iterator)$";
@@ -124,8 +128,9 @@ def origin($id): .paths[$id | tostring] // empty | "\(.kind) \(.path | join("::"
       + (if $arms | length == 1 then " \($arms[0]) } }" else "\n    \($arms | join("\n    "))\n} }" end);
 
   def implementations:
-    [.inner[kind].impls[] | item | .inner.impl | select(.blanket_impl == null and (.is_negative | not))]
+    [.inner[kind].impls[] | item | select(is_documented) | .inner.impl | select(.blanket_impl == null and (.is_negative | not))]
     | (.[] | select(.trait == null) | . as $impl | (.for | source("Self")) as $self | .items[] | item // empty
+       | select(is_documented)
        # These exist only with the feature `tls`, and their signatures follow rustls.
        | select(.name | startswith("rustls_") | not)
        | "<\($self)>::\(.name)" as $callee
@@ -151,7 +156,7 @@ def origin($id): .paths[$id | tostring] // empty | "\(.kind) \(.path | join("::"
               + " { \(if [.sig.output | awaited] == [] then "unreachable!()" else "std::future::pending()" end) }" end
         | "    \(.)\n"] | add) + "}";
 
-  [all_exports($name)] | sort_by(.path)
+  [all_exports($name) | select(.is_hidden | not)] | sort_by(.path)
 | (select($crate | crate_name == $name) | .[] | "use \(.path | short) as _;"),
   (map(select(.crate == ($crate | crate_name)))
    | unique_by(.id) | sort_by(.path)[] | (.path | short) as $path | .id | item // empty

@@ -28,7 +28,16 @@ fn unpack(archive: &str) -> TempDir {
 
 #[test]
 fn queue_and_group_of_0_2_0_continue() {
-    let broker = Broker::start_in(unpack("0.2.0/broker.tar.gz"), &[]);
+    assert_queue_and_group_continue("0.2.0/broker.tar.gz");
+}
+
+#[test]
+fn queue_and_group_of_0_3_0_continue() {
+    assert_queue_and_group_continue("0.3.0/broker.tar.gz");
+}
+
+fn assert_queue_and_group_continue(archive: &str) {
+    let broker = Broker::start_in(unpack(archive), &[]);
 
     Runtime::new().unwrap().block_on(async {
         let member = GroupClient::new(broker.data_client(), "events").join("audit", &[5]).await;
@@ -48,7 +57,16 @@ fn queue_and_group_of_0_2_0_continue() {
 
 #[test]
 fn user_of_0_2_0_keeps_its_token_its_rights_and_its_kafka_offsets() {
-    let directory = unpack("0.2.0/broker.tar.gz");
+    assert_user_continues("0.2.0/broker.tar.gz");
+}
+
+#[test]
+fn user_of_0_3_0_keeps_its_token_its_rights_and_its_kafka_offsets() {
+    assert_user_continues("0.3.0/broker.tar.gz");
+}
+
+fn assert_user_continues(archive: &str) {
+    let directory = unpack(archive);
     let pki = Pki::new();
     let token = std::fs::read_to_string(directory.path().join("shop.token")).unwrap();
     pki.issue(Holder::Member("local", &[]));

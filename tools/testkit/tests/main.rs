@@ -11,6 +11,7 @@ mod example;
 mod lines;
 mod own_coordinator;
 mod partial_faults;
+mod released_api;
 mod scripts;
 
 #[test]

@@ -38,26 +38,30 @@ fn assert_opens_with_all_records(archive: &str, partitions: &[&str]) {
 
 #[test]
 fn cleanly_closed_standalone_directory_opens_with_all_records() {
-    for archive in ["0.1.0/clean.tar.gz", "0.2.0/clean.tar.gz"] {
+    for archive in ["0.1.0/clean.tar.gz", "0.2.0/clean.tar.gz", "0.3.0/clean.tar.gz"] {
         assert_opens_with_all_records(archive, &["orders/0", "orders/1", "wide/0"]);
     }
 }
 
 #[test]
 fn standalone_directory_opens_with_its_journal_only_records() {
-    for archive in ["0.1.0/journaled.tar.gz", "0.2.0/journaled.tar.gz"] {
+    for archive in ["0.1.0/journaled.tar.gz", "0.2.0/journaled.tar.gz", "0.3.0/journaled.tar.gz"] {
         assert_opens_with_all_records(archive, &["bench/0", "bench/1", "bench/2", "bench/3"]);
     }
 }
 
 #[test]
 fn standalone_directory_opens_with_the_records_in_its_packs() {
-    assert_opens_with_all_records("0.2.0/packed.tar.gz", &["slow/0", "slow/4", "slow/7"]);
+    for archive in ["0.2.0/packed.tar.gz", "0.3.0/packed.tar.gz"] {
+        assert_opens_with_all_records(archive, &["slow/0", "slow/4", "slow/7"]);
+    }
 }
 
 #[test]
 fn killed_standalone_directory_opens_with_the_records_in_its_bulk_files() {
-    assert_opens_with_all_records("0.2.0/bulk.tar.gz", &["bench/8", "bench/15"]);
+    for archive in ["0.2.0/bulk.tar.gz", "0.3.0/bulk.tar.gz"] {
+        assert_opens_with_all_records(archive, &["bench/8", "bench/15"]);
+    }
 }
 
 #[test]
@@ -68,6 +72,11 @@ fn killed_voters_and_nodes_of_0_1_0_open_with_all_records() {
 #[test]
 fn killed_voters_and_nodes_of_0_2_0_open_with_all_records() {
     assert_cluster_opens_with_all_records("0.2.0");
+}
+
+#[test]
+fn killed_voters_and_nodes_of_0_3_0_open_with_all_records() {
+    assert_cluster_opens_with_all_records("0.3.0");
 }
 
 fn assert_cluster_opens_with_all_records(release: &str) {

@@ -4,6 +4,7 @@
 //! `.ci/freeze/directories` created the fixtures in the folder of each release with that release's
 //! binary. They never change.
 
+mod backups;
 mod client;
 mod directories;
 
@@ -32,17 +33,23 @@ fn lines(numbers: RangeInclusive<u32>) -> String {
 
 /// Starts today's binary on the directories of three voters and three nodes that were killed.
 fn upgraded_cluster(release: &str) -> Cluster {
+    upgraded_cluster_from(&format!("{release}/cluster.tar.gz"))
+}
+
+fn upgraded_cluster_from(archive: &str) -> Cluster {
     let mut cluster = Cluster::new(3, 3);
-    unpack(&format!("{release}/cluster.tar.gz"), cluster.directory("v1").parent().unwrap());
+    unpack(archive, cluster.directory("v1").parent().unwrap());
     cluster.start_all();
     cluster.until_held();
     cluster
 }
 
-/// Runs today's `produce` or `consume`.
+/// Runs one of today's client commands.
 fn client(cluster: &Cluster, arguments: &[&str], input: &str) -> Output {
     let admin = cluster.admin("v1");
-    palisade(&[arguments, &["--admin", &admin, "--deadline", "30s"]].concat(), input.as_bytes())
+    let (own, program) =
+        arguments.split_at(arguments.iter().position(|it| *it == "--").unwrap_or(arguments.len()));
+    palisade(&[own, &["--admin", &admin, "--deadline", "30s"], program].concat(), input.as_bytes())
 }
 
 /// Waits until a partition is served with exactly these records.

@@ -12,7 +12,8 @@ use openraft::{Entry, EntryPayload, LogId, Vote};
 use palisade_sidecar_metadata::state::{self, ReplicaFault, View};
 use palisade_sidecar_metadata::wire::session::health;
 use palisade_sidecar_metadata::wire::{
-    self, consumers, data, directory, discovery, encoded, hello, routes, session, users,
+    self, consumers, data, directory, discovery, encoded, hello, probe, reads, routes, session,
+    users,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -83,8 +84,8 @@ impl Sample {
 }
 
 #[test]
-fn messages_of_nodes_and_clients_keep_the_bytes_of_wire_versions_9_to_13() {
-    for sample in ["wire9.txt", "wire13.txt"].into_iter().flat_map(Sample::all_of) {
+fn messages_of_nodes_and_clients_keep_the_bytes_of_wire_versions_9_to_15() {
+    for sample in ["wire9.txt", "wire13.txt", "wire15.txt"].into_iter().flat_map(Sample::all_of) {
         match sample.kind.as_str() {
             "Hello" => sample.check_session::<hello::Hello>(wire::WIRE_VERSION),
             "HelloAnswer" => sample.check_session::<hello::HelloAnswer>(wire::WIRE_VERSION),
@@ -116,6 +117,10 @@ fn messages_of_nodes_and_clients_keep_the_bytes_of_wire_versions_9_to_13() {
             "Login" => sample.check_session::<users::Login>(13),
             "LookupV13" => sample.check_session::<users::LookupV13>(13),
             "UserTable" => sample.check_session::<Option<users::UserTable>>(13),
+            "RequestV14" => sample.check_data::<reads::RequestV14>(14),
+            "ResponseV14" => sample.check_data::<reads::ResponseV14>(14),
+            "Probe" => sample.check_session::<probe::Probe>(15),
+            "ProbeAnswer" => sample.check_session::<probe::ProbeAnswer>(15),
             other => panic!("no message is called {other}"),
         }
     }
@@ -136,8 +141,8 @@ fn messages_between_voters_keep_the_bytes_of_protocols_6_and_7() {
 }
 
 #[test]
-fn log_entries_of_layouts_3_to_6_keep_their_meaning() {
-    for sample in Sample::all_of("state6.txt") {
+fn log_entries_of_layouts_3_to_8_keep_their_meaning() {
+    for sample in ["state6.txt", "state8.txt"].into_iter().flat_map(Sample::all_of) {
         sample.check_stored::<Entry<TypeConfig>>();
     }
 }
