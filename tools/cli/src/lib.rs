@@ -265,6 +265,8 @@ pub struct ChangeArgs {
 
 #[cfg(test)]
 mod tests {
+    use clap::CommandFactory;
+
     use super::*;
 
     #[test]

@@ -80,11 +80,11 @@ impl Handler for ConsumerGroupHeartbeatRequest {
     }
 
     async fn answer(&self, call: &Call<'_>) -> Result<ConsumerGroupHeartbeatResponse, Failure> {
-        let member_id = match self.member_id.is_empty() && self.member_epoch == JOINING {
-            true if call.header.version < OWN_MEMBER_ID_SINCE => {
-                palisade_sidecar::random_uuid().to_string()
-            }
-            _ => self.member_id.clone(),
+        let is_new = self.member_id.is_empty() && self.member_epoch == JOINING;
+        let member_id = if is_new && call.header.version < OWN_MEMBER_ID_SINCE {
+            palisade_sidecar::random_uuid().to_string()
+        } else {
+            self.member_id.clone()
         };
         self.check(&member_id).map_err(|rule| ErrorCode::INVALID_REQUEST.because(rule))?;
         let unsupported =
