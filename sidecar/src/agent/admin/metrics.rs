@@ -4,6 +4,7 @@ use palisade_engine::engine::{Engine, PackMetrics, ShardMetrics};
 use palisade_sidecar_metadata::wire::session::health::PeerLag;
 
 use super::status::node_status;
+use super::status::{group_commit_bytes, group_commits};
 use crate::admin::{MetricsText, seconds};
 use crate::agent::wiring::Components;
 
@@ -105,8 +106,8 @@ fn of_shards(shards: &[ShardMetrics], text: &mut MetricsText) {
         ("appends_withheld_total", "Acknowledgements the gate withheld", |s| s.withheld),
         ("appends_busy_total", "Appends rejected by backpressure", |s| s.busy),
         ("appends_refused_total", "Appends rejected for another reason", |s| s.refused),
-        ("groups_total", "Group commits written", |s| s.groups),
-        ("group_bytes_total", "Bytes of group commits written", |s| s.group_bytes),
+        ("groups_total", "Group commits written", group_commits),
+        ("group_bytes_total", "Bytes of group commits written", group_commit_bytes),
         ("tail_reads_total", "Reads answered from memory", |s| s.tail_reads),
         ("cold_reads_total", "Reads that went to the disk", |s| s.cold_reads),
         ("segments_found_damaged_total", "Segments found to be damaged", |s| s.damaged_segments),

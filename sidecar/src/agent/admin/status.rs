@@ -97,13 +97,23 @@ fn partition_of(status: &PartitionStatus, is_granted: bool) -> NodePartition {
     }
 }
 
+/// Counts the writes that have made appends durable, whether to a segment or to the journal.
+pub(super) fn group_commits(shard: &ShardMetrics) -> u64 {
+    shard.groups + shard.journal_frames
+}
+
+/// Returns the size of the writes that [`group_commits`] counts.
+pub(super) fn group_commit_bytes(shard: &ShardMetrics) -> u64 {
+    shard.group_bytes + shard.journal_bytes
+}
+
 fn counters_of(shard: &ShardMetrics) -> ShardCounters {
     ShardCounters {
         appends: shard.appends,
         records: shard.records,
         append_bytes: shard.append_bytes,
-        groups: shard.groups,
-        group_bytes: shard.group_bytes,
+        groups: group_commits(shard),
+        group_bytes: group_commit_bytes(shard),
         busy: shard.busy,
         refused: shard.refused,
         acknowledged: shard.acknowledged,
