@@ -25,6 +25,7 @@ mod lost_replicas;
 mod majority;
 mod ports;
 mod queues;
+mod quickstart;
 mod recovery;
 mod released;
 mod security;

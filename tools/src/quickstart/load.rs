@@ -57,6 +57,12 @@ impl AckHistory {
         batches.map(|batch| batch.record_numbers.len() as u64).sum()
     }
 
+    /// Returns the size of the acknowledged records, whose numbers refer to `input`.
+    pub(crate) fn bytes(&self, input: &Input) -> u64 {
+        let numbers = self.partitions.iter().flatten().flat_map(|batch| &batch.record_numbers);
+        numbers.map(|number| input.record(*number as usize).len() as u64).sum()
+    }
+
     /// Returns the end offset of the acknowledged records of each partition.
     pub(crate) fn ends(&self) -> Vec<u64> {
         let end = |batch: &Acknowledged| batch.base_offset + batch.record_numbers.len() as u64;
@@ -138,6 +144,29 @@ pub(crate) async fn append(
     sender.collect_all(history, &mut stats, progress).await?;
     stats.elapsed = SystemClock.now().elapsed_for_holder(started);
     Ok(stats)
+}
+
+/// Appends the first `count` records of `input` to partition 0, each after the acknowledgement of
+/// the one before, and returns their latencies. Unlike those of [`append`], they include no queueing.
+pub(crate) async fn append_singly(
+    client: &DataClient,
+    stream: &str,
+    input: &Input,
+    count: u32,
+    history: &mut AckHistory,
+) -> anyhow::Result<Histogram<u64>> {
+    let mut ack_ns = latencies();
+    for number in 0..count {
+        let bytes = input.record(number as usize);
+        let mut batch = RecordBatch::builder(bytes.len());
+        batch.push(bytes).with_context(|| format!("record {number} of the input"))?;
+        let sent = SystemClock.now();
+        let appended = client.append(stream, 0, batch.finish(), AppendOptions::default()).await;
+        let appended = appended.with_context(|| format!("appending to {stream}/0"))?;
+        record(&mut ack_ns, SystemClock.now().elapsed_for_holder(sent));
+        history.note_ack(0, appended.base_offset, vec![number]);
+    }
+    Ok(ack_ns)
 }
 
 /// Sends batches, with a limit on how many are in flight.

@@ -53,6 +53,9 @@ const SECOND_STREAM: &str = "created-after-the-majority-is-back";
 /// The number of records appended without a majority is the input size divided by this.
 const LOST_SHARE: usize = 20;
 
+/// The number of records that are appended one at a time, which is enough for a p99.
+const LONE_APPENDS: u32 = 500;
+
 /// The deadline of an admin call. A response arrives within it, whatever is down.
 const ADMIN_DEADLINE: Duration = Duration::from_secs(2);
 
@@ -133,12 +136,15 @@ async fn run_demo(
     let stats = append(&client, input, 0..input.records(), &mut history).await?;
     let group_bytes_mean = cluster.group_bytes_mean().await?;
 
+    say(&format!("Appending {LONE_APPENDS} more records one at a time, to measure the latency."));
+    let lone_ns = load::append_singly(&client, STREAM, input, LONE_APPENDS, &mut history).await?;
+
     say("Reading everything back and comparing it.");
     let read_back = compare(&client, input, &mut history).await?;
     ensure!(
         (read_back.lost, read_back.duplicated) == (0, 0),
         "of {} acknowledged records, {} are missing; {} unacknowledged records were found",
-        stats.records,
+        history.records(),
         read_back.lost,
         read_back.duplicated
     );
@@ -154,11 +160,15 @@ async fn run_demo(
     let queue = fail_queue(cluster, &client, &jobs, &mut history, say).await?;
 
     say("Stopping two of the three voters.");
-    let (majority_lost, lost) = lose_majority(cluster, &client, input, &mut history, all).await?;
+    let majority_lost = lose_majority(cluster, &client, input, &mut history, all).await?;
     print_majority_loss(&majority_lost, say);
     say("Killing an owner as well. The voters cannot replace it, so a replica elects itself.");
     let last = fail_owner(cluster, &client, STREAM, Failure::Closed, input, &mut history).await?;
-    say(&format!("  {} was killed; served again after {:.0} ms.", last.node, ms(last.gap)));
+    say(&format!(
+        "  Node {} is killed. Its successors take over in {:.0} ms.",
+        last.node,
+        ms(last.gap)
+    ));
 
     say("Restarting everything and retrying the stream creation.");
     let majority_back = regain_majority(cluster).await?;
@@ -170,11 +180,12 @@ async fn run_demo(
     Ok(Report {
         records_appended: history.records(),
         records_verified: verified.records,
-        bytes: stats.bytes + lost.bytes,
+        bytes: history.bytes(input),
         records_per_s: stats.records as f64 / seconds,
         mb_per_s: stats.bytes as f64 / seconds / 1e6,
         read_records_per_s: read_back.records as f64 / read_back.elapsed.as_secs_f64(),
         ack_us: Latency::of(&stats.ack_ns),
+        lone_ack_us: Latency::of(&lone_ns),
         group_bytes_mean,
         raw_write_us,
         majority_lost,
@@ -199,12 +210,12 @@ async fn fail_over(
 ) -> anyhow::Result<FailoverMs> {
     let mut gaps = [0.0; 2];
     for (gap, (failure, what)) in gaps.iter_mut().zip([
-        (Failure::Closed, "killed: its connections close"),
-        (Failure::Silent, "paused: its connections stay open, but it does not respond"),
+        (Failure::Closed, "killed"),
+        (Failure::Silent, "frozen, so its connections stay open"),
     ]) {
         let failed = fail_owner(cluster, client, STREAM, failure, input, history).await?;
         *gap = ms(failed.gap);
-        say(&format!("{} is {what}. Served again after {gap:.0} ms.", failed.node));
+        say(&format!("Node {} is {what}. Other replicas take over in {gap:.0} ms.", failed.node));
         bring_back(cluster, STREAM, &failed, failure, history).await?;
     }
     Ok(FailoverMs { closed: gaps[0], silent: gaps[1] })
@@ -221,8 +232,8 @@ async fn fail_queue(
     create(cluster, request, READY_DEADLINE).await?;
     let (report, failed) = queue::lose_owner(cluster, client).await?;
     say(&format!(
-        "{} now owns a queue, and is killed with {} of its {} jobs in flight. {} are delivered \
-         again, and {} are done after {:.0} ms.",
+        "Node {} owns a queue, and is killed with {} of its {} jobs in flight.\n  {} jobs are \
+         delivered again, and all {} are done after {:.0} ms.",
         failed.node,
         report.in_flight,
         report.sent,
@@ -236,10 +247,9 @@ async fn fail_queue(
 
 fn print_majority_loss(lost: &MajorityLost, say: &impl Fn(&str)) {
     say(&format!(
-        "The majority is lost. {} more records were appended. Creating a stream was refused: live \
-         {}, needed {}, missing {}.",
+        "  The majority is lost, and {} more records are appended all the same.\n  Creating a \
+         stream is refused, because it needs {} voters and {} are missing. The status says:",
         grouped(lost.appended),
-        lost.live,
         lost.needed,
         lost.missing.join(" and "),
     ));
@@ -280,7 +290,7 @@ async fn lose_majority(
     input: &Input,
     history: &mut AckHistory,
     all: usize,
-) -> anyhow::Result<(MajorityLost, AppendStats)> {
+) -> anyhow::Result<MajorityLost> {
     cluster.stop_voters(&[1, 2]).await?;
     let asked = SystemClock.now();
     let answer = cluster.admin().create_stream(&request(SECOND_STREAM, 1), ADMIN_DEADLINE).await;
@@ -292,7 +302,7 @@ async fn lose_majority(
     let status = cluster.admin().status(ADMIN_DEADLINE).await.context("asking for the status")?;
     ensure!(!status.majority.held, "the majority is lost, but the status says it is held");
     let stats = append(client, input, input.records()..all, history).await?;
-    let lost = MajorityLost {
+    Ok(MajorityLost {
         appended: stats.records,
         create_refused_ms,
         live,
@@ -300,8 +310,7 @@ async fn lose_majority(
         missing,
         continues: status.continues,
         stops: status.stops,
-    };
-    Ok((lost, stats))
+    })
 }
 
 /// Restarts the voters and retries the refused change until it is admitted.

@@ -16,7 +16,11 @@ pub(crate) struct Report {
     pub(crate) records_per_s: f64,
     pub(crate) mb_per_s: f64,
     pub(crate) read_records_per_s: f64,
+    /// The latency of a batch at the full rate, which is mostly its wait behind other batches.
     pub(crate) ack_us: Latency,
+    /// The latency of one record while nothing else is appended.
+    pub(crate) lone_ack_us: Latency,
+    /// The mean size of a node's durable writes at the full rate.
     pub(crate) group_bytes_mean: f64,
     pub(crate) raw_write_us: Latency,
     pub(crate) majority_lost: MajorityLost,
@@ -99,51 +103,34 @@ impl Report {
     }
 
     fn rows(&self) -> Vec<(&'static str, String)> {
-        let us = |latency: &Latency| {
-            format!("{:.0} / {:.0} / {:.0} us", latency.p50, latency.p99, latency.p999)
-        };
+        let latency = |us: &Latency| format!("{:.2} ms, {:.2} ms", us.p50 / 1e3, us.p99 / 1e3);
+        let ms = |ms: f64| format!("{ms:.0} ms");
+        let rate = |per_s: f64| format!("{} records/s", group_digits(&format!("{per_s:.0}")));
+        let record_bytes = self.bytes / self.records_appended.max(1);
+        let queue = &self.queue;
         vec![
-            ("records appended, synced and acknowledged", grouped(self.records_appended)),
-            ("records read back and found equal", grouped(self.records_verified)),
-            ("bytes of records", grouped(self.bytes)),
-            ("append rate", format!("{:.0} records/s", self.records_per_s)),
-            ("append throughput", format!("{:.1} MB/s", self.mb_per_s)),
-            ("read rate", format!("{:.0} records/s", self.read_records_per_s)),
-            ("acknowledgement of a batch, p50 / p99 / p99.9", us(&self.ack_us)),
-            ("mean bytes per write group", format!("{:.0}", self.group_bytes_mean)),
-            ("one raw durable write of 4 KiB, p50 / p99 / p99.9", us(&self.raw_write_us)),
-            ("appended while the majority was lost", grouped(self.majority_lost.appended)),
+            ("records acknowledged", grouped(self.records_appended)),
+            ("  of those, while the majority was lost", grouped(self.majority_lost.appended)),
+            ("records read back unchanged", grouped(self.records_verified)),
+            ("records lost, duplicated", format!("{}, {}", self.lost, self.duplicated)),
+            ("queue jobs sent, done", format!("{}, {}", queue.sent, queue.acknowledged)),
+            ("mean size of a record", format!("{} bytes", grouped(record_bytes))),
+            ("appending in batches, three replicas on this disk", rate(self.records_per_s)),
+            ("reading back and comparing", rate(self.read_records_per_s)),
             (
-                "create refused after",
-                format!(
-                    "{:.0} ms (live {}, needed {})",
-                    self.majority_lost.create_refused_ms,
-                    self.majority_lost.live,
-                    self.majority_lost.needed
-                ),
+                "one record until two replicas have synced it: median, p99",
+                latency(&self.lone_ack_us),
             ),
             (
-                "create admitted after the voters restarted",
-                format!("{:.0} ms", self.majority_back.create_admitted_ms),
+                "one synced write to this disk, without Palisade: median, p99",
+                latency(&self.raw_write_us),
             ),
+            ("failover after a node is killed", ms(self.failover_ms.closed)),
+            ("failover after a node is frozen", ms(self.failover_ms.silent)),
+            ("failover without the majority", ms(self.self_elect_ms)),
             (
-                "served again after an owner was killed / paused",
-                format!("{:.0} / {:.0} ms", self.failover_ms.closed, self.failover_ms.silent),
-            ),
-            (
-                "served again after majority and owner were gone",
-                format!("{:.0} ms", self.self_elect_ms),
-            ),
-            (
-                "queue jobs sent / redelivered after a kill / done",
-                format!(
-                    "{} / {} / {}",
-                    self.queue.sent, self.queue.redelivered, self.queue.acknowledged
-                ),
-            ),
-            (
-                "acknowledged records lost / duplicated",
-                format!("{} / {}", grouped(self.lost), grouped(self.duplicated)),
+                "voters restarted, until a stream can be created",
+                ms(self.majority_back.create_admitted_ms),
             ),
         ]
     }
@@ -151,7 +138,10 @@ impl Report {
 
 /// Formats a number with spaces as thousands separators.
 pub(crate) fn grouped(number: u64) -> String {
-    let digits = number.to_string();
+    group_digits(&number.to_string())
+}
+
+fn group_digits(digits: &str) -> String {
     let mut text = String::with_capacity(digits.len() + digits.len() / 3);
     for (at, digit) in digits.char_indices() {
         if at > 0 && (digits.len() - at).is_multiple_of(3) {
