@@ -4,6 +4,8 @@
 //! each operation in turn: a process kill, a power cut, or both. Recovery is crashed too. Short
 //! runs with every kind of step crash at all operations, and long random runs at a sample.
 
+use palisade_tests::Sweep;
+
 use crate::workload::Workload;
 use crate::world::{Opened, World, seeds};
 
@@ -112,13 +114,15 @@ fn acknowledged_and_served_records_survive_a_crash_at_every_operation() {
     for seed in seeds(SHORT_SEEDS) {
         let operations = count_operations(seed, Run::Short);
         assert!(operations <= SHORT_OPERATIONS_MAX, "{operations} operations are too many");
-        (1..=operations).for_each(|operation| crash_at(seed, Run::Short, operation));
+        for operation in Sweep::chosen().operations(seed).take_while(|it| *it <= operations) {
+            crash_at(seed, Run::Short, operation);
+        }
     }
 }
 
 #[test]
 fn acknowledged_and_served_records_survive_crashes_in_long_runs() {
-    for seed in seeds(SEEDS) {
+    for seed in seeds(Sweep::chosen().seeds(SEEDS)) {
         let operations = count_operations(seed, Run::Long);
         let step = (operations / CRASHES_PER_SEED).max(1);
         // Each seed starts at a different operation.

@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
+use palisade_tests::Sweep;
 
 use crate::workload::Workload;
 use crate::world::{PACKED, World, seeds};
@@ -44,7 +45,7 @@ fn run_with_fault(seed: u64, operation: DiskOperation, kind: FaultKind) {
 /// L22 and similar faults, at any write.
 #[test]
 fn failed_write_is_never_acknowledged_and_loses_nothing_else() {
-    for seed in seeds(SEEDS) {
+    for seed in seeds(Sweep::chosen().seeds(SEEDS)) {
         run_with_fault(seed, DiskOperation::Write, FaultKind::Io);
         run_with_fault(seed, DiskOperation::Write, FaultKind::NoSpace);
     }
@@ -53,7 +54,7 @@ fn failed_write_is_never_acknowledged_and_loses_nothing_else() {
 /// L22: one sync fails, later ones succeed.
 #[test]
 fn failed_sync_is_never_treated_as_successful() {
-    for seed in seeds(SEEDS) {
+    for seed in seeds(Sweep::chosen().seeds(SEEDS)) {
         run_with_fault(seed, DiskOperation::Sync, FaultKind::Io);
         run_with_fault(seed, DiskOperation::SyncDirectory, FaultKind::Io);
     }
@@ -62,7 +63,7 @@ fn failed_sync_is_never_treated_as_successful() {
 /// L19, L20: a rename, removal or resize fails during a file replacement.
 #[test]
 fn failed_rename_removal_or_resize_loses_nothing() {
-    for seed in seeds(SEEDS) {
+    for seed in seeds(Sweep::chosen().seeds(SEEDS)) {
         run_with_fault(seed, DiskOperation::Rename, FaultKind::Io);
         run_with_fault(seed, DiskOperation::Remove, FaultKind::Io);
         run_with_fault(seed, DiskOperation::Length, FaultKind::Io);
@@ -72,7 +73,7 @@ fn failed_rename_removal_or_resize_loses_nothing() {
 #[test]
 fn files_that_fail_to_open_or_to_be_read_lose_nothing() {
     // With the last seed, recovery fails to read an intact pack.
-    for seed in seeds(SEEDS).chain([265_000_050 ^ PACKED]) {
+    for seed in seeds(Sweep::chosen().seeds(SEEDS)).chain([265_000_050 ^ PACKED]) {
         run_with_fault(seed, DiskOperation::Open, FaultKind::Io);
         run_with_fault(seed, DiskOperation::Open, FaultKind::NoSpace);
         run_with_fault(seed, DiskOperation::Read, FaultKind::Io);
@@ -84,7 +85,7 @@ fn files_that_fail_to_open_or_to_be_read_lose_nothing() {
 fn full_device_refuses_and_resumes() {
     let mut journaled_runs = 0;
     // With the last seed, the disk fills up just before the journal does.
-    for seed in seeds(SEEDS).chain([264_300_006 ^ PACKED]) {
+    for seed in seeds(Sweep::chosen().seeds(SEEDS)).chain([264_300_006 ^ PACKED]) {
         let world = World::new(seed);
         world.run(async {
             let opened = world.open().await.expect("an empty device");

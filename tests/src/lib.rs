@@ -15,6 +15,7 @@ pub mod rows;
 pub mod simulated;
 pub mod simulation;
 pub mod slow_partitions;
+pub mod sweep;
 pub mod workload;
 pub mod world;
 
@@ -28,5 +29,6 @@ pub use palisade_test_host::{mounted, skipped};
 pub use real::RealWorld;
 pub use simulated::{Crash, FailureContext, SimulatedWorld, crash_everywhere, crash_in};
 pub use slow_partitions::SlowPartitions;
+pub use sweep::Sweep;
 pub use workload::{Workload, batch};
 pub use world::World;

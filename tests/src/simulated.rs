@@ -20,6 +20,7 @@ use palisade_engine::io::simulated::{
 use palisade_engine::replica::rules::Rules;
 use palisade_engine::{Engine, EngineConfig};
 
+use crate::sweep::Sweep;
 use crate::world::{World, small_segments};
 
 /// The data directory on every simulated machine.
@@ -232,23 +233,24 @@ impl Drop for FailureContext {
     }
 }
 
-/// Runs `scenario` once for each of its disk operations, with a crash at that operation.
+/// Runs `scenario` with a crash at each of its disk operations, or at a [sample](Sweep) of them.
 ///
 /// `scenario` receives a new machine, the number of the operation to crash at (counted from its
 /// call to [`crash_in`]), and the kind of crash. It returns whether the crash happened. The sweep
 /// ends at the first run without a crash.
 pub fn crash_everywhere(scenario: impl Fn(&SimulatedWorld, u64, Crash) -> bool) {
-    for crash in Crash::ALL {
-        let mut operation = 1;
-        loop {
+    crash_in_sweep(Sweep::chosen(), scenario);
+}
+
+/// Like [`crash_everywhere`], for a test that chooses the sweep because it needs every operation.
+pub fn crash_in_sweep(sweep: Sweep, scenario: impl Fn(&SimulatedWorld, u64, Crash) -> bool) {
+    for (phase, crash) in (0..).zip(Crash::ALL) {
+        let crashes = sweep.operations(phase).take_while(|&operation| {
             let name = format!("seed {operation}, {crash:?} at operation {operation}");
             let _name = FailureContext::new(name);
-            if !scenario(&SimulatedWorld::new(operation), operation, crash) {
-                break;
-            }
-            operation += 1;
-        }
-        assert!(operation > 1, "{crash:?}: the first operation was never reached");
+            scenario(&SimulatedWorld::new(operation), operation, crash)
+        });
+        assert!(crashes.count() > 0, "{crash:?}: the first operation was never reached");
     }
 }
 

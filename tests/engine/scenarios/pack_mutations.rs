@@ -4,7 +4,8 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use palisade_engine::replica::rules::{Rules, StorageRule};
-use palisade_tests::{Crash, SimulatedWorld, crash_everywhere};
+use palisade_tests::simulated::crash_in_sweep;
+use palisade_tests::{Crash, SimulatedWorld, Sweep};
 
 use crate::bulk_files::crash_while_files_become_packs;
 use crate::pack_damage::damage_an_index_for_a_while;
@@ -17,7 +18,8 @@ const LOSSES: [&str; 4] = ["s/0", "Damage {", "LostRecords {", "JournalFault {"]
 fn run_without(rule: StorageRule) {
     let rules = Rules::without_storage_rule(rule);
     let sweep = |scenario: fn(&SimulatedWorld, u64, Crash) -> bool| {
-        crash_everywhere(|world, operation, crash| {
+        // A missing rule may show at only one operation.
+        crash_in_sweep(Sweep::Full, |world, operation, crash| {
             world.set_rules(rules);
             scenario(world, operation, crash)
         });
