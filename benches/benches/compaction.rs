@@ -16,7 +16,7 @@ use palisade_benches::load::{
     AppendWork, Caller, OpenLog, append_alone, append_many, batch_filling,
 };
 use palisade_benches::machine::resident_kib;
-use palisade_benches::ratio::{Comparison, RatioTable, is_measuring};
+use palisade_benches::ratio::{Comparison, RatioTable, is_measuring, scaled};
 use palisade_benches::scratch::Scratch;
 use palisade_benches::stopwatch::Stopwatch;
 use palisade_engine::compaction::Compaction;
@@ -24,10 +24,16 @@ use palisade_engine::{
     AppendOptions, Durability, Engine, Partition, PartitionSettings, Record, RecordBatch, Setting,
 };
 
-const KEYS: u32 = 50_000;
 const VALUE_BYTES: usize = 1024;
 const WRITES: u32 = 11;
-const LIVE_BYTES: f64 = KEYS as f64 * (VALUE_BYTES + 4) as f64;
+
+fn key_count() -> u32 {
+    u32::try_from(scaled(50_000)).expect("scaling only lowers it")
+}
+
+fn live_bytes() -> f64 {
+    f64::from(key_count()) * (VALUE_BYTES + 4) as f64
+}
 
 /// Returns a new partition that only an explicit call compacts.
 async fn new_partition(engine: &Engine) -> Partition {
@@ -42,7 +48,8 @@ async fn new_partition(engine: &Engine) -> Partition {
 
 async fn dirty_partition(engine: &Engine) -> Partition {
     let partition = new_partition(engine).await;
-    let mut keys: Vec<_> = (0..KEYS * WRITES).map(|at| (at % KEYS).to_le_bytes()).collect();
+    let count = key_count();
+    let mut keys: Vec<_> = (0..count * WRITES).map(|at| (at % count).to_le_bytes()).collect();
     fastrand::Rng::with_seed(1).shuffle(&mut keys);
     let options = AppendOptions { durability: Durability::Accepted, ..AppendOptions::default() };
     for keys in keys.chunks(16) {
@@ -59,7 +66,8 @@ async fn dirty_partition(engine: &Engine) -> Partition {
 /// Returns the resident KiB before ten million different keys are cleaned, and the peak meanwhile.
 async fn memory_kib(engine: &Engine) -> (f64, f64) {
     let partition = new_partition(engine).await;
-    for first in (0..10_000_000u32).step_by(10_000) {
+    let count = scaled(1_000) * 10_000;
+    for first in (0..u32::try_from(count).expect("scaling only lowers it")).step_by(10_000) {
         let mut batch = RecordBatch::builder();
         for key in first..first + 10_000 {
             batch.push_record(&Record::new(b"v").with_key(&key.to_le_bytes())).expect("it fits");
@@ -69,7 +77,7 @@ async fn memory_kib(engine: &Engine) -> (f64, f64) {
     // This resets the peak. Source: proc_pid_clear_refs(5).
     std::fs::write("/proc/self/clear_refs", "5").expect("/proc is mounted");
     let before = resident_kib();
-    assert_eq!(partition.compact().await.expect("the passes end").0, 10_000_000);
+    assert_eq!(partition.compact().await.expect("the passes end").0, count);
     let status = std::fs::read_to_string("/proc/self/status").expect("/proc is mounted");
     let peak = status.split_whitespace().skip_while(|it| *it != "VmHWM:").nth(1);
     (before, peak.and_then(|it| it.parse().ok()).expect("the kernel reports the peak"))
@@ -144,9 +152,10 @@ fn main() {
         (peak - *baseline.get_or_insert(before)) / 1024.0
     });
     table.alone(row("closed bytes to live bytes", "×", Some(Goal::AtMost(1.3))), || {
-        pass().1 / LIVE_BYTES
+        pass().1 / live_bytes()
     });
-    table.alone(row("cleaning", "MB/s", None), || f64::from(WRITES) * LIVE_BYTES / 1e6 / pass().0);
+    table
+        .alone(row("cleaning", "MB/s", None), || f64::from(WRITES) * live_bytes() / 1e6 / pass().0);
     let appends = row("appends during a pass", "MB/s", Some(Goal::RelationAtLeast(0.8)));
     table.alternate(appends, || beside(&log, true, throughput), || beside(&log, false, throughput));
     let latency = row("p99 of appends during a pass", "µs", Some(Goal::RelationAtMost(2.0)));

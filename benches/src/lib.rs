@@ -11,6 +11,7 @@ pub mod machine;
 pub mod placement;
 pub mod ratio;
 pub mod scratch;
+pub mod verdict;
 
 pub use palisade_raw_ring as raw_ring;
 pub use palisade_raw_ring::stopwatch;

@@ -1,4 +1,4 @@
-//! Prints the results of the last `cargo bench --workspace` as a Markdown table.
+//! Prints the results of the last `benches/goals` as a Markdown table.
 //!
 //! It reads `target/palisade-benches/*.jsonl`, or the directory given as an argument. `--goals`
 //! omits the rows without a goal. `--manual` prints one section for each benchmark, without goals.
@@ -21,7 +21,7 @@ fn main() -> anyhow::Result<()> {
     let is_manual = take("--manual");
     let directory = arguments.pop().map_or_else(default_directory, PathBuf::from);
     let entries = std::fs::read_dir(&directory)
-        .with_context(|| format!("{}: run `cargo bench --workspace` first", directory.display()))?;
+        .with_context(|| format!("{}: run `benches/goals` first", directory.display()))?;
     let mut paths = entries
         .map(|entry| entry.map(|entry| entry.path()))
         .collect::<std::io::Result<Vec<PathBuf>>>()?;

@@ -27,10 +27,20 @@ pub fn is_trial() -> bool {
 /// If the variable is not a positive number.
 #[must_use]
 pub fn rounds() -> usize {
+    rounds_or(ROUNDS)
+}
+
+/// Like [`rounds`], with another default.
+///
+/// # Panics
+///
+/// If the variable is not a positive number.
+#[must_use]
+pub fn rounds_or(default: usize) -> usize {
     match std::env::var("PALISADE_BENCH_ROUNDS") {
         Ok(rounds) => rounds.parse::<std::num::NonZeroUsize>().expect("a number of rounds").get(),
         Err(_) if is_trial() => 2,
-        Err(_) => ROUNDS,
+        Err(_) => default,
     }
 }
 
