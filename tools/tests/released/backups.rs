@@ -26,33 +26,42 @@ fn assert_has_all_streams(cluster: &Cluster) {
     assert_eq!(printed(&["queue", "work", "jobs", "--max", "1", "--", "cat"]).trim(), "ready");
 }
 
-#[test]
-fn compacted_stream_queue_and_group_of_0_3_0_continue() {
-    assert_has_all_streams(&upgraded_cluster_from("0.3.0/compacted.tar.gz"));
+fn assert_verified(archive: &str) {
+    let output = palisade(&["backup", "verify", archive], b"");
+    assert!(output.status.success(), "{output:?}");
 }
 
 #[test]
-fn backups_of_0_3_0_are_verified_restored_and_continued() {
+fn cluster_of_0_3_0_keeps_its_compacted_stream_and_continues_its_backups() {
+    let scratch = scratch();
+    unpack("0.3.0/backups.tar.gz", scratch.path());
+    let archive = scratch.path().join("archive");
+    let archive = archive.to_str().unwrap();
+
+    let cluster = upgraded_cluster_from("0.3.0/compacted.tar.gz");
+
+    assert_has_all_streams(&cluster);
+    let output = client(&cluster, &["backup", "create", archive], "");
+    assert!(output.status.success(), "{output:?}");
+    assert_verified(archive);
+}
+
+#[test]
+fn backups_of_0_3_0_are_verified_and_restored() {
     let scratch = scratch();
     unpack("0.3.0/backups.tar.gz", scratch.path());
     let archive = scratch.path().join("archive");
     let archive = archive.to_str().unwrap();
     let cluster = Cluster::formed(1, 3);
-    let assert_verified = || {
-        let output = palisade(&["backup", "verify", archive], b"");
-        assert!(output.status.success(), "{output:?}");
-    };
     let run = |arguments: &[&str]| {
         let output = client(&cluster, arguments, "");
         assert!(output.status.success(), "{output:?}");
     };
 
-    assert_verified();
+    assert_verified(archive);
     run(&["restore", archive]);
     run(&["restore", archive, "--backup", "1", "--stream", "orders", "--as", "earlier"]);
 
     assert_has_all_streams(&cluster);
     until_read(&cluster, "earlier", "0", &lines(1..=205));
-    run(&["backup", "create", archive]);
-    assert_verified();
 }
