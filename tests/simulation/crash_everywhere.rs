@@ -111,7 +111,7 @@ fn append_and_check(world: &World, opened: Opened) {
 
 #[test]
 fn acknowledged_and_served_records_survive_a_crash_at_every_operation() {
-    for seed in seeds(SHORT_SEEDS) {
+    for seed in seeds(Sweep::chosen().seeds(SHORT_SEEDS)) {
         let operations = count_operations(seed, Run::Short);
         assert!(operations <= SHORT_OPERATIONS_MAX, "{operations} operations are too many");
         for operation in Sweep::chosen().operations(seed).take_while(|it| *it <= operations) {

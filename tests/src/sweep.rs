@@ -35,6 +35,14 @@ impl Sweep {
         })
     }
 
+    /// Returns the cases to run, starting with the first.
+    pub fn cases<T>(self, all: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
+        let numbered = (0..).zip(all);
+        numbered
+            .filter(move |(at, _)| self == Sweep::Full || at % STRIDE == 0)
+            .map(|(_, case)| case)
+    }
+
     /// Returns the seeds to run, of which there is at least one.
     #[must_use]
     pub fn seeds(self, all: Range<u64>) -> Range<u64> {
@@ -52,6 +60,7 @@ mod tests {
     #[test]
     fn full_sweep_leaves_nothing_out() {
         assert!(Sweep::Full.operations(3).take(100).eq(1..=100));
+        assert!(Sweep::Full.cases(0..20).eq(0..20));
         assert_eq!(Sweep::Full.seeds(10..70), 10..70);
     }
 
@@ -60,6 +69,7 @@ mod tests {
         let operations: Vec<u64> = Sweep::Sample.operations(2).take(11).collect();
 
         assert_eq!(operations, [1, 2, 3, 4, 5, 6, 7, 8, 12, 17, 22]);
+        assert!(Sweep::Sample.cases(3..14).eq([3, 8, 13]));
         assert_eq!(Sweep::Sample.seeds(10..70), 10..22);
         assert_eq!(Sweep::Sample.seeds(0..1), 0..1);
     }

@@ -10,10 +10,11 @@ use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::harness::Cluster;
+use crate::harness::program;
 use serde_json::{Value, json};
 
 fn palisade(arguments: &[&str], environment: &[(&str, &str)]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_palisade"))
+    program()
         .args(arguments)
         .env_remove("PALISADE_ADMIN")
         .envs(environment.iter().copied())
@@ -221,7 +222,7 @@ fn directory_in_use_is_refused_with_the_exit_code_of_a_refusal() {
     for (name, command) in runs {
         let directory = cluster.directory(name);
         let peers = ["--peers", "v1=127.0.0.1:1"];
-        let output = Command::new(env!("CARGO_BIN_EXE_palisade"))
+        let output = program()
             .args(&command)
             .args(["--name", name, "--data-dir", directory.to_str().unwrap()])
             .args(["--listen", "127.0.0.1:0", "--admin-listen", "127.0.0.1:0"])
@@ -259,7 +260,7 @@ fn closed_output_pipe_is_not_a_failure() {
     let created = cluster.palisade(&["v1"], &["stream", "create", "many", "--partitions", "2000"]);
     assert_eq!(created.code, 0, "{created:?}");
 
-    let mut listing = Command::new(env!("CARGO_BIN_EXE_palisade"))
+    let mut listing = program()
         .args(["partition", "list", "--deadline", "20s", "--admin", &cluster.admin("v1")])
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())

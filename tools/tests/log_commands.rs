@@ -12,13 +12,14 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::harness::TIMEOUT;
+use crate::harness::program;
 
 pub(crate) fn scratch() -> tempfile::TempDir {
     tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap()
 }
 
 pub(crate) fn palisade(arguments: &[&str], input: &[u8]) -> Output {
-    let mut child = Command::new(env!("CARGO_BIN_EXE_palisade"))
+    let mut child = program()
         .args(arguments)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -70,7 +71,7 @@ fn lines_round_trip_byte_for_byte() {
 fn interrupted_append_keeps_and_reports_the_lines_it_read() {
     let scratch = scratch();
     let directory = scratch.path().join("d");
-    let mut appending = Command::new(env!("CARGO_BIN_EXE_palisade"))
+    let mut appending = program()
         .args(["log", "append", directory.to_str().unwrap(), "s/0"])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -363,7 +364,7 @@ fn read_that_cannot_write_its_output_fails() {
     let full = || std::fs::File::options().write(true).open("/dev/full").unwrap();
 
     for command in [["log", "read"], ["log", "verify"]] {
-        let mut palisade = Command::new(env!("CARGO_BIN_EXE_palisade"));
+        let mut palisade = program();
         palisade.args(command).arg(&directory).arg("s/0");
         let output = palisade.stdout(full()).stderr(Stdio::piped()).output().unwrap();
 

@@ -4,17 +4,18 @@ mod full_disk;
 mod workers;
 
 use std::io::Write;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use serde_json::{Value, json};
 
 use crate::harness::partitions::{NODES, VOTERS, change, owner, partition};
+use crate::harness::program;
 use crate::harness::{Cluster, with_deadline};
 
 /// Runs a command with `--json`, and returns its exit code and its lines of output.
 fn run(cluster: &Cluster, arguments: &str, input: &str) -> (i32, Vec<Value>) {
     let nodes = cluster.names().into_iter().filter(|name| name.starts_with('n'));
-    let mut child = Command::new(env!("CARGO_BIN_EXE_palisade"))
+    let mut child = program()
         .arg("--json")
         .args(with_deadline(arguments.split(' ')))
         .env("PALISADE_ADMIN", cluster.admin("v1"))
@@ -265,7 +266,7 @@ fn replaced_consumer_is_fenced_and_groups_end_with_their_stream() {
             let nodes = cluster.address("n1");
             move || {
                 let arguments = ["consume", "s", "--group", "g", "--follow", "--nodes", &nodes];
-                Command::new(env!("CARGO_BIN_EXE_palisade")).args(arguments).output().unwrap()
+                program().args(arguments).output().unwrap()
             }
         });
         cluster.until("it has committed", || {

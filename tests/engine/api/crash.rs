@@ -20,6 +20,7 @@ use palisade_engine::partition::{
     AppendError, AppendOptions, ChangeError, PartitionSettings, Read,
 };
 use palisade_engine::{EngineConfig, Partition};
+use palisade_tests::Sweep;
 
 /// The virtual time within which a run must finish.
 const RUN_MAX: Duration = Duration::from_secs(600);
@@ -241,7 +242,8 @@ fn survive_all(partitions: usize, seeds: u64) -> u64 {
             let seed: u64 = seed.parse().unwrap();
             seed..seed + 1
         }
-        Err(_) => 0..std::env::var("PALISADE_SEEDS").map_or(seeds, |seeds| seeds.parse().unwrap()),
+        Err(_) => std::env::var("PALISADE_SEEDS")
+            .map_or(Sweep::chosen().seeds(0..seeds), |seeds| 0..seeds.parse().unwrap()),
     };
     let mut frames = 0;
     for seed in seeds {

@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 use palisade_engine::cluster::{Descriptor, Grant, Policy, PromiseRequest, ReplicaSet};
 use palisade_engine::id::{PartitionIndex, StreamId};
 use palisade_engine::{Epoch, Partition, PartitionId, PartitionSettings};
+use palisade_tests::Sweep;
 use palisade_tests::{Cluster, SlowPartitions};
 
 const PARTITIONS: u32 = 100;
@@ -106,7 +107,7 @@ fn node_that_cannot_write_is_sent_a_bounded_amount() {
 
 #[test]
 fn catch_up_survives_trims_appends_and_a_second_crash() {
-    for seed in 3..6 {
+    for seed in Sweep::chosen().seeds(3..6) {
         let (cluster, slow, logs) = lagging(seed);
         cluster.start(2);
         let received_bytes = || cluster.engine(2).metrics().shards[0].journal_bytes;

@@ -10,6 +10,7 @@ use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::replica::rules::Rules;
 use palisade_engine::{AppendOptions, Durability};
+use palisade_tests::Sweep;
 use palisade_tests::{Cluster, Workload, batch};
 
 use crate::journals::stored_checkpoint;
@@ -66,7 +67,7 @@ fn answer(cluster: &Cluster) -> Option<u64> {
 #[test]
 fn killed_replica_is_suspect_wherever_its_last_group_is_damaged() {
     // Cover every field of the group and batch headers, and the record.
-    for byte in (0..200).step_by(2) {
+    for byte in Sweep::chosen().cases((0..200).step_by(2)) {
         // A checkpoint after the last record would vouch for it, and recovery would rightly start
         // after the damage. A roll writes one, so a few seeds do not qualify.
         let killed = |seed| {

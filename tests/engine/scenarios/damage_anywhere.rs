@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use palisade_engine::AppendOptions;
 use palisade_engine::error::{AppendError, OpenError, ReadError};
+use palisade_tests::Sweep;
 use palisade_tests::rows::convert_to_format_1;
 use palisade_tests::world::name;
 use palisade_tests::{SimulatedWorld, Workload, World, batch, read_log, segment_files};
@@ -111,7 +112,7 @@ fn all_files(is_killed: bool) -> Vec<(PathBuf, Vec<u64>)> {
 fn flipped_byte_anywhere_is_harmless_or_reported() {
     for is_killed in [false, true] {
         for (path, places) in all_files(is_killed) {
-            for place in places {
+            for place in Sweep::chosen().cases(places) {
                 let (world, records) = prepared(is_killed);
                 let place_name = format!("{} at {place}, killed: {is_killed}", path.display());
                 let _name = palisade_tests::FailureContext::new(place_name);
@@ -128,7 +129,7 @@ fn flipped_byte_anywhere_is_harmless_or_reported() {
 fn file_truncated_anywhere_is_harmless_or_reported() {
     for is_killed in [false, true] {
         for (path, places) in all_files(is_killed) {
-            for place in places.into_iter().step_by(3) {
+            for place in Sweep::chosen().cases(places.into_iter().step_by(3)) {
                 let (world, records) = prepared(is_killed);
                 let place_name =
                     format!("{} truncated to {place}, killed: {is_killed}", path.display());

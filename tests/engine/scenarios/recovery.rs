@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use palisade_engine::io::simulated::FaultKind;
 use palisade_engine::{AppendOptions, EngineConfig, Offset};
+use palisade_tests::Sweep;
 use palisade_tests::rows::{only_row, rows_in, table_write};
 use palisade_tests::simulated::{DIRECTORY, open_simulated};
 use palisade_tests::{
@@ -82,7 +83,7 @@ fn l7_crash_during_recovery_leaves_the_log_unclean() {
         rows_in(&world.files(), |path| world.read_file(path)).values().any(|row| !row.clean)
     };
     let started = (1..).find(is_unclean).expect("the log starts");
-    for first in [started + 10, started + 20, started + 30] {
+    for first in Sweep::chosen().cases([started + 20, started + 10, started + 30]) {
         crash_everywhere(|world, operation, crash| {
             let mut tracker =
                 crashed(world, first, Crash::Mixed).expect("the workload is still running");

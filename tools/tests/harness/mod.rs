@@ -43,6 +43,12 @@ pub const TWO_SECONDS: Duration = Duration::from_secs(2);
 const TIMINGS: &str = "lease=2s,renew=200ms,node-silent=1s,heartbeat=100ms,election-min=330ms,\
                        election-max=430ms,ping=250ms,voter-silent=1s";
 
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(50);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(250);
+
+/// Keeps the allocator from using huge pages. Zeroing them is a quarter of a short process's work.
+const NO_HUGE_PAGES: (&str, &str) = ("MIMALLOC_ALLOW_THP", "0");
+
 /// Adds a long deadline to an admin command that has none. On a busy machine, a change can outlast
 /// the default deadline, and its outcome is then unknown.
 pub fn with_deadline<'a>(arguments: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
@@ -92,6 +98,7 @@ impl Cluster {
             is_open: Cell::new(false),
         };
         cluster.members.add_node_flags(&["--shards", "1"]);
+        cluster.set_environment(NO_HUGE_PAGES.0, NO_HUGE_PAGES.1);
         cluster.set_environment("PALISADE_PROFILE", "fast");
         cluster.set_environment("PALISADE_TIMINGS", TIMINGS);
         cluster
@@ -281,7 +288,8 @@ impl Cluster {
         let started = Instant::now();
         while !condition() {
             assert!(started.elapsed() < limit, "not within {limit:?}: {what}");
-            sleep(Duration::from_millis(50));
+            // Many conditions start a process, so polling them takes CPU time from the cluster.
+            sleep((started.elapsed() / 8).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX));
         }
         started.elapsed()
     }
@@ -360,7 +368,9 @@ fn output_tail(member: &Member) -> String {
 
 /// Returns a command for `palisade`, without arguments.
 pub fn program() -> Command {
-    Command::new(env!("CARGO_BIN_EXE_palisade"))
+    let mut command = Command::new(env!("CARGO_BIN_EXE_palisade"));
+    command.envs([NO_HUGE_PAGES]);
+    command
 }
 
 /// Returns whether io_uring with `O_DIRECT` is available. If not, reports `what` as skipped.

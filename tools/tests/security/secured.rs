@@ -10,6 +10,7 @@ use palisade_sidecar::client::{DataClient, DataClientConfig};
 use palisade_sidecar::security::Token;
 
 use super::pki::Pki;
+use crate::harness::program;
 use crate::harness::{Cluster, with_deadline};
 
 pub(super) struct Secured {
@@ -73,7 +74,7 @@ impl Secured {
         arguments: &str,
         input: &str,
     ) -> (i32, String) {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_palisade"));
+        let mut command = program();
         command.args(with_deadline(arguments.split(' '))).env("PALISADE_ADMIN", self.admin(asked));
         let trust = ["--tls-ca", &self.pki.path("ca.pem")];
         match who {

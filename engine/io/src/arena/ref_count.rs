@@ -185,7 +185,12 @@ mod tests {
 
     #[test]
     fn run_is_returned_once_and_only_after_all_reads() {
-        loom::model(|| {
+        let mut model = loom::model::Builder::new();
+        // All interleavings take ten seconds, so only the full sweeps try them.
+        if std::env::var_os("PALISADE_FULL_SWEEPS").is_none() {
+            model.preemption_bound = Some(3);
+        }
+        model.check(|| {
             let run = Run::allocated();
             run.bytes.with_mut(|_| ());
             let readers = [true, true].map(|is_reader| {

@@ -8,6 +8,7 @@ use fastrand::Rng;
 use futures_util::FutureExt;
 use palisade_engine::error::ReadError;
 use palisade_engine::{AppendOptions, Offset};
+use palisade_tests::Sweep;
 use palisade_tests::keyed_log::{Triples, compacted, draw_compaction};
 use palisade_tests::simulated::seed_range;
 use palisade_tests::{Cluster, FailureContext, KeyedLog};
@@ -206,7 +207,7 @@ impl History {
 
 #[test]
 fn every_history_ends_with_only_the_live_records() {
-    for seed in seed_range(0..16) {
+    for seed in seed_range(Sweep::chosen().seeds(0..16)) {
         let _name = FailureContext::new(format!("PALISADE_SIMULATION_SEED={seed}"));
         let mut history = History::new(seed);
         (0..50).for_each(|_| history.step());
