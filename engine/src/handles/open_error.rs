@@ -135,8 +135,8 @@ pub enum OpenError {
     /// Both copies of a shard's table are unreadable, or the number of shards has changed and a
     /// damaged pack cannot be copied.
     #[error(
-        "{}: {source}; restore it from a backup, or give the node an empty directory; a damaged \
-         pack needs neither with the previous number of shards",
+        "{}: {source}; restore it from a backup, or give the node an empty directory; if the \
+         file is a pack, you can instead start with the previous number of shards",
         path.display()
     )]
     BadSharedFile {

@@ -248,7 +248,8 @@ async fn fail_queue(
 fn print_majority_loss(lost: &MajorityLost, say: &impl Fn(&str)) {
     say(&format!(
         "  The majority is lost, and {} more records are appended all the same.\n  Creating a \
-         stream is refused, because it needs {} voters and {} are missing. The status says:",
+         stream is refused, because it needs {} live voters. Missing: {}.\n  The status \
+         says:",
         grouped(lost.appended),
         lost.needed,
         lost.missing.join(" and "),
