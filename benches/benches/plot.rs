@@ -80,7 +80,7 @@ fn draw(path: &Path, lines: &[Line]) -> anyhow::Result<()> {
         .build_cartesian_2d(0..LAST_SIZE, 0.0..top * 1.05)?;
     chart
         .configure_mesh()
-        .max_light_lines(0)
+        .light_line_style(WHITE)
         .label_style(("sans-serif", 15))
         .x_label_formatter(&|index| BATCH_SIZES[*index].to_owned())
         .y_label_formatter(&|rate| format!("{rate:.0}"))
