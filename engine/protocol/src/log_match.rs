@@ -192,67 +192,67 @@ mod tests {
     }
 
     proptest! {
-            /// Two diverging logs converge on exactly their last common entry, and an append from there
-            /// makes them equal.
-            #[test]
-            fn diverging_logs_find_their_last_common_entry(
-                common in steps(), owner in steps(), follower in steps(),
-            ) {
-                let mut base = Log::default();
-                base.grow(1, &common);
-                let mut owners = base.clone();
-    let mut followers = base.clone();
-                // The owner has odd terms and the follower even ones, so that no epoch has two owners.
-                owners.grow(101, &owner);
-                followers.grow(100, &follower);
-                let owner_epochs = owners.history();
-    let follower_epochs = followers.history();
-                let owner = Points::new(&owner_epochs, Offset::ZERO, owners.end());
-                let follower = Points::new(&follower_epochs, Offset::ZERO, followers.end());
+        /// Two diverging logs converge on exactly their last common entry, and an append from there
+        /// makes them equal.
+        #[test]
+        fn diverging_logs_find_their_last_common_entry(
+            common in steps(), owner in steps(), follower in steps(),
+        ) {
+            let mut base = Log::default();
+            base.grow(1, &common);
+            let mut owners = base.clone();
+            let mut followers = base.clone();
+            // The owner has odd terms and the follower even ones, so that no epoch has two owners.
+            owners.grow(101, &owner);
+            followers.grow(100, &follower);
+            let owner_epochs = owners.history();
+            let follower_epochs = followers.history();
+            let owner = Points::new(&owner_epochs, Offset::ZERO, owners.end());
+            let follower = Points::new(&follower_epochs, Offset::ZERO, followers.end());
 
-                let mut point = owner.floor(follower.last());
-                let mut rounds = 0;
-                while let Judgement::Missing { has } = follower.judge(point, []) {
-                    prop_assert!(has < point);
-                    point = owner.floor(has);
-                    rounds += 1;
-                    prop_assert!(rounds < 100);
-                }
-
-                let last_common = base.0.last().copied().unwrap_or_default();
-                prop_assert_eq!(point, last_common);
-                let rest = &owners.0[base.0.len()..];
-                let expected = match (rest.is_empty(), followers.0.len() > base.0.len()) {
-                    (true, _) => Judgement::Present,
-                    (false, true) => Judgement::Differs { at: last_common },
-                    (false, false) => Judgement::New { present: 0 },
-                };
-                prop_assert_eq!(follower.judge(point, rest.iter().copied()), expected);
-                // An append from the start of the log gives the same result, skipping the common
-                // entries.
-                let all = follower.judge(LogPoint::START, owners.0.iter().copied());
-                let expected = match expected {
-                    Judgement::New { .. } => Judgement::New { present: base.0.len() },
-                    other => other,
-                };
-                prop_assert_eq!(all, expected);
+            let mut point = owner.floor(follower.last());
+            let mut rounds = 0;
+            while let Judgement::Missing { has } = follower.judge(point, []) {
+                prop_assert!(has < point);
+                point = owner.floor(has);
+                rounds += 1;
+                prop_assert!(rounds < 100);
             }
 
-            /// A log contains every point of its entries, and no point outside its epochs' ranges.
-            #[test]
-            fn points_of_a_log_are_its_entries(entries in steps(), term in 1u32..12, end in 0u64..20) {
-                let mut log = Log::default();
-                log.grow(1, &entries);
-                let history = log.history();
-                let points = Points::new(&history, Offset::ZERO, log.end());
-
-                prop_assert!(log.0.iter().all(|entry| points.has(*entry)));
-                let point = LogPoint::new(Epoch::promise_of(term), Offset(end));
-                let lies_in = log.0.iter().any(|entry| entry.epoch == point.epoch && entry.end >= point.end)
-                    && log.0.iter().any(|entry| entry.epoch == point.epoch && entry.end <= point.end);
-                prop_assert_eq!(points.has(point), lies_in);
-            }
+            let last_common = base.0.last().copied().unwrap_or_default();
+            prop_assert_eq!(point, last_common);
+            let rest = &owners.0[base.0.len()..];
+            let expected = match (rest.is_empty(), followers.0.len() > base.0.len()) {
+                (true, _) => Judgement::Present,
+                (false, true) => Judgement::Differs { at: last_common },
+                (false, false) => Judgement::New { present: 0 },
+            };
+            prop_assert_eq!(follower.judge(point, rest.iter().copied()), expected);
+            // An append from the start of the log gives the same result, skipping the common
+            // entries.
+            let all = follower.judge(LogPoint::START, owners.0.iter().copied());
+            let expected = match expected {
+                Judgement::New { .. } => Judgement::New { present: base.0.len() },
+                other => other,
+            };
+            prop_assert_eq!(all, expected);
         }
+
+        /// A log contains every point of its entries, and no point outside its epochs' ranges.
+        #[test]
+        fn points_of_a_log_are_its_entries(entries in steps(), term in 1u32..12, end in 0u64..20) {
+            let mut log = Log::default();
+            log.grow(1, &entries);
+            let history = log.history();
+            let points = Points::new(&history, Offset::ZERO, log.end());
+
+            prop_assert!(log.0.iter().all(|entry| points.has(*entry)));
+            let point = LogPoint::new(Epoch::promise_of(term), Offset(end));
+            let lies_in = log.0.iter().any(|entry| entry.epoch == point.epoch && entry.end >= point.end)
+                && log.0.iter().any(|entry| entry.epoch == point.epoch && entry.end <= point.end);
+            prop_assert_eq!(points.has(point), lies_in);
+        }
+    }
 
     #[test]
     fn old_append_of_known_entries_changes_nothing() {

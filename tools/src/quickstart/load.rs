@@ -147,7 +147,8 @@ pub(crate) async fn append(
 }
 
 /// Appends the first `count` records of `input` to partition 0, each after the acknowledgement of
-/// the one before, and returns their latencies. Unlike those of [`append`], they include no queueing.
+/// the one before, and returns their latencies. Unlike those of [`append`], they include no
+/// queueing.
 pub(crate) async fn append_singly(
     client: &DataClient,
     stream: &str,

@@ -137,36 +137,36 @@ mod tests {
     }
 
     proptest! {
-            #[test]
-            fn survivors_keep_their_offsets(passes: [[bool; 8]; 2]) {
-                let mut batch = whole();
-    let mut expected = Vec::from_iter((10..18).zip(0..8));
-                for keep in passes {
-                    batch = StoredBatch::decode(sparse_batch(&batch, &keep).unwrap().bytes()).unwrap();
-                    let mut keep = keep.into_iter();
-                    expected.retain(|_| keep.next().unwrap());
-                }
-
-                let records = batch.full_records().unwrap();
-                let borrowed = records.map(|(at, it)| (at.0, it.key().unwrap()[0]));
-                let owned = OwnedRecords::new(batch.clone()).unwrap();
-                prop_assert!(borrowed.eq(expected.clone()));
-                prop_assert!(owned.map(|it| (it.offset().0, it.key().unwrap()[0])).eq(expected));
+        #[test]
+        fn survivors_keep_their_offsets(passes: [[bool; 8]; 2]) {
+            let mut batch = whole();
+            let mut expected = Vec::from_iter((10..18).zip(0..8));
+            for keep in passes {
+                batch = StoredBatch::decode(sparse_batch(&batch, &keep).unwrap().bytes()).unwrap();
+                let mut keep = keep.into_iter();
+                expected.retain(|_| keep.next().unwrap());
             }
 
-            #[test]
-            fn wrong_skips_never_give_an_offset_outside_the_batch(skips in [0..5u32, 0..5, 0..5]) {
-                let mut payload = Vec::new();
-                for skip in skips {
-                    push_skip(&mut payload, skip);
-                    payload.extend(&whole().payload()[..18]);
-                }
-
-                let stamp = whole().header().stamp;
-                let batch = build(Encoding::of(RecordLayout::Sparse), &payload, 8, &stamp);
-
-                prop_assert_eq!(batch.check_payload().is_ok(), skips.iter().sum::<u32>() == 5);
-                prop_assert!(batch.iter().all(|(offset, _)| (10..18).contains(&offset.0)));
-            }
+            let records = batch.full_records().unwrap();
+            let borrowed = records.map(|(at, it)| (at.0, it.key().unwrap()[0]));
+            let owned = OwnedRecords::new(batch.clone()).unwrap();
+            prop_assert!(borrowed.eq(expected.clone()));
+            prop_assert!(owned.map(|it| (it.offset().0, it.key().unwrap()[0])).eq(expected));
         }
+
+        #[test]
+        fn wrong_skips_never_give_an_offset_outside_the_batch(skips in [0..5u32, 0..5, 0..5]) {
+            let mut payload = Vec::new();
+            for skip in skips {
+                push_skip(&mut payload, skip);
+                payload.extend(&whole().payload()[..18]);
+            }
+
+            let stamp = whole().header().stamp;
+            let batch = build(Encoding::of(RecordLayout::Sparse), &payload, 8, &stamp);
+
+            prop_assert_eq!(batch.check_payload().is_ok(), skips.iter().sum::<u32>() == 5);
+            prop_assert!(batch.iter().all(|(offset, _)| (10..18).contains(&offset.0)));
+        }
+    }
 }

@@ -175,38 +175,38 @@ mod tests {
     use super::*;
 
     proptest! {
-            #[test]
-            fn behaves_like_a_sorted_map_and_clones_are_unaffected(
-                steps in proptest::collection::vec((any::<bool>(), 0u16..600, any::<u8>()), 0..2000),
-            ) {
-                let mut map = SharedMap::default();
-    let mut model = BTreeMap::new();
-                let mut kept = (map.clone(), model.clone());
-                for (number, (is_insert, key, value)) in steps.into_iter().enumerate() {
-                    if is_insert {
-                        prop_assert_eq!(map.insert(key, value), model.insert(key, value));
-                    } else {
-                        prop_assert_eq!(map.remove(&key), model.remove(&key));
-                    }
-                    prop_assert_eq!(map.get(&key), model.get(&key));
-                    if let Some(value) = map.get_mut(&(key / 2)) {
-                        *value = 7;
-                        model.insert(key / 2, 7);
-                    }
-                    if number == 500 {
-                        kept = (map.clone(), model.clone());
-                    }
+        #[test]
+        fn behaves_like_a_sorted_map_and_clones_are_unaffected(
+            steps in proptest::collection::vec((any::<bool>(), 0u16..600, any::<u8>()), 0..2000),
+        ) {
+            let mut map = SharedMap::default();
+            let mut model = BTreeMap::new();
+            let mut kept = (map.clone(), model.clone());
+            for (number, (is_insert, key, value)) in steps.into_iter().enumerate() {
+                if is_insert {
+                    prop_assert_eq!(map.insert(key, value), model.insert(key, value));
+                } else {
+                    prop_assert_eq!(map.remove(&key), model.remove(&key));
                 }
-
-                for (map, model) in [(map, model), kept] {
-                    prop_assert_eq!(map.len(), model.len());
-                    prop_assert!(map.iter().eq(model.iter()));
-                    let bytes = postcard::to_stdvec(&map).unwrap();
-                    prop_assert_eq!(&bytes, &postcard::to_stdvec(&model).unwrap());
-                    prop_assert_eq!(postcard::from_bytes::<SharedMap<u16, u8>>(&bytes).unwrap(), map);
+                prop_assert_eq!(map.get(&key), model.get(&key));
+                if let Some(value) = map.get_mut(&(key / 2)) {
+                    *value = 7;
+                    model.insert(key / 2, 7);
+                }
+                if number == 500 {
+                    kept = (map.clone(), model.clone());
                 }
             }
+
+            for (map, model) in [(map, model), kept] {
+                prop_assert_eq!(map.len(), model.len());
+                prop_assert!(map.iter().eq(model.iter()));
+                let bytes = postcard::to_stdvec(&map).unwrap();
+                prop_assert_eq!(&bytes, &postcard::to_stdvec(&model).unwrap());
+                prop_assert_eq!(postcard::from_bytes::<SharedMap<u16, u8>>(&bytes).unwrap(), map);
+            }
         }
+    }
 
     #[test]
     fn a_change_copies_one_leaf() {

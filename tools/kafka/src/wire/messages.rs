@@ -49,10 +49,10 @@ macro_rules! messages {
                 $(let $field = messages!(@has decoder.version $(, $versions)?);)*
                 let mut message = $name {
                     $($field: if $field && messages!(@untagged $($tag)?) {
-decoder.read()?
-} else {
-messages!(@default $($default)?)
-},)*
+                        decoder.read()?
+                    } else {
+                        messages!(@default $($default)?)
+                    },)*
                 };
                 decoder.read_tagged(|tag, value| {
                     $($(if $field && tag == $tag {
@@ -70,10 +70,10 @@ messages!(@default $($default)?)
             fn sample(sampler: &mut $crate::wire::oracle::Sampler) -> $name {
                 $name {
                     $($field: if messages!(@has sampler.version $(, $versions)?) {
-sampler.field(stringify!($field))
-} else {
-messages!(@default $($default)?)
-},)*
+                        sampler.field(stringify!($field))
+                    } else {
+                        messages!(@default $($default)?)
+                    },)*
                 }
             }
         }
