@@ -21,6 +21,10 @@ use crate::harness::{Cluster, TIMEOUT};
 const VERSION_9: u8 = 9;
 /// The version of the feed of node addresses, whose frames are neither requests nor responses.
 const FEED_VERSION: u8 = 10;
+/// The version of a response with records.
+const RECORDS_VERSION: u8 = 11;
+/// The version of reads that name the epoch which the client has last seen.
+const EPOCH_READ_VERSION: u8 = 14;
 /// The admin address that the recorded requests name as their host.
 const RECORDED_HOST: &str = "10.9.0.1:7002";
 
@@ -100,21 +104,56 @@ fn replay_version_9(owner: &str, mut sent: &[u8]) -> String {
     read
 }
 
+fn read_response(socket: &mut TcpStream) -> Bytes {
+    let mut frames = std::iter::repeat_with(|| read_frame(socket));
+    frames.find(|frame| frame[0] != FEED_VERSION).unwrap()
+}
+
+/// The recorded read names an epoch from before the upgrade, so its response is the log's bounds.
+/// The released client then asks again in the newest epoch, and this returns that frame. It returns
+/// `None` for any other request.
+fn read_in_newest_epoch(request: &[u8], response: &[u8]) -> Option<Vec<u8>> {
+    // The number, the variant, the stream, index, offset, size and wait, and the kind of guarantee.
+    type ReadHead = (u64, u8, u128, u32, u64, u32, u32, u8);
+    // The number, the variant, the watermarks, each epoch with its start, and the loss generation.
+    type Bounds = (u64, u8, [u64; 4], Vec<(u64, u64)>, u64);
+    // A message follows its version and its length.
+    const MESSAGE_START: usize = 5;
+
+    if request[0] != EPOCH_READ_VERSION {
+        return None;
+    }
+    let (head, _old): (ReadHead, u64) = postcard::from_bytes(&request[MESSAGE_START..]).ok()?;
+    assert_eq!(response[0], EPOCH_READ_VERSION);
+    let (.., epochs, _): Bounds = postcard::from_bytes(&response[MESSAGE_START..]).unwrap();
+    let (newest, _start) = epochs.last().unwrap();
+
+    let framed =
+        |bytes: &[u8]| [&u32::try_from(bytes.len()).unwrap().to_le_bytes(), bytes].concat();
+    let message = framed(&postcard::to_stdvec(&(head, newest)).unwrap());
+    Some(framed(&[&[EPOCH_READ_VERSION], &message[..]].concat()))
+}
+
 /// Like [`replay_version_9`]. The later messages are private, so this decodes only the payloads.
 fn replay_later_versions(owner: &str, mut sent: &[u8]) -> String {
     let mut socket = connect(owner);
     let mut read = String::new();
     while !sent.is_empty() {
         let before = sent;
-        let version = read_frame(&mut sent)[0];
+        let request = read_frame(&mut sent);
         socket.write_all(&before[..before.len() - sent.len()]).unwrap();
-        if version == FEED_VERSION {
+        if request[0] == FEED_VERSION {
             continue;
         }
 
-        let mut frames = std::iter::repeat_with(|| read_frame(&mut socket));
-        let frame = frames.find(|frame| frame[0] != FEED_VERSION).unwrap();
-        assert_eq!(frame[0], version);
+        let mut frame = read_response(&mut socket);
+        if let Some(again) = read_in_newest_epoch(&request, &frame) {
+            socket.write_all(&again).unwrap();
+            frame = read_response(&mut socket);
+            assert_eq!(frame[0], RECORDS_VERSION);
+        } else {
+            assert_eq!(frame[0], request[0]);
+        }
         // The message and each record after it start with their length, like a frame.
         let mut payload = &frame[1..];
         read_frame(&mut payload);
