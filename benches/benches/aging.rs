@@ -21,7 +21,9 @@ use palisade_benches::executor::block_on;
 use palisade_benches::figure::{Goal, Relation};
 use palisade_benches::load::{append_alone, batch_of, create_partitions, settle};
 use palisade_benches::machine::{BusyTime, resident_kib};
-use palisade_benches::ratio::{Comparison, RatioTable, is_measuring, is_wanted, rounds, scaled};
+use palisade_benches::ratio::{
+    Comparison, RatioTable, is_measuring, is_trial, is_wanted, rounds, scaled,
+};
 use palisade_benches::raw_ring::DeviceCounter;
 use palisade_benches::scratch::{Scratch, files_below};
 use palisade_benches::stopwatch::Stopwatch;
@@ -206,7 +208,9 @@ fn many_files(table: &mut RatioTable) {
     }
     let limits = ShardLimits { journal_bytes: SMALL_JOURNAL_BYTES, ..ShardLimits::default() };
     let [mut large, mut small] = [(); 2].map(|()| Store::new(limits, 8));
-    large.fill_with_hollow_packs(scaled((1 << 40) / PACK_BYTES));
+    // Even the usual fraction of this many packs would take a trial run a minute.
+    let large_bytes = if is_trial() { 16 << 30 } else { 1 << 40 };
+    large.fill_with_hollow_packs(scaled(large_bytes / PACK_BYTES));
     small.fill_with_hollow_packs(scaled((4 << 30) / PACK_BYTES));
     compare(table, work, [&mut large, &mut small]);
 }

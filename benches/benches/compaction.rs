@@ -84,16 +84,16 @@ async fn memory_kib(engine: &Engine) -> (f64, f64) {
 }
 
 async fn throughput(partition: Partition) -> f64 {
-    let elapsed =
-        append_many(partition, batch_filling(16 << 10), AppendWork { count: 8192, window: 16 })
-            .await;
-    f64::from(128 << 20) / 1e6 / elapsed.as_secs_f64()
+    let count = scaled(8192);
+    let work = AppendWork { count, window: 16 };
+    let elapsed = append_many(partition, batch_filling(16 << 10), work).await;
+    (count * (16 << 10)) as f64 / 1e6 / elapsed.as_secs_f64()
 }
 
 async fn p99_us(partition: Partition) -> f64 {
-    let mut latencies = append_alone(partition, batch_filling(4 << 10), 2000).await;
+    let mut latencies = append_alone(partition, batch_filling(4 << 10), scaled(2000)).await;
     latencies.sort_unstable();
-    latencies[1980].as_secs_f64() * 1e6
+    latencies[latencies.len() * 99 / 100].as_secs_f64() * 1e6
 }
 
 /// Fills a partition in any case, and then measures the appends to the other one.

@@ -120,7 +120,7 @@ fn main() {
     group.sampling_mode(SamplingMode::Flat).bench_function("end-to-end p99", |bencher| {
         // A sample is one run, and criterion divides the result by its count of iterations.
         bencher.iter_custom(|count| {
-            let report = steady("--backlog 256m --keep 256m", RETENTION_RUN_MS);
+            let report = steady("--backlog 256m --keep 256m", scaled(RETENTION_RUN_MS));
             let p99 = Duration::from_secs_f64(values(&[report], "/end_to_end_us/p99")[0] / 1e6);
             p99 * u32::try_from(count).expect("a few seconds hold fewer latencies")
         });

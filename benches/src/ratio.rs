@@ -2,6 +2,7 @@
 //! alike.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use crate::figure::{Figure, Goal, Relation, Spread, save, write_table};
 use crate::machine::{BusyTime, Machine};
@@ -11,7 +12,7 @@ pub const ROUNDS: usize = 7;
 
 /// A trial run divides its counts by this. It shows that everything works, but its results are
 /// meaningless.
-const TRIAL_DIVISOR: u64 = 32;
+const TRIAL_DIVISOR: u32 = 32;
 
 /// Returns whether this is a trial run, which `PALISADE_BENCH_TRIAL` selects.
 #[must_use]
@@ -47,7 +48,13 @@ pub fn rounds_or(default: usize) -> usize {
 /// Returns `count`, or a small fraction of it in a trial run.
 #[must_use]
 pub fn scaled(count: u64) -> u64 {
-    if is_trial() { (count / TRIAL_DIVISOR).max(1) } else { count }
+    if is_trial() { (count / u64::from(TRIAL_DIVISOR)).max(1) } else { count }
+}
+
+/// Returns `time`, or a small fraction of it in a trial run.
+#[must_use]
+pub fn scaled_time(time: Duration) -> Duration {
+    if is_trial() { time / TRIAL_DIVISOR } else { time }
 }
 
 /// Returns whether to run criterion too. `PALISADE_BENCH_TABLE` turns that off.

@@ -7,7 +7,7 @@ use anyhow::ensure;
 use futures_util::future::join_all;
 use palisade_benches::figure::Goal;
 use palisade_benches::machine::BusyTime;
-use palisade_benches::ratio::{RatioTable, is_wanted, scaled};
+use palisade_benches::ratio::{RatioTable, is_trial, is_wanted};
 use palisade_benches::scratch::Scratch;
 use palisade_sidecar::admin::CreateStreamRequest;
 use palisade_sidecar::client::AppendOptions;
@@ -16,7 +16,8 @@ use tokio::time::Instant;
 use crate::cluster::{Cluster, STREAM, batch_of};
 use crate::row;
 
-const SECONDS: u64 = 600;
+const DURATION: Duration = Duration::from_secs(600);
+const TRIAL_DURATION: Duration = Duration::from_secs(3);
 const PARTITIONS: u32 = 24;
 const CLIENTS: usize = 16;
 /// Each client has one batch of each size in flight to each partition: 400 MB in all.
@@ -37,7 +38,7 @@ pub(crate) async fn measure(table: &mut RatioTable) -> anyhow::Result<()> {
     let cluster = Cluster::start(scratch.path(), 3, stream).await?;
     let before = BusyTime::now();
     let first = cluster.partitions().await?;
-    let end = Instant::now() + Duration::from_secs(scaled(SECONDS));
+    let end = Instant::now() + if is_trial() { TRIAL_DURATION } else { DURATION };
     let batches = BATCH_BYTES.map(batch_of);
     let [acknowledged, failed] = &[0u64; 2].map(Cell::new);
     let clients: [_; CLIENTS] = std::array::from_fn(|_| cluster.client());

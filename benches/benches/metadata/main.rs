@@ -17,7 +17,7 @@ use criterion::{BatchSize, Criterion, Throughput};
 use palisade_benches::figure::{Goal, Relation, Spread};
 use palisade_benches::machine::BusyTime;
 use palisade_benches::ratio::{
-    Comparison, RatioTable, is_measuring, is_tracking, is_wanted, rounds, scaled,
+    Comparison, RatioTable, is_measuring, is_tracking, is_wanted, rounds, scaled, scaled_time,
 };
 use palisade_benches::scratch::Scratch;
 use palisade_engine::io::SystemClock;
@@ -34,7 +34,7 @@ const PARTITIONS_PER_STREAM: u32 = 1_000;
 /// The number of nodes that track their leases during leader fail-overs.
 const WATCHING_NODES: u64 = 100;
 /// The number of fail-overs per sample. The sample is the slowest of them.
-const FAIL_OVERS: usize = 10;
+const FAIL_OVERS: u64 = 10;
 const CLIENTS: u64 = 64;
 /// The number of changes that a client sends at once.
 const CHANGES_AT_ONCE: u64 = 100;
@@ -69,7 +69,7 @@ fn fail_over(table: &mut RatioTable, scratch: &Path, name: &str, timings: Timing
     let mut all = Vec::new();
     table.alone(goal(work, "ms", Goal::AtMost(limit_ms)), || {
         let mut slowest = 0f64;
-        for _ in 0..FAIL_OVERS {
+        for _ in 0..scaled(FAIL_OVERS) {
             let leader = cluster.leader();
             let role = cluster.role(cluster.other_than(leader));
             let died = SystemClock.now();
@@ -119,7 +119,7 @@ fn without_majority(table: &mut RatioTable, scratch: &Path) {
     let deadline = Duration::from_secs(2);
     table.alone(goal(work, "ms", Goal::AtMost(2000.0)), || {
         let mut slowest = 0f64;
-        for number in 0..20 {
+        for number in 0..scaled(20) {
             let asked = SystemClock.now();
             let change = create(format!("s{number}"), 1);
             let answer = cluster.run(last, cluster.role(last).propose(change, deadline));
@@ -174,7 +174,7 @@ fn changes(table: &mut RatioTable, scratch: &Path) {
             for index in cluster.live() {
                 oldest.fetch_max(cluster.role(index).quorum_status().age_ms, Ordering::Relaxed);
             }
-            SystemClock.now().elapsed_for_holder(started) > SAMPLE
+            SystemClock.now().elapsed_for_holder(started) > scaled_time(SAMPLE)
         });
         is_over.store(true, Ordering::Relaxed);
         let counts = clients.block_on(running.join_all());
@@ -268,10 +268,11 @@ fn renew_under_load(cluster: &mut Cluster, nodes_count: u64, round: u64) -> Vec<
         cluster.run(index, cluster.role(index).begin_snapshot()).expect("a running voter");
     }
     let started = SystemClock.now();
-    wait_until("half of a sample", || SystemClock.now().elapsed_for_holder(started) > SAMPLE / 2);
+    let sample = scaled_time(SAMPLE);
+    wait_until("half of a sample", || SystemClock.now().elapsed_for_holder(started) > sample / 2);
     cluster.crash(leader);
     wait_until("the rest of a sample", || {
-        SystemClock.now().elapsed_for_holder(started) > SAMPLE * 2
+        SystemClock.now().elapsed_for_holder(started) > sample * 2
     });
     nodes.wait_for_sessions(cluster);
     is_over.store(true, Ordering::Relaxed);
