@@ -3,6 +3,7 @@
 
 pub(crate) mod leader_epoch;
 pub(crate) mod listener;
+mod replication_factor;
 mod successors;
 pub(crate) mod topic_key;
 
@@ -165,15 +166,13 @@ impl Cluster {
         if let Some(replicas) = self.config.replicas {
             return replicas.max(1);
         }
-        let mut replicas = self.table().nodes().take(3).map(|_| 1).sum();
-        while replicas > 1 && self.lacks_hosts_for(replicas).await {
-            replicas -= 1;
-        }
-        replicas.max(1)
+        let known_nodes = self.table().nodes().count();
+        replication_factor::choose(known_nodes, |replicas| self.can_place(replicas)).await
     }
 
-    /// Any other problem shows when the topic is created.
-    async fn lacks_hosts_for(&self, replicas: u8) -> bool {
+    /// Returns whether the voters have enough hosts, or `None` if they do not say. Any other
+    /// problem shows when the topic is created.
+    async fn can_place(&self, replicas: u8) -> Option<bool> {
         let name = format!("{COORDINATOR_STREAM}.trial");
         let trial = CreateStreamRequest {
             name,
@@ -182,8 +181,13 @@ impl Cluster {
             dry_run: true,
             ..Default::default()
         };
-        let answer = self.admin.create_stream(&trial, CLIENT_DEADLINE).await;
-        matches!(answer, Ok(AdminAnswer::Refused { reason, .. }) if reason.starts_with("too_few_"))
+        match self.admin.create_stream(&trial, CLIENT_DEADLINE).await {
+            Ok(AdminAnswer::Admitted { .. }) => Some(true),
+            Ok(AdminAnswer::Refused { reason, .. }) if reason.starts_with("too_few_") => {
+                Some(false)
+            }
+            _ => None,
+        }
     }
 
     /// Makes [`leader`](Self::leader) current for these streams, even without a majority.
