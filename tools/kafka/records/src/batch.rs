@@ -15,7 +15,7 @@
 
 use crate::BatchError;
 use crate::builder::BatchBuilder;
-use crate::compression::Compression;
+use crate::compression::{Compression, ZSTD_CODE, compress_hard};
 use crate::record::{Body, Timestamps};
 
 /// The size of a batch's header.
@@ -23,6 +23,9 @@ pub const HEADER_BYTES: usize = 61;
 
 /// The size of the fields that a broker sets when it serves a batch. The CRC does not cover them.
 pub const REWRITTEN_BYTES: usize = 16;
+
+/// A broker stores batches of up to 4 MiB, including a header of its own.
+const RETAINED_BYTES_MAX: usize = (4 << 20) - 4096;
 
 pub(crate) const LENGTH_END: usize = 12;
 pub(crate) const MAGIC: u8 = 2;
@@ -143,7 +146,10 @@ impl<'a> Batch<'a> {
     }
 
     /// Returns the batch with only the records for which `keep` has `true`. They keep their offset
-    /// deltas and their codec, and the batch ends at the last of them.
+    /// deltas, and the batch ends at the last of them.
+    ///
+    /// The batch keeps its codec, unless it would then grow past what a broker stores, because its
+    /// producer has compressed better. It gets zstd at a high level instead.
     ///
     /// # Errors
     ///
@@ -162,6 +168,11 @@ impl<'a> Batch<'a> {
         }
         let mut batch = self.bytes[..HEADER_BYTES].to_vec();
         self.compression.compress(&records, &mut batch).or(Err(BatchError::TooLarge))?;
+        if batch.len() > RETAINED_BYTES_MAX.max(self.bytes.len()) {
+            batch.truncate(HEADER_BYTES);
+            batch[ATTRIBUTES_AT + 1] = batch[ATTRIBUTES_AT + 1] & !CODEC_BITS | ZSTD_CODE;
+            compress_hard(&records, &mut batch).or(Err(BatchError::TooLarge))?;
+        }
         let length = u32::try_from(batch.len() - LENGTH_END).or(Err(BatchError::TooLarge))?;
         for (at, field) in
             [(8, length), (LAST_DELTA_AT, last_delta.ok_or(BatchError::Count)?), (COUNT_AT, count)]

@@ -8,6 +8,9 @@ use crate::BatchError;
 /// The most bytes that the records of a compressed batch may have.
 pub const RECORDS_BYTES_MAX: usize = 32 << 20;
 
+/// The code of [`Compression::Zstd`] in a batch's attributes.
+pub(crate) const ZSTD_CODE: u8 = 4;
+
 /// Java's Snappy library starts its framing with these bytes and two version numbers.
 const XERIAL_MAGIC: &[u8] = b"\x82SNAPPY\0";
 const XERIAL_HEADER_BYTES: usize = 16;
@@ -69,6 +72,14 @@ impl Compression {
         };
         records.map(Cow::Owned)
     }
+}
+
+/// Appends the records to `target` in zstd, with a window that holds all of them. This is slow.
+pub(crate) fn compress_hard(records: &[u8], target: &mut Vec<u8>) -> io::Result<()> {
+    let mut compressor = zstd::bulk::Compressor::new(19)?;
+    compressor.window_log(RECORDS_BYTES_MAX.ilog2())?;
+    compressor.long_distance_matching(true)?;
+    target.write_all(&compressor.compress(records)?)
 }
 
 fn read_all(decoder: impl Read) -> Result<Vec<u8>, BatchError> {

@@ -157,3 +157,26 @@ fn retained_records_keep_their_offsets_in_every_codec() {
         assert_eq!(Batch::parse(&bytes).err(), Some(BatchError::Count), "no producer may send it");
     }
 }
+
+/// The second half of the records repeats the first, further back than zstd looks by default.
+#[test]
+fn retained_batch_does_not_outgrow_the_limit_if_its_producer_compressed_better() {
+    let mut builder = BatchBuilder::default();
+    for key in 0..52u8 {
+        let mut image = vec![0; 100_000];
+        fastrand::Rng::with_seed(u64::from(key % 26)).fill(&mut image);
+        builder.push(0, Some(&[key]), Some(&image), std::iter::empty());
+    }
+    let mut bytes = builder.finish();
+    let records = bytes.split_off(HEADER_BYTES);
+    bytes.extend(zstd::bulk::compress(&records, 12).unwrap());
+    bytes[22] = 4;
+    let bytes = reseal(bytes);
+    let keep = Vec::from_iter((0..52).map(|key| key > 0));
+
+    let retained = Batch::parse(&bytes).unwrap().retain(&keep).unwrap();
+
+    assert!(retained.len() < 3 << 20, "{} bytes from {}", retained.len(), bytes.len());
+    let body = Batch::parse_compacted(&retained).unwrap().body().unwrap();
+    assert_eq!(body.records().flatten().count(), 51);
+}
