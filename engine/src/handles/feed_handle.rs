@@ -51,6 +51,8 @@ pub(super) struct FeedHandle {
     free_keys: Vec<usize>,
     changes: Vec<(CursorId, Option<Start>)>,
     generations: u64,
+    /// An entry may have had records delivered that were truncated since.
+    has_new_truncations: bool,
     has_ended: bool,
     /// The number of the last probe, and whether the feed has answered it.
     probe: (u64, bool),
@@ -73,6 +75,7 @@ impl FeedHandle {
             free_keys: Vec::new(),
             changes: Vec::new(),
             generations: 0,
+            has_new_truncations: false,
             has_ended: false,
             probe: (0, false),
         }
@@ -160,24 +163,43 @@ impl FeedHandle {
         self.probe.1 || self.has_ended
     }
 
-    /// Fails all partitions if the shard has closed.
-    pub(super) fn report_end(&mut self) -> Vec<Delivery> {
-        let entries =
-            self.entries.iter_mut().take_while(|_| self.has_ended).filter_map(Option::take);
-        entries.map(|it| Delivery { token: it.token, result: Err(ReadError::Closed) }).collect()
+    /// Fails the partitions whose delivered records were truncated, or all if the shard has closed.
+    pub(super) fn report_failures(&mut self) -> Vec<Delivery> {
+        self.apply_truncations();
+        self.take_failed()
+    }
+
+    /// The feed may never answer for a truncated partition: if it had no credit, it finds the log
+    /// grown back to where it was.
+    fn take_failed(&mut self) -> Vec<Delivery> {
+        if !std::mem::take(&mut self.has_new_truncations) && !self.has_ended {
+            return Vec::new();
+        }
+        let has_ended = self.has_ended;
+        let fail = |slot: &mut Option<Entry>| {
+            let Entry { token, start: Start { from, .. }, truncated_to, .. } = *slot.as_ref()?;
+            let truncated = truncated_to.filter(|to| *to < from);
+            let error = truncated.map(|to| ReadError::Truncated { from, to });
+            let error = error.or(has_ended.then_some(ReadError::Closed))?;
+            *slot = None;
+            Some(Delivery { token, result: Err(error) })
+        };
+        self.entries.iter_mut().filter_map(fail).collect()
     }
 
     pub(super) fn receive(&mut self, response: Response) -> Vec<Delivery> {
+        self.apply_truncations();
+        let mut deliveries = Vec::new();
         match response {
             Response::Idle(number) => self.probe.1 = number == self.probe.0,
             Response::Ended => self.has_ended = true,
             Response::Answers(answers) => {
                 self.send(Command::Credit);
-                self.apply_truncations();
-                return self.accept_all(answers);
+                deliveries = self.accept_all(answers);
             }
         }
-        self.report_end()
+        deliveries.append(&mut self.take_failed());
+        deliveries
     }
 
     /// Joins the batches of each partition into one delivery.
@@ -214,6 +236,7 @@ impl FeedHandle {
 
     fn apply_truncations(&mut self) {
         let Some(truncated) = self.truncations.take() else { return };
+        self.has_new_truncations = true;
         for entry in self.entries.iter_mut().flatten() {
             let to = truncated.get(&entry.partition).copied();
             entry.truncated_to = entry.truncated_to.into_iter().chain(to).min();

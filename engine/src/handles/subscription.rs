@@ -120,7 +120,7 @@ impl Subscription {
 
     async fn receive(&mut self, ends_when_idle: bool) -> Vec<Delivery> {
         let mut deliveries: Vec<_> =
-            self.feeds.iter_mut().flat_map(FeedHandle::report_end).collect();
+            self.feeds.iter_mut().flat_map(FeedHandle::report_failures).collect();
         let mut is_probed = false;
         while deliveries.is_empty() {
             for feed in &mut self.feeds {

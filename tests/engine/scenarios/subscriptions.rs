@@ -6,9 +6,10 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::join;
 use palisade_engine::error::ReadError;
-use palisade_engine::{Delivery, Engine, Offset, Partition, Subscription};
+use palisade_engine::{AppendOptions, Delivery, Engine, Offset, Partition, Subscription};
 use palisade_tests::slow_partitions::medium_journal;
-use palisade_tests::{RealWorld, SimulatedWorld, SlowPartitions, World};
+use palisade_tests::world::name;
+use palisade_tests::{RealWorld, SimulatedWorld, SlowPartitions, World, batch};
 
 use crate::TARGET;
 
@@ -179,4 +180,35 @@ fn long_backlog_does_not_starve_a_partition_near_its_end() {
     assert_eq!(records.len(), 7 * 300 + 10);
     let waited = records.iter().position(|record| *record == (7, 290)).unwrap();
     assert!(waited < 7 * 220, "after {waited} records");
+}
+
+/// The subscription has no credit left when the record is replaced, so its feed never sees the log
+/// end below its position.
+#[test]
+fn truncation_is_reported_to_a_consumer_that_lags_on_another_partition() {
+    let world = SimulatedWorld::new(1);
+    let engine = world.open();
+    let open = |text| world.run(engine.open_partition(&name(text))).unwrap();
+    let [replaced, busy] = ["s/0", "s/1"].map(open);
+    let append = |partition: &Partition| {
+        world.run(partition.append(batch(&["r".into()]), AppendOptions::default())).unwrap();
+        world.runtime().run_for(Duration::from_millis(100));
+    };
+    (0..2).for_each(|_| append(&replaced));
+    let mut subscription = Subscription::new();
+    subscription.insert(0, &replaced, Offset(0));
+    subscription.insert(1, &busy, Offset(0));
+    while !world.run(subscription.read()).is_empty() {}
+    (0..10).for_each(|_| append(&busy));
+
+    world.run(replaced.truncate(Offset(1))).unwrap();
+    append(&replaced);
+
+    let reads = std::iter::repeat_with(|| world.run(subscription.read()));
+    let deliveries = reads.take_while(|it| !it.is_empty()).flatten();
+    let results: Vec<_> = deliveries.filter(|it| it.token == 0).map(|it| it.result).collect();
+    assert!(
+        matches!(results[..], [Err(ReadError::Truncated { to: Offset(1), .. })]),
+        "{results:?}"
+    );
 }
