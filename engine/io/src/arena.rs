@@ -4,6 +4,9 @@
 //! The arena's size is the shard's memory bound. Only the owning thread allocates, but any thread
 //! may free. After [`Arena::new`], allocating, freezing, sharing and freeing an extent make no heap
 //! allocation.
+//!
+//! A child process does not inherit an arena. Code that runs between `fork` and `exec` must not
+//! touch an extent, or a batch that was read without a copy.
 
 mod buddy;
 mod ref_count;
@@ -72,8 +75,34 @@ impl Arena {
     pub fn allocate(&self, bytes: usize) -> Option<Extent> {
         let blocks = blocks_of(bytes)?;
         let first = self.collect_returned().take(blocks)?;
-        let hold = Hold::first(&self.region, Run { first, blocks });
-        Some(Extent { hold, length: bytes })
+        Some(self.extent(Run { first, blocks }, bytes))
+    }
+
+    /// Like [`allocate`](Self::allocate), but leaves the reserve for the largest batch free.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn allocate_outside_reserve(&self, bytes: usize) -> Option<Extent> {
+        let blocks = blocks_of(bytes)?;
+        let first = self.collect_returned().take_outside_reserve(blocks)?;
+        Some(self.extent(Run { first, blocks }, bytes))
+    }
+
+    fn extent(&self, run: Run, bytes: usize) -> Extent {
+        Extent { hold: Hold::first(&self.region, run), length: bytes }
+    }
+
+    /// Repeats an attempt to allocate whenever memory has been freed, on any thread. An attempt
+    /// that fails must not allocate and free an extent, or it would wake itself.
+    #[doc(hidden)]
+    pub async fn wait_until<T>(&self, attempt: impl FnMut() -> Option<T>) -> T {
+        self.region.wait_until(attempt).await
+    }
+
+    /// Has the attempts of [`wait_until`](Self::wait_until) repeated, because they can evict more.
+    #[doc(hidden)]
+    #[inline]
+    pub fn wake_waiters(&self) {
+        self.region.wake_waiters();
     }
 
     /// Like [`allocate`](Self::allocate), but the extent also holds the blocks up to the next power
@@ -261,6 +290,14 @@ impl SharedExtent {
     /// The whole extent counts towards [`Arena::lent_bytes`] until its last reference is dropped.
     pub fn mark_lent(&self) {
         self.hold.mark_pinned();
+    }
+
+    /// Returns whether the extent takes a part of the reserve for the largest batch. A reader then
+    /// gets a copy.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_in_reserve(&self) -> bool {
+        self.hold.overlaps_reserve()
     }
 
     /// Returns whether [`mark_lent`](Self::mark_lent) has been called on any part of the extent.

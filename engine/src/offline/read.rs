@@ -94,7 +94,7 @@ impl<F: FnMut(&StoredBatch) -> ControlFlow<()> + 'static> Task for ReadTask<F> {
         // Includes the records that are only in the journal.
         let mark = journal_of(checkpoint);
         let replayed = match mark {
-            Some(mark) => Some(replay_durably(&disk, runtime.as_ref(), directory, mark).await?),
+            Some(mark) => Some(replay_durably(&disk, directory, mark).await?),
             None => None,
         };
         let tail = replayed.as_ref().zip(mark);
@@ -176,11 +176,10 @@ async fn read_packed(
 /// Reads a journal and syncs it, so that the records that were read are durable.
 async fn replay_durably(
     disk: &AnyDisk,
-    runtime: &dyn Runtime,
     directory: &Path,
     mark: JournalMark,
 ) -> Result<Replay, OfflineError> {
-    let replayed = replay(disk, runtime, directory, mark.journal).await?;
+    let replayed = replay(disk, directory, mark.journal).await?;
     for path in replayed.files() {
         disk.open(path, OpenMode::Read).await?.sync().await?;
     }

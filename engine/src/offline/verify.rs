@@ -114,7 +114,7 @@ impl Task for Verify {
         let needed: BTreeSet<_> = marks.map(|mark| mark.journal).collect();
         let mut journals = BTreeMap::new();
         for journal in needed {
-            match replay(&disk, runtime.as_ref(), directory, journal).await {
+            match replay(&disk, directory, journal).await {
                 Ok(replayed) => {
                     report.journal_faults.extend(replayed.faults().map(Fault::from));
                     journals.insert(journal, replayed);

@@ -94,10 +94,10 @@ impl PartitionLog {
         match self.stored.reserve(&batch) {
             Some(space) => self.admit(space, batch, terms, reply),
             None if reply.is_ordered() => {
+                self.stored.want_memory(batch.bytes());
                 let append = QueuedAppend { batch, terms, reply };
                 self.state.borrow_mut().pipeline.put_back(append, &self.context.load.spare_queues);
                 self.add_appends_in_flight(1);
-                self.stored.resume_later();
                 return false;
             }
             None => self.reject(reply, AppendError::Busy { retry_after: LIMIT_RETRY_AFTER }),

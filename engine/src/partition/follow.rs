@@ -36,7 +36,7 @@ enum Step {
     /// The backlog is empty or blocked. Processing resumes when that changes.
     Blocked,
     Start,
-    /// The arena has no buffer of this size for the next entry.
+    /// The arena has no buffer for the next entry, which has this size.
     NoMemory(usize),
     Truncate(Epoch, TruncationRequest),
     /// The log must be reset: the owner's previous point is trimmed here, and an unclean election
@@ -99,9 +99,10 @@ impl PartitionLog {
                     self.start_if_idle();
                     break;
                 }
-                Step::NoMemory(bytes) => {
+                Step::NoMemory(batch_bytes) => {
+                    let bytes = buffer_bytes_min(batch_bytes);
                     if self.context.store.memory.could_allocate(bytes) {
-                        self.stored.resume_later()
+                        self.stored.want_memory(batch_bytes)
                     } else {
                         self.stop_following_for_memory(bytes)
                     }
@@ -225,7 +226,7 @@ impl PartitionLog {
                 return Step::Blocked;
             }
             let Some(space) = self.stored.reserve_entry(entry.header.kind, bytes) else {
-                return Step::NoMemory(buffer_bytes_min(bytes));
+                return Step::NoMemory(bytes);
             };
             self.append_entry(space, entry);
             message.pass();

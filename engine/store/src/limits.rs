@@ -23,7 +23,8 @@ pub struct ShardLimits {
     /// device. Default: 8 MiB.
     pub gathered_bytes_max: usize,
     /// The size of the tail cache, which keeps recently written groups of all partitions in memory.
-    /// It shrinks to at most 1 MiB while there are no tail readers or followers. Default: 24 MiB.
+    /// It is capped at half of the arena, and shrinks to at most 1 MiB while there are no tail
+    /// readers or followers. Default: 24 MiB.
     pub tail_bytes_max: usize,
     /// The size of the shard's journal, a write-ahead log in which small appends to different
     /// partitions share one synchronous write. It is created when a second partition starts
@@ -55,7 +56,7 @@ pub struct ShardLimits {
     /// the arena. Default: 8 MiB.
     pub read_ahead_bytes_max: usize,
     /// The percentage of the arena that readers may pin by keeping zero-copy batches. Beyond it,
-    /// reads return copies. Default: 60.
+    /// reads return copies. They also do if the largest batch would no longer fit. Default: 60.
     pub lent_percent_max: usize,
     /// The percentage of the arena that reservations may hold. Beyond it, a reservation fails with
     /// `Busy`. Default: 25.

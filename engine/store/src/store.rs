@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use atomic_waker::AtomicWaker;
 use futures_util::future::LocalBoxFuture;
-use palisade_engine_format::id::{JournalId, SegmentId};
+use palisade_engine_format::id::{BLOCK_BYTES, JournalId, SegmentId};
 use palisade_engine_format::rules::Rules;
 use palisade_engine_io::AnyDisk;
+use palisade_engine_io::arena::Extent;
 use palisade_engine_io::clock::Clock;
 use palisade_engine_io::disk::{Disk, DiskError};
 use palisade_engine_io::runtime::Runtime;
@@ -28,6 +29,7 @@ use crate::files::resource_wait::{DESCRIPTOR_RETRY_AFTER, DescriptorWait, Resour
 use crate::files::shared_sync::SharedSyncs;
 use crate::gauge::Gauge;
 use crate::import::promise_batches::FoundPromises;
+use crate::journal::queue::JournalQueue;
 use crate::journal::write_back_queue::WriteBack;
 use crate::journal::writer::JournalWriter;
 use crate::journal::{Journal, Replay};
@@ -84,14 +86,13 @@ pub struct Store {
     pub(crate) members: Members<StoredLog>,
     random: RefCell<fastrand::Rng>,
     pub(crate) journal: JournalWriter,
+    pub(crate) journal_queue: JournalQueue<StoredLog>,
     pub(crate) write_back: WriteBack,
     pub(crate) tasks: TaskPool<WriteWork>,
     /// Notified when the creation of the journal ends.
     pub(crate) journal_created: Signal,
     /// Notified when the write of a frame ends.
     pub(crate) frame_completed: Signal,
-    /// Notified when a flush has freed frames.
-    pub(crate) flushed: Signal,
     pub(crate) shared: SharedStore,
     pub(crate) found_promises: FoundPromises,
     pub(crate) syncs: SharedSyncs,
@@ -136,24 +137,18 @@ impl Store {
             is_standalone: setup.is_standalone,
             rules: setup.rules,
             read_queue: ReadQueue::new(read_limits, clock.clone()),
-            memory: MemoryBudget::new(
-                arena,
-                runtime.clone(),
-                clock.clone(),
-                limits,
-                counters.clone(),
-            ),
+            memory: MemoryBudget::new(arena, clock.clone(), limits, counters.clone()),
             run_queue: RunQueue::new(setup.waker),
             polling: Polling::default(),
             waits: ResourceWaits::default(),
             members: Members::default(),
             random: RefCell::new(random),
             journal: JournalWriter::new(Journal::new(journal, journal_bytes, memory_bytes)),
+            journal_queue: JournalQueue::default(),
             write_back: WriteBack::default(),
             tasks: TaskPool::default(),
             journal_created: Signal::default(),
             frame_completed: Signal::default(),
-            flushed: Signal::default(),
             shared: SharedStore::new(
                 FileIo::new(&disk, &runtime, Some(this.clone())),
                 setup.shard,
@@ -246,6 +241,7 @@ impl Store {
     pub(crate) fn note_written(&self, bytes: usize, submitted: Duration, now: Duration) {
         self.read_queue.note_written(bytes, now.saturating_sub(submitted));
         self.polling.note_completed(now);
+        self.memory.note_reclaimable();
     }
 
     /// Returns whether the shard should poll the ring once more instead of parking.
@@ -358,6 +354,10 @@ impl Reclaim for Store {
 
     fn evict_cached(&self) -> bool {
         self.memory.evict_one()
+    }
+
+    fn wait_for_block(&self) -> LocalBoxFuture<'_, Extent> {
+        Box::pin(self.memory.allocate_waiting(BLOCK_BYTES))
     }
 
     fn close_cached_files(&self) {

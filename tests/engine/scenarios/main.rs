@@ -3,6 +3,7 @@
 //! Each file covers one subject. Ids such as L6 refer to the scenario list in `docs/TESTING.md`. A
 //! crash scenario runs at every operation of a simulated disk, and once on real files.
 
+mod admission;
 mod ageing;
 mod allocated_segments;
 mod append_tracker;

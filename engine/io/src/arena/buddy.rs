@@ -3,6 +3,14 @@
 //!
 //! It works on block numbers only: it never touches the arena's memory and does not allocate after
 //! `new`.
+//!
+//! One chunk is the *reserve*. It is used only when no other chunk is large enough, and readers may
+//! not pin it. However they fragment the other blocks, the reserve can be emptied for a large batch.
+
+use std::ops::Range;
+
+use palisade_engine_format::id::BLOCK_BYTES;
+use palisade_engine_format::{BATCH_BYTES_MAX, GROUP_HEADER_BYTES};
 
 /// A chunk has at most `2^ORDER_MAX` blocks, which is also the largest allocation.
 pub(super) const ORDER_MAX: u32 = 12;
@@ -10,11 +18,22 @@ pub(super) const ORDER_MAX: u32 = 12;
 const NO_BLOCK: u32 = u32::MAX;
 const NOT_FREE: u8 = u8::MAX;
 
-/// The free blocks, as one list of chunks per order. A chunk is identified by its first block.
+/// Returns the reserve of an arena of `blocks` blocks: the last chunk that holds the largest batch,
+/// which takes at most a quarter of the arena.
+pub(super) fn reserve_of(blocks: u32) -> Range<u32> {
+    let group_blocks = (GROUP_HEADER_BYTES + BATCH_BYTES_MAX).div_ceil(BLOCK_BYTES);
+    let group_blocks = u32::try_from(group_blocks).expect("a batch has a few megabytes");
+    let length = group_blocks.min(blocks.div_ceil(4)).next_power_of_two();
+    let end = blocks / length * length;
+    end - length..end
+}
+
+/// The free blocks, as lists of chunks by order. A chunk is identified by its first block.
 #[derive(Debug)]
 pub(super) struct FreeBlocks {
-    /// The first chunk of each list.
-    heads: [u32; ORDER_MAX as usize + 1],
+    /// The first chunk of each list: for the chunks that begin outside the reserve, and inside.
+    heads: [[u32; ORDER_MAX as usize + 1]; 2],
+    reserve: Range<u32>,
     /// The list links, indexed by the first block of a free chunk.
     next: Vec<u32>,
     previous: Vec<u32>,
@@ -28,7 +47,8 @@ impl FreeBlocks {
     pub(super) fn new(blocks: u32) -> FreeBlocks {
         let length = blocks as usize;
         let mut free = FreeBlocks {
-            heads: [NO_BLOCK; ORDER_MAX as usize + 1],
+            heads: [[NO_BLOCK; ORDER_MAX as usize + 1]; 2],
+            reserve: reserve_of(blocks),
             next: vec![NO_BLOCK; length],
             previous: vec![NO_BLOCK; length],
             order_at: vec![NOT_FREE; length],
@@ -46,11 +66,22 @@ impl FreeBlocks {
     /// Allocates a run of `blocks` blocks and returns its first block. The rest of the chunk stays
     /// free.
     pub(super) fn take(&mut self, blocks: u32) -> Option<u32> {
-        assert!(blocks > 0, "a run must not be empty");
-        let order = blocks.checked_next_power_of_two()?.trailing_zeros();
-        let found = (order..=ORDER_MAX).find(|at| self.heads[*at as usize] != NO_BLOCK)?;
+        self.take_outside_reserve(blocks).or_else(|| self.take_from(true, blocks))
+    }
 
-        let first = self.heads[found as usize];
+    /// Like [`take`](FreeBlocks::take), but the run does not begin in the reserve. A larger chunk
+    /// has the reserve at its end, and a run is taken from the start.
+    pub(super) fn take_outside_reserve(&mut self, blocks: u32) -> Option<u32> {
+        self.take_from(false, blocks)
+    }
+
+    fn take_from(&mut self, is_reserve: bool, blocks: u32) -> Option<u32> {
+        assert!(blocks > 0, "a run must not be empty");
+        let heads = &self.heads[usize::from(is_reserve)];
+        let order = blocks.checked_next_power_of_two()?.trailing_zeros();
+        let found = (order..=ORDER_MAX).find(|at| heads[*at as usize] != NO_BLOCK)?;
+
+        let first = heads[found as usize];
         self.unlink(first, found);
         for split in (order..found).rev() {
             self.link(first + (1 << split), split);
@@ -90,10 +121,15 @@ impl FreeBlocks {
         self.link(first, order);
     }
 
+    /// The head of the list for the chunk at `first`.
+    fn head(&mut self, first: u32, order: u32) -> &mut u32 {
+        &mut self.heads[usize::from(self.reserve.contains(&first))][order as usize]
+    }
+
     fn link(&mut self, first: u32, order: u32) {
         let at = first as usize;
         assert!(self.order_at[at] == NOT_FREE, "block {first} was freed twice");
-        let head = std::mem::replace(&mut self.heads[order as usize], first);
+        let head = std::mem::replace(self.head(first, order), first);
         self.next[at] = head;
         self.previous[at] = NO_BLOCK;
         if head != NO_BLOCK {
@@ -109,7 +145,7 @@ impl FreeBlocks {
         let previous = self.previous[at];
         let next = self.next[at];
         match previous {
-            NO_BLOCK => self.heads[order as usize] = next,
+            NO_BLOCK => *self.head(first, order) = next,
             _ => self.next[previous as usize] = next,
         }
         if next != NO_BLOCK {
@@ -135,6 +171,19 @@ mod tests {
         assert_eq!(free.take(2), Some(6));
         assert_eq!(free.take(1), Some(5));
         assert_eq!(free.take(1), None);
+    }
+
+    #[test]
+    fn reserve_is_used_last() {
+        for blocks in [4, 13, 64, 1250, 3 << ORDER_MAX] {
+            let mut free = FreeBlocks::new(blocks);
+            let reserve = reserve_of(blocks);
+
+            let taken: Vec<_> = std::iter::from_fn(|| free.take_outside_reserve(1)).collect();
+
+            assert_eq!(taken.len() + reserve.len(), blocks as usize);
+            assert_eq!(free.take(reserve.end - reserve.start), Some(reserve.start));
+        }
     }
 
     #[test]

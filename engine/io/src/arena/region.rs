@@ -12,7 +12,9 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use crossbeam::queue::ArrayQueue;
 use memmap2::{Advice, MmapMut};
 use palisade_engine_format::id::BLOCK_BYTES;
+use tokio::sync::Notify;
 
+use super::buddy::reserve_of;
 use super::ref_count::{RefCount, Released};
 
 /// A canary that debug builds write at the start of each freed block and check on reallocation. It
@@ -39,6 +41,11 @@ pub(crate) struct Region {
     /// Freed runs that are not yet in the free list. Runs are disjoint and not empty, so one slot
     /// per block is always enough.
     returned: ArrayQueue<Run>,
+    /// The blocks that readers must not pin.
+    reserve: Range<u32>,
+    /// The tasks that wait for memory. Without any, a free skips the lock in `changed`.
+    waiters: AtomicU32,
+    changed: Notify,
     /// For each block, whether it holds the canary. Empty in release builds.
     marked: Box<[AtomicBool]>,
     /// Owns the map. All access goes through `start`.
@@ -62,6 +69,10 @@ impl Region {
         if let Err(error) = map.advise(Advice::HugePage) {
             tracing::debug!(%error, "the arena has no huge pages");
         }
+        // The ring pins the arena's pages, and a `fork` copies pinned pages at once.
+        if let Err(error) = map.advise(Advice::DontFork) {
+            tracing::debug!(%error, "a fork will copy the arena");
+        }
         let start = NonNull::new(map.as_mut_ptr()).expect("a map is never at address zero");
         assert!(start.addr().get().is_multiple_of(BLOCK_BYTES), "maps start on a page");
         Ok(Region {
@@ -70,6 +81,9 @@ impl Region {
             ref_counts: (0..blocks).map(|_| RefCount::default()).collect(),
             pinned_blocks: AtomicU32::new(0),
             returned: ArrayQueue::new(blocks as usize),
+            reserve: reserve_of(blocks),
+            waiters: AtomicU32::new(0),
+            changed: Notify::new(),
             marked: (0..if cfg!(debug_assertions) { blocks } else { 0 })
                 .map(|_| AtomicBool::new(false))
                 .collect(),
@@ -112,6 +126,45 @@ impl Region {
             is_marked.store(true, Ordering::Relaxed);
         }
         self.returned.push(run).expect("the queue has a slot for each block");
+        self.wake_waiters();
+    }
+
+    /// Repeats `attempt` after each free and each [`wake_waiters`](Self::wake_waiters), until it
+    /// succeeds.
+    pub(super) async fn wait_until<T>(&self, mut attempt: impl FnMut() -> Option<T>) -> T {
+        let _waiter = Waiter::new(&self.waiters);
+        loop {
+            let changed = self.changed.notified();
+            if let Some(result) = attempt() {
+                return result;
+            }
+            changed.await;
+        }
+    }
+
+    #[inline]
+    pub(super) fn wake_waiters(&self) {
+        // The count and the return queue are sequentially consistent. So either a waiter's attempt
+        // finds a freed run, or the thread that has freed it finds the waiter.
+        if self.waiters.load(Ordering::SeqCst) > 0 {
+            self.changed.notify_waiters();
+        }
+    }
+}
+
+/// Counts a waiting task until it is dropped.
+struct Waiter<'a>(&'a AtomicU32);
+
+impl<'a> Waiter<'a> {
+    fn new(count: &'a AtomicU32) -> Waiter<'a> {
+        count.fetch_add(1, Ordering::SeqCst);
+        Waiter(count)
+    }
+}
+
+impl Drop for Waiter<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::SeqCst);
     }
 }
 
@@ -216,6 +269,11 @@ impl Hold {
 
     pub(super) fn is_pinned(&self) -> bool {
         self.ref_count().is_pinned()
+    }
+
+    pub(super) fn overlaps_reserve(&self) -> bool {
+        let reserve = &self.region.reserve;
+        self.run.first < reserve.end && reserve.start < self.run.first + self.run.blocks
     }
 
     fn pointer_to(&self, range: &Range<usize>) -> *mut u8 {

@@ -213,3 +213,36 @@ proptest! {
         prop_assert_eq!(arena.available_bytes(), arena.capacity_bytes());
     }
 }
+
+#[test]
+fn free_on_another_thread_wakes_a_waiter() {
+    let arena = Arena::new(BLOCK_BYTES);
+    let mut only = arena.allocate(BLOCK_BYTES);
+
+    let extent = futures_executor::block_on(arena.wait_until(|| {
+        let extent = arena.allocate(BLOCK_BYTES);
+        if let Some(only) = only.take() {
+            std::thread::spawn(move || drop(only));
+        }
+        extent
+    }));
+
+    assert_eq!(extent.len(), BLOCK_BYTES);
+}
+
+#[test]
+fn child_process_does_not_inherit_the_arena() {
+    let arena = Arena::new(4 * BLOCK_BYTES);
+    let start = arena.region().start().addr().get();
+    let has_arena = |line: &str| {
+        let addresses = line.split_once(' ').and_then(|(range, _)| range.split_once('-'));
+        let parse = |text| usize::from_str_radix(text, 16).ok();
+        addresses.is_some_and(|(from, to)| (parse(from)..parse(to)).contains(&Some(start)))
+    };
+
+    let maps = std::fs::read_to_string("/proc/self/smaps").unwrap();
+
+    let mut lines = maps.lines().skip_while(|line| !has_arena(line));
+    let flags = lines.find(|line| line.starts_with("VmFlags:")).unwrap();
+    assert!(flags.split(' ').any(|flag| flag == "dc"), "{flags}");
+}

@@ -3,7 +3,6 @@
 use std::ops::Range;
 use std::path::Path;
 use std::rc::{Rc, Weak};
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
@@ -24,8 +23,6 @@ const ARENA_SHARE: usize = 32;
 /// A shorter range is cheap to copy, and would fragment the arena if a reader kept it.
 const LENT_BYTES_MIN: usize = 64 << 10;
 
-const MEMORY_RETRY_AFTER: Duration = Duration::from_millis(1);
-
 /// A shard that can give up cached resources.
 pub trait Reclaim {
     /// Returns whether a reader may pin an extent of `bytes`.
@@ -33,6 +30,9 @@ pub trait Reclaim {
 
     /// Frees one cached buffer. Returns `false` if there is none.
     fn evict_cached(&self) -> bool;
+
+    /// Allocates one block, once the shard has one.
+    fn wait_for_block(&self) -> LocalBoxFuture<'_, Extent>;
 
     /// Closes the files that are open only because they may be needed later.
     fn close_cached_files(&self);
@@ -77,7 +77,11 @@ impl FileIo {
                 continue;
             }
             if bytes == BLOCK_BYTES {
-                self.runtime.sleep(MEMORY_RETRY_AFTER).await;
+                let arena = self.disk.arena();
+                return match self.shard() {
+                    Some(shard) => shard.wait_for_block().await,
+                    None => arena.wait_until(|| arena.allocate(bytes)).await,
+                };
             }
             bytes = (bytes / 2).next_multiple_of(BLOCK_BYTES);
         }
@@ -180,8 +184,12 @@ impl FileIo {
         {
             let extent = file.read(buffer, Position(position.0 - skipped as u64)).await?.freeze();
             let end = extent.len().min(skipped + bytes);
-            extent.mark_lent();
-            return Ok(extent.slice(skipped.min(end)..end).into_bytes());
+            let wanted = extent.slice(skipped.min(end)..end);
+            if wanted.is_in_reserve() {
+                return Ok(Bytes::copy_from_slice(wanted.as_slice()));
+            }
+            wanted.mark_lent();
+            return Ok(wanted.into_bytes());
         }
         let mut copy = Vec::with_capacity(bytes);
         self.read(file, position.0..position.0 + bytes as u64, &mut copy).await?;

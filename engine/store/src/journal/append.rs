@@ -12,6 +12,7 @@ use super::{EntrySpan, LONG_ENTRY_BYTES_MIN};
 use crate::listener::{Demand, StoreEvent};
 use crate::log::StoredLog;
 use crate::log::state::StoredState;
+use crate::log::waits::Wait;
 use crate::segment_set::open_segment::WritableSegment;
 use crate::write::buffer::BufferedGroup;
 use crate::write::group_commit::{GatheredBytes, GroupsInFlight};
@@ -50,7 +51,9 @@ impl StoredLog {
             is_crowded,
             is_allocated: is_alone
                 && state.segments.active().is_some_and(WritableSegment::is_allocated),
-            has_journal: journal.is_ready() && (is_unjournaled || journal.has_space_for(bytes)),
+            has_journal: journal.is_ready()
+                && (is_unjournaled
+                    || (store.journal_queue.is_open() && journal.has_space_for(bytes))),
             is_expecting: is_alone
                 && state
                     .linger
@@ -91,9 +94,10 @@ impl StoredLog {
         self.push_entry(state, span, bytes, write);
         self.store.run_queue.push_journal();
         // Segments are planned in blocks, so nothing new is due before a block has filled.
-        if before / BLOCK_BYTES != (before + bytes) / BLOCK_BYTES && !is_packed {
+        let has_filled_block = before / BLOCK_BYTES != (before + bytes) / BLOCK_BYTES;
+        if has_filled_block && !is_packed {
             self.schedule_submit();
-        } else if before == 0 {
+        } else if has_filled_block || before == 0 {
             self.notify(if is_packed { StoreEvent::Grown } else { StoreEvent::Changed });
         }
     }
@@ -118,20 +122,33 @@ impl StoredLog {
 
     /// Asks the store for space for a batch that has to wait.
     pub fn want_space(self: &Rc<Self>, batch_bytes: usize) {
-        let state = &mut *self.state.borrow_mut();
-        state.segments.want_space(batch_bytes);
+        self.state.borrow_mut().segments.want_space(batch_bytes);
+        let state = self.state.borrow();
         let store = &self.store;
-        let is_journal_full = || {
-            let journal = store.journal.borrow();
-            journal.is_ready() && !journal.has_space_for(batch_bytes)
-        };
-        if state.is_packed() && store.may_pack(batch_bytes) && is_journal_full() {
-            // With entries pending, a flush would end the bulk file before it is worth keeping.
-            if store.journal.borrow().pending() == 0 {
-                store.flush_if_idle();
-            }
-            self.resume_later();
+        if !state.is_packed() || !store.may_pack(batch_bytes) {
+            return;
         }
+        if self.needs_packed_roll(&state) {
+            return self.request_flush_if_durable(&state);
+        }
+        let journal = store.journal.borrow();
+        if journal.is_ready() && !store.can_pack(batch_bytes) {
+            self.queue_for_journal(batch_bytes);
+        }
+    }
+
+    /// Has the log resumed when the journal has space for the batch and for all that came earlier.
+    pub(crate) fn queue_for_journal(self: &Rc<Self>, batch_bytes: usize) {
+        if self.waits.begin(Wait::Journal) {
+            self.store.journal_queue.push(self, batch_bytes);
+            self.store.run_queue.push_journal();
+        }
+    }
+
+    /// Continues a log that has left the journal's queue.
+    pub(crate) fn end_journal_wait(self: &Rc<Self>) {
+        self.waits.end(Wait::Journal);
+        self.resume();
     }
 
     /// Counts the write buffer of a packed partition against the journal's space, before the next

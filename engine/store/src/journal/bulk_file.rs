@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use palisade_engine_format::id::JournalId;
 use palisade_engine_format::{FIRST_FRAME_POSITION, JournalHeader};
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile, OpenMode};
-use palisade_engine_io::runtime::Runtime;
 use palisade_engine_io::{AnyDisk, AnyFile};
 
 use super::file::{
@@ -60,7 +59,6 @@ pub(super) async fn is_marked(
 /// not allocate blocks without writing them. Unless a file is returned, the caller removes it.
 pub(crate) async fn create_bulk_file(
     disk: &AnyDisk,
-    runtime: &dyn Runtime,
     directory: &Path,
     header: &JournalHeader,
     number: u64,
@@ -70,7 +68,7 @@ pub(crate) async fn create_bulk_file(
     if !file.allocate(header.file_bytes).await? {
         return Ok(None);
     }
-    write_header(disk, runtime, &file, header).await?;
+    write_header(disk, &file, header).await?;
     file.sync().await?;
     disk.sync_directory(&directory.join(JOURNALS)).await?;
     // The next sync of the directory makes the marker durable. Frames do not depend on it.
@@ -82,7 +80,6 @@ pub(crate) async fn create_bulk_file(
 /// the circular file. Returns `None` if the file is unsuitable.
 pub(crate) async fn recycle_pack(
     disk: &AnyDisk,
-    runtime: &dyn Runtime,
     directory: &Path,
     header: &JournalHeader,
     wanted: &WantedFile,
@@ -96,9 +93,9 @@ pub(crate) async fn recycle_pack(
     // The space for an index may have a hole, and no frame would overwrite old records in it.
     if !file.is_prewritten() || pack.data.start < wanted.space.start {
         let end = pack.data.start.max(wanted.space.start);
-        fill_with_zeros(disk, runtime, &file, FIRST_FRAME_POSITION..end).await?;
+        fill_with_zeros(disk, &file, FIRST_FRAME_POSITION..end).await?;
     }
-    write_header(disk, runtime, &file, header).await?;
+    write_header(disk, &file, header).await?;
     drop(file);
     let journal = journal_path(directory, header.journal);
     let path = bulk_path(&journal, wanted.number);

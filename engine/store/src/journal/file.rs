@@ -15,7 +15,6 @@ use std::path::{Path, PathBuf};
 use palisade_engine_format::JournalHeader;
 use palisade_engine_format::id::{BLOCK_BYTES, JournalId, Position};
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile, OpenMode, WriteMode};
-use palisade_engine_io::runtime::Runtime;
 use palisade_engine_io::zeros::{write_zeros, zeros};
 use palisade_engine_io::{AnyDisk, AnyFile};
 
@@ -34,9 +33,6 @@ pub(super) const MARKER: &str = ".made";
 
 /// The suffix of the marker file which records that the journal's shard saw a device error.
 const FAILED: &str = ".failed";
-
-/// The pause before an allocation is retried when the arena is full.
-const RETRY_AFTER: std::time::Duration = std::time::Duration::from_millis(2);
 
 /// The path of a journal's file.
 pub(crate) fn journal_path(directory: &Path, journal: JournalId) -> PathBuf {
@@ -140,7 +136,6 @@ pub(super) async fn names(disk: &AnyDisk, directory: &Path) -> Result<Vec<String
 /// is either gone or unreferenced, and the next open removes it.
 pub(crate) async fn create_journal(
     disk: &AnyDisk,
-    runtime: &dyn Runtime,
     directory: &Path,
     header: &JournalHeader,
 ) -> Result<AnyFile, DiskError> {
@@ -150,7 +145,7 @@ pub(crate) async fn create_journal(
     disk.sync_directory(directory).await?;
     let unfinished = journals.join(format!("{}{EXTENSION}{UNFINISHED}", header.journal));
     let file = disk.open(&unfinished, OpenMode::CreateNew).await?;
-    let filled = fill(disk, runtime, &file, header).await;
+    let filled = fill(disk, &file, header).await;
     drop(file);
     if let Err(error) = filled {
         if let Err(error) = disk.remove(&unfinished).await {
@@ -222,28 +217,18 @@ pub(crate) async fn set_journal_aside(
     Ok(kept)
 }
 
-async fn fill(
-    disk: &AnyDisk,
-    runtime: &dyn Runtime,
-    file: &AnyFile,
-    header: &JournalHeader,
-) -> Result<(), DiskError> {
-    fill_with_zeros(disk, runtime, file, Position::ZERO..Position(header.file_bytes)).await?;
-    write_header(disk, runtime, file, header).await
+async fn fill(disk: &AnyDisk, file: &AnyFile, header: &JournalHeader) -> Result<(), DiskError> {
+    fill_with_zeros(disk, file, Position::ZERO..Position(header.file_bytes)).await?;
+    write_header(disk, file, header).await
 }
 
 pub(super) async fn fill_with_zeros(
     disk: &AnyDisk,
-    runtime: &dyn Runtime,
     file: &AnyFile,
     Range { start, end }: Range<Position>,
 ) -> Result<(), DiskError> {
-    let zeros = loop {
-        match zeros(disk.arena(), end.0 - start.0) {
-            Some(zeros) => break zeros,
-            None => runtime.sleep(RETRY_AFTER).await,
-        }
-    };
+    let arena = disk.arena();
+    let zeros = arena.wait_until(|| zeros(arena, end.0 - start.0)).await;
     write_zeros(file, &zeros, start, end).await?;
     drop(zeros);
     file.sync().await
@@ -251,16 +236,11 @@ pub(super) async fn fill_with_zeros(
 
 pub(super) async fn write_header(
     disk: &AnyDisk,
-    runtime: &dyn Runtime,
     file: &AnyFile,
     header: &JournalHeader,
 ) -> Result<(), DiskError> {
-    let mut block = loop {
-        match disk.arena().allocate(BLOCK_BYTES) {
-            Some(block) => break block,
-            None => runtime.sleep(RETRY_AFTER).await,
-        }
-    };
+    let arena = disk.arena();
+    let mut block = arena.wait_until(|| arena.allocate(BLOCK_BYTES)).await;
     header.write(block.as_mut_slice());
     file.write(block.freeze(), Position::ZERO, WriteMode::Durable).await
 }

@@ -75,8 +75,7 @@ impl Store {
     /// Creates the file, and records that in the rows of the partitions that have already started.
     /// Their recovery then knows that a missing journal is a loss.
     async fn create_journal(&self, header: &JournalHeader) -> Result<AnyFile, DiskError> {
-        let file =
-            create_journal(&self.disk, self.runtime.as_ref(), &self.directory, header).await?;
+        let file = create_journal(&self.disk, &self.directory, header).await?;
         self.journal.borrow_mut().note_created();
         let mut started = self.members.all();
         started.retain(|log| !log.files.is_clean());

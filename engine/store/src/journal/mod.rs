@@ -16,6 +16,7 @@ pub(crate) mod file;
 pub(crate) mod frame;
 pub(crate) mod lifecycle;
 pub(crate) mod live_frames;
+pub(crate) mod queue;
 pub(crate) mod recycled_packs;
 pub(crate) mod replay;
 pub(crate) mod scan;

@@ -9,7 +9,6 @@ use palisade_engine_format::id::{JournalId, Offset, PartitionId, Position};
 use palisade_engine_format::{BatchHeader, Checkpoint, FrameSequence};
 use palisade_engine_io::AnyDisk;
 use palisade_engine_io::disk::{Disk, OpenMode};
-use palisade_engine_io::runtime::Runtime;
 
 use super::bulk_file::{bulk_path, is_marked, list_bulk_files};
 use super::classify::{ClassifiedJournal, classify};
@@ -202,14 +201,13 @@ fn take_batches<'a>(tail: &mut ReplayedTail<'a>, mut batches: &'a [u8]) {
 /// [`ReplayError`]: the journal's content is unknown, so no partition that needs it may be opened.
 pub fn replay<'a>(
     disk: &'a AnyDisk,
-    runtime: &'a dyn Runtime,
     directory: &'a Path,
     journal: JournalId,
 ) -> LocalBoxFuture<'a, Result<Replay, ReplayError>> {
     Box::pin(async move {
         let path = journal_path(directory, journal);
         let mut scanned = match disk.open(&path, OpenMode::Read).await {
-            Ok(file) => scan(disk, runtime, file, journal, Position::ZERO).await?,
+            Ok(file) => scan(disk, file, journal, Position::ZERO).await?,
             Err(error) if error.is_missing() => {
                 let was_created = has_marker(disk, directory, journal).await?;
                 return Ok(Replay {
@@ -229,7 +227,7 @@ pub fn replay<'a>(
             let mut bulk = match disk.open(&bulk_path, OpenMode::Read).await {
                 Ok(file) => {
                     files.push(bulk_path);
-                    scan(disk, runtime, file, journal, start).await?
+                    scan(disk, file, journal, start).await?
                 }
                 Err(error) if error.is_missing() => {
                     ScannedJournal { missing: Some(start..start), ..ScannedJournal::default() }

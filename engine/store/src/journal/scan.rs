@@ -7,7 +7,6 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use palisade_engine_format::id::{BLOCK_BYTES, JournalId, Offset, PartitionId, Position};
 use palisade_engine_format::{
@@ -16,14 +15,10 @@ use palisade_engine_format::{
 };
 use palisade_engine_io::arena::Extent;
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile};
-use palisade_engine_io::runtime::Runtime;
 use palisade_engine_io::{AnyDisk, AnyFile};
 
 /// The size of one read.
 const WINDOW_BYTES: usize = 1 << 20;
-
-/// The pause before an allocation is retried when the arena is full.
-const RETRY_AFTER: Duration = Duration::from_millis(2);
 
 const _: () = assert!(WINDOW_BYTES >= 2 * FRAME_BYTES_MAX);
 
@@ -112,7 +107,6 @@ impl ScannedJournal {
 /// Scans one file of `journal`, whose positions are reported from `base` on.
 pub(super) async fn scan(
     disk: &AnyDisk,
-    runtime: &dyn Runtime,
     file: AnyFile,
     journal: JournalId,
     base: Position,
@@ -122,7 +116,7 @@ pub(super) async fn scan(
     let newer = |source| ReplayError::Newer { path: path.clone(), source };
     let file_end = end;
     let start = Position::ZERO;
-    let mut reader = Reader { runtime, disk, file, file_end, window: None, start };
+    let mut reader = Reader { disk, file, file_end, window: None, start };
     let mut scanned = ScannedJournal {
         durable: FrameSequence(1),
         tail: FrameSequence(1),
@@ -236,7 +230,6 @@ fn parts_of(
 
 /// A forward-moving read buffer over the file.
 struct Reader<'a> {
-    runtime: &'a dyn Runtime,
     disk: &'a AnyDisk,
     file: AnyFile,
     file_end: Position,
@@ -272,12 +265,7 @@ impl Reader<'_> {
             self.window = None;
             let arena = self.disk.arena();
             let buffer_bytes = if arena.could_lend(WINDOW_BYTES) { WINDOW_BYTES } else { bytes };
-            let buffer = loop {
-                match arena.allocate(buffer_bytes) {
-                    Some(buffer) => break buffer,
-                    None => self.runtime.sleep(RETRY_AFTER).await,
-                }
-            };
+            let buffer = arena.wait_until(|| arena.allocate(buffer_bytes)).await;
             self.window = Some(self.file.read(buffer, position).await?);
             self.start = position;
         }

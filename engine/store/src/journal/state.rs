@@ -264,9 +264,12 @@ impl<O> Journal<O> {
         Some(owner)
     }
 
-    /// Moves the oldest owner to the back of the queue.
-    pub(crate) fn rotate_waiting(&mut self) {
-        self.waiting.rotate_left(self.waiting.len().min(1));
+    /// Moves owners to the back of the queue until `find` returns a value for the first one.
+    pub(crate) fn rotate_waiting<T>(&mut self, find: impl Fn(&O) -> Option<T>) -> Option<T> {
+        let (at, found) =
+            self.waiting.iter().enumerate().find_map(|it| Some((it.0, find(it.1)?)))?;
+        self.waiting.rotate_left(at);
+        Some(found)
     }
 
     /// Returns an owner to the front of the queue, because the frame is full.
@@ -315,6 +318,11 @@ impl<O> Journal<O> {
         // Each frame is padded to a block.
         let pending_bytes = if self.pending() == 0 { 0 } else { self.pending_bytes() / 8 * 9 };
         self.fits((pending_bytes + frame_for(batch_bytes)).next_multiple_of(BLOCK_BYTES))
+    }
+
+    /// Returns whether the journal takes entries, but has no space for a batch of this size.
+    pub(crate) fn is_full_for(&self, batch_bytes: usize) -> bool {
+        self.is_ready() && !self.has_space_for(batch_bytes)
     }
 
     /// Returns the buffer size that lets the open frame take one more batch, or `None` if there is

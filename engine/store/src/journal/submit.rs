@@ -3,7 +3,6 @@
 
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
-use std::time::Duration;
 
 use palisade_engine_format::FrameSequence;
 use palisade_engine_format::id::BLOCK_BYTES;
@@ -17,8 +16,9 @@ use crate::write::group_commit::GROUP_BYTES_TARGET;
 use crate::write::route::DIRECT_BYTES_MIN;
 use crate::write::work::WriteWork;
 
-/// How long a frame waits for memory before it tries again.
-const MEMORY_RETRY_AFTER: Duration = Duration::from_millis(1);
+/// The most waiting partitions that one loop iteration resumes. The device would idle while
+/// thousands copied their batches.
+const RESUMED_AT_ONCE: usize = 256;
 
 impl Store {
     /// Starts any write-back that is due and submits the frames that are ready. Called at the end
@@ -31,6 +31,7 @@ impl Store {
         if self.memory.take_fragmented() {
             self.journal.borrow_mut().free_sealed_frames();
         }
+        self.resume_waiting_for_space();
         self.write_back_if_due();
         if self.sync_write_back_if_due() {
             self.write_back_if_due();
@@ -39,6 +40,34 @@ impl Store {
         self.maintain_bulk_files();
         let memory = self.journal.borrow().frames.memory_bytes();
         self.counters.journal_memory_bytes.set(memory as u64);
+    }
+
+    /// Resumes the partitions that wait for space, in order and while their batches fit.
+    fn resume_waiting_for_space(&self) {
+        let queue = &self.journal_queue;
+        for resumed in 1.. {
+            if queue.first_bytes().is_none_or(|bytes| self.journal.borrow().is_full_for(bytes)) {
+                return;
+            }
+            let is_starting = queue.serve_first(|log| {
+                log.end_journal_wait();
+                log.lifecycle.is_starting()
+            });
+            // A starting log takes its space in a task of its own, which has to run first.
+            if is_starting == Some(true)
+                || resumed == RESUMED_AT_ONCE
+                || self.journal.borrow().has_full_frame()
+            {
+                return self.run_queue.linger_journal();
+            }
+        }
+    }
+
+    /// Resumes all partitions that wait for space, because the flush that they wait for has failed.
+    pub(crate) fn release_journal_queue(&self) {
+        for _ in 0..self.journal_queue.len() {
+            self.journal_queue.serve_first(StoredLog::end_journal_wait);
+        }
     }
 
     /// Schedules the journal if it has pending entries or needs write-back.
@@ -110,7 +139,7 @@ impl Store {
             return self.submit_group_alone(group_bytes);
         }
         if !self.make_room_for_queued() {
-            return self.submit_open_frame() || self.submit_without_memory(packed_bytes);
+            return self.submit_open_frame() || self.submit_without_memory();
         }
         let mut visited = journal.take_visited();
         self.fill_frame(&mut visited);
@@ -149,17 +178,18 @@ impl Store {
     }
 
     /// The queued buffers may fill or fragment the arena themselves, and only frames free them. So
-    /// a packed group, which has `packed_bytes`, is written from its own buffer.
-    fn submit_without_memory(self: &Rc<Self>, packed_bytes: Option<usize>) -> bool {
+    /// a packed group is written from its own buffer.
+    fn submit_without_memory(self: &Rc<Self>) -> bool {
         // Without space, the end of a write-back schedules the journal again.
-        if self.journal.borrow().sizes_for_pending().next().is_none() {
+        let Some(frame_bytes) = self.journal.borrow().sizes_for_pending().last() else {
             return false;
-        }
-        if let Some(group_bytes) = packed_bytes {
+        };
+        let packed_bytes = |log: &Weak<StoredLog>| log.upgrade()?.packed_group_bytes();
+        let group_bytes = self.journal.borrow_mut().rotate_waiting(packed_bytes);
+        if let Some(group_bytes) = group_bytes {
             return self.submit_group_alone(group_bytes);
         }
-        self.journal.borrow_mut().rotate_waiting();
-        self.retry_journal_later();
+        self.want_frame_memory(frame_bytes);
         false
     }
 
@@ -222,7 +252,7 @@ impl Store {
             for log in self.members.all() {
                 log.stop(error.clone());
             }
-            return;
+            return self.run_queue.push_journal();
         }
         let now = self.clock.now().boottime;
         let (submitted, bytes) = self.journal.borrow().frames.write_of(sequence);
@@ -231,11 +261,15 @@ impl Store {
         self.run_queue.push_journal();
     }
 
-    /// Schedules a retry after a failed frame allocation.
-    fn retry_journal_later(self: &Rc<Self>) {
+    /// Schedules the journal once the arena has memory for a frame of `bytes`.
+    fn want_frame_memory(self: &Rc<Self>, bytes: usize) {
+        if self.journal.awaits_memory.replace(true) {
+            return;
+        }
         let store = self.clone();
         self.runtime.spawn(Box::pin(async move {
-            store.runtime.sleep(MEMORY_RETRY_AFTER).await;
+            store.memory.wait_for_memory(bytes).await;
+            store.journal.awaits_memory.set(false);
             store.run_queue.push_journal();
         }));
     }

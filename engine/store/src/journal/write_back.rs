@@ -81,7 +81,7 @@ impl StoredLog {
                 return Some((plan, extent));
             }
             if plan.bytes == first_bytes {
-                self.resume_later();
+                self.want_write_back_memory(buffer_bytes);
                 return None;
             }
             // If the arena is fragmented, try a smaller group.
@@ -129,7 +129,11 @@ impl Store {
 
     fn next_write_back(&self) -> Option<(EntryId, Rc<StoredLog>)> {
         let mut journal = self.journal.borrow_mut();
-        let id = journal.needs_write_back().then(|| journal.frames.next_write_back())??;
+        // With entries pending, a flush would end the bulk file before it is worth keeping.
+        let is_awaited = |bytes| journal.pending() == 0 && journal.is_full_for(bytes);
+        let is_due =
+            journal.needs_write_back() || self.journal_queue.first_bytes().is_some_and(is_awaited);
+        let id = is_due.then(|| journal.frames.next_write_back())??;
         Some((id, journal.frames.owner(id)?.upgrade()?))
     }
 

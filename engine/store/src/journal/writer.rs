@@ -19,6 +19,8 @@ pub(crate) struct JournalWriter {
     /// The leaders with an entry in the open frame. They can send it once the frame is sealed.
     leaders: RefCell<Vec<Weak<StoredLog>>>,
     visited: Cell<Vec<Rc<StoredLog>>>,
+    /// A task waits for memory for the next frame.
+    pub(super) awaits_memory: Cell<bool>,
 }
 
 impl JournalWriter {
@@ -28,6 +30,7 @@ impl JournalWriter {
             linger: Cell::default(),
             leaders: RefCell::default(),
             visited: Cell::default(),
+            awaits_memory: Cell::new(false),
         }
     }
 

@@ -9,6 +9,7 @@ pub(crate) mod pause;
 pub(crate) mod start;
 pub(crate) mod state;
 pub(crate) mod timestamps;
+pub(crate) mod waits;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::mem::offset_of;
@@ -33,6 +34,7 @@ use crate::log::lifecycle::Lifecycle;
 use crate::log::offsets::Offsets;
 use crate::log::state::StoredState;
 use crate::log::timestamps::Timestamps;
+use crate::log::waits::Waits;
 use crate::memory::members::ShardMember;
 use crate::retention::{must_roll_for_age, retained_start};
 use crate::segment_set::state::SegmentSet;
@@ -55,8 +57,7 @@ pub struct StoredLog {
     needs_keys: Cell<bool>,
     pub(crate) is_replicating: Cell<bool>,
     pub(crate) is_submit_scheduled: Cell<bool>,
-    pub(crate) is_resume_scheduled: Cell<bool>,
-    pub(crate) is_rejection_scheduled: Cell<bool>,
+    pub(crate) waits: Waits,
     /// Notified when a write completes, the store has space again, or the log stops. The log also
     /// notifies it when a peer replies, because its workflows wait for both.
     pub progress: Signal,
@@ -109,8 +110,7 @@ impl StoredLog {
             needs_keys: Cell::new(false),
             is_replicating: Cell::new(false),
             is_submit_scheduled: Cell::new(false),
-            is_resume_scheduled: Cell::new(false),
-            is_rejection_scheduled: Cell::new(false),
+            waits: Waits::default(),
             progress: Signal::default(),
             settings: Cell::new(PartitionSettings::from_stored(checkpoint.settings)),
             state: RefCell::new(StoredState::new(segments, end)),

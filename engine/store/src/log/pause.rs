@@ -1,14 +1,15 @@
 //! Pauses and drains a log for a change, and resumes the work that waited.
 
-use std::pin::pin;
 use std::rc::Rc;
 
-use futures_util::future::{LocalBoxFuture, select};
+use futures_util::future::LocalBoxFuture;
 
 use super::StoredLog;
+use super::state::buffer_bytes_min;
+use super::waits::Wait;
 use crate::error::ChangeError;
-use crate::limits::LIMIT_RETRY_AFTER;
 use crate::listener::StoreEvent;
+use crate::memory::queues::Need;
 
 /// A guard that queues new appends. Dropping the outermost guard admits them.
 pub struct Paused {
@@ -85,21 +86,37 @@ impl StoredLog {
         self.store.resume_store();
     }
 
-    /// Schedules a retry when memory or journal space is short. At most one retry is pending.
-    pub fn resume_later(self: &Rc<Self>) {
-        if self.is_resume_scheduled.replace(true) {
+    /// Resumes the log once the arena has memory for its next batch, after the logs that have
+    /// waited longer.
+    pub fn want_memory(self: &Rc<Self>, batch_bytes: usize) {
+        if !self.waits.begin(Wait::Buffer) {
             return;
         }
-        let log = self.clone();
-        self.store.runtime.spawn(Box::pin(async move {
-            let store = &log.store;
-            select(store.runtime.sleep(LIMIT_RETRY_AFTER), pin!(store.flushed.notified())).await;
-            // The device would idle while all waiting logs copied their batches.
-            if store.journal.borrow().has_full_frame() {
-                store.runtime.busy_turn().await;
-            }
-            log.is_resume_scheduled.set(false);
+        self.after_memory(Need::Append, buffer_bytes_min(batch_bytes), |log| {
+            log.waits.end(Wait::Buffer);
             log.resume();
+        });
+    }
+
+    /// Submits again once the arena has `bytes` for a write-back.
+    pub(crate) fn want_write_back_memory(self: &Rc<Self>, bytes: usize) {
+        if !self.waits.begin(Wait::WriteBackBuffer) {
+            return;
+        }
+        self.after_memory(Need::Background, bytes, |log| {
+            log.waits.end(Wait::WriteBackBuffer);
+            log.submit();
+            log.resume();
+        });
+    }
+
+    /// Calls `allocate` while the memory is free, and before the next waiter can take it.
+    fn after_memory(self: &Rc<Self>, need: Need, bytes: usize, allocate: fn(&Rc<Self>)) {
+        let log = Rc::downgrade(self);
+        let store = self.store.clone();
+        self.store.runtime.spawn(Box::pin(async move {
+            drop(store.memory.allocate_waiting_for(need, bytes).await);
+            log.upgrade().inspect(allocate);
         }));
     }
 }

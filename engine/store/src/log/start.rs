@@ -11,6 +11,7 @@ use palisade_engine_io::disk::DiskError;
 use super::StoredLog;
 use super::lifecycle::NoSpace;
 use super::state::Purpose;
+use super::waits::Wait;
 use crate::files::resource_wait::DESCRIPTOR_RETRY_AFTER;
 use crate::listener::StoreEvent;
 use crate::table::snapshot::CheckpointIntent;
@@ -101,14 +102,14 @@ impl StoredLog {
 
     /// Rejects appends for a while, because less than `needed_bytes` of the disk are free.
     pub(crate) fn reject_for_space_later(self: &Rc<Self>, needed_bytes: u64) {
-        if self.is_rejection_scheduled.replace(true) {
+        if !self.waits.begin(Wait::DiskSpace) {
             return;
         }
         let log = self.clone();
         self.store.runtime.spawn(Box::pin(async move {
             log.reject_for_disk_full(log.measure_space(needed_bytes).await);
             log.store.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
-            log.is_rejection_scheduled.set(false);
+            log.waits.end(Wait::DiskSpace);
             log.clear_disk_full();
             log.resume();
         }));

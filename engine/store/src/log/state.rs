@@ -23,6 +23,9 @@ use crate::write::group::GroupEnd;
 use crate::write::in_flight::InFlight;
 use crate::write::linger::Linger;
 
+/// A packed segment may exceed the segment size by this fraction (1/n), and by one batch.
+const PACKED_EXCESS_SHARE: u64 = 4;
+
 /// Why a segment is being created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
@@ -105,6 +108,14 @@ impl StoredState {
         }
     }
 
+    /// Returns whether the packed segment has outgrown `segment_bytes`, counting the entries that
+    /// the next flush adds. A small excess is not worth a flush of its own.
+    pub(crate) fn is_packed_segment_full(&self, segment_bytes: u64) -> bool {
+        let unflushed_bytes = (self.journaled.journal_only_bytes() + self.buffer.bytes()) as u64;
+        unflushed_bytes >= segment_bytes / PACKED_EXCESS_SHARE
+            && self.segments.packed().is_some_and(|it| it.bytes + unflushed_bytes >= segment_bytes)
+    }
+
     fn has_file_space(&self, batch_bytes: usize) -> bool {
         let Some(active) = self.segments.active() else { return false };
         let journaled = self.journaled.padded_bytes();
@@ -166,14 +177,17 @@ impl StoredState {
     }
 
     /// The closed segments that retention can delete, oldest first, and the bytes in the open
-    /// segments.
+    /// segments or on their way there.
     pub(crate) fn retention_spans(&self) -> (Vec<SegmentSpan>, u64) {
         let spans = self.segments.closed().iter().map(|closed| SegmentSpan {
             end: closed.end_offset,
             bytes: self.truncated.retained_bytes(closed),
             last_time: closed.last_time,
         });
-        (spans.collect(), self.segments.written_bytes())
+        (
+            spans.collect(),
+            self.segments.written_bytes() + self.journaled.journal_only_bytes() as u64,
+        )
     }
 
     /// The last append time in the oldest closed segment, by which that segment expires.

@@ -8,22 +8,22 @@ use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
-use palisade_engine_format::LogPoint;
-use palisade_engine_io::arena::{Arena, Extent};
+use palisade_engine_format::{BATCH_BYTES_MAX, LogPoint};
+use palisade_engine_io::arena::{Arena, Extent, SharedExtent};
 use palisade_engine_io::clock::Clock;
-use palisade_engine_io::runtime::Runtime;
 
 use super::members::ShardMember;
 use super::pin_budget::may_pin;
+use super::queues::{MemoryQueues, Need};
 use crate::counters::LogCounters;
 use crate::limits::ShardLimits;
 use crate::read::read_ahead::ReadAhead;
 use crate::segment::Sharing;
 
-/// The retry delay of a background task that is waiting for memory.
-const MEMORY_RETRY_AFTER: Duration = Duration::from_millis(1);
+/// The fraction (1/n) of the arena that stays free for the other appends and the journal's frames
+/// while readers pin their whole share and the largest batch is buffered.
+const OTHER_APPENDS_SHARE: usize = 16;
 
 /// The tail cache budget while there are no tail readers: half of a core's private cache, so that
 /// new groups reuse memory that is still in it. Source: `docs/STORAGE.md#the-read-path`.
@@ -35,7 +35,7 @@ const TAIL_ROUNDS: u32 = 100;
 /// The arena of one shard, and the caches that live in it.
 pub struct MemoryBudget<L> {
     arena: Arena,
-    runtime: Rc<dyn Runtime>,
+    queues: MemoryQueues,
     limits: ShardLimits,
     counters: Arc<LogCounters>,
     read_ahead: Rc<ReadAhead>,
@@ -91,7 +91,6 @@ impl Drop for Claim {
 impl<L: ShardMember> MemoryBudget<L> {
     pub(crate) fn new(
         arena: Arena,
-        runtime: Rc<dyn Runtime>,
         clock: Arc<dyn Clock>,
         limits: ShardLimits,
         counters: Arc<LogCounters>,
@@ -99,7 +98,7 @@ impl<L: ShardMember> MemoryBudget<L> {
         let read_ahead = ReadAhead::new(limits.read_ahead_bytes_max, arena.capacity_bytes(), clock);
         MemoryBudget {
             arena,
-            runtime,
+            queues: MemoryQueues::default(),
             limits,
             counters,
             read_ahead,
@@ -139,14 +138,23 @@ impl<L: ShardMember> MemoryBudget<L> {
     pub(crate) fn keep_spare(&self, bytes: usize) {
         let mut spare = self.spare.borrow_mut();
         if spare.is_none() {
-            *spare = self.arena.allocate(bytes);
+            *spare = self.arena.allocate_outside_reserve(bytes);
         }
     }
 
     /// Allocates from the arena, evicting read-ahead and then the tail cache if necessary.
     pub(crate) fn allocate(&self, bytes: usize) -> Option<Extent> {
+        self.allocate_with(bytes, Arena::allocate)
+    }
+
+    #[inline]
+    fn allocate_with(
+        &self,
+        bytes: usize,
+        allocate: impl Fn(&Arena, usize) -> Option<Extent>,
+    ) -> Option<Extent> {
         loop {
-            if let Some(extent) = self.arena.allocate(bytes) {
+            if let Some(extent) = allocate(&self.arena, bytes) {
                 return Some(extent);
             }
             if !self.evict_one() {
@@ -166,32 +174,73 @@ impl<L: ShardMember> MemoryBudget<L> {
     }
 
     /// Allocates a buffer for appended records, but leaves the share reserved for background work.
+    /// If an earlier append waits for memory, this leaves that append its bytes and the arena's
+    /// reserve, so a large batch is not overtaken for ever.
     pub(crate) fn allocate_for_append(&self, bytes: usize) -> Option<Extent> {
-        self.allocate_leaving(bytes, self.background_bytes())
+        match self.queues.first_append_bytes() {
+            0 => self.allocate_for(Need::Append, bytes),
+            awaited_bytes => {
+                self.make_free(bytes + awaited_bytes + self.background_bytes())?;
+                self.allocate_with(bytes, Arena::allocate_outside_reserve)
+            }
+        }
     }
 
-    /// Waits for the buffer of a marker. Markers go before appends, but they are buffered by the
-    /// thousand, and must leave memory for the frames that write them.
-    pub(crate) async fn allocate_for_marker(&self, bytes: usize) -> Extent {
-        loop {
-            if let Some(extent) = self.allocate_leaving(bytes, self.background_bytes() / 4 * 3) {
-                return extent;
-            }
-            self.wait_for_memory().await;
+    /// Markers go before appends, but they are buffered by the thousand, and must leave memory for
+    /// the frames that write them.
+    fn allocate_for(&self, need: Need, bytes: usize) -> Option<Extent> {
+        match need {
+            Need::Append => self.make_free(bytes + self.background_bytes())?,
+            Need::Marker => self.make_free(bytes + self.background_bytes() / 4 * 3)?,
+            Need::Background => {}
         }
+        self.allocate(bytes)
+    }
+
+    /// Allocates from the arena, and waits in the queue for `need` if it has no memory.
+    pub(crate) async fn allocate_waiting_for(&self, need: Need, bytes: usize) -> Extent {
+        let allocate = || self.allocate_for(need, bytes);
+        // An append that gets here has already failed to allocate beside the earlier ones.
+        if need != Need::Append
+            && let Some(extent) = allocate()
+        {
+            return extent;
+        }
+        // Boxed, because few calls wait, and thousands of tasks may have room for this one.
+        Box::pin(self.queues.wait(&self.arena, need, bytes, allocate)).await
+    }
+
+    /// Allocates from the arena, waiting until memory is free. For background work only.
+    pub(crate) async fn allocate_waiting(&self, bytes: usize) -> Extent {
+        self.allocate_waiting_for(Need::Background, bytes).await
+    }
+
+    /// Waits until background work that has failed to allocate `bytes` can try again.
+    pub(crate) async fn wait_for_memory(&self, bytes: usize) {
+        drop(self.allocate_waiting(bytes).await);
+    }
+
+    /// Records that a cache or the journal has more memory that it could give up.
+    pub(crate) fn note_reclaimable(&self) {
+        self.arena.wake_waiters();
     }
 
     fn background_bytes(&self) -> usize {
         self.arena.capacity_bytes() / self.limits.background_share.max(2)
     }
 
-    fn allocate_leaving(&self, bytes: usize, kept_bytes: usize) -> Option<Extent> {
-        while self.arena.available_bytes() < bytes + kept_bytes {
+    /// Evicts until `bytes` are free. Returns `None` if the caches do not have that much.
+    #[inline]
+    fn make_free(&self, bytes: usize) -> Option<()> {
+        while self.arena.available_bytes() < bytes {
             if !self.evict_one() {
+                // Readers may keep their part for good, so the journal has to give up its frames.
+                let is_pinned = self.arena.available_bytes() + self.arena.lent_bytes() >= bytes;
+                self.is_fragmented.update(|it| it || is_pinned);
                 return None;
             }
         }
-        self.allocate(bytes)
+        Some(())
     }
 
     /// Returns whether an allocation of `bytes` can be expected to succeed eventually. In an arena
@@ -206,33 +255,31 @@ impl<L: ShardMember> MemoryBudget<L> {
         self.read_ahead.evict_oldest() || self.evict_oldest()
     }
 
-    /// Evicts one cached item or, if there is none, sleeps briefly. For background work only.
-    pub(crate) async fn wait_for_memory(&self) {
-        if !self.evict_one() {
-            self.runtime.sleep(MEMORY_RETRY_AFTER).await;
-        }
-    }
-
     /// Decides whether a reader gets `bytes` as zero-copy slices of the arena, or as a copy because
     /// readers already pin their share.
     pub(crate) fn sharing(&self, bytes: usize) -> Sharing {
-        let arena = &self.arena;
-        let lent_max = arena.capacity_bytes() / 100 * self.limits.lent_percent_max;
-        if may_pin(arena.lent_bytes(), lent_max, bytes) {
+        if may_pin(self.arena.lent_bytes(), self.lent_bytes_max(), bytes) {
             return Sharing::Lend;
         }
         self.counters.copied_reads.add(1);
         Sharing::Copy
     }
 
-    /// Allocates from the arena, waiting until memory is free. For background work only.
-    pub(crate) async fn allocate_waiting(&self, bytes: usize) -> Extent {
-        loop {
-            if let Some(extent) = self.allocate(bytes) {
-                return extent;
-            }
-            self.wait_for_memory().await;
+    /// Like [`sharing`](Self::sharing), for an extent that exists already.
+    pub(crate) fn sharing_of(&self, extent: &SharedExtent) -> Sharing {
+        if extent.is_in_reserve() {
+            self.counters.copied_reads.add(1);
+            return Sharing::Copy;
         }
+        self.sharing(extent.held_bytes())
+    }
+
+    /// The readers' share of the arena. Whatever the limit says, it leaves appends enough.
+    fn lent_bytes_max(&self) -> usize {
+        let capacity = self.arena.capacity_bytes();
+        let batch_bytes = BATCH_BYTES_MAX.min(capacity / 4);
+        let kept_bytes = batch_bytes + self.background_bytes() + capacity / OTHER_APPENDS_SHARE;
+        (capacity / 100 * self.limits.lent_percent_max).min(capacity - kept_bytes)
     }
 
     /// Charges a durable group to the tail cache budget and makes it evictable.
@@ -252,9 +299,11 @@ impl<L: ShardMember> MemoryBudget<L> {
     }
 
     pub(crate) fn keep_tail_budget(&self) {
+        // A larger cache would push new groups into the arena's reserve, where readers get copies.
+        let bytes_max = self.limits.tail_bytes_max.min(self.arena.capacity_bytes() / 2);
         let bytes_max = match self.tail_rounds.get() {
-            0 => self.limits.tail_bytes_max.min(TAIL_BYTES_UNREAD),
-            _ => self.limits.tail_bytes_max,
+            0 => bytes_max.min(TAIL_BYTES_UNREAD),
+            _ => bytes_max,
         };
         while self.tail_bytes.get() > bytes_max && self.evict_oldest() {}
         self.counters.tail_bytes.set(self.tail_bytes.get() as u64);
@@ -276,29 +325,12 @@ impl<L: ShardMember> MemoryBudget<L> {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt;
     use palisade_engine_io::SystemClock;
-    use palisade_engine_io::runtime::{LocalFuture, Turn};
 
     use super::*;
 
     const ARENA_BYTES: usize = 1 << 20;
-
-    #[derive(Debug)]
-    struct NoTasks;
-
-    impl Runtime for NoTasks {
-        fn spawn(&self, _: LocalFuture<()>) {
-            panic!("the budget spawns no task");
-        }
-
-        fn sleep(&self, _: Duration) -> LocalFuture<()> {
-            Box::pin(async {})
-        }
-
-        fn turn(&self) -> Turn {
-            Turn::new(Box::pin(async {}))
-        }
-    }
 
     /// A partition that caches one group.
     struct Cache {
@@ -320,7 +352,7 @@ mod tests {
     fn budget() -> MemoryBudget<Cache> {
         let arena = Arena::new(ARENA_BYTES);
         let clock = Arc::new(SystemClock);
-        MemoryBudget::new(arena, Rc::new(NoTasks), clock, ShardLimits::default(), Arc::default())
+        MemoryBudget::new(arena, clock, ShardLimits::default(), Arc::default())
     }
 
     #[test]
@@ -342,6 +374,24 @@ mod tests {
         let _appends: Vec<_> = std::iter::from_fn(|| budget.allocate_for_append(4096)).collect();
 
         assert!(budget.allocate(ARENA_BYTES / 16).is_some());
+    }
+
+    #[test]
+    fn later_appends_leave_a_waiting_one_its_memory() {
+        let budget = budget();
+        let append = || budget.allocate_for_append(4096);
+        let mut small: Vec<_> = std::iter::from_fn(append).map(Some).collect();
+        let mut large = std::pin::pin!(budget.allocate_waiting_for(Need::Append, ARENA_BYTES / 4));
+
+        // Each small append ends, and a new one tries to take its place.
+        let is_served = (0..small.len()).rev().any(|at| {
+            let is_served = large.as_mut().now_or_never().is_some();
+            small[at] = None;
+            small[at] = append();
+            is_served
+        });
+
+        assert!(is_served);
     }
 
     #[test]

@@ -3,3 +3,4 @@
 pub(crate) mod budget;
 pub(crate) mod members;
 pub(crate) mod pin_budget;
+pub(crate) mod queues;

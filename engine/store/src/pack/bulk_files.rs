@@ -81,7 +81,6 @@ impl Store {
 
     async fn prepare_bulk_file(&self, wanted: &WantedFile) -> Result<Option<AnyFile>, DiskError> {
         let disk = &self.disk;
-        let runtime = self.runtime.as_ref();
         let directory = &self.directory;
         let header = JournalHeader {
             journal: self.journal.borrow().id(),
@@ -90,13 +89,13 @@ impl Store {
         };
         if let Some(pack) = &wanted.recycled {
             self.drop_recycled(pack.bytes());
-            return recycle_pack(disk, runtime, directory, &header, wanted, pack).await;
+            return recycle_pack(disk, directory, &header, wanted, pack).await;
         }
         self.shared.space.update(disk.space(directory).await?);
         if !self.shared.space.can_spare(header.file_bytes) {
             return Ok(None);
         }
-        let file = create_bulk_file(disk, runtime, directory, &header, wanted.number).await?;
+        let file = create_bulk_file(disk, directory, &header, wanted.number).await?;
         if file.is_none() {
             self.journal.borrow_mut().bulk.stop_allocating();
         }

@@ -18,10 +18,10 @@ use super::flush_plan::{AHEAD, FlushPlan, Member};
 use super::writer::NewPack;
 use crate::error::ChangeError;
 use crate::journal::{BulkFile, EntryId, FrameHold};
-use crate::limits::LIMIT_RETRY_AFTER;
 use crate::listener::StoreEvent;
 use crate::log::StoredLog;
 use crate::log::start::DISK_SPACE_RETRY_AFTER;
+use crate::log::state::StoredState;
 use crate::store::Store;
 use crate::table::state::TableChange;
 
@@ -56,16 +56,12 @@ impl Store {
         let shared = &self.shared;
         let lock = shared.lock_flush().await;
         let (mut flush, hold) = self.plan_flush().await;
-        let has_members = !flush.members.is_empty();
         let flushed = self.flush(&mut flush).await;
         drop((lock, hold));
         self.journal.borrow_mut().reclaim();
         self.run_queue.push_journal();
         let Err(error) = flushed.map_err(Arc::new) else {
             shared.flush_failure.borrow_mut().1 = None;
-            if has_members {
-                self.flushed.notify_waiters();
-            }
             self.measure_write_space().await;
             return self.request_collection();
         };
@@ -77,9 +73,12 @@ impl Store {
         if shared.flush_failure.replace((failures + 1, Some(error.clone()))).1.is_none() {
             tracing::warn!(%error, "cannot write a pack; the journal keeps the records");
         }
-        logs.for_each(|log| log.progress.notify_waiters());
         if error.is_full() {
             shared.space.note_full();
+        }
+        logs.for_each(|log| log.resume());
+        self.release_journal_queue();
+        if error.is_full() {
             self.release_recycled().await;
         }
         if !self.is_closing() {
@@ -154,7 +153,11 @@ impl Store {
                 self.shared.table.state_mut().note_garbage_in(run.segment);
             }
             if let Some(log) = log {
+                let was_full = log.needs_packed_roll(&log.state.borrow());
                 log.finish_flush(flush.end, sequence, &member);
+                if was_full {
+                    log.resume();
+                }
             }
             pacer.step(1).await;
         }
@@ -259,21 +262,20 @@ impl StoredLog {
 
     /// Waits until the journal can take `bytes` more from a packed log. Fails if that needs a
     /// flush, and the last flush has failed.
-    pub(crate) async fn wait_for_journal_space(&self, bytes: usize) -> Result<(), DiskError> {
+    pub(crate) async fn wait_for_journal_space(
+        self: &Rc<Self>,
+        bytes: usize,
+    ) -> Result<(), DiskError> {
         let store = &self.store;
-        let is_full = || {
-            let journal = store.journal.borrow();
-            journal.is_ready() && !journal.has_space_for(bytes)
-        };
-        while self.state.borrow().is_packed() && is_full() {
+        while self.state.borrow().is_packed() && store.journal.borrow().is_full_for(bytes) {
             if let (_, Some(error)) = &*store.shared.flush_failure.borrow() {
                 return Err(error.duplicate());
             }
             if store.is_closing() {
                 break;
             }
-            store.flush_if_idle();
-            store.runtime.sleep(LIMIT_RETRY_AFTER).await;
+            self.queue_for_journal(bytes);
+            self.progress.notified().await;
         }
         Ok(())
     }
@@ -292,13 +294,17 @@ impl StoredLog {
         {
             return Err(error.clone());
         }
-        let state = self.state.borrow();
-        let frames = &store.journal.borrow().frames;
+        self.request_flush_if_durable(&self.state.borrow());
+        Ok(())
+    }
+
+    /// Asks for a flush if it would pack entries of this log.
+    pub(crate) fn request_flush_if_durable(&self, state: &StoredState) {
+        let frames = &self.store.journal.borrow().frames;
         let has_durable = state.journaled.first_bytes(frames, |id| frames.is_durable(id));
         if state.segments.is_packed() && has_durable.is_some() {
-            store.request_flush();
+            self.store.request_flush();
         }
-        Ok(())
     }
 
     /// Like [`request_flush`](Self::request_flush), for a change that waits for it.

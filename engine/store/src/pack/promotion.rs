@@ -42,7 +42,10 @@ impl Store {
     #[inline]
     pub(crate) fn can_pack(&self, batch_bytes: usize) -> bool {
         let journal = self.journal.borrow();
-        self.may_pack(batch_bytes) && journal.is_ready() && journal.has_space_for(batch_bytes)
+        self.may_pack(batch_bytes)
+            && self.journal_queue.is_open()
+            && journal.is_ready()
+            && journal.has_space_for(batch_bytes)
     }
 
     /// Returns whether a batch is small enough for the journal, and the disk has space for a pack.

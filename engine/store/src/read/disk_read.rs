@@ -11,6 +11,7 @@ use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::entries::EntryChunk;
 use palisade_engine_format::id::{Offset, SegmentId};
 use palisade_engine_format::{ClosedSegment, IndexEntry, LogPoint, StoredBatch};
+use palisade_engine_io::arena::SharedExtent;
 use palisade_engine_io::disk::{Disk, DiskError, OpenMode};
 use palisade_engine_io::{AnyDisk, AnyFile};
 
@@ -113,7 +114,7 @@ impl StoredLog {
         let state = self.state.borrow();
         let cache = state.cache(&self.store, self.offsets.end());
         cache.start().filter(|start| *start <= offsets.start)?;
-        let sharing = |bytes| self.store.memory.sharing(bytes);
+        let sharing = |extent: &SharedExtent| self.store.memory.sharing_of(extent);
         Some(cache.read(offsets.start, offsets.end, bytes_max, sharing).batches)
     }
 

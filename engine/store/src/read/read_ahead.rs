@@ -226,6 +226,7 @@ impl ReadAhead {
             Some(extent) => {
                 slot.finish(ChunkState::Ready(extent.freeze()));
                 self.record_ready(&slot);
+                source.arena.wake_waiters();
             }
             None => slot.finish(ChunkState::Gone),
         }

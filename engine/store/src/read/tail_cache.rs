@@ -225,7 +225,7 @@ impl TailCache {
         from: Offset,
         end: Offset,
         bytes_max: usize,
-        sharing: impl Fn(usize) -> Sharing,
+        sharing: impl Fn(&SharedExtent) -> Sharing,
     ) -> CachedRead {
         let mut read = CachedRead::default();
         let first = self.groups.partition_point(|group| group.next_offset <= from);
@@ -233,11 +233,8 @@ impl TailCache {
             if group.base_offset >= end {
                 break;
             }
-            let sharing = if group.batches.is_lent() {
-                Sharing::Lend
-            } else {
-                sharing(group.batches.held_bytes())
-            };
+            let sharing =
+                if group.batches.is_lent() { Sharing::Lend } else { sharing(&group.batches) };
             let bytes = group.bytes();
             let mut at = 0;
             while at < bytes.len() {

@@ -1,9 +1,11 @@
 //! Finds the first record that was appended at or after a time.
 
 use std::ops::Range;
+use std::pin::pin;
 use std::rc::Rc;
+use std::time::Duration;
 
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{LocalBoxFuture, select};
 use palisade_engine_format::id::Offset;
 use palisade_engine_format::{ClosedSegment, WallTime};
 use palisade_engine_io::disk::Disk;
@@ -14,8 +16,8 @@ use crate::error::ReadError;
 use crate::log::StoredLog;
 use crate::segment::{SegmentCursor, SegmentReadError};
 
-/// How often a search tries to get memory from a full arena, about a millisecond apart.
-const MEMORY_ATTEMPTS_MAX: usize = 200;
+/// How long a search waits for memory. Other readers may keep theirs for good.
+const MEMORY_WAIT_MAX: Duration = Duration::from_millis(500);
 
 impl StoredLog {
     /// Returns the offset of the first record appended at or after `time`.
@@ -106,15 +108,16 @@ impl StoredLog {
         let before = before.map(SegmentCursor::from);
         let cursor = before.filter(|before| before.offset > source.cursor.offset);
         let store = &self.store;
-        let mut attempts = 1;
+        let deadline = store.clock.now().boottime + MEMORY_WAIT_MAX;
         loop {
             let permit = store.read_queue.acquire(INDEX_READ_BYTES, ReadPriority::Demand).await;
             let found =
                 source.reader.offset_at(time, cursor.unwrap_or(source.cursor), source.end).await;
             drop(permit);
+            let time_left = deadline.saturating_sub(store.clock.now().boottime);
             let bytes = match found {
                 Err(SegmentReadError::ArenaFull { bytes })
-                    if attempts < MEMORY_ATTEMPTS_MAX && store.disk.arena().could_lend(bytes) =>
+                    if !time_left.is_zero() && store.disk.arena().could_lend(bytes) =>
                 {
                     bytes
                 }
@@ -123,9 +126,9 @@ impl StoredLog {
             // The caches give their memory back only when something needs it.
             if store.memory.allocate(bytes).is_none() {
                 store.defragment_arena();
-                store.memory.wait_for_memory().await;
+                let memory = pin!(store.memory.wait_for_memory(bytes));
+                select(memory, store.runtime.sleep(time_left)).await;
             }
-            attempts += 1;
         }
     }
 }

@@ -312,11 +312,11 @@ async fn with_memory<A, F: Future<Output = Result<A, ScanError>>>(
                 let reason = SetAsideReason::TooLittleMemory { bytes };
                 return Err(OpenLogError::set_aside(directory, reason));
             }
-            Err(ScanError::ArenaFull { .. }) => {
+            Err(ScanError::ArenaFull { bytes }) => {
                 if large_scan_lock.is_none() {
                     large_scan_lock = Some(store.large_scan.lock().await);
                 }
-                store.memory.wait_for_memory().await;
+                store.memory.wait_for_memory(bytes).await;
             }
             Err(ScanError::NewerVersion { source, .. }) => {
                 return Err(OpenLogError::NewerData { path: directory.to_owned(), source });

@@ -108,7 +108,7 @@ impl Store {
     /// Reads a journal. If its last frame is torn, waits for any write still in flight and reads it
     /// again.
     async fn read_journal(&self, journal: JournalId) -> Result<Replay, ReplayError> {
-        let read = || replay(&self.disk, self.runtime.as_ref(), &self.directory, journal);
+        let read = || replay(&self.disk, &self.directory, journal);
         let first = read().await?;
         if !first.has_torn_tail() {
             return Ok(first);
@@ -167,8 +167,7 @@ impl Store {
                     continue;
                 }
                 // Not cached, because a journal's contents may be as large as the shard's memory.
-                let read =
-                    replay(&self.disk, self.runtime.as_ref(), &self.directory, *journal).await?;
+                let read = replay(&self.disk, &self.directory, *journal).await?;
                 if without_checkpoint.iter().any(|partition| read.may_hold(partition)) {
                     needed.push(*journal);
                 }

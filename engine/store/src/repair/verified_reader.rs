@@ -148,7 +148,7 @@ pub(crate) async fn read_in_background(
         drop(permit);
         match answer {
             Err(SegmentReadError::ArenaFull { bytes }) if store.disk.arena().could_lend(bytes) => {
-                store.memory.wait_for_memory().await
+                store.memory.wait_for_memory(bytes).await
             }
             answer => return answer,
         }

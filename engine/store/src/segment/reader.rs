@@ -352,7 +352,7 @@ fn answer_from_trimmed(chunk: Chunk, plan: ReadPlan, sharing: Sharing) -> Segmen
 
 /// Returns the planned batches as slices of the chunk or as copies, according to `sharing`.
 fn answer_from(chunk: &SharedExtent, plan: ReadPlan, sharing: Sharing) -> SegmentReadAnswer {
-    if sharing == Sharing::Copy || plan.batches.is_empty() {
+    if sharing == Sharing::Copy || chunk.is_in_reserve() || plan.batches.is_empty() {
         return copied_answer(chunk.as_slice(), plan);
     }
     let ReadPlan { batches, next_offset, cursor, .. } = plan;

@@ -74,8 +74,8 @@ impl StoredLog {
                 OpenMode::Write,
             );
             match opened.await {
-                Err(OpenSegmentError::ArenaFull { .. }) => {
-                    self.store.memory.wait_for_memory().await;
+                Err(OpenSegmentError::ArenaFull { bytes }) => {
+                    self.store.memory.wait_for_memory(bytes).await;
                 }
                 Err(OpenSegmentError::Disk(error)) if error.is_out_of_files() => {
                     if !self.store.wait_for_descriptors(&error, &mut wait).await {
@@ -134,7 +134,9 @@ impl StoredLog {
                         }
                     }
                     Err(MakeError::Disk(error)) => return Err(error),
-                    Err(_) => self.store.memory.wait_for_memory().await,
+                    Err(MakeError::ArenaFull { bytes }) => {
+                        self.store.memory.wait_for_memory(bytes).await
+                    }
                 }
             }
         })

@@ -1,7 +1,5 @@
 //! Writes a complete closed segment, group by group. Journal replay and segment repair use it.
 
-use std::time::Duration;
-
 use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{BLOCK_BYTES, Offset, Position};
 use palisade_engine_format::{
@@ -13,9 +11,6 @@ use palisade_engine_io::disk::{DiskError, DiskFile, WriteMode};
 
 use crate::segment::{CloseSegmentError, SegmentWriter, close_segment};
 use crate::store::Store;
-
-/// The retry delay when the arena has no free memory.
-const RETRY_AFTER: Duration = Duration::from_millis(2);
 
 /// A closed segment that is being written.
 pub(crate) struct ClosedWriter<'a> {
@@ -79,7 +74,9 @@ impl<'a> ClosedWriter<'a> {
                 match close_segment(&self.store.disk, &self.file, &footer, sync).await {
                     Ok(()) => break,
                     Err(CloseSegmentError::Disk(error)) => return Err(error),
-                    Err(_) => self.store.runtime.sleep(RETRY_AFTER).await,
+                    Err(CloseSegmentError::ArenaFull { bytes }) => {
+                        self.store.memory.wait_for_memory(bytes).await
+                    }
                 }
             }
             let closed = ClosedSegment {

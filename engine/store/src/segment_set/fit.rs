@@ -6,6 +6,7 @@
 
 use std::rc::Rc;
 
+use palisade_engine_format::id::BLOCK_BYTES;
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode};
 use palisade_engine_io::zeros::{write_zeros, zeros};
 
@@ -45,7 +46,7 @@ impl StoredLog {
         let zeros = loop {
             match zeros(disk.arena(), missing_bytes) {
                 Some(zeros) => break zeros,
-                None => self.store.memory.wait_for_memory().await,
+                None => self.store.memory.wait_for_memory(BLOCK_BYTES).await,
             }
         };
         write_zeros(&file, &zeros, allocated_end, needed_end).await?;

@@ -96,8 +96,8 @@ impl StoredLog {
                 open_segment(disk, &self.directory, self.id, closed.segment, OpenMode::Read);
             match opened.await {
                 Ok((file, _)) => break file,
-                Err(OpenSegmentError::ArenaFull { .. }) => {
-                    self.store.memory.wait_for_memory().await;
+                Err(OpenSegmentError::ArenaFull { bytes }) => {
+                    self.store.memory.wait_for_memory(bytes).await;
                 }
                 Err(OpenSegmentError::Disk(error)) => return Err(error),
                 // The deletion path moves a file with a bad header to `set-aside/`.

@@ -331,7 +331,9 @@ impl StoredLog {
                         return Ok(());
                     }
                     Err(CloseSegmentError::Disk(error)) => return Err(error),
-                    Err(_) => self.store.memory.wait_for_memory().await,
+                    Err(CloseSegmentError::ArenaFull { bytes }) => {
+                        self.store.memory.wait_for_memory(bytes).await
+                    }
                 }
             }
         })

@@ -11,7 +11,8 @@ use palisade_engine_io::disk::DiskError;
 use super::batch::AppendBatch;
 use crate::journal::EntrySpan;
 use crate::log::StoredLog;
-use crate::log::state::buffer_bytes_min;
+use crate::log::state::{StoredState, buffer_bytes_min};
+use crate::memory::queues::Need;
 
 /// The memory for one entry. It is valid until the next call to the store.
 #[derive(Debug)]
@@ -43,7 +44,19 @@ impl StoredLog {
     /// Returns whether disk space is allocated for everything buffered and one more batch.
     #[inline]
     pub fn has_space(&self, batch_bytes: usize) -> bool {
-        self.state.borrow().has_space(&self.store, batch_bytes)
+        let state = self.state.borrow();
+        state.has_space(&self.store, batch_bytes) && !self.needs_packed_roll(&state)
+    }
+
+    /// Returns whether appends must wait for a flush, which rolls the packed segment.
+    ///
+    /// A packed segment ends only at a flush, so its size follows the shard's traffic. That matters
+    /// only to retention by size and to compaction, which work on closed segments.
+    #[inline]
+    pub(crate) fn needs_packed_roll(&self, state: &StoredState) -> bool {
+        let settings = self.settings.get();
+        (self.needs_keys() || settings.retention.bytes_max.is_some())
+            && state.is_packed_segment_full(settings.segment_bytes)
     }
 
     /// Finds memory for a caller's batch. Returns `None` if the arena has none.
@@ -114,12 +127,15 @@ impl StoredLog {
     }
 
     /// Waits for the memory for a marker with `descriptor`.
-    pub async fn reserve_marker(&self, descriptor: &Descriptor) -> Result<MarkerSpace, DiskError> {
+    pub async fn reserve_marker(
+        self: &Rc<Self>,
+        descriptor: &Descriptor,
+    ) -> Result<MarkerSpace, DiskError> {
         let bytes = BATCH_HEADER_BYTES + descriptor.encode().len();
         // The first appends share the marker's write. Packed logs start by the thousand.
         let blocks_min = if self.state.borrow().is_packed() { 1 } else { 4 };
         let buffer_bytes = buffer_bytes_min(bytes).max(blocks_min * BLOCK_BYTES);
-        let buffer = self.store.memory.allocate_for_marker(buffer_bytes).await;
+        let buffer = self.store.memory.allocate_waiting_for(Need::Marker, buffer_bytes).await;
         // Nothing times out a standalone log's drain, so its marker must not wait for disk space.
         if self.store.is_standalone() {
             self.wait_for_journal_space(bytes).await?;

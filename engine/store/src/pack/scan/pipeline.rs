@@ -156,7 +156,7 @@ impl Source {
             return copy.await.ok().flatten().unwrap_or_default();
         };
         store.counters.ahead_reads.add(1);
-        match store.memory.sharing(extent.held_bytes()) {
+        match store.memory.sharing_of(&extent) {
             Sharing::Copy => Bytes::copy_from_slice(extent.as_slice()),
             Sharing::Lend => {
                 extent.mark_lent();

@@ -1,0 +1,32 @@
+//! Keeps a log from waiting for the same thing twice.
+
+use std::cell::Cell;
+
+/// Something that the shard will resume a log for.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Wait {
+    /// Space in the journal.
+    Journal,
+    /// Memory for the next batch.
+    Buffer,
+    /// Memory for a write-back.
+    WriteBackBuffer,
+    /// The end of a time in which appends are rejected for lack of disk space.
+    DiskSpace,
+}
+
+/// What one log is waiting for.
+#[derive(Debug, Default)]
+pub(crate) struct Waits(Cell<u8>);
+
+impl Waits {
+    /// Returns `false` if the log is waiting for that already.
+    pub(crate) fn begin(&self, wait: Wait) -> bool {
+        let bit = 1 << wait as u8;
+        self.0.replace(self.0.get() | bit) & bit == 0
+    }
+
+    pub(crate) fn end(&self, wait: Wait) {
+        self.0.update(|bits| bits & !(1 << wait as u8));
+    }
+}
