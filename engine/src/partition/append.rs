@@ -26,6 +26,7 @@ use super::api::append::{AppendError, Appended, UnknownReason};
 use super::api::append_reply::AppendReply;
 use super::api::reply::Reply;
 use super::log::{LogState, PartitionLog};
+use super::schedule::task_flags::Task;
 use super::state::pipeline::{AckAt, PendingAck, QueuedAppend};
 
 /// The retry delay while an epoch is starting: the time of a few writes and round trips.
@@ -199,6 +200,9 @@ impl PartitionLog {
         }
         if let Some(no_space) = self.stored.lifecycle.no_space() {
             return Err(disk_full(no_space));
+        }
+        if self.tasks.is_scheduled(Task::AdmitBeforeClose) {
+            return Err(AppendError::Closed);
         }
         if is_ordered {
             return Ok(Admission::Queued);

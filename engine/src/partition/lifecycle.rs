@@ -3,10 +3,12 @@
 //! A start makes the promise durable and begins the epoch before the first append gets an offset.
 //! Changes run one at a time, under the `changing` lock.
 
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{Either, LocalBoxFuture, select};
 use palisade_engine_format::id::{Epoch, NodeId, Offset};
 use palisade_engine_format::{Descriptor, Member, Policy, ReplicaSet};
 use palisade_engine_io::disk::{DiskError, DiskOperation};
@@ -16,8 +18,12 @@ use palisade_engine_store::{ChangeError, OpenLogError, PartitionSettings, ReadEr
 use super::api::append::{AppendError, UnknownReason};
 use super::gate::events::GateEvent;
 use super::log::{LogState, PartitionLog, is_sole};
+use super::schedule::task_flags::Task;
 use super::state::pipeline::AckAt;
 use super::state::role::StepDown;
+
+/// How long a close waits for the next queued append to be admitted.
+const ADMISSION_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// An epoch to activate, with its descriptor and lease rule.
 #[derive(Clone, Debug)]
@@ -170,6 +176,28 @@ impl PartitionLog {
         let _changing = self.stored.changing.lock().await;
         self.check_change(&self.state.borrow())?;
         self.stored.roll_locked().await
+    }
+
+    /// Waits until the queued appends have their offsets or have failed, so that a close writes
+    /// what was submitted before it. It gives up if the queue stands still.
+    pub(crate) async fn admit_before_close(&self) {
+        let waiting = || self.state.borrow().pipeline.waiting();
+        if waiting() == 0 {
+            return;
+        }
+        self.tasks.claim(Task::AdmitBeforeClose);
+        while let before @ 1.. = waiting() {
+            let shrunk = async {
+                while waiting() >= before {
+                    self.stored.progress.notified().await;
+                }
+            };
+            let timeout = self.context.runtime.sleep(ADMISSION_WAIT_MAX);
+            if let Either::Right(_) = select(pin!(shrunk), timeout).await {
+                break;
+            }
+        }
+        self.tasks.finish(Task::AdmitBeforeClose);
     }
 
     /// Drains and closes the log, and marks its checkpoint clean. If the checkpoint write fails,

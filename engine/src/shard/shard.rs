@@ -357,13 +357,15 @@ impl Shard {
         .await;
     }
 
-    /// Rejects further requests, then drains every partition and marks it clean.
+    /// Rejects further requests, then writes the appends of every partition and marks it clean.
     async fn close(&self) {
         self.is_closing.set(true);
-        self.context.store.begin_closing();
         self.setup.mailbox.end();
         let mut report = ShardReport::default();
         let closes = async {
+            let admit = |log: Rc<PartitionLog>| async move { log.admit_before_close().await };
+            stream::iter(self.logs()).for_each_concurrent(None, admit).await;
+            self.context.store.begin_closing();
             // Wait for the creations in progress, which may carry a promise, and for deletions,
             // which drain their logs. No new one starts after this point.
             self.claims.all_freed().await;
@@ -591,7 +593,10 @@ async fn apply_change(log: Rc<PartitionLog>, change: Change) -> Result<Offset, C
         Change::Set(Setting::Compaction(settings)) => Compactor(log).set(settings).await,
         Change::Set(setting) => log.alter(|settings| settings.with(setting)).await,
         Change::StartAt(start) => log.start_at(start).await,
-        Change::Close => log.close().await,
+        Change::Close => {
+            log.admit_before_close().await;
+            log.close().await
+        }
     }
 }
 

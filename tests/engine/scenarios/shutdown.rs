@@ -254,3 +254,26 @@ fn partition_that_failed_to_close_cleanly_is_reported_by_the_engine() {
     assert_eq!(log.whole(), ["kept"]);
     world.close(engine);
 }
+
+/// The log is idle after each open, so the append is still queued when the close arrives.
+fn close_writes_submitted_appends(world: &impl World) {
+    for (run, closes_partition) in [false, false, true].into_iter().enumerate() {
+        let engine = world.open();
+        let partition = world.partition(&engine);
+        assert_eq!(partition.watermarks().log_end.0, run as u64);
+
+        let append = partition.append(batch(&["sent".into()]), AppendOptions::default());
+        if closes_partition {
+            world.run(partition.close_partition()).expect("the partition closes");
+        }
+        world.close(engine);
+
+        world.run(append).expect("the append came before the close");
+    }
+}
+
+#[test]
+fn close_writes_the_appends_that_were_submitted_before_it() {
+    close_writes_submitted_appends(&SimulatedWorld::new(1));
+    close_writes_submitted_appends(&RealWorld::new(TARGET));
+}

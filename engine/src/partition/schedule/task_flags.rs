@@ -17,6 +17,8 @@ pub(crate) enum Task {
     Compaction,
     /// Clear the lost-tail flag.
     ClearLostTail,
+    /// Admit the queued appends before a close. No further append is queued meanwhile.
+    AdmitBeforeClose,
 }
 
 /// The tasks that one partition has scheduled.
@@ -28,6 +30,10 @@ impl TaskFlags {
     pub(crate) fn claim(&self, task: Task) -> bool {
         let bit = 1 << task as u8;
         self.0.replace(self.0.get() | bit) & bit == 0
+    }
+
+    pub(crate) fn is_scheduled(&self, task: Task) -> bool {
+        self.0.get() & (1 << task as u8) != 0
     }
 
     /// Allows a task to be scheduled again.
