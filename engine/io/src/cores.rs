@@ -11,6 +11,7 @@ use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use tokio::task::JoinHandle;
 
 use super::interrupts;
+use super::runtime::LocalFuture;
 
 thread_local! {
     /// On a shard's thread: the cores that its helpers may use.
@@ -52,6 +53,17 @@ pub(crate) fn spawn_helper<A: Send + 'static>(
             let _ = sched_setaffinity(None, &allowed);
         }
         call()
+    })
+}
+
+/// [`Runtime::offload`](super::runtime::Runtime::offload) for the real runtimes.
+pub(crate) fn offload(work: Box<dyn FnOnce() + Send>) -> LocalFuture<()> {
+    let helper = spawn_helper(work);
+    Box::pin(async move {
+        // A helper is cancelled only together with its runtime, and so with this task.
+        if let Err(error) = helper.await {
+            std::panic::resume_unwind(error.into_panic());
+        }
     })
 }
 

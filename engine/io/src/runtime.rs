@@ -26,6 +26,14 @@ pub trait Runtime: std::fmt::Debug + 'static {
         self.spawn(task);
     }
 
+    /// Runs `work` on another thread, because it would hold up this thread's tasks. A panic in
+    /// `work` is resumed in the task that awaits it.
+    ///
+    /// By default the work runs on this thread, which keeps a simulation deterministic.
+    fn offload(&self, work: Box<dyn FnOnce() + Send>) -> LocalFuture<()> {
+        Box::pin(async move { work() })
+    }
+
     /// Resolves after at least `duration` of this runtime's time.
     fn sleep(&self, duration: Duration) -> LocalFuture<()>;
 

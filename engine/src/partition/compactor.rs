@@ -162,7 +162,7 @@ impl Compactor {
     /// Keeps an error for the status, unless it only says that the partition has changed.
     fn note_result(&self, result: Result<(), CompactionError>) -> Result<(), CompactionError> {
         use ChangeError::{Busy, Closed, Fenced, LeaseExpired, NotOwner};
-        use CompactionError::{Change, Interrupted, NotEnabled};
+        use CompactionError::{Change, Interrupted, NoOpaqueFormat, NotEnabled};
 
         let log = &self.0;
         match &result {
@@ -172,6 +172,8 @@ impl Compactor {
                 | NotEnabled
                 | Change(Busy { .. } | Closed | Fenced { .. } | LeaseExpired | NotOwner),
             ) => {}
+            // The format has arrived during the pass.
+            Err(NoOpaqueFormat { .. }) if self.shared().opaque_format.is_some() => {}
             Err(error) => {
                 let failure = (error.clone(), log.context.clock.now().boottime);
                 if self.shared().failures.insert(log.id, failure).is_none() {

@@ -27,12 +27,19 @@ pub(super) struct Watchdog {
     round: u64,
     /// When replica lag was last sampled, on CLOCK_BOOTTIME.
     lag_sampled_at: Duration,
+    has_opaque_format: bool,
 }
 
 impl Watchdog {
     pub(super) fn new(context: &Rc<LogContext>, counters: Arc<ShardCounters>) -> Watchdog {
         let context = Rc::downgrade(context);
-        Watchdog { context, counters, round: 0, lag_sampled_at: Duration::ZERO }
+        Watchdog {
+            context,
+            counters,
+            round: 0,
+            lag_sampled_at: Duration::ZERO,
+            has_opaque_format: false,
+        }
     }
 
     /// Runs rounds until the shard closes.
@@ -67,10 +74,16 @@ impl Watchdog {
         if self.round.is_multiple_of(REPAIR_EVERY) {
             context.start_repairs();
         }
-        self.round += 1;
-        if self.round.is_multiple_of(RETENTION_EVERY) {
+        // The first round counts too, or a program with short runs would never get to them.
+        let is_due = self.round.is_multiple_of(RETENTION_EVERY);
+        if is_due {
             context.start_retention();
+        }
+        // A program can supply the format of its opaque batches only after the open.
+        let has_format = context.gate.compactions.lock().opaque_format.is_some();
+        if std::mem::replace(&mut self.has_opaque_format, has_format) != has_format || is_due {
             context.start_compaction();
         }
+        self.round += 1;
     }
 }

@@ -209,8 +209,10 @@ fn full_disk_stops_the_pass_and_a_later_one_continues_by_itself() {
     let log = KeyedLog::new(1000);
     let (_engine, partition) = open(&world, false, compacted(NO_DELAY));
     world.run(log.append(&partition, overwrites()));
+    world.run(partition.roll()).unwrap();
+    world.runtime().run_for(Duration::from_secs(1));
     let space = world.storage().space();
-    world.storage().set_capacity_bytes(space.total_bytes - space.available_bytes + (20 << 10));
+    world.storage().set_capacity_bytes(space.total_bytes - space.available_bytes + (8 << 10));
 
     let stopped = world.run(partition.compact());
 

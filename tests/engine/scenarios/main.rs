@@ -36,6 +36,7 @@ mod many_partitions;
 mod offsets;
 mod open_durability;
 mod open_frame;
+mod overdue_work;
 mod pack_damage;
 mod pack_garbage;
 mod pack_mutations;

@@ -9,6 +9,7 @@ use tokio::task::LocalSet;
 use super::disk::BlockingDisk;
 use super::transport::TokioTransport;
 use crate::arena::Arena;
+use crate::cores::offload;
 use crate::environment::{BoxedMain, Environment, ShardMain, StartError, ThreadOptions};
 use crate::in_flight::InFlight;
 use crate::runtime::{LocalFuture, Runtime, Turn, yield_core};
@@ -30,6 +31,10 @@ impl Runtime for BlockingRuntime {
 
     fn spawn_guest(&self, task: LocalFuture<()>) {
         self.tasks.spawn_guest(task);
+    }
+
+    fn offload(&self, work: Box<dyn FnOnce() + Send>) -> LocalFuture<()> {
+        offload(work)
     }
 
     fn sleep(&self, duration: Duration) -> LocalFuture<()> {

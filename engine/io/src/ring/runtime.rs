@@ -17,6 +17,7 @@ use super::operation::{RingTurn, begin_timer, cancel_all};
 use super::retries::resubmitter;
 use super::transport::RingTransport;
 use crate::arena::Arena;
+use crate::cores::offload;
 use crate::environment::{BoxedMain, Environment, ShardMain, StartError, ThreadOptions};
 use crate::in_flight::InFlight;
 use crate::runtime::{LocalFuture, Runtime, Turn, yield_core};
@@ -44,6 +45,10 @@ impl Runtime for RingRuntime {
 
     fn spawn_guest(&self, task: LocalFuture<()>) {
         self.tasks.spawn_guest(task);
+    }
+
+    fn offload(&self, work: Box<dyn FnOnce() + Send>) -> LocalFuture<()> {
+        offload(work)
     }
 
     fn sleep(&self, duration: Duration) -> LocalFuture<()> {

@@ -15,7 +15,7 @@ pub struct DirtySegments {
     /// The end of the closed segments that are old enough for a pass.
     pub end: Offset,
     pub is_pass_due: bool,
-    /// A record in the active segment has reached the maximum lag.
+    /// A record in the active segment has reached the maximum lag, or a packed one is full.
     pub is_roll_due: bool,
 }
 
@@ -42,7 +42,8 @@ impl DirtySegments {
         let is_worthwhile = dirty_bytes
             >= DIRTY_BYTES_MIN.min(log.settings.get().segment_bytes / 2)
             && dirty_bytes * 100 >= bytes * u64::from(settings.dirty_percent);
-        let is_roll_due = state.unrolled_times(&log.store).any(is_late);
+        let is_roll_due =
+            state.unrolled_times(&log.store).any(is_late) || log.needs_packed_roll(&state);
         DirtySegments { end, is_pass_due: is_worthwhile || has_late, is_roll_due }
     }
 }

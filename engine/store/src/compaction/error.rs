@@ -40,8 +40,8 @@ pub enum CompactionError {
     /// The `OpaqueFormat` has made the batches so much larger that they do not fit their segment.
     #[error("the compacted batches are much larger than the original ones")]
     Grown,
-    /// The log was trimmed, truncated or closed during the pass. Try again.
-    #[error("the log was trimmed, truncated or closed during the pass")]
+    /// The log was truncated or closed during the pass. Try again.
+    #[error("the log was truncated or closed during the pass")]
     Interrupted,
     /// An old segment could not be read.
     #[error(transparent)]

@@ -42,15 +42,42 @@ impl Filter {
         self.gaps.starting_at(offset).filter(|it| self.map.are_replaced(it.offsets()))
     }
 
-    /// The result shares no memory with `batch`, which keeps a whole chunk of the arena in use.
-    pub(super) fn apply(&mut self, batch: &StoredBatch) -> Result<Filtered, CompactionError> {
+    /// Returns whether the filter removes no record of these batches.
+    pub(super) fn keeps_all(&mut self, batches: &[StoredBatch]) -> Result<bool, CompactionError> {
+        for batch in batches {
+            if batch.base_offset() < self.end && self.records_to_keep(batch)?.contains(&false) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// The result shares no memory with `batches`, which keep a whole chunk of the arena in use.
+    pub(super) fn apply_all(
+        &mut self,
+        batches: &[StoredBatch],
+    ) -> Result<Vec<Filtered>, CompactionError> {
+        batches.iter().map(|batch| self.apply(batch)).collect()
+    }
+
+    fn apply(&mut self, batch: &StoredBatch) -> Result<Filtered, CompactionError> {
         let base = batch.base_offset();
-        let mut keep = Vec::new();
         if base >= self.end {
             return Ok(Filtered::Batch(batch.copied()));
         }
+        let keep = self.records_to_keep(batch)?;
+        Ok(match (keep.contains(&true), keep.contains(&false)) {
+            (false, _) => Filtered::Gap(Gap::replacing(batch, self.listed.contains(&base))),
+            (true, true) => Filtered::Batch(self.formats.retain(batch, &keep)?),
+            (true, false) => Filtered::Batch(batch.copied()),
+        })
+    }
+
+    /// Decides for each record whether it stays.
+    fn records_to_keep(&mut self, batch: &StoredBatch) -> Result<Vec<bool>, CompactionError> {
+        let mut keep = Vec::new();
         self.formats.keys(batch, |record| {
-            let offset = Offset(base.0 + u64::from(record.offset_delta));
+            let offset = Offset(batch.base_offset().0 + u64::from(record.offset_delta));
             let Some(key) = record.key else { return keep.push(true) };
             let is_expired = record.is_tombstone && offset < self.purged;
             let stays = !is_expired && !self.map.is_replaced(key, offset);
@@ -59,10 +86,6 @@ impl Filter {
             }
             keep.push(stays);
         })?;
-        Ok(match (keep.contains(&true), keep.contains(&false)) {
-            (false, _) => Filtered::Gap(Gap::replacing(batch, self.listed.contains(&base))),
-            (true, true) => Filtered::Batch(self.formats.retain(batch, &keep)?),
-            (true, false) => Filtered::Batch(batch.copied()),
-        })
+        Ok(keep)
     }
 }

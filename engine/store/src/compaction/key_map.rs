@@ -76,6 +76,12 @@ impl KeyMap {
         (offsets.start.0..offsets.end.0).all(|offset| self.bit(offset) == Some(true))
     }
 
+    /// Returns whether one of the first of these offsets is known to have a record that was
+    /// replaced. It looks at no more than a shard can afford.
+    pub(super) fn has_replaced(&self, offsets: Range<Offset>) -> bool {
+        (offsets.start.0..offsets.end.0).take(1 << 16).any(|offset| self.bit(offset) == Some(true))
+    }
+
     fn bit(&self, offset: u64) -> Option<bool> {
         let at = usize::try_from(offset.checked_sub(self.offsets.start.0)?).ok()?;
         Some(self.replaced.get(at / 8)? >> (at % 8) & 1 == 1)

@@ -29,8 +29,8 @@ impl<'a> RecordKey<'a> {
     }
 }
 
-/// Interprets opaque batches for compaction. It runs on the shards' threads, so it must neither
-/// block nor panic. An error stops the pass of that partition.
+/// Interprets opaque batches for compaction. It runs on helper threads of the shards, and must not
+/// panic. An error stops the pass of that partition.
 pub trait OpaqueFormat: std::fmt::Debug + Send + Sync {
     /// Calls `each` for every record of `payload`, in the order of their offsets.
     fn keys(

@@ -8,8 +8,11 @@ mod filter;
 mod input;
 mod key_map;
 mod keys;
+mod mapper;
+mod offloaded;
 mod output;
 mod pass;
+mod sizes;
 
 pub use dirty_segments::DirtySegments;
 pub use error::CompactionError;

@@ -9,6 +9,7 @@ use palisade_engine_format::{ClosedSegment, PackedSegment, StoredBatch};
 use palisade_engine_io::disk::DiskError;
 
 use super::filter::Filtered;
+use crate::journal::backlog::WRITE_BACK_BYTES;
 use crate::log::StoredLog;
 use crate::pack::writer::{PackWriter, describe_batches};
 use crate::repair::rebuild_segment::RepairError;
@@ -40,18 +41,19 @@ impl<'a> Output<'a> {
         Output { log, segment, inputs, needs_file: false, file: None, waiting, gap: None, bytes: 0 }
     }
 
-    /// Adds the next input, unless the segment is complete. Retention deletes whole segments, so
-    /// one must not span more than the retention age.
-    pub(super) fn add_input(&mut self, input: ClosedSegment) -> bool {
-        let settings = self.log.settings.get();
-        let expiry = self.inputs.first().and_then(|it| settings.retention.expiry_of(it.first_time));
-        if self.bytes >= settings.segment_bytes / 2 || expiry.is_some_and(|it| it < input.last_time)
-        {
-            return false;
-        }
+    /// The size of the batches so far.
+    pub(super) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// The part of them that still needs disk space.
+    pub(super) fn unwritten_bytes(&self) -> u64 {
+        if self.file.is_some() { self.bytes.min(WRITE_BACK_BYTES as u64) } else { self.bytes }
+    }
+
+    pub(super) fn add_input(&mut self, input: ClosedSegment) {
         self.needs_file |= !input.is_packed();
         self.inputs.push(input);
-        true
     }
 
     pub(super) async fn push(&mut self, filtered: Filtered) -> Result<(), RepairError> {

@@ -1,25 +1,26 @@
-//! One pass: maps the keys that are new since the last one, and rewrites the log up to there.
+//! One pass: maps the keys that are new since the last one, and rewrites the segments up to there
+//! that lose a record.
 //!
 //! The horizon is durable before any record goes, and `cleaned` rises only after all have gone.
 //! A crash in between therefore leaves marks that are still true.
 
-use std::collections::HashSet;
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use futures_util::future::LocalBoxFuture;
-use palisade_engine_format::compaction::{CompactionState, Gap};
+use palisade_engine_format::compaction::CompactionState;
 use palisade_engine_format::id::{Offset, SegmentId};
 use palisade_engine_format::{ClosedSegment, ProducerEntry, StoredBatch};
 use palisade_engine_io::disk::Disk;
 
-use super::chunk_gaps::ChunkGaps;
 use super::filter::{Filter, Filtered, listed_batches};
 use super::input::Input;
-use super::key_map::KeyMap;
 use super::keys::Formats;
+use super::mapper::Mapper;
+use super::offloaded::Offloaded;
 use super::output::Output;
+use super::sizes::{is_worth_joining, may_extend, needed_bytes};
 use super::{CompactionError, OpaqueFormat};
 use crate::error::ChangeError;
 use crate::log::StoredLog;
@@ -55,19 +56,28 @@ struct Cleaner<'a> {
     truncations: u64,
 }
 
+/// What a pass does with a segment.
+enum Verdict {
+    Keep,
+    /// It loses no record, but is joined with its neighbours.
+    Join,
+    Clean,
+    /// It loses records, but the disk has no space for the others.
+    Postpone(ChangeError),
+}
+
 impl Cleaner<'_> {
     async fn clean(&self, pass: Pass) -> Result<(), CompactionError> {
         let log = self.log;
         let state = self.log.compaction();
-        let formats = Formats(pass.opaque_format);
         let cleaned = state.marks.cleaned;
-        let purged = state.marks.purged;
         if state.marks.horizon > pass.committed {
             return Err(CompactionError::Interrupted);
         }
+        let formats = Formats(pass.opaque_format);
         let listed = listed_batches(&pass.producers);
-        let (map, gaps, end) =
-            self.map_keys(&formats, &listed, cleaned..pass.end.max(cleaned)).await?;
+        let mapper = Mapper::new(formats, listed, log.store.new_hash_key(), pass.end.max(cleaned));
+        let filter = self.map_keys(mapper, cleaned).await?.into_filter(state.marks.purged);
         self.save(|it| {
             it.marks.horizon = it.marks.horizon.max(pass.committed);
             it.marks.generation = pass.loss_generation;
@@ -75,112 +85,221 @@ impl Cleaner<'_> {
         .await?;
         log.evict_for_compaction();
 
-        let mut filter = Filter { formats, map, gaps, end, purged, listed, first_tombstone: end };
-        let mut next = if end > cleaned { Offset::ZERO } else { state.first_tombstone };
-        while let Some(first) = self.first_segment(next..end)? {
-            let segment = log.store.new_segment_id();
-            let rewritten = self.rewrite(&mut filter, first, segment).await;
-            if rewritten.is_err() {
-                ReplacementFile::remove(log, segment).await;
-            }
-            if matches!(&rewritten, Err(CompactionError::Disk(error)) if error.is_full()) {
-                self.check_space(first.end_position.0).await?;
-            }
-            next = rewritten?;
-            log.note_drop();
-        }
-        self.save(|it| (it.marks.cleaned, it.first_tombstone) = (end, filter.first_tombstone)).await
+        let from = if filter.end > cleaned { Offset::ZERO } else { state.first_tombstone };
+        self.clean_segments(Offloaded::new(filter), from).await
     }
 
-    /// Returns the keys at the start of `offsets`, and the offset up to which it has all of them.
-    async fn map_keys(
-        &self,
-        formats: &Formats,
-        listed: &HashSet<Offset>,
-        offsets: Range<Offset>,
-    ) -> Result<(KeyMap, ChunkGaps, Offset), CompactionError> {
-        let mut next = offsets.start;
-        let mut map = None;
-        let mut gaps = ChunkGaps::default();
-        let new_map = |start| KeyMap::new(start..offsets.end, self.log.store.new_hash_key());
-        while let Some(segment) = self.first_segment(next..offsets.end)? {
+    /// Maps the keys from `next` on, until the mapper has reached its end.
+    async fn map_keys(&self, mapper: Mapper, mut next: Offset) -> Result<Mapper, CompactionError> {
+        let mut mapper = Offloaded::new(mapper);
+        while let Some(segment) = self.first_segment(next..mapper.get().end())? {
             let mut input = Input::new(self.log, segment, next);
-            while input.has_more() && input.next < offsets.end {
-                let batches = self.read(&mut input).await?;
-                gaps.add(
-                    batches.iter().map(|it| Gap::replacing(it, listed.contains(&it.base_offset()))),
-                );
-                for batch in batches.into_iter().take_while(|it| it.base_offset() < offsets.end) {
-                    let base = batch.base_offset();
-                    let mut fits = true;
-                    let mut keys = map.take().unwrap_or_else(|| new_map(base));
-                    formats.keys(&batch, |record| {
-                        let offset = Offset(base.0 + u64::from(record.offset_delta));
-                        fits &= record
-                            .key
-                            .is_none_or(|key| offset >= offsets.end || keys.insert(key, offset));
-                    })?;
-                    if !fits {
-                        return Ok((keys, gaps, base));
+            let map = async {
+                while input.has_more() && input.next < mapper.get().end() {
+                    self.decode(&mut input, &mut mapper, Mapper::add).await?;
+                }
+                Ok(())
+            };
+            self.unless_trimmed(map).await?;
+            next = input.next;
+        }
+        Ok(mapper.into_inner())
+    }
+
+    /// Applies the filter to the segments from `next` on, and then raises `cleaned`.
+    ///
+    /// Without space for a segment, it goes on with the later ones and leaves `cleaned` as it is.
+    /// If they have freed anything, the caller runs another pass.
+    async fn clean_segments(
+        &self,
+        mut filter: Offloaded<Filter>,
+        mut next: Offset,
+    ) -> Result<(), CompactionError> {
+        let end = filter.get().end;
+        let mut lack_of_space = None;
+        let mut has_freed = false;
+        while let Some(first) = self.first_segment(next..end)? {
+            let step = async {
+                match self.judge(&mut filter, first, None).await? {
+                    Verdict::Keep => Ok(first.end_offset),
+                    Verdict::Join => self.replace(&mut filter, first).await,
+                    Verdict::Clean => {
+                        self.replace(&mut filter, first).await.inspect(|_| has_freed = true)
                     }
-                    map = Some(keys);
+                    Verdict::Postpone(error) => {
+                        lack_of_space.get_or_insert(error);
+                        // A tombstone must outlive the older records of its key.
+                        filter.get().purged = Offset::ZERO;
+                        Ok(first.end_offset)
+                    }
+                }
+            };
+            next = self.unless_trimmed(step).await?.unwrap_or(next);
+        }
+        match lack_of_space {
+            Some(_) if has_freed => Ok(()),
+            Some(error) => Err(error.into()),
+            None => {
+                let first_tombstone = filter.get().first_tombstone;
+                self.save(|it| (it.marks.cleaned, it.first_tombstone) = (end, first_tombstone))
+                    .await
+            }
+        }
+    }
+
+    /// Runs a step of the pass. Returns `None` if a trim has taken one of its inputs away, so that
+    /// the pass continues at the new log start.
+    async fn unless_trimmed<T>(
+        &self,
+        step: impl Future<Output = Result<T, CompactionError>>,
+    ) -> Result<Option<T>, CompactionError> {
+        let start = self.log.offsets.start();
+        match step.await {
+            Err(CompactionError::Interrupted) if self.log.offsets.start() > start => Ok(None),
+            result => result.map(Some),
+        }
+    }
+
+    /// Decides whether `segment` is rewritten, alone or after the inputs of `output`.
+    async fn judge(
+        &self,
+        filter: &mut Offloaded<Filter>,
+        segment: ClosedSegment,
+        output: Option<&Output<'_>>,
+    ) -> Result<Verdict, CompactionError> {
+        let unwritten_bytes = output.map_or(0, Output::unwritten_bytes);
+        let copy_bytes = unwritten_bytes + segment.end_position.0;
+        if !self.loses_records(filter, segment).await? {
+            let later = self.segments_after(segment, filter.get().end);
+            let earlier_bytes = output.map_or(0, Output::bytes);
+            let is_joined =
+                is_worth_joining(&self.log.settings.get(), earlier_bytes, &segment, &later)
+                    && self.lack_of_space(&segment, copy_bytes).await?.is_none();
+            return Ok(if is_joined { Verdict::Join } else { Verdict::Keep });
+        }
+        if self.lack_of_space(&segment, copy_bytes).await?.is_none() {
+            return Ok(Verdict::Clean);
+        }
+        self.log.store.release_recycled().await;
+        let output_bytes = unwritten_bytes + self.measure_output(filter, segment).await?;
+        Ok(self
+            .lack_of_space(&segment, output_bytes)
+            .await?
+            .map_or(Verdict::Clean, Verdict::Postpone))
+    }
+
+    /// Reads a segment up to the first record that the filter removes.
+    async fn loses_records(
+        &self,
+        filter: &mut Offloaded<Filter>,
+        segment: ClosedSegment,
+    ) -> Result<bool, CompactionError> {
+        let mut input = Input::new(self.log, segment, segment.base_offset);
+        let end = segment.end_offset.min(filter.get().end);
+        if filter.get().map.has_replaced(input.next..end) {
+            return Ok(true);
+        }
+        while input.next < end {
+            if !self.decode(&mut input, filter, Filter::keeps_all).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns the size of the batches that the filter leaves of a segment.
+    async fn measure_output(
+        &self,
+        filter: &mut Offloaded<Filter>,
+        segment: ClosedSegment,
+    ) -> Result<u64, CompactionError> {
+        let mut bytes = 0;
+        let mut input = Input::new(self.log, segment, segment.base_offset);
+        while input.has_more() {
+            for filtered in self.decode(&mut input, filter, Filter::apply_all).await? {
+                if let Filtered::Batch(batch) = filtered {
+                    bytes += batch.bytes().len() as u64;
                 }
             }
-            next = segment.end_offset;
         }
-        Ok((map.unwrap_or_else(|| new_map(offsets.end)), gaps, offsets.end))
+        Ok(bytes)
     }
 
-    /// Replaces `first` and as many of its neighbours as fit by `segment`, and returns their end.
+    /// Replaces `first` and as many of its neighbours as are worth it, and returns their end.
+    async fn replace(
+        &self,
+        filter: &mut Offloaded<Filter>,
+        first: ClosedSegment,
+    ) -> Result<Offset, CompactionError> {
+        let segment = self.log.store.new_segment_id();
+        let rewritten = self.rewrite(filter, first, segment).await;
+        match &rewritten {
+            Ok(_) => self.log.note_drop(),
+            Err(_) => ReplacementFile::remove(self.log, segment).await,
+        }
+        if matches!(&rewritten, Err(CompactionError::Disk(error)) if error.is_full())
+            && let Some(error) = self.lack_of_space(&first, first.end_position.0).await?
+        {
+            return Err(error.into());
+        }
+        rewritten
+    }
+
     async fn rewrite(
         &self,
-        filter: &mut Filter,
+        filter: &mut Offloaded<Filter>,
         first: ClosedSegment,
         segment: SegmentId,
     ) -> Result<Offset, CompactionError> {
         let mut output = Output::new(self.log, segment);
-        let mut next = Some(first);
-        let mut end = first.end_offset;
-        while let Some(old) = next.filter(|it| it.base_offset < filter.end && output.add_input(*it))
+        let mut last = first;
+        self.copy(filter, first, &mut output).await?;
+        while let Some(&next) = self.segments_after(last, filter.get().end).first()
+            && may_extend(&self.log.settings.get(), &first, output.bytes(), &next)
+            && let Verdict::Join | Verdict::Clean = self.judge(filter, next, Some(&output)).await?
         {
-            let mut input = Input::new(self.log, old, old.base_offset);
-            self.check_space(old.end_position.0).await?;
-            // Only the start of a segment is skipped, because each jump wastes the read-ahead.
-            while input.has_more()
-                && let Some(gap) = filter.gap_at(input.next)
-            {
-                input.next = gap.offsets().end;
-                output.push(Filtered::Gap(gap)).await?;
-                self.log.store.runtime.busy_turn().await;
-            }
-            while input.has_more() {
-                let batches = self.read(&mut input).await?;
-                let filtered: Result<Vec<_>, _> =
-                    batches.into_iter().map(|it| filter.apply(&it)).collect();
-                for batch in filtered? {
-                    output.push(batch).await?;
-                }
-            }
-            end = old.end_offset;
-            next = self
-                .log
-                .state
-                .borrow()
-                .segments
-                .closed()
-                .iter()
-                .skip_while(|it| **it != old)
-                .nth(1)
-                .copied()
-                .filter(|it| it.base_offset == end);
+            self.copy(filter, next, &mut output).await?;
+            last = next;
         }
         output.finish().await?;
-        Ok(end)
+        Ok(last.end_offset)
     }
 
-    async fn read(&self, input: &mut Input<'_>) -> Result<Vec<StoredBatch>, CompactionError> {
+    /// Adds to `output` what the filter leaves of a segment.
+    async fn copy(
+        &self,
+        filter: &mut Offloaded<Filter>,
+        segment: ClosedSegment,
+        output: &mut Output<'_>,
+    ) -> Result<(), CompactionError> {
+        output.add_input(segment);
+        let mut input = Input::new(self.log, segment, segment.base_offset);
+        // Only the start of a segment is skipped, because each jump wastes the read-ahead.
+        while input.has_more()
+            && let Some(gap) = filter.get().gap_at(input.next)
+        {
+            input.next = gap.offsets().end;
+            output.push(Filtered::Gap(gap)).await?;
+            self.log.store.runtime.busy_turn().await;
+        }
+        while input.has_more() {
+            for filtered in self.decode(&mut input, filter, Filter::apply_all).await? {
+                output.push(filtered).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the next chunk, and passes it to `work` on a helper thread.
+    async fn decode<T: Send + 'static, R: Send + 'static>(
+        &self,
+        input: &mut Input<'_>,
+        state: &mut Offloaded<T>,
+        work: fn(&mut T, &[StoredBatch]) -> Result<R, CompactionError>,
+    ) -> Result<R, CompactionError> {
         let read = input.read().await;
-        self.check_unchanged().and(read)
+        let chunk = self.check_unchanged().and(read)?;
+        state.run(self.log.store.runtime.as_ref(), move |state| work(state, &chunk)).await
     }
 
     /// The first segment with untrimmed records among `offsets`.
@@ -198,16 +317,29 @@ impl Cleaner<'_> {
         found.copied().map(Some).ok_or(CompactionError::Interrupted)
     }
 
-    /// A pass must not take the space that keeps appends and checkpoints working.
-    async fn check_space(&self, input_bytes: u64) -> Result<(), RepairError> {
+    /// The segments that follow `segment` without a hole, and begin below `end`.
+    fn segments_after(&self, segment: ClosedSegment, end: Offset) -> Vec<ClosedSegment> {
+        let segments = &self.log.state.borrow().segments;
+        let pairs = segments.closed().windows(2).skip_while(|pair| pair[0] != segment);
+        let is_next = |pair: &&[ClosedSegment]| {
+            pair[1].base_offset == pair[0].end_offset && pair[1].base_offset < end
+        };
+        pairs.take_while(is_next).map(|pair| pair[1]).collect()
+    }
+
+    /// Returns the error for the caller if the disk cannot take `output_bytes` in place of `input`.
+    async fn lack_of_space(
+        &self,
+        input: &ClosedSegment,
+        output_bytes: u64,
+    ) -> Result<Option<ChangeError>, RepairError> {
         let store = &self.log.store;
-        let available_bytes = store.disk.space(&store.directory).await?.available_bytes;
-        let needed_bytes = input_bytes + store.shared.reserve_bytes();
-        if available_bytes < needed_bytes {
-            let path = store.directory.as_path().into();
-            return Err(ChangeError::DiskFull { path, available_bytes, needed_bytes }.into());
-        }
-        Ok(())
+        let space = store.disk.space(&store.directory).await?;
+        let available_bytes = space.available_bytes;
+        let needed_bytes = needed_bytes(input, output_bytes, space);
+        let path = store.directory.as_path().into();
+        let error = ChangeError::DiskFull { path, available_bytes, needed_bytes };
+        Ok((available_bytes < needed_bytes).then_some(error))
     }
 
     fn check_unchanged(&self) -> Result<(), CompactionError> {

@@ -119,10 +119,6 @@ impl SharedStore {
         self.space.is_enough()
     }
 
-    pub(crate) fn reserve_bytes(&self) -> u64 {
-        self.space.reserve_bytes()
-    }
-
     /// The sequence of the next pack.
     pub(crate) fn next_sequence(&self) -> u64 {
         self.next_sequence.get()

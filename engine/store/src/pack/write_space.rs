@@ -15,6 +15,11 @@ const RESERVE_BYTES_MAX: u64 = 512 << 20;
 /// The size of a merged pack, in journals.
 const MERGED_JOURNALS: u64 = 4;
 
+/// The space that packed partitions leave free.
+pub(crate) fn reserve_bytes(space: DiskSpace) -> u64 {
+    (space.total_bytes / RESERVE_SHARE).clamp(1, RESERVE_BYTES_MAX)
+}
+
 /// How urgently the disk needs space.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Pressure {
@@ -45,7 +50,7 @@ impl Default for WriteSpace {
 impl WriteSpace {
     pub(super) fn update(&self, space: DiskSpace) {
         self.available_bytes.set(space.available_bytes);
-        self.reserve_bytes.set((space.total_bytes / RESERVE_SHARE).clamp(1, RESERVE_BYTES_MAX));
+        self.reserve_bytes.set(reserve_bytes(space));
     }
 
     /// Records that a write has found the disk or a quota full.

@@ -37,6 +37,11 @@ pub(crate) struct TooLittleSpace {
     pub(crate) needed_bytes: u64,
 }
 
+/// The space that segments leave free.
+pub(crate) fn reserve_bytes(space: DiskSpace) -> u64 {
+    (space.total_bytes / RESERVE_SHARE).min(RESERVE_BYTES_MAX)
+}
+
 /// Chooses the size of the next segment: the preferred size, halved until it fits, but not below
 /// the minimum.
 ///
@@ -48,7 +53,7 @@ pub(crate) fn choose_bytes(wanted: SegmentPlan, space: DiskSpace) -> Result<u64,
         let least = choose_bytes(SegmentPlan { has_marker: false, ..wanted }, space);
         return Ok(least.unwrap_or(wanted.needed_bytes));
     }
-    let reserve_bytes = (space.total_bytes / RESERVE_SHARE).min(RESERVE_BYTES_MAX);
+    let reserve_bytes = reserve_bytes(space);
     let free_bytes = space.available_bytes.saturating_sub(reserve_bytes);
     let least = wanted.needed_bytes.max(SHRUNK_SEGMENT_BYTES_MIN).min(wanted.planned_bytes);
     let mark = if wanted.is_refusing { 2 * least } else { least };
