@@ -174,7 +174,7 @@ impl PartitionLog {
     ) -> Result<Admission, AppendError> {
         let state = self.state.borrow();
         let limits = &self.context.limits;
-        self.stored.lifecycle.check_open()?;
+        self.stored.lifecycle().check_open()?;
         if batch.is_empty() {
             return Err(AppendError::EmptyBatch);
         }
@@ -190,7 +190,7 @@ impl PartitionLog {
         if !self.context.is_standalone() {
             self.check_gate(&state)?;
         }
-        if self.stored.lifecycle.is_admitting()
+        if self.stored.lifecycle().is_admitting()
             && state.pipeline.waiting() == 0
             && self.stored.has_space(batch.bytes())
             && (self.context.load.appends.get() < limits.appends_in_flight_max || is_ordered)
@@ -198,7 +198,7 @@ impl PartitionLog {
         {
             return Ok(Admission::Now);
         }
-        if let Some(no_space) = self.stored.lifecycle.no_space() {
+        if let Some(no_space) = self.stored.lifecycle().no_space() {
             return Err(disk_full(no_space));
         }
         if self.tasks.is_scheduled(Task::AdmitBeforeClose) {
@@ -307,7 +307,7 @@ impl PartitionLog {
                 let Some(bytes) = state.pipeline.next_waiting_bytes() else { return };
                 let is_full =
                     self.stored.buffered_bytes() >= self.context.limits.gathered_bytes_max;
-                if !self.stored.lifecycle.is_admitting() || is_full {
+                if !self.stored.lifecycle().is_admitting() || is_full {
                     return;
                 }
                 if !self.stored.has_space(bytes) {
@@ -514,7 +514,7 @@ impl PartitionLog {
     }
 
     fn epoch_to_sync(&self, state: &LogState) -> Result<Epoch, AppendError> {
-        self.stored.lifecycle.check_open()?;
+        self.stored.lifecycle().check_open()?;
         let watermarks = state.sequencer.watermarks();
         // A standalone log has no epoch before its first append.
         if self.context.is_standalone() && watermarks.committed == watermarks.log_end {
@@ -534,7 +534,7 @@ impl PartitionLog {
     }
 
     fn try_reserve(&self, payload_bytes: usize) -> Result<Reserved, AppendError> {
-        self.stored.lifecycle.check_open()?;
+        self.stored.lifecycle().check_open()?;
         let reserved_max = self.context.store.memory.reserved_bytes_max();
         let bytes = BATCH_HEADER_BYTES.saturating_add(payload_bytes);
         // A request above the whole reservation budget can never succeed, so it is not `Busy`.

@@ -125,7 +125,7 @@ impl PartitionLog {
     }
 
     async fn wait_for_report(&self) {
-        select(pin!(self.stored.progress.notified()), self.context.runtime.sleep(RECHECK_AFTER))
+        select(pin!(self.stored.progress().notified()), self.context.runtime.sleep(RECHECK_AFTER))
             .await;
     }
 

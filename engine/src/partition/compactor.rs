@@ -49,7 +49,7 @@ pub(crate) struct Compactor(pub(crate) Rc<PartitionLog>);
 impl Compactor {
     pub(crate) fn status(&self) -> Result<CompactionStatus, ReadError> {
         let log = &self.0;
-        if log.stored.lifecycle.is_closed() {
+        if log.stored.lifecycle().is_closed() {
             return Err(ReadError::Closed);
         }
         let CompactionState { settings, marks, .. } = log.stored.compaction();
@@ -71,12 +71,12 @@ impl Compactor {
     /// Durably changes the settings, and returns the log end.
     pub(crate) async fn set(&self, settings: Option<Compaction>) -> Result<Offset, ChangeError> {
         let log = &self.0;
-        let _changing = log.stored.changing.lock().await;
+        let change = log.stored.change().await;
         // A replica that had missed this change would go on compacting once it became the owner.
         if settings.is_none() && !log.context.is_standalone() {
             return Err(ChangeError::StandaloneOnly);
         }
-        log.stored.persist_compaction(|it| it.settings = settings).await?;
+        change.set_compaction(|it| it.settings = settings).await?;
         self.forget_failure();
         log.note_changed();
         self.announce();
@@ -265,9 +265,9 @@ impl Compactor {
         {
             let end = end.max(state.marks.cleaned);
             if stored.ranges().last().is_none_or(|closed| closed.end < end) {
-                let _changing = stored.changing.lock().await;
-                stored.lifecycle.check_open().map_err(ChangeError::from)?;
-                stored.roll_locked().await?;
+                let change = stored.change().await;
+                stored.lifecycle().check_open().map_err(ChangeError::from)?;
+                change.roll().await?;
             }
             let clock = &self.0.context.clock;
             let partition = self.0.id;
@@ -301,7 +301,6 @@ impl Compactor {
     }
 
     async fn save(&self, change: impl FnOnce(&mut CompactionState)) -> Result<(), ChangeError> {
-        let _changing = self.0.stored.changing.lock().await;
-        self.0.stored.persist_compaction(change).await
+        self.0.stored.change().await.set_compaction(change).await
     }
 }

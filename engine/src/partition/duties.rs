@@ -107,7 +107,7 @@ impl PartitionLog {
 
     /// Returns whether a new record can give the shard's watchdog something to do.
     pub(crate) fn has_duties(&self) -> bool {
-        !self.state.borrow().role.is_sole() || self.stored.settings.get().retention.is_limited()
+        !self.state.borrow().role.is_sole() || self.stored.settings().retention.is_limited()
     }
 
     /// Updates the partition's gauges and lists it for its duties. Returns when its oldest write in
@@ -116,7 +116,7 @@ impl PartitionLog {
         let state = self.state.borrow();
         self.status.set_preallocated(self.stored.update_preallocated());
         // The failed write of a stopped log stays at the front of its queue.
-        if self.stored.lifecycle.is_stopped() {
+        if self.stored.lifecycle().is_stopped() {
             return None;
         }
         let oldest_write = self.stored.oldest_write();
@@ -124,7 +124,7 @@ impl PartitionLog {
             (Duty::Inspect, oldest_write.is_some()),
             (Duty::SampleLag, state.role.is_leader()),
             (Duty::Repair, self.stored.has_damage()),
-            (Duty::Retention, self.stored.settings.get().retention.is_limited()),
+            (Duty::Retention, self.stored.settings().retention.is_limited()),
             (Duty::Compaction, self.stored.needs_keys()),
             (Duty::SaveCommitted, !self.context.is_standalone()),
         ];
@@ -139,7 +139,7 @@ impl PartitionLog {
     fn unsaved_committed(&self) -> Option<Offset> {
         let state = self.state.borrow();
         let is_replicated = state.fence.descriptor().is_some_and(|it| it.set.members.len() > 1);
-        let is_open = !self.stored.lifecycle.has_ended();
+        let is_open = !self.stored.lifecycle().has_ended();
         let committed =
             state.sequencer.watermarks().committed.min(state.sequencer.watermarks().durable);
         // Skip the partition while a checkpoint is being written, which already has a recent
@@ -150,9 +150,9 @@ impl PartitionLog {
 
     async fn save_committed(&self) {
         // Do not make other partitions wait for a long change to this one. A later round retries.
-        let Ok(_changing) = self.stored.changing.try_lock() else { return };
+        let Some(change) = self.stored.try_change() else { return };
         if self.unsaved_committed().is_some()
-            && let Err(error) = self.stored.persist_state().await
+            && let Err(error) = change.save().await
         {
             tracing::warn!(partition = %self.id, %error, "the committed offset was not saved");
         }

@@ -16,7 +16,7 @@ use palisade_engine_protocol::seal::Answer;
 use palisade_engine_protocol::{Append, Body, LeaseRule, SelfElection, Unable, next_ballot};
 use palisade_engine_store::ChangeError;
 
-use super::api::grant::{GrantError, GrantOutcome, SelfElectError};
+use super::api::grant::{GrantOutcome, SelfElectError};
 use super::catch_up::NoEntries;
 use super::gate::events::GateEvent;
 use super::grant::grant_error;
@@ -76,10 +76,7 @@ impl PartitionLog {
     /// Promises the next ballot, seals the replica sets, and starts to become the owner. Resolves
     /// once the election is decided; a gate event reports when the epoch is ready.
     pub(crate) async fn self_elect(self: &Rc<Self>) -> Result<GrantOutcome, SelfElectError> {
-        let (epoch, descriptor) = {
-            let _changing = self.stored.changing.lock().await;
-            self.promise_ballot().await?
-        };
+        let (epoch, descriptor) = self.promise_ballot().await?;
         self.context.connections.subscribe(self.id, self);
         let nodes =
             self.state.borrow().role.election().map(SelfElection::nodes).unwrap_or_default();
@@ -102,7 +99,7 @@ impl PartitionLog {
             return Err(SelfElectError::NotSealed { answers });
         };
         let start = start?;
-        let _changing = self.stored.changing.lock().await;
+        let change = self.stored.change().await;
         let promised = {
             let state = self.state.borrow();
             self.check_electable()?;
@@ -111,23 +108,22 @@ impl PartitionLog {
         if promised != epoch {
             return Err(SelfElectError::Fenced { promised });
         }
-        let _paused = self.stored.pause();
-        self.stored.drain().await.map_err(grant_error)?;
+        let drained = change.drain().await.map_err(grant_error)?;
         let activation = Activation { epoch, descriptor, rule: LeaseRule::of(Policy::SelfElect) };
-        Ok(self.become_owner(activation, start, true).await?)
+        Ok(self.become_owner(&drained, activation, start, true).await?)
     }
 
     fn check_electable(&self) -> Result<(), SelfElectError> {
-        self.stored.lifecycle.check_open()?;
+        self.stored.lifecycle().check_open()?;
         if self.state.borrow().fence.suspect_flags() != SuspectFlags::default() {
             return Err(SelfElectError::LogUnknown);
         }
         Ok(())
     }
 
-    /// Durably promises the next ballot, before any other member is asked. The caller holds
-    /// `changing`.
+    /// Durably promises the next ballot, before any other member is asked.
     async fn promise_ballot(self: &Rc<Self>) -> Result<(Epoch, Descriptor), SelfElectError> {
+        let change = self.stored.change().await;
         let identity = self.context.identity;
         let own = Member { node: identity.node, storage: identity.storage };
         let (epoch, sets, descriptor) = {
@@ -143,7 +139,10 @@ impl PartitionLog {
             let (epoch, sets) = next_ballot(&descriptor, promised, committed, own)?;
             (epoch, sets, descriptor)
         };
-        self.stored.persist_promise(epoch, descriptor.clone()).await.map_err(grant_error)?;
+        change
+            .promise(epoch, descriptor.clone(), self.stored.settings())
+            .await
+            .map_err(grant_error)?;
         let mut state = self.state.borrow_mut();
         let own = Answer { member: own, last: state.sequencer.durable_point() };
         state.role.begin_election(SelfElection::new(epoch, sets, own));
@@ -164,7 +163,7 @@ impl PartitionLog {
     /// Waits until every set is sealed, and returns the winning point.
     async fn sealed(&self, epoch: Epoch) -> Result<LogPoint, SelfElectError> {
         loop {
-            let progress = self.stored.progress.notified();
+            let progress = self.stored.progress().notified();
             {
                 let state = self.state.borrow();
                 let promised = state.fence.promised();
@@ -208,7 +207,7 @@ impl PartitionLog {
             other => return Some(other),
         }
         drop(state);
-        self.stored.progress.notify_waiters();
+        self.stored.progress().notify_waiters();
         None
     }
 
@@ -255,19 +254,17 @@ impl PartitionLog {
         start: Offset,
         elected_itself: bool,
     ) -> Result<(), ReconcileError> {
-        let _changing = self.stored.changing.lock().await;
+        let change = self.stored.change().await;
         if !self.is_reconciling(activation.epoch) {
             return Err(ReconcileError::Ended);
         }
-        let _paused = self.stored.pause();
-        if self.stored.drain().await.is_err() || !self.is_reconciling(activation.epoch) {
-            return Err(ReconcileError::Ended);
-        }
+        let drained = change.drain().await.ok().filter(|_| self.is_reconciling(activation.epoch));
+        let drained = drained.ok_or(ReconcileError::Ended)?;
         let epoch = activation.epoch;
-        if let Err(error) = self.begin_changes(Some(activation)).await {
-            return Err(match self.fail_grant(error) {
-                GrantError::DiskFull => ReconcileError::NoSpace,
-                GrantError::Busy { .. } => ReconcileError::NoDescriptors,
+        if let Err(error) = self.activate(&drained, activation).await {
+            return Err(match error {
+                ChangeError::DiskFull { .. } => ReconcileError::NoSpace,
+                ChangeError::TooFewFiles { .. } => ReconcileError::NoDescriptors,
                 _ => ReconcileError::Ended,
             });
         }
@@ -287,7 +284,7 @@ impl PartitionLog {
         let state = self.state.borrow();
         state.role.is_reconciling(epoch)
             && state.fence.promised() == epoch
-            && !self.stored.lifecycle.has_ended()
+            && !self.stored.lifecycle().has_ended()
     }
 
     /// Fetches, truncates or resets until the log ends exactly at `start`.
@@ -395,7 +392,7 @@ impl PartitionLog {
         connection.send(self.message(epoch, Body::Fetch { after, until }));
         let answered = async {
             loop {
-                let progress = self.stored.progress.notified();
+                let progress = self.stored.progress().notified();
                 {
                     let mut state = self.state.borrow_mut();
                     let answer = state.role.reconciliation_mut()?.take_answer();
@@ -424,7 +421,7 @@ impl PartitionLog {
         let other = reconciliation.receive(node, epoch, body);
         drop(state);
         if other.is_none() {
-            self.stored.progress.notify_waiters();
+            self.stored.progress().notify_waiters();
         }
         other
     }
@@ -442,13 +439,13 @@ impl PartitionLog {
         let append = Append { number: 0, entries, committed, log_start, wants_report: false };
         self.follow_owner(epoch, append, &closed_outbox);
         loop {
-            let progress = self.stored.progress.notified();
+            let progress = self.stored.progress().notified();
             if !self.is_reconciling(epoch) || self.state.borrow().fence.suspect_flags().is_halted {
                 return Err(ReconcileError::Ended);
             }
             {
                 let state = self.state.borrow();
-                if self.stored.lifecycle.is_disk_full() {
+                if self.stored.lifecycle().is_disk_full() {
                     return Err(ReconcileError::NoSpace);
                 }
                 let is_waiting = state.role.follower().is_some_and(|own| own.has_waiting());
@@ -478,7 +475,7 @@ impl PartitionLog {
                 let state = log.state.borrow();
                 let points = state.sequencer.points();
                 let is_out =
-                    log.stored.lifecycle.is_stopped() || state.fence.suspect_flags().is_halted;
+                    log.stored.lifecycle().is_stopped() || state.fence.suspect_flags().is_halted;
                 (points.has(until) && !is_out).then(|| points.floor(after))
             };
             let chunk = match from {

@@ -13,7 +13,7 @@ use palisade_engine_format::{
 };
 use palisade_engine_io::disk::Disk;
 use palisade_engine_protocol::{Append, Body, Judgement, Message, Unable};
-use palisade_engine_store::{ChangeError, LIMIT_RETRY_AFTER, Space, buffer_bytes_min};
+use palisade_engine_store::{Change, ChangeError, LIMIT_RETRY_AFTER, Space, buffer_bytes_min};
 
 use super::gate::events::GateEvent;
 use super::log::{LogState, PartitionLog};
@@ -83,7 +83,7 @@ impl PartitionLog {
     /// This is where a follower rejects a stale owner.
     pub(crate) fn reject_stale_epoch(&self, epoch: Epoch) -> Option<Body> {
         let state = self.state.borrow();
-        if self.stored.lifecycle.has_ended() {
+        if self.stored.lifecycle().has_ended() {
             return Some(Body::Unable(Unable::Offline));
         }
         state.fence.check_message(epoch).err()
@@ -211,10 +211,10 @@ impl PartitionLog {
     /// Appends a message's entries in order while there is space. The remainder is matched again
     /// later.
     fn append_new(&self, message: &mut PendingMessage) -> Step {
-        if !self.stored.lifecycle.is_running() {
+        if !self.stored.lifecycle().is_running() {
             return Step::Start;
         }
-        if self.stored.lifecycle.is_paused() {
+        if self.stored.lifecycle().is_paused() {
             return Step::Blocked;
         }
         self.stored.schedule_submit();
@@ -369,9 +369,9 @@ impl PartitionLog {
         self.step_down(&StepDown::CannotFollow);
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
-            let _changing = log.stored.changing.lock().await;
-            let is_closed = log.stored.lifecycle.is_closed();
-            if !is_closed && let Err(error) = log.stored.persist_state().await {
+            let change = log.stored.change().await;
+            let is_closed = log.stored.lifecycle().is_closed();
+            if !is_closed && let Err(error) = change.save().await {
                 tracing::error!(partition = %log.id, %error,
                     "cannot checkpoint that this replica has halted; a restart will forget it");
             }
@@ -380,22 +380,26 @@ impl PartitionLog {
         self.context.gate.events.post(GateEvent::Halted { partition, committed, asked });
     }
 
-    async fn trim_to_owner_start(self: &Rc<Self>, to: Offset) -> Result<Offset, ChangeError> {
+    async fn trim_to_owner_start(
+        self: &Rc<Self>,
+        change: &Change<'_>,
+        to: Offset,
+    ) -> Result<Offset, ChangeError> {
         // The log may have been closed meanwhile, and a new checkpoint would mark it unclean.
-        self.stored.lifecycle.check_open()?;
+        self.stored.lifecycle().check_open()?;
         if to == self.state.borrow().sequencer.watermarks().log_end {
             // The owner has rolled its last segment so that retention can delete it. Do the same.
-            self.roll_expired().await?;
+            self.roll_expired(change).await?;
         }
-        self.trim_to(to).await
+        self.trim_to(change, to).await
     }
 
     /// Trims to the owner's log start in the background.
     fn trim_in_background(self: &Rc<Self>, to: Offset) {
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
-            let _changing = log.stored.changing.lock().await;
-            let trimmed = log.trim_to_owner_start(to).await;
+            let change = log.stored.change().await;
+            let trimmed = log.trim_to_owner_start(&change, to).await;
             log.tasks.finish(Task::Trim);
             match trimmed {
                 // The owner's log start may have moved on meanwhile.

@@ -13,13 +13,13 @@ use palisade_engine_format::entries::Reset;
 use palisade_engine_format::id::{Epoch, Offset};
 use palisade_engine_format::rules::{CompactionRule, Rule};
 use palisade_engine_format::{Descriptor, LogPoint};
-use palisade_engine_io::disk::DiskError;
 use palisade_engine_protocol::seal::seal_quorum;
 use palisade_engine_protocol::{
     Body, Fence, LeaseRule, PromiseVerdict, Reconciliation, Unable, judge_promise, judge_take_up,
 };
-use palisade_engine_store::StoredLog;
-use palisade_engine_store::{ChangeError, DESCRIPTOR_RETRY_AFTER, LIMIT_RETRY_AFTER, Paused};
+use palisade_engine_store::{
+    ChangeError, DESCRIPTOR_RETRY_AFTER, Drained, LIMIT_RETRY_AFTER, Paused, StoredLog,
+};
 use tokio::sync::oneshot;
 
 use super::api::append::{AppendError, UnknownReason};
@@ -99,28 +99,28 @@ impl PartitionLog {
         if descriptor.term != epoch.term() {
             return Err(PromiseError::OtherTerm { epoch, descriptor: descriptor.term });
         }
-        let _changing =
-            match select(pin!(self.stored.changing.lock()), pin!(self.promise_timeout())).await {
-                Either::Left((changing, _)) => changing,
-                // Do not hold up the other partitions in the same request.
-                Either::Right(_) => {
-                    return Err(PromiseError::Busy { retry_after: LIMIT_RETRY_AFTER });
-                }
-            };
+        let change = match select(pin!(self.stored.change()), pin!(self.promise_timeout())).await {
+            Either::Left((change, _)) => change,
+            // Do not hold up the other partitions in the same request.
+            Either::Right(_) => {
+                return Err(PromiseError::Busy { retry_after: LIMIT_RETRY_AFTER });
+            }
+        };
         {
             let state = self.state.borrow_mut();
             self.check_promise(&state, descriptor.loss_generation)?;
             match judge_promise(state.fence.promised(), epoch) {
-                PromiseVerdict::Raise => self.stored.settings.set(settings.bounded()),
+                PromiseVerdict::Raise => {}
                 PromiseVerdict::Repeat => return Ok(self.promised(&state)),
                 PromiseVerdict::Refuse { .. } => return Err(promise_refusal(&state.fence)),
             }
         }
         let is_durable = self.state.borrow().fence.is_durable_already(epoch);
         if is_durable || !self.context.gate.rules.keeps(Rule::PromiseDurable) {
+            change.assume_settings(settings.bounded());
             self.apply_promise(epoch, descriptor);
         } else {
-            self.stored.persist_promise(epoch, descriptor).await.map_err(promise_error)?;
+            change.promise(epoch, descriptor, settings.bounded()).await.map_err(promise_error)?;
         }
         let state = self.state.borrow();
         // The log may have stopped while the promise was being written.
@@ -137,9 +137,9 @@ impl PartitionLog {
     /// Returns the current promise, if it is certain. It is not during a change, which may raise
     /// it, or after the log has stopped or closed.
     pub(crate) fn held_term(&self) -> Option<HeldTerm> {
-        let _settled = self.stored.changing.try_lock().ok()?;
+        let _settled = self.stored.try_change()?;
         let state = self.state.borrow();
-        if self.stored.is_persisting() || self.stored.lifecycle.has_ended() {
+        if self.stored.is_persisting() || self.stored.lifecycle().has_ended() {
             return None;
         }
         let promised = state.fence.promised();
@@ -152,7 +152,7 @@ impl PartitionLog {
         state: &LogState,
         loss_generation: u64,
     ) -> Result<(), PromiseError> {
-        self.stored.lifecycle.check_open()?;
+        self.stored.lifecycle().check_open()?;
         if state.fence.suspect_flags_in(loss_generation).is_halted {
             return Err(PromiseError::Unknown { reason: UnknownLog::Halted });
         }
@@ -192,7 +192,7 @@ impl PartitionLog {
         drop(state);
         let keeps_leader = !self.context.gate.rules.keeps(Rule::LateWritesIgnored);
         self.step_down(&StepDown::Promised { epoch, keeps_leader });
-        self.stored.progress.notify_waiters();
+        self.stored.progress().notify_waiters();
     }
 
     /// Activates a granted epoch, unless it is stale.
@@ -200,7 +200,7 @@ impl PartitionLog {
     /// Resolves once the promise is durable. A sole replica also waits for its marker; otherwise a
     /// gate event reports when the epoch is ready.
     pub(crate) async fn grant(self: &Rc<Self>, grant: Grant) -> Result<GrantOutcome, GrantError> {
-        let _changing = self.stored.changing.lock().await;
+        let change = self.stored.change().await;
         self.check_grant(&grant)?;
         let start = {
             let state = self.state.borrow();
@@ -221,8 +221,7 @@ impl PartitionLog {
         };
         // Drain first: an append admitted in an earlier epoch is acknowledged in that epoch or not
         // at all.
-        let _paused = self.stored.pause();
-        self.stored.drain().await.map_err(grant_error)?;
+        let drained = change.drain().await.map_err(grant_error)?;
         let start = start.max(self.state.borrow().sequencer.watermarks().log_end);
         let activation = Activation {
             epoch: grant.epoch,
@@ -244,13 +243,11 @@ impl PartitionLog {
                 None if last != LogPoint::START => return Err(GrantError::StartMissing { last }),
                 _ => last,
             };
-            return self.become_owner(activation, start, false).await;
+            return self.become_owner(&drained, activation, start, false).await;
         }
-        if let Err(error) = self.begin_changes(Some(activation)).await {
-            return Err(self.fail_grant(error));
-        }
-        self.stored.submit();
-        self.stored.drain().await.map_err(grant_error)?;
+        self.activate(&drained, activation).await.map_err(grant_error)?;
+        // The marker is an entry too.
+        change.drain().await.map_err(grant_error)?;
         let epoch = grant.epoch;
         {
             let state = self.state.borrow();
@@ -262,10 +259,9 @@ impl PartitionLog {
 
     /// Promises the epoch and starts to become its owner. If the log does not end at `start`, it is
     /// reconciled in the background first. The epoch is ready once an ack quorum has its marker.
-    ///
-    /// The caller holds `changing` and has drained the log.
     pub(crate) async fn become_owner(
         self: &Rc<Self>,
+        drained: &Drained<'_>,
         activation: Activation,
         start: LogPoint,
         elected_itself: bool,
@@ -274,15 +270,12 @@ impl PartitionLog {
         let outcome = GrantOutcome { epoch, start: start.end, repeated: false, ready: false };
         let is_there = self.state.borrow().sequencer.points().last() == start;
         if is_there {
-            if let Err(error) = self.begin_changes(Some(activation)).await {
-                return Err(self.fail_grant(error));
-            }
+            self.activate(drained, activation).await.map_err(grant_error)?;
             self.lead(start.end, elected_itself);
             return Ok(outcome);
         }
-        if let Err(error) = self.stored.write_promise(epoch, activation.descriptor.clone()).await {
-            return Err(self.fail_grant(error));
-        }
+        let descriptor = activation.descriptor.clone();
+        drained.promise(epoch, descriptor, self.stored.settings()).await.map_err(grant_error)?;
         let reconciliation = Reconciliation::new(epoch, &activation.descriptor);
         self.state.borrow_mut().role.begin_reconciliation(reconciliation);
         self.reconcile_in_background(activation, start, elected_itself);
@@ -307,7 +300,7 @@ impl PartitionLog {
 
     fn check_grant(&self, grant: &Grant) -> Result<(), GrantError> {
         let mut state = self.state.borrow_mut();
-        self.stored.lifecycle.check_open()?;
+        self.stored.lifecycle().check_open()?;
         if state.fence.suspect_flags_in(grant.descriptor.loss_generation).is_halted {
             return Err(GrantError::LogUnknown);
         }
@@ -319,22 +312,6 @@ impl PartitionLog {
             self.context.gate.count_dropped();
             GrantError::Older { push: grant.point(), applied }
         })
-    }
-
-    pub(crate) fn fail_grant(self: &Rc<Self>, error: DiskError) -> GrantError {
-        if error.is_out_of_files() {
-            if self.stored.lifecycle.abort_start() {
-                self.stored.release_files();
-            }
-            return GrantError::Busy { retry_after: DESCRIPTOR_RETRY_AFTER };
-        }
-        if error.is_full() {
-            self.stored.lifecycle.abort_start();
-            return GrantError::DiskFull;
-        }
-        self.stored.stop(std::sync::Arc::new(error));
-        let stopped = self.stored.lifecycle.stopped().cloned();
-        GrantError::Stopped { error: stopped.expect("the log has stopped") }
     }
 
     /// Revokes an epoch: drains the log, and acknowledges nothing in that epoch afterwards (I9). A
@@ -382,12 +359,12 @@ impl PartitionLog {
         epoch: Epoch,
         paused: &mut Option<Paused>,
     ) -> Result<(), ChangeError> {
-        let _changing = self.stored.changing.lock().await;
+        let change = self.stored.change().await;
         if !self.state.borrow().role.owns(epoch) {
             return Ok(());
         }
-        *paused = Some(self.stored.pause());
-        self.stored.drain().await?;
+        *paused = Some(change.pause());
+        change.drain().await?;
         self.wait_for_replicas().await;
         Ok(())
     }
@@ -398,9 +375,9 @@ impl PartitionLog {
         let (written, answer) = oneshot::channel::<()>();
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
-            let _changing = log.stored.changing.lock().await;
-            let is_open = log.stored.lifecycle.check_open().is_ok();
-            if is_open && let Err(error) = log.stored.persist_state().await {
+            let change = log.stored.change().await;
+            let is_open = log.stored.lifecycle().check_open().is_ok();
+            if is_open && let Err(error) = change.save().await {
                 tracing::warn!(partition = %log.id, %error,
                     "the state after a revocation was not saved");
             }
@@ -414,14 +391,14 @@ impl PartitionLog {
     fn cancel_reconciliation(&self, epoch: Epoch) -> bool {
         let was_reconciling = self.state.borrow().role.is_reconciling(epoch);
         self.step_down(&StepDown::Reconciled { epoch, has_failed: false });
-        self.stored.progress.notify_waiters();
+        self.stored.progress().notify_waiters();
         was_reconciling
     }
 
     /// Waits until no append is waiting for the ack quorum.
     async fn wait_for_replicas(&self) {
         loop {
-            let progress = self.stored.progress.notified();
+            let progress = self.stored.progress().notified();
             if self.state.borrow().pipeline.acks(AckAt::Quorum) == 0 {
                 return;
             }
@@ -478,11 +455,11 @@ impl PartitionLog {
         }
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
-            let _changing = log.stored.changing.lock().await;
-            if log.stored.lifecycle.is_closed() {
+            let change = log.stored.change().await;
+            if log.stored.lifecycle().is_closed() {
                 return;
             }
-            let cleared = log.stored.persist_cleared_tail().await;
+            let cleared = change.clear_lost_tail().await;
             log.tasks.finish(Task::ClearLostTail);
             match cleared {
                 Ok(()) => {
@@ -509,9 +486,8 @@ impl PartitionLog {
     ) -> Result<(), PromiseError> {
         let epoch = request.epoch;
         self.promise(request).await?;
-        let _changing = self.stored.changing.lock().await;
-        let _paused = self.stored.pause();
-        self.stored.drain().await.map_err(promise_error)?;
+        let change = self.stored.change().await;
+        let drained = change.drain().await.map_err(promise_error)?;
         {
             let state = self.state.borrow();
             self.check_promise(&state, state.fence.loss_generation())?;
@@ -519,13 +495,8 @@ impl PartitionLog {
                 return Err(promise_refusal(&state.fence));
             }
         }
-        self.drop_everything().await.map_err(promise_error)
-    }
-
-    async fn drop_everything(self: &Rc<Self>) -> Result<(), ChangeError> {
-        self.reset_log(Reset::default()).await?;
-        self.stored.free_preallocated().await?;
-
+        self.reset_log(&drained, Reset::default()).await.map_err(promise_error)?;
+        drained.free_preallocated().await.map_err(promise_error)?;
         tracing::info!(partition = %self.id,
             "deleted the records of a replica that left the replica set");
         Ok(())
@@ -560,7 +531,7 @@ pub(crate) fn grant_error(error: ChangeError) -> GrantError {
 
 #[cfg(test)]
 mod tests {
-    use palisade_engine_io::disk::DiskOperation;
+    use palisade_engine_io::disk::{DiskError, DiskOperation};
 
     use super::*;
     use crate::partition::api::grant::SelfElectError;

@@ -54,7 +54,7 @@ impl PartitionLog {
     pub(crate) fn lead(self: &Rc<Self>, start: Offset, elected_itself: bool) {
         let nodes: BTreeSet<NodeId> = {
             let mut state = self.state.borrow_mut();
-            if self.stored.lifecycle.is_stopped() {
+            if self.stored.lifecycle().is_stopped() {
                 return;
             }
             let epoch = state.role.owned().expect("the epoch has been activated").epoch;
@@ -149,9 +149,8 @@ impl PartitionLog {
         if start_if_sole().is_none() {
             return Ok(());
         }
-        let _changing = self.stored.changing.lock().await;
-        let _paused = self.stored.pause();
-        self.stored.drain().await.map_err(grant_error)?;
+        let change = self.stored.change().await;
+        let _drained = change.drain().await.map_err(grant_error)?;
         if let Some(start) = start_if_sole() {
             self.lead(start, false);
             self.process_reports();
@@ -163,7 +162,7 @@ impl PartitionLog {
     /// the epoch.
     pub(crate) fn peer_connected(self: &Rc<Self>, node: NodeId, storage: StorageId) {
         // Wake tasks that are waiting for a source to fetch entries from.
-        self.stored.progress.notify_waiters();
+        self.stored.progress().notify_waiters();
         self.note_changed();
         self.request_promise(node, storage);
         let begin = {
@@ -185,7 +184,7 @@ impl PartitionLog {
     }
 
     pub(crate) fn peer_disconnected(self: &Rc<Self>, node: NodeId) {
-        self.stored.progress.notify_waiters();
+        self.stored.progress().notify_waiters();
         self.note_changed();
         if let Some(leader) = self.state.borrow_mut().role.leader_mut() {
             leader.disconnect(node);
@@ -216,9 +215,9 @@ impl PartitionLog {
     /// partition's name, descriptor and settings.
     pub(crate) fn begin_message(&self, state: &LogState) -> Message {
         let begin = Begin {
-            name: self.stored.name.clone(),
+            name: self.stored.name().clone(),
             descriptor: state.fence.descriptor().cloned().expect("a promise has a descriptor"),
-            settings: self.stored.settings.get().to_stored(),
+            settings: self.stored.settings().to_stored(),
         };
         self.message(state.fence.promised(), Body::Begin(Box::new(begin)))
     }
@@ -281,7 +280,7 @@ impl PartitionLog {
         if let Some(promised) = ended_by {
             self.lose_epoch(promised);
         }
-        self.stored.progress.notify_waiters();
+        self.stored.progress().notify_waiters();
         self.context.schedule_send(self);
     }
 

@@ -1,7 +1,7 @@
 //! Starts a log, changes its settings, and closes, deletes, stops or reopens it.
 //!
 //! A start makes the promise durable and begins the epoch before the first append gets an offset.
-//! Changes run one at a time, under the `changing` lock.
+//! Changes run one at a time, through the store's `Change`.
 
 use std::pin::pin;
 use std::rc::Rc;
@@ -11,9 +11,11 @@ use std::time::Duration;
 use futures_util::future::{Either, LocalBoxFuture, select};
 use palisade_engine_format::id::{Epoch, NodeId, Offset};
 use palisade_engine_format::{Descriptor, Member, Policy, ReplicaSet};
-use palisade_engine_io::disk::{DiskError, DiskOperation};
+use palisade_engine_io::disk::DiskError;
 use palisade_engine_protocol::{GateError, LeaseRule, Ownership};
-use palisade_engine_store::{ChangeError, OpenLogError, PartitionSettings, ReadError};
+use palisade_engine_store::{
+    Change, ChangeError, Drained, OpenLogError, PartitionSettings, ReadError, StartCause,
+};
 
 use super::api::append::{AppendError, UnknownReason};
 use super::gate::events::GateEvent;
@@ -36,83 +38,79 @@ pub(crate) struct Activation {
 impl PartitionLog {
     /// Starts the log in the background if it is idle.
     pub(crate) fn start_if_idle(self: &Rc<Self>) {
-        if self.stored.lifecycle.claim_start() {
+        if self.stored.lifecycle().claim_start() {
             let log = self.clone();
             self.context.runtime.spawn(Box::pin(async move { log.start_claimed().await }));
         }
     }
 
     async fn start_claimed(self: &Rc<Self>) {
-        let _changing = self.stored.changing.lock().await;
-        // The log may have been closed, truncated or started by a grant while this task waited for
-        // the lock.
-        if self.is_start_due()
-            && let Err(error) = self.start().await
-        {
-            self.stored.fail_start(error).await;
+        let change = self.stored.change().await;
+        // The log may have been closed, truncated or started by a grant while this task waited.
+        let lifecycle = self.stored.lifecycle();
+        if lifecycle.is_starting() && !lifecycle.is_stopped() {
+            self.start_for_appends(&change).await;
         }
         self.stored.resume();
     }
 
-    fn is_start_due(&self) -> bool {
-        self.stored.lifecycle.is_starting() && !self.stored.lifecycle.is_stopped()
+    /// Takes the log from idle to running. A standalone log grants itself a new epoch.
+    async fn start_for_appends(self: &Rc<Self>, change: &Change<'_>) {
+        let grants_itself =
+            self.context.is_standalone() && self.state.borrow().role.owned().is_none();
+        let activation = grants_itself.then(|| self.own_grant()).flatten();
+        if grants_itself && activation.is_none() {
+            return self.stored.stop_because("the log has the highest term; it can only be read");
+        }
+        if let Err(error) = self.start(change, StartCause::Appends, activation).await {
+            // The store has given the error to the queued appends.
+            tracing::debug!(partition = %self.id, %error, "the log has not started");
+        }
     }
 
-    /// Takes the log from idle to running. A standalone log grants itself a new epoch. The caller
-    /// holds `changing`.
-    pub(crate) async fn start(self: &Rc<Self>) -> Result<(), DiskError> {
-        let activation = {
-            let state = self.state.borrow();
-            let grants_itself = self.context.is_standalone() && state.role.owned().is_none();
-            grants_itself.then(|| self.own_grant(&state)).transpose()?
-        };
-        self.begin_changes(activation).await
-    }
-
-    /// Starts the store and makes the promise durable. Then activates the epoch, if one is given,
-    /// and buffers its marker. The caller holds `changing`.
-    pub(crate) fn begin_changes(
+    /// Starts the store and makes the promise durable. Then activates the epoch, and buffers its
+    /// marker.
+    pub(crate) async fn activate(
         self: &Rc<Self>,
+        drained: &Drained<'_>,
+        activation: Activation,
+    ) -> Result<(), ChangeError> {
+        self.start(drained, StartCause::Grant, Some(activation)).await
+    }
+
+    async fn start(
+        self: &Rc<Self>,
+        change: &Change<'_>,
+        cause: StartCause,
         activation: Option<Activation>,
-    ) -> LocalBoxFuture<'_, Result<(), DiskError>> {
-        Box::pin(async move {
-            let promise = activation.as_ref().map(|it| (it.epoch, it.descriptor.clone()));
-            self.stored.begin_start(promise).await?;
-            // Reserve the marker's space first, so that no await separates the activation from its
-            // marker.
-            let marker = match activation {
-                Some(it) => Some((self.stored.reserve_marker(&it.descriptor).await?, it)),
-                None => None,
-            };
-            if self.stored.lifecycle.is_stopped() {
-                // The log stopped during the wait for memory. A stopped replica cannot promise, so
-                // it must not become the owner.
-                return Ok(());
-            }
-            if let Some((space, Activation { epoch, descriptor, rule })) = marker {
-                let mut state = self.state.borrow_mut();
-                assert!(epoch >= state.fence.promised(), "a stale epoch is never activated");
-                let is_sole = is_sole(&self.context, state.fence.descriptor());
-                state.role.own(Ownership { epoch, rule }, is_sole);
-                let now = self.context.clock.wall();
-                let is_replicated = !self.context.is_standalone();
-                let stamp = state.sequencer.assign_marker(epoch, now, is_replicated);
-                drop(state);
-                self.stored.push_marker(space, &descriptor, &stamp);
-            }
-            self.publish(&self.state.borrow());
-            self.stored.finish_start();
-            Ok(())
-        })
+    ) -> Result<(), ChangeError> {
+        let promise = activation.as_ref().map(|it| (it.epoch, it.descriptor.clone()));
+        // The marker's memory comes first, so that no await separates it from the activation.
+        let marker = change.start(cause, promise).await?;
+        if self.stored.lifecycle().is_stopped() {
+            // The log stopped during the wait for memory. A stopped replica cannot promise, so it
+            // must not become the owner.
+            return Ok(());
+        }
+        let stamp = activation.map(|Activation { epoch, rule, .. }| {
+            let mut state = self.state.borrow_mut();
+            assert!(epoch >= state.fence.promised(), "a stale epoch is never activated");
+            let is_sole = is_sole(&self.context, state.fence.descriptor());
+            state.role.own(Ownership { epoch, rule }, is_sole);
+            let now = self.context.clock.wall();
+            let is_replicated = !self.context.is_standalone();
+            state.sequencer.assign_marker(epoch, now, is_replicated)
+        });
+        change.finish_start(marker.zip(stamp));
+        self.publish(&self.state.borrow());
+        Ok(())
     }
 
     /// Returns the grant that a standalone engine gives itself. It always uses a new term, so no
-    /// epoch is ever resumed.
-    fn own_grant(&self, state: &LogState) -> Result<Activation, DiskError> {
-        let term = state.fence.promised().term().checked_add(1).ok_or_else(|| {
-            let source = std::io::Error::other("the log has the highest term; it can only be read");
-            DiskError::new(DiskOperation::Write, &self.stored.directory, None, source)
-        })?;
+    /// epoch is ever resumed. Returns `None` if the terms are used up.
+    fn own_grant(&self) -> Option<Activation> {
+        let state = self.state.borrow();
+        let term = state.fence.promised().term().checked_add(1)?;
         let member = Member { node: NodeId::STANDALONE, storage: self.context.identity.storage };
         let descriptor = Descriptor {
             term,
@@ -123,12 +121,12 @@ impl PartitionLog {
             successors: Vec::new(),
         };
         let epoch = Epoch::named(term, NodeId::STANDALONE);
-        Ok(Activation { epoch, descriptor, rule: LeaseRule::Unbounded })
+        Some(Activation { epoch, descriptor, rule: LeaseRule::Unbounded })
     }
 
     /// Fails if the log is closed or has stopped, or if this node is not its current owner.
     pub(crate) fn check_change(&self, state: &LogState) -> Result<(), ChangeError> {
-        self.stored.lifecycle.check_open()?;
+        self.stored.lifecycle().check_open()?;
         if self.context.is_standalone() {
             return Ok(());
         }
@@ -146,36 +144,28 @@ impl PartitionLog {
     /// record changes.
     pub(crate) async fn alter(
         self: &Rc<Self>,
-        change: impl FnOnce(PartitionSettings) -> PartitionSettings,
+        alter: impl FnOnce(PartitionSettings) -> PartitionSettings,
     ) -> Result<Offset, ChangeError> {
-        let _changing = self.stored.changing.lock().await;
-        self.stored.lifecycle.check_open()?;
-        let settings = change(self.stored.settings.get()).bounded();
-        let before = self.stored.settings.replace(settings);
+        let change = self.stored.change().await;
+        self.stored.lifecycle().check_open()?;
         let log_end = self.state.borrow().sequencer.watermarks().log_end;
-        if settings != before
-            && let Err(error) = self.stored.persist_state().await
-        {
-            // Roll back, or a retry of the same change would skip the checkpoint.
-            self.stored.settings.set(before);
-            return Err(error);
-        }
+        change.set_settings(alter(self.stored.settings()).bounded()).await?;
         Ok(log_end)
     }
 
     pub(crate) fn settings(&self) -> Result<PartitionSettings, ReadError> {
-        if self.stored.lifecycle.is_closed() {
+        if self.stored.lifecycle().is_closed() {
             Err(ReadError::Closed)
         } else {
-            Ok(self.stored.settings.get())
+            Ok(self.stored.settings())
         }
     }
 
     /// Closes the active segment and returns the log end. The next append starts a new segment.
     pub(crate) async fn roll(self: &Rc<Self>) -> Result<Offset, ChangeError> {
-        let _changing = self.stored.changing.lock().await;
+        let change = self.stored.change().await;
         self.check_change(&self.state.borrow())?;
-        self.stored.roll_locked().await
+        change.roll().await
     }
 
     /// Waits until the queued appends have their offsets or have failed, so that a close writes
@@ -189,7 +179,7 @@ impl PartitionLog {
         while let before @ 1.. = waiting() {
             let shrunk = async {
                 while waiting() >= before {
-                    self.stored.progress.notified().await;
+                    self.stored.progress().notified().await;
                 }
             };
             let timeout = self.context.runtime.sleep(ADMISSION_WAIT_MAX);
@@ -204,40 +194,23 @@ impl PartitionLog {
     /// the call can be repeated.
     pub(crate) fn close(self: &Rc<Self>) -> LocalBoxFuture<'_, Result<Offset, ChangeError>> {
         Box::pin(async move {
-            let _changing = self.stored.changing.lock().await;
-            if self.stored.is_closed_cleanly() {
-                return Err(ChangeError::Closed);
-            }
-            let _paused = self.stored.pause();
+            let change = self.stored.change().await;
             self.reject_queued(&AppendError::Closed);
-            let drained = self.stored.drain_for_drop().await;
-            if let Err(error @ ChangeError::TooFewFiles { .. }) = drained {
-                // The log stays open, because only a running log writes the batches it has
-                // admitted.
-                self.stored.lifecycle.set_deleting(false);
-                return Err(error);
-            }
-            self.stored.mark_closed();
-            let log_end = self.state.borrow().sequencer.watermarks().log_end;
-            self.step_down(&StepDown::Closed);
-            self.status.set_closed();
-            self.reject_queued(&AppendError::Closed);
-
-            self.tail_moved.notify_waiters();
-            // This comes before the last write, which needs a file descriptor.
-            self.stored.close_files().await;
-            drained?;
-            self.stored.persist_close().await?;
-            Ok(log_end)
+            let apply = || {
+                self.step_down(&StepDown::Closed);
+                self.status.set_closed();
+                self.reject_queued(&AppendError::Closed);
+                self.tail_moved.notify_waiters();
+            };
+            change.close(apply).await?;
+            Ok(self.state.borrow().sequencer.watermarks().log_end)
         })
     }
 
     /// Closes the log and deletes its files. The deletion takes effect when the directory is
     /// renamed.
     pub(crate) async fn delete(self: &Rc<Self>) -> Result<(), ChangeError> {
-        // Makes a task that waits for disk space to close a segment give up. The deletion frees
-        // space.
-        self.stored.lifecycle.set_deleting(true);
+        self.stored.announce_deletion();
         match self.close().await {
             // A full disk is no obstacle: the closing checkpoint is not needed, and the deletion
             // frees space.

@@ -2,7 +2,7 @@
 //! them.
 //!
 //! A component never awaits. The workflows in the folders beside this file borrow the state only
-//! between awaits. A workflow that changes the log across awaits holds `changing`.
+//! between awaits. A workflow that changes the log across awaits holds the store's `Change`.
 
 use std::cell::{Cell, RefCell};
 use std::mem::offset_of;
@@ -63,7 +63,7 @@ impl PartitionLog {
         let log = Rc::new_cyclic(|log| PartitionLog {
             state: RefCell::new(LogState::restore(&context, summary, last_time)),
             context,
-            id: stored.id,
+            id: stored.id(),
             stored,
             status,
             tasks: TaskFlags::default(),
@@ -102,7 +102,7 @@ impl PartitionLog {
 
     /// The partition's name.
     pub(crate) fn name(&self) -> &PartitionName {
-        &self.stored.name
+        self.stored.name()
     }
 
     /// The status that other threads can read.
@@ -112,7 +112,7 @@ impl PartitionLog {
 
     /// Returns whether the log is closed or has stopped.
     pub(crate) fn has_ended(&self) -> bool {
-        self.stored.has_ended()
+        self.stored.lifecycle().has_ended()
     }
 
     /// The inputs of the gate. An epoch that another thread has revoked counts as not owned.

@@ -124,7 +124,7 @@ impl PartitionLog {
 
     /// Fails if waiting for more records is pointless.
     fn check_growing(&self, was_owner: bool) -> Result<(), ReadError> {
-        match self.stored.lifecycle.stopped() {
+        match self.stored.lifecycle().stopped() {
             Some(error) => Err(ReadError::Disk(error.clone())),
             None if was_owner && self.status.owned().is_none() => Err(ReadError::NotOwner),
             None => Ok(()),
@@ -333,7 +333,7 @@ impl PartitionLog {
     }
 
     pub(crate) fn check_read(&self, state: &LogState, from: Offset) -> Result<(), ReadError> {
-        if self.stored.lifecycle.is_closed() {
+        if self.stored.lifecycle().is_closed() {
             return Err(ReadError::Closed);
         }
         let lease = || self.context.gate.lease.state_at(self.context.clock.now());
@@ -446,7 +446,7 @@ impl PartitionLog {
     async fn confirmed(&self, epoch: Epoch, ask: &ConfirmationRound) -> Result<(), ReadError> {
         let needs_quorum = self.context.gate.rules.keeps(Rule::FreshReadAsksQuorum);
         loop {
-            let progress = self.stored.progress.notified();
+            let progress = self.stored.progress().notified();
             {
                 let state = self.state.borrow();
                 if self.owned_epoch(&state)? != epoch {

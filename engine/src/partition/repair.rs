@@ -158,13 +158,13 @@ impl PartitionLog {
         let answered = async {
             let mut is_sent = false;
             loop {
-                let progress = self.stored.progress.notified();
+                let progress = self.stored.progress().notified();
                 let answer = self.repair_request.take_answer();
                 if answer.is_some() {
                     return answer;
                 }
                 let is_there = connection.storage().is_some();
-                if self.stored.lifecycle.is_closed() || (is_sent && !is_there) {
+                if self.stored.lifecycle().is_closed() || (is_sent && !is_there) {
                     return None;
                 }
                 if is_there && !is_sent {
@@ -191,7 +191,7 @@ impl PartitionLog {
     /// Handles the reply to [`fetch_lost_from`](Self::fetch_lost_from), which carries no epoch.
     pub(crate) fn handle_repair_reply(&self, node: NodeId, body: Body) {
         self.repair_request.receive(node, body);
-        self.stored.progress.notify_waiters();
+        self.stored.progress().notify_waiters();
     }
 }
 

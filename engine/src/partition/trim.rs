@@ -12,8 +12,7 @@ use futures_util::future::{LocalBoxFuture, select};
 use palisade_engine_format::id::{Epoch, Offset};
 use palisade_engine_format::{LogPoint, Member, WallTime};
 use palisade_engine_protocol::{Body, Leader, LeaseState, Stage, Unable};
-use palisade_engine_store::{ChangeError, RetentionLimits};
-use tokio::sync::MutexGuard;
+use palisade_engine_store::{Change, ChangeError, RetentionLimits};
 
 use super::context::LogContext;
 use super::log::{LogState, PartitionLog};
@@ -35,40 +34,43 @@ impl PartitionLog {
     /// Drops the records below `to` and returns the new log start. Segments entirely below it are
     /// deleted once the checkpoint is durable.
     pub(crate) async fn trim(self: &Rc<Self>, to: Offset) -> Result<Offset, ChangeError> {
-        let changing = self.stored.changing.lock().await;
-        self.trim_locked(to, changing).await
+        self.trim_as_owner(self.stored.change().await, to).await
     }
 
-    async fn trim_locked(
+    async fn trim_as_owner(
         self: &Rc<Self>,
+        change: Change<'_>,
         to: Offset,
-        changing: MutexGuard<'_, ()>,
     ) -> Result<Offset, ChangeError> {
         self.check_change(&self.state.borrow())?;
         let led = self.state.borrow().role.leader().map(Leader::epoch);
-        let Some(epoch) = led else { return self.trim_to(to).await };
+        let Some(epoch) = led else { return self.trim_to(&change, to).await };
         self.state.borrow().check_trim(to)?;
         // Slow followers must not hold up a promise or a handover.
-        drop(changing);
+        drop(change);
         self.trim_quorum(epoch, to).await
     }
 
     /// Drops the records below `to`, without checking ownership: writes the checkpoint, advances
     /// the log start, then deletes or recycles the segments below it.
     ///
-    /// Trims, retention and followers all delete data through this function. The caller holds
-    /// `changing`.
-    pub(crate) async fn trim_to(self: &Rc<Self>, to: Offset) -> Result<Offset, ChangeError> {
+    /// Trims, retention and followers all delete data through this function.
+    pub(crate) async fn trim_to(
+        self: &Rc<Self>,
+        change: &Change<'_>,
+        to: Offset,
+    ) -> Result<Offset, ChangeError> {
         let start = self.state.borrow().check_trim(to)?;
         if to <= start {
             return Ok(start);
         }
-        let dropped = self.stored.persist_trim(to).await?;
-        self.state.borrow_mut().sequencer.trim(to);
-        self.publish(&self.state.borrow());
-        // A follower may have become the owner since it began this trim.
-        self.raise_log_start(to);
-        self.stored.free(dropped).await;
+        let apply = || {
+            self.state.borrow_mut().sequencer.trim(to);
+            self.publish(&self.state.borrow());
+            // A follower may have become the owner since it began this trim.
+            self.raise_log_start(to);
+        };
+        change.trim(to, apply).await?;
         Ok(self.state.borrow().sequencer.watermarks().log_start)
     }
 
@@ -80,13 +82,13 @@ impl PartitionLog {
         Box::pin(async move {
             let (limits, start) = {
                 let _permit = self.context.retention.acquire().await;
-                let _changing = self.stored.changing.lock().await;
+                let change = self.stored.change().await;
                 self.check_change(&self.state.borrow())?;
-                self.roll_expired().await?;
+                self.roll_expired(&change).await?;
                 let now = self.context.retention_time();
                 let state = self.state.borrow();
                 match self.stored.retained_start(now) {
-                    Some(start) => (self.stored.settings.get().retention, start),
+                    Some(start) => (self.stored.settings().retention, start),
                     None => return Ok(state.sequencer.watermarks().log_start),
                 }
             };
@@ -94,13 +96,13 @@ impl PartitionLog {
             let _permit = self.context.retention.acquire().await;
             // The first measurement after a restart takes long, so it must not hold up a promise.
             self.stored.measure_if_size_limited().await;
-            let changing = self.stored.changing.lock().await;
+            let change = self.stored.change().await;
             self.stored.measure_if_size_limited().await;
             // The log or its settings may have changed meanwhile.
             let now = self.context.retention_time();
             let expired = self.stored.retained_start(now);
             match expired {
-                Some(expired) => self.trim_locked(expired.min(start), changing).await,
+                Some(expired) => self.trim_as_owner(change, expired.min(start)).await,
                 None => Ok(self.state.borrow().sequencer.watermarks().log_start),
             }
         })
@@ -137,12 +139,12 @@ impl PartitionLog {
     }
 
     /// Rolls the active segment if its first record has expired, because retention deletes only
-    /// closed segments. The caller holds `changing`.
-    pub(crate) async fn roll_expired(self: &Rc<Self>) -> Result<(), ChangeError> {
+    /// closed segments.
+    pub(crate) async fn roll_expired(&self, change: &Change<'_>) -> Result<(), ChangeError> {
         let now = self.context.retention_time();
         let must_roll = self.stored.must_roll_for_age(now);
         if must_roll {
-            self.stored.roll_locked().await?;
+            change.roll().await?;
         }
         Ok(())
     }
@@ -152,7 +154,7 @@ impl PartitionLog {
     pub(crate) fn apply_retention_if_due(self: &Rc<Self>) {
         self.context.retention.cancel(self.expiry.take());
         let state = self.state.borrow();
-        let limits = self.stored.settings.get().retention;
+        let limits = self.stored.settings().retention;
         match self.check_change(&state).and_then(|()| self.check_limits(limits)) {
             Ok(()) if limits.is_limited() => {}
             // The lease and the committed limits change without a change to the partition.
@@ -311,11 +313,11 @@ impl PartitionLog {
 
     /// Trims the owner's log as far as the followers have trimmed theirs.
     async fn trim_to_agreed(self: &Rc<Self>, epoch: Epoch) -> Result<Offset, ChangeError> {
-        // A promise takes this lock too, so the next owner either learns of the trim or fences it.
-        let _changing = self.stored.changing.lock().await;
+        // A promise is a change too, so the next owner either learns of the trim or fences it.
+        let change = self.stored.change().await;
         let to = self.with_leader(epoch, |leader, _| leader.agreed_start())?;
-        self.stored.lifecycle.check_open()?;
-        let start = self.trim_to(to).await?;
+        self.stored.lifecycle().check_open()?;
+        let start = self.trim_to(&change, to).await?;
         self.process_reports();
         Ok(start)
     }
@@ -329,7 +331,7 @@ impl PartitionLog {
     ) {
         let over = async {
             loop {
-                let progress = self.stored.progress.notified();
+                let progress = self.stored.progress().notified();
                 match self.with_leader(epoch, |leader, own| is_over(leader, own)) {
                     Ok(false) => progress.await,
                     Ok(true) | Err(_) => return,

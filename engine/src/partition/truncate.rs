@@ -20,7 +20,8 @@ use palisade_engine_format::{
     LogPoint, Producer, ProducerEntry, StoredBatch, WallTime, Watermarks,
 };
 use palisade_engine_store::{
-    ChangeError, DESCRIPTOR_RETRY_AFTER, LIMIT_RETRY_AFTER, PayloadCheck, ReadError,
+    ChangeError, DESCRIPTOR_RETRY_AFTER, Drained, LIMIT_RETRY_AFTER, PayloadCheck, ReadError,
+    Truncation,
 };
 
 use super::api::read::{Read, ReadAnswer, ReadMode};
@@ -133,41 +134,31 @@ impl ProducerSearch {
 impl PartitionLog {
     /// Durably drops the records from `to` on. Returns the new log end.
     pub(crate) async fn truncate(self: &Rc<Self>, to: Offset) -> Result<Offset, ChangeError> {
-        let _changing = self.stored.changing.lock().await;
+        let change = self.stored.change().await;
         self.check_truncation(to)?;
-        let _paused = self.stored.pause();
-        self.stored.drain_for_drop().await?;
+        let drained = change.drain_journal().await?;
         self.check_truncation(to)?;
         if to == self.state.borrow().sequencer.watermarks().log_end {
             // No record is dropped, only epochs that have none (scenario L12).
-            let before = self.state.borrow().sequencer.save_epochs();
-            self.state.borrow_mut().sequencer.truncate_epochs(to, None);
-            self.stored.set_last_epoch(self.state.borrow().sequencer.durable_point().epoch);
-            let written = self.stored.persist_state().await;
-            if written.is_err() {
-                self.state.borrow_mut().sequencer.restore_epochs(before);
-                self.stored.set_last_epoch(self.state.borrow().sequencer.durable_point().epoch);
-            }
-            return written.map(|()| to);
+            return self.drop_markers(&drained, to, None).await.map(|()| to);
         }
         self.check_batch_boundary(to).await?;
         // After the roll, all records are in closed segments. An empty active segment may start
         // after the truncation point, so it is put back.
-        self.stored.roll_locked().await?;
+        change.roll().await?;
         let producers = self.producers_below(to).await?;
-        self.drop_suffix(to, None, &producers).await?;
+        self.drop_suffix(&drained, to, None, &producers).await?;
         Ok(to)
     }
 
     /// Makes an empty standalone log continue at `start`, and returns it.
     pub(crate) async fn start_at(self: &Rc<Self>, start: Offset) -> Result<Offset, ChangeError> {
-        let _changing = self.stored.changing.lock().await;
+        let change = self.stored.change().await;
         if !self.context.is_standalone() {
             return Err(ChangeError::StandaloneOnly);
         }
         self.check_change(&self.state.borrow())?;
-        let _paused = self.stored.pause();
-        self.stored.drain_for_drop().await?;
+        let drained = change.drain_journal().await?;
         let reset = {
             let sequencer = &self.state.borrow().sequencer;
             let Watermarks { log_start, log_end, .. } = sequencer.watermarks();
@@ -187,7 +178,7 @@ impl PartitionLog {
             let to = LogPoint::new(sequencer.durable_point().epoch, start);
             Reset { to, producers: sequencer.producers().entries_below(log_end) }
         };
-        self.reset_log(reset).await?;
+        self.reset_log(&drained, reset).await?;
         self.resign();
         self.publish(&self.state.borrow());
         self.tail_moved.notify_waiters();
@@ -203,31 +194,24 @@ impl PartitionLog {
         TruncationRequest { last, at }: TruncationRequest,
     ) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
         Box::pin(async move {
-            let _changing = self.stored.changing.lock().await;
+            let change = self.stored.change().await;
             if self.state.borrow().sequencer.points().last() != last {
                 return Ok(());
             }
             self.check_truncation_by(epoch, at)?;
-            let _paused = self.stored.pause();
-            self.stored.drain_for_drop().await?;
+            let drained = change.drain_journal().await?;
             self.check_truncation_by(epoch, at)?;
             let log_end = self.state.borrow().sequencer.watermarks().log_end;
             tracing::info!(partition = %self.id, %at, %log_end, %epoch,
             "truncating the log to match the elected owner");
             if at.end == log_end {
-                // Only markers are dropped.
-                self.state.borrow_mut().sequencer.truncate_epochs(at.end, Some(at));
-                self.stored.set_last_epoch(at.epoch);
-                self.stored.restart_cache();
-                return self.stored.persist_state().await;
+                return self.drop_markers(&drained, at.end, Some(at)).await;
             }
-            self.stored.roll_locked().await?;
-            self.save_dropped_records(at.end).await?;
-
+            self.save_dropped_records(&drained, at.end).await?;
             // Uncommitted batches never evict entries from the producer table, so no search is
             // needed.
             let producers = self.state.borrow().sequencer.producers().entries_below(at.end);
-            self.drop_suffix(at.end, Some(at), &producers).await
+            self.drop_suffix(&drained, at.end, Some(at), &producers).await
         })
     }
 
@@ -236,7 +220,7 @@ impl PartitionLog {
     fn check_truncation_by(self: &Rc<Self>, epoch: Epoch, at: LogPoint) -> Result<(), ChangeError> {
         let (promised, floor, log_start) = {
             let state = self.state.borrow();
-            self.stored.lifecycle.check_open()?;
+            self.stored.lifecycle().check_open()?;
             if state.fence.suspect_flags().is_halted {
                 return Err(ChangeError::Closed);
             }
@@ -264,9 +248,8 @@ impl PartitionLog {
         reset: Reset,
     ) -> Result<(), ChangeError> {
         let to = reset.to;
-        let _changing = self.stored.changing.lock().await;
-        let _paused = self.stored.pause();
-        self.stored.drain_for_drop().await?;
+        let change = self.stored.change().await;
+        let drained = change.drain_journal().await?;
         let (last, floor) = {
             let state = self.state.borrow();
             (state.sequencer.points().last(), state.truncation_floor())
@@ -284,7 +267,7 @@ impl PartitionLog {
             self.halt(floor, to);
             return Err(ChangeError::Closed);
         }
-        self.reset_log(reset).await
+        self.reset_log(&drained, reset).await
     }
 
     /// Prepares the log, which ends at `last`, for entries from a log with the marks `sender`. If
@@ -295,16 +278,15 @@ impl PartitionLog {
         last: LogPoint,
         sender: Marks,
     ) -> Result<(), ChangeError> {
-        let _changing = self.stored.changing.lock().await;
+        let change = self.stored.change().await;
         if self.state.borrow().sequencer.points().last() != last {
             return Ok(());
         }
         self.check_truncation_by(epoch, last)?;
         let marks = self.state.borrow().marks_after_taking(sender, &self.stored);
         if let Some(marks) = marks {
-            return self
-                .stored
-                .persist_compaction(|it| {
+            return change
+                .set_compaction(|it| {
                     it.marks = marks;
                     it.first_tombstone = it.first_tombstone.min(last.end);
                 })
@@ -312,43 +294,57 @@ impl PartitionLog {
         }
         tracing::info!(partition = %self.id, %last,
             "copying the log again, because it may have keys that the owner has removed");
-        let _paused = self.stored.pause();
-        self.stored.drain_for_drop().await?;
-        self.reset_log(Reset::default()).await
+        let drained = change.drain_journal().await?;
+        self.reset_log(&drained, Reset::default()).await
     }
 
-    /// Drops all records and restarts the log at `reset`. The caller holds `changing` and has
-    /// drained the log.
-    pub(crate) fn reset_log(
-        self: &Rc<Self>,
+    /// Drops all records and restarts the log at `reset`.
+    pub(crate) fn reset_log<'a>(
+        &'a self,
+        drained: &'a Drained<'_>,
         reset: Reset,
-    ) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
+    ) -> LocalBoxFuture<'a, Result<(), ChangeError>> {
         Box::pin(async move {
             let to = reset.to;
-            self.stored.roll_locked().await?;
-            self.save_dropped_records(Offset::ZERO).await?;
+            self.save_dropped_records(drained, Offset::ZERO).await?;
             let producers =
                 Producers::from_entries(&reset.producers, self.context.limits.producers_max);
-            let dropped = self.stored.persist_reset(reset).await?;
-            {
+            let apply = || {
                 let mut state = self.state.borrow_mut();
                 state.sequencer.reset(to, producers);
-
                 self.publish(&state);
-            }
-            self.stored.free(dropped).await;
-            Ok(())
+            };
+            drained.reset(reset, apply).await
         })
+    }
+
+    /// Drops the epochs without records at the log end `to`. `last` is the point after the last
+    /// entry to keep, if log matching chose it.
+    async fn drop_markers(
+        &self,
+        drained: &Drained<'_>,
+        to: Offset,
+        last: Option<LogPoint>,
+    ) -> Result<(), ChangeError> {
+        let before = self.state.borrow().sequencer.save_epochs();
+        self.state.borrow_mut().sequencer.truncate_epochs(to, last);
+        let epoch = self.state.borrow().sequencer.durable_point().epoch;
+        let dropped = drained.drop_markers(epoch).await;
+        dropped.inspect_err(|_| self.state.borrow_mut().sequencer.restore_epochs(before))
     }
 
     /// Saves the records from `from` on, if this log has not been matched since an unclean
     /// election. In all other cases the records were never acknowledged, as the election proved, or
     /// were trimmed.
-    async fn save_dropped_records(&self, from: Offset) -> Result<(), ChangeError> {
+    async fn save_dropped_records(
+        &self,
+        drained: &Drained<'_>,
+        from: Offset,
+    ) -> Result<(), ChangeError> {
         if self.state.borrow().fence.is_confirmed() {
             return Ok(());
         }
-        self.stored.save_dropped_records(from).await
+        drained.save_records(from).await
     }
 
     fn check_truncation(&self, to: Offset) -> Result<(), ChangeError> {
@@ -397,15 +393,23 @@ impl PartitionLog {
     }
 
     /// Drops the records from `to` on. `last` is the point after the last entry to keep, if log
-    /// matching chose it. The caller holds `changing`, and has drained and rolled the log.
+    /// matching chose it.
     async fn drop_suffix(
         &self,
+        drained: &Drained<'_>,
         to: Offset,
         last: Option<LogPoint>,
         producers: &[ProducerEntry],
     ) -> Result<(), ChangeError> {
         let end = last.unwrap_or_else(|| self.state.borrow().sequencer.end_after_truncation(to));
-        let dropped = self.stored.persist_truncation(end, last.is_some(), producers).await?;
+        let truncation = Truncation { end, is_matched: last.is_some(), producers };
+        drained.truncate(truncation, || self.apply_truncation(truncation)).await
+    }
+
+    /// Applies a truncation that has become durable.
+    fn apply_truncation(&self, Truncation { end, is_matched, producers }: Truncation<'_>) {
+        let to = end.end;
+        let last = is_matched.then_some(end);
         {
             let mut state = self.state.borrow_mut();
             if to < state.sequencer.watermarks().committed {
@@ -427,8 +431,6 @@ impl PartitionLog {
         // Readers at the old end learn of it now: later the log may have grown past that offset
         // again, with other records.
         self.tail_moved.notify_waiters();
-        self.stored.free(dropped).await;
-        Ok(())
     }
 
     /// Returns the producer table of this log as truncated to `to`. The log is drained, and all its

@@ -5,13 +5,12 @@
 //!
 //! | the log asks to | by |
 //! |---|---|
-//! | start | `create` or `open`, `attach`, `begin_start`, `push_marker`, `finish_start` |
-//! | append | `has_space` or else `want_space`, `reserve`, `push` |
+//! | open | `create` or `open`, and then `attach` |
+//! | append | `has_space` or else `want_space`; `reserve` or else `want_memory`; `push` |
 //! | read | `read_cached`, `read_from_disk`, `cached_after`, `read_for_replica`, `offset_at` |
-//! | make its state durable | `persist_state`, `persist_promise` |
-//! | drop records | `roll_locked`, `persist_{trim, truncation, reset}`, then `free` |
-//! | compact | [`Pass::run`], `persist_compaction` |
-//! | end | `drain_for_drop`, `mark_closed`, `close_files`, `persist_close`, `delete_files` |
+//! | start, promise, save, trim, roll or close | a [`Change`] |
+//! | truncate or reset | a [`Drained`] |
+//! | compact | [`Pass::run`] |
 //!
 //! The larger workflows return boxed futures, because the body of an `async fn` is compiled again
 //! in each crate that awaits it.
@@ -69,8 +68,10 @@ pub use journal::replay::{DamagedRange, Replay, ReplayItem, replay};
 pub use journal::scan::ReplayError;
 pub use limits::{LIMIT_RETRY_AFTER, ShardLimits};
 pub use listener::{Demand, LogListener, LogSummary, StoreEvent};
+pub use log::change::{Change, Drained, Truncation};
 pub use log::lifecycle::{Ended, NoSpace};
 pub use log::pause::Paused;
+pub use log::start::{Marker, StartCause};
 pub use log::state::{batch_bytes_fitting, buffer_bytes_min};
 pub use log::{OpenedLog, StoredLog};
 pub use memory::members::Members;

@@ -355,8 +355,8 @@ impl Cleaner<'_> {
     }
 
     async fn save(&self, change: impl FnOnce(&mut CompactionState)) -> Result<(), CompactionError> {
-        let _changing = self.log.changing.lock().await;
+        let guard = self.log.change().await;
         self.check_unchanged()?;
-        Ok(self.log.persist_compaction(change).await?)
+        Ok(guard.set_compaction(change).await?)
     }
 }

@@ -51,8 +51,7 @@ impl Remains {
 
     async fn replace_files(&self, log: &Rc<StoredLog>) -> Result<(), RepairError> {
         if open_files(log).iter().any(|segment| self.open.contains(segment)) {
-            let _changing = log.changing.lock().await;
-            log.demote_locked().await?;
+            log.demote_now(&log.change().await).await?;
         }
         drop_trimmed_segments(log).await?;
         let closed = log.state.borrow().segments.closed().to_vec();
@@ -76,9 +75,9 @@ pub(super) async fn shrink_first_segment(log: &Rc<StoredLog>) -> Result<(), Repa
         return Ok(());
     }
     if open_files(log).contains(&first.segment) {
-        let _changing = log.changing.lock().await;
+        let change = log.change().await;
         log.lifecycle.check_open().map_err(ChangeError::from)?;
-        log.roll_locked().await?;
+        change.roll().await?;
     }
     drop_trimmed_segments(log).await?;
     if can_copy(log, &first) {
@@ -112,13 +111,13 @@ fn can_copy(log: &StoredLog, segment: &ClosedSegment) -> bool {
 }
 
 /// Drops the segments that were still open when all their records were trimmed.
-async fn drop_trimmed_segments(log: &StoredLog) -> Result<(), ChangeError> {
-    let _changing = log.changing.lock().await;
+async fn drop_trimmed_segments(log: &Rc<StoredLog>) -> Result<(), ChangeError> {
+    let change = log.change().await;
     log.lifecycle.check_open()?;
     let first = log.state.borrow().segments.closed().first().copied();
     let start = log.offsets.start();
     if first.is_some_and(|first| first.end_offset <= start) && start > Offset::ZERO {
-        log.free(log.persist_trim(start).await?).await;
+        change.trim(start, || {}).await?;
     }
     Ok(())
 }

@@ -140,13 +140,11 @@ impl Lifecycle {
         self.is_starting()
     }
 
-    /// Returns a starting log to idle. Returns whether it was starting.
-    pub fn abort_start(&self) -> bool {
-        let was_starting = self.is_starting();
-        if was_starting {
+    /// Returns a starting log to idle.
+    pub(crate) fn abort_start(&self) {
+        if self.is_starting() {
             self.phase.set(Phase::Idle);
         }
-        was_starting
     }
 
     /// Completes the start. Returns `true` the first time.
@@ -182,7 +180,7 @@ impl Lifecycle {
         self.phase.set(Phase::Closed);
     }
 
-    pub fn set_deleting(&self, is_deleting: bool) {
+    pub(crate) fn set_deleting(&self, is_deleting: bool) {
         self.is_deleting.set(is_deleting);
     }
 
@@ -198,6 +196,12 @@ impl From<Ended> for ChangeError {
             Ended::Stopped(error) => ChangeError::Stopped { error },
             Ended::Closed => ChangeError::Closed,
         }
+    }
+}
+
+impl From<NoSpace> for ChangeError {
+    fn from(NoSpace { path, available_bytes, needed_bytes }: NoSpace) -> ChangeError {
+        ChangeError::DiskFull { path, available_bytes, needed_bytes }
     }
 }
 
@@ -220,8 +224,8 @@ mod tests {
         assert!(!lifecycle.claim_start());
         assert!(!lifecycle.is_admitting());
         assert!(lifecycle.finish_start());
+        lifecycle.abort_start();
         assert!(lifecycle.is_admitting());
-        assert!(!lifecycle.abort_start());
     }
 
     #[test]

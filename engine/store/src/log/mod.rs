@@ -2,6 +2,7 @@
 //!
 //! The workflows in the folders beside this file borrow the state only between awaits.
 
+pub(crate) mod change;
 pub(crate) mod files;
 pub(crate) mod lifecycle;
 pub(crate) mod offsets;
@@ -25,6 +26,7 @@ use palisade_engine_format::id::{Epoch, Offset, PartitionId, PartitionName};
 use palisade_engine_format::row::RowTail;
 use palisade_engine_format::rules::CompactionRule;
 use palisade_engine_format::{Checkpoint, LogPoint, WallTime, Watermarks};
+use palisade_engine_io::disk::{DiskError, DiskOperation};
 use palisade_engine_io::prefetch::prefetch;
 use tokio::sync::Mutex;
 
@@ -50,26 +52,24 @@ use crate::table::row_writer::RowWriter;
 pub struct StoredLog {
     pub(crate) store: Rc<Store>,
     listener: OnceCell<Weak<dyn LogListener>>,
-    pub id: PartitionId,
-    pub lifecycle: Lifecycle,
+    pub(crate) id: PartitionId,
+    pub(crate) lifecycle: Lifecycle,
     pub(crate) offsets: Offsets,
     pub(crate) timestamps: RefCell<Timestamps>,
     needs_keys: Cell<bool>,
     pub(crate) is_replicating: Cell<bool>,
     pub(crate) is_submit_scheduled: Cell<bool>,
     pub(crate) waits: Waits,
-    /// Notified when a write completes, the store has space again, or the log stops. The log also
-    /// notifies it when a peer replies, because its workflows wait for both.
-    pub progress: Signal,
-    pub settings: Cell<PartitionSettings>,
-    pub state: RefCell<StoredState>,
-    pub name: PartitionName,
-    pub directory: PathBuf,
+    pub(crate) progress: Signal,
+    pub(crate) settings: Cell<PartitionSettings>,
+    pub(crate) state: RefCell<StoredState>,
+    pub(crate) name: PartitionName,
+    pub(crate) directory: PathBuf,
     pub(crate) files: StoreFiles,
     /// As in the durable row. `None` if compaction has never touched the log.
     pub(crate) compaction: RefCell<Option<Box<CompactionState>>>,
-    /// Held by a workflow that changes the log across awaits: a grant, truncation, trim or close.
-    pub changing: Mutex<()>,
+    /// Held by a [`Change`](change::Change).
+    changing: Mutex<()>,
 }
 
 /// A log that was just created or opened. It needs a [listener](StoredLog::attach) before the next
@@ -142,6 +142,31 @@ impl StoredLog {
         self.publish_segments();
     }
 
+    pub fn id(&self) -> PartitionId {
+        self.id
+    }
+
+    pub fn name(&self) -> &PartitionName {
+        &self.name
+    }
+
+    #[inline]
+    pub fn settings(&self) -> PartitionSettings {
+        self.settings.get()
+    }
+
+    #[inline]
+    pub fn lifecycle(&self) -> &Lifecycle {
+        &self.lifecycle
+    }
+
+    /// Notified when a write completes, the store has space again, or the log stops. The log also
+    /// notifies it when a peer replies, because its workflows wait for both.
+    #[inline]
+    pub fn progress(&self) -> &Signal {
+        &self.progress
+    }
+
     #[inline]
     pub(crate) fn listener(&self) -> Option<Rc<dyn LogListener>> {
         self.listener.get()?.upgrade()
@@ -208,8 +233,14 @@ impl StoredLog {
     }
 
     /// Returns whether the log is closed or has stopped.
-    pub fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         self.lifecycle.has_ended()
+    }
+
+    /// Stops the log for a reason that the store cannot see, as a failed write would.
+    pub fn stop_because(&self, reason: &str) {
+        let source = std::io::Error::other(reason);
+        self.stop(DiskError::new(DiskOperation::Write, &self.directory, None, source).into());
     }
 
     /// Returns whether a checkpoint is being written.

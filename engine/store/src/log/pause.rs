@@ -28,7 +28,7 @@ impl Drop for Paused {
 
 impl StoredLog {
     /// Queues new appends until the returned guard is dropped.
-    pub fn pause(self: &Rc<Self>) -> Paused {
+    pub(super) fn pause(self: &Rc<Self>) -> Paused {
         let was_paused = self.lifecycle.pause();
         Paused { log: self.clone(), was_paused }
     }
@@ -38,7 +38,7 @@ impl StoredLog {
     /// A standalone log gives up if that work runs out of file descriptors. A log under a
     /// coordinator keeps waiting, because an election may depend on the drain and has its own
     /// timeouts. So does a closing engine, whose other partitions release descriptors.
-    pub fn drain(self: &Rc<Self>) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
+    pub(super) fn drain(self: &Rc<Self>) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
         Box::pin(async move {
             self.files.take_shortage();
             loop {
@@ -64,16 +64,18 @@ impl StoredLog {
 
     /// Drains the log, and waits until the journal holds none of its entries. A change that drops
     /// entries needs that, or recovery would replay them.
-    pub async fn drain_for_drop(self: &Rc<Self>) -> Result<(), ChangeError> {
-        let failures = self.flush_failures();
-        loop {
-            self.drain().await?;
-            if !self.state.borrow().needs_journal() {
-                return Ok(());
+    pub(super) fn drain_for_drop(self: &Rc<Self>) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
+        Box::pin(async move {
+            let failures = self.flush_failures();
+            loop {
+                self.drain().await?;
+                if !self.state.borrow().needs_journal() {
+                    return Ok(());
+                }
+                self.request_flush_for_change(failures)?;
+                self.progress.notified().await;
             }
-            self.request_flush_for_change(failures)?;
-            self.progress.notified().await;
-        }
+        })
     }
 
     /// Continues all work that was waiting for space, a pause or the start.

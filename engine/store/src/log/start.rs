@@ -1,17 +1,20 @@
 //! Prepares an idle log for writing, and handles a disk that is too full for that.
 
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::Descriptor;
 use palisade_engine_format::id::Epoch;
+use palisade_engine_io::arena::Extent;
 use palisade_engine_io::disk::DiskError;
 
 use super::StoredLog;
+use super::change::Change;
 use super::lifecycle::NoSpace;
 use super::state::Purpose;
 use super::waits::Wait;
+use crate::error::ChangeError;
 use crate::files::resource_wait::DESCRIPTOR_RETRY_AFTER;
 use crate::listener::StoreEvent;
 use crate::table::snapshot::CheckpointIntent;
@@ -19,85 +22,114 @@ use crate::table::snapshot::CheckpointIntent;
 /// The retry interval while the disk is full.
 pub(crate) const DISK_SPACE_RETRY_AFTER: Duration = Duration::from_secs(1);
 
+/// Why a log starts. That decides what becomes of its queued appends if the start fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StartCause {
+    /// They fail with the start, and the log backs off before it tries again.
+    Appends,
+    /// They stay queued. The coordinator repeats the grant or chooses another owner.
+    Grant,
+}
+
+/// The marker of an epoch, with the memory for it.
+#[derive(Debug)]
+pub struct Marker {
+    pub(crate) buffer: Extent,
+    pub(crate) descriptor: Vec<u8>,
+}
+
+/// See [`Change::start`]. After a lack of descriptors or disk space the log returns to idle; any
+/// other error stops it. Unlike a change that drops records, a start does no harm if its checkpoint
+/// becomes durable all the same, so that includes a directory's fsync without a descriptor.
+pub(super) async fn start(
+    change: &Change<'_>,
+    cause: StartCause,
+    promise: Option<(Epoch, Descriptor)>,
+) -> Result<Option<Marker>, ChangeError> {
+    let log = change.log();
+    let descriptor = promise.as_ref().map(|(_, descriptor)| descriptor.encode());
+    let start = async {
+        log.begin_start(promise).await?;
+        match descriptor {
+            Some(descriptor) => log.reserve_marker(descriptor).await.map(Some),
+            None => Ok(None),
+        }
+    };
+    match start.await {
+        Ok(marker) => Ok(marker),
+        Err(error) if error.is_full() => Err(log.fail_start_for_space(cause).await),
+        Err(error)
+            if error.is_out_of_files() && (cause == StartCause::Grant || log.store.may_wait()) =>
+        {
+            Err(log.fail_start_for_descriptors(cause, error).await)
+        }
+        Err(error) => Err(log.stop_change(error)),
+    }
+}
+
 impl StoredLog {
     /// Opens or creates the active segment unless the log is running. One checkpoint then makes
-    /// the promise and the unclean flag durable. The caller holds `changing`.
-    pub fn begin_start(
+    /// the promise and the unclean flag durable.
+    async fn begin_start(
         self: &Rc<Self>,
         promise: Option<(Epoch, Descriptor)>,
-    ) -> LocalBoxFuture<'_, Result<(), DiskError>> {
-        Box::pin(async move {
-            let is_starting = self.lifecycle.begin_start();
-            if is_starting {
-                // A standalone log activates its epoch on the first append, and can trim without
-                // one, so its marker may not use the reserve.
-                let purpose = if promise.is_some() && !self.store.is_standalone() {
-                    Purpose::Marker
-                } else {
-                    Purpose::Appends
-                };
-                // Boxed, because thousands of partitions activate epochs at once, and most are
-                // running.
-                Box::pin(self.open_store(purpose)).await?;
-            } else if promise.is_none() {
-                return Ok(());
-            }
-            // After a loss of records, a new owner may end below its marks, and reuses those
-            // offsets.
-            let compaction = promise.as_ref().and_then(|(_, descriptor)| {
-                self.changed_compaction(|it| {
-                    it.end_at(self.offsets.end());
-                    it.marks.generation = descriptor.loss_generation;
-                })
-            });
-            let written = self
-                .write_checkpoint(CheckpointIntent {
-                    promise,
-                    compaction,
-                    ..CheckpointIntent::default()
-                })
-                .await;
-            if written.is_err() && is_starting && self.state.borrow().segments.next().is_none() {
-                let left_over = self.state.borrow_mut().segments.demote_empty_active();
-                assert!(left_over.is_none(), "there was no next segment");
-            }
-            written
-        })
-    }
-
-    /// Lets the log accept entries.
-    pub fn finish_start(&self) {
-        if self.lifecycle.finish_start() {
-            self.store.note_started();
+    ) -> Result<(), DiskError> {
+        let is_starting = self.lifecycle.begin_start();
+        if is_starting {
+            // A standalone log activates its epoch on the first append, and can trim without one,
+            // so its marker may not use the reserve.
+            let purpose = if promise.is_some() && !self.store.is_standalone() {
+                Purpose::Marker
+            } else {
+                Purpose::Appends
+            };
+            // Boxed, because thousands of partitions activate epochs at once, and most are running.
+            Box::pin(self.open_store(purpose)).await?;
+        } else if promise.is_none() {
+            return Ok(());
         }
+        // After a loss of records, a new owner may end below its marks, and reuses those offsets.
+        let compaction = promise.as_ref().and_then(|(_, descriptor)| {
+            self.changed_compaction(|it| {
+                it.end_at(self.offsets.end());
+                it.marks.generation = descriptor.loss_generation;
+            })
+        });
+        let intent = CheckpointIntent { promise, compaction, ..CheckpointIntent::default() };
+        let written = self.write_checkpoint(intent).await;
+        if written.is_err() && is_starting && self.state.borrow().segments.next().is_none() {
+            let left_over = self.state.borrow_mut().segments.demote_empty_active();
+            assert!(left_over.is_none(), "there was no next segment");
+        }
+        written
     }
 
-    /// Handles a failed start, and fails the queued appends. After a lack of descriptors or disk
-    /// space the log returns to idle; any other error stops it.
-    pub fn fail_start(self: &Rc<Self>, error: DiskError) -> LocalBoxFuture<'_, ()> {
-        Box::pin(async move {
-            if self.store.is_shortage(&error) {
-                self.release_files();
-                self.fail_for_descriptors(error);
-                // Back off, because a follower with a backlog would start again at once.
-                self.store.runtime.sleep(DESCRIPTOR_RETRY_AFTER).await;
-                self.lifecycle.abort_start();
-                return;
-            }
-            if !error.is_full() {
-                self.stop(std::sync::Arc::new(error));
-                return;
-            }
-            let no_space = self.space_for_next().await;
-            self.lifecycle.abort_start();
-            self.reject_for_disk_full(no_space);
+    async fn fail_start_for_descriptors(&self, cause: StartCause, error: DiskError) -> ChangeError {
+        if self.lifecycle.is_starting() {
+            self.release_files();
+        }
+        if cause == StartCause::Appends {
+            self.fail_for_descriptors(error.duplicate());
+            // Back off, because a follower with a backlog would start again at once.
+            self.store.runtime.sleep(DESCRIPTOR_RETRY_AFTER).await;
+        }
+        self.lifecycle.abort_start();
+        ChangeError::TooFewFiles { error: Arc::new(error) }
+    }
+
+    async fn fail_start_for_space(self: &Rc<Self>, cause: StartCause) -> ChangeError {
+        let no_space = self.space_for_next().await;
+        self.lifecycle.abort_start();
+        if cause == StartCause::Appends {
+            self.reject_for_disk_full(no_space.clone());
             let log = self.clone();
             self.store.runtime.spawn(Box::pin(async move {
                 log.store.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
                 log.clear_disk_full();
                 log.resume();
             }));
-        })
+        }
+        no_space.into()
     }
 
     /// Rejects appends for a while, because less than `needed_bytes` of the disk are free.

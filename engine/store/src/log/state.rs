@@ -46,11 +46,11 @@ pub(crate) struct ShortSegment {
 /// Where the entries of one partition are: buffered, in flight, in the journal or in segments.
 #[derive(Debug)]
 #[repr(C)]
-pub struct StoredState {
+pub(crate) struct StoredState {
     pub(crate) buffer: WriteBuffer,
     pub(crate) in_flight: InFlight<GroupEnd>,
     pub(crate) journaled: JournalBacklog,
-    pub segments: SegmentSet,
+    pub(crate) segments: SegmentSet,
     /// Read it through [`cache`](Self::cache), which adds the journal entries.
     pub(crate) tail: RefCell<TailCache>,
     /// Everything below this offset is durable in segments.

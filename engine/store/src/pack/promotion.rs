@@ -18,6 +18,7 @@ use palisade_engine_io::disk::{Disk, DiskError, OpenMode};
 use crate::error::ChangeError;
 use crate::listener::Demand;
 use crate::log::StoredLog;
+use crate::log::change::Change;
 use crate::log::state::{Purpose, StoredState};
 use crate::segment::segment_path;
 use crate::segment_set::state::Promotion;
@@ -205,19 +206,21 @@ impl StoredLog {
     }
 
     async fn demote(self: &Rc<Self>) -> Result<(), ChangeError> {
-        let Ok(_changing) = self.changing.try_lock() else { return Ok(()) };
-        self.demote_locked().await
+        let Some(change) = self.try_change() else { return Ok(()) };
+        self.demote_now(&change).await
     }
 
-    /// Closes the active segment, and removes the files without records. The caller holds
-    /// `changing`.
-    pub(crate) fn demote_locked(self: &Rc<Self>) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
+    /// Closes the active segment, and removes the files without records.
+    pub(crate) fn demote_now<'a>(
+        &'a self,
+        change: &'a Change<'_>,
+    ) -> LocalBoxFuture<'a, Result<(), ChangeError>> {
         Box::pin(async move {
             if self.has_ended() || self.lifecycle.is_starting() {
                 return Ok(());
             }
-            let _paused = self.pause();
-            self.roll_locked().await?;
+            let _paused = change.pause();
+            change.roll().await?;
             self.lifecycle.make_idle();
             if let Err(error) = self.give_up_files().await {
                 return Err(self.failed(error).await);

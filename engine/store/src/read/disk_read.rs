@@ -141,7 +141,7 @@ impl StoredLog {
     }
 
     /// Empties the tail cache of a drained log.
-    pub fn restart_cache(&self) {
+    pub(crate) fn restart_cache(&self) {
         self.state.borrow_mut().restart_cache(self.offsets.durable());
     }
 

@@ -36,7 +36,7 @@ impl StoredLog {
             // the file.
             self.progress.notify_waiters();
             let _files = self.files.repairs.lock_files().await;
-            let _changing = self.changing.lock().await;
+            let _change = self.change().await;
             self.wait_for_rolls().await;
             self.finish_draining().await?;
             let _flush = self.store.shared.lock_flush().await;

@@ -196,7 +196,7 @@ impl StoredLog {
         if let Some(closed) = find() {
             return Ok(Some(closed));
         }
-        let _changing = self.changing.lock().await;
+        let change = self.change().await;
         let is_written = {
             let state = self.state.borrow();
             let segments = &state.segments;
@@ -204,7 +204,7 @@ impl StoredLog {
             !self.lifecycle.is_closed() && (is_packed || segments.find_written(segment).is_some())
         };
         if is_written {
-            self.roll_locked().await?;
+            change.roll().await?;
         }
         Ok(find())
     }
@@ -216,7 +216,7 @@ impl StoredLog {
         replacement: Replacement,
         taken: &TakenBatches,
     ) -> Result<(), RepairError> {
-        let _changing = self.changing.lock().await;
+        let _change = self.change().await;
         let new = replacement.new;
         if self.lifecycle.is_closed()
             || replacement.find(self.state.borrow().segments.closed()).is_none()

@@ -88,7 +88,7 @@ impl Repairs {
         self.next_at.set(now + backoff);
     }
 
-    /// Held while a repair creates files. It is taken before the partition's `changing` lock, never
+    /// Held while a repair creates files. It is taken before the partition's `Change`, never
     /// after.
     pub(crate) async fn lock_files(&self) -> MutexGuard<'_, ()> {
         self.files.lock().await

@@ -17,6 +17,7 @@ use crate::error::ChangeError;
 use crate::files::resource_wait::DESCRIPTOR_RETRY_AFTER;
 use crate::listener::Demand;
 use crate::log::StoredLog;
+use crate::log::change::Drained;
 use crate::log::start::DISK_SPACE_RETRY_AFTER;
 use crate::log::state::{Purpose, StoredState};
 use crate::segment::{CloseSegmentError, close_segment, segment_path};
@@ -224,10 +225,12 @@ impl StoredLog {
         }));
     }
 
-    pub fn roll_locked(self: &Rc<Self>) -> LocalBoxFuture<'_, Result<Offset, ChangeError>> {
+    /// Closes the active segment of a log that has no entry in the journal, and returns the log end.
+    pub(crate) fn close_active_segment(
+        &self,
+        _: &Drained<'_>,
+    ) -> LocalBoxFuture<'_, Result<Offset, ChangeError>> {
         Box::pin(async move {
-            let _paused = self.pause();
-            self.drain_for_drop().await?;
             let is_packed = self.state.borrow().segments.packed().is_some_and(|it| !it.is_empty());
             let open = {
                 let state = self.state.borrow();

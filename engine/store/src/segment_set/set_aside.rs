@@ -22,6 +22,7 @@ use super::orphans::SET_ASIDE;
 use crate::error::{ChangeError, ReadError};
 use crate::limits::LIMIT_RETRY_AFTER;
 use crate::log::StoredLog;
+use crate::log::change::Drained;
 use crate::log::lifecycle::NoSpace;
 use crate::store::Store;
 
@@ -75,13 +76,12 @@ enum SaveError {
 }
 
 impl StoredLog {
-    /// Saves the records from `from` on.
-    ///
-    /// The caller holds `changing`, and all records are in closed segments.
-    pub fn save_dropped_records(
-        self: &Rc<Self>,
+    /// Saves the records from `from` on, which are all in closed segments.
+    pub(crate) fn save_dropped_records<'a>(
+        self: &'a Rc<Self>,
+        _: &Drained<'_>,
         from: Offset,
-    ) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
+    ) -> LocalBoxFuture<'a, Result<(), ChangeError>> {
         Box::pin(async move {
             let offsets = from.max(self.offsets.start())..self.offsets.end();
             let last = self.offsets.durable();
@@ -107,9 +107,7 @@ impl StoredLog {
              and follows no owner");
             self.store.runtime.sleep(FAILURE_PAUSE).await;
             Err(match error {
-                SaveError::NoSpace(NoSpace { path, available_bytes, needed_bytes }) => {
-                    ChangeError::DiskFull { path, available_bytes, needed_bytes }
-                }
+                SaveError::NoSpace(no_space) => no_space.into(),
                 SaveError::Disk(error) => self.failed(error).await,
                 SaveError::Read(_) => ChangeError::Busy { retry_after: LIMIT_RETRY_AFTER },
             })

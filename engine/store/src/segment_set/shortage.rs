@@ -25,13 +25,13 @@ impl StoredLog {
     }
 
     /// Closes the segment files of a log that is not running, and releases its slot.
-    pub fn release_files(&self) {
+    pub(crate) fn release_files(&self) {
         self.state.borrow_mut().segments.close_files();
         self.files.release_permit();
     }
 
     /// Closes the files of a closed log, and removes those that it kept for reuse.
-    pub fn close_files(&self) -> LocalBoxFuture<'_, ()> {
+    pub(crate) fn close_files(&self) -> LocalBoxFuture<'_, ()> {
         Box::pin(async move {
             self.release_files();
             self.release_recycled().await;

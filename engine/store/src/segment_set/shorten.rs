@@ -6,14 +6,15 @@
 
 use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::entries::Reset;
-use palisade_engine_format::id::{BLOCK_BYTES, Epoch, Offset, SegmentId};
-use palisade_engine_format::{ClosedSegment, GroupHeader, LogPoint, ProducerEntry, SegmentState};
+use palisade_engine_format::id::{BLOCK_BYTES, Offset, SegmentId};
+use palisade_engine_format::{ClosedSegment, GroupHeader, LogPoint, SegmentState};
 use palisade_engine_io::disk::{Disk, DiskFile, OpenMode};
 
 use super::drop_plan::DropPlan;
 use super::orphans::{Removal, remove_or_set_aside};
 use crate::error::ChangeError;
 use crate::log::StoredLog;
+use crate::log::change::{Change, Drained, Truncation};
 use crate::log::timestamps::Timestamps;
 use crate::segment::{SegmentCursor, load_index, segment_path};
 use crate::table::snapshot::CheckpointIntent;
@@ -21,11 +22,15 @@ use crate::table::snapshot::CheckpointIntent;
 /// The data that a durable change has dropped. Pass it to [`StoredLog::free`].
 #[derive(Debug)]
 #[must_use]
-pub struct Dropped(Vec<ClosedSegment>);
+pub(crate) struct Dropped(Vec<ClosedSegment>);
 
 impl StoredLog {
     /// Makes `start` the durable log start.
-    pub async fn persist_trim(&self, start: Offset) -> Result<Dropped, ChangeError> {
+    pub(crate) async fn persist_trim(
+        &self,
+        _: &Change<'_>,
+        start: Offset,
+    ) -> Result<Dropped, ChangeError> {
         let plan = DropPlan::Trim(start);
         // The checkpoint may name a segment as active that is closed while it is written. The next
         // trim drops that one.
@@ -36,13 +41,11 @@ impl StoredLog {
         Ok(Dropped(self.state.borrow_mut().segments.shorten(&plan, closed)))
     }
 
-    /// Makes `end` the durable end of a drained and rolled log, which becomes idle. The markers at
-    /// that offset are dropped, unless log matching has chosen the point.
-    pub fn persist_truncation<'a>(
+    /// Makes the new end of a rolled log durable. The log becomes idle.
+    pub(crate) fn persist_truncation<'a>(
         &'a self,
-        end: LogPoint,
-        is_matched: bool,
-        producers: &'a [ProducerEntry],
+        _: &Drained<'_>,
+        Truncation { end, is_matched, producers }: Truncation<'a>,
     ) -> LocalBoxFuture<'a, Result<Dropped, ChangeError>> {
         Box::pin(async move {
             let to = end.end;
@@ -58,8 +61,12 @@ impl StoredLog {
         })
     }
 
-    /// Durably drops all of a drained and rolled log, which then continues at `reset`.
-    pub async fn persist_reset(&self, reset: Reset) -> Result<Dropped, ChangeError> {
+    /// Durably drops all of a rolled log, which then continues at `reset`.
+    pub(crate) async fn persist_reset(
+        &self,
+        _: &Drained<'_>,
+        reset: Reset,
+    ) -> Result<Dropped, ChangeError> {
         let unused = self.state.borrow_mut().segments.demote_empty_active();
         let end = reset.to;
         let plan = DropPlan::Reset(reset);
@@ -77,13 +84,6 @@ impl StoredLog {
         self.state.borrow_mut().drop_suffix(plan, end.end)
     }
 
-    /// Records that a drained log now ends in `epoch`, because only markers were truncated. The
-    /// next checkpoint makes that durable.
-    pub fn set_last_epoch(&self, epoch: Epoch) {
-        assert!(self.offsets.durable().end == self.offsets.end(), "the log must be drained");
-        self.offsets.set_end(LogPoint::new(epoch, self.offsets.end()));
-    }
-
     async fn persist_plan(&self, plan: &DropPlan) -> Result<(), ChangeError> {
         self.checkpoint_change(CheckpointIntent {
             shortening: Some(plan.clone()),
@@ -96,7 +96,7 @@ impl StoredLog {
     }
 
     /// Frees the disk space of dropped data. The caller has applied the change to the sequencer.
-    pub fn free(&self, dropped: Dropped) -> LocalBoxFuture<'_, ()> {
+    pub(crate) fn free(&self, dropped: Dropped) -> LocalBoxFuture<'_, ()> {
         Box::pin(async move {
             self.publish_segments();
             self.remove_segments(&dropped.0).await;
@@ -111,7 +111,10 @@ impl StoredLog {
     }
 
     /// Frees the space that was allocated for future appends to an empty log.
-    pub fn free_preallocated(&self) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
+    pub(crate) fn free_preallocated(
+        &self,
+        _: &Drained<'_>,
+    ) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
         Box::pin(async move {
             // The preallocated segment is not needed either. It is deleted once a checkpoint no
             // longer names it.

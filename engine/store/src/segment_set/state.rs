@@ -42,7 +42,7 @@ pub(crate) enum Promotion {
 /// The segments of one partition. Those that every append checks come first.
 #[derive(Debug)]
 #[repr(C)]
-pub struct SegmentSet {
+pub(crate) struct SegmentSet {
     promotion: Promotion,
     packed: Option<PackedSegment>,
     /// The segments with files are boxed, because most partitions have none.

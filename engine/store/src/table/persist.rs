@@ -1,14 +1,11 @@
-//! Makes the state of a log durable: its promise, suspect flags, settings and watermarks.
-//!
-//! These methods are the boundary. Their callers do not know which file holds the state.
+//! Deletes the row and the files of a log.
+
+use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
-use palisade_engine_format::Descriptor;
-use palisade_engine_format::compaction::CompactionState;
-use palisade_engine_format::id::{Epoch, PartitionId};
+use palisade_engine_format::id::PartitionId;
 use palisade_engine_io::disk::{Disk, DiskError};
 
-use super::snapshot::CheckpointIntent;
 use super::state::TableChange;
 use crate::error::ChangeError;
 use crate::files::streams::{delete_partition_directory, unless_missing};
@@ -16,97 +13,20 @@ use crate::log::StoredLog;
 use crate::store::Store;
 
 impl StoredLog {
-    /// Makes the current state durable. An error other than a lack of space or descriptors stops
-    /// the log.
-    pub async fn persist_state(&self) -> Result<(), ChangeError> {
-        self.checkpoint_change(CheckpointIntent::default()).await
-    }
-
-    /// Durably changes the compaction state. The caller holds `changing`.
-    pub async fn persist_compaction(
-        &self,
-        change: impl FnOnce(&mut CompactionState),
-    ) -> Result<(), ChangeError> {
-        self.lifecycle.check_open()?;
-        match self.changed_compaction(change) {
-            None => Ok(()),
-            compaction => {
-                self.checkpoint_change(CheckpointIntent {
-                    compaction,
-                    ..CheckpointIntent::default()
-                })
-                .await
-            }
-        }
-    }
-
-    /// Makes a promise durable and records it.
-    pub async fn persist_promise(
-        &self,
-        epoch: Epoch,
-        descriptor: Descriptor,
-    ) -> Result<(), ChangeError> {
-        let intent =
-            CheckpointIntent { promise: Some((epoch, descriptor)), ..CheckpointIntent::default() };
-        self.checkpoint_change(intent).await
-    }
-
-    /// Like [`persist_promise`](Self::persist_promise), but the caller decides whether an error
-    /// stops the log.
-    pub async fn write_promise(
-        &self,
-        epoch: Epoch,
-        descriptor: Descriptor,
-    ) -> Result<(), DiskError> {
-        self.write_checkpoint(CheckpointIntent {
-            promise: Some((epoch, descriptor)),
-            ..CheckpointIntent::default()
-        })
-        .await
-    }
-
-    /// Makes durable that the replica has caught up on the tail that it had lost.
-    pub async fn persist_cleared_tail(&self) -> Result<(), ChangeError> {
-        self.checkpoint_change(CheckpointIntent {
-            clears_lost_tail: true,
-            ..CheckpointIntent::default()
-        })
-        .await
-    }
-
-    /// Returns whether the log is closed, and has nothing left to write.
-    pub fn is_closed_cleanly(&self) -> bool {
-        self.lifecycle.is_closed() && self.files.is_clean()
-    }
-
-    /// Rejects all further requests, and frees the caches.
-    pub fn mark_closed(&self) {
-        self.lifecycle.close();
-        self.restart_cache();
-        self.files.close_readers();
-    }
-
-    /// Marks a drained and closed log clean, so that the next open needs no recovery.
-    pub async fn persist_close(&self) -> Result<(), ChangeError> {
-        if !self.files.is_clean() {
-            self.checkpoint_change(CheckpointIntent {
-                is_closing: true,
-                ..CheckpointIntent::default()
-            })
-            .await?;
-        }
-        self.state.borrow_mut().segments.set_next(None);
-        Ok(())
+    /// Makes a task that waits for disk space to close a segment give up, before the close that
+    /// precedes [`delete_files`](Self::delete_files). The deletion frees space.
+    pub fn announce_deletion(&self) {
+        self.lifecycle.set_deleting(true);
     }
 
     /// Removes the data of a closed log, once no background task changes its files.
-    pub fn delete_files(&self) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
+    pub fn delete_files(self: &Rc<Self>) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
         Box::pin(async move {
             // Wakes any task that is creating a file. It sees that the log is closed and removes
             // the file.
             self.progress.notify_waiters();
             let _files = self.files.repairs.lock_files().await;
-            let _changing = self.changing.lock().await;
+            let _change = self.change().await;
             self.wait_for_rolls().await;
             // A full disk may have kept the log from draining.
             self.state.borrow_mut().journaled.abandon(&mut self.store.journal.borrow_mut().frames);

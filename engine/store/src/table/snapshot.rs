@@ -28,7 +28,7 @@ pub(crate) struct CheckpointIntent {
     pub(crate) shortening: Option<DropPlan>,
     /// A segment that replaces damaged or compacted ones.
     pub(crate) replacement: Option<Replacement>,
-    /// The new compaction state. The caller holds `changing`.
+    /// The new compaction state. Only a `Change` sets it.
     pub(crate) compaction: Option<Box<CompactionState>>,
 }
 
@@ -123,10 +123,13 @@ impl StoredLog {
             return ChangeError::TooFewFiles { error: std::sync::Arc::new(error) };
         }
         if error.is_full() {
-            let no_space = self.measure_space(palisade_engine_format::id::BLOCK_BYTES as u64).await;
-            let NoSpace { path, available_bytes, needed_bytes } = no_space;
-            return ChangeError::DiskFull { path, available_bytes, needed_bytes };
+            return self.measure_space(palisade_engine_format::id::BLOCK_BYTES as u64).await.into();
         }
+        self.stop_change(error)
+    }
+
+    /// Stops the log, and returns the error for the change that has failed.
+    pub(crate) fn stop_change(&self, error: DiskError) -> ChangeError {
         self.stop(std::sync::Arc::new(error));
         let stopped = self.lifecycle.stopped().cloned();
         ChangeError::Stopped { error: stopped.expect("the log has stopped") }

@@ -92,7 +92,7 @@ impl StoredLog {
 
     /// Stops the log at its durable end. After the first disk error nothing more becomes durable
     /// (I9).
-    pub fn stop(&self, error: Arc<DiskError>) {
+    pub(crate) fn stop(&self, error: Arc<DiskError>) {
         if !self.lifecycle.stop(&error) {
             return;
         }

@@ -4,13 +4,14 @@
 use std::rc::Rc;
 
 use palisade_engine_format::id::BLOCK_BYTES;
-use palisade_engine_format::{BATCH_HEADER_BYTES, BatchHeader, BatchKind, BatchStamp, Descriptor};
+use palisade_engine_format::{BATCH_HEADER_BYTES, BatchHeader, BatchKind, BatchStamp};
 use palisade_engine_io::arena::Extent;
 use palisade_engine_io::disk::DiskError;
 
 use super::batch::AppendBatch;
 use crate::journal::EntrySpan;
 use crate::log::StoredLog;
+use crate::log::start::Marker;
 use crate::log::state::{StoredState, buffer_bytes_min};
 use crate::memory::queues::Need;
 
@@ -29,10 +30,6 @@ enum Target {
     /// The batch's own reservation, which becomes a group without a copy.
     InPlace,
 }
-
-/// The memory for the marker of an epoch.
-#[derive(Debug)]
-pub struct MarkerSpace(Extent);
 
 impl StoredLog {
     /// The bytes that have offsets and have not been submitted to the disk.
@@ -126,12 +123,12 @@ impl StoredLog {
         self.schedule_submit();
     }
 
-    /// Waits for the memory for a marker with `descriptor`.
-    pub async fn reserve_marker(
+    /// Waits for the memory for a marker with the encoded `descriptor`.
+    pub(crate) async fn reserve_marker(
         self: &Rc<Self>,
-        descriptor: &Descriptor,
-    ) -> Result<MarkerSpace, DiskError> {
-        let bytes = BATCH_HEADER_BYTES + descriptor.encode().len();
+        descriptor: Vec<u8>,
+    ) -> Result<Marker, DiskError> {
+        let bytes = BATCH_HEADER_BYTES + descriptor.len();
         // The first appends share the marker's write. Packed logs start by the thousand.
         let blocks_min = if self.state.borrow().is_packed() { 1 } else { 4 };
         let buffer_bytes = buffer_bytes_min(bytes).max(blocks_min * BLOCK_BYTES);
@@ -140,20 +137,15 @@ impl StoredLog {
         if self.store.is_standalone() {
             self.wait_for_journal_space(bytes).await?;
         }
-        Ok(MarkerSpace(buffer))
+        Ok(Marker { buffer, descriptor })
     }
 
     /// Buffers the marker of an epoch. The next submit writes it.
-    pub fn push_marker(
-        self: &Rc<Self>,
-        space: MarkerSpace,
-        descriptor: &Descriptor,
-        stamp: &BatchStamp,
-    ) {
+    pub(crate) fn push_marker(self: &Rc<Self>, marker: Marker, stamp: &BatchStamp) {
         let state = &mut *self.state.borrow_mut();
         self.extend(stamp, 0, 0);
-        state.buffer.open(space.0, stamp.base_offset);
-        state.buffer.push_marker(&descriptor.encode(), stamp);
+        state.buffer.open(marker.buffer, stamp.base_offset);
+        state.buffer.push_marker(&marker.descriptor, stamp);
         if self.store.is_standalone() {
             self.claim_journal_space(state);
         }

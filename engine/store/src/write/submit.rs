@@ -31,7 +31,7 @@ impl StoredLog {
 
     /// Submits every group that is due, and starts any fsync or segment work that is due. Runs at
     /// the end of a loop iteration, after appends and completions.
-    pub fn submit(self: &Rc<Self>) {
+    pub(crate) fn submit(self: &Rc<Self>) {
         self.is_submit_scheduled.set(false);
         let demand = &self.demand();
         loop {

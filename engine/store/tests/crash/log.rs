@@ -9,7 +9,8 @@ use palisade_engine_format::{
     WallTime, Watermarks,
 };
 use palisade_engine_store::{
-    AppendBatch, Demand, LogListener, LogSummary, OpenedLog, PayloadCheck, StoreEvent, StoredLog,
+    AppendBatch, Demand, LogListener, LogSummary, OpenedLog, PayloadCheck, StartCause, StoreEvent,
+    StoredLog, Truncation,
 };
 
 pub(crate) struct Log {
@@ -67,7 +68,7 @@ impl Log {
 
     /// Starts an idle log in a new epoch.
     async fn start(&self) {
-        let _changing = self.stored.changing.lock().await;
+        let change = self.stored.change().await;
         let term = self.promise().term() + 1;
         let node = NodeId::STANDALONE;
         let members = vec![Member { node, storage: StorageId(1) }];
@@ -81,11 +82,10 @@ impl Log {
         };
         let epoch = Epoch::named(term, node);
         let start = self.watermarks().log_end;
-        self.stored.begin_start(Some((epoch, descriptor.clone()))).await.expect("the log starts");
-        let space = self.stored.reserve_marker(&descriptor).await.expect("the disk has space");
+        let started = change.start(StartCause::Appends, Some((epoch, descriptor))).await;
+        let marker = started.expect("the log starts");
         self.summary.borrow_mut().epochs.push(EpochStart { epoch, start });
-        self.stored.push_marker(space, &descriptor, &self.stamp());
-        self.stored.finish_start();
+        change.finish_start(marker.zip(Some(self.stamp())));
     }
 
     fn stamp(&self) -> BatchStamp {
@@ -97,7 +97,7 @@ impl Log {
     /// Resolves once the record is durable.
     pub(crate) async fn append(&self, record: &[u8]) {
         let stored = &self.stored;
-        if !stored.lifecycle.is_running() {
+        if !stored.lifecycle().is_running() {
             self.start().await;
         }
         let batch = AppendBatch::CallerOwned(RecordBatch::single(record).expect("it fits"));
@@ -105,7 +105,7 @@ impl Log {
             self.is_waiting.set(true);
             stored.want_space(batch.bytes());
             stored.schedule_submit();
-            stored.progress.notified().await;
+            stored.progress().notified().await;
         }
         self.is_waiting.set(false);
         let space = stored.reserve(&batch).expect("memory is free");
@@ -113,34 +113,28 @@ impl Log {
         self.summary.borrow_mut().watermarks.admit(1);
         stored.push(space, batch, &stamp);
         while self.watermarks().durable <= stamp.base_offset {
-            stored.progress.notified().await;
+            stored.progress().notified().await;
         }
     }
 
     pub(crate) async fn trim(&self, to: Offset) {
-        let _changing = self.stored.changing.lock().await;
-        let dropped = self.stored.persist_trim(to).await.expect("the trim succeeds");
-        self.summary.borrow_mut().watermarks.trim(to);
-        self.stored.free(dropped).await;
+        let change = self.stored.change().await;
+        let apply = || self.summary.borrow_mut().watermarks.trim(to);
+        change.trim(to, apply).await.expect("the trim succeeds");
     }
 
     /// Truncates the log within its last epoch.
     pub(crate) async fn truncate(&self, to: Offset) {
-        let _changing = self.stored.changing.lock().await;
-        self.stored.roll_locked().await.expect("the log rolls");
+        let change = self.stored.change().await;
+        let drained = change.drain().await.expect("the log drains");
         let end = LogPoint::new(self.promise(), to);
-        let dropped = self.stored.persist_truncation(end, false, &[]).await.expect("it succeeds");
-        self.summary.borrow_mut().watermarks.truncate(to);
-        self.stored.free(dropped).await;
+        let truncation = Truncation { end, is_matched: false, producers: &[] };
+        let apply = || self.summary.borrow_mut().watermarks.truncate(to);
+        drained.truncate(truncation, apply).await.expect("the truncation succeeds");
     }
 
     pub(crate) async fn close(&self) {
-        let _changing = self.stored.changing.lock().await;
-        let _paused = self.stored.pause();
-        self.stored.drain_for_drop().await.expect("the log drains");
-        self.stored.mark_closed();
-        self.stored.close_files().await;
-        self.stored.persist_close().await.expect("the log closes");
+        self.stored.change().await.close(|| {}).await.expect("the log closes");
     }
 
     pub(crate) async fn records(&self) -> Vec<Vec<u8>> {
