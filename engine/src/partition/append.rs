@@ -219,7 +219,7 @@ impl PartitionLog {
     /// The largest batch that this partition accepts: at most a quarter of the arena, which also
     /// has to hold the read caches.
     pub(crate) fn batch_bytes_max(&self) -> usize {
-        let arena = self.context.store.disk.arena().capacity_bytes() / 4;
+        let arena = self.context.store.env.disk.arena().capacity_bytes() / 4;
         BATCH_BYTES_MAX.min(arena.saturating_sub(GROUP_HEADER_BYTES))
     }
 
@@ -246,7 +246,7 @@ impl PartitionLog {
 
     /// Returns whether the write buffer is so full that `Accepted` acknowledgements are delayed.
     pub(crate) fn is_backpressured(&self) -> bool {
-        let arena = self.context.store.disk.arena().capacity_bytes();
+        let arena = self.context.store.env.disk.arena().capacity_bytes();
         let limit = self.context.limits.gathered_bytes_max / 4;
         self.stored.buffered_bytes()
             > ACCEPTED_BACKPRESSURE_BYTES.min(limit).min(arena / ACCEPTED_ARENA_SHARE)

@@ -147,7 +147,7 @@ impl<'a> NodeScan<'a> {
         let connection = self.connection;
         let pause = Cell::new(RECHECK_AFTER);
         let mut reserving = pin!(async {
-            while context.connections.is_full(connection) && !context.store.is_closing() {
+            while context.connections.is_full(connection) && !context.store.env.is_closing() {
                 context.runtime.sleep(pause.get()).await;
             }
             connection.catch_up.reserve().await

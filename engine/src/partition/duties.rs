@@ -70,7 +70,8 @@ impl LogContext {
             let mut schedule = Schedule::default();
             loop {
                 runtime.sleep(ROUND_PAUSE).await;
-                let Some(context) = context.upgrade().filter(|it| !it.store.is_closing()) else {
+                let Some(context) = context.upgrade().filter(|it| !it.store.env.is_closing())
+                else {
                     return;
                 };
                 for log in context.due_logs(&mut schedule).iter().filter_map(Weak::upgrade) {

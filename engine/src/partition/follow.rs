@@ -350,7 +350,7 @@ impl PartitionLog {
     /// reconnects.
     fn stop_following_for_memory(&self, bytes: usize) {
         let Some(epoch) = self.state.borrow().role.follower().map(Follower::epoch) else { return };
-        let arena_bytes = self.context.store.disk.arena().capacity_bytes();
+        let arena_bytes = self.context.store.env.disk.arena().capacity_bytes();
         tracing::error!(partition = %self.id, %epoch, bytes, arena_bytes,
             "a batch does not fit in this node's memory: open the engine with a larger arena, as \
              large as the owner's");

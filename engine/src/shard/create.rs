@@ -57,7 +57,7 @@ impl Shard {
         let missing: Vec<_> = self.missing.borrow().keys().copied().collect();
         // A standalone engine has reported them as offline.
         for id in missing.iter().filter(|_| !self.context.is_standalone()) {
-            let path = partition_directory(&self.context.store.directory, id);
+            let path = partition_directory(&self.context.store.env.directory, id);
             tracing::error!(partition = %id, path = %path.display(),
                 "ALARM: the partition's files are missing; it is offline until its directory is \
                  restored");
@@ -157,7 +157,7 @@ impl Shard {
 
     fn change_error(&self, error: DiskError) -> ChangeError {
         if error.is_full() {
-            let path = self.context.store.directory.clone();
+            let path = self.context.store.env.directory.clone();
             let needed_bytes = BLOCK_BYTES as u64;
             return ChangeError::DiskFull { path: path.into(), available_bytes: 0, needed_bytes };
         }
@@ -171,11 +171,11 @@ impl Shard {
     /// Removes what is left of streams that have no partition on any shard.
     pub(super) async fn forget_streams(&self, streams: BTreeSet<StreamId>) {
         self.context.store.forget_streams(&streams);
-        let disk = &self.context.store.disk;
-        let directory = &self.context.store.directory;
+        let disk = &self.context.store.env.disk;
+        let directory = &self.context.store.env.directory;
         for stream in streams {
             let remove = async || remove_stream(disk, directory, stream).await;
-            if let Err(error) = self.context.store.with_file_descriptor(remove).await {
+            if let Err(error) = self.context.store.env.with_file_descriptor(remove).await {
                 tracing::warn!(%error,
                     "cannot remove a deleted stream's directory; the next open will retry");
             }

@@ -168,8 +168,8 @@ impl Shard {
         let truncations = setup.mailbox.truncations.clone();
         let context = LogContext::new(store, connections, identity, gate, truncations);
         let store = context.store.clone();
-        remove_unfinished_journals(&store.disk, &store.directory).await?;
-        let stale_journals = list_journals(&store.disk, &store.directory).await?;
+        remove_unfinished_journals(&store.env.disk, &store.env.directory).await?;
+        let stale_journals = list_journals(&store.env.disk, &store.env.directory).await?;
         let stale_promise_batches = store.read_promise_batches().await?;
         let is_ours = |id: &PartitionId| shard_of(id, setup.shards) == setup.index;
         let found = find_partitions(&store, &is_ours).await?;
@@ -188,7 +188,7 @@ impl Shard {
         });
         let mut opened = shard.open_all(found.partitions).await?;
         (opened.deleted, opened.had_streams) = (found.deleted, found.had_streams);
-        opened.journal_faults = store.forget_replays().await;
+        opened.journal_faults = store.recoverer.forget_replays().await;
         opened.missing = shard.report_missing();
         let needed = store.needed_journals(&stale_journals, &opened.offline, &opened.missing);
         opened.needed_journals = needed.await?;
@@ -197,7 +197,7 @@ impl Shard {
         opened.keeps_old_journals = store.keeps_old_journals();
         opened.empty_streams = found.empty_streams;
         opened.is_import_postponed = found.is_import_postponed;
-        opened.replica_lists = replica_lists(&store.disk, &store.directory).await?;
+        opened.replica_lists = replica_lists(&store.env.disk, &store.env.directory).await?;
         store.open_packs().await?;
         store.end_opening(shard.setup.file_budget);
         Ok((shard, opened))

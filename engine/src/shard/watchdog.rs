@@ -44,7 +44,7 @@ impl Watchdog {
 
     /// Runs rounds until the shard closes.
     pub(super) async fn run(mut self) {
-        while let Some(context) = self.context.upgrade().filter(|it| !it.store.is_closing()) {
+        while let Some(context) = self.context.upgrade().filter(|it| !it.store.env.is_closing()) {
             self.time_no_op(&context).await;
             self.do_duties(&context);
             let runtime = context.runtime.clone();

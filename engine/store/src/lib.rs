@@ -26,11 +26,14 @@
 
 mod compaction;
 mod counters;
+mod environment;
 mod erasure;
 mod error;
 mod files;
+mod flush;
 mod gauge;
 mod import;
+mod job;
 mod journal;
 mod limits;
 mod listener;
@@ -47,10 +50,12 @@ mod settings;
 mod signal;
 mod store;
 mod table;
+mod tick;
 mod write;
 
 pub use compaction::{CompactionError, DirtySegments, OpaqueFormat, Pass, RecordKey};
 pub use counters::{Counter, LogCounters};
+pub use environment::{ShardEnv, StoreSetup};
 pub use error::{ChangeError, ReadError};
 pub use files::budget::FileBudget;
 pub use files::error::SharedError;
@@ -78,10 +83,10 @@ pub use memory::members::Members;
 pub use pack::Pack;
 pub use pack::reader::PackReader;
 pub use pack::replay::{PackedTail, replay_packs};
-pub use pack::scan::{PackScan, ScanEvent, ScannedRun};
 pub use pack::search::PackedRead;
 pub use read::disk_read::{StoredRead, segment_read_error};
 pub use read::map::MapSource;
+pub use read::pack_scan::{PackScan, ScanEvent, ScannedRun};
 pub use read::scan_window::{
     PIECE_BYTES, PIECE_BYTES_BESIDE_APPENDS, SCANS_MAX, ScanWindow, next_piece,
 };
@@ -116,7 +121,7 @@ pub use settings::{
     PartitionSettings, PartitionSpec, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, Setting,
 };
 pub use signal::Signal;
-pub use store::{Store, StoreSetup};
+pub use store::Store;
 pub use table::load::load_table;
 pub use table::reshard::reshard;
 pub use write::batch::{AppendBatch, Reserved};

@@ -50,7 +50,7 @@ impl<'a> Input<'a> {
             return Err(CompactionError::Damaged { offset: quarantined.unwrap_or(self.next) });
         };
         self.next = last.next_offset();
-        log.store.runtime.busy_turn().await;
+        log.store.env.runtime.busy_turn().await;
         log.store.throttle_catch_up(bytes_of(&read)).await;
         Ok(read)
     }

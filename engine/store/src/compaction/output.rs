@@ -110,7 +110,7 @@ impl<'a> Output<'a> {
             let new = file.finish(last).await?;
             return log.swap_in_segment(Replacement { old, new }, &TakenBatches::default()).await;
         }
-        let table = &log.store.shared.table;
+        let table = &log.store.packs.table;
         table.state_mut().unnamed = Some(self.segment);
         let swap = async {
             let new = self.add_pack().await?;
@@ -124,15 +124,15 @@ impl<'a> Output<'a> {
     /// Adds a pack with only this segment to the table. Merges join it with its neighbours.
     async fn add_pack(&self) -> Result<ClosedSegment, RepairError> {
         let store = &self.log.store;
-        let shared = &self.log.store.shared;
-        let _flush = shared.lock_flush().await;
-        if store.is_closing() {
+        let packs = &self.log.store.packs;
+        let _additions = packs.lock_additions().await;
+        if store.env.is_closing() {
             return Err(RepairError::Gone);
         }
-        let pack = store.new_pack();
+        let pack = store.packs.new_pack();
         let mut packed = PackedSegment::empty(self.segment, self.waiting[0].base_offset());
         let write = async {
-            let mut writer = PackWriter::create(&shared.reader.io, &pack, 1, self.bytes).await?;
+            let mut writer = PackWriter::create(&packs.reader.io, &pack, 1, self.bytes).await?;
             for batch in &self.waiting {
                 let (first_time, run) = describe_batches(self.segment, batch.bytes());
                 packed.extend(pack.sequence, first_time, &run);
@@ -143,10 +143,10 @@ impl<'a> Output<'a> {
         };
         let written: Result<_, DiskError> = write.await;
         if written.is_err() {
-            shared.remove_files(vec![pack.path.clone()]).await;
+            packs.remove_files(vec![pack.path.clone()]).await;
         }
-        shared.commit_packs(vec![TableChange::Pack(written?)], Some(pack.path)).await?;
-        store.publish_packs();
+        packs.commit(vec![TableChange::Pack(written?)], Some(pack.path)).await?;
+        store.packs.publish();
         Ok(packed.as_closed())
     }
 }

@@ -76,7 +76,8 @@ impl Cleaner<'_> {
         }
         let formats = Formats(pass.opaque_format);
         let listed = listed_batches(&pass.producers);
-        let mapper = Mapper::new(formats, listed, log.store.new_hash_key(), pass.end.max(cleaned));
+        let mapper =
+            Mapper::new(formats, listed, log.store.env.new_hash_key(), pass.end.max(cleaned));
         let filter = self.map_keys(mapper, cleaned).await?.into_filter(state.marks.purged);
         self.save(|it| {
             it.marks.horizon = it.marks.horizon.max(pass.committed);
@@ -231,7 +232,7 @@ impl Cleaner<'_> {
         filter: &mut Offloaded<Filter>,
         first: ClosedSegment,
     ) -> Result<Offset, CompactionError> {
-        let segment = self.log.store.new_segment_id();
+        let segment = self.log.store.env.new_segment_id();
         let rewritten = self.rewrite(filter, first, segment).await;
         match &rewritten {
             Ok(_) => self.log.note_drop(),
@@ -280,7 +281,7 @@ impl Cleaner<'_> {
         {
             input.next = gap.offsets().end;
             output.push(Filtered::Gap(gap)).await?;
-            self.log.store.runtime.busy_turn().await;
+            self.log.store.env.runtime.busy_turn().await;
         }
         while input.has_more() {
             for filtered in self.decode(&mut input, filter, Filter::apply_all).await? {
@@ -299,7 +300,7 @@ impl Cleaner<'_> {
     ) -> Result<R, CompactionError> {
         let read = input.read().await;
         let chunk = self.check_unchanged().and(read)?;
-        state.run(self.log.store.runtime.as_ref(), move |state| work(state, &chunk)).await
+        state.run(self.log.store.env.runtime.as_ref(), move |state| work(state, &chunk)).await
     }
 
     /// The first segment with untrimmed records among `offsets`.
@@ -334,10 +335,10 @@ impl Cleaner<'_> {
         output_bytes: u64,
     ) -> Result<Option<ChangeError>, RepairError> {
         let store = &self.log.store;
-        let space = store.disk.space(&store.directory).await?;
+        let space = store.env.disk.space(&store.env.directory).await?;
         let available_bytes = space.available_bytes;
         let needed_bytes = needed_bytes(input, output_bytes, space);
-        let path = store.directory.as_path().into();
+        let path = store.env.directory.as_path().into();
         let error = ChangeError::DiskFull { path, available_bytes, needed_bytes };
         Ok((available_bytes < needed_bytes).then_some(error))
     }
@@ -345,7 +346,7 @@ impl Cleaner<'_> {
     fn check_unchanged(&self) -> Result<(), CompactionError> {
         let log = self.log;
         match log.has_ended()
-            || log.store.is_closing()
+            || log.store.env.is_closing()
             || log.offsets.truncations() != self.truncations
         {
             true => Err(CompactionError::Interrupted),

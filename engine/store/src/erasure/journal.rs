@@ -12,12 +12,12 @@ const PAUSE: Duration = Duration::from_millis(1);
 /// done by `deadline`, on CLOCK_BOOTTIME.
 pub(super) async fn overwrite(store: &Store, since: Lap, deadline: Duration) -> bool {
     let journal = &store.journal;
-    while journal.borrow().lap().is_some_and(|lap| lap < since.next()) && !store.is_closing() {
-        if store.clock.now().boottime > deadline {
+    while journal.borrow().lap().is_some_and(|lap| lap < since.next()) && !store.env.is_closing() {
+        if store.env.clock.now().boottime > deadline {
             return false;
         }
         store.write_empty_frame_if_idle();
-        store.runtime.sleep(PAUSE).await;
+        store.env.runtime.sleep(PAUSE).await;
     }
     true
 }

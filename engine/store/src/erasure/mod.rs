@@ -39,16 +39,16 @@ impl Eraser {
     /// Runs rounds until the shard closes.
     pub(super) fn start(store: &Rc<Store>) {
         let shard = Rc::downgrade(store);
-        let runtime = store.runtime.clone();
-        let next_round = store.clock.now().boottime + ROUND;
+        let runtime = store.env.runtime.clone();
+        let next_round = store.env.clock.now().boottime + ROUND;
         let mut eraser =
             Eraser { pending: None, next_round, erased_drops: None, shrunk_drops: None };
-        store.runtime.spawn(Box::pin(async move {
+        store.env.runtime.spawn(Box::pin(async move {
             loop {
                 runtime.sleep(TICK).await;
-                let Some(store) = shard.upgrade().filter(|it| !it.is_closing()) else { return };
+                let Some(store) = shard.upgrade().filter(|it| !it.env.is_closing()) else { return };
                 eraser.shrink_if_short(&store).await;
-                if store.clock.now().boottime >= eraser.next_round {
+                if store.env.clock.now().boottime >= eraser.next_round {
                     eraser.run_round(&store).await;
                 }
             }
@@ -61,9 +61,9 @@ impl Eraser {
             return;
         }
         if drops > Some(0) {
-            store.measure_write_space().await;
+            store.packs.measure_space().await;
         }
-        if store.shared.has_space() {
+        if store.packs.has_space() {
             return;
         }
         self.shrunk_drops = drops;
@@ -75,7 +75,7 @@ impl Eraser {
     }
 
     async fn run_round(&mut self, store: &Rc<Store>) {
-        let now = store.clock.now().boottime;
+        let now = store.env.clock.now().boottime;
         self.next_round = now + ROUND;
         let due = self.pending.take();
         let drops = store.drops.get();
@@ -94,7 +94,7 @@ impl Eraser {
             remains.erase().await;
         }
         if drops > 0 {
-            store.abandon_bulk_files().await;
+            store.bulk_files.abandon(store).await;
         }
         if let Some(lap) = lap
             && !journal::overwrite(store, lap, now + ROUND / 2).await
@@ -104,7 +104,7 @@ impl Eraser {
         }
         // This comes last, because the journal's records have just been flushed to a pack.
         if drops > 0 {
-            store.shared.request_erasure();
+            store.collector.request_erasure();
         }
     }
 }

@@ -124,7 +124,7 @@ async fn drop_trimmed_segments(log: &Rc<StoredLog>) -> Result<(), ChangeError> {
 
 /// A truncated segment has no footer, and its file goes on with the dropped records.
 async fn ends_in_footer(log: &StoredLog, segment: &ClosedSegment) -> Result<bool, RepairError> {
-    let disk = &log.store.disk;
+    let disk = &log.store.env.disk;
     let file = disk.open(&segment_path(&log.directory, segment.segment), OpenMode::Read).await?;
     // If the footer cannot be read, the copy either replaces it or reports why.
     Ok(load_footer(disk, &file, segment).await.is_ok_and(|footer| footer.is_some()))
@@ -136,7 +136,7 @@ async fn copy_live_records(
 ) -> Result<(), RepairError> {
     // The copy must leave space for the commit that frees the original.
     let needed_bytes = 2 * live_bytes(log, segment);
-    let available_bytes = log.store.disk.space(&log.directory).await?.available_bytes;
+    let available_bytes = log.store.env.disk.space(&log.directory).await?.available_bytes;
     if available_bytes < needed_bytes {
         let path = log.directory.as_path().into();
         return Err(ChangeError::DiskFull { path, available_bytes, needed_bytes }.into());

@@ -38,9 +38,9 @@ pub(crate) fn decode_checkpoint_file(
 /// Imports the file of one partition, for which the disk had no space at the open.
 pub(crate) async fn import_late(store: &Store, checkpoint: &Checkpoint) -> Result<(), DiskError> {
     let row = TableChange::Row(checkpoint.partition, Row::of(checkpoint));
-    store.shared.table.commit([row]).await?;
-    let directory = partition_directory(&store.directory, &checkpoint.partition);
-    unless_missing(store.disk.remove(&directory.join(CHECKPOINT)).await)?;
+    store.packs.table.commit([row]).await?;
+    let directory = partition_directory(&store.env.directory, &checkpoint.partition);
+    unless_missing(store.env.disk.remove(&directory.join(CHECKPOINT)).await)?;
     // The row must not change while a power cut can bring the file back.
-    store.with_file_descriptor(async || store.disk.sync_directory(&directory).await).await
+    store.env.with_file_descriptor(async || store.env.disk.sync_directory(&directory).await).await
 }

@@ -50,7 +50,7 @@ impl Store {
     /// behind is harmless.
     pub async fn remove_imported_files(&self, paths: &[PathBuf]) {
         for path in paths {
-            match self.disk.remove(path).await {
+            match self.env.disk.remove(path).await {
                 Err(error) if !error.is_missing() => {
                     tracing::warn!(%error, "cannot delete a file that has been imported");
                 }
@@ -63,8 +63,8 @@ impl Store {
     /// once all partitions have opened.
     pub fn read_promise_batches(&self) -> LocalBoxFuture<'_, Result<Vec<PathBuf>, OpenLogError>> {
         Box::pin(async move {
-            let directory = self.directory.join(PROMISES);
-            let entries = match self.disk.list(&directory).await {
+            let directory = self.env.directory.join(PROMISES);
+            let entries = match self.env.disk.list(&directory).await {
                 Err(error) if error.is_missing() => return Ok(Vec::new()),
                 entries => entries?,
             };
@@ -86,11 +86,11 @@ impl Store {
     async fn read_promise_batch(&self, path: &Path) -> Result<(), OpenLogError> {
         // A killed process may not have fsynced the file, and a promise that has been acted on must
         // never be lost.
-        self.disk.open(path, OpenMode::Read).await?.sync().await?;
-        let bytes = self.disk.read_file(path).await?;
+        self.env.disk.open(path, OpenMode::Read).await?.sync().await?;
+        let bytes = self.env.disk.read_file(path).await?;
         let entries = decode_ledger(&bytes)
             .map_err(|source| OpenLogError::Promises { path: path.to_owned(), source })?;
-        entries.into_iter().for_each(|entry| self.found_promises.note(entry));
+        entries.into_iter().for_each(|entry| self.recoverer.found_promises.note(entry));
         Ok(())
     }
 }

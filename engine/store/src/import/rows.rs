@@ -27,7 +27,7 @@ impl Store {
         found: &mut FoundStreams,
         is_ours: impl Fn(&PartitionId) -> bool,
     ) -> Result<(), OpenLogError> {
-        let table = &self.shared.table;
+        let table = &self.packs.table;
         let lost = self.replicas_without_state(&found.partitions, is_ours).await?;
         let checkpoints = found.partitions.iter().filter_map(FoundPartition::file_checkpoint);
         let rows = checkpoints.map(|it| TableChange::Row(it.partition, Row::of(it)));
@@ -61,10 +61,10 @@ impl Store {
         found: &[FoundPartition],
         is_ours: impl Fn(&PartitionId) -> bool,
     ) -> Result<CopyList, OpenLogError> {
-        if self.is_standalone() {
+        if self.env.is_standalone() {
             return Ok(CopyList::new());
         }
-        let mut replicas = listed_replicas(&self.disk, &self.directory).await?;
+        let mut replicas = listed_replicas(&self.env.disk, &self.env.directory).await?;
         let mut imported = BTreeSet::new();
         for found in found.iter().filter(|found| found.row().is_none()) {
             if found.file_checkpoint().is_some() {
@@ -72,7 +72,7 @@ impl Store {
             }
             replicas.entry(found.id).or_insert(GENERATION_UNKNOWN);
         }
-        let state = self.shared.table.state();
+        let state = self.packs.table.state();
         replicas.retain(|id, _| is_ours(id) && !imported.contains(id) && !state.knows(id));
         Ok(replicas)
     }

@@ -53,11 +53,12 @@ impl StoredLog {
                 && state.segments.active().is_some_and(WritableSegment::is_allocated),
             has_journal: journal.is_ready()
                 && (is_unjournaled
-                    || (store.journal_queue.is_open() && journal.has_space_for(bytes))),
+                    || (store.journal.queue.is_open() && journal.has_space_for(bytes))),
             is_expecting: is_alone
-                && state
-                    .linger
-                    .should_linger(|| self.demand().durable_waiters, || store.clock.now().boottime),
+                && state.linger.should_linger(
+                    || self.demand().durable_waiters,
+                    || store.env.clock.now().boottime,
+                ),
         }
     }
 
@@ -75,7 +76,7 @@ impl StoredLog {
             && state.buffer.is_empty()
             && !state.journaled.is_write_back_due()
             && !state.journaled.is_in_open_frame(&store.journal.borrow().frames)
-            && !store.is_closing()
+            && !store.env.is_closing()
             && choose(self.route_inputs(state, batch_bytes)) == Route::Journal
             && store.make_room_in_frame(batch_bytes)
     }
@@ -140,7 +141,7 @@ impl StoredLog {
     /// Has the log resumed when the journal has space for the batch and for all that came earlier.
     pub(crate) fn queue_for_journal(self: &Rc<Self>, batch_bytes: usize) {
         if self.waits.begin(Wait::Journal) {
-            self.store.journal_queue.push(self, batch_bytes);
+            self.store.journal.queue.push(self, batch_bytes);
             self.store.run_queue.push_journal();
         }
     }

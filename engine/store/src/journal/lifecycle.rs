@@ -38,16 +38,16 @@ impl Store {
             return;
         }
         let store = self.clone();
-        self.runtime.spawn(Box::pin(async move {
+        self.env.runtime.spawn(Box::pin(async move {
             let (journal, file_bytes) = {
                 let journal = store.journal.borrow();
                 (journal.id(), journal.file_bytes())
             };
-            store.counters.journal_file_bytes.set(file_bytes);
-            let journal_file = match store.disk.space(&store.directory).await {
+            store.env.counters.journal_file_bytes.set(file_bytes);
+            let journal_file = match store.env.disk.space(&store.env.directory).await {
                 Ok(space) if space.available_bytes < FREE_JOURNALS_MIN * file_bytes => None,
                 _ => {
-                    let created = store.clock.wall();
+                    let created = store.env.clock.wall();
                     let header = JournalHeader { journal, file_bytes, created };
                     match store.create_journal(&header).await {
                         Ok(file) => Some(file),
@@ -63,10 +63,10 @@ impl Store {
             store.memory.keep_spare(GROUP_BUFFER_BYTES_MAX);
             let is_created = journal_file.is_some();
             store.journal.borrow_mut().finish_create(journal_file);
-            store.journal_created.notify_waiters();
+            store.journal.created.notify_waiters();
             if !is_created {
-                store.counters.journal_file_bytes.set(0);
-                store.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
+                store.env.counters.journal_file_bytes.set(0);
+                store.env.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
                 store.journal.borrow_mut().allow_create();
             }
         }));
@@ -75,7 +75,7 @@ impl Store {
     /// Creates the file, and records that in the rows of the partitions that have already started.
     /// Their recovery then knows that a missing journal is a loss.
     async fn create_journal(&self, header: &JournalHeader) -> Result<AnyFile, DiskError> {
-        let file = create_journal(&self.disk, &self.directory, header).await?;
+        let file = create_journal(&self.env.disk, &self.env.directory, header).await?;
         self.journal.borrow_mut().note_created();
         let mut started = self.members.all();
         started.retain(|log| !log.files.is_clean());
@@ -87,7 +87,7 @@ impl Store {
     pub(crate) async fn wait_for_journal(self: &Rc<Self>) -> bool {
         self.create_journal_if_wanted();
         if self.journal.borrow().is_being_created() {
-            self.journal_created.notified().await;
+            self.journal.created.notified().await;
         }
         self.journal.borrow().is_ready()
     }
@@ -96,7 +96,7 @@ impl Store {
     /// next open then does not report that write as damage.
     pub(crate) async fn note_failure(&self) {
         let journal = self.journal.borrow().id();
-        if let Err(error) = note_failure(&self.disk, &self.directory, journal).await {
+        if let Err(error) = note_failure(&self.env.disk, &self.env.directory, journal).await {
             tracing::warn!(%error,
                 "cannot record the I/O error; the next open may report the failed write as damage");
         }
@@ -111,8 +111,8 @@ impl Store {
         if !is_ready {
             return;
         }
-        match remove_journal(&self.disk, &self.directory, journal).await {
-            Ok(()) => self.counters.journal_file_bytes.set(0),
+        match remove_journal(&self.env.disk, &self.env.directory, journal).await {
+            Ok(()) => self.env.counters.journal_file_bytes.set(0),
             Err(error) => {
                 tracing::warn!(%error,
                     "cannot delete the unused journal; the next open will retry");
@@ -128,8 +128,8 @@ impl Store {
         whole: &'a [JournalId],
     ) -> LocalBoxFuture<'a, ()> {
         Box::pin(async move {
-            let disk = &self.disk;
-            let directory = &self.directory;
+            let disk = &self.env.disk;
+            let directory = &self.env.directory;
             for journal in whole {
                 if let Err(error) = remove_journal(disk, directory, *journal).await {
                     tracing::warn!(%error, "cannot delete an old journal; the next open will retry");

@@ -37,14 +37,14 @@ impl Store {
             self.write_back_if_due();
         }
         while self.submit_frame_if_due() {}
-        self.maintain_bulk_files();
+        self.bulk_files.maintain(self);
         let memory = self.journal.borrow().frames.memory_bytes();
-        self.counters.journal_memory_bytes.set(memory as u64);
+        self.env.counters.journal_memory_bytes.set(memory as u64);
     }
 
     /// Resumes the partitions that wait for space, in order and while their batches fit.
     fn resume_waiting_for_space(&self) {
-        let queue = &self.journal_queue;
+        let queue = &self.journal.queue;
         for resumed in 1.. {
             if queue.first_bytes().is_none_or(|bytes| self.journal.borrow().is_full_for(bytes)) {
                 return;
@@ -65,8 +65,8 @@ impl Store {
 
     /// Resumes all partitions that wait for space, because the flush that they wait for has failed.
     pub(crate) fn release_journal_queue(&self) {
-        for _ in 0..self.journal_queue.len() {
-            self.journal_queue.serve_first(StoredLog::end_journal_wait);
+        for _ in 0..self.journal.queue.len() {
+            self.journal.queue.serve_first(StoredLog::end_journal_wait);
         }
     }
 
@@ -129,7 +129,7 @@ impl Store {
         if !journal.borrow().is_frame_due() {
             return false;
         }
-        if journal.lingers(GROUP_BYTES_TARGET, || self.clock.now().boottime) {
+        if journal.lingers(GROUP_BYTES_TARGET, || self.env.clock.now().boottime) {
             self.run_queue.linger_journal();
             return false;
         }
@@ -220,14 +220,14 @@ impl Store {
 
     /// Seals and writes the open frame, unless it is empty. Returns whether it did.
     pub(crate) fn submit_open_frame(self: &Rc<Self>) -> bool {
-        let now = self.clock.now().boottime;
+        let now = self.env.clock.now().boottime;
         let entries = self.journal.borrow().frames.open_entries();
         let Some(write) = self.journal.borrow_mut().seal(now) else { return false };
         self.read_queue.note_append(now);
         if write.bytes.len() < DIRECT_BYTES_MIN {
             self.note_short_write(now);
         }
-        let counters = &self.counters;
+        let counters = &self.env.counters;
         counters.journal_frames.add(1);
         counters.journal_groups.add(entries as u64);
         counters.journal_bytes.add(write.bytes.len() as u64);
@@ -243,7 +243,7 @@ impl Store {
         sequence: FrameSequence,
         written: Result<(), DiskError>,
     ) {
-        self.frame_completed.notify_waiters();
+        self.journal.frame_completed.notify_waiters();
         if let Err(error) = written {
             // The journal is shared, so its failure stops every partition of the shard.
             let error = Arc::new(error);
@@ -254,7 +254,7 @@ impl Store {
             }
             return self.run_queue.push_journal();
         }
-        let now = self.clock.now().boottime;
+        let now = self.env.clock.now().boottime;
         let (submitted, bytes) = self.journal.borrow().frames.write_of(sequence);
         self.note_written(bytes, submitted, now);
         self.journal.complete(sequence, now, StoredLog::complete_journal_entry);
@@ -267,7 +267,7 @@ impl Store {
             return;
         }
         let store = self.clone();
-        self.runtime.spawn(Box::pin(async move {
+        self.env.runtime.spawn(Box::pin(async move {
             store.memory.wait_for_memory(bytes).await;
             store.journal.awaits_memory.set(false);
             store.run_queue.push_journal();

@@ -44,7 +44,7 @@ impl StoredLog {
         let target = &mut extent.as_mut_slice()[GROUP_HEADER_BYTES..bytes];
         let epoch =
             state.journaled.begin_write_back(&mut journal.borrow_mut().frames, plan, target);
-        self.store.counters.written_back_groups.add(1);
+        self.store.env.counters.written_back_groups.add(1);
         let active = state.segments.active().expect("a running log has an active segment");
         let mode = if is_awaited || !self.store.may_sync_later() {
             WriteMode::Durable
@@ -116,7 +116,7 @@ impl Store {
         while self.write_back.may_begin() {
             let Some((id, log)) = self.next_write_back() else { return };
             if log.state.borrow().segments.is_packed() {
-                return self.flush_if_idle();
+                return self.flusher.flush_if_idle(self);
             }
             log.state.borrow_mut().journaled.want_write_back();
             log.submit();
@@ -132,7 +132,7 @@ impl Store {
         // With entries pending, a flush would end the bulk file before it is worth keeping.
         let is_awaited = |bytes| journal.pending() == 0 && journal.is_full_for(bytes);
         let is_due =
-            journal.needs_write_back() || self.journal_queue.first_bytes().is_some_and(is_awaited);
+            journal.needs_write_back() || self.journal.queue.first_bytes().is_some_and(is_awaited);
         let id = is_due.then(|| journal.frames.next_write_back())??;
         Some((id, journal.frames.owner(id)?.upgrade()?))
     }
@@ -140,7 +140,7 @@ impl Store {
     /// Schedules the fsync check for the end of the loop iteration, when all completions are known.
     /// A closing shard has left its loop, so it checks at once.
     fn schedule_shared_sync(self: &Rc<Self>) {
-        if self.is_closing() {
+        if self.env.is_closing() {
             self.sync_write_back_if_due();
         } else {
             self.run_queue.push_journal();
@@ -151,13 +151,13 @@ impl Store {
     /// may start.
     pub(super) fn sync_write_back_if_due(self: &Rc<Self>) -> bool {
         let Some(batch) = self.write_back.take_due() else { return false };
-        self.counters.group_syncs.add(1);
+        self.env.counters.group_syncs.add(1);
         self.run_write(WriteWork::WriteBackSync(batch));
         true
     }
 
     pub(crate) async fn sync_write_back(self: &Rc<Self>, batch: SyncBatch) {
-        let failed = self.sync_failure(self.disk.sync_in_place(batch.files()).await);
+        let failed = self.sync_failure(self.env.disk.sync_in_place(batch.files()).await);
         self.write_back.finish_sync(batch, |file, log, number, kind| match (log, &failed) {
             (Some(log), None) => log.complete(number, kind, Ok(())),
             (Some(log), Some(error)) => {

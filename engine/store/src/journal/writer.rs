@@ -7,8 +7,10 @@ use std::time::Duration;
 
 use palisade_engine_format::FrameSequence;
 
+use super::queue::JournalQueue;
 use super::{EntrySpan, Journal};
 use crate::log::StoredLog;
+use crate::signal::Signal;
 use crate::write::linger::Linger;
 
 /// The journal of one shard. Its lists are reused, so that a frame allocates nothing in steady
@@ -19,6 +21,12 @@ pub(crate) struct JournalWriter {
     /// The leaders with an entry in the open frame. They can send it once the frame is sealed.
     leaders: RefCell<Vec<Weak<StoredLog>>>,
     visited: Cell<Vec<Rc<StoredLog>>>,
+    /// The packed partitions that wait for space.
+    pub(crate) queue: JournalQueue<StoredLog>,
+    /// Notified when the creation of the journal ends.
+    pub(super) created: Signal,
+    /// Notified when the write of a frame ends.
+    pub(crate) frame_completed: Signal,
     /// A task waits for memory for the next frame.
     pub(super) awaits_memory: Cell<bool>,
 }
@@ -30,6 +38,9 @@ impl JournalWriter {
             linger: Cell::default(),
             leaders: RefCell::default(),
             visited: Cell::default(),
+            queue: JournalQueue::default(),
+            created: Signal::default(),
+            frame_completed: Signal::default(),
             awaits_memory: Cell::new(false),
         }
     }

@@ -15,8 +15,8 @@ use super::StoredLog;
 use super::pause::Paused;
 use super::start::{Marker, StartCause};
 use crate::error::ChangeError;
+use crate::log::checkpoint::CheckpointIntent;
 use crate::settings::PartitionSettings;
-use crate::table::snapshot::CheckpointIntent;
 
 /// The right to change a log across awaits. Other changes wait until it is dropped.
 ///

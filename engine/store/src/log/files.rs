@@ -8,11 +8,11 @@ use palisade_engine_io::disk::DiskError;
 use tokio::sync::Mutex;
 
 use crate::files::budget::{FileBudget, FilePermit};
+use crate::log::row_writer::RowWriter;
 use crate::read::open_segments::ReadSegments;
 use crate::repair::state::Repairs;
 use crate::segment_set::allocator::Preallocated;
 use crate::segment_set::recycled_files::RecycledFiles;
-use crate::table::row_writer::RowWriter;
 
 /// The per-partition state of the store that lives across awaits. Only the store uses its fields.
 #[derive(Debug)]

@@ -3,10 +3,13 @@
 //! The workflows in the folders beside this file borrow the state only between awaits.
 
 pub(crate) mod change;
+pub(crate) mod checkpoint;
+pub(crate) mod delete;
 pub(crate) mod files;
 pub(crate) mod lifecycle;
 pub(crate) mod offsets;
 pub(crate) mod pause;
+pub(crate) mod row_writer;
 pub(crate) mod start;
 pub(crate) mod state;
 pub(crate) mod timestamps;
@@ -34,6 +37,7 @@ use crate::listener::{Demand, LogListener, LogSummary, StoreEvent};
 use crate::log::files::StoreFiles;
 use crate::log::lifecycle::Lifecycle;
 use crate::log::offsets::Offsets;
+use crate::log::row_writer::RowWriter;
 use crate::log::state::StoredState;
 use crate::log::timestamps::Timestamps;
 use crate::log::waits::Waits;
@@ -44,7 +48,6 @@ use crate::segment_set::truncated_groups::TruncatedGroups;
 use crate::settings::PartitionSettings;
 use crate::signal::Signal;
 use crate::store::Store;
-use crate::table::row_writer::RowWriter;
 
 /// The storage of one partition. Everything that a journaled append touches is at its start, so
 /// that the shard can load it into the CPU cache in one go.
@@ -99,7 +102,7 @@ impl StoredLog {
         epochs.extend(history.entries());
         let end = LogPoint::new(epochs.last().map_or(Epoch::NONE, |last| last.epoch), next_offset);
         let segments = SegmentSet::new(closed, quarantined, active.as_ref(), next);
-        let RowTail { compaction, spans } = store.shared.table.state().row_tail(&id);
+        let RowTail { compaction, spans } = store.packs.table.state().row_tail(&id);
         let stored = Rc::new(StoredLog {
             store,
             listener: OnceCell::new(),
@@ -219,7 +222,7 @@ impl StoredLog {
 
     /// Returns whether `rule` is enforced. Only the simulation disables one.
     pub fn enforces(&self, rule: CompactionRule) -> bool {
-        rule.is_in(self.store.rules)
+        rule.is_in(self.store.env.rules)
     }
 
     /// Returns the compaction state after `change` for a checkpoint, or `None` if it is the same.

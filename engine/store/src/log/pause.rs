@@ -53,7 +53,7 @@ impl StoredLog {
                         return Ok(());
                     }
                 }
-                let gives_up = self.store.is_standalone() && !self.store.is_closing();
+                let gives_up = self.store.env.is_standalone() && !self.store.env.is_closing();
                 if let Some(error) = self.files.take_shortage().filter(|_| gives_up) {
                     return Err(ChangeError::TooFewFiles { error });
                 }
@@ -116,7 +116,7 @@ impl StoredLog {
     fn after_memory(self: &Rc<Self>, need: Need, bytes: usize, allocate: fn(&Rc<Self>)) {
         let log = Rc::downgrade(self);
         let store = self.store.clone();
-        self.store.runtime.spawn(Box::pin(async move {
+        self.store.env.runtime.spawn(Box::pin(async move {
             drop(store.memory.allocate_waiting_for(need, bytes).await);
             log.upgrade().inspect(allocate);
         }));

@@ -17,7 +17,7 @@ use super::waits::Wait;
 use crate::error::ChangeError;
 use crate::files::resource_wait::DESCRIPTOR_RETRY_AFTER;
 use crate::listener::StoreEvent;
-use crate::table::snapshot::CheckpointIntent;
+use crate::log::checkpoint::CheckpointIntent;
 
 /// The retry interval while the disk is full.
 pub(crate) const DISK_SPACE_RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -59,7 +59,8 @@ pub(super) async fn start(
         Ok(marker) => Ok(marker),
         Err(error) if error.is_full() => Err(log.fail_start_for_space(cause).await),
         Err(error)
-            if error.is_out_of_files() && (cause == StartCause::Grant || log.store.may_wait()) =>
+            if error.is_out_of_files()
+                && (cause == StartCause::Grant || log.store.env.may_wait()) =>
         {
             Err(log.fail_start_for_descriptors(cause, error).await)
         }
@@ -78,7 +79,7 @@ impl StoredLog {
         if is_starting {
             // A standalone log activates its epoch on the first append, and can trim without one,
             // so its marker may not use the reserve.
-            let purpose = if promise.is_some() && !self.store.is_standalone() {
+            let purpose = if promise.is_some() && !self.store.env.is_standalone() {
                 Purpose::Marker
             } else {
                 Purpose::Appends
@@ -111,7 +112,7 @@ impl StoredLog {
         if cause == StartCause::Appends {
             self.fail_for_descriptors(error.duplicate());
             // Back off, because a follower with a backlog would start again at once.
-            self.store.runtime.sleep(DESCRIPTOR_RETRY_AFTER).await;
+            self.store.env.runtime.sleep(DESCRIPTOR_RETRY_AFTER).await;
         }
         self.lifecycle.abort_start();
         ChangeError::TooFewFiles { error: Arc::new(error) }
@@ -123,8 +124,8 @@ impl StoredLog {
         if cause == StartCause::Appends {
             self.reject_for_disk_full(no_space.clone());
             let log = self.clone();
-            self.store.runtime.spawn(Box::pin(async move {
-                log.store.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
+            self.store.env.runtime.spawn(Box::pin(async move {
+                log.store.env.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
                 log.clear_disk_full();
                 log.resume();
             }));
@@ -138,9 +139,9 @@ impl StoredLog {
             return;
         }
         let log = self.clone();
-        self.store.runtime.spawn(Box::pin(async move {
+        self.store.env.runtime.spawn(Box::pin(async move {
             log.reject_for_disk_full(log.measure_space(needed_bytes).await);
-            log.store.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
+            log.store.env.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
             log.waits.end(Wait::DiskSpace);
             log.clear_disk_full();
             log.resume();

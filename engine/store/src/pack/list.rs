@@ -121,7 +121,7 @@ impl PackList {
         self.garbage_bytes -= pack.usage.replace(usage).garbage_bytes();
     }
 
-    pub(super) fn data_bytes(&self) -> u64 {
+    pub(crate) fn data_bytes(&self) -> u64 {
         self.data_bytes
     }
 

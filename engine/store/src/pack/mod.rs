@@ -1,26 +1,21 @@
 //! Packs: the files that hold the records of all slow partitions of a shard. Source:
 //! `docs/STORAGE.md#shared-storage`.
 
-pub(crate) mod bulk_files;
-pub(crate) mod flush;
-pub(crate) mod flush_plan;
+pub(crate) mod collector;
+#[cfg(test)]
+mod collector_tests;
 pub(crate) mod garbage;
 pub(crate) mod index_cache;
 pub(crate) mod list;
-pub(crate) mod maintenance;
 pub(crate) mod merge_policy;
-pub(crate) mod promotion;
-pub(crate) mod read;
+pub(crate) mod packs;
 pub(crate) mod reader;
 pub(crate) mod replay;
 pub(crate) mod rewrite;
 pub(crate) mod run_parts;
-pub(crate) mod scan;
 pub(crate) mod search;
 #[cfg(test)]
 mod search_tests;
-pub(crate) mod shared_store;
-pub(crate) mod traffic_share;
 pub(crate) mod write_space;
 pub(crate) mod writer;
 

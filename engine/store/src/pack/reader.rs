@@ -46,7 +46,7 @@ impl PackReader {
         self.open.take();
     }
 
-    pub(super) async fn file(&self, pack: &Pack) -> Result<AnyFile, DiskError> {
+    pub(crate) async fn file(&self, pack: &Pack) -> Result<AnyFile, DiskError> {
         let id = pack.entry.id;
         let cached = self.open.borrow().iter().rfind(|(open, _)| *open == id).cloned();
         let file = match cached {
@@ -63,7 +63,7 @@ impl PackReader {
     }
 
     /// Reads a byte range. The result is shorter if the file was truncated.
-    pub(super) fn bytes<'a>(
+    pub(crate) fn bytes<'a>(
         &'a self,
         pack: &'a Pack,
         range: Range<u64>,

@@ -18,9 +18,9 @@ use palisade_engine_format::pack::{Run, RunKey};
 use palisade_engine_format::{FormatError, StoredBatch, WallTime};
 
 use super::Pack;
+use super::packs::Packs;
 use super::reader::PackReader;
 use super::run_parts::run_parts;
-use super::shared_store::SharedStore;
 use crate::files::error::SharedError;
 use crate::journal::DamagedRange;
 use crate::segment::SegmentReadError;
@@ -70,7 +70,7 @@ impl PackedRead {
         packs.iter().filter(|pack| self.may_be_in(pack)).cloned().collect()
     }
 
-    pub(super) fn may_be_in(&self, pack: &Pack) -> bool {
+    pub(crate) fn may_be_in(&self, pack: &Pack) -> bool {
         pack.entry.times.end() >= self.times.start()
             && pack.cached_summary().is_none_or(|summary| summary.may_have(self.segment))
     }
@@ -78,26 +78,22 @@ impl PackedRead {
     /// Bisects the table's packs for the run with the start offset, or else for the first run at or
     /// after `time`. The table may change meanwhile, and a pack may be damaged or out of order, so
     /// only a search of all [`candidates`](Self::candidates) proves that there is no earlier run.
-    pub(super) async fn locate(
-        &self,
-        shared: &SharedStore,
-        time: WallTime,
-    ) -> Option<(Rc<Pack>, Run)> {
+    pub(crate) async fn locate(&self, packs: &Packs, time: WallTime) -> Option<(Rc<Pack>, Run)> {
         let times = time.max(*self.times.start())..=*self.times.end();
-        let Range { start: mut low, end: mut high } = shared.table.state().packs().during(times);
+        let Range { start: mut low, end: mut high } = packs.table.state().packs().during(times);
         // The first pack usually answers a search by time, or from the start of the segment.
         let mut middle = low;
         let mut next = low;
         let mut found = None;
         while low < high {
             let candidate = {
-                let state = shared.table.state();
+                let state = packs.table.state();
                 let mut packs = state.packs().get(next..high)?.iter().zip(next..);
                 packs.find(|(pack, _)| self.may_be_in(pack)).map(|(pack, at)| (pack.clone(), at))
             };
             match candidate {
                 None => high = middle,
-                Some((pack, at)) => match self.probe(&shared.reader, &pack, time).await.ok()? {
+                Some((pack, at)) => match self.probe(&packs.reader, &pack, time).await.ok()? {
                     Probe::Runs(runs) if runs[0].base_offset <= self.offsets.start => {
                         return Some((pack, runs[0]));
                     }

@@ -22,7 +22,7 @@ pub(crate) fn reserve_bytes(space: DiskSpace) -> u64 {
 
 /// How urgently the disk needs space.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Pressure {
+pub(crate) enum Pressure {
     #[default]
     None,
     /// Less than twice the reserve is free.
@@ -48,22 +48,22 @@ impl Default for WriteSpace {
 }
 
 impl WriteSpace {
-    pub(super) fn update(&self, space: DiskSpace) {
+    pub(crate) fn update(&self, space: DiskSpace) {
         self.available_bytes.set(space.available_bytes);
         self.reserve_bytes.set(reserve_bytes(space));
     }
 
     /// Records that a write has found the disk or a quota full.
-    pub(super) fn note_full(&self) {
+    pub(crate) fn note_full(&self) {
         self.available_bytes.set(0);
     }
 
     #[inline]
-    pub(super) fn is_enough(&self) -> bool {
+    pub(crate) fn is_enough(&self) -> bool {
         self.available_bytes.get() >= self.reserve_bytes.get()
     }
 
-    pub(super) fn pressure(&self) -> Pressure {
+    pub(crate) fn pressure(&self) -> Pressure {
         match self.available_bytes.get() / self.reserve_bytes.get() {
             0 => Pressure::Full,
             1 => Pressure::Low,
@@ -72,15 +72,15 @@ impl WriteSpace {
     }
 
     /// Returns whether a file of `bytes` leaves more than the reserve.
-    pub(super) fn can_spare(&self, bytes: u64) -> bool {
+    pub(crate) fn can_spare(&self, bytes: u64) -> bool {
         self.available_bytes.get() >= self.reserve_bytes.get() + 2 * bytes
     }
 
-    pub(super) fn reserve_bytes(&self) -> u64 {
+    pub(crate) fn reserve_bytes(&self) -> u64 {
         self.reserve_bytes.get()
     }
 
-    pub(super) fn merged_bytes_max(&self, journal_bytes: u64) -> u64 {
+    pub(crate) fn merged_bytes_max(&self, journal_bytes: u64) -> u64 {
         journal_bytes.saturating_mul(MERGED_JOURNALS).min(self.reserve_bytes.get() / 2)
     }
 }

@@ -203,7 +203,7 @@ impl StoredLog {
             }
             // Submit the read-ahead before a caller on this thread starts verifying checksums.
             // Source: `docs/STORAGE.md#shard-scheduling`.
-            self.store.runtime.busy_turn().await;
+            self.store.env.runtime.busy_turn().await;
             if self.offsets.truncations() != truncations {
                 return Err(self.race_error(from));
             }
@@ -374,7 +374,7 @@ impl StoredLog {
             answer = source.reader.read_in_chunks(read, bytes, ChunkMemory::Arena).await;
         }
         if let Err(SegmentReadError::ArenaFull { bytes }) = answer
-            && self.store.disk.arena().could_lend(bytes)
+            && self.store.env.disk.arena().could_lend(bytes)
         {
             answer = source.reader.read_in_chunks(read, bytes, ChunkMemory::ArenaOrHeap).await;
         }
@@ -446,7 +446,7 @@ impl StoredLog {
             SegmentLocation::Written { source: None, segment, pin } => {
                 // The log is idle, so this incarnation has not opened the file yet.
                 let file = self.open_idle(segment).await?;
-                let reader = SegmentReader::new(self.store.disk.clone(), file, segment);
+                let reader = SegmentReader::new(self.store.env.disk.clone(), file, segment);
                 let state = self.state.borrow();
                 let written = state.segments.find_written(segment);
                 let end = self.readable_end(reach);
@@ -500,7 +500,7 @@ impl StoredLog {
         let segment = written.writer.segment();
         let pin = self.files.read_segments.pin(segment);
         let source = written.file.clone().map(|file| {
-            let reader = SegmentReader::new(self.store.disk.clone(), file, segment);
+            let reader = SegmentReader::new(self.store.env.disk.clone(), file, segment);
             let end = self.readable_end(reach);
             written_source(written, reader, offset, end, pin.clone())
         });
@@ -522,7 +522,7 @@ impl StoredLog {
         let index = {
             let read_queue = &self.store.read_queue;
             let _permit = read_queue.acquire(INDEX_READ_BYTES, ReadPriority::Demand).await;
-            let load = async || load_index(&self.store.disk, &file, &closed, offset).await;
+            let load = async || load_index(&self.store.env.disk, &file, &closed, offset).await;
             let mut index = load().await;
             if let Err(ScanError::ArenaFull { bytes }) = index {
                 drop(self.store.memory.allocate(bytes.max(READ_BYTES_MIN)));
@@ -535,11 +535,11 @@ impl StoredLog {
                 error => scan_error(error, path),
             })?)
         };
-        let reader = SegmentReader::new(self.store.disk.clone(), file, closed.segment);
+        let reader = SegmentReader::new(self.store.env.disk.clone(), file, closed.segment);
         let open = Rc::new(OpenSegment { pin, closed, reader, index });
         // Do not cache a segment that was dropped meanwhile, because nothing would evict it.
         if self.state.borrow().segments.closed().contains(&closed) {
-            self.files.read_segments.keep(open.clone(), self.store.limits.open_segments_max);
+            self.files.read_segments.keep(open.clone(), self.store.env.limits.open_segments_max);
         }
         Ok(open)
     }
@@ -547,7 +547,9 @@ impl StoredLog {
     /// Converts a segment read error. A lack of memory is `Busy` only if a retry can succeed.
     pub(super) fn read_failed(&self, error: SegmentReadError) -> ReadError {
         match error {
-            SegmentReadError::ArenaFull { bytes } if !self.store.disk.arena().could_lend(bytes) => {
+            SegmentReadError::ArenaFull { bytes }
+                if !self.store.env.disk.arena().could_lend(bytes) =>
+            {
                 ReadError::TooLittleMemory { bytes }
             }
             error => segment_read_error(error),
@@ -565,10 +567,10 @@ impl StoredLog {
     }
 
     async fn open_for_reading(&self, path: &std::path::Path) -> Result<AnyFile, ReadError> {
-        let opened = match self.store.disk.open(path, OpenMode::Read).await {
+        let opened = match self.store.env.disk.open(path, OpenMode::Read).await {
             Err(error) if error.is_out_of_files() => {
                 self.store.close_idle_files();
-                self.store.disk.open(path, OpenMode::Read).await
+                self.store.env.disk.open(path, OpenMode::Read).await
             }
             opened => opened,
         };

@@ -3,6 +3,8 @@
 pub(crate) mod disk_read;
 pub(crate) mod map;
 pub(crate) mod open_segments;
+pub(crate) mod pack_scan;
+pub(crate) mod packed;
 pub(crate) mod read_ahead;
 pub(crate) mod read_queue;
 pub(crate) mod read_window;

@@ -57,7 +57,7 @@ impl StoredLog {
         scan.advance(answer.cursor, answer.next_offset);
         self.refill_window(&mut scan, source, step.reach);
         self.track_scan(scan, step.truncations);
-        self.store.counters.ahead_reads.add(1);
+        self.store.env.counters.ahead_reads.add(1);
         ScanStep::Answered(answer)
     }
 
@@ -85,14 +85,14 @@ impl StoredLog {
             let Some(chunk) = begun else { return };
             let chunk_source: ChunkSource = ChunkSource {
                 file: source.reader.file().clone(),
-                arena: store.disk.arena().clone(),
-                runtime: store.runtime.clone(),
+                arena: store.env.disk.arena().clone(),
+                runtime: store.env.runtime.clone(),
                 read_queue: store.read_queue.clone(),
                 pin: Some(source.pin.clone()),
             };
             let slot = Rc::downgrade(&chunk.slot);
             let load = store.memory.read_ahead().clone().load(chunk_source, positions, slot);
-            store.runtime.spawn(Box::pin(load));
+            store.env.runtime.spawn(Box::pin(load));
             scan.chunks.push_back(chunk);
         }
     }
@@ -144,7 +144,7 @@ impl StoredLog {
             return;
         }
         let log = self.clone();
-        self.store.runtime.spawn(Box::pin(async move {
+        self.store.env.runtime.spawn(Box::pin(async move {
             // Ignore errors: the read that needs the segment gets them again.
             drop(log.open_closed(closed, next, pin).await);
             log.files.read_segments.end_opening(closed.segment);

@@ -108,16 +108,16 @@ impl StoredLog {
         let before = before.map(SegmentCursor::from);
         let cursor = before.filter(|before| before.offset > source.cursor.offset);
         let store = &self.store;
-        let deadline = store.clock.now().boottime + MEMORY_WAIT_MAX;
+        let deadline = store.env.clock.now().boottime + MEMORY_WAIT_MAX;
         loop {
             let permit = store.read_queue.acquire(INDEX_READ_BYTES, ReadPriority::Demand).await;
             let found =
                 source.reader.offset_at(time, cursor.unwrap_or(source.cursor), source.end).await;
             drop(permit);
-            let time_left = deadline.saturating_sub(store.clock.now().boottime);
+            let time_left = deadline.saturating_sub(store.env.clock.now().boottime);
             let bytes = match found {
                 Err(SegmentReadError::ArenaFull { bytes })
-                    if !time_left.is_zero() && store.disk.arena().could_lend(bytes) =>
+                    if !time_left.is_zero() && store.env.disk.arena().could_lend(bytes) =>
                 {
                     bytes
                 }
@@ -127,7 +127,7 @@ impl StoredLog {
             if store.memory.allocate(bytes).is_none() {
                 store.defragment_arena();
                 let memory = pin!(store.memory.wait_for_memory(bytes));
-                select(memory, store.runtime.sleep(time_left)).await;
+                select(memory, store.env.runtime.sleep(time_left)).await;
             }
         }
     }

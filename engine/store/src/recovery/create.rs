@@ -8,10 +8,10 @@ use palisade_engine_format::{Checkpoint, Descriptor, SuspectFlags};
 use palisade_engine_io::disk::{Disk, DiskError};
 
 use crate::files::streams::{create_partition_directory, partition_directory};
+use crate::log::row_writer::RowWriter;
 use crate::log::{OpenedLog, StoredLog};
 use crate::settings::PartitionSpec;
 use crate::store::Store;
-use crate::table::row_writer::RowWriter;
 
 impl StoredLog {
     /// Durably creates a partition, optionally with its first promise.
@@ -28,7 +28,7 @@ impl StoredLog {
                 checkpoint.promise = epoch;
                 checkpoint.descriptor = Some(descriptor);
             }
-            let directory = partition_directory(&store.directory, &spec.id);
+            let directory = partition_directory(&store.env.directory, &spec.id);
             writer.write(&store, &checkpoint).await?;
             Ok(StoredLog::from_checkpoint(store, directory, false, checkpoint, writer))
         })
@@ -43,11 +43,11 @@ impl StoredLog {
             let store = &self.store;
             let syncs = &self.store.parent_syncs;
             syncs.check()?;
-            create_partition_directory(&store.disk, &store.directory, &self.id).await?;
+            create_partition_directory(&store.env.disk, &store.env.directory, &self.id).await?;
             // From the inside out: an entry is durable only if all its parent entries are.
             for above in self.directory.ancestors().skip(1).take(3) {
-                let sync = async || store.disk.sync_directory(above).await;
-                if let Err(error) = syncs.note(store.with_file_descriptor(sync).await) {
+                let sync = async || store.env.disk.sync_directory(above).await;
+                if let Err(error) = syncs.note(store.env.with_file_descriptor(sync).await) {
                     if !error.is_out_of_files() {
                         self.remove_new_directories().await;
                     }
@@ -63,7 +63,7 @@ impl StoredLog {
     /// would reuse them, and its own fsync would succeed without writing those entries.
     async fn remove_new_directories(&self) {
         for directory in self.directory.ancestors().take(3) {
-            if let Err(error) = self.store.disk.remove_directory(directory).await {
+            if let Err(error) = self.store.env.disk.remove_directory(directory).await {
                 tracing::debug!(%error, "a directory stays after the failed fsync");
                 return;
             }

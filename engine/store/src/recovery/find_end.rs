@@ -52,7 +52,7 @@ pub(crate) async fn scan_and_read_journal(
     let journals = async {
         if let Some(mark) = checkpoint.journal {
             // Ignore errors: replay gets them again.
-            drop(store.replay(mark.journal).await);
+            drop(store.recoverer.replay(mark.journal).await);
         }
     };
     join(scan_after_late_writes(store, directory, checkpoint, producers), journals).await.0
@@ -61,7 +61,7 @@ pub(crate) async fn scan_and_read_journal(
 /// Returns whether the machine has not rebooted since the checkpoint, so that no power cut can have
 /// torn a later write.
 pub(crate) fn is_same_boot(store: &Store, checkpoint: &Checkpoint) -> bool {
-    checkpoint.boot.is_some() && checkpoint.boot == store.disk.boot()
+    checkpoint.boot.is_some() && checkpoint.boot == store.env.disk.boot()
 }
 
 /// Scans the segments. If the last group is torn without a reboot, waits for any write still in
@@ -82,7 +82,11 @@ async fn scan_after_late_writes(
     let active = checkpoint.active.map(|active| active.segment);
     for segment in active.into_iter().chain(checkpoint.next.map(|next| next.segment)) {
         let path = segment_path(directory, segment);
-        match store.with_file_descriptor(async || store.disk.wait_for_writes(&path).await).await {
+        match store
+            .env
+            .with_file_descriptor(async || store.env.disk.wait_for_writes(&path).await)
+            .await
+        {
             Err(error) if !error.is_missing() => return Err(failed(directory, error)),
             _ => {}
         }
@@ -101,7 +105,7 @@ async fn scan_segments(
     let Some(active) = &checkpoint.active else { return Ok(Vec::new()) };
     let before = checkpoint.closed.last().map_or(Chain::default(), |closed| closed.chain_after());
     let open = async |segment: SegmentId| {
-        store.disk.open(&segment_path(directory, segment), OpenMode::Write).await
+        store.env.disk.open(&segment_path(directory, segment), OpenMode::Write).await
     };
     // Open both files or neither. Holding one descriptor while waiting for another could deadlock
     // with other recoveries.
@@ -117,7 +121,7 @@ async fn scan_segments(
         };
         Ok((file, next))
     };
-    let opened = store.with_file_descriptor(open_both).await;
+    let opened = store.env.with_file_descriptor(open_both).await;
     let (file, next) = opened.map_err(|error| failed(directory, error))?;
     let length = file.length().await.map_err(|error| failed(directory, error))?;
     let is_truncated = length < active.durable.position.0;
@@ -135,7 +139,7 @@ async fn scan_segments(
         ActiveScan { store, directory, active, file: &file, start, is_chain_known, full_bytes };
     let (report, claim) = active_scan.scan(next.as_ref(), producers).await?;
     let closed = closed_of(active, &report, is_from_start);
-    let missing = || missing_bytes(&store.disk, &file, active.file_bytes, report.end.position);
+    let missing = || missing_bytes(&store.env.disk, &file, active.file_bytes, report.end.position);
     let missing_bytes = with_memory(store, directory, missing).await?;
     let scanned = ScannedSegment { file, start: start.position, closed, report, missing_bytes };
     let mut all = vec![scanned];
@@ -228,7 +232,7 @@ impl ActiveScan<'_> {
             ));
         };
         let claim_of = async |bytes_max| {
-            let disk = &self.store.disk;
+            let disk = &self.store.env.disk;
             let segment = next.segment;
             let claim = || durable_claim(disk, next_file, segment, bytes_max);
             with_memory(self.store, self.directory, claim).await
@@ -290,10 +294,10 @@ async fn scan(
     producers: &RefCell<Producers>,
 ) -> Result<ScanReport, OpenLogError> {
     let note = |header: &BatchHeader| {
-        store.waits.note_progress();
+        store.env.waits.note_progress();
         producers.borrow_mut().note_settled(header);
     };
-    with_memory(store, directory, || scan_segment(&store.disk, file, range, note)).await
+    with_memory(store, directory, || scan_segment(&store.env.disk, file, range, note)).await
 }
 
 /// Retries `attempt` while memory is short. Scans that ran out of memory then run one at a time,
@@ -308,13 +312,13 @@ async fn with_memory<A, F: Future<Output = Result<A, ScanError>>>(
         match attempt().await {
             Ok(answer) => return Ok(answer),
             Err(ScanError::Disk(error)) => return Err(failed(directory, error)),
-            Err(ScanError::ArenaFull { bytes }) if !store.disk.arena().could_lend(bytes) => {
+            Err(ScanError::ArenaFull { bytes }) if !store.env.disk.arena().could_lend(bytes) => {
                 let reason = SetAsideReason::TooLittleMemory { bytes };
                 return Err(OpenLogError::set_aside(directory, reason));
             }
             Err(ScanError::ArenaFull { bytes }) => {
                 if large_scan_lock.is_none() {
-                    large_scan_lock = Some(store.large_scan.lock().await);
+                    large_scan_lock = Some(store.recoverer.lock_large_scan().await);
                 }
                 store.memory.wait_for_memory(bytes).await;
             }

@@ -12,9 +12,9 @@ use super::error::{OpenLogError, failed};
 use super::report::Recovery;
 use crate::files::streams::{partition_directory, unless_missing};
 use crate::import::checkpoint_file::CHECKPOINT;
+use crate::log::row_writer::RowWriter;
 use crate::segment::{is_recycled_name, segment_id_of_name, segment_path};
 use crate::store::Store;
-use crate::table::row_writer::RowWriter;
 
 /// A row of the table, or a partition directory with a checkpoint or segments.
 #[derive(Debug)]
@@ -51,7 +51,7 @@ impl FoundPartition {
         let id = row.partition;
         let writer = RowWriter::of_row(&row);
         let Some(mut found) = found else {
-            let path = partition_directory(&store.directory, &id);
+            let path = partition_directory(&store.env.directory, &id);
             let directory = FoundDirectory { path, entries: Vec::new(), is_synced: true };
             return FoundPartition { id, directory, checkpoint: Ok((writer, row)), recovery: None };
         };
@@ -114,7 +114,7 @@ impl FoundPartition {
 
     /// Removes that file. Opening the partition fsyncs its directory before the row can change.
     pub(crate) async fn remove_imported_file(&self, store: &Store) -> Result<(), DiskError> {
-        unless_missing(store.disk.remove(&self.path().join(CHECKPOINT)).await)
+        unless_missing(store.env.disk.remove(&self.path().join(CHECKPOINT)).await)
     }
 
     /// If the row names segment files and the directory has none, takes the partition offline and
@@ -174,12 +174,12 @@ impl FoundDirectory {
             return Ok(());
         }
         let checkpoint = self.path.join(CHECKPOINT);
-        let open = async || store.disk.open(&checkpoint, OpenMode::Read).await;
+        let open = async || store.env.disk.open(&checkpoint, OpenMode::Read).await;
         if has_file {
-            store.with_file_descriptor(open).await?.sync().await?;
+            store.env.with_file_descriptor(open).await?.sync().await?;
         }
-        let sync = async || store.disk.sync_directory(&self.path).await;
-        store.with_file_descriptor(sync).await
+        let sync = async || store.env.disk.sync_directory(&self.path).await;
+        store.env.with_file_descriptor(sync).await
     }
 
     /// Deletes the files in the recycling pool, because the previous incarnation may still have

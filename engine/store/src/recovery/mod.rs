@@ -9,6 +9,7 @@ pub(crate) mod open_table;
 pub(crate) mod rebuild_header;
 pub(crate) mod recover;
 pub(crate) mod recover_packed;
+pub(crate) mod recoverer;
 pub(crate) mod reopen;
 pub(crate) mod replay_journal;
 pub(crate) mod report;

@@ -25,12 +25,12 @@ use crate::files::streams::{
     unless_missing,
 };
 use crate::import::checkpoint_file::{CHECKPOINT, decode_checkpoint_file};
+use crate::log::row_writer::RowWriter;
 use crate::log::{OpenedLog, StoredLog};
 use crate::repair::file_audit::audit_segments;
 use crate::segment::segment_id_of_name;
 use crate::segment_set::orphans::{Removal, remove_or_set_aside};
 use crate::store::Store;
-use crate::table::row_writer::RowWriter;
 
 /// The partition directories inspected in one disk request. The overhead of a request is about that
 /// of inspecting one directory.
@@ -85,16 +85,16 @@ pub fn find_partitions<'a>(
             let Some(loss_generation) = partition.check_missing() else { return true };
             found.missing.insert(partition.id, loss_generation);
             // An offline partition keeps its name, so that no empty one takes its place.
-            store.is_standalone()
+            store.env.is_standalone()
         });
         let mut unsynced: Vec<_> =
             found.partitions.iter_mut().filter(|it| !it.directory.is_synced).collect();
         if unsynced.len() >= SYNCED_TOGETHER_MIN {
             sync_together(store, &mut unsynced).await;
         }
-        if store.shared.table.exists() {
-            store.publish_packs();
-            store.maintain_shared_store();
+        if store.packs.table.exists() {
+            store.packs.publish();
+            store.tick.start(store);
         }
         Ok(found)
     })
@@ -104,12 +104,12 @@ async fn find_directories(
     store: &Store,
     is_ours: impl Fn(&PartitionId) -> bool,
 ) -> Result<FoundStreams, OpenLogError> {
-    let disk = &store.disk;
-    let Some(layout) = list_streams(disk, &store.directory).await? else {
+    let disk = &store.env.disk;
+    let Some(layout) = list_streams(disk, &store.env.directory).await? else {
         return Ok(FoundStreams::default());
     };
     for error in layout.broken_links {
-        if store.is_standalone() {
+        if store.env.is_standalone() {
             return Err(error.into());
         }
         // A cluster node learns from its tables which partitions are missing.
@@ -117,7 +117,7 @@ async fn find_directories(
     }
     // A killed process may have created these entries without an fsync. Make them durable before
     // relying on them.
-    disk.sync_directory(&store.directory.join(STREAMS)).await?;
+    disk.sync_directory(&store.env.directory.join(STREAMS)).await?;
     let mut found = FoundStreams { had_streams: true, ..FoundStreams::default() };
     let mut directories = Vec::new();
     for stream in layout.streams {
@@ -149,7 +149,7 @@ async fn finish_deletions(
     is_ours: impl Fn(&PartitionId) -> bool,
 ) -> Result<(), DiskError> {
     for tombstone in stream.tombstones.iter().filter(|tombstone| is_ours(&tombstone.id)) {
-        empty_tombstone(&store.disk, &tombstone.path).await?;
+        empty_tombstone(&store.env.disk, &tombstone.path).await?;
     }
     Ok(())
 }
@@ -185,9 +185,10 @@ fn inspect_directories<'a>(
 ) -> LocalBoxFuture<'a, Result<Vec<FoundPartition>, OpenLogError>> {
     Box::pin(async move {
         let paths: Vec<_> = directories.iter().map(|directory| directory.path.clone()).collect();
-        let inspection =
-            async || require_descriptors(store.disk.look_into(paths.clone(), CHECKPOINT).await?);
-        let inspections = store.with_file_descriptor(inspection).await?;
+        let inspection = async || {
+            require_descriptors(store.env.disk.look_into(paths.clone(), CHECKPOINT).await?)
+        };
+        let inspections = store.env.with_file_descriptor(inspection).await?;
         let mut found = Vec::with_capacity(inspections.len());
         for (directory, DirectoryLook { entries, content }) in directories.iter().zip(inspections) {
             let PartitionDirectory { id, path, is_link } = directory;
@@ -248,10 +249,10 @@ async fn sync_together(store: &Store, found: &mut [&mut FoundPartition]) {
         let is_there = |name: &str| (name == CHECKPOINT) == found.row().is_none();
         let file = directory.entries.iter().find(|entry| is_there(&entry.name));
         let path =
-            || file.map_or(store.directory.join(IDENTITY), |it| directory.path.join(&it.name));
+            || file.map_or(store.env.directory.join(IDENTITY), |it| directory.path.join(&it.name));
         file_systems.entry(file.map(|entry| entry.file_system)).or_insert_with(path);
     }
-    if let Err(error) = store.disk.sync_all(file_systems.into_values().collect()).await {
+    if let Err(error) = store.env.disk.sync_all(file_systems.into_values().collect()).await {
         if !error.is_declined_sync() {
             tracing::warn!(%error, "the shared sync failed; syncing partitions individually");
         }
@@ -273,7 +274,7 @@ impl StoredLog {
             if checkpoint.partition != id {
                 return Err(OpenLogError::set_aside(&directory.path, SetAsideReason::UnknownFile));
             }
-            let is_raised = store.found_promises.raise_promise(&mut checkpoint);
+            let is_raised = store.recoverer.found_promises.raise_promise(&mut checkpoint);
             let closed_files: Vec<_> =
                 checkpoint.closed.iter().filter(|it| !it.is_packed()).copied().collect();
             let (checkpoint, scanned, set_aside) = if is_only_a_row && !is_raised {
@@ -322,8 +323,8 @@ async fn open_files(
         // An empty file takes its place. Recovery reports the lost tail, and the owner sends it
         // again.
         Err(missing) if checkpoint.descriptor.as_ref().is_some_and(|it| it.set.ack_quorum > 1) => {
-            let create = async || store.disk.open(&missing.path, OpenMode::CreateNew).await;
-            store.with_file_descriptor(create).await.map(|_| false)
+            let create = async || store.env.disk.open(&missing.path, OpenMode::CreateNew).await;
+            store.env.with_file_descriptor(create).await.map(|_| false)
         }
         is_whole => is_whole,
     };
@@ -340,7 +341,7 @@ async fn open_files(
         match writer.write(store, &checkpoint).await {
             Err(error) if error.is_full() => {
                 if is_raised {
-                    store.note_unsaved_recovery();
+                    store.recoverer.note_unsaved();
                 }
                 unnamed.clear();
             }
@@ -360,6 +361,6 @@ impl Store {
     /// Returns whether the journals and promise batches of earlier incarnations must be kept: a
     /// partition's checkpoint could not be written, or may have been lost in a failed fsync.
     pub fn keeps_old_journals(&self) -> bool {
-        self.has_unsaved_recovery() || !self.may_sync_later()
+        self.recoverer.has_unsaved() || !self.may_sync_later()
     }
 }

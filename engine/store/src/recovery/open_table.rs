@@ -19,13 +19,13 @@ use crate::table::state::{Row, TableChange, TableState};
 impl Store {
     /// Adds the partitions of the shard's table to those that `found` has from the directories.
     pub(super) async fn open_table(&self, found: &mut FoundStreams) -> Result<(), OpenLogError> {
-        let shared = &self.shared;
-        let io = &shared.reader.io;
-        let directory = shared.table.directory();
+        let packs = &self.packs;
+        let io = &packs.reader.io;
+        let directory = packs.table.directory();
         if let Some(table) = load_table(io, directory).await? {
-            table.orphans().into_iter().for_each(|it| shared.add_orphan(directory.pack_path(it)));
-            shared.lacked_packs_at_open.set(table.lacks_packs(directory));
-            shared.table.adopt_end_mark(&table.listing);
+            table.orphans().into_iter().for_each(|it| packs.add_orphan(directory.pack_path(it)));
+            self.recoverer.set_missed_packs(table.lacks_packs(directory));
+            packs.table.adopt_end_mark(&table.listing);
             Box::pin(self.adopt_table(table, found)).await?;
         }
         Ok(())
@@ -36,23 +36,31 @@ impl Store {
         table: StoredTable,
         found: &mut FoundStreams,
     ) -> Result<(), OpenLogError> {
-        let shared = &self.shared;
-        let StoredTable { version, rows, deleted, lost, packs, damaged_copy, spare_copy, .. } =
-            table;
+        let packs = &self.packs;
+        let StoredTable {
+            version,
+            rows,
+            deleted,
+            lost,
+            packs: entries,
+            damaged_copy,
+            spare_copy,
+            ..
+        } = table;
         if let Some(path) = damaged_copy {
             tracing::warn!(path = %path.display(),
                 "one copy of the table is damaged; rewriting it");
         }
         let actives = rows.iter().filter_map(|row| PackedSegment::of_active(row.active.as_ref()?));
-        let sequences = actives.map(|it| it.last_pack).chain(packs.iter().map(|it| it.sequence));
-        shared.use_sequence(sequences.max().unwrap_or(0));
-        let mut state = TableState::new(shared.table.directory().clone());
-        packs.into_iter().for_each(|pack| state.apply(TableChange::Pack(pack)));
+        let sequences = actives.map(|it| it.last_pack).chain(entries.iter().map(|it| it.sequence));
+        packs.use_sequence(sequences.max().unwrap_or(0));
+        let mut state = TableState::new(packs.table.directory().clone());
+        entries.into_iter().for_each(|pack| state.apply(TableChange::Pack(pack)));
         deleted.iter().for_each(|id| state.apply(TableChange::Deleted(*id)));
         lost.into_iter().for_each(|(id, lost)| state.apply(TableChange::Lost(id, lost)));
         // Nothing records how long the garbage has been there.
-        shared.request_erasure();
-        shared.table.restore(state, Some(version), spare_copy);
+        self.collector.request_erasure();
+        packs.table.restore(state, Some(version), spare_copy);
 
         let mut directories: BTreeMap<_, _> =
             found.partitions.drain(..).map(|it| (it.id, it)).collect();
@@ -61,12 +69,12 @@ impl Store {
         for row in rows {
             let directory = directories.remove(&row.partition);
             if directory.as_ref().is_some_and(|it| it.conflicts_with(&row)) {
-                shared.note_unrecovered();
+                packs.note_unrecovered();
                 kept.push(table.tails.row(&row));
             }
             found.partitions.push(FoundPartition::of_row(self, row, directory));
         }
-        kept.into_iter().for_each(|row| shared.table.state_mut().apply(row));
+        kept.into_iter().for_each(|row| packs.table.state_mut().apply(row));
         self.recover_rows(&mut found.partitions, &table.tails).await?;
         self.replace_table().await?;
 
@@ -74,7 +82,7 @@ impl Store {
             if !deleted.contains(&id) || directory.has_checkpoint_file() {
                 found.partitions.push(directory);
             } else if let Err(error) =
-                delete_partition_directory(&self.disk, directory.path()).await
+                delete_partition_directory(&self.env.disk, directory.path()).await
             {
                 tracing::warn!(%error,
                     "cannot remove a deleted partition's files; the next open will retry");
@@ -91,7 +99,7 @@ impl Store {
         found: &mut [FoundPartition],
         tails: &RowTails,
     ) -> Result<(), OpenLogError> {
-        let shared = &self.shared;
+        let packs = &self.packs;
         let is_due = |found: &&mut FoundPartition| found.row().is_some_and(needs_packed_recovery);
         let mut due: Vec<_> = found.iter_mut().filter(is_due).collect();
         let mut rows: Vec<_> = due.iter_mut().filter_map(|found| found.checkpoint_mut()).collect();
@@ -100,7 +108,7 @@ impl Store {
         } else {
             recover_packed(self, &mut rows).await
         };
-        let mut state = shared.table.state_mut();
+        let mut state = packs.table.state_mut();
         match recovered {
             Ok((reports, pack)) => {
                 due.into_iter().zip(reports).for_each(|(found, it)| found.note_recovered(it));
@@ -108,8 +116,8 @@ impl Store {
             }
             // The other partitions stay usable, so that a trim can free the space.
             Err(OpenLogError::Disk(error)) if error.is_full() => {
-                shared.note_unrecovered();
-                self.note_unsaved_recovery();
+                packs.note_unrecovered();
+                self.recoverer.note_unsaved();
                 for found in due {
                     let row = found.row().expect("the partition has a row");
                     state.apply(tails.row(row));
@@ -121,8 +129,8 @@ impl Store {
         for row in found.iter().filter_map(FoundPartition::row) {
             state.apply(tails.row(row));
         }
-        if !shared.has_unrecovered() {
-            state.apply(TableChange::Covered(shared.next_sequence()));
+        if !packs.has_unrecovered() {
+            state.apply(TableChange::Covered(packs.next_sequence()));
         }
         Ok(())
     }
@@ -130,13 +138,13 @@ impl Store {
     /// Writes the table to new files, which a killed process cannot write to. Then removes the
     /// packs that it does not name.
     async fn replace_table(&self) -> Result<(), DiskError> {
-        let shared = &self.shared;
-        match self.with_room(async || shared.table.write_snapshot().await).await {
-            Ok(()) => shared.remove_files(shared.take_orphans()).await,
+        let packs = &self.packs;
+        match self.with_room(async || packs.table.write_snapshot().await).await {
+            Ok(()) => packs.remove_files(packs.take_orphans()).await,
             Err(error) if error.is_full() => {
                 tracing::warn!(%error, "the disk is full: the next open recovers the table again");
-                self.note_unsaved_recovery();
-                shared.table.sync_found().await?;
+                self.recoverer.note_unsaved();
+                packs.table.sync_found().await?;
             }
             Err(error) => return Err(error),
         }
@@ -149,11 +157,11 @@ impl Store {
         &self,
         write: impl AsyncFn() -> Result<T, DiskError>,
     ) -> Result<T, DiskError> {
-        let shared = &self.shared;
+        let packs = &self.packs;
         match write().await {
-            Err(error) if error.is_full() && self.waits.is_opening() => {
-                shared.table.sync_found().await?;
-                shared.remove_files(shared.take_orphans()).await;
+            Err(error) if error.is_full() && self.env.waits.is_opening() => {
+                packs.table.sync_found().await?;
+                packs.remove_files(packs.take_orphans()).await;
                 write().await
             }
             written => written,
@@ -162,28 +170,26 @@ impl Store {
 
     /// Recovers the row of one partition while the shard runs.
     pub(super) async fn recover_row(&self, found: &mut FoundPartition) -> Result<(), OpenLogError> {
-        let shared = &self.shared;
+        let packs = &self.packs;
         let Some(row) = found.checkpoint_mut().filter(|row| needs_packed_recovery(row)) else {
             return Ok(());
         };
         let (mut reports, pack) = recover_packed(self, &mut [&mut *row]).await?;
-        let path = pack.as_ref().map(|pack| shared.table.directory().pack_path(pack.id));
-        let tail = shared.table.state().row_tail(&row.partition);
+        let path = pack.as_ref().map(|pack| packs.table.directory().pack_path(pack.id));
+        let tail = packs.table.state().row_tail(&row.partition);
         let row = TableChange::Row(row.partition, Row::with_tail(row, tail));
-        shared
-            .commit_packs(pack.map(TableChange::Pack).into_iter().chain([row]).collect(), path)
-            .await?;
+        packs.commit(pack.map(TableChange::Pack).into_iter().chain([row]).collect(), path).await?;
         found.note_recovered(reports.remove(0));
         Ok(())
     }
 
     /// The row of a partition, if the table has one.
     pub(super) fn row_of(&self, partition: &PartitionId) -> Option<Checkpoint> {
-        self.shared.table.state().checkpoint(partition)
+        self.packs.table.state().checkpoint(partition)
     }
 
     /// Forgets the deleted partitions of streams whose ids are never used again.
     pub fn forget_streams(&self, streams: &BTreeSet<StreamId>) {
-        self.shared.table.state_mut().forget_streams(|stream| streams.contains(&stream));
+        self.packs.table.state_mut().forget_streams(|stream| streams.contains(&stream));
     }
 }

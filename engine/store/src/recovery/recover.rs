@@ -25,11 +25,11 @@ use super::report::{LostRecords, Recovery, SetAside};
 use super::rewrite_tail::rewrite_tail_groups;
 use super::spare_segment::SpareSegment;
 use crate::journal::{DamagedRange, has_failed};
+use crate::log::row_writer::RowWriter;
 use crate::segment::{Tail, close_segment, segment_id_of_name, segment_path};
 use crate::segment_set::drop_plan::DropPlan;
 use crate::segment_set::orphans::{Removal, remove_or_set_aside};
 use crate::store::Store;
-use crate::table::row_writer::RowWriter;
 
 /// A recovered log's checkpoint, and the report of its recovery.
 #[derive(Debug)]
@@ -47,7 +47,7 @@ pub(crate) async fn recover(
     writer: &mut RowWriter,
 ) -> Result<Recovered, OpenLogError> {
     let mut recovery = Recovery::default();
-    let producers_max = store.limits.producers_max;
+    let producers_max = store.env.limits.producers_max;
     let producers = RefCell::new(Producers::from_entries(&checkpoint.producers, producers_max));
     let mut scanned = scan_and_read_journal(store, directory, &checkpoint, &producers).await?;
     for (index, segment) in scanned.iter().enumerate() {
@@ -100,7 +100,7 @@ pub(crate) async fn recover(
     checkpoint = Checkpoint { journal: None, boot: None, active: None, next: None, ..checkpoint };
     checkpoint.clean = true;
     checkpoint.sequence = writer.next_sequence();
-    checkpoint.epochs = epochs_up_to(end, &checkpoint.epochs, &epochs, store.is_standalone());
+    checkpoint.epochs = epochs_up_to(end, &checkpoint.epochs, &epochs, store.env.is_standalone());
     checkpoint.log_start = checkpoint.log_start.min(end);
     checkpoint.committed = checkpoint.committed.min(end);
     checkpoint.next_offset = end;
@@ -136,7 +136,7 @@ async fn checkpoint_recovered(
     match written {
         Err(error) if error.is_full() => {
             tracing::warn!(%error, "the disk is full: the next open recovers this partition again");
-            store.note_unsaved_recovery();
+            store.recoverer.note_unsaved();
             Ok(false)
         }
         written => written.map(|()| true),
@@ -197,9 +197,9 @@ pub(super) async fn is_end_damaged(
     let partition = checkpoint.partition;
     let mut is_damaged = scanned.last().is_some_and(|last| last.report.has_broken_end);
     if let Some(mark) = checkpoint.journal {
-        is_damaged |= store.replay(mark.journal).await?.has_broken_end(partition);
-        let ask = async || has_failed(&store.disk, &store.directory, mark.journal).await;
-        is_damaged = is_damaged && !store.with_file_descriptor(ask).await?;
+        is_damaged |= store.recoverer.replay(mark.journal).await?.has_broken_end(partition);
+        let ask = async || has_failed(&store.env.disk, &store.env.directory, mark.journal).await;
+        is_damaged = is_damaged && !store.env.with_file_descriptor(ask).await?;
     }
     if is_damaged {
         tracing::error!(%partition,
@@ -316,7 +316,7 @@ async fn close_file(store: &Store, segment: &ScannedSegment) {
     }
     // No fsync is needed: the groups are already durable, and a lost footer is rebuilt on demand.
     let unsynced = async |_: &AnyFile| Ok(());
-    if let Err(error) = close_segment(&store.disk, &segment.file, &footer, unsynced).await {
+    if let Err(error) = close_segment(&store.env.disk, &segment.file, &footer, unsynced).await {
         tracing::warn!(%error,
             "cannot write a recovered segment's footer; reads will rebuild its index");
     }
@@ -329,9 +329,9 @@ async fn clean_up(
     directory: &Path,
     checkpoint: &Checkpoint,
 ) -> Result<Vec<SetAside>, OpenLogError> {
-    let list = async || store.disk.list(directory).await;
+    let list = async || store.env.disk.list(directory).await;
     let entries =
-        store.with_file_descriptor(list).await.map_err(|error| failed(directory, error))?;
+        store.env.with_file_descriptor(list).await.map_err(|error| failed(directory, error))?;
     let mut set_aside = Vec::new();
     for entry in entries {
         let Some(segment) = segment_id_of_name(&entry.name) else { continue };

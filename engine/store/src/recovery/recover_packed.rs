@@ -54,24 +54,24 @@ pub(super) async fn recover_packed(
     store: &Store,
     rows: &mut [&mut Checkpoint],
 ) -> Result<(Vec<Recovery>, Option<PackEntry>), OpenLogError> {
-    let shared = &store.shared;
-    let producers_max = store.limits.producers_max;
+    let packs = &store.packs;
+    let producers_max = store.env.limits.producers_max;
     let segment_of = |row: &&mut Checkpoint| row.active.as_ref().and_then(PackedSegment::of_active);
     // A row without an active segment had not begun to append, and gets a placeholder.
     let placeholder =
-        |row: &Checkpoint| PackedSegment::empty(store.new_segment_id(), row.next_offset);
+        |row: &Checkpoint| PackedSegment::empty(store.env.new_segment_id(), row.next_offset);
     let segments = rows.iter().map(|row| segment_of(row).unwrap_or_else(|| placeholder(row)));
     let mut tails: Vec<_> = segments.map(PackedTail::new).collect();
     let mut seen: Vec<_> = rows.iter().map(|_| Seen::default()).collect();
-    let packs = shared.table.state().packs().to_vec();
+    let listed = packs.table.state().packs().to_vec();
     let mut note = |at: usize, header: &BatchHeader| seen[at].note(rows[at], producers_max, header);
-    replay_packs(&shared.reader, &packs, &mut tails, &mut note).await?;
+    replay_packs(&packs.reader, &listed, &mut tails, &mut note).await?;
 
     let mut journals: Vec<Option<Rc<Replay>>> = Vec::with_capacity(rows.len());
     let mut reports = Vec::with_capacity(rows.len());
     for row in rows.iter() {
         journals.push(match row.journal.filter(|_| row.active.is_some()) {
-            Some(mark) => Some(store.replay(mark.journal).await?),
+            Some(mark) => Some(store.recoverer.replay(mark.journal).await?),
             None => None,
         });
         let is_end_damaged = row.active.is_some() && is_end_damaged(store, row, &[]).await?;
@@ -81,13 +81,13 @@ pub(super) async fn recover_packed(
         journal_tail(row, tail, Option::as_deref(journal))
     };
     let replayed: Vec<_> = rows.iter().zip(&tails).zip(&journals).map(replay).collect();
-    let pack = store.new_pack();
+    let pack = store.packs.new_pack();
     let entry = store.with_room(async || write_pack(store, &pack, &tails, &replayed).await).await?;
 
     for (at, ((row, tail), seen)) in rows.iter_mut().zip(tails).zip(seen).enumerate() {
         let mut log = RecoveredLog { row, tail, seen, report: &mut reports[at] };
         log.add_journal(&replayed[at], pack.sequence, producers_max);
-        log.finish(store.is_standalone(), producers_max);
+        log.finish(store.env.is_standalone(), producers_max);
     }
     Ok((reports, entry))
 }
@@ -126,9 +126,9 @@ async fn write_pack(
     let holes = items.filter(|item| matches!(item, ReplayItem::Lost { .. })).count();
     let stretches = batches.chunk_by(|one, other| one.0 == other.0).count() + holes;
     let bytes = batches.iter().map(|(_, batch)| batch.len() as u64).sum();
-    let shared = &store.shared;
+    let packs = &store.packs;
     let write = async || {
-        let mut writer = PackWriter::create(&shared.reader.io, pack, stretches, bytes).await?;
+        let mut writer = PackWriter::create(&packs.reader.io, pack, stretches, bytes).await?;
         for (segment, batch) in &batches {
             writer.push(&describe_batches(*segment, batch).1, batch);
             if writer.is_write_due() {
@@ -139,7 +139,7 @@ async fn write_pack(
     };
     let written = write().await;
     if written.is_err() {
-        shared.remove_files(vec![pack.path.clone()]).await;
+        packs.remove_files(vec![pack.path.clone()]).await;
     }
     written.map(Some)
 }

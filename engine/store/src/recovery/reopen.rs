@@ -13,11 +13,11 @@ use palisade_engine_io::disk::{Disk, DiskError, OpenMode};
 use super::error::OpenLogError;
 use super::open::find_partition;
 use crate::listener::LogSummary;
+use crate::log::checkpoint::CheckpointIntent;
+use crate::log::row_writer::RowWriter;
 use crate::log::state::StoredState;
 use crate::log::{OpenedLog, StoredLog};
 use crate::segment::segment_path;
-use crate::table::row_writer::RowWriter;
-use crate::table::snapshot::CheckpointIntent;
 
 /// The polling interval while a frozen journal's last frames are in flight.
 const FRAMES_RETRY_AFTER: Duration = Duration::from_millis(1);
@@ -39,12 +39,12 @@ impl StoredLog {
             let _change = self.change().await;
             self.wait_for_rolls().await;
             self.finish_draining().await?;
-            let _flush = self.store.shared.lock_flush().await;
+            let _additions = self.store.packs.lock_additions().await;
             let mut checkpoints = self.files.checkpoints.lock().await;
             self.release_recycled().await;
             self.wait_for_frames().await;
             let recovered = self.recover_successor(&mut checkpoints, attach).await;
-            for fault in self.store.forget_replays().await {
+            for fault in self.store.recoverer.forget_replays().await {
                 tracing::warn!(path = %fault.path.display(), positions = ?fault.positions,
                 "{}", fault.kind);
             }
@@ -78,7 +78,7 @@ impl StoredLog {
         while !self.state.borrow().journaled.is_empty()
             && self.store.journal.borrow().oldest_submitted().is_some()
         {
-            self.store.runtime.sleep(FRAMES_RETRY_AFTER).await;
+            self.store.env.runtime.sleep(FRAMES_RETRY_AFTER).await;
         }
     }
 
@@ -124,7 +124,7 @@ impl StoredLog {
         if !is_lost || self.summary(None)?.descriptor.is_none_or(|it| it.set.ack_quorum == 1) {
             return Ok(());
         }
-        match self.store.disk.open(&path, OpenMode::CreateNew).await {
+        match self.store.env.disk.open(&path, OpenMode::CreateNew).await {
             Err(error) if error.source.kind() != ErrorKind::AlreadyExists => Err(error),
             _ => Ok(()),
         }

@@ -13,7 +13,6 @@
 
 use std::cell::RefCell;
 use std::path::Path;
-use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{BLOCK_BYTES, JournalId, Offset, PartitionId};
@@ -27,12 +26,9 @@ use palisade_engine_io::disk::{Disk, DiskError, OpenMode};
 use super::error::{OpenLogError, failed};
 use super::report::{LostRecords, Recovery, SetAside, SetAsideReason};
 use super::spare_segment::SpareSegment;
-use crate::files::resource_wait::DescriptorWait;
 use crate::import::checkpoint_file::{CHECKPOINT, decode_checkpoint_file};
 use crate::journal::backlog::WRITE_BACK_BYTES;
-use crate::journal::{
-    DamagedRange, JournalFault, Replay, ReplayError, ReplayItem, ReplayedTail, replay,
-};
+use crate::journal::{DamagedRange, ReplayError, ReplayItem, ReplayedTail, replay};
 use crate::segment::segment_path;
 use crate::segment_set::closed_writer::ClosedWriter;
 use crate::store::Store;
@@ -81,51 +77,6 @@ enum Content {
 }
 
 impl Store {
-    /// Returns the contents of an earlier incarnation's journal, reading it on first use.
-    pub(super) fn replay(
-        &self,
-        journal: JournalId,
-    ) -> LocalBoxFuture<'_, Result<Rc<Replay>, ReplayError>> {
-        Box::pin(async move {
-            let mut held = self.replays.lock().await;
-            if let Some(replay) = held.get(&journal) {
-                return Ok(replay.clone());
-            }
-            let mut wait = DescriptorWait::default();
-            let read = loop {
-                match self.read_journal(journal).await {
-                    Err(ReplayError::Disk(error))
-                        if error.is_out_of_files()
-                            && self.wait_for_descriptors(&error, &mut wait).await => {}
-                    read => break Rc::new(read?),
-                }
-            };
-            held.insert(journal, read.clone());
-            Ok(read)
-        })
-    }
-
-    /// Reads a journal. If its last frame is torn, waits for any write still in flight and reads it
-    /// again.
-    async fn read_journal(&self, journal: JournalId) -> Result<Replay, ReplayError> {
-        let read = || replay(&self.disk, &self.directory, journal);
-        let first = read().await?;
-        if !first.has_torn_tail() {
-            return Ok(first);
-        }
-        for path in first.files() {
-            self.disk.wait_for_writes(path).await?;
-        }
-        drop(first);
-        read().await
-    }
-
-    /// Frees the cached journals once all partitions have opened. Returns the damage found in them.
-    pub async fn forget_replays(&self) -> Vec<JournalFault> {
-        let replays = std::mem::take(&mut *self.replays.lock().await);
-        replays.values().flat_map(|replay| replay.faults()).collect()
-    }
-
     /// Returns the journals that offline partitions may need when they are next opened.
     pub fn needed_journals<'a>(
         &'a self,
@@ -148,7 +99,7 @@ impl Store {
                 }
                 match decode_checkpoint_file(
                     path,
-                    self.disk.read_file(&path.join(CHECKPOINT)).await,
+                    self.env.disk.read_file(&path.join(CHECKPOINT)).await,
                 ) {
                     Ok(checkpoint) => needed.extend(checkpoint.journal.map(|mark| mark.journal)),
                     Err(OpenLogError::SetAside(SetAside {
@@ -167,7 +118,7 @@ impl Store {
                     continue;
                 }
                 // Not cached, because a journal's contents may be as large as the shard's memory.
-                let read = replay(&self.disk, &self.directory, *journal).await?;
+                let read = replay(&self.env.disk, &self.env.directory, *journal).await?;
                 if without_checkpoint.iter().any(|partition| read.may_hold(partition)) {
                     needed.push(*journal);
                 }
@@ -192,7 +143,7 @@ pub(crate) async fn append_replayed(
         gap.into_iter().for_each(|gap| gap.note(end, recovery));
         return Ok(None);
     };
-    let replay = store.replay(mark.journal).await?;
+    let replay = store.recoverer.replay(mark.journal).await?;
     let place = gap.as_ref().map(|gap| gap.place.clone());
     let tail = replay.tail_of_row(checkpoint, mark.from, end, place);
     note_lost(&tail, gap, checkpoint.partition, recovery);
@@ -276,14 +227,16 @@ async fn write_segment(
     let groups_bytes: u64 = contents.iter().map(padded).sum();
     let header = SegmentHeader {
         partition: checkpoint.partition,
-        segment: store.new_segment_id(),
+        segment: store.env.new_segment_id(),
         file_bytes: FIRST_GROUP_POSITION.0 + groups_bytes,
-        created: store.clock.wall(),
+        created: store.env.clock.wall(),
     };
-    let disk = &store.disk;
+    let disk = &store.env.disk;
     let path = segment_path(directory, header.segment);
-    let file =
-        store.with_file_descriptor(async || disk.open(&path, OpenMode::CreateNew).await).await?;
+    let file = store
+        .env
+        .with_file_descriptor(async || disk.open(&path, OpenMode::CreateNew).await)
+        .await?;
     let write = async || {
         let mut writer =
             ClosedWriter::begin(store, file.clone(), &header, base_offset, before).await?;
@@ -299,6 +252,6 @@ async fn write_segment(
     // The directory fsync may need the descriptor.
     drop(file);
     let sync = async || disk.sync_directory(directory).await;
-    store.syncs.sync_new(&path, async || store.with_file_descriptor(sync).await).await?;
+    store.syncs.sync_new(&path, async || store.env.with_file_descriptor(sync).await).await?;
     Ok(written)
 }

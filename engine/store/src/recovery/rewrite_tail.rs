@@ -46,7 +46,7 @@ pub(crate) async fn rewrite_tail_groups(
             .await?;
         store.syncs.sync_file(file).await
     };
-    store.disk.failed_syncs().repeat_if_any_fails(file.path(), write).await
+    store.env.disk.failed_syncs().repeat_if_any_fails(file.path(), write).await
 }
 
 /// Reads a group that the scan has accepted. Fails if the group is no longer valid, which happens
@@ -70,7 +70,7 @@ async fn read_checked(
             return Ok(extent);
         }
         drop(extent);
-        store.runtime.sleep(READ_AGAIN_AFTER).await;
+        store.env.runtime.sleep(READ_AGAIN_AFTER).await;
     }
     let source = std::io::Error::other("a group that recovery has accepted is no longer readable");
     Err(DiskError::new(DiskOperation::Read, file.path(), Some(position), source))

@@ -43,7 +43,7 @@ impl<'a> SpareSegment<'a> {
     /// segment is missing.
     pub(crate) async fn delete_unused(&self, checkpoint: &Checkpoint) -> bool {
         let spare = self.segment.take();
-        let Ok(entries) = self.store.disk.list(self.directory).await else { return false };
+        let Ok(entries) = self.store.env.disk.list(self.directory).await else { return false };
         let segments = entries.iter().filter_map(|entry| segment_id_of_name(&entry.name));
         let is_needed = |segment: &SegmentId| {
             Some(*segment) == self.active || Some(*segment) != spare && checkpoint.names(*segment)

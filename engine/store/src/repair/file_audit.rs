@@ -47,12 +47,12 @@ impl FileAudit {
     /// Audits the shard until it closes.
     pub(crate) fn start(store: &Rc<Store>) {
         let shard = Rc::downgrade(store);
-        let runtime = store.runtime.clone();
-        store.runtime.spawn(Box::pin(async move {
+        let runtime = store.env.runtime.clone();
+        store.env.runtime.spawn(Box::pin(async move {
             let mut audit = FileAudit { unvisited: Vec::new(), rounds_without_packs: 0 };
             loop {
                 runtime.sleep(ROUND_PAUSE).await;
-                let Some(store) = shard.upgrade().filter(|it| !it.is_closing()) else { return };
+                let Some(store) = shard.upgrade().filter(|it| !it.env.is_closing()) else { return };
                 audit.run_round(&store).await;
             }
         }));
@@ -61,7 +61,7 @@ impl FileAudit {
     async fn run_round(&mut self, store: &Rc<Store>) {
         warn_if_failed(audit_journal(store).await);
         self.rounds_without_packs += 1;
-        if self.rounds_without_packs * PACKS_PER_ROUND >= store.shared.table.state().packs().len() {
+        if self.rounds_without_packs * PACKS_PER_ROUND >= store.packs.table.state().packs().len() {
             self.rounds_without_packs = 0;
             warn_if_failed(audit_shared_files(store).await);
         }
@@ -73,8 +73,8 @@ impl FileAudit {
         logs.retain(|log| {
             log.upgrade().is_some_and(|it| it.files.has_directory() && !it.files.is_hot())
         });
-        logs.extend(store.shared.hot_partitions());
-        for log in logs.iter().filter_map(Weak::upgrade).take_while(|_| !store.is_closing()) {
+        logs.extend(store.hot.all());
+        for log in logs.iter().filter_map(Weak::upgrade).take_while(|_| !store.env.is_closing()) {
             warn_if_failed(audit_partition(&log).await);
         }
     }
@@ -95,14 +95,14 @@ fn lost(path: &Path) -> Arc<DiskError> {
 /// Stops using a journal that has lost a file. Its entries are still in memory, and are written to
 /// packs and segments.
 async fn audit_journal(store: &Rc<Store>) -> Result<(), SharedError> {
-    let files = || store.journal.borrow().files(&store.directory);
+    let files = || store.journal.borrow().files(&store.env.directory);
     let before = files();
     let Some(directory) = before.first().and_then(|(path, _)| path.parent()) else { return Ok(()) };
-    let listing = Listing::read(&store.disk, directory).await?;
+    let listing = Listing::read(&store.env.disk, directory).await?;
     let found = files().into_iter().find(|it| before.contains(it) && listing.lacks(&it.0, it.1));
-    if let Some((path, _)) = found.filter(|_| !store.is_closing()) {
+    if let Some((path, _)) = found.filter(|_| !store.env.is_closing()) {
         tracing::error!(error = %lost(&path), "the shard has no journal until the next start");
-        store.counters.lost_journals.add(1);
+        store.env.counters.lost_journals.add(1);
         store.submit_open_frame();
         let mut journal = store.journal.borrow_mut();
         journal.freeze();
@@ -115,12 +115,12 @@ async fn audit_journal(store: &Rc<Store>) -> Result<(), SharedError> {
 /// Checks the table and the packs. An open that lacks a pack calls this before it answers anything.
 pub(crate) fn audit_shared_files(store: &Store) -> LocalBoxFuture<'_, Result<(), SharedError>> {
     Box::pin(async move {
-        let table = &store.shared.table;
+        let table = &store.packs.table;
         if !table.exists() {
             return Ok(());
         }
         let before: Vec<_> = table.state().packs().iter().map(Rc::downgrade).collect();
-        let listing = Listing::read(&store.disk, &table.directory().path).await?;
+        let listing = Listing::read(&store.env.disk, &table.directory().path).await?;
         match table.restore_lost_copies(&listing).await {
             // No promise and no new segment can become durable any more.
             Err(error) if error.is_missing() => {
@@ -143,7 +143,7 @@ pub(crate) fn audit_shared_files(store: &Store) -> LocalBoxFuture<'_, Result<(),
             tracing::error!(path = %pack.path.display(), "a pack is missing or too short");
             pack.reported_bytes.set(Some(length_of(pack)));
             // A repair would otherwise find the records intact, through the open file.
-            store.shared.reader.close(pack.entry.id);
+            store.packs.reader.close(pack.entry.id);
         }
         let reported = report_incomplete_segments(store).await;
         reported.inspect_err(|_| shrunk.iter().for_each(|pack| pack.reported_bytes.set(None)))
@@ -158,7 +158,7 @@ fn live_offsets(log: &StoredLog, part: &ClosedSegment) -> Range<Offset> {
 /// Finds the packed segments that lack records. The index of a lost pack is gone with it, so this
 /// counts the records in all the others.
 async fn report_incomplete_segments(store: &Store) -> Result<(), SharedError> {
-    let shared = &store.shared;
+    let packs = &store.packs;
     let logs = store.members.all();
     let count = |offsets: Range<Offset>| offsets.end.0.saturating_sub(offsets.start.0);
     let mut lacking: HashMap<SegmentId, (Range<Offset>, u64)> = HashMap::new();
@@ -168,8 +168,8 @@ async fn report_incomplete_segments(store: &Store) -> Result<(), SharedError> {
             lacking.insert(part.segment, (offsets.clone(), count(offsets)));
         }
     }
-    let packs = shared.table.state().packs().to_vec();
-    for pack in packs {
+    let listed = packs.table.state().packs().to_vec();
+    for pack in listed {
         let length_bytes = pack.reported_bytes.get().unwrap_or(u64::MAX);
         let subtract = |run: Run| {
             if let Some((live, records)) = lacking.get_mut(&run.segment)
@@ -179,13 +179,13 @@ async fn report_incomplete_segments(store: &Store) -> Result<(), SharedError> {
                 *records = records.saturating_sub(found);
             }
         };
-        match shared.reader.for_each_run(&pack, subtract).await {
+        match packs.reader.for_each_run(&pack, subtract).await {
             Err(error) if error.is_inconclusive() => return Err(error),
             // The records behind an unreadable index stay among the lacking ones.
             _ => {}
         }
     }
-    let mut pacer = Pacer::new(store.runtime.as_ref());
+    let mut pacer = Pacer::new(store.env.runtime.as_ref());
     for log in logs {
         let lacks =
             |it: &ClosedSegment| lacking.get(&it.segment).is_some_and(|(_, records)| *records > 0);
@@ -200,7 +200,7 @@ async fn report_incomplete_segments(store: &Store) -> Result<(), SharedError> {
 async fn audit_partition(log: &StoredLog) -> Result<(), SharedError> {
     let before = segment_files(log);
     if !before.is_empty() && !log.has_ended() {
-        audit_segments(log, &before, &Listing::read(&log.store.disk, &log.directory).await?);
+        audit_segments(log, &before, &Listing::read(&log.store.env.disk, &log.directory).await?);
     }
     Ok(())
 }

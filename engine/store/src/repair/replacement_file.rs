@@ -39,13 +39,18 @@ impl<'a> ReplacementFile<'a> {
         // Groups add headers and padding.
         let file_bytes = (bytes_max + bytes_max / 16 + BATCH_BYTES_MAX as u64)
             .next_multiple_of(BLOCK_BYTES as u64);
-        let header =
-            SegmentHeader { partition: log.id, segment, file_bytes, created: store.clock.wall() };
+        let header = SegmentHeader {
+            partition: log.id,
+            segment,
+            file_bytes,
+            created: store.env.clock.wall(),
+        };
         log.create_directory().await?;
         let file = store
-            .with_file_descriptor(async || store.disk.open(&path, OpenMode::CreateNew).await)
+            .env
+            .with_file_descriptor(async || store.env.disk.open(&path, OpenMode::CreateNew).await)
             .await?;
-        let failed_syncs = store.disk.failed_syncs().count();
+        let failed_syncs = store.env.disk.failed_syncs().count();
         let writer = ClosedWriter::begin(store, file, &header, base_offset, before).await?;
         Ok(ReplacementFile {
             log,
@@ -80,13 +85,13 @@ impl<'a> ReplacementFile<'a> {
         self.write_group().await?;
         let (closed, _) = self.writer.close(Some(last.chain_after())).await?;
         let path = recycled_path(&self.log.directory, closed.segment);
-        self.log.store.disk.failed_syncs().check_since(self.failed_syncs, &path)?;
+        self.log.store.env.disk.failed_syncs().check_since(self.failed_syncs, &path)?;
         Ok(closed)
     }
 
     /// Deletes the file of `segment` after a failure, if there is one.
     pub(crate) async fn remove(log: &StoredLog, segment: SegmentId) {
-        if let Err(error) = log.store.disk.remove(&recycled_path(&log.directory, segment)).await
+        if let Err(error) = log.store.env.disk.remove(&recycled_path(&log.directory, segment)).await
             && !error.is_missing()
         {
             tracing::warn!(%error, "cannot delete an unfinished segment; the next open will retry");

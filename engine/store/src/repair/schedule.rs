@@ -17,11 +17,11 @@ use crate::error::ReadError;
 use crate::limits::LIMIT_RETRY_AFTER;
 use crate::listener::StoreEvent;
 use crate::log::StoredLog;
+use crate::log::checkpoint::CheckpointIntent;
 use crate::log::state::StoredState;
 use crate::read::disk_read::segment_read_error;
 use crate::segment::{recycled_path, segment_path};
 use crate::segment_set::drop_plan::Replacement;
-use crate::table::snapshot::CheckpointIntent;
 
 impl StoredLog {
     /// Records that a segment is damaged, and starts a repair if possible.
@@ -42,7 +42,7 @@ impl StoredLog {
     fn note_damage(&self, segment: SegmentId) -> bool {
         let is_new = self.files.repairs.report_damage(segment);
         if is_new {
-            self.store.counters.damaged_segments.add(1);
+            self.store.env.counters.damaged_segments.add(1);
             tracing::error!(partition = %self.id, %segment,
                 directory = %self.directory.display(), "a segment is damaged");
         }
@@ -67,7 +67,7 @@ impl StoredLog {
     pub fn begin_repair(&self) -> Option<SegmentId> {
         self.files
             .repairs
-            .begin(&self.damaged(&self.state.borrow()), self.store.clock.now().boottime)
+            .begin(&self.damaged(&self.state.borrow()), self.store.env.clock.now().boottime)
     }
 
     /// Rebuilds a damaged segment, and returns the records that `fetch` has supplied for it.
@@ -78,7 +78,7 @@ impl StoredLog {
     ) -> LocalBoxFuture<'a, Option<Restored>> {
         Box::pin(async move {
             let restored = self.rewrite_segment(segment, Some(fetch)).await;
-            let now = self.store.clock.now().boottime;
+            let now = self.store.env.clock.now().boottime;
             let is_done = matches!(restored, Ok(_) | Err(RepairError::Gone | RepairError::Intact));
             if is_done {
                 self.files.repairs.succeed(segment, now);
@@ -90,8 +90,8 @@ impl StoredLog {
             }
             self.publish_damage();
             let restored = restored.ok()?;
-            self.store.counters.repaired_segments.add(1);
-            self.store.counters.repaired_records.add(restored.records);
+            self.store.env.counters.repaired_segments.add(1);
+            self.store.env.counters.repaired_records.add(restored.records);
             Some(restored)
         })
     }
@@ -169,7 +169,7 @@ impl StoredLog {
         taken: TakenBatches,
     ) -> LocalBoxFuture<'a, Result<Restored, RepairError>> {
         Box::pin(async move {
-            let new = self.store.new_segment_id();
+            let new = self.store.env.new_segment_id();
             let put = async {
                 let (new, restored) = self.rebuild_segment(&old, new, fetch, taken).await?;
                 self.swap_in_segment(Replacement { old: vec![old], new }, &restored.taken).await?;
@@ -228,7 +228,7 @@ impl StoredLog {
             state => state.ok_or(RepairError::MissedPurge { purged: taken.purged() })?,
         };
         if !new.is_packed() {
-            let disk = &self.store.disk;
+            let disk = &self.store.env.disk;
             let directory = &self.directory;
             disk.rename(
                 &recycled_path(directory, new.segment),

@@ -18,20 +18,20 @@ const FIRST_AFTER: Duration = Duration::from_secs(60);
 impl Store {
     /// Starts the scrubber for the lifetime of the shard, if the limits enable it.
     pub fn scrub_in_background(self: &Rc<Self>) {
-        let rate = self.limits.scrub_bytes_per_second;
-        let every = self.limits.scrub_every;
+        let rate = self.env.limits.scrub_bytes_per_second;
+        let every = self.env.limits.scrub_every;
         if rate == 0 {
             return;
         }
         let store = Rc::downgrade(self);
-        let runtime = self.runtime.clone();
-        self.runtime.spawn(Box::pin(async move {
+        let runtime = self.env.runtime.clone();
+        self.env.runtime.spawn(Box::pin(async move {
             runtime.sleep(FIRST_AFTER.min(every)).await;
             while let Some(store) = store.upgrade() {
-                let began = store.clock.now();
+                let began = store.env.clock.now();
                 store.scrub_all().await;
-                let took = store.clock.now().elapsed_for_holder(began);
-                let is_over = store.is_closing();
+                let took = store.env.clock.now().elapsed_for_holder(began);
+                let is_over = store.env.is_closing();
                 drop(store);
                 if is_over {
                     return;
@@ -50,7 +50,7 @@ impl Store {
                 .upgrade()
                 .map(|log| Vec::from_iter(log.state.borrow().segments.durable_parts()));
             for closed in closed.unwrap_or_default() {
-                let Some(log) = log.upgrade().filter(|_| !self.is_closing()) else { break };
+                let Some(log) = log.upgrade().filter(|_| !self.env.is_closing()) else { break };
                 match scrub(&log, closed).await {
                     Ok(()) | Err(RepairError::Trimmed) => {}
                     Err(error) => {
@@ -76,7 +76,7 @@ async fn scrub(log: &Rc<StoredLog>, segment: ClosedSegment) -> Result<(), Repair
         return Ok(());
     }
     let mut reader = VerifiedReader::open(log, segment).await?;
-    while from < segment.end_offset && !store.is_closing() {
+    while from < segment.end_offset && !store.env.is_closing() {
         let bytes = match reader.read(from..segment.end_offset, Sharing::Lend).await? {
             Verified::Batches { batches, device_bytes } => {
                 from = batches.last().map_or(segment.end_offset, StoredBatch::next_offset);
@@ -90,9 +90,9 @@ async fn scrub(log: &Rc<StoredLog>, segment: ClosedSegment) -> Result<(), Repair
                 break;
             }
         };
-        store.counters.scrubbed_bytes.add(bytes);
-        let rate = store.limits.scrub_bytes_per_second.max(1) as u64;
-        store.runtime.sleep(Duration::from_micros(bytes * 1_000_000 / rate)).await;
+        store.env.counters.scrubbed_bytes.add(bytes);
+        let rate = store.env.limits.scrub_bytes_per_second.max(1) as u64;
+        store.env.runtime.sleep(Duration::from_micros(bytes * 1_000_000 / rate)).await;
     }
     Ok(())
 }

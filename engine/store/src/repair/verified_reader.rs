@@ -52,11 +52,11 @@ impl<'a> VerifiedReader<'a> {
         if segment.is_packed() {
             return Ok(VerifiedReader { log, segment, place: Place::Packs });
         }
-        let disk = &log.store.disk;
+        let disk = &log.store.env.disk;
         let _pin = log.files.read_segments.pin(segment.segment);
         let path = segment_path(&log.directory, segment.segment);
         let open = async || disk.open(&path, OpenMode::Read).await;
-        let place = match log.store.with_file_descriptor(open).await {
+        let place = match log.store.env.with_file_descriptor(open).await {
             Ok(file) => {
                 let reader = SegmentReader::new(disk.clone(), file, segment.segment);
                 Place::File { reader, cursor: SegmentCursor::first(segment.base_offset), _pin }
@@ -147,7 +147,9 @@ pub(crate) async fn read_in_background(
             reader.read_in_chunks(read, chunk_bytes_for(&read), ChunkMemory::ArenaOrHeap).await;
         drop(permit);
         match answer {
-            Err(SegmentReadError::ArenaFull { bytes }) if store.disk.arena().could_lend(bytes) => {
+            Err(SegmentReadError::ArenaFull { bytes })
+                if store.env.disk.arena().could_lend(bytes) =>
+            {
                 store.memory.wait_for_memory(bytes).await
             }
             answer => return answer,

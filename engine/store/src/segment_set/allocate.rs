@@ -41,8 +41,8 @@ impl StoredLog {
         let active = self.state.borrow().segments.active().map(|active| active.writer.segment());
         if let Some(segment) = active {
             let path = segment_path(&self.directory, segment);
-            let open = async || self.store.disk.open(&path, OpenMode::Write).await;
-            let file = self.store.with_file_descriptor(open).await?;
+            let open = async || self.store.env.disk.open(&path, OpenMode::Write).await;
+            let file = self.store.env.with_file_descriptor(open).await?;
             // The file may have been truncated after its last group since it was created.
             let length = file.length().await?;
             self.state.borrow_mut().segments.open_active(file, allocated_end_of(length));
@@ -67,7 +67,7 @@ impl StoredLog {
         let mut wait = DescriptorWait::default();
         let opened = loop {
             let opened = crate::segment::open_segment(
-                &self.store.disk,
+                &self.store.env.disk,
                 &self.directory,
                 self.id,
                 segment,
@@ -78,7 +78,7 @@ impl StoredLog {
                     self.store.memory.wait_for_memory(bytes).await;
                 }
                 Err(OpenSegmentError::Disk(error)) if error.is_out_of_files() => {
-                    if !self.store.wait_for_descriptors(&error, &mut wait).await {
+                    if !self.store.env.wait_for_descriptors(&error, &mut wait).await {
                         return Err(error);
                     }
                 }
@@ -110,7 +110,7 @@ impl StoredLog {
         Box::pin(async move {
             let mut wait = DescriptorWait::default();
             loop {
-                let segment = self.store.new_segment_id();
+                let segment = self.store.env.new_segment_id();
                 match self.create_segment_file(segment, purpose).await {
                     Ok((file, file_bytes)) => {
                         self.files.recycled.record_created(segment);
@@ -129,7 +129,7 @@ impl StoredLog {
                         }
                     }
                     Err(MakeError::Disk(error)) if error.is_out_of_files() => {
-                        if !self.store.wait_for_descriptors(&error, &mut wait).await {
+                        if !self.store.env.wait_for_descriptors(&error, &mut wait).await {
                             return Err(error);
                         }
                     }
@@ -151,7 +151,7 @@ impl StoredLog {
         };
         let (filled_before, _) = filled(&self.state.borrow());
         let store = &self.store;
-        let chunk_began = Cell::new(store.clock.now());
+        let chunk_began = Cell::new(store.env.clock.now());
         async move |zeroed_bytes| {
             let zero_fill = {
                 let state = self.state.borrow();
@@ -164,17 +164,17 @@ impl StoredLog {
                     active_bytes,
                     group_bytes: state.segments.active().map_or(0, WritableSegment::group_bytes),
                     groups_in_flight: state.in_flight.writing(),
-                    is_appending: store.counters.appends_in_flight.get() > 0
+                    is_appending: store.env.counters.appends_in_flight.get() > 0
                         || store.read_queue.has_recent_appends(),
                     is_awaited: self.demand().has_waiting_callers || self.lifecycle.is_paused(),
-                    last_chunk_time: store.clock.now().elapsed_for_holder(chunk_began.get()),
+                    last_chunk_time: store.env.clock.now().elapsed_for_holder(chunk_began.get()),
                 }
             };
             let rest = pause_after_chunk(zero_fill);
             if rest > Duration::ZERO {
-                store.runtime.sleep(rest).await;
+                store.env.runtime.sleep(rest).await;
             }
-            chunk_began.set(store.clock.now());
+            chunk_began.set(store.env.clock.now());
             next_zero_fill(zero_fill)
         }
     }
@@ -188,7 +188,7 @@ impl StoredLog {
         let mut wanted = self.plan_segment();
         wanted.has_marker |= purpose == Purpose::Marker;
         let partition = self.id;
-        let created = self.store.clock.wall();
+        let created = self.store.env.clock.wall();
         let header = |file_bytes| SegmentHeader { partition, segment, file_bytes, created };
         {
             let _counted = self.store.allocator.count(wanted.planned_bytes);
@@ -196,7 +196,7 @@ impl StoredLog {
                 return Ok((file, wanted.planned_bytes));
             }
         }
-        let disk = &self.store.disk;
+        let disk = &self.store.env.disk;
         let space = disk.space(&self.directory).await?;
         let Ok(file_bytes) = choose_bytes(wanted, space) else {
             let full = std::io::ErrorKind::StorageFull.into();
@@ -204,7 +204,7 @@ impl StoredLog {
             return Err(MakeError::Disk(error));
         };
         if file_bytes < wanted.planned_bytes {
-            self.store.counters.shortened_segments.add(1);
+            self.store.env.counters.shortened_segments.add(1);
             tracing::warn!(partition = %self.id, file_bytes, ?space,
                 "the disk is filling up: creating a smaller segment");
         }
@@ -219,7 +219,7 @@ impl StoredLog {
             self.store.syncs.sync_new(file.path(), alone).await
         };
         let file = make_segment_throttled(disk, &self.directory, &header, rest, sync).await?;
-        self.store.counters.allocated_segments.add(u64::from(!file.is_prewritten()));
+        self.store.env.counters.allocated_segments.add(u64::from(!file.is_prewritten()));
         Ok((file, file_bytes))
     }
 
@@ -252,7 +252,7 @@ impl StoredLog {
     /// Measures the free disk space, and the space that the next segment needs.
     pub(crate) async fn space_for_next(&self) -> NoSpace {
         let wanted = self.plan_segment();
-        let needed = match self.store.disk.space(self.space_path()).await {
+        let needed = match self.store.env.disk.space(self.space_path()).await {
             Ok(space) => choose_bytes(wanted, space).map_err(|little| little.needed_bytes),
             Err(_) => Ok(wanted.needed_bytes),
         };

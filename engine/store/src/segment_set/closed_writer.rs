@@ -71,7 +71,7 @@ impl<'a> ClosedWriter<'a> {
             let footer = Footer { last_chain: last_chain.unwrap_or(footer.last_chain), ..footer };
             loop {
                 let sync = async |file: &AnyFile| self.store.syncs.sync_file(file).await;
-                match close_segment(&self.store.disk, &self.file, &footer, sync).await {
+                match close_segment(&self.store.env.disk, &self.file, &footer, sync).await {
                     Ok(()) => break,
                     Err(CloseSegmentError::Disk(error)) => return Err(error),
                     Err(CloseSegmentError::ArenaFull { bytes }) => {

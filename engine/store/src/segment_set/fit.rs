@@ -33,7 +33,7 @@ impl StoredLog {
             is_refusing: false,
             has_marker: false,
         };
-        let disk = &self.store.disk;
+        let disk = &self.store.env.disk;
         while choose_bytes(wanted, disk.space(&self.directory).await?).is_err() {
             if self.store.release_recycled().await == 0 {
                 let full = std::io::ErrorKind::StorageFull.into();
@@ -42,7 +42,7 @@ impl StoredLog {
         }
         let path = segment_path(&self.directory, segment);
         let open = async || disk.open(&path, OpenMode::Write).await;
-        let file = self.store.with_file_descriptor(open).await?;
+        let file = self.store.env.with_file_descriptor(open).await?;
         let zeros = loop {
             match zeros(disk.arena(), missing_bytes) {
                 Some(zeros) => break zeros,

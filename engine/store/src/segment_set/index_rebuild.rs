@@ -61,9 +61,9 @@ impl StoredLog {
         }
         indexing.add(1);
         let pin = self.files.read_segments.pin(segment);
-        let reader = SegmentReader::new(self.store.disk.clone(), file.clone(), segment);
+        let reader = SegmentReader::new(self.store.env.disk.clone(), file.clone(), segment);
         let log = self.clone();
-        self.store.runtime.spawn(Box::pin(async move {
+        self.store.env.runtime.spawn(Box::pin(async move {
             match log.find_index(&reader, &unindexed).await {
                 Ok(index) => {
                     log.add_index(&unindexed, &index);
@@ -101,7 +101,7 @@ impl StoredLog {
             payloads: PayloadCheck::Later,
             sharing: Sharing::Lend,
         };
-        while read.from < unindexed.end_offset && !self.store.is_closing() {
+        while read.from < unindexed.end_offset && !self.store.env.is_closing() {
             let answer = read_in_background(&self.store, reader, read).await?;
             let Some(first) = answer.batches.first() else { break };
             let SegmentCursor { position, offset } = read.cursor;
@@ -120,7 +120,7 @@ impl StoredLog {
     }
 
     fn add_index(&self, unindexed: &ClosedSegment, index: &SparseIndex) {
-        if !self.store.is_closing() {
+        if !self.store.env.is_closing() {
             self.state.borrow_mut().segments.add_index(unindexed, index);
         }
     }

@@ -10,6 +10,7 @@ pub(crate) mod index_rebuild;
 pub(crate) mod open_segment;
 pub(crate) mod orphans;
 pub(crate) mod preallocated;
+pub(crate) mod promotion;
 pub(crate) mod recycle;
 pub(crate) mod recycled_files;
 pub(crate) mod roll;

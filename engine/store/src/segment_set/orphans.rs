@@ -36,7 +36,7 @@ pub(crate) fn remove_or_set_aside<'a>(
     removal: Removal,
 ) -> LocalBoxFuture<'a, Result<Option<SetAside>, DiskError>> {
     Box::pin(async move {
-        let disk = &store.disk;
+        let disk = &store.env.disk;
         let path = segment_path(directory, segment);
         let head = match read_head(store, &path).await {
             Err(error) if error.is_missing() => return Ok(None),
@@ -49,12 +49,12 @@ pub(crate) fn remove_or_set_aside<'a>(
             }
             return Ok(None);
         };
-        let aside = store.directory.join(SET_ASIDE);
+        let aside = store.env.directory.join(SET_ASIDE);
         disk.create_directory(&aside).await?;
         let kept =
             aside.join(format!("{}-{}-{segment}.segment", partition.stream, partition.index));
         disk.rename(&path, &kept).await?;
-        store.with_file_descriptor(async || disk.sync_directory(&aside).await).await?;
+        store.env.with_file_descriptor(async || disk.sync_directory(&aside).await).await?;
         tracing::error!(from = %path.display(), to = %kept.display(), ?reason,
         "an orphaned segment file was set aside");
         Ok(Some(SetAside { path: kept, partition: None, reason }))
@@ -62,8 +62,8 @@ pub(crate) fn remove_or_set_aside<'a>(
 }
 
 async fn read_head(store: &Store, path: &Path) -> Result<Extent, DiskError> {
-    let open = async || store.disk.open(path, OpenMode::Read).await;
-    let file = store.with_file_descriptor(open).await?;
+    let open = async || store.env.disk.open(path, OpenMode::Read).await;
+    let file = store.env.with_file_descriptor(open).await?;
     let two_blocks = store.memory.allocate_waiting(2 * BLOCK_BYTES).await;
     file.read(two_blocks, Position::ZERO).await
 }

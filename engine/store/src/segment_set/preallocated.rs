@@ -23,14 +23,14 @@ impl StoredLog {
     /// Measures the disk that the next records go to. The partition's preallocated bytes and the
     /// shard's recycled files count as available.
     pub async fn usable_space(&self) -> Result<(Arc<Path>, DiskSpace), ReadError> {
-        let measured = self.store.disk.space(self.space_path()).await;
+        let measured = self.store.env.disk.space(self.space_path()).await;
         if self.lifecycle.is_closed() {
             return Err(ReadError::Closed);
         }
         let mut space = measured.map_err(|error| ReadError::Disk(Arc::new(error)))?;
         let own = preallocated_of(&self.state.borrow());
         let held_bytes =
-            own.active_bytes + own.next_bytes + self.store.counters.recycled_bytes.get();
+            own.active_bytes + own.next_bytes + self.store.env.counters.recycled_bytes.get();
         space.available_bytes = space.available_bytes.saturating_add(held_bytes);
         Ok((self.space_path().into(), space))
     }
@@ -58,7 +58,7 @@ impl Store {
     /// Publishes the preallocated bytes of the shard.
     pub fn publish_preallocated(&self) {
         let total = self.allocator.preallocated();
-        self.counters.unfilled_bytes.set(total.active_bytes);
-        self.counters.next_segment_bytes.set(total.next_bytes);
+        self.env.counters.unfilled_bytes.set(total.active_bytes);
+        self.env.counters.next_segment_bytes.set(total.next_bytes);
     }
 }

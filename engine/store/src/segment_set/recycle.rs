@@ -23,12 +23,12 @@ use crate::store::Store;
 impl Store {
     /// Empties all recycling pools of the shard to free disk space. Returns the bytes freed.
     pub(crate) async fn release_recycled(&self) -> u64 {
-        let mut released_bytes = self.release_recycled_packs().await;
+        let mut released_bytes = self.bulk_files.release_recycled(self).await;
         for log in self.members.all() {
             let bytes = log.release_recycled().await;
             // The file system frees the space only once the unlinks are durable.
             if bytes > 0
-                && let Err(error) = self.disk.sync_directory(&log.directory).await
+                && let Err(error) = self.env.disk.sync_directory(&log.directory).await
             {
                 tracing::warn!(%error, "the space of recycled files may be freed late");
             }
@@ -38,13 +38,13 @@ impl Store {
     }
 
     pub(crate) fn add_recycled(&self, bytes: u64) {
-        self.counters.recycled_bytes.add(bytes);
+        self.env.counters.recycled_bytes.add(bytes);
     }
 
     pub(crate) fn drop_recycled(&self, bytes: u64) {
-        let held_bytes = self.counters.recycled_bytes.get();
+        let held_bytes = self.env.counters.recycled_bytes.get();
         assert!(held_bytes >= bytes, "the pool's size includes this file");
-        self.counters.recycled_bytes.set(held_bytes - bytes);
+        self.env.counters.recycled_bytes.set(held_bytes - bytes);
     }
 }
 
@@ -70,7 +70,7 @@ impl StoredLog {
         }
         // The rename must be durable before the header is overwritten. Under its old name, the file
         // would look foreign.
-        match self.store.disk.sync_directory(&self.directory).await {
+        match self.store.env.disk.sync_directory(&self.directory).await {
             Ok(()) => self.files.recycled.extend(renamed),
             Err(error) => {
                 tracing::warn!(%error,
@@ -90,7 +90,7 @@ impl StoredLog {
         if !was_created || closed.state != SegmentState::Healthy {
             return Ok(None);
         }
-        let disk = &self.store.disk;
+        let disk = &self.store.env.disk;
         let file = loop {
             let opened =
                 open_segment(disk, &self.directory, self.id, closed.segment, OpenMode::Read);
@@ -107,9 +107,9 @@ impl StoredLog {
         let bytes = file.length().await?;
         drop(file);
         let pack_bytes = self.store.journal.borrow().bulk.recycled.bytes();
-        let held_bytes = self.store.counters.recycled_bytes.get() - pack_bytes;
+        let held_bytes = self.store.env.counters.recycled_bytes.get() - pack_bytes;
         let is_worth = is_suitable_size(bytes, self.plan_segment().planned_bytes)
-            && fits_in_pool(held_bytes, bytes, self.store.limits.recycled_bytes_max);
+            && fits_in_pool(held_bytes, bytes, self.store.env.limits.recycled_bytes_max);
         if !is_worth {
             return Ok(None);
         }
@@ -134,7 +134,7 @@ impl StoredLog {
         }
         // Check that the name is free, because a rename would replace an existing file.
         let path = segment_path(&self.directory, header.segment);
-        match self.store.disk.open(&path, OpenMode::Read).await {
+        match self.store.env.disk.open(&path, OpenMode::Read).await {
             Err(error) if error.is_missing() => {}
             taken => return taken.map(|_| None).map_err(MakeError::Disk),
         }
@@ -144,8 +144,8 @@ impl StoredLog {
         };
         self.store.drop_recycled(file.bytes);
         let from = recycled_path(&self.directory, file.former);
-        let reused = reuse_segment(&self.store.disk, &self.directory, &from, header).await?;
-        self.store.counters.recycled_segments.add(1);
+        let reused = reuse_segment(&self.store.env.disk, &self.directory, &from, header).await?;
+        self.store.env.counters.recycled_segments.add(1);
         Ok(Some(reused))
     }
 
@@ -157,7 +157,7 @@ impl StoredLog {
         for file in files {
             self.store.drop_recycled(file.bytes);
             let path = recycled_path(&self.directory, file.former);
-            match self.store.disk.remove(&path).await {
+            match self.store.env.disk.remove(&path).await {
                 Ok(()) => released_bytes += file.bytes,
                 Err(error) => tracing::warn!(%error,
                     "cannot delete a recycled file; the next open will retry"),

@@ -18,10 +18,10 @@ use crate::files::resource_wait::DESCRIPTOR_RETRY_AFTER;
 use crate::listener::Demand;
 use crate::log::StoredLog;
 use crate::log::change::Drained;
+use crate::log::checkpoint::CheckpointIntent;
 use crate::log::start::DISK_SPACE_RETRY_AFTER;
 use crate::log::state::{Purpose, StoredState};
 use crate::segment::{CloseSegmentError, close_segment, segment_path};
-use crate::table::snapshot::CheckpointIntent;
 
 /// The next segment is preallocated when this fraction (1/n) of the active one is full. In an epoch
 /// without records, it waits until only this fraction is free. Otherwise the markers of one
@@ -67,7 +67,7 @@ impl StoredLog {
             state.segments.begin_allocation();
         }
         let log = self.clone();
-        self.store.runtime.spawn(Box::pin(async move {
+        self.store.env.runtime.spawn(Box::pin(async move {
             log.preallocate_next().await;
             log.state.borrow_mut().segments.end_allocation();
             log.resume();
@@ -108,13 +108,13 @@ impl StoredLog {
             segment
         };
         let log = self.clone();
-        self.store.runtime.spawn(Box::pin(async move {
+        self.store.env.runtime.spawn(Box::pin(async move {
             let path = segment_path(&log.directory, segment);
-            let open = async || log.store.disk.open(&path, OpenMode::Write).await;
-            match log.store.with_file_descriptor(open).await {
+            let open = async || log.store.env.disk.open(&path, OpenMode::Write).await;
+            match log.store.env.with_file_descriptor(open).await {
                 Ok(file) => log.state.borrow_mut().segments.open_next(file),
                 // The next submit retries.
-                Err(error) if log.store.is_shortage(&error) => log.fail_for_descriptors(error),
+                Err(error) if log.store.env.is_shortage(&error) => log.fail_for_descriptors(error),
                 Err(error) => log.stop(std::sync::Arc::new(error)),
             }
             log.state.borrow_mut().segments.end_allocation();
@@ -141,9 +141,9 @@ impl StoredLog {
                 }
                 Err(error) => error,
             };
-            if self.store.is_shortage(&error) {
+            if self.store.env.is_shortage(&error) {
                 self.fail_for_descriptors(error);
-                self.wait_outside_roll(self.store.runtime.sleep(DESCRIPTOR_RETRY_AFTER)).await;
+                self.wait_outside_roll(self.store.env.runtime.sleep(DESCRIPTOR_RETRY_AFTER)).await;
                 continue;
             }
             if !error.is_full() {
@@ -152,7 +152,7 @@ impl StoredLog {
             }
             let no_space = self.space_for_next().await;
             self.reject_for_disk_full(no_space);
-            self.wait_outside_roll(self.store.runtime.sleep(DISK_SPACE_RETRY_AFTER)).await;
+            self.wait_outside_roll(self.store.env.runtime.sleep(DISK_SPACE_RETRY_AFTER)).await;
             if !self.lifecycle.is_admitting() {
                 self.clear_disk_full();
                 return;
@@ -203,7 +203,7 @@ impl StoredLog {
     /// Appends stay in the write buffer until then.
     pub(crate) fn roll_now(&self, state: &mut StoredState) -> bool {
         let has_rolled = state.segments.roll();
-        self.store.counters.rolls.add(u64::from(has_rolled));
+        self.store.env.counters.rolls.add(u64::from(has_rolled));
         has_rolled
     }
 
@@ -216,7 +216,7 @@ impl StoredLog {
             }
         }
         let log = self.clone();
-        self.store.runtime.spawn(Box::pin(async move {
+        self.store.env.runtime.spawn(Box::pin(async move {
             if let Err(error) = log.close_full_segment().await {
                 log.stop(std::sync::Arc::new(error));
             }
@@ -300,12 +300,14 @@ impl StoredLog {
                 }
                 // A reopen waits for this task, and can recover the log without the checkpoint.
                 Err(error) if self.lifecycle.is_stopped() => break Err(error),
-                Err(error) if self.store.is_shortage(&error) => self.fail_for_descriptors(error),
-                Err(error) if error.is_full() && self.store.may_wait() => {
+                Err(error) if self.store.env.is_shortage(&error) => {
+                    self.fail_for_descriptors(error)
+                }
+                Err(error) if error.is_full() && self.store.env.may_wait() => {
                     let no_space = self.measure_space(BLOCK_BYTES as u64).await;
                     self.reject_for_disk_full(no_space);
                     is_refusing = true;
-                    self.store.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
+                    self.store.env.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
                 }
                 written => break written,
             }
@@ -326,7 +328,7 @@ impl StoredLog {
         Box::pin(async move {
             loop {
                 let sync = async |file: &AnyFile| self.store.syncs.sync_file(file).await;
-                match close_segment(&self.store.disk, file, footer, sync).await {
+                match close_segment(&self.store.env.disk, file, footer, sync).await {
                     Ok(()) => return Ok(()),
                     Err(CloseSegmentError::Disk(error)) if error.is_full() => {
                         tracing::warn!(partition = %self.id, %error,

@@ -89,7 +89,7 @@ impl StoredLog {
                 return Ok(());
             }
             let name = file_name(&self.name, self.id.stream, offsets.start, last);
-            let path = self.store.directory.join(SET_ASIDE).join(name);
+            let path = self.store.env.directory.join(SET_ASIDE).join(name);
             let partition = &self.name;
             let Range { start, end } = offsets.clone();
             let error = match Box::pin(self.copy_records(offsets, &path)).await {
@@ -105,7 +105,7 @@ impl StoredLog {
             tracing::error!(%partition, %start, %end, %error,
             "cannot save records to set-aside/; until that succeeds, the replica keeps its log \
              and follows no owner");
-            self.store.runtime.sleep(FAILURE_PAUSE).await;
+            self.store.env.runtime.sleep(FAILURE_PAUSE).await;
             Err(match error {
                 SaveError::NoSpace(no_space) => no_space.into(),
                 SaveError::Disk(error) => self.failed(error).await,
@@ -133,7 +133,7 @@ impl StoredLog {
             unread => unread,
         };
         if copied.is_err() {
-            remove_if_there(&self.store.disk, &path.with_extension("new")).await?;
+            remove_if_there(&self.store.env.disk, &path.with_extension("new")).await?;
         }
         copied
     }
@@ -144,7 +144,7 @@ impl StoredLog {
         writer: &mut SavedRecordsWriter<'_>,
     ) -> Result<(), SaveError> {
         while from < end {
-            if self.store.is_closing() {
+            if self.store.env.is_closing() {
                 return Err(ReadError::Closed.into());
             }
             let before = from;
@@ -186,12 +186,12 @@ struct SavedRecordsWriter<'a> {
 
 impl<'a> SavedRecordsWriter<'a> {
     async fn create(store: &'a Store, path: &Path) -> Result<Self, DiskError> {
-        let disk = &store.disk;
+        let disk = &store.env.disk;
         let unfinished = path.with_extension("new");
-        disk.create_directory(&store.directory.join(SET_ASIDE)).await?;
+        disk.create_directory(&store.env.directory.join(SET_ASIDE)).await?;
         remove_if_there(disk, &unfinished).await?;
         let open = async || disk.open(&unfinished, OpenMode::CreateNew).await;
-        let file = store.with_file_descriptor(open).await?;
+        let file = store.env.with_file_descriptor(open).await?;
         let path = path.to_owned();
         let position = Position::ZERO;
         let failed_syncs = disk.failed_syncs().count();
@@ -214,13 +214,16 @@ impl<'a> SavedRecordsWriter<'a> {
         self.pending.resize(self.pending.len().next_multiple_of(BLOCK_BYTES), 0);
         self.write_whole_blocks().await?;
         self.file.sync().await?;
-        self.store.disk.failed_syncs().check_since(self.failed_syncs, &self.path)?;
+        self.store.env.disk.failed_syncs().check_since(self.failed_syncs, &self.path)?;
         let SavedRecordsWriter { store, path, file, .. } = self;
         drop(file);
-        store.disk.rename(&path.with_extension("new"), &path).await?;
+        store.env.disk.rename(&path.with_extension("new"), &path).await?;
         // Fsync the file's directory entry, and that of its directory, which may be new.
         for directory in path.ancestors().skip(1).take(2) {
-            store.with_file_descriptor(async || store.disk.sync_directory(directory).await).await?;
+            store
+                .env
+                .with_file_descriptor(async || store.env.disk.sync_directory(directory).await)
+                .await?;
         }
         Ok(())
     }

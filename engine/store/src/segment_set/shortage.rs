@@ -14,13 +14,13 @@ impl StoredLog {
     /// Takes a slot in the budget before the first segment is opened. Fails with `EMFILE` if none
     /// is free.
     pub(crate) fn take_file_slot(&self) -> Result<(), DiskError> {
-        let Some(budget) = self.store.waits.file_budget() else { return Ok(()) };
+        let Some(budget) = self.store.env.waits.file_budget() else { return Ok(()) };
         if self.files.acquire_permit(budget) {
             return Ok(());
         }
         let source = io::Error::from(rustix::io::Errno::MFILE);
         let error = DiskError::new(DiskOperation::Open, &self.directory, None, source);
-        self.store.waits.warn(&error, self.store.clock.now().boottime);
+        self.store.env.waits.warn(&error, self.store.env.clock.now().boottime);
         Err(error)
     }
 

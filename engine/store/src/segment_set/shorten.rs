@@ -15,9 +15,9 @@ use super::orphans::{Removal, remove_or_set_aside};
 use crate::error::ChangeError;
 use crate::log::StoredLog;
 use crate::log::change::{Change, Drained, Truncation};
+use crate::log::checkpoint::CheckpointIntent;
 use crate::log::timestamps::Timestamps;
 use crate::segment::{SegmentCursor, load_index, segment_path};
-use crate::table::snapshot::CheckpointIntent;
 
 /// The data that a durable change has dropped. Pass it to [`StoredLog::free`].
 #[derive(Debug)]
@@ -162,7 +162,7 @@ impl StoredLog {
         }
         // The file system frees the space only once the unlinks are durable.
         if !left.is_empty()
-            && let Err(error) = self.store.disk.sync_directory(&self.directory).await
+            && let Err(error) = self.store.env.disk.sync_directory(&self.directory).await
         {
             tracing::warn!(%error,
                 "cannot fsync the directory; the space of deleted segments may be freed late");
@@ -187,9 +187,9 @@ impl StoredLog {
             return Ok(Some(Box::pin(self.truncated_packed(&closed, to)).await));
         }
         let path = segment_path(&self.directory, closed.segment);
-        let disk = &self.store.disk;
+        let disk = &self.store.env.disk;
         let open = async || disk.open(&path, OpenMode::Read).await;
-        let file = match self.store.with_file_descriptor(open).await {
+        let file = match self.store.env.with_file_descriptor(open).await {
             Ok(file) => file,
             Err(error) if error.is_missing() => {
                 let state = SegmentState::Quarantined;

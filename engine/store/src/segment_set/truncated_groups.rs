@@ -49,10 +49,10 @@ impl TruncatedGroups {
 }
 
 async fn truncated_group_bytes(log: &StoredLog, segment: &ClosedSegment) -> Result<u64, ScanError> {
-    let disk = &log.store.disk;
+    let disk = &log.store.env.disk;
     let path = segment_path(&log.directory, segment.segment);
     let open = async || disk.open(&path, OpenMode::Read).await;
-    let file = log.store.with_file_descriptor(open).await.map_err(ScanError::Disk)?;
+    let file = log.store.env.with_file_descriptor(open).await.map_err(ScanError::Disk)?;
     // A footer matches only a segment that was not truncated.
     if load_footer(disk, &file, segment).await?.is_some() {
         return Ok(0);

@@ -43,7 +43,7 @@ impl StoredLog {
                 .and_then(|written| written.file.clone())
                 .expect("a written segment's file is open")
         };
-        self.store.counters.group_syncs.add(1);
+        self.store.env.counters.group_syncs.add(1);
         self.store.run_write(WriteWork::Sync { log: self.clone(), file });
     }
 
@@ -59,7 +59,7 @@ impl StoredLog {
     }
 
     fn unsynced_bytes_max(&self) -> usize {
-        let arena = self.store.disk.arena();
+        let arena = self.store.env.disk.arena();
         UNSYNCED_BYTES_MAX.min(arena.capacity_bytes() / UNSYNCED_ARENA_SHARE)
     }
 
@@ -80,13 +80,13 @@ impl Store {
     /// fsync](palisade_engine_io::FailedSyncs) on any shard.
     pub(crate) fn sync_failure(&self, synced: Result<(), DiskError>) -> Option<Arc<DiskError>> {
         match synced {
-            Ok(()) => self.disk.failed_syncs().first().cloned(),
+            Ok(()) => self.env.disk.failed_syncs().first().cloned(),
             Err(error) => Some(Arc::new(error)),
         }
     }
 
     /// Returns whether fsyncs may be deferred, which they may not after any has failed.
     pub(crate) fn may_sync_later(&self) -> bool {
-        self.disk.failed_syncs().first().is_none()
+        self.env.disk.failed_syncs().first().is_none()
     }
 }

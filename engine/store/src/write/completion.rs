@@ -60,7 +60,7 @@ impl StoredLog {
         let waiting_before = self.demand().durable_waiters;
         self.report_durable(state);
         let acknowledged = waiting_before - self.demand().durable_waiters;
-        let now = self.store.clock.now().boottime;
+        let now = self.store.env.clock.now().boottime;
         self.store.note_written(bytes, submitted, now);
         self.state.borrow_mut().linger.record_acknowledged(
             acknowledged,
@@ -124,16 +124,16 @@ impl Store {
     /// Counts a stopped partition. The first one leaves a note for the next open that a write may
     /// be torn.
     pub(crate) fn count_stopped(self: &Rc<Self>) {
-        self.counters.stopped.add(1);
-        if self.counters.stopped.get() == 1 {
+        self.env.counters.stopped.add(1);
+        if self.env.counters.stopped.get() == 1 {
             let store = self.clone();
-            self.runtime.spawn(Box::pin(async move { store.note_failure().await }));
+            self.env.runtime.spawn(Box::pin(async move { store.note_failure().await }));
         }
     }
 
     /// Removes a group from the shard's in-flight counts.
     pub(crate) fn sub_group_in_flight(&self, kind: GroupKind) {
-        self.counters.groups_in_flight.set(self.counters.groups_in_flight.get() - 1);
+        self.env.counters.groups_in_flight.set(self.env.counters.groups_in_flight.get() - 1);
         if kind.is_small {
             self.small_writes.subtract(1);
         }

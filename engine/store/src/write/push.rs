@@ -134,7 +134,7 @@ impl StoredLog {
         let buffer_bytes = buffer_bytes_min(bytes).max(blocks_min * BLOCK_BYTES);
         let buffer = self.store.memory.allocate_waiting_for(Need::Marker, buffer_bytes).await;
         // Nothing times out a standalone log's drain, so its marker must not wait for disk space.
-        if self.store.is_standalone() {
+        if self.store.env.is_standalone() {
             self.wait_for_journal_space(bytes).await?;
         }
         Ok(Marker { buffer, descriptor })
@@ -146,7 +146,7 @@ impl StoredLog {
         self.extend(stamp, 0, 0);
         state.buffer.open(marker.buffer, stamp.base_offset);
         state.buffer.push_marker(&marker.descriptor, stamp);
-        if self.store.is_standalone() {
+        if self.store.env.is_standalone() {
             self.claim_journal_space(state);
         }
     }

@@ -139,7 +139,7 @@ impl StoredLog {
             segment: active.writer.segment(),
             after: reserved.after,
             epoch: kind.epoch,
-            submitted: self.store.clock.now().boottime,
+            submitted: self.store.env.clock.now().boottime,
             bytes: reserved.bytes,
             is_small: kind.is_small,
         };
@@ -163,7 +163,7 @@ impl StoredLog {
             self.store.small_writes.add(1);
             self.store.note_short_write(end.submitted);
         }
-        let counters = &self.store.counters;
+        let counters = &self.store.env.counters;
         counters.groups.add(1);
         counters.group_bytes.add(reserved.bytes as u64);
         counters.groups_in_flight.add(1);

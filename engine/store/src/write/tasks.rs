@@ -12,7 +12,7 @@ use crate::store::Store;
 impl Store {
     /// Starts a disk operation. Operations start in the order of these calls.
     pub(crate) fn run_write(self: &Rc<Self>, work: WriteWork) {
-        let runtime = self.runtime.as_ref();
+        let runtime = self.env.runtime.as_ref();
         TaskPool::submit(self, |store| &store.tasks, runtime, work, Self::complete_work);
     }
 

@@ -15,8 +15,8 @@ use palisade_engine_io::disk::Disk;
 use tokio::sync::oneshot;
 
 use super::plan::{Plan, PlannedChunk, WantedRun};
+use crate::flush::plan::AHEAD;
 use crate::pack::Pack;
-use crate::pack::flush_plan::AHEAD;
 use crate::read::read_ahead::{ChunkSlot, ChunkSource, bytes_of};
 use crate::read::read_queue::ReadPriority;
 use crate::segment::Sharing;
@@ -78,7 +78,7 @@ impl Pipeline {
             };
             let (chunk, pack) = self.planned.pop_front().expect("a chunk is planned");
             let source = Source { store: store.clone(), pack, positions: chunk.positions.clone() };
-            store.runtime.spawn(Box::pin(source.clone().read_ahead(Rc::downgrade(&slot))));
+            store.env.runtime.spawn(Box::pin(source.clone().read_ahead(Rc::downgrade(&slot))));
             self.planned_bytes -= bytes;
             self.requested_bytes += bytes;
             self.requested.push_back((chunk, Box::pin(source.take(slot))));
@@ -136,11 +136,11 @@ impl Source {
     async fn read_ahead(self, slot: Weak<ChunkSlot>) {
         let Source { store, pack, positions } = self;
         if let Some(pack) = pack.upgrade()
-            && let Ok(file) = store.shared.reader.file(&pack).await
+            && let Ok(file) = store.packs.reader.file(&pack).await
         {
-            let arena = store.disk.arena().clone();
+            let arena = store.env.disk.arena().clone();
             let read_queue = store.read_queue.clone();
-            let runtime = store.runtime.clone();
+            let runtime = store.env.runtime.clone();
             let source = ChunkSource { file, arena, runtime, read_queue, pin: None };
             store.memory.read_ahead().clone().load(source, positions, slot).await;
         } else if let Some(slot) = slot.upgrade() {
@@ -152,10 +152,10 @@ impl Source {
         let store = self.store.clone();
         let Some(extent) = slot.wait().await else {
             let (sender, copy) = oneshot::channel();
-            store.runtime.spawn(Box::pin(async move { drop(sender.send(self.copy().await)) }));
+            store.env.runtime.spawn(Box::pin(async move { drop(sender.send(self.copy().await)) }));
             return copy.await.ok().flatten().unwrap_or_default();
         };
-        store.counters.ahead_reads.add(1);
+        store.env.counters.ahead_reads.add(1);
         match store.memory.sharing_of(&extent) {
             Sharing::Copy => Bytes::copy_from_slice(extent.as_slice()),
             Sharing::Lend => {
@@ -172,8 +172,8 @@ impl Source {
         let _permit = store.read_queue.acquire(bytes, ReadPriority::Demand).await;
         let pack = self.pack.upgrade()?;
         let Range { start, end } = self.positions;
-        let copy = store.shared.reader.bytes(&pack, start.0..end.0).await.ok()?;
-        store.counters.copied_reads.add(1);
+        let copy = store.packs.reader.bytes(&pack, start.0..end.0).await.ok()?;
+        store.env.counters.copied_reads.add(1);
         (copy.len() == bytes).then(|| copy.into())
     }
 }

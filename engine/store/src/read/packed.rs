@@ -8,12 +8,12 @@ use palisade_engine_format::id::{BLOCK_BYTES, Offset, Position};
 use palisade_engine_format::pack::Run;
 use palisade_engine_format::{ClosedSegment, StoredBatch, WallTime};
 
-use super::Pack;
-use super::search::PackedRead;
 use crate::error::ReadError;
 use crate::files::resource_wait::DESCRIPTOR_RETRY_AFTER;
 use crate::log::StoredLog;
 use crate::log::state::StoredState;
+use crate::pack::Pack;
+use crate::pack::search::PackedRead;
 use crate::read::disk_read::{ReadStep, segment_read_error};
 use crate::read::read_queue::ReadPriority;
 use crate::segment::{SegmentCursor, SegmentReadAnswer, SegmentReadError};
@@ -49,7 +49,7 @@ impl StoredLog {
         let read = read_of(segment, offsets, bytes_max);
         let _permit = self.store.read_queue.acquire(read.bytes_max.max(1), priority).await;
         let packs = self.nearby_packs(&read).await.unwrap_or_else(|| self.all_candidates(&read));
-        read.read(&self.store.shared.reader, &packs, &self.packs_path()).await
+        read.read(&self.store.packs.reader, &packs, &self.packs_path()).await
     }
 
     /// Returns a packed segment that ends at `to`. Retention counts its size, so a size that is too
@@ -62,19 +62,19 @@ impl StoredLog {
         let start = segment.base_offset.max(self.offsets.start());
         let read = read_of(segment, start..to, READ_BYTES_MAX);
         let packs = self.all_candidates(&read);
-        let bytes = read.stored_bytes(&self.store.shared.reader, &packs).await;
+        let bytes = read.stored_bytes(&self.store.packs.reader, &packs).await;
         let end_position = Position(bytes.max(1).next_multiple_of(BLOCK_BYTES as u64));
         ClosedSegment { end_offset: to, end_position, ..*segment }
     }
 
     fn all_candidates(&self, read: &PackedRead) -> Vec<Rc<Pack>> {
-        read.candidates(self.store.shared.table.state().packs())
+        read.candidates(self.store.packs.table.state().packs())
     }
 
     /// The pack in which `read` starts, and about as many later ones as it needs.
     async fn nearby_packs(&self, read: &PackedRead) -> Option<Vec<Rc<Pack>>> {
-        let (first, run) = read.locate(&self.store.shared, WallTime::UNKNOWN).await?;
-        let state = self.store.shared.table.state();
+        let (first, run) = read.locate(&self.store.packs, WallTime::UNKNOWN).await?;
+        let state = self.store.packs.table.state();
         let packs =
             state.packs()[state.packs().index_of(first.entry.id)?..].iter().take(NEARBY_PACKS_MAX);
         let count = read.bytes_max / run.bytes.max(1) as usize + 1;
@@ -83,15 +83,15 @@ impl StoredLog {
 
     /// The offset of the first run at or after `time`, if the run before it proves that.
     async fn locate_time(&self, read: &PackedRead, time: WallTime) -> Option<Offset> {
-        let shared = &self.store.shared;
-        let (_, Run { base_offset, last_time, .. }) = read.locate(shared, time).await?;
+        let packs = &self.store.packs;
+        let (_, Run { base_offset, last_time, .. }) = read.locate(packs, time).await?;
         if base_offset <= read.offsets.start {
             return Some(read.offsets.start);
         }
         let offsets = Offset(base_offset.0 - 1)..base_offset;
         let times = *read.times.start()..=last_time;
         let before = PackedRead { offsets, times, ..read.clone() };
-        (before.locate(shared, WallTime::UNKNOWN).await?.1.last_time < time).then_some(base_offset)
+        (before.locate(packs, WallTime::UNKNOWN).await?.1.last_time < time).then_some(base_offset)
     }
 
     pub fn is_in_pack(&self, offset: Offset) -> bool {
@@ -100,7 +100,7 @@ impl StoredLog {
 
     /// The directory of the shard's packs.
     pub(crate) fn packs_path(&self) -> PathBuf {
-        self.store.shared.table.directory().path.clone()
+        self.store.packs.table.directory().path.clone()
     }
 
     /// Returns whether `offset` is still part of the log, in `segment`. If not, garbage collection
@@ -173,7 +173,7 @@ impl StoredLog {
             let _permit = self.store.read_queue.acquire(SEARCH_BYTES, ReadPriority::Demand).await;
             match self.locate_time(&read, time).await {
                 None => {
-                    read.skip_before(&self.store.shared.reader, &self.all_candidates(&read), time)
+                    read.skip_before(&self.store.packs.reader, &self.all_candidates(&read), time)
                         .await
                 }
                 found => Ok(found),

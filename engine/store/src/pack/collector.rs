@@ -3,40 +3,31 @@
 //! Both decide by durable rows alone. A file is deleted only after a commit has removed it from the
 //! table, and a pack whose index cannot be read is never touched.
 
-use std::cell::RefCell;
+use std::cell::Cell;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
-use futures_util::stream::{self, StreamExt};
 use palisade_engine_format::WallTime;
 use palisade_engine_format::id::SegmentId;
 use palisade_engine_format::pack::PackId;
 use palisade_engine_format::rules::StorageRule;
-use palisade_engine_io::disk::{Disk, DiskError};
+use palisade_engine_io::disk::DiskError;
+use tokio::sync::{Mutex, MutexGuard};
 
-use super::garbage::PackUsage;
+use super::garbage::{CollectionSchedule, PackUsage};
 use super::merge_policy::{INPUTS_MAX, UNMERGED_PACKS_MAX, choose_merge, reads_well};
+use super::packs::Packs;
 use super::rewrite::{Rewrite, Rewritten};
 use super::write_space::Pressure;
 use super::writer::NewPack;
 use super::{Pacer, Pack};
-use crate::erasure::Eraser;
+use crate::environment::ShardEnv;
 use crate::files::error::SharedError;
-use crate::log::StoredLog;
-use crate::repair::file_audit::{FileAudit, audit_shared_files};
-use crate::store::Store;
+use crate::job::Job;
+use crate::read::read_queue::ReadQueue;
 use crate::table::garbage_scope::{GarbageScope, OPEN_TIME};
 use crate::table::state::{LiveSegments, TableChange};
-
-/// The interval at which a shard checks for garbage and free space.
-const TICK: Duration = Duration::from_secs(1);
-
-/// The number of ticks between two checks for idle partitions with segment files.
-const IDLE_TICKS: u32 = 30;
-
-/// The rows that are saved concurrently, and so share one commit.
-const SAVED_AT_ONCE: usize = 1024;
 
 /// Rows grow with their logs, so a cover waits for this many bytes of packs per byte of the rows
 /// that it saves. With both copies, their zeros and snapshots, it then adds about 5 % of writes.
@@ -54,96 +45,118 @@ const TINY_BYTES_MAX: u64 = 1 << 20;
 /// The polling interval while a read still uses a pack that has left the table.
 const READERS_RETRY_AFTER: Duration = Duration::from_millis(2);
 
-impl Store {
-    /// Starts the periodic checks, once the shard has partitions.
-    pub(crate) fn maintain_shared_store(self: &Rc<Self>) {
-        if self.shared.is_maintained.replace(true) {
+/// The pause after a failed run.
+const FAILURE_PAUSE: Duration = Duration::from_secs(1);
+
+/// What the collector needs from the partitions whose records are in the packs.
+pub(crate) trait PackOwner {
+    /// The number of rows that may lack runs of a pack.
+    fn unsaved_rows(&self) -> usize;
+
+    /// Writes those rows.
+    fn save_rows(&self) -> LocalBoxFuture<'_, Result<(), DiskError>>;
+
+    /// Offers the file of a pack that has left the table for reuse. Returns whether it was taken.
+    fn offer_file(&self, pack: &Pack) -> bool;
+}
+
+/// Merges a shard's packs, and collects their garbage.
+pub(crate) struct PackCollector {
+    env: Rc<ShardEnv>,
+    packs: Rc<Packs>,
+    read_queue: Rc<ReadQueue>,
+    owner: Weak<dyn PackOwner>,
+    job: Job,
+    /// Held during one run.
+    running: Mutex<()>,
+    schedule: CollectionSchedule,
+    is_failing: Cell<bool>,
+}
+
+impl PackCollector {
+    pub(crate) fn new(
+        packs: Rc<Packs>,
+        read_queue: Rc<ReadQueue>,
+        owner: Weak<dyn PackOwner>,
+    ) -> Rc<PackCollector> {
+        Rc::new(PackCollector {
+            env: packs.env.clone(),
+            packs,
+            read_queue,
+            owner,
+            job: Job::default(),
+            running: Mutex::default(),
+            schedule: CollectionSchedule::default(),
+            is_failing: Cell::new(false),
+        })
+    }
+
+    /// Waits for the current run, and keeps the next one from beginning.
+    pub(crate) async fn lock(&self) -> MutexGuard<'_, ()> {
+        self.running.lock().await
+    }
+
+    /// Keeps the files of deleted packs from being reused until the next erasure has ended.
+    pub(crate) fn announce_erasure(&self) {
+        self.schedule.announce_erasure();
+    }
+
+    /// Makes the next collection remove every dropped record from the packs.
+    pub(crate) fn request_erasure(&self) {
+        self.schedule.request_erasure();
+    }
+
+    /// Starts a collection if records were dropped, or the disk has become fuller.
+    pub(crate) fn collect_if_due(self: &Rc<Self>) {
+        let now = self.env.clock.now().boottime;
+        let take_garbage = || self.packs.table.state_mut().take_garbage();
+        if self.schedule.check(now, self.packs.space.pressure(), take_garbage) {
+            self.request_run();
+        }
+    }
+
+    /// Ensures that the merges and the collection that are due begin after this call.
+    pub(crate) fn request_run(self: &Rc<Self>) {
+        if self.env.is_closing() || !self.job.request() {
             return;
         }
-        FileAudit::start(self);
-        Eraser::start(self);
-        let store = Rc::downgrade(self);
-        let runtime = self.runtime.clone();
-        self.runtime.spawn(Box::pin(async move {
-            for tick in (1..=IDLE_TICKS).cycle() {
-                runtime.sleep(TICK).await;
-                let Some(store) = store.upgrade().filter(|it| !it.is_closing()) else { return };
-                let shared = &store.shared;
-                let has_recycled = store.counters.recycled_bytes.get() > 0;
-                let has_garbage = store.counters.pack_garbage_bytes.get() > 0;
-                if tick == 1 || has_recycled || has_garbage || !shared.space.is_enough() {
-                    store.measure_write_space().await;
-                }
-                if has_recycled && !shared.space.is_enough() {
-                    // Neither the table nor a pack can use those files.
-                    store.release_recycled().await;
-                } else if shared.space.pressure() != Pressure::None {
-                    store.release_recycled_packs().await;
-                }
-                if tick == IDLE_TICKS {
-                    store.demote_idle();
-                }
-                store.expire_bulk_files().await;
-                let now = store.clock.now().boottime;
-                let pressure = shared.space.pressure();
-                if shared
-                    .collection_schedule
-                    .check(now, pressure, || shared.table.state_mut().take_garbage())
-                {
-                    store.request_collection();
-                }
+        let collector = self.clone();
+        self.env.runtime.spawn(Box::pin(async move {
+            while collector.job.next_run() {
+                collector.run_or_back_off().await;
             }
         }));
     }
 
-    pub(crate) fn publish_packs(&self) {
-        let state = self.shared.table.state();
-        self.counters.packs.set(state.packs().len() as u64);
-        self.counters.pack_garbage_bytes.set(state.packs().garbage_bytes());
-        self.counters.pack_bytes.set(state.packs().data_bytes());
-    }
-
-    pub(crate) async fn measure_write_space(&self) {
-        match self.disk.space(&self.directory).await {
-            Ok(space) => self.shared.space.update(space),
-            Err(error) => tracing::warn!(%error, "cannot measure the free disk space"),
-        }
-        self.shared.table.is_space_short.set(self.shared.space.pressure() != Pressure::None);
-    }
-
-    pub(super) fn request_collection(self: &Rc<Self>) {
-        if self.is_closing() || !self.shared.collection.request() {
-            return;
-        }
-        let store = self.clone();
-        self.runtime.spawn(Box::pin(async move {
-            let shared = &store.shared;
-            while shared.collection.next_run() {
-                let lock = shared.collection.lock.lock().await;
-                let result = store.collect_and_merge().await;
-                drop(lock);
-                let was_failing = shared.is_collection_failing.replace(result.is_err());
-                if let Err(error) = result {
-                    if !was_failing {
-                        tracing::warn!(%error, "cannot merge or collect packs; retrying later");
-                    }
-                    shared.table.state_mut().note_garbage();
-                    store.runtime.sleep(TICK).await;
-                }
+    async fn run_or_back_off(&self) {
+        // The owner must outlive the run, or a cover would save no rows.
+        let Some(_owner) = self.owner.upgrade() else { return };
+        let lock = self.lock().await;
+        let result = self.collect_and_merge().await;
+        drop(lock);
+        let was_failing = self.is_failing.replace(result.is_err());
+        if let Err(error) = result {
+            if !was_failing {
+                tracing::warn!(%error, "cannot merge or collect packs; retrying later");
             }
-        }));
+            self.packs.table.state_mut().note_garbage();
+            self.env.runtime.sleep(FAILURE_PAUSE).await;
+        }
+    }
+
+    fn owner(&self) -> Rc<dyn PackOwner> {
+        self.owner.upgrade().expect("the owner outlives each run")
     }
 
     async fn collect_and_merge(&self) -> Result<(), SharedError> {
-        let shared = &self.shared;
-        while !self.is_closing() {
-            if let Some(erases) = shared.collection_schedule.begin(shared.space.pressure()) {
-                let began = self.clock.now().boottime;
+        while !self.env.is_closing() {
+            if let Some(erases) = self.schedule.begin(self.packs.space.pressure()) {
+                let began = self.env.clock.now().boottime;
                 let collected = self.collect_garbage(erases).await;
-                shared.collection_schedule.end(began, self.clock.now().boottime);
-                self.measure_write_space().await;
+                self.schedule.end(began, self.env.clock.now().boottime);
+                self.packs.measure_space().await;
                 if erases {
-                    shared.collection_schedule.end_erasure(collected.is_err());
+                    self.schedule.end_erasure(collected.is_err());
                 }
                 collected?;
             }
@@ -156,8 +169,7 @@ impl Store {
 
     /// Returns whether it has merged any packs.
     async fn merge_if_due(&self) -> Result<bool, SharedError> {
-        let shared = &self.shared;
-        let Some(inputs) = self.choose_merge().filter(|_| shared.space.is_enough()) else {
+        let Some(inputs) = self.choose_merge().filter(|_| self.packs.space.is_enough()) else {
             if self.is_cover_due() {
                 self.cover().await?;
             }
@@ -166,50 +178,36 @@ impl Store {
         if !self.cover().await? {
             return Ok(false);
         }
-        let live = shared.table.state().live_segments();
+        let live = self.packs.table.state().live_segments();
         self.rewrite(inputs, &live).await?;
         Ok(true)
     }
 
-    /// Does the work on packs that an open waits for, once the partitions are open.
-    pub fn open_packs(&self) -> LocalBoxFuture<'_, Result<(), SharedError>> {
-        Box::pin(async move {
-            if self.shared.lacked_packs_at_open.get() {
-                audit_shared_files(self).await?;
-            }
-            self.merge_tiny_packs().await;
-            let stored_bytes = self.shared.table.state().packs().data_bytes();
-            self.memory.read_ahead().prefault(self.disk.arena(), stored_bytes);
-            Ok(())
-        })
-    }
-
     /// Runs a merge that is due and takes no time. A process that appends once and exits adds a
     /// pack, but would cancel every merge in the background.
-    async fn merge_tiny_packs(&self) {
-        let shared = &self.shared;
-        let _collection = shared.collection.lock.lock().await;
+    pub(crate) async fn merge_tiny_packs(&self) {
+        let _running = self.lock().await;
         let is_tiny = |packs: &Vec<Rc<Pack>>| {
             packs.iter().all(|pack| pack.is_covered())
                 && packs.iter().map(|pack| pack.entry.data_bytes()).sum::<u64>() <= TINY_BYTES_MAX
         };
         let Some(inputs) = self.choose_merge().filter(is_tiny) else { return };
-        let live = shared.table.state().live_segments();
+        let live = self.packs.table.state().live_segments();
         if let Err(error) = self.rewrite(inputs, &live).await {
             tracing::warn!(%error, "cannot merge packs; retrying later");
         }
     }
 
     fn choose_merge(&self) -> Option<Vec<Rc<Pack>>> {
-        let shared = &self.shared;
-        let mut state = shared.table.state_mut();
+        let mut state = self.packs.table.state_mut();
         let are_many = state.packs().len() > UNMERGED_PACKS_MAX;
         let may_merge = |pack: &Pack| !pack.is_damaged() && (are_many || !reads_well(&pack.entry));
         let size = |pack: &Rc<Pack>| may_merge(pack).then(|| pack.entry.data_bytes());
         let start =
             if are_many { 0 } else { state.packs().settled_end().saturating_sub(2 * INPUTS_MAX) };
         let sizes: Vec<_> = state.packs()[start..].iter().map(size).collect();
-        let chosen = choose_merge(&sizes, shared.space.merged_bytes_max(self.limits.journal_bytes));
+        let chosen =
+            choose_merge(&sizes, self.packs.space.merged_bytes_max(self.env.limits.journal_bytes));
         if chosen.is_none() {
             state.packs_mut().settle();
         }
@@ -217,86 +215,60 @@ impl Store {
     }
 
     fn is_cover_due(&self) -> bool {
-        let shared = &self.shared;
-        let state = shared.table.state();
+        let state = self.packs.table.state();
         let bytes: u64 = state.packs().uncovered().map(|pack| pack.entry.data_bytes()).sum();
-        let row_bytes = state.mean_row_bytes() * shared.unsaved.borrow().len() as u64;
-        let merged_bytes = shared.space.merged_bytes_max(self.limits.journal_bytes);
+        let row_bytes = state.mean_row_bytes() * self.owner().unsaved_rows() as u64;
+        let merged_bytes = self.packs.space.merged_bytes_max(self.env.limits.journal_bytes);
         bytes > (row_bytes * UNCOVERED_PER_ROW_BYTE).min(UNCOVERED_BYTES_MAX).max(merged_bytes)
     }
 
     /// Saves the rows that lack runs of the existing packs, so that recovery needs none of them.
     /// Returns `false` if an offline partition still does.
     async fn cover(&self) -> Result<bool, DiskError> {
-        let shared = &self.shared;
-        if shared.table.state().packs().uncovered().next().is_none() {
+        if self.packs.table.state().packs().uncovered().next().is_none() {
             return Ok(true);
         }
         let sequence_end = {
             // A flush in progress may have a pack whose partitions are not listed yet.
-            let _flush = shared.lock_flush().await;
-            shared.next_sequence()
+            let _additions = self.packs.lock_additions().await;
+            self.packs.next_sequence()
         };
-        if self.keeps(StorageRule::RowsSavedBeforeCover) {
-            self.save_rows(&shared.unsaved).await?;
+        if self.env.keeps(StorageRule::RowsSavedBeforeCover) {
+            self.owner().save_rows().await?;
         }
-        if shared.has_unrecovered() {
+        if self.packs.has_unrecovered() {
             return Ok(false);
         }
-        shared.commit_packs(vec![TableChange::Covered(sequence_end)], None).await?;
+        self.packs.commit(vec![TableChange::Covered(sequence_end)], None).await?;
         Ok(true)
-    }
-
-    /// Writes the rows of the partitions in `list`. Those that fail stay in it.
-    pub(super) async fn save_rows(
-        &self,
-        list: &RefCell<Vec<Weak<StoredLog>>>,
-    ) -> Result<(), DiskError> {
-        let mut pacer = Pacer::new(self.runtime.as_ref());
-        let mut logs = list.take();
-        let mut result = Ok(());
-        while result.is_ok() && !logs.is_empty() {
-            let some = logs.split_off(logs.len().saturating_sub(SAVED_AT_ONCE));
-            let save = |log: Rc<StoredLog>| async move { log.save_row().await };
-            let saves = stream::iter(some.iter().filter_map(Weak::upgrade)).map(save);
-            let saved: Vec<_> = saves.buffer_unordered(SAVED_AT_ONCE).collect().await;
-            result = saved.into_iter().collect();
-            if result.is_err() {
-                logs.extend(some);
-            }
-            pacer.step(SAVED_AT_ONCE).await;
-        }
-        list.borrow_mut().append(&mut logs);
-        result
     }
 
     /// Deletes the packs without live runs, then rewrites those with enough garbage, or with any
     /// dropped record if it `erases`. The emptiest come first, because they free the most space and
     /// need the least.
     async fn collect_garbage(&self, erases: bool) -> Result<(), SharedError> {
-        let shared = &self.shared;
         // This comes first, so that the cover includes every pack that has these records.
-        let dropped = shared.table.state_mut().replace_garbage_scope(GarbageScope::default());
-        let is_routine = !erases && shared.space.pressure() == Pressure::None;
+        let dropped = self.packs.table.state_mut().replace_garbage_scope(GarbageScope::default());
+        let is_routine = !erases && self.packs.space.pressure() == Pressure::None;
         let dropped = dropped.into_latest_first().filter(|_| is_routine);
         let is_covered = self.cover().await.unwrap_or_else(|error| {
             tracing::warn!(%error, "cannot save the table's rows; the newest packs are kept");
             false
         });
         if !is_covered {
-            shared.table.state_mut().replace_garbage_scope(GarbageScope::Anywhere);
+            self.packs.table.state_mut().replace_garbage_scope(GarbageScope::Anywhere);
         }
         // A pack that is added later may have segments that these rows lack.
         let (packs, live) = {
-            let state = shared.table.state();
+            let state = self.packs.table.state();
             let latest = dropped.as_ref().map_or(Some(OPEN_TIME), |it| Some(it.first()?.1));
             let range = latest.map_or(0..0, |latest| state.packs().during(WallTime(0)..=latest));
             (state.packs()[range].to_vec(), state.live_segments())
         };
         let mut sparse = Vec::new();
-        let mut pacer = Pacer::new(self.runtime.as_ref());
+        let mut pacer = Pacer::new(self.env.runtime.as_ref());
         let mut empty = Vec::new();
-        for pack in packs.into_iter().take_while(|_| !self.is_closing()) {
+        for pack in packs.into_iter().take_while(|_| !self.env.is_closing()) {
             if let Some(dropped) = &dropped
                 && !self.may_hold_any(&pack, dropped).await
             {
@@ -306,7 +278,7 @@ impl Store {
             match self.measure_pack(&pack, &live).await {
                 Ok(usage) if !usage.has_live_run => empty.push(pack),
                 Ok(_) => sparse.extend(as_sparse(&pack)),
-                Err(_) if !self.keeps(StorageRule::UnreadablePackKept) => empty.push(pack),
+                Err(_) if !self.env.keeps(StorageRule::UnreadablePackKept) => empty.push(pack),
                 Err(error) => self.leave_damaged(&[pack], error)?,
             }
             if empty.len() == DELETED_AT_ONCE {
@@ -316,33 +288,33 @@ impl Store {
         if !empty.is_empty() {
             self.replace_packs(empty, None).await?;
         }
-        self.publish_packs();
-        let is_mostly_garbage = || shared.table.state().packs().is_mostly_garbage();
+        self.packs.publish();
+        let is_mostly_garbage = || self.packs.table.state().packs().is_mostly_garbage();
         if is_mostly_garbage() {
             // Only collections measure packs, so none of these is newer than `live`.
-            sparse = shared.table.state().packs().iter().filter_map(as_sparse).collect();
+            sparse = self.packs.table.state().packs().iter().filter_map(as_sparse).collect();
         }
         let mut pressure = Pressure::None;
         sparse.sort_by_key(|(usage, _)| usage.live_bytes);
-        for (usage, pack) in sparse.into_iter().take_while(|_| !self.is_closing()) {
+        for (usage, pack) in sparse.into_iter().take_while(|_| !self.env.is_closing()) {
             // Stopping just above the reserve would have appends rejected again at once.
-            pressure = match shared.space.pressure() {
+            pressure = match self.packs.space.pressure() {
                 Pressure::None => Pressure::None,
                 now => now.max(pressure),
             };
-            shared.collection_schedule.note_pressure(pressure);
+            self.schedule.note_pressure(pressure);
             let is_due = usage.is_worth_rewriting(pressure, is_mostly_garbage())
                 || (erases && usage.dropped_bytes > 0);
             let Some(pack) = pack.upgrade().filter(|_| is_due) else { continue };
             if let Some(new) = self.rewrite(vec![pack], &live).await? {
                 new.inseparable_bytes.set(self.measure_pack(&new, &live).await?.dropped_bytes);
-                shared.table.state_mut().packs_mut().set_usage(&new, PackUsage::default());
+                self.packs.table.state_mut().packs_mut().set_usage(&new, PackUsage::default());
             }
-            self.measure_write_space().await;
+            self.packs.measure_space().await;
             // A long collection must not let the small packs of new flushes pile up.
             self.merge_if_due().await?;
         }
-        self.publish_packs();
+        self.packs.publish();
         Ok(())
     }
 
@@ -354,7 +326,7 @@ impl Store {
             return false;
         }
         // Without the summary, the index decides.
-        let Ok(summary) = self.shared.reader.summary(pack).await else { return true };
+        let Ok(summary) = self.packs.reader.summary(pack).await else { return true };
         segments[..count].iter().any(|(segment, _)| summary.may_have(*segment))
     }
 
@@ -365,9 +337,9 @@ impl Store {
     ) -> Result<PackUsage, SharedError> {
         let mut usage = PackUsage::new(pack.entry.data_bytes());
         let add = |run| usage.add(&run, live.needed_offsets(pack, &run));
-        self.shared.reader.for_each_run(pack, add).await?;
+        self.packs.reader.for_each_run(pack, add).await?;
         usage.keep(pack.inseparable_bytes.get());
-        self.shared.table.state_mut().packs_mut().set_usage(pack, usage);
+        self.packs.table.state_mut().packs_mut().set_usage(pack, usage);
         Ok(usage)
     }
 
@@ -377,24 +349,23 @@ impl Store {
         inputs: Vec<Rc<Pack>>,
         live: &LiveSegments,
     ) -> Result<Option<Rc<Pack>>, SharedError> {
-        let shared = &self.shared;
-        let id = PackId(self.new_segment_id().0);
+        let id = PackId(self.env.new_id());
         let last = &inputs[inputs.len() - 1];
-        let output = NewPack::in_directory(shared.table.directory(), id, last.entry.sequence);
+        let output = NewPack::in_directory(self.packs.table.directory(), id, last.entry.sequence);
         let path = output.path.clone();
-        let is_cancelled = &|| self.is_closing();
+        let is_cancelled = &|| self.env.is_closing();
         let read_queue = Some(&self.read_queue);
         let rewrite = Rewrite { inputs: &inputs, live, output, is_cancelled, read_queue };
-        match rewrite.run(&shared.reader).await {
+        match rewrite.run(&self.packs.reader).await {
             Ok(Rewritten::Pack(entry)) => {
-                self.counters.pack_bytes_rewritten.add(entry.data_bytes());
+                self.env.counters.pack_bytes_rewritten.add(entry.data_bytes());
                 self.replace_packs(inputs, Some((TableChange::Pack(entry), path))).await?;
             }
             Ok(Rewritten::Nothing) => self.replace_packs(inputs, None).await?,
             Ok(Rewritten::Cancelled) => {}
             Err(error) => self.leave_damaged(&inputs, error)?,
         }
-        let state = shared.table.state();
+        let state = self.packs.table.state();
         Ok(state.packs().index_of(id).map(|at| state.packs()[at].clone()))
     }
 
@@ -417,22 +388,22 @@ impl Store {
         old: Vec<Rc<Pack>>,
         new: Option<(TableChange, std::path::PathBuf)>,
     ) -> Result<(), DiskError> {
-        let shared = &self.shared;
         let (added, path) = new.unzip();
-        if !self.keeps(StorageRule::CommitBeforeDelete) {
-            shared.remove_files(old.iter().map(|pack| pack.path.clone()).collect()).await;
+        if !self.env.keeps(StorageRule::CommitBeforeDelete) {
+            self.packs.remove_files(old.iter().map(|pack| pack.path.clone()).collect()).await;
         }
         let removed = old.iter().map(|pack| TableChange::PackRemoved(pack.entry.id));
-        shared.commit_packs(removed.chain(added).collect(), path).await?;
-        self.publish_packs();
+        self.packs.commit(removed.chain(added).collect(), path).await?;
+        self.packs.publish();
         for pack in &old {
             while Rc::strong_count(pack) > 1 {
-                self.runtime.sleep(READERS_RETRY_AFTER).await;
+                self.env.runtime.sleep(READERS_RETRY_AFTER).await;
             }
-            shared.reader.close(pack.entry.id);
+            self.packs.reader.close(pack.entry.id);
         }
-        let unwanted = old.iter().filter(|pack| !self.keep_for_frames(pack));
-        shared.remove_files(unwanted.map(|pack| pack.path.clone()).collect()).await;
+        let may_recycle = self.schedule.may_recycle(self.packs.space.pressure());
+        let unwanted = old.iter().filter(|pack| !(may_recycle && self.owner().offer_file(pack)));
+        self.packs.remove_files(unwanted.map(|pack| pack.path.clone()).collect()).await;
         Ok(())
     }
 }

@@ -10,15 +10,15 @@ use palisade_engine_io::AnyFile;
 use palisade_engine_io::disk::DiskError;
 use palisade_engine_io::prefetch::prefetch;
 
-use super::Pacer;
 use super::traffic_share::Traffic;
-use super::writer::{NewPack, PackWriter, describe_batches};
 use crate::files::file_io::FileIo;
 use crate::journal::{BulkFile, EntryId, LONG_ENTRY_BYTES_MIN, LiveFrames};
 use crate::log::StoredLog;
+use crate::pack::Pacer;
+use crate::pack::writer::{NewPack, PackWriter, describe_batches};
 
 /// How many partitions a flush prefetches. Hardly any of them is in the CPU cache.
-pub(super) const AHEAD: usize = 8;
+pub(crate) const AHEAD: usize = 8;
 
 /// The bytes that are prefetched of each entry's batches.
 const PREFETCHED_BYTES: usize = 192;

@@ -13,9 +13,9 @@ use palisade_engine_io::prefetch::prefetch;
 use super::plan::WantedRun;
 use super::{ScanEvent, ScannedRun};
 use crate::log::StoredLog;
-use crate::pack::read::read_of;
 use crate::pack::search::PackedRead;
 use crate::read::disk_read::ReadBound;
+use crate::read::packed::read_of;
 
 /// A cursor starves if this many packs in a row had nothing for it.
 const STARVED_PACKS: u64 = 64;

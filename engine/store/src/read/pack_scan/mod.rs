@@ -24,8 +24,8 @@ use self::indexes::{Index, Indexes};
 use self::pipeline::Pipeline;
 use self::plan::Plan;
 pub use self::scanned_run::ScannedRun;
-use super::Pack;
 use crate::log::StoredLog;
+use crate::pack::Pack;
 use crate::store::Store;
 
 /// Fewer partitions have too little to share.

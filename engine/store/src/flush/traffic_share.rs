@@ -16,7 +16,7 @@ const ENTRIES_MIN: u32 = 32;
 
 /// What one flush has of one partition.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Traffic {
+pub(crate) struct Traffic {
     pub(super) short_bytes: u32,
     pub(super) long_bytes: u32,
     pub(super) long_entries: u32,

@@ -5,9 +5,9 @@ use palisade_engine_format::id::Offset;
 use palisade_engine_format::row::RowTail;
 use palisade_engine_io::disk::DiskError;
 
-use super::state::{Row, TableChange};
 use crate::import::checkpoint_file::import_late;
 use crate::store::Store;
+use crate::table::state::{Row, TableChange};
 
 #[derive(Debug, Default)]
 enum State {
@@ -70,7 +70,7 @@ impl RowWriter {
         store: &Store,
         checkpoint: &Checkpoint,
     ) -> Result<(), DiskError> {
-        let tail = store.shared.table.state().row_tail(&checkpoint.partition);
+        let tail = store.packs.table.state().row_tail(&checkpoint.partition);
         self.write_with_tail(store, checkpoint, tail).await
     }
 
@@ -91,9 +91,9 @@ impl RowWriter {
         self.state = State::Current;
         self.sequence += 1;
         let row = TableChange::Row(checkpoint.partition, Row::with_tail(checkpoint, tail));
-        store.shared.table.commit([row]).await?;
+        store.packs.table.commit([row]).await?;
         self.committed = checkpoint.committed;
-        store.counters.checkpoints.add(1);
+        store.env.counters.checkpoints.add(1);
         Ok(())
     }
 }

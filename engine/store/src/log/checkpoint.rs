@@ -136,7 +136,7 @@ impl StoredLog {
     }
 
     pub(crate) async fn measure_space(&self, needed_bytes: u64) -> NoSpace {
-        let space = self.store.disk.space(self.space_path()).await;
+        let space = self.store.env.disk.space(self.space_path()).await;
         let available_bytes = space.map_or(0, |space| space.available_bytes);
         NoSpace { path: self.space_path().into(), available_bytes, needed_bytes }
     }
@@ -147,7 +147,7 @@ impl StoredLog {
         if self.files.has_directory() && !is_packed {
             &self.directory
         } else {
-            &self.store.directory
+            &self.store.env.directory
         }
     }
 
@@ -207,7 +207,7 @@ impl StoredLog {
             journal: (!clean).then(|| self.journal_mark(state)),
             doubt,
             committed_generation: summary.committed_generation,
-            boot: self.store.disk.boot().filter(|_| !clean),
+            boot: self.store.env.disk.boot().filter(|_| !clean),
         };
         if let Some(replacement) = intent.replacement {
             replacement.apply(&mut checkpoint.closed, &mut checkpoint.quarantined);

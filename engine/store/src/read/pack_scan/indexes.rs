@@ -65,14 +65,14 @@ impl Indexes {
     ) {
         self.clear();
         let owner = store.clone();
-        let pack = async move { Some(search?.locate(&owner.shared, WallTime::UNKNOWN).await?.0) };
+        let pack = async move { Some(search?.locate(&owner.packs, WallTime::UNKNOWN).await?.0) };
         self.loading.push_back(load(store, Box::pin(pack), blocks_max));
         self.earlier = Some(VecDeque::new());
     }
 
     /// Reads ahead from the pack after `sequence`.
     pub(super) fn continue_after(&mut self, store: &Rc<Store>, sequence: u64, blocks_max: usize) {
-        let state = store.shared.table.state();
+        let state = store.packs.table.state();
         let later = &state.packs()[state.packs().index_after(sequence.max(self.last_sequence))..];
         for pack in later.iter().take(AHEAD_MAX.saturating_sub(self.loading.len())) {
             self.last_sequence = pack.entry.sequence;
@@ -99,7 +99,7 @@ impl Indexes {
             && (runs.len() < count || !has_all)
         {
             self.continue_after(store, sequence, count);
-            let state = store.shared.table.state();
+            let state = store.packs.table.state();
             let earlier = self.earlier.get_or_insert_default();
             let before = &state.packs()[..state.packs().index_after(sequence.saturating_sub(1))];
             let depth = if self.rewound == 0 { 1 } else { AHEAD_MAX };
@@ -153,12 +153,12 @@ fn load(
             return Some(Index::TooLarge(pack.entry.index_blocks()));
         }
         let mut runs = Vec::with_capacity(usize::try_from(pack.entry.runs).ok()?);
-        owner.shared.reader.for_each_run(&pack, |run| runs.push(run)).await.ok()?;
+        owner.packs.reader.for_each_run(&pack, |run| runs.push(run)).await.ok()?;
         let sequence = pack.entry.sequence;
         let data_bytes = pack.entry.data_bytes();
         Some(Index::Loaded { pack: Rc::downgrade(&pack), sequence, data_bytes, runs })
     };
     let send = |index: Option<Index>| drop(sender.send(index.unwrap_or(Index::Unavailable)));
-    store.runtime.spawn(Box::pin(load.map(send)));
+    store.env.runtime.spawn(Box::pin(load.map(send)));
     maybe_done(index)
 }

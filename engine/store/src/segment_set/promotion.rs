@@ -1,10 +1,7 @@
 //! Moves a partition between the packs and segment files of its own.
 //!
-//! A partition starts packed. It is promoted when it is hot, when a batch is too large for the
-//! journal, or when the shard has no journal or very few partitions. It is demoted when it is idle.
-//!
-//! Hot means 128 KiB of batches below 4 KiB in one flush, or half of every flush for 32 larger
-//! batches (1/16 without bulk files). It also needs a packed segment of `first_segment_bytes`.
+//! `HotPartitions` decides which partitions get files for their rate. A partition also gets them if
+//! the shard has no journal, or for a batch that is too large for the journal.
 //!
 //! The default journal takes any batch. In general the limit is 1/15 of the journal and 1/12 of the
 //! arena, but at least 72 KiB (32 KiB if the journal or its memory is below 1 MiB).
@@ -16,35 +13,24 @@ use palisade_engine_format::GROUP_HEADER_BYTES;
 use palisade_engine_io::disk::{Disk, DiskError, OpenMode};
 
 use crate::error::ChangeError;
+use crate::flush::hot_partitions::has_few_partitions;
 use crate::listener::Demand;
 use crate::log::StoredLog;
 use crate::log::change::Change;
+use crate::log::checkpoint::CheckpointIntent;
 use crate::log::state::{Purpose, StoredState};
 use crate::segment::segment_path;
 use crate::segment_set::state::Promotion;
 use crate::settings::PartitionSettings;
 use crate::store::Store;
-use crate::table::snapshot::CheckpointIntent;
-
-/// The most partitions of a shard that get segment files for their rate alone.
-const HOT_PARTITIONS_MAX: usize = 256;
-
-/// In a shard with at most this many partitions, all count as hot. So few have little to share, and
-/// packs would only write their records twice.
-const FEW_PARTITIONS_MAX: usize = 4;
 
 impl Store {
-    fn has_few_partitions(&self) -> bool {
-        self.shared.table.state().row_count() <= FEW_PARTITIONS_MAX
-            && !self.rules.packs_few_partitions()
-    }
-
     /// Returns whether a packed partition may admit a batch.
     #[inline]
     pub(crate) fn can_pack(&self, batch_bytes: usize) -> bool {
         let journal = self.journal.borrow();
         self.may_pack(batch_bytes)
-            && self.journal_queue.is_open()
+            && self.journal.queue.is_open()
             && journal.is_ready()
             && journal.has_space_for(batch_bytes)
     }
@@ -52,39 +38,12 @@ impl Store {
     /// Returns whether a batch is small enough for the journal, and the disk has space for a pack.
     #[inline]
     pub(crate) fn may_pack(&self, batch_bytes: usize) -> bool {
-        self.fits_in_journal(batch_bytes) && self.shared.space.is_enough()
+        self.fits_in_journal(batch_bytes) && self.packs.space.is_enough()
     }
 
     #[inline]
     fn fits_in_journal(&self, batch_bytes: usize) -> bool {
         GROUP_HEADER_BYTES + batch_bytes <= self.journal.borrow().group_bytes_max()
-    }
-
-    /// Demotes the partitions that have had no append since the last call.
-    pub(super) fn demote_idle(&self) {
-        let may_demote = self.journal.borrow().is_ready() && !self.has_few_partitions();
-        self.shared.hot.borrow_mut().retain_mut(|(log, seen_end)| {
-            let Some(log) = log.upgrade() else { return false };
-            let state = log.state.borrow();
-            let segments = &state.segments;
-            let end = log.offsets.end();
-            let has_files = segments.active().is_some() || segments.next().is_some();
-            let is_coming = segments.promotion() != Promotion::None || log.lifecycle.is_starting();
-            if log.lifecycle.has_ended() || !(has_files || is_coming) {
-                log.files.set_hot(false);
-                return false;
-            }
-            if seen_end.replace(end) == Some(end) && may_demote {
-                let log = log.clone();
-                self.runtime.spawn(Box::pin(async move {
-                    if let Err(error) = log.demote().await {
-                        tracing::warn!(partition = %log.id, %error,
-                            "cannot close the segment of an idle partition");
-                    }
-                }));
-            }
-            true
-        });
     }
 }
 
@@ -93,37 +52,30 @@ impl StoredLog {
     /// file instead.
     pub(crate) async fn open_packed(self: &Rc<Self>) -> Result<bool, DiskError> {
         let store = &self.store;
-        store.maintain_shared_store();
+        store.tick.start(store);
         let stays_hot = self.state.borrow().segments.active().is_some()
-            && (self.files.is_hot() || store.shared.hot.borrow().len() < HOT_PARTITIONS_MAX);
+            && (self.files.is_hot() || store.hot.has_slot());
         let is_small = store.fits_in_journal(self.state.borrow().segments.wanted_bytes());
-        let is_hot = stays_hot || store.has_few_partitions();
+        let is_hot = stays_hot || has_few_partitions(store);
         if is_hot || !is_small || !store.wait_for_journal().await {
-            self.list_as_hot();
+            self.store.hot.insert(self);
             self.state.borrow_mut().segments.close_packed();
             return self.create_directory().await.map(|()| false);
         }
         self.give_up_files().await?;
         let mut state = self.state.borrow_mut();
         let log_end = self.offsets.end();
-        state.segments.open_packed(store.new_segment_id(), log_end);
+        state.segments.open_packed(store.env.new_segment_id(), log_end);
         Ok(true)
     }
 
-    fn list_as_hot(self: &Rc<Self>) {
-        if !self.files.is_hot() {
-            self.files.set_hot(true);
-            self.store.shared.hot.borrow_mut().push((Rc::downgrade(self), None));
-        }
-    }
-
     /// Asks for the promotion of a hot partition, unless too many have files.
-    pub(super) fn want_promotion(self: &Rc<Self>, state: &mut StoredState) {
-        let has_slot = self.store.shared.hot.borrow().len() < HOT_PARTITIONS_MAX;
+    pub(crate) fn want_promotion(self: &Rc<Self>, state: &mut StoredState) {
+        let has_slot = self.store.hot.has_slot();
         let is_new = state.segments.promotion() == Promotion::None;
         if has_slot && is_new {
             state.segments.set_promotion(Promotion::Wanted);
-            self.list_as_hot();
+            self.store.hot.insert(self);
             self.schedule_submit();
         }
     }
@@ -142,7 +94,7 @@ impl StoredLog {
         if self.must_promote(state, demand) || state.segments.promotion() == Promotion::Wanted {
             return true;
         }
-        let space = &self.store.shared.space;
+        let space = &self.store.packs.space;
         if demand.has_waiting && !space.is_enough() {
             self.reject_for_space_later(space.reserve_bytes());
         }
@@ -155,7 +107,7 @@ impl StoredLog {
         if !self.is_promotion_due(&self.state.borrow(), &self.demand()) {
             return Ok(());
         }
-        self.list_as_hot();
+        self.store.hot.insert(self);
         let promoted = self.switch_to_file().await;
         self.state.borrow_mut().segments.set_promotion(Promotion::None);
         if self.state.borrow().segments.is_packed() {
@@ -197,7 +149,7 @@ impl StoredLog {
             progress.await;
         }
         self.state.borrow_mut().segments.leave_packs();
-        self.store.counters.promotions.add(1);
+        self.store.env.counters.promotions.add(1);
         // No group goes to the file before a durable row names it.
         if let Err(error) = self.write_roll_checkpoint().await {
             self.stop(std::sync::Arc::new(error));
@@ -205,7 +157,7 @@ impl StoredLog {
         Ok(())
     }
 
-    async fn demote(self: &Rc<Self>) -> Result<(), ChangeError> {
+    pub(crate) async fn demote(self: &Rc<Self>) -> Result<(), ChangeError> {
         let Some(change) = self.try_change() else { return Ok(()) };
         self.demote_now(&change).await
     }
@@ -246,8 +198,9 @@ impl StoredLog {
             };
             if let Some(footer) = footer {
                 let path = segment_path(&self.directory, footer.segment);
-                let open = async || self.store.disk.open(&path, OpenMode::Write).await;
-                self.write_footer(&self.store.with_file_descriptor(open).await?, &footer).await?;
+                let open = async || self.store.env.disk.open(&path, OpenMode::Write).await;
+                self.write_footer(&self.store.env.with_file_descriptor(open).await?, &footer)
+                    .await?;
                 self.state.borrow_mut().segments.close_active();
             }
             let unused = self.state.borrow_mut().segments.take_unused();
@@ -261,7 +214,7 @@ impl StoredLog {
 
 impl StoredState {
     /// The size at which the packed segment is closed. It grows as that of segment files does.
-    pub(super) fn packed_bytes_max(&self, settings: PartitionSettings) -> u64 {
+    pub(crate) fn packed_bytes_max(&self, settings: PartitionSettings) -> u64 {
         let last_bytes = self.segments.closed().last().map_or(0, |it| it.end_position.0);
         (2 * last_bytes).clamp(settings.first_segment_bytes, settings.segment_bytes)
     }

@@ -6,11 +6,11 @@ use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::PartitionId;
 use palisade_engine_io::disk::{Disk, DiskError};
 
-use super::state::TableChange;
 use crate::error::ChangeError;
 use crate::files::streams::{delete_partition_directory, unless_missing};
 use crate::log::StoredLog;
 use crate::store::Store;
+use crate::table::state::TableChange;
 
 impl StoredLog {
     /// Makes a task that waits for disk space to close a segment give up, before the close that
@@ -39,7 +39,7 @@ impl StoredLog {
 
     async fn delete_row_and_directory(&self) -> Result<(), DiskError> {
         let mut row = self.files.checkpoints.lock().await;
-        let table = &self.store.shared.table;
+        let table = &self.store.packs.table;
         // A partition that a full disk has kept from being imported is only its directory.
         if table.state().knows(&self.id) {
             match self.store.delete_row(self.id).await {
@@ -59,13 +59,15 @@ impl StoredLog {
         let store = &self.store;
         if !self.files.has_directory() {
             // An earlier incarnation may have left an empty one.
-            if let Err(error) = unless_missing(store.disk.remove_directory(&self.directory).await) {
+            if let Err(error) =
+                unless_missing(store.env.disk.remove_directory(&self.directory).await)
+            {
                 tracing::warn!(%error, "cannot remove a deleted partition's directory");
             }
             return Ok(());
         }
-        let delete = async || delete_partition_directory(&store.disk, &self.directory).await;
-        store.with_file_descriptor(delete).await
+        let delete = async || delete_partition_directory(&store.env.disk, &self.directory).await;
+        store.env.with_file_descriptor(delete).await
     }
 }
 
@@ -73,6 +75,6 @@ impl Store {
     /// Durably deletes a partition from the table.
     pub async fn delete_row(&self, partition: PartitionId) -> Result<(), DiskError> {
         self.note_drop();
-        self.shared.table.commit([TableChange::Deleted(partition)]).await
+        self.packs.table.commit([TableChange::Deleted(partition)]).await
     }
 }

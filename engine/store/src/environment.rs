@@ -1,0 +1,155 @@
+//! What every part of a shard's store may use: the disk, the runtime, the clock and the limits.
+
+use std::cell::RefCell;
+use std::path::PathBuf;
+use std::rc::{Rc, Weak};
+use std::sync::Arc;
+
+use atomic_waker::AtomicWaker;
+use palisade_engine_format::id::SegmentId;
+use palisade_engine_format::rules::{Rules, StorageRule};
+use palisade_engine_io::AnyDisk;
+use palisade_engine_io::clock::Clock;
+use palisade_engine_io::disk::DiskError;
+use palisade_engine_io::runtime::Runtime;
+
+use crate::counters::LogCounters;
+use crate::files::file_io::{FileIo, Reclaim};
+use crate::files::layout::ShardDirectory;
+use crate::files::resource_wait::{DESCRIPTOR_RETRY_AFTER, DescriptorWait, ResourceWaits};
+use crate::limits::ShardLimits;
+
+/// What a store is built from.
+pub struct StoreSetup {
+    pub disk: AnyDisk,
+    pub runtime: Rc<dyn Runtime>,
+    pub clock: Arc<dyn Clock>,
+    /// The data directory.
+    pub directory: PathBuf,
+    pub shard: ShardDirectory,
+    /// The logs have no other replicas and no coordinator.
+    pub is_standalone: bool,
+    pub rules: Rules,
+    pub limits: ShardLimits,
+    pub counters: Arc<LogCounters>,
+    /// Woken when the store needs another iteration of the shard's loop.
+    pub waker: Arc<AtomicWaker>,
+    pub seed: u64,
+}
+
+/// The environment of one shard.
+pub struct ShardEnv {
+    pub disk: AnyDisk,
+    pub(crate) runtime: Rc<dyn Runtime>,
+    pub(crate) clock: Arc<dyn Clock>,
+    /// The data directory.
+    pub directory: PathBuf,
+    pub(crate) rules: Rules,
+    pub(crate) limits: ShardLimits,
+    pub(crate) counters: Arc<LogCounters>,
+    pub(crate) waits: ResourceWaits,
+    is_standalone: bool,
+    random: RefCell<fastrand::Rng>,
+    /// The caches that give up memory and descriptors when those run short.
+    caches: Option<Weak<dyn Reclaim>>,
+}
+
+impl ShardEnv {
+    pub(crate) fn new(setup: &StoreSetup, caches: Option<Weak<dyn Reclaim>>) -> Rc<ShardEnv> {
+        // Mix in the time, so that an incarnation with a fixed seed does not generate its
+        // predecessor's file names.
+        let seed = setup.seed ^ setup.clock.wall().0.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        Rc::new(ShardEnv {
+            disk: setup.disk.clone(),
+            runtime: setup.runtime.clone(),
+            clock: setup.clock.clone(),
+            directory: setup.directory.clone(),
+            rules: setup.rules,
+            limits: setup.limits,
+            counters: setup.counters.clone(),
+            waits: ResourceWaits::default(),
+            is_standalone: setup.is_standalone,
+            random: RefCell::new(fastrand::Rng::with_seed(seed)),
+            caches,
+        })
+    }
+
+    pub(crate) fn file_io(&self) -> FileIo {
+        FileIo::new(&self.disk, &self.runtime, self.caches.clone())
+    }
+
+    /// Returns whether the engine enforces `rule`. Only tests disable one.
+    pub(crate) fn keeps(&self, rule: StorageRule) -> bool {
+        self.rules.keeps_storage_rule(rule)
+    }
+
+    /// Returns 64 random bits, of which at least one is set.
+    pub(crate) fn new_id(&self) -> u64 {
+        self.random.borrow_mut().u64(1..)
+    }
+
+    pub(crate) fn is_standalone(&self) -> bool {
+        self.is_standalone
+    }
+
+    pub(crate) fn new_segment_id(&self) -> SegmentId {
+        SegmentId(self.new_id())
+    }
+
+    pub(crate) fn new_hash_key(&self) -> [u8; 16] {
+        self.random.borrow_mut().u128(..).to_le_bytes()
+    }
+
+    pub fn is_closing(&self) -> bool {
+        self.waits.is_closing()
+    }
+
+    /// Returns whether background work may keep waiting for descriptors or disk space.
+    pub(crate) fn may_wait(&self) -> bool {
+        self.waits.may_wait(self.clock.now().boottime)
+    }
+
+    /// Returns whether an error is a file descriptor shortage that should be retried.
+    pub(crate) fn is_shortage(&self, error: &DiskError) -> bool {
+        error.is_out_of_files() && self.may_wait()
+    }
+
+    /// Runs an operation that opens a file, and retries it until a timeout while the process has no
+    /// free descriptor. For background work only.
+    pub async fn with_file_descriptor<T>(
+        &self,
+        operation: impl AsyncFn() -> Result<T, DiskError>,
+    ) -> Result<T, DiskError> {
+        let mut wait = DescriptorWait::default();
+        loop {
+            match operation().await {
+                Err(error) if error.is_out_of_files() => {
+                    if !self.wait_for_descriptors(&error, &mut wait).await {
+                        return Err(error);
+                    }
+                }
+                answer => {
+                    self.waits.note_progress();
+                    return answer;
+                }
+            }
+        }
+    }
+
+    /// Closes idle files and waits until descriptors may be available again. Returns `false` once
+    /// the operation, or the whole shard, has waited too long.
+    pub(crate) async fn wait_for_descriptors(
+        &self,
+        error: &DiskError,
+        wait: &mut DescriptorWait,
+    ) -> bool {
+        let now = self.clock.now().boottime;
+        if !self.waits.retries(wait, now) {
+            return false;
+        }
+        self.waits.warn(error, now);
+        self.caches.as_ref().and_then(Weak::upgrade).inspect(|it| it.close_cached_files());
+        self.runtime.sleep(DESCRIPTOR_RETRY_AFTER).await;
+        true
+    }
+}
