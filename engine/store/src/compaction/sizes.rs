@@ -54,5 +54,7 @@ pub(super) fn needed_bytes(input: &ClosedSegment, output_bytes: u64, space: Disk
         disk_space::reserve_bytes(space) / SEGMENT_RESERVE_SHARE
     };
     // A file adds a header, a footer and the padding of its groups.
-    output_bytes + output_bytes / 16 + 3 * BLOCK_BYTES as u64 + kept_bytes
+    let file_bytes = output_bytes + output_bytes / 16 + 3 * BLOCK_BYTES as u64;
+    // Flushes may have used that part already. A pass may then take half of what is left.
+    file_bytes + kept_bytes.min(file_bytes)
 }
