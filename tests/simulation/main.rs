@@ -12,6 +12,7 @@ mod model;
 mod model_tests;
 mod queues;
 mod segment_crashes;
+mod starvation;
 mod whole_engine;
 mod workload;
 mod world;
