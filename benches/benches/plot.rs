@@ -5,6 +5,9 @@
 //! Workload: `palisade bench sweep`, with 16 appends in flight. The baseline is a raw ring that
 //! writes each batch separately to one file.
 
+#[path = "shared/chart.rs"]
+mod chart;
+
 use std::path::Path;
 
 use anyhow::{Context, ensure};
@@ -12,17 +15,12 @@ use palisade_benches::built_program;
 use palisade_benches::figure::Spread;
 use palisade_benches::ratio::{is_measuring, rounds_or, scaled};
 use palisade_benches::scratch::Scratch;
-use plotters::prelude::{
-    BLACK, ChartBuilder, Color, IntoDrawingArea, LineSeries, PathElement, RGBColor, SVGBackend,
-    SeriesLabelPosition, WHITE,
-};
+use plotters::prelude::RGBColor;
 use serde_json::Value;
 
-const BATCH_SIZES: [&str; 5] = ["1 KiB", "4 KiB", "16 KiB", "64 KiB", "256 KiB"];
-const LAST_SIZE: usize = BATCH_SIZES.len() - 1;
+use crate::chart::{Chart, Line};
 
-/// A name, a colour, and the MB/s of each batch size.
-struct Line(&'static str, RGBColor, Vec<Spread>);
+const BATCH_SIZES: [&str; 5] = ["1 KiB", "4 KiB", "16 KiB", "64 KiB", "256 KiB"];
 
 fn main() -> anyhow::Result<()> {
     if !is_measuring() {
@@ -35,7 +33,14 @@ fn main() -> anyhow::Result<()> {
         Line("Palisade, 10,000 partitions", RGBColor(213, 94, 0), series(&report, 10_000, false)?),
     ];
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("throughput.svg");
-    draw(&path, &lines)?;
+    let chart = Chart {
+        caption: "Synced appends on one shard: median and range",
+        x_name: "size of a batch, with 16 in flight",
+        x_labels: &BATCH_SIZES,
+        y_name: "MB/s",
+        y_decimals: 0,
+    };
+    chart.draw(&path, &lines)?;
     println!("written to {}", path.display());
     Ok(())
 }
@@ -65,46 +70,4 @@ fn series(report: &Value, partitions: u64, is_raw: bool) -> anyhow::Result<Vec<S
     };
     let spreads = BATCH_SIZES.map(|size| of_size(size).with_context(|| format!("no {size} cell")));
     spreads.into_iter().collect()
-}
-
-fn draw(path: &Path, lines: &[Line]) -> anyhow::Result<()> {
-    let top = lines.iter().flat_map(|line| &line.2).map(|it| it.greatest).fold(0.0, f64::max);
-    let area = SVGBackend::new(path, (720, 360)).into_drawing_area();
-    area.fill(&WHITE)?;
-    let mut chart = ChartBuilder::on(&area)
-        .caption("Synced appends on one shard: median and range", ("sans-serif", 20))
-        .margin(12)
-        .margin_right(32)
-        .x_label_area_size(44)
-        .y_label_area_size(64)
-        .build_cartesian_2d(0..LAST_SIZE, 0.0..top * 1.05)?;
-    chart
-        .configure_mesh()
-        .light_line_style(WHITE)
-        .label_style(("sans-serif", 15))
-        .x_label_formatter(&|index| BATCH_SIZES[*index].to_owned())
-        .y_label_formatter(&|rate| format!("{rate:.0}"))
-        .x_desc("size of a batch, with 16 in flight")
-        .y_desc("MB/s")
-        .draw()?;
-    for Line(name, color, spreads) in lines {
-        let style = color.stroke_width(2);
-        let points = || spreads.iter().enumerate();
-        let range = |(x, it): (usize, &Spread)| {
-            PathElement::new([(x, it.least), (x, it.greatest)], color.mix(0.4).stroke_width(5))
-        };
-        chart.draw_series(points().map(range))?;
-        chart
-            .draw_series(LineSeries::new(points().map(|(x, it)| (x, it.median)), style))?
-            .label(*name)
-            .legend(move |(x, y)| PathElement::new([(x, y), (x + 16, y)], style));
-    }
-    chart
-        .configure_series_labels()
-        .position(SeriesLabelPosition::UpperLeft)
-        .label_font(("sans-serif", 15))
-        .background_style(WHITE)
-        .border_style(BLACK.mix(0.3))
-        .draw()?;
-    Ok(area.present()?)
 }
