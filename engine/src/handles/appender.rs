@@ -108,7 +108,11 @@ impl Appender {
         let mut batch = AppendBatch::CallerOwned(batch);
         loop {
             let (reply, answer) = shard.appends.pair();
-            let reply = AppendReply::new(reply).in_window(self.window.clone(), cost_bytes);
+            let reply = AppendReply::new(reply).in_window(
+                self.window.clone(),
+                self.submitted_bytes,
+                cost_bytes,
+            );
             match shard.offer(self.partition.append_request(batch, options, reply)) {
                 Ok(()) => {
                     self.submitted_bytes += u64::from(cost_bytes);

@@ -277,3 +277,22 @@ fn close_writes_the_appends_that_were_submitted_before_it() {
     close_writes_submitted_appends(&SimulatedWorld::new(1));
     close_writes_submitted_appends(&RealWorld::new(TARGET));
 }
+
+#[test]
+fn batch_that_a_close_refuses_does_not_fail_the_queued_ones_before_it() {
+    let world = SimulatedWorld::new(1);
+    let engine = world.open();
+    let partition = world.partition(&engine);
+    let mut appender = partition.appender();
+    let mut submit = || world.run(appender.append(batch(&["r".into()]), AppendOptions::default()));
+    let queued = submit().unwrap();
+    let mut close = pin!(partition.close_partition());
+    assert!(close.as_mut().now_or_never().is_none());
+    world.runtime().run_for(Duration::from_micros(1));
+
+    let late = submit().unwrap();
+
+    assert!(matches!(world.run(late), Err(AppendError::Closed)));
+    assert_eq!(world.run(close).unwrap(), Offset(1));
+    world.run(queued).unwrap();
+}

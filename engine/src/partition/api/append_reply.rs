@@ -10,13 +10,27 @@ use super::append::{AppendError, Appended, UnknownReason};
 use super::reply::Reply;
 
 /// The progress of one appender's batches.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct AppendWindow {
     /// The total cost of the batches that have been answered.
     released_bytes: AtomicU64,
-    /// The first failure. The shard rejects all later batches, so that the log has no hole.
+    /// The first failure.
     failure: OnceLock<AppendError>,
+    /// The lowest position of a batch that has failed. The shard rejects all later batches, so that
+    /// the log has no hole. Earlier ones may still be queued, and are appended.
+    failed_at: AtomicU64,
     appender: AtomicWaker,
+}
+
+impl Default for AppendWindow {
+    fn default() -> AppendWindow {
+        AppendWindow {
+            released_bytes: AtomicU64::new(0),
+            failure: OnceLock::new(),
+            failed_at: AtomicU64::new(u64::MAX),
+            appender: AtomicWaker::new(),
+        }
+    }
 }
 
 impl AppendWindow {
@@ -39,15 +53,24 @@ impl AppendWindow {
 #[derive(Debug)]
 struct WindowShare {
     window: Arc<AppendWindow>,
+    /// The total cost of the appender's earlier batches.
+    position: u64,
     cost_bytes: u32,
     is_answered: bool,
+}
+
+impl WindowShare {
+    fn fail(&self, error: &AppendError) {
+        self.window.failed_at.fetch_min(self.position, Ordering::Relaxed);
+        self.window.failure.get_or_init(|| error.clone());
+    }
 }
 
 impl Drop for WindowShare {
     fn drop(&mut self) {
         if !self.is_answered {
             let reason = UnknownReason::ShardEnded;
-            self.window.failure.get_or_init(|| AppendError::Unknown { base_offset: None, reason });
+            self.fail(&AppendError::Unknown { base_offset: None, reason });
         }
         self.window.released_bytes.fetch_add(u64::from(self.cost_bytes), Ordering::Release);
         self.window.appender.wake();
@@ -66,9 +89,16 @@ impl AppendReply {
         AppendReply { reply, share: None }
     }
 
-    /// Makes this the reply of an ordered append, which costs `cost_bytes` of `window`.
-    pub(crate) fn in_window(self, window: Arc<AppendWindow>, cost_bytes: u32) -> AppendReply {
-        AppendReply { share: Some(WindowShare { window, cost_bytes, is_answered: false }), ..self }
+    /// Makes this the reply of an ordered append, which costs `cost_bytes` of `window` after the
+    /// `position` bytes of the earlier ones.
+    pub(crate) fn in_window(
+        self,
+        window: Arc<AppendWindow>,
+        position: u64,
+        cost_bytes: u32,
+    ) -> AppendReply {
+        let share = WindowShare { window, position, cost_bytes, is_answered: false };
+        AppendReply { share: Some(share), ..self }
     }
 
     /// Returns whether the append waits at a limit, instead of failing with `Busy`. Its window
@@ -81,9 +111,11 @@ impl AppendReply {
     /// Fails if an earlier append of the same appender has failed.
     #[inline]
     pub(crate) fn check_order(&self) -> Result<(), AppendError> {
-        match self.share.as_ref().and_then(|share| share.window.failure()) {
-            Some(_) => Err(AppendError::EarlierFailed),
-            None => Ok(()),
+        match &self.share {
+            Some(share) if share.window.failed_at.load(Ordering::Relaxed) < share.position => {
+                Err(AppendError::EarlierFailed)
+            }
+            _ => Ok(()),
         }
     }
 
@@ -93,7 +125,7 @@ impl AppendReply {
             share.is_answered = true;
             match &answer {
                 Ok(_) | Err(AppendError::AlreadyAppended { .. }) => {}
-                Err(error) => _ = share.window.failure.get_or_init(|| error.clone()),
+                Err(error) => share.fail(error),
             }
         }
         self.reply.send(answer);
