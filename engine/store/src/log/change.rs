@@ -148,7 +148,13 @@ impl<'a> Change<'a> {
         intent: CheckpointIntent,
     ) -> Result<(), ChangeError> {
         let before = self.log.settings.replace(settings);
-        self.log.checkpoint_change(intent).await.inspect_err(|_| self.log.settings.set(before))
+        let Err(error) = self.log.write_checkpoint(intent).await else { return Ok(()) };
+        self.log.settings.set(before);
+        // Neither a promise nor settings do harm if they become durable all the same.
+        if error.is_out_of_files() {
+            return Err(ChangeError::TooFewFiles { error: error.into() });
+        }
+        Err(self.log.failed(error).await)
     }
 
     /// Durably changes the compaction state.
