@@ -7,8 +7,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::TryStreamExt;
+use futures_util::future::join;
 use palisade_engine::compaction::{Compaction, OpaqueFormat, RecordKey};
 use palisade_engine::error::AppendError;
+use palisade_engine::io::disk::DiskOperation;
+use palisade_engine::io::runtime::Runtime;
+use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::{AppendOptions, Engine, Offset, Partition, Record, RecordBatch, Setting};
 use palisade_tests::keyed_log::{Triples, compacted};
 use palisade_tests::{KeyedLog, RealWorld, SimulatedWorld, World};
@@ -120,6 +124,44 @@ fn pass_continues_beside_retention() {
         assert!(partition.watermarks().log_start > end);
         assert!(world.run(partition.compaction()).unwrap().cleaned > end, "round {round}");
     }
+}
+
+/// A trim into the middle of a segment arrives at every stage of the pass.
+#[test]
+fn pass_continues_after_a_trim_at_any_moment() {
+    for delay_us in (0..12_000).step_by(150) {
+        let world = SimulatedWorld::new(1);
+        let (_engine, partition) = open(&world, false, &[compacted_on_request()]);
+        for keys in [[0, 0, 0, 1], [2, 3, 4, 5], [6, 7, 8, 9], [10, 11, 12, 13]] {
+            append(&world, &partition, keys).unwrap();
+            world.run(partition.roll()).unwrap();
+        }
+        let trim = async {
+            world.runtime().sleep(Duration::from_micros(delay_us)).await;
+            partition.trim(Offset(6)).await
+        };
+
+        let (cleaned, trimmed) = world.run(join(partition.compact(), trim));
+
+        assert_eq!([cleaned.unwrap(), trimmed.unwrap()], [Offset(16), Offset(6)]);
+        assert_eq!(count_records(&world, &partition), 10);
+    }
+}
+
+#[test]
+fn append_that_waits_for_a_packed_roll_survives_a_change_of_the_settings() {
+    let world = SimulatedWorld::new(1);
+    let settings = [Setting::SegmentBytes(64 << 10), Setting::RetentionBytes(Some(1 << 30))];
+    let (_engine, partition) = open(&world, true, &settings);
+    append(&world, &partition, [0; 7]).unwrap();
+    let slow = Fault::new(DiskOperation::Write, FaultKind::Delay(Duration::from_secs(1)));
+    world.storage().inject(slow.with_extension("pack"));
+    let waiting = partition.append(RecordBatch::single(b"r").unwrap(), AppendOptions::default());
+
+    world.run(partition.set(Setting::RetentionBytes(None))).unwrap();
+
+    assert_eq!(partition.watermarks().log_end, Offset(7));
+    world.run(waiting).unwrap();
 }
 
 #[test]

@@ -20,7 +20,7 @@ use super::keys::Formats;
 use super::mapper::Mapper;
 use super::offloaded::Offloaded;
 use super::output::Output;
-use super::sizes::{is_worth_joining, may_extend, needed_bytes};
+use super::sizes::{choose_join, may_extend, needed_bytes};
 use super::{CompactionError, OpaqueFormat};
 use crate::error::ChangeError;
 use crate::log::StoredLog;
@@ -59,8 +59,8 @@ struct Cleaner<'a> {
 /// What a pass does with a segment.
 enum Verdict {
     Keep,
-    /// It loses no record, but is joined with its neighbours.
-    Join,
+    /// It loses no record, but is joined with its neighbours up to this offset.
+    Join(Offset),
     Clean,
     /// It loses records, but the disk has no space for the others.
     Postpone(ChangeError),
@@ -123,9 +123,10 @@ impl Cleaner<'_> {
             let step = async {
                 match self.judge(&mut filter, first, None).await? {
                     Verdict::Keep => Ok(first.end_offset),
-                    Verdict::Join => self.replace(&mut filter, first).await,
+                    Verdict::Join(end) => self.replace(&mut filter, first, end).await,
                     Verdict::Clean => {
-                        self.replace(&mut filter, first).await.inspect(|_| has_freed = true)
+                        let replaced = self.replace(&mut filter, first, first.end_offset).await;
+                        replaced.inspect(|_| has_freed = true)
                     }
                     Verdict::Postpone(error) => {
                         lack_of_space.get_or_insert(error);
@@ -169,16 +170,15 @@ impl Cleaner<'_> {
         output: Option<&Output<'_>>,
     ) -> Result<Verdict, CompactionError> {
         let unwritten_bytes = output.map_or(0, Output::unwritten_bytes);
-        let copy_bytes = unwritten_bytes + segment.end_position.0;
         if !self.loses_records(filter, segment).await? {
             let later = self.segments_after(segment, filter.get().end);
             let earlier_bytes = output.map_or(0, Output::bytes);
-            let is_joined =
-                is_worth_joining(&self.log.settings.get(), earlier_bytes, &segment, &later)
-                    && self.lack_of_space(&segment, copy_bytes).await?.is_none();
-            return Ok(if is_joined { Verdict::Join } else { Verdict::Keep });
+            let join = choose_join(&self.log.settings.get(), earlier_bytes, &segment, &later);
+            let Some((end, bytes)) = join else { return Ok(Verdict::Keep) };
+            let fits = self.lack_of_space(&segment, unwritten_bytes + bytes).await?.is_none();
+            return Ok(if fits { Verdict::Join(end) } else { Verdict::Keep });
         }
-        if self.lack_of_space(&segment, copy_bytes).await?.is_none() {
+        if self.lack_of_space(&segment, unwritten_bytes + segment.end_position.0).await?.is_none() {
             return Ok(Verdict::Clean);
         }
         self.log.store.release_recycled().await;
@@ -226,14 +226,16 @@ impl Cleaner<'_> {
         Ok(bytes)
     }
 
-    /// Replaces `first` and as many of its neighbours as are worth it, and returns their end.
+    /// Replaces the segments from `first` to `end`, and as many more as are worth it. Returns their
+    /// end.
     async fn replace(
         &self,
         filter: &mut Offloaded<Filter>,
         first: ClosedSegment,
+        end: Offset,
     ) -> Result<Offset, CompactionError> {
         let segment = self.log.store.env.new_segment_id();
-        let rewritten = self.rewrite(filter, first, segment).await;
+        let rewritten = self.rewrite(filter, first, end, segment).await;
         match &rewritten {
             Ok(_) => self.log.note_drop(),
             Err(_) => ReplacementFile::remove(self.log, segment).await,
@@ -250,6 +252,7 @@ impl Cleaner<'_> {
         &self,
         filter: &mut Offloaded<Filter>,
         first: ClosedSegment,
+        mut end: Offset,
         segment: SegmentId,
     ) -> Result<Offset, CompactionError> {
         let mut output = Output::new(self.log, segment);
@@ -257,8 +260,18 @@ impl Cleaner<'_> {
         self.copy(filter, first, &mut output).await?;
         while let Some(&next) = self.segments_after(last, filter.get().end).first()
             && may_extend(&self.log.settings.get(), &first, output.bytes(), &next)
-            && let Verdict::Join | Verdict::Clean = self.judge(filter, next, Some(&output)).await?
         {
+            if next.base_offset >= end {
+                end = match self.judge(filter, next, Some(&output)).await? {
+                    Verdict::Join(end) => end,
+                    Verdict::Clean => next.end_offset,
+                    Verdict::Keep | Verdict::Postpone(_) => break,
+                };
+            }
+            // The copy would begin at the new log start, and leave a hole in the output.
+            if self.log.offsets.start() > next.base_offset {
+                return Err(CompactionError::Interrupted);
+            }
             self.copy(filter, next, &mut output).await?;
             last = next;
         }

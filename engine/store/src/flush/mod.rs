@@ -25,6 +25,7 @@ use crate::job::Job;
 use crate::journal::{BulkFile, EntryId, FrameHold};
 use crate::log::StoredLog;
 use crate::log::start::DISK_SPACE_RETRY_AFTER;
+use crate::log::waits::Wait;
 use crate::pack::Pacer;
 use crate::store::Store;
 use crate::table::state::TableChange;
@@ -137,9 +138,8 @@ impl Flusher {
                 store.packs.table.state_mut().note_garbage_in(run.segment);
             }
             if let Some(log) = log {
-                let was_full = log.needs_packed_roll(&log.state.borrow());
                 log.finish_flush(flush.end, sequence, &member);
-                if was_full {
+                if log.waits.end(Wait::PackedRoll) {
                     log.resume();
                 }
             }

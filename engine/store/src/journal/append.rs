@@ -130,6 +130,7 @@ impl StoredLog {
             return;
         }
         if self.needs_packed_roll(&state) {
+            self.waits.begin(Wait::PackedRoll);
             return self.request_flush_if_durable(&state);
         }
         let journal = store.journal.borrow();

@@ -7,6 +7,8 @@ use std::cell::Cell;
 pub(crate) enum Wait {
     /// Space in the journal.
     Journal,
+    /// The flush that rolls the packed segment.
+    PackedRoll,
     /// Memory for the next batch.
     Buffer,
     /// Memory for a write-back.
@@ -26,7 +28,9 @@ impl Waits {
         self.0.replace(self.0.get() | bit) & bit == 0
     }
 
-    pub(crate) fn end(&self, wait: Wait) {
-        self.0.update(|bits| bits & !(1 << wait as u8));
+    /// Returns whether the log was waiting for that.
+    pub(crate) fn end(&self, wait: Wait) -> bool {
+        let bit = 1 << wait as u8;
+        self.0.replace(self.0.get() & !bit) & bit != 0
     }
 }
