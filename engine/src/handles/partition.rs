@@ -715,7 +715,7 @@ impl Partition {
         self.record.status.truncation_watches.watch()
     }
 
-    /// Drains the partition, marks it clean on disk, and returns the log end.
+    /// Writes the submitted appends, marks the partition clean on disk, and returns the log end.
     ///
     /// This handle and its clones then reject all requests.
     /// [`Engine::open_partition`](super::Engine::open_partition) opens the partition again.

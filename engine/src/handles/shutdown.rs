@@ -19,8 +19,9 @@ pub struct CloseReport {
 }
 
 impl Engine {
-    /// Closes the engine gracefully: rejects new requests, drains the admitted ones, writes clean
-    /// checkpoints, joins the threads, and unlocks the directory. Every pending future resolves.
+    /// Closes the engine gracefully: rejects new requests, writes the appends that were submitted
+    /// before the call, writes clean checkpoints, joins the threads, and unlocks the directory.
+    /// Every pending future resolves. A queued append fails if its queue does not move for 5 s.
     ///
     /// If this future is dropped, the engine still closes, and the next call waits for that.
     ///

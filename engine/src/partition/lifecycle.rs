@@ -169,7 +169,7 @@ impl PartitionLog {
     }
 
     /// Waits until the queued appends have their offsets or have failed, so that a close writes
-    /// what was submitted before it. It gives up if the queue stands still.
+    /// what was submitted before it. It gives up if the queue stops shrinking.
     pub(crate) async fn admit_before_close(&self) {
         let waiting = || self.state.borrow().pipeline.waiting();
         if waiting() == 0 {

@@ -42,6 +42,11 @@ use crate::partition::{
 };
 use crate::replica::environment::ShardEnvironment;
 
+/// The most requests that one loop iteration takes from the mailbox while appends wait for a flush.
+/// The flush gets one short step for each iteration, so a flood of requests would starve it. With
+/// this limit the mailbox fills instead, and refuses the flood on the callers' threads.
+const RECEIVED_BESIDE_FLUSH: usize = 16;
+
 /// The number of partitions that close concurrently, so that they share fsyncs.
 const CLOSED_AT_ONCE: usize = 1024;
 
@@ -299,7 +304,7 @@ impl Shard {
     fn run_iteration(self: &Rc<Self>, is_last: bool) {
         self.setup.counters.turns.add(1);
         self.context.store.begin_iteration();
-        self.receive_requests();
+        self.receive_requests(is_last);
         self.setup.mailbox.announce_room();
         while (is_last || !self.intake.is_full())
             && let Some(request) = self.intake.take_deferred()
@@ -313,9 +318,13 @@ impl Shard {
 
     /// Dispatches the requests in the mailbox. Each partition is loaded into the CPU cache while
     /// the request before it is handled.
-    fn receive_requests(self: &Rc<Self>) {
-        let requests = std::iter::from_fn(|| self.setup.mailbox.receive());
-        let requests = requests.take(self.setup.limits.mailbox_slots);
+    fn receive_requests(self: &Rc<Self>, is_last: bool) {
+        let count = if self.context.store.is_journal_awaited() && !is_last {
+            RECEIVED_BESIDE_FLUSH
+        } else {
+            self.setup.limits.mailbox_slots
+        };
+        let requests = std::iter::from_fn(|| self.setup.mailbox.receive()).take(count);
         let mut requests = requests.inspect(|request| self.prefetch(request)).peekable();
         while let Some(request) = requests.next() {
             requests.peek();

@@ -205,6 +205,11 @@ impl Store {
         self.memory.note_reclaimable();
     }
 
+    /// Returns whether appends wait for space in the journal.
+    pub fn is_journal_awaited(&self) -> bool {
+        !self.journal.queue.is_open()
+    }
+
     /// Returns whether the shard should poll the ring once more instead of parking.
     pub fn keeps_polling(&self, gap_max: Duration) -> bool {
         self.polling.take_iteration(gap_max) && self.has_short_write()

@@ -5,7 +5,7 @@
 //! `new`.
 //!
 //! One chunk is the *reserve*. It is used only when no other chunk is large enough, and readers may
-//! not pin it. However they fragment the other blocks, the reserve can be emptied for a large batch.
+//! not pin it. However they fragment the other blocks, it can be emptied for a large batch.
 
 use std::ops::Range;
 

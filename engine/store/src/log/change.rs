@@ -100,7 +100,7 @@ impl<'a> Change<'a> {
         Box::pin(super::start::start(self, cause, promise))
     }
 
-    /// Buffers the marker that [`start`](Self::start) has returned, and lets the log accept entries.
+    /// Buffers the marker from [`start`](Self::start), and lets the log accept entries.
     pub fn finish_start(&self, marker: Option<(Marker, BatchStamp)>) {
         let log = self.log;
         if let Some((marker, stamp)) = marker {

@@ -177,7 +177,7 @@ impl StoredState {
     }
 
     /// The closed segments that retention can delete, oldest first, and the bytes in the open
-    /// segments or on their way there.
+    /// segments or in the journal.
     pub(crate) fn retention_spans(&self) -> (Vec<SegmentSpan>, u64) {
         let spans = self.segments.closed().iter().map(|closed| SegmentSpan {
             end: closed.end_offset,

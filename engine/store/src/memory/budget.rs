@@ -234,7 +234,7 @@ impl<L: ShardMember> MemoryBudget<L> {
     fn make_free(&self, bytes: usize) -> Option<()> {
         while self.arena.available_bytes() < bytes {
             if !self.evict_one() {
-                // Readers may keep their part for good, so the journal has to give up its frames.
+                // Readers may keep their part indefinitely, so the journal must give up frames.
                 let is_pinned = self.arena.available_bytes() + self.arena.lent_bytes() >= bytes;
                 self.is_fragmented.update(|it| it || is_pinned);
                 return None;

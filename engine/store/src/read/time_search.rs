@@ -16,7 +16,7 @@ use crate::error::ReadError;
 use crate::log::StoredLog;
 use crate::segment::{SegmentCursor, SegmentReadError};
 
-/// How long a search waits for memory. Other readers may keep theirs for good.
+/// How long a search waits for memory. Other readers may keep theirs indefinitely.
 const MEMORY_WAIT_MAX: Duration = Duration::from_millis(500);
 
 impl StoredLog {

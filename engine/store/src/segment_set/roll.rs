@@ -225,7 +225,7 @@ impl StoredLog {
         }));
     }
 
-    /// Closes the active segment of a log that has no entry in the journal, and returns the log end.
+    /// Closes the active segment of a log without entries in the journal, and returns the log end.
     pub(crate) fn close_active_segment(
         &self,
         _: &Drained<'_>,
