@@ -112,20 +112,30 @@ impl Compacted<'_> {
     }
 
     async fn read_clean(&self) -> anyhow::Result<BTreeMap<u8, Version>> {
-        let mut found = BTreeMap::new();
         if self.latest.is_empty() {
-            return Ok(found);
+            return Ok(BTreeMap::new());
         }
-        // Tombstones have no delay, so only a single read is sure to see a consistent log.
+        // Tombstones have no delay, so a pass between two segments could show a log that never was.
+        let found = self.read_all().await?;
+        ensure!(found == self.read_all().await?, "its records are still changing");
+        Ok(found)
+    }
+
+    async fn read_all(&self) -> anyhow::Result<BTreeMap<u8, Version>> {
+        let mut found = BTreeMap::new();
         let end = self.client.watermarks(STREAM, 0).await?.committed;
-        let read = self.client.read(STREAM, 0, 0, 1 << 20, Duration::ZERO).await?;
-        ensure!(read.next_offset >= end, "its segments were not merged");
-        for (offset, record) in read.batches.iter().flat_map(|batch| batch.full_records()) {
-            let key = record.key().and_then(|key| key.first()).copied().unwrap_or(KEYS);
-            ensure!(
-                found.insert(key, (offset, record.value().first().copied())).is_none(),
-                "key {key} has several records"
-            );
+        let mut next = 0;
+        while next < end {
+            let read = self.client.read(STREAM, 0, next, 1 << 20, Duration::ZERO).await?;
+            ensure!(read.next_offset > next, "the read at {next} has found nothing");
+            for (offset, record) in read.batches.iter().flat_map(|batch| batch.full_records()) {
+                let key = record.key().and_then(|key| key.first()).copied().unwrap_or(KEYS);
+                ensure!(
+                    found.insert(key, (offset, record.value().first().copied())).is_none(),
+                    "key {key} has several records"
+                );
+            }
+            next = read.next_offset;
         }
         Ok(found)
     }
