@@ -339,6 +339,28 @@ impl Partition {
         self.finish_read(&mut self.start_read(read, mode)).await
     }
 
+    /// Like [`read`](Self::read) or [`read_fenced`](Self::read_fenced), but waits where they would
+    /// return `Busy`.
+    pub(crate) async fn read_when_room(
+        &self,
+        read: Read,
+        fence: Option<Epoch>,
+    ) -> Result<ReadAnswer, ReadError> {
+        let mode = ReadMode { fence, waits_for_room: true, ..ReadMode::ORDINARY };
+        loop {
+            match self.finish_read(&mut self.start_read(read, mode)).await {
+                // The shard itself makes the read wait, so the mailbox was full.
+                Err(ReadError::Busy { .. }) => self.wait_for_mailbox().await,
+                answer => return answer,
+            }
+        }
+    }
+
+    /// Waits until the shard's mailbox may take a request.
+    pub(crate) async fn wait_for_mailbox(&self) {
+        self.shard.mailbox.room().await;
+    }
+
     /// Submits a read without waiting for it.
     pub(super) fn start_read(&self, read: Read, mode: ReadMode) -> PendingRead {
         PendingRead { read, mode, answer: self.submit_read(read, mode) }

@@ -266,14 +266,7 @@ impl Reader {
                 return Ok(answer);
             }
         }
-        loop {
-            let mut pending = self.partition.start_read(self.next_read(), MODE);
-            match self.partition.finish_read(&mut pending).await {
-                // The shard itself makes the read wait, so the mailbox was full.
-                Err(ReadError::Busy { .. }) => self.partition.shard.mailbox.room().await,
-                answer => return answer,
-            }
-        }
+        self.partition.read_when_room(self.next_read(), None).await
     }
 
     /// Reads from a map of the current segment. Returns `None` if mapping is off or the segment

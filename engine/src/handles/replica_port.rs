@@ -31,9 +31,6 @@ use crate::replica::connection::{HANDSHAKE_TIMEOUT, HELLO_BYTES_MAX, LinkError, 
 use crate::replica::outbox::Outbox;
 use crate::shard::{Request, find_local, shard_of};
 
-/// How long to wait before retrying a full mailbox: a few loop iterations of a busy shard.
-const MAILBOX_PAUSE: Duration = Duration::from_micros(200);
-
 /// How long to pause after `accept` fails.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
@@ -201,11 +198,8 @@ impl ReplicaPort {
             if messages.is_empty() {
                 continue;
             }
-            let mut request = Request::Replicate { messages, outbox: outbox.clone() };
-            while let Err(refused) = engine.shards[shard].offer(request) {
-                request = refused;
-                runtime.sleep(MAILBOX_PAUSE).await;
-            }
+            let request = Request::Replicate { messages, outbox: outbox.clone() };
+            engine.shards[shard].send_when_room(request).await;
         }
     }
 }

@@ -86,7 +86,7 @@ impl Ownership {
         }
         let confirmed = match freshness {
             Freshness::Known => Ok(()),
-            Freshness::Latest => self.unless_busy(|| self.partition.bounds(freshness)).await,
+            Freshness::Latest => self.confirm_complete().await,
         };
         self.read_fenced(Freshness::Known).await.and(confirmed)
     }
@@ -127,23 +127,24 @@ impl Ownership {
     }
 
     async fn read_fenced(&self, freshness: Freshness) -> Result<(), StateError> {
-        let read = || {
-            let end = Read::from(self.partition.watermarks().committed);
-            self.partition.read_fenced(self.epoch, Read { bytes_max: 1, freshness, ..end })
-        };
-        self.unless_busy(read).await
+        let end = Read::from(self.partition.watermarks().committed);
+        let read = Read { bytes_max: 1, freshness, ..end };
+        as_confirmation(self.partition.read_when_room(read, Some(self.epoch)).await)
     }
 
-    async fn unless_busy<T, F: Future<Output = Result<T, ReadError>>>(
-        &self,
-        ask: impl Fn() -> F,
-    ) -> Result<(), StateError> {
+    async fn confirm_complete(&self) -> Result<(), StateError> {
         loop {
-            match ask().await {
-                Err(ReadError::Busy { retry_after }) => self.runtime.sleep(retry_after).await,
-                Err(ReadError::NotOwner) => return Err(StateError::NotOwner),
-                answer => return Ok(answer.map(drop)?),
+            match self.partition.bounds(Freshness::Latest).await {
+                Err(ReadError::Busy { .. }) => self.partition.wait_for_mailbox().await,
+                answer => return as_confirmation(answer),
             }
         }
+    }
+}
+
+fn as_confirmation<T>(answer: Result<T, ReadError>) -> Result<(), StateError> {
+    match answer {
+        Err(ReadError::NotOwner) => Err(StateError::NotOwner),
+        answer => Ok(answer.map(drop)?),
     }
 }

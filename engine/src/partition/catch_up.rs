@@ -2,12 +2,10 @@
 //! cache has the entries that it needs next.
 
 use std::ops::Range;
-use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use futures_util::future::select;
 use palisade_engine_format::entries::{Entries, EntryChunk, Reset};
 use palisade_engine_format::id::{Epoch, Offset};
 use palisade_engine_format::{
@@ -19,8 +17,8 @@ use palisade_engine_store::ReadError;
 use super::log::PartitionLog;
 use crate::replica::catch_up_window::CHUNK_BYTES;
 
-/// The longest wait between two checks. Normally a notification ends the wait sooner.
-const RECHECK_AFTER: Duration = Duration::from_millis(20);
+/// The first backoff after a read that has found no entries.
+const PAUSE_MIN: Duration = Duration::from_millis(20);
 
 /// The longest backoff after a failed read. Retrying damaged records quickly does not help.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
@@ -86,7 +84,7 @@ impl PartitionLog {
     /// Sends chunks to a replica until it can follow from the tail cache or leaves the catch-up
     /// stage.
     async fn catch_up(self: &Rc<Self>, member: Member) {
-        let mut pause = RECHECK_AFTER;
+        let mut pause = PAUSE_MIN;
         let mut lag = Lag::default();
         let connection = self.context.connection(member.node);
         let mut share = connection.catch_up.share();
@@ -100,9 +98,9 @@ impl PartitionLog {
                 (Next::Send(sent), Some(reserved)) => {
                     let note_sent = |after, bytes| share.push(after, bytes, reserved);
                     match self.send_chunk(sent, &mut lag, note_sent).await {
-                        Ok(()) => pause = RECHECK_AFTER,
+                        Ok(()) => pause = PAUSE_MIN,
                         Err(error) => {
-                            if pause == RECHECK_AFTER {
+                            if pause == PAUSE_MIN {
                                 let node = self.context.gate.name_of(member.node);
                                 tracing::warn!(partition = %self.id, node, %error,
                                 "cannot read the entries that a lagging replica needs; retrying");
@@ -114,19 +112,23 @@ impl PartitionLog {
                 }
                 // The reservation is kept, or every partition would check a full connection in
                 // turn.
-                _waiting => self.wait_for_report().await,
+                _waiting => self.stored.progress().notified().await,
             }
             share.release(|after| self.is_in_flight(member, after));
         }
-        while !share.is_empty() {
-            self.wait_for_report().await;
+        loop {
             share.release(|after| self.is_in_flight(member, after));
+            if share.is_empty() {
+                return;
+            }
+            self.stored.progress().notified().await;
         }
     }
 
-    async fn wait_for_report(&self) {
-        select(pin!(self.stored.progress().notified()), self.context.runtime.sleep(RECHECK_AFTER))
-            .await;
+    /// Wakes the catch-up of a replica that has left without a report or a disconnect.
+    pub(super) fn wake_catch_up(&self) {
+        self.stored.progress().notify_waiters();
+        self.context.connections.note_abandoned();
     }
 
     pub(super) fn is_in_flight(&self, member: Member, after: LogPoint) -> bool {
@@ -167,7 +169,10 @@ impl PartitionLog {
             self.context.schedule_send(self);
             return Next::Over;
         }
-        if replica.has_window() && !self.context.connections.is_full(&connection) {
+        if self.context.connections.is_full(&connection) {
+            self.context.connections.push_blocked(self);
+            Next::Wait
+        } else if replica.has_window() {
             Next::Send(SendPosition { member, number: replica.number, to: replica.sent })
         } else {
             Next::Wait
@@ -191,7 +196,7 @@ impl PartitionLog {
         if chunk.entries.parts.is_empty() {
             // The entries are moving from memory to a segment. A later read finds them in one or
             // the other.
-            self.context.runtime.sleep(RECHECK_AFTER).await;
+            self.context.runtime.sleep(PAUSE_MIN).await;
             return Ok(());
         }
         let offsets = sent.to.end..chunk.after.end;

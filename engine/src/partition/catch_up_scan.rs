@@ -3,7 +3,7 @@
 //! It sends only intact, committed records within one epoch. For anything else, a partition returns
 //! to its own catch-up task.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::pin;
@@ -26,11 +26,6 @@ use crate::replica::connection::PeerConnection;
 
 /// How long a new scan waits for more partitions.
 const GATHER_TIME: Duration = Duration::from_millis(5);
-
-/// How often a scan checks for reports while the window or the connection is full. The pause
-/// grows, because a node with a full disk may report nothing for a long time.
-const RECHECK_AFTER: Duration = Duration::from_millis(1);
-const RECHECK_AFTER_MAX: Duration = Duration::from_millis(50);
 
 /// One lagging replica. Dropping it lets the partition's own task continue.
 struct Lagging {
@@ -132,8 +127,9 @@ impl<'a> NodeScan<'a> {
             self.context.store.throttle_catch_up(gained_bytes).await;
         }
         self.joins.close();
+        self.release_reported();
         while !self.in_flight.is_empty() {
-            self.context.runtime.sleep(GATHER_TIME).await;
+            self.connection.changed.notified().await;
             self.release_reported();
         }
     }
@@ -145,21 +141,19 @@ impl<'a> NodeScan<'a> {
     async fn reserve(&mut self) -> SemaphorePermit<'a> {
         let context = self.context.clone();
         let connection = self.connection;
-        let pause = Cell::new(RECHECK_AFTER);
         let mut reserving = pin!(async {
             while context.connections.is_full(connection) && !context.store.env.is_closing() {
-                context.runtime.sleep(pause.get()).await;
+                connection.changed.notified().await;
             }
             connection.catch_up.reserve().await
         });
         loop {
             self.release_reported();
             if let Either::Left((reserved, _)) =
-                select(&mut reserving, context.runtime.sleep(pause.get())).await
+                select(&mut reserving, pin!(connection.changed.notified())).await
             {
                 return reserved;
             }
-            pause.update(|pause| (pause + pause / 8).min(RECHECK_AFTER_MAX));
         }
     }
 

@@ -9,24 +9,22 @@ use palisade_engine_format::id::{NodeId, PartitionId};
 use palisade_engine_format::{DirectoryMode, Identity};
 use palisade_engine_io::disk::Disk;
 use palisade_engine_protocol::Hello;
+use palisade_engine_store::Gauge;
 
 use super::log::PartitionLog;
 use crate::replica::connection::{ConnectionOwner, PeerConnection};
 use crate::replica::environment::{Connector, Introduction, ShardEnvironment};
+use crate::replica::queue_limits::QueueLimits;
 
-/// The most entry bytes queued on one connection. The next constant caps that at a fraction (1/n)
-/// of the arena.
-const QUEUED_BYTES_MAX: usize = 8 << 20;
-
-const QUEUED_ARENA_SHARE: usize = 16;
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// One shard's replication connections.
 pub(crate) struct Connections {
     connector: Connector,
     introduction: Introduction,
-    /// The most bytes that may be queued on one connection.
-    queued_bytes_max: usize,
+    limits: QueueLimits,
+    /// The size of the entries that are queued on all connections.
+    queued_bytes: Rc<Gauge>,
     by_node: RefCell<BTreeMap<NodeId, Rc<PeerConnection>>>,
     /// The partitions that receive replies: those that own a replicated epoch, are about to, or are
     /// repairing.
@@ -54,7 +52,8 @@ impl Connections {
         let hello = Hello { cluster, node: identity.node, storage: identity.storage };
         let arena_bytes = environment.disk.arena().capacity_bytes();
         Connections {
-            queued_bytes_max: QUEUED_BYTES_MAX.min(arena_bytes / QUEUED_ARENA_SHARE),
+            limits: QueueLimits::of(arena_bytes),
+            queued_bytes: Rc::default(),
             connector: environment.connector.clone(),
             introduction: (hello, shard),
             by_node: RefCell::default(),
@@ -76,7 +75,7 @@ impl Connections {
         if let Some(connection) = self.by_node.borrow().get(&node) {
             return connection.clone();
         }
-        let connection = Rc::new(PeerConnection::new(node));
+        let connection = Rc::new(PeerConnection::new(node, self.queued_bytes.clone()));
         self.by_node.borrow_mut().insert(node, connection.clone());
         (self.connector)(self.introduction, connection.clone(), owner());
         connection
@@ -95,7 +94,12 @@ impl Connections {
 
     /// Returns whether a connection applies backpressure: nothing more may be queued on it.
     pub(crate) fn is_full(&self, connection: &PeerConnection) -> bool {
-        connection.waiting_bytes() >= self.queued_bytes_max
+        self.limits.is_full(connection.waiting_bytes(), self.queued_bytes.get())
+    }
+
+    /// Wakes the tasks that wait for entries in flight, because a partition has given some up.
+    pub(crate) fn note_abandoned(&self) {
+        self.by_node.borrow().values().for_each(|connection| connection.changed.notify_waiters());
     }
 
     /// Routes the messages about partition `id` to `log`.

@@ -13,7 +13,7 @@ use palisade_engine_format::{
 };
 use palisade_engine_io::disk::Disk;
 use palisade_engine_protocol::{Append, Body, Judgement, Message, Unable};
-use palisade_engine_store::{Change, ChangeError, LIMIT_RETRY_AFTER, Space, buffer_bytes_min};
+use palisade_engine_store::{Change, ChangeError, Space, buffer_bytes_min};
 
 use super::gate::events::GateEvent;
 use super::log::{LogState, PartitionLog};
@@ -298,7 +298,7 @@ impl PartitionLog {
             if let Err(error) = shorten(&log).await {
                 tracing::warn!(partition = %log.id, %error,
                     "cannot truncate the log yet; retrying");
-                log.context.runtime.sleep(LIMIT_RETRY_AFTER).await;
+                log.context.store.env.wait_to_retry(&error).await;
             }
             log.set_truncating(epoch, false);
             log.stored.resume();

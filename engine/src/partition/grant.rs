@@ -419,6 +419,7 @@ impl PartitionLog {
             self.stored.set_replicating(false);
             self.status.set_lagging(Vec::new());
             self.context.connections.unsubscribe(self.id);
+            self.wake_catch_up();
             let reason = match cause {
                 StepDown::Failed(error) => UnknownReason::Device(error.clone()),
                 StepDown::Resigned { promised } | StepDown::Promised { epoch: promised, .. } => {

@@ -125,6 +125,7 @@ impl PartitionLog {
                 leader.unreached(),
             )
         };
+        self.wake_catch_up();
         for Member { node, storage } in unreached {
             // A node with a new disk is listed twice. Its old storage never answers, and must not
             // restart the learner on the new one.
@@ -550,6 +551,9 @@ impl ConnectionOwner for LogContext {
 
     fn sent(self: Rc<Self>) {
         let blocked = self.connections.take_blocked();
-        blocked.iter().filter_map(Weak::upgrade).for_each(|log| self.schedule_send(&log));
+        for log in blocked.iter().filter_map(Weak::upgrade) {
+            self.schedule_send(&log);
+            log.stored.progress().notify_waiters();
+        }
     }
 }

@@ -49,23 +49,36 @@ impl PartitionLog {
         // The log may have been closed, truncated or started by a grant while this task waited.
         let lifecycle = self.stored.lifecycle();
         if lifecycle.is_starting() && !lifecycle.is_stopped() {
-            self.start_for_appends(&change).await;
+            let started = self.start_for_appends(&change).await;
+            drop(change);
+            // A follower keeps its backlog, and would start again at once.
+            if matches!(started, Err(ChangeError::TooFewFiles { .. }))
+                && self.state.borrow().role.follower().is_some()
+            {
+                if !self.tasks.claim(Task::Restart) {
+                    return;
+                }
+                self.context.store.env.wait_for_descriptor().await;
+                self.tasks.finish(Task::Restart);
+            }
         }
         self.stored.resume();
     }
 
     /// Takes the log from idle to running. A standalone log grants itself a new epoch.
-    async fn start_for_appends(self: &Rc<Self>, change: &Change<'_>) {
+    async fn start_for_appends(self: &Rc<Self>, change: &Change<'_>) -> Result<(), ChangeError> {
         let grants_itself =
             self.context.is_standalone() && self.state.borrow().role.owned().is_none();
         let activation = grants_itself.then(|| self.own_grant()).flatten();
         if grants_itself && activation.is_none() {
-            return self.stored.stop_because("the log has the highest term; it can only be read");
+            self.stored.stop_because("the log has the highest term; it can only be read");
+            return Ok(());
         }
-        if let Err(error) = self.start(change, StartCause::Appends, activation).await {
-            // The store has given the error to the queued appends.
+        let started = self.start(change, StartCause::Appends, activation).await;
+        // The store has given the error to the queued appends.
+        started.inspect_err(|error| {
             tracing::debug!(partition = %self.id, %error, "the log has not started");
-        }
+        })
     }
 
     /// Starts the store and makes the promise durable. Then activates the epoch, and buffers its

@@ -158,7 +158,7 @@ impl PartitionLog {
                 Err(ReadError::Busy { retry_after }) if mode.waits_for_room => retry_after,
                 answer => return self.check_fence(mode).and(answer),
             };
-            self.context.runtime.sleep(retry_after.max(LIMIT_RETRY_AFTER)).await;
+            self.wait_to_read_again(retry_after).await;
             if read.freshness == Freshness::Known {
                 match self.read_now(&read) {
                     Ok(None) | Err(ReadError::Busy { .. }) => {}
@@ -166,6 +166,17 @@ impl PartitionLog {
                     Err(error) => return Err(error),
                 }
             }
+        }
+    }
+
+    /// Waits until the cause of a read's `Busy` may have ended.
+    async fn wait_to_read_again(&self, retry_after: Duration) {
+        let is_unready = self.state.borrow().role.leader().is_some_and(|it| !it.is_ready());
+        if is_unready {
+            let progress = pin!(self.stored.progress().notified());
+            select(progress, pin!(self.tail_moved.notified())).await;
+        } else {
+            self.context.store.wait_to_read_again(retry_after).await;
         }
     }
 
@@ -186,7 +197,7 @@ impl PartitionLog {
         }
         self.check_waiting_read(&self.state.borrow(), &read)?;
         if self.state.borrow().sequencer.watermarks().committed <= read.from {
-            self.wait_for_more(&read).await?;
+            self.wait_for_more(&read, mode).await?;
             let state = self.state.borrow();
             if state.sequencer.watermarks().committed < read.from {
                 self.check_waiting_read(&state, &read)?;
@@ -238,9 +249,7 @@ impl PartitionLog {
             let log_start = self.state.borrow().sequencer.watermarks().log_start;
             self.check_read(&self.state.borrow(), log_start)?;
             match self.stored.timestamp_candidates(from, time).await {
-                Err(ReadError::Busy { retry_after }) => {
-                    self.context.runtime.sleep(retry_after.max(LIMIT_RETRY_AFTER)).await
-                }
+                Err(ReadError::Busy { retry_after }) => self.wait_to_read_again(retry_after).await,
                 found => return found,
             }
         }
@@ -284,9 +293,11 @@ impl PartitionLog {
     }
 
     /// Waits, without polling, until the high watermark passes `from` or the read times out.
-    async fn wait_for_more(&self, read: &Read) -> Result<(), ReadError> {
-        let counted =
-            self.context.load.waiting_readers.try_enter(self.context.limits.readers_waiting_max);
+    async fn wait_for_more(&self, read: &Read, mode: ReadMode) -> Result<(), ReadError> {
+        // A read that is never refused would take the same memory if it waited for a place.
+        let readers_max =
+            if mode.waits_for_room { usize::MAX } else { self.context.limits.readers_waiting_max };
+        let counted = self.context.load.waiting_readers.try_enter(readers_max);
         let _counted = counted.ok_or(ReadError::Busy { retry_after: LIMIT_RETRY_AFTER })?;
         let was_owner = !self.context.is_standalone() && {
             let state = self.state.borrow();

@@ -20,8 +20,7 @@ use palisade_engine_format::{
     LogPoint, Producer, ProducerEntry, StoredBatch, WallTime, Watermarks,
 };
 use palisade_engine_store::{
-    ChangeError, DESCRIPTOR_RETRY_AFTER, Drained, LIMIT_RETRY_AFTER, PayloadCheck, ReadError,
-    Truncation,
+    ChangeError, Drained, LIMIT_RETRY_AFTER, PayloadCheck, ReadError, Truncation,
 };
 
 use super::api::read::{Read, ReadAnswer, ReadMode};
@@ -496,10 +495,12 @@ impl PartitionLog {
         loop {
             // Producer ids are in the batch headers, which are always verified.
             match self.read_from_disk(&Read::from(from), PayloadCheck::Later).await {
-                Err(ReadError::Busy { .. }) if attempts < READ_ATTEMPTS_MAX => attempts += 1,
+                Err(ReadError::Busy { retry_after }) if attempts < READ_ATTEMPTS_MAX => {
+                    attempts += 1;
+                    self.context.store.wait_to_read_again(retry_after).await;
+                }
                 read => return read.map(|unchecked| unchecked.answer),
             }
-            self.context.runtime.sleep(DESCRIPTOR_RETRY_AFTER).await;
         }
     }
 }

@@ -174,16 +174,10 @@ impl Records {
             return Ok(batch.clone());
         }
         self.window.clear();
-        loop {
-            match self.partition.read(Read { bytes_max: READ_BYTES, ..Read::from(offset) }).await {
-                Err(ReadError::Busy { retry_after }) => self.runtime.sleep(retry_after).await,
-                read => {
-                    self.window = read?.batches;
-                    let beyond = ReadError::BeyondEnd { from: offset, committed: offset };
-                    return self.window.first().cloned().ok_or(beyond);
-                }
-            }
-        }
+        let read = Read { bytes_max: READ_BYTES, ..Read::from(offset) };
+        self.window = self.partition.read_when_room(read, None).await?.batches;
+        let beyond = ReadError::BeyondEnd { from: offset, committed: offset };
+        self.window.first().cloned().ok_or(beyond)
     }
 }
 

@@ -19,6 +19,7 @@ use palisade_engine_io::runtime::Runtime;
 use palisade_engine_io::tls::{MemberError, PeerIdentity, SecureConnection, Tls};
 use palisade_engine_io::transport::{Connection, Transport, TransportError};
 use palisade_engine_protocol::{Hello, Message, decode_frame, encode_frame};
+use palisade_engine_store::{Gauge, Signal};
 use tokio::sync::futures::OwnedNotified;
 
 use super::catch_up_window::CatchUpWindow;
@@ -108,15 +109,23 @@ pub(crate) trait ConnectionOwner {
 pub(crate) struct PeerConnection {
     pub(crate) catch_up: CatchUpWindow,
     pub(crate) node: NodeId,
+    /// Notified when the link may take more, or has fewer entries in flight.
+    pub(crate) changed: Signal,
+    /// The size of the entries that are queued here, and on all links of the shard.
+    queued_bytes: Cell<usize>,
+    shard_queued_bytes: Rc<Gauge>,
     peer: RefCell<Option<(StorageId, Arc<Outbox>)>>,
     is_closed: Cell<bool>,
 }
 
 impl PeerConnection {
-    pub(crate) fn new(node: NodeId) -> PeerConnection {
+    pub(crate) fn new(node: NodeId, shard_queued_bytes: Rc<Gauge>) -> PeerConnection {
         PeerConnection {
             catch_up: CatchUpWindow::default(),
             node,
+            changed: Signal::default(),
+            queued_bytes: Cell::new(0),
+            shard_queued_bytes,
             peer: RefCell::default(),
             is_closed: Cell::new(false),
         }
@@ -132,6 +141,7 @@ impl PeerConnection {
         if let Some((_, outbox)) = &*self.peer.borrow() {
             outbox.send(message);
         }
+        self.count_queued();
     }
 
     /// Closes the link permanently.
@@ -144,7 +154,13 @@ impl PeerConnection {
 
     /// Returns the size of the queued entries.
     pub(crate) fn waiting_bytes(&self) -> usize {
-        self.peer.borrow().as_ref().map_or(0, |(_, outbox)| outbox.bytes())
+        self.queued_bytes.get()
+    }
+
+    fn count_queued(&self) {
+        let bytes = self.peer.borrow().as_ref().map_or(0, |(_, outbox)| outbox.bytes());
+        self.shard_queued_bytes.subtract(self.queued_bytes.replace(bytes));
+        self.shard_queued_bytes.add(bytes);
     }
 }
 
@@ -235,6 +251,8 @@ async fn serve<C: Connection>(
     }
     let node = remote.node;
     let sent = || {
+        remote.count_queued();
+        remote.changed.notify_waiters();
         if let Some(owner) = owner.upgrade() {
             owner.sent();
         }
@@ -243,10 +261,13 @@ async fn serve<C: Connection>(
         if let Some(owner) = owner.upgrade() {
             owner.received(node, messages);
         }
+        remote.changed.notify_waiters();
     };
     let ended = run_connection(connection, runtime, &outbox, sent, received).await;
     outbox.close();
     remote.peer.replace(None);
+    remote.count_queued();
+    remote.changed.notify_waiters();
     if let Some(owner) = owner.upgrade() {
         owner.disconnected(node);
     }

@@ -1,23 +1,34 @@
-//! What every part of a shard's store may use: the disk, the runtime, the clock and the limits.
+//! What every part of a shard's store may use: the disk, the runtime, the clock and the limits, and
+//! the queues in which it waits for disk space and file descriptors.
 
 use std::cell::RefCell;
 use std::path::PathBuf;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
+use std::time::Duration;
 
 use atomic_waker::AtomicWaker;
 use palisade_engine_format::id::SegmentId;
 use palisade_engine_format::rules::{Rules, StorageRule};
 use palisade_engine_io::AnyDisk;
 use palisade_engine_io::clock::Clock;
-use palisade_engine_io::disk::DiskError;
+use palisade_engine_io::disk::{Disk, DiskError};
 use palisade_engine_io::runtime::Runtime;
 
 use crate::counters::LogCounters;
+use crate::error::ChangeError;
+use crate::files::descriptor_queue::DescriptorQueue;
+use crate::files::disk_account::DiskAccount;
 use crate::files::file_io::{FileIo, Reclaim};
 use crate::files::layout::ShardDirectory;
-use crate::files::resource_wait::{DESCRIPTOR_RETRY_AFTER, DescriptorWait, ResourceWaits};
-use crate::limits::ShardLimits;
+use crate::files::resource_wait::{
+    DESCRIPTOR_RETRY_AFTER, DescriptorWait, RUNNING_WAIT_MAX, ResourceWaits,
+};
+use crate::limits::{LIMIT_RETRY_AFTER, ShardLimits};
+
+/// How often a shard measures the disk while any of its work waits for space. Other shards and
+/// processes free space without notice.
+const MEASURE_EVERY: Duration = Duration::from_secs(1);
 
 /// What a store is built from.
 pub struct StoreSetup {
@@ -48,6 +59,8 @@ pub struct ShardEnv {
     pub(crate) limits: ShardLimits,
     pub(crate) counters: Arc<LogCounters>,
     pub(crate) waits: ResourceWaits,
+    pub(crate) space: DiskAccount,
+    descriptors: DescriptorQueue,
     is_standalone: bool,
     random: RefCell<fastrand::Rng>,
     /// The caches that give up memory and descriptors when those run short.
@@ -68,6 +81,8 @@ impl ShardEnv {
             limits: setup.limits,
             counters: setup.counters.clone(),
             waits: ResourceWaits::default(),
+            space: DiskAccount::default(),
+            descriptors: DescriptorQueue::default(),
             is_standalone: setup.is_standalone,
             random: RefCell::new(fastrand::Rng::with_seed(seed)),
             caches,
@@ -117,7 +132,7 @@ impl ShardEnv {
     /// Runs an operation that opens a file, and retries it until a timeout while the process has no
     /// free descriptor. For background work only.
     pub async fn with_file_descriptor<T>(
-        &self,
+        self: &Rc<Self>,
         operation: impl AsyncFn() -> Result<T, DiskError>,
     ) -> Result<T, DiskError> {
         let mut wait = DescriptorWait::default();
@@ -129,27 +144,108 @@ impl ShardEnv {
                     }
                 }
                 answer => {
-                    self.waits.note_progress();
+                    self.note_descriptor_free();
                     return answer;
                 }
             }
         }
     }
 
-    /// Closes idle files and waits until descriptors may be available again. Returns `false` once
+    /// Records that an operation has got its descriptors, or that the shard has closed a file.
+    pub(crate) fn note_descriptor_free(&self) {
+        self.waits.note_progress();
+        self.descriptors.note_free();
+    }
+
+    /// Waits until an operation that has failed with `error` may try again. Returns `false` once
     /// the operation, or the whole shard, has waited too long.
     pub(crate) async fn wait_for_descriptors(
-        &self,
+        self: &Rc<Self>,
         error: &DiskError,
         wait: &mut DescriptorWait,
     ) -> bool {
         let now = self.clock.now().boottime;
-        if !self.waits.retries(wait, now) {
-            return false;
-        }
+        let Some(deadline) = self.waits.deadline(wait, now) else { return false };
         self.waits.warn(error, now);
-        self.caches.as_ref().and_then(Weak::upgrade).inspect(|it| it.close_cached_files());
-        self.runtime.sleep(DESCRIPTOR_RETRY_AFTER).await;
+        self.join_descriptor_queue(deadline).await;
         true
+    }
+
+    /// Waits until work that never gives up may try again to get a descriptor. The wait has a
+    /// timeout all the same, so that the work can fail the requests that have arrived meanwhile.
+    pub fn wait_for_descriptor(self: &Rc<Self>) -> impl Future<Output = ()> + use<> {
+        self.join_descriptor_queue(self.clock.now().boottime + RUNNING_WAIT_MAX)
+    }
+
+    fn join_descriptor_queue(
+        self: &Rc<Self>,
+        deadline: Duration,
+    ) -> impl Future<Output = ()> + use<> {
+        if self.descriptors.probing.request() {
+            let env = self.clone();
+            self.runtime.spawn(Box::pin(async move {
+                while env.descriptors.probing.next_run() {
+                    env.probe_descriptors().await;
+                }
+            }));
+        }
+        self.descriptors.join(deadline)
+    }
+
+    async fn probe_descriptors(&self) {
+        while !self.descriptors.is_empty() {
+            self.caches.as_ref().and_then(Weak::upgrade).inspect(|it| it.close_cached_files());
+            self.runtime.sleep(DESCRIPTOR_RETRY_AFTER).await;
+            // A closing shard has shorter deadlines than its waiters know.
+            let now = if self.is_closing() { Duration::MAX } else { self.clock.now().boottime };
+            self.descriptors.probe(now);
+        }
+    }
+
+    pub(crate) async fn measure_space(&self) {
+        match self.disk.space(&self.directory).await {
+            Ok(space) => self.space.update(space),
+            Err(error) => {
+                tracing::warn!(%error, "cannot measure the free disk space");
+                // Their own attempts will show what is wrong with the disk.
+                self.space.wake_all();
+            }
+        }
+    }
+
+    /// Waits until a measurement finds `needed_bytes` free, or the shard is closing.
+    pub(crate) fn wait_for_space(
+        self: &Rc<Self>,
+        needed_bytes: u64,
+    ) -> impl Future<Output = ()> + use<> {
+        if self.space.watching.request() {
+            let env = self.clone();
+            self.runtime.spawn(Box::pin(async move {
+                while env.space.watching.next_run() {
+                    env.watch_space().await;
+                }
+            }));
+        }
+        self.space.join(needed_bytes)
+    }
+
+    async fn watch_space(&self) {
+        while self.space.is_awaited() {
+            self.runtime.sleep(MEASURE_EVERY).await;
+            self.measure_space().await;
+            if self.is_closing() {
+                self.space.wake_all();
+            }
+        }
+    }
+
+    /// Waits until a change that has failed with `error` is worth repeating.
+    pub async fn wait_to_retry(self: &Rc<Self>, error: &ChangeError) {
+        match error {
+            ChangeError::DiskFull { needed_bytes, .. } => self.wait_for_space(*needed_bytes).await,
+            ChangeError::TooFewFiles { .. } => self.wait_for_descriptor().await,
+            // No resource is short: the change has lost a race with another one.
+            _ => self.runtime.sleep(LIMIT_RETRY_AFTER).await,
+        }
     }
 }

@@ -22,6 +22,10 @@ impl Job {
         self.is_running.get()
     }
 
+    pub(crate) fn is_requested(&self) -> bool {
+        self.is_requested.get()
+    }
+
     pub(crate) fn is_running(&self) -> bool {
         self.is_running.get()
     }

@@ -237,6 +237,16 @@ impl Store {
         }
     }
 
+    /// Wakes the work that waits for the disk space of files that were just deleted or recycled.
+    pub(crate) async fn announce_space(&self) {
+        if self.env.space.is_awaited() {
+            if self.env.counters.recycled_bytes.get() > 0 {
+                self.release_recycled().await;
+            }
+            self.packs.measure_space().await;
+        }
+    }
+
     pub(crate) fn note_drop(&self) {
         self.drops.set(self.drops.get() + 1);
     }

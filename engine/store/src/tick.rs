@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::erasure::Eraser;
-use crate::pack::write_space::Pressure;
+use crate::files::disk_account::Pressure;
 use crate::repair::file_audit::FileAudit;
 use crate::store::Store;
 
@@ -47,7 +47,7 @@ impl Tick {
 
 /// Measures the free space if it may matter, and gives up recycled files if it is short.
 async fn check_space(store: &Store, is_forced: bool) {
-    let space = &store.packs.space;
+    let space = &store.env.space;
     let has_recycled = store.env.counters.recycled_bytes.get() > 0;
     let has_garbage = store.env.counters.pack_garbage_bytes.get() > 0;
     if is_forced || has_recycled || has_garbage || !space.is_enough() {

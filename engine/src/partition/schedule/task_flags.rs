@@ -19,6 +19,8 @@ pub(crate) enum Task {
     ClearLostTail,
     /// Admit the queued appends before a close. No further append is queued meanwhile.
     AdmitBeforeClose,
+    /// Start a follower's log again, once it may get file descriptors.
+    Restart,
 }
 
 /// The tasks that one partition has scheduled.

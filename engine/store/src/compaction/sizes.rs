@@ -4,8 +4,7 @@ use palisade_engine_format::ClosedSegment;
 use palisade_engine_format::id::{BLOCK_BYTES, Offset};
 use palisade_engine_io::disk::DiskSpace;
 
-use crate::pack::write_space;
-use crate::segment_set::disk_space;
+use crate::files::disk_account::Reserve;
 use crate::settings::PartitionSettings;
 
 /// A pass may use the reserves that appends leave, except for these fractions (1/n): for the
@@ -52,9 +51,9 @@ pub(super) fn choose_join(
 /// The free space that a pass needs to write `output_bytes` of batches in the place of `input`.
 pub(super) fn needed_bytes(input: &ClosedSegment, output_bytes: u64, space: DiskSpace) -> u64 {
     let kept_bytes = if input.is_packed() {
-        write_space::reserve_bytes(space) / PACK_RESERVE_SHARE
+        Reserve::Packs.bytes(space) / PACK_RESERVE_SHARE
     } else {
-        disk_space::reserve_bytes(space) / SEGMENT_RESERVE_SHARE
+        Reserve::Checkpoints.bytes(space) / SEGMENT_RESERVE_SHARE
     };
     // A file adds a header, a footer and the padding of its groups.
     let file_bytes = output_bytes + output_bytes / 16 + 3 * BLOCK_BYTES as u64;

@@ -63,7 +63,7 @@ impl Eraser {
         if drops > Some(0) {
             store.packs.measure_space().await;
         }
-        if store.packs.has_space() {
+        if store.env.space.is_enough() {
             return;
         }
         self.shrunk_drops = drops;

@@ -20,7 +20,7 @@ const OPENING_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// How long a running engine waits for a file descriptor before it fails the request. Partitions
 /// that roll at the same time release theirs within a few fsyncs.
-const RUNNING_WAIT_MAX: Duration = Duration::from_secs(3);
+pub(crate) const RUNNING_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// The minimum interval between warnings about file descriptors.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
@@ -74,22 +74,19 @@ impl ResourceWaits {
         self.shortage_since.set(None);
     }
 
-    /// Decides whether an operation that found no descriptor tries again. A running engine always
-    /// retries once, so that a task which loops does not spin.
-    pub(crate) fn retries(&self, wait: &mut DescriptorWait, now: Duration) -> bool {
+    /// Decides until when an operation that found no descriptor waits for one. Returns `None` if it
+    /// gives up. A running engine always retries once, so that a task which loops does not spin.
+    pub(crate) fn deadline(&self, wait: &mut DescriptorWait, now: Duration) -> Option<Duration> {
         let since = self.shortage_since.get().unwrap_or(now);
         self.shortage_since.set(Some(since));
-        let retries = if self.is_closing() {
-            self.may_wait(now)
-        } else if self.has_opened.get() {
-            wait.0.is_none_or(|own| now < own.min(since) + RUNNING_WAIT_MAX)
-        } else {
-            now < since + OPENING_WAIT_MAX
+        let is_first = wait.0.is_none();
+        let own = *wait.0.get_or_insert(now);
+        let (deadline, always_retries) = match self.closing_since.get() {
+            Some(closing_since) => (closing_since + CLOSING_WAIT_MAX, false),
+            None if self.has_opened.get() => (own.min(since) + RUNNING_WAIT_MAX, is_first),
+            None => (since + OPENING_WAIT_MAX, false),
         };
-        if retries {
-            wait.0.get_or_insert(now);
-        }
-        retries
+        (now < deadline || always_retries).then_some(deadline)
     }
 
     /// Logs the shortage of descriptors, unless it was logged a moment ago.
@@ -111,11 +108,11 @@ mod tests {
         let mut first = DescriptorWait::default();
         waits.end_opening(None);
 
-        assert!(waits.retries(&mut first, Duration::ZERO));
-        assert!(!waits.retries(&mut first, RUNNING_WAIT_MAX));
+        assert!(waits.deadline(&mut first, Duration::ZERO).is_some());
+        assert!(waits.deadline(&mut first, RUNNING_WAIT_MAX).is_none());
         let mut second = DescriptorWait::default();
-        assert!(waits.retries(&mut second, RUNNING_WAIT_MAX));
-        assert!(!waits.retries(&mut second, RUNNING_WAIT_MAX));
+        assert!(waits.deadline(&mut second, RUNNING_WAIT_MAX).is_some());
+        assert!(waits.deadline(&mut second, RUNNING_WAIT_MAX).is_none());
     }
 
     #[test]
@@ -125,6 +122,6 @@ mod tests {
         waits.begin_closing(Duration::ZERO);
 
         assert!(waits.may_wait(CLOSING_WAIT_MAX / 2));
-        assert!(!waits.retries(&mut DescriptorWait::default(), CLOSING_WAIT_MAX));
+        assert!(waits.deadline(&mut DescriptorWait::default(), CLOSING_WAIT_MAX).is_none());
     }
 }

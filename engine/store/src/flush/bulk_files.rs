@@ -146,8 +146,8 @@ async fn prepare(store: &Store, wanted: &WantedFile) -> Result<Option<AnyFile>, 
         store.drop_recycled(pack.bytes());
         return recycle_pack(disk, directory, &header, wanted, pack).await;
     }
-    store.packs.space.update(disk.space(directory).await?);
-    if !store.packs.space.can_spare(header.file_bytes) {
+    store.env.space.update(disk.space(directory).await?);
+    if !store.env.space.can_spare(header.file_bytes) {
         return Ok(None);
     }
     let file = create_bulk_file(disk, directory, &header, wanted.number).await?;

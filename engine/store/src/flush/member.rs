@@ -111,7 +111,7 @@ impl StoredLog {
                 ChangeError::DiskFull {
                     path: self.store.env.directory.as_path().into(),
                     available_bytes: 0,
-                    needed_bytes: self.store.packs.space.reserve_bytes(),
+                    needed_bytes: self.store.env.space.reserve_bytes(),
                 }
             } else {
                 ChangeError::TooFewFiles { error }

@@ -24,7 +24,6 @@ use crate::environment::ShardEnv;
 use crate::job::Job;
 use crate::journal::{BulkFile, EntryId, FrameHold};
 use crate::log::StoredLog;
-use crate::log::start::DISK_SPACE_RETRY_AFTER;
 use crate::log::waits::Wait;
 use crate::pack::Pacer;
 use crate::store::Store;
@@ -104,7 +103,7 @@ impl Flusher {
             tracing::warn!(%error, "cannot write a pack; the journal keeps the records");
         }
         if error.is_full() {
-            packs.space.note_full();
+            store.env.space.note_full();
         }
         logs.for_each(|log| log.resume());
         store.release_journal_queue();
@@ -112,8 +111,22 @@ impl Flusher {
             store.release_recycled().await;
         }
         if !store.env.is_closing() {
-            store.env.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
+            self.wait_to_retry(&store.env, &error, flush.bytes).await;
             self.job.request();
+        }
+    }
+
+    /// Waits for the resource that a flush of `bytes` has lacked. A change that requests a flush
+    /// meanwhile needs an answer, so it ends the wait at the next measurement.
+    async fn wait_to_retry(&self, env: &Rc<ShardEnv>, error: &DiskError, bytes: u64) {
+        if error.is_out_of_files() {
+            return env.wait_for_descriptor().await;
+        }
+        loop {
+            env.wait_for_space(0).await;
+            if env.space.available_bytes() >= bytes || self.job.is_requested() || env.is_closing() {
+                return;
+            }
         }
     }
 

@@ -17,6 +17,7 @@ impl StoredLog {
     /// precedes [`delete_files`](Self::delete_files). The deletion frees space.
     pub fn announce_deletion(&self) {
         self.lifecycle.set_deleting(true);
+        self.progress.notify_waiters();
     }
 
     /// Removes the data of a closed log, once no background task changes its files.
@@ -33,6 +34,7 @@ impl StoredLog {
             if let Err(error) = self.delete_row_and_directory().await {
                 return Err(self.failed(error).await);
             }
+            self.store.announce_space().await;
             Ok(())
         })
     }

@@ -1,9 +1,10 @@
 //! Prepares an idle log for writing, and handles a disk that is too full for that.
 
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
+use futures_util::future::{Either, select};
 use palisade_engine_format::Descriptor;
 use palisade_engine_format::id::Epoch;
 use palisade_engine_io::arena::Extent;
@@ -15,17 +16,13 @@ use super::lifecycle::NoSpace;
 use super::state::Purpose;
 use super::waits::Wait;
 use crate::error::ChangeError;
-use crate::files::resource_wait::DESCRIPTOR_RETRY_AFTER;
 use crate::listener::StoreEvent;
 use crate::log::checkpoint::CheckpointIntent;
-
-/// The retry interval while the disk is full.
-pub(crate) const DISK_SPACE_RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Why a log starts. That decides what becomes of its queued appends if the start fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StartCause {
-    /// They fail with the start, and the log backs off before it tries again.
+    /// They fail with the start.
     Appends,
     /// They stay queued. The coordinator repeats the grant or chooses another owner.
     Grant,
@@ -62,7 +59,7 @@ pub(super) async fn start(
             if error.is_out_of_files()
                 && (cause == StartCause::Grant || log.store.env.may_wait()) =>
         {
-            Err(log.fail_start_for_descriptors(cause, error).await)
+            Err(log.fail_start_for_descriptors(cause, error))
         }
         Err(error) => Err(log.stop_change(error)),
     }
@@ -105,14 +102,12 @@ impl StoredLog {
         written
     }
 
-    async fn fail_start_for_descriptors(&self, cause: StartCause, error: DiskError) -> ChangeError {
+    fn fail_start_for_descriptors(&self, cause: StartCause, error: DiskError) -> ChangeError {
         if self.lifecycle.is_starting() {
             self.release_files();
         }
         if cause == StartCause::Appends {
             self.fail_for_descriptors(error.duplicate());
-            // Back off, because a follower with a backlog would start again at once.
-            self.store.env.runtime.sleep(DESCRIPTOR_RETRY_AFTER).await;
         }
         self.lifecycle.abort_start();
         ChangeError::TooFewFiles { error: Arc::new(error) }
@@ -125,7 +120,7 @@ impl StoredLog {
             self.reject_for_disk_full(no_space.clone());
             let log = self.clone();
             self.store.env.runtime.spawn(Box::pin(async move {
-                log.store.env.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
+                log.wait_for_next_segment().await;
                 log.clear_disk_full();
                 log.resume();
             }));
@@ -133,7 +128,7 @@ impl StoredLog {
         no_space.into()
     }
 
-    /// Rejects appends for a while, because less than `needed_bytes` of the disk are free.
+    /// Rejects appends until `needed_bytes` of the disk are free.
     pub(crate) fn reject_for_space_later(self: &Rc<Self>, needed_bytes: u64) {
         if !self.waits.begin(Wait::DiskSpace) {
             return;
@@ -141,11 +136,32 @@ impl StoredLog {
         let log = self.clone();
         self.store.env.runtime.spawn(Box::pin(async move {
             log.reject_for_disk_full(log.measure_space(needed_bytes).await);
-            log.store.env.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
+            log.wait_unless_ended(log.store.env.wait_for_space(needed_bytes)).await;
             log.waits.end(Wait::DiskSpace);
             log.clear_disk_full();
             log.resume();
         }));
+    }
+
+    /// Waits until the disk has space for the smallest segment that the log could use.
+    pub(crate) async fn wait_for_next_segment(&self) {
+        let plan = self.plan_segment();
+        let needed_bytes = if plan.has_marker {
+            plan.needed_bytes
+        } else {
+            self.space_for_next().await.needed_bytes
+        };
+        self.wait_unless_ended(self.store.env.wait_for_space(needed_bytes)).await;
+    }
+
+    /// Waits for a resource, unless the log ends or is deleted first.
+    pub(crate) async fn wait_unless_ended(&self, resource: impl Future<Output = ()>) {
+        let mut resource = pin!(resource);
+        while !self.has_ended() && !self.lifecycle.is_deleting() {
+            if let Either::Left(_) = select(&mut resource, pin!(self.progress.notified())).await {
+                return;
+            }
+        }
     }
 
     /// Rejects the queued appends, and further ones that need a segment, until the disk has space

@@ -13,7 +13,7 @@ pub(crate) enum Wait {
     Buffer,
     /// Memory for a write-back.
     WriteBackBuffer,
-    /// The end of a time in which appends are rejected for lack of disk space.
+    /// The disk space without which its appends are rejected.
     DiskSpace,
 }
 

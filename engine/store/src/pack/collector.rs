@@ -19,10 +19,10 @@ use super::garbage::{CollectionSchedule, PackUsage};
 use super::merge_policy::{INPUTS_MAX, UNMERGED_PACKS_MAX, choose_merge, reads_well};
 use super::packs::Packs;
 use super::rewrite::{Rewrite, Rewritten};
-use super::write_space::Pressure;
 use super::writer::NewPack;
 use super::{Pacer, Pack};
 use crate::environment::ShardEnv;
+use crate::files::disk_account::Pressure;
 use crate::files::error::SharedError;
 use crate::job::Job;
 use crate::read::read_queue::ReadQueue;
@@ -41,9 +41,6 @@ const DELETED_AT_ONCE: usize = 64;
 
 /// The size of the largest merge that an open waits for.
 const TINY_BYTES_MAX: u64 = 1 << 20;
-
-/// The polling interval while a read still uses a pack that has left the table.
-const READERS_RETRY_AFTER: Duration = Duration::from_millis(2);
 
 /// The pause after a failed run.
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
@@ -110,7 +107,7 @@ impl PackCollector {
     pub(crate) fn collect_if_due(self: &Rc<Self>) {
         let now = self.env.clock.now().boottime;
         let take_garbage = || self.packs.table.state_mut().take_garbage();
-        if self.schedule.check(now, self.packs.space.pressure(), take_garbage) {
+        if self.schedule.check(now, self.env.space.pressure(), take_garbage) {
             self.request_run();
         }
     }
@@ -150,7 +147,7 @@ impl PackCollector {
 
     async fn collect_and_merge(&self) -> Result<(), SharedError> {
         while !self.env.is_closing() {
-            if let Some(erases) = self.schedule.begin(self.packs.space.pressure()) {
+            if let Some(erases) = self.schedule.begin(self.env.space.pressure()) {
                 let began = self.env.clock.now().boottime;
                 let collected = self.collect_garbage(erases).await;
                 self.schedule.end(began, self.env.clock.now().boottime);
@@ -169,7 +166,7 @@ impl PackCollector {
 
     /// Returns whether it has merged any packs.
     async fn merge_if_due(&self) -> Result<bool, SharedError> {
-        let Some(inputs) = self.choose_merge().filter(|_| self.packs.space.is_enough()) else {
+        let Some(inputs) = self.choose_merge().filter(|_| self.env.space.is_enough()) else {
             if self.is_cover_due() {
                 self.cover().await?;
             }
@@ -207,7 +204,7 @@ impl PackCollector {
             if are_many { 0 } else { state.packs().settled_end().saturating_sub(2 * INPUTS_MAX) };
         let sizes: Vec<_> = state.packs()[start..].iter().map(size).collect();
         let chosen =
-            choose_merge(&sizes, self.packs.space.merged_bytes_max(self.env.limits.journal_bytes));
+            choose_merge(&sizes, self.env.space.merged_bytes_max(self.env.limits.journal_bytes));
         if chosen.is_none() {
             state.packs_mut().settle();
         }
@@ -218,7 +215,7 @@ impl PackCollector {
         let state = self.packs.table.state();
         let bytes: u64 = state.packs().uncovered().map(|pack| pack.entry.data_bytes()).sum();
         let row_bytes = state.mean_row_bytes() * self.owner().unsaved_rows() as u64;
-        let merged_bytes = self.packs.space.merged_bytes_max(self.env.limits.journal_bytes);
+        let merged_bytes = self.env.space.merged_bytes_max(self.env.limits.journal_bytes);
         bytes > (row_bytes * UNCOVERED_PER_ROW_BYTE).min(UNCOVERED_BYTES_MAX).max(merged_bytes)
     }
 
@@ -249,7 +246,7 @@ impl PackCollector {
     async fn collect_garbage(&self, erases: bool) -> Result<(), SharedError> {
         // This comes first, so that the cover includes every pack that has these records.
         let dropped = self.packs.table.state_mut().replace_garbage_scope(GarbageScope::default());
-        let is_routine = !erases && self.packs.space.pressure() == Pressure::None;
+        let is_routine = !erases && self.env.space.pressure() == Pressure::None;
         let dropped = dropped.into_latest_first().filter(|_| is_routine);
         let is_covered = self.cover().await.unwrap_or_else(|error| {
             tracing::warn!(%error, "cannot save the table's rows; the newest packs are kept");
@@ -298,7 +295,7 @@ impl PackCollector {
         sparse.sort_by_key(|(usage, _)| usage.live_bytes);
         for (usage, pack) in sparse.into_iter().take_while(|_| !self.env.is_closing()) {
             // Stopping just above the reserve would have appends rejected again at once.
-            pressure = match self.packs.space.pressure() {
+            pressure = match self.env.space.pressure() {
                 Pressure::None => Pressure::None,
                 now => now.max(pressure),
             };
@@ -395,15 +392,16 @@ impl PackCollector {
         let removed = old.iter().map(|pack| TableChange::PackRemoved(pack.entry.id));
         self.packs.commit(removed.chain(added).collect(), path).await?;
         self.packs.publish();
-        for pack in &old {
-            while Rc::strong_count(pack) > 1 {
-                self.env.runtime.sleep(READERS_RETRY_AFTER).await;
-            }
-            self.packs.reader.close(pack.entry.id);
+        let entries: Vec<_> = old.iter().map(|pack| pack.entry.clone()).collect();
+        for pack in old {
+            let id = pack.entry.id;
+            pack.wait_for_readers().await;
+            self.packs.reader.close(id);
         }
-        let may_recycle = self.schedule.may_recycle(self.packs.space.pressure());
-        let unwanted = old.iter().filter(|pack| !(may_recycle && self.owner().offer_file(pack)));
-        self.packs.remove_files(unwanted.map(|pack| pack.path.clone()).collect()).await;
+        let old = entries.into_iter().map(|entry| Pack::new(self.packs.table.directory(), entry));
+        let may_recycle = self.schedule.may_recycle(self.env.space.pressure());
+        let unwanted = old.filter(|pack| !(may_recycle && self.owner().offer_file(pack)));
+        self.packs.remove_files(unwanted.map(|pack| pack.path).collect()).await;
         Ok(())
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use palisade_engine_format::id::{BLOCK_BYTES, Offset};
 use palisade_engine_format::pack::Run;
 
-use super::write_space::Pressure;
+use crate::files::disk_account::Pressure;
 
 /// After a collection, the next one waits for this many times its duration.
 const PAUSE_FACTOR: u32 = 10;

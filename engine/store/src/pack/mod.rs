@@ -16,7 +16,6 @@ pub(crate) mod run_parts;
 pub(crate) mod search;
 #[cfg(test)]
 mod search_tests;
-pub(crate) mod write_space;
 pub(crate) mod writer;
 
 use std::cell::{Cell, RefCell};
@@ -25,6 +24,7 @@ use std::rc::{Rc, Weak};
 
 use palisade_engine_format::pack::{PackEntry, PackSummary};
 use palisade_engine_io::runtime::Runtime;
+use tokio::sync::oneshot;
 
 use self::garbage::PackUsage;
 use crate::files::layout::ShardDirectory;
@@ -48,6 +48,8 @@ pub struct Pack {
     /// The estimated bytes of dropped records that a rewrite had to keep, because their batches
     /// also have live ones.
     pub(crate) inseparable_bytes: Cell<u64>,
+    /// Wakes the collector when it is dropped with the pack.
+    last_use: RefCell<Option<oneshot::Sender<()>>>,
 }
 
 impl Pack {
@@ -60,8 +62,17 @@ impl Pack {
             reported_bytes: Cell::new(None),
             usage: Cell::default(),
             inseparable_bytes: Cell::new(0),
+            last_use: RefCell::default(),
             entry,
         }
+    }
+
+    /// Waits until no one holds a pack that has left the table.
+    async fn wait_for_readers(self: Rc<Self>) {
+        let (sender, dropped) = oneshot::channel();
+        self.last_use.replace(Some(sender));
+        drop(self);
+        _ = dropped.await;
     }
 
     fn cached_summary(&self) -> Option<Rc<PackSummary>> {

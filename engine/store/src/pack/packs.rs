@@ -1,4 +1,4 @@
-//! A shard's packs: the table that names them, their files, and the disk space for new ones.
+//! A shard's packs: the table that names them, and their files.
 
 use std::cell::{Cell, RefCell};
 use std::path::PathBuf;
@@ -9,9 +9,9 @@ use palisade_engine_io::disk::{Disk, DiskError};
 use tokio::sync::{Mutex, MutexGuard};
 
 use super::reader::PackReader;
-use super::write_space::{Pressure, WriteSpace};
 use super::writer::NewPack;
 use crate::environment::ShardEnv;
+use crate::files::disk_account::{Pressure, Reserve};
 use crate::files::layout::ShardDirectory;
 use crate::table::state::TableChange;
 use crate::table::writer::Table;
@@ -21,7 +21,6 @@ pub(crate) struct Packs {
     pub(super) env: Rc<ShardEnv>,
     pub(crate) table: Rc<Table>,
     pub(crate) reader: PackReader,
-    pub(crate) space: WriteSpace,
     additions: Mutex<()>,
     next_sequence: Cell<u64>,
     /// An offline partition still needs the uncovered packs.
@@ -36,7 +35,6 @@ impl Packs {
         Rc::new(Packs {
             table: Table::new(env.file_io(), directory, table),
             reader: PackReader::new(env.file_io()),
-            space: WriteSpace::default(),
             additions: Mutex::default(),
             next_sequence: Cell::new(1),
             has_unrecovered: Cell::new(false),
@@ -58,11 +56,14 @@ impl Packs {
     }
 
     pub(crate) async fn measure_space(&self) {
-        match self.env.disk.space(&self.env.directory).await {
-            Ok(space) => self.space.update(space),
-            Err(error) => tracing::warn!(%error, "cannot measure the free disk space"),
-        }
-        self.table.is_space_short.set(self.space.pressure() != Pressure::None);
+        self.env.measure_space().await;
+        self.table.is_space_short.set(self.env.space.pressure() != Pressure::None);
+    }
+
+    /// The reserve that appends to segment files leave. If they took the space that a collection of
+    /// packs needs, nothing could free the packs.
+    pub(crate) fn reserve(&self) -> Reserve {
+        if self.env.counters.packs.get() > 0 { Reserve::Packs } else { Reserve::Checkpoints }
     }
 
     /// Names the next pack with new records. The caller holds the lock on additions.
@@ -71,11 +72,6 @@ impl Packs {
         let sequence = self.next_sequence();
         self.use_sequence(sequence);
         NewPack::in_directory(self.table.directory(), id, sequence)
-    }
-
-    /// Returns whether the reserve was free at the last measurement.
-    pub(crate) fn has_space(&self) -> bool {
-        self.space.is_enough()
     }
 
     /// The sequence of the next pack.

@@ -37,7 +37,7 @@ pub(crate) const INDEX_READ_BYTES: usize = 1 << 20;
 
 /// How often one read evicts cached data to get memory. The first chunk may only reveal how large
 /// its group is.
-const EVICTION_ATTEMPTS_MAX: usize = 3;
+pub(super) const MEMORY_ATTEMPTS_MAX: usize = 3;
 
 /// An open segment to read from, and the end of its readable part.
 pub(crate) struct SegmentSource {
@@ -360,7 +360,7 @@ impl StoredLog {
         let _permit = read_queue.acquire(first_bytes, ReadPriority::Demand).await;
         read.sharing = self.store.memory.sharing(first_bytes);
         let mut answer = source.reader.read_in_chunks(read, first_bytes, ChunkMemory::Arena).await;
-        for _ in 0..EVICTION_ATTEMPTS_MAX {
+        for _ in 0..MEMORY_ATTEMPTS_MAX {
             let Err(SegmentReadError::ArenaFull { mut bytes }) = answer else { break };
             // Evict cached data to get memory for this read, or failing that for a single batch.
             if self.store.memory.allocate(bytes).is_none() {
@@ -524,8 +524,9 @@ impl StoredLog {
             let _permit = read_queue.acquire(INDEX_READ_BYTES, ReadPriority::Demand).await;
             let load = async || load_index(&self.store.env.disk, &file, &closed, offset).await;
             let mut index = load().await;
-            if let Err(ScanError::ArenaFull { bytes }) = index {
-                drop(self.store.memory.allocate(bytes.max(READ_BYTES_MIN)));
+            for _ in 0..MEMORY_ATTEMPTS_MAX {
+                let Err(ScanError::ArenaFull { bytes }) = index else { break };
+                self.store.wait_for_read_memory(bytes.max(READ_BYTES_MIN)).await;
                 index = load().await;
             }
             Arc::new(index.map_err(|error| match error {
@@ -578,7 +579,10 @@ impl StoredLog {
             Err(error) if error.is_out_of_files() => {
                 Err(ReadError::Busy { retry_after: DESCRIPTOR_RETRY_AFTER })
             }
-            opened => opened.map_err(disk_error),
+            opened => {
+                self.store.env.note_descriptor_free();
+                opened.map_err(disk_error)
+            }
         }
     }
 }

@@ -14,3 +14,4 @@ pub(crate) mod scan_window;
 pub(crate) mod segment_pin;
 pub(crate) mod tail_cache;
 pub(crate) mod time_search;
+mod waits;

@@ -1,23 +1,17 @@
 //! Finds the first record that was appended at or after a time.
 
 use std::ops::Range;
-use std::pin::pin;
 use std::rc::Rc;
-use std::time::Duration;
 
-use futures_util::future::{LocalBoxFuture, select};
+use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::Offset;
 use palisade_engine_format::{ClosedSegment, WallTime};
-use palisade_engine_io::disk::Disk;
 
-use super::disk_read::{INDEX_READ_BYTES, SegmentSource};
+use super::disk_read::{INDEX_READ_BYTES, MEMORY_ATTEMPTS_MAX, SegmentSource};
 use super::read_queue::ReadPriority;
 use crate::error::ReadError;
 use crate::log::StoredLog;
 use crate::segment::{SegmentCursor, SegmentReadError};
-
-/// How long a search waits for memory. Other readers may keep theirs indefinitely.
-const MEMORY_WAIT_MAX: Duration = Duration::from_millis(500);
 
 impl StoredLog {
     /// Returns the offset of the first record appended at or after `time`.
@@ -108,26 +102,20 @@ impl StoredLog {
         let before = before.map(SegmentCursor::from);
         let cursor = before.filter(|before| before.offset > source.cursor.offset);
         let store = &self.store;
-        let deadline = store.env.clock.now().boottime + MEMORY_WAIT_MAX;
+        let mut attempts = 0;
         loop {
             let permit = store.read_queue.acquire(INDEX_READ_BYTES, ReadPriority::Demand).await;
             let found =
                 source.reader.offset_at(time, cursor.unwrap_or(source.cursor), source.end).await;
             drop(permit);
-            let time_left = deadline.saturating_sub(store.env.clock.now().boottime);
-            let bytes = match found {
+            match found {
                 Err(SegmentReadError::ArenaFull { bytes })
-                    if !time_left.is_zero() && store.env.disk.arena().could_lend(bytes) =>
+                    if attempts < MEMORY_ATTEMPTS_MAX
+                        && store.wait_for_read_memory(bytes).await =>
                 {
-                    bytes
+                    attempts += 1
                 }
                 found => return found.map_err(|error| self.read_failed(error)),
-            };
-            // The caches give their memory back only when something needs it.
-            if store.memory.allocate(bytes).is_none() {
-                store.defragment_arena();
-                let memory = pin!(store.memory.wait_for_memory(bytes));
-                select(memory, store.env.runtime.sleep(time_left)).await;
             }
         }
     }

@@ -294,7 +294,7 @@ async fn scan(
     producers: &RefCell<Producers>,
 ) -> Result<ScanReport, OpenLogError> {
     let note = |header: &BatchHeader| {
-        store.env.waits.note_progress();
+        store.env.note_descriptor_free();
         producers.borrow_mut().note_settled(header);
     };
     with_memory(store, directory, || scan_segment(&store.env.disk, file, range, note)).await

@@ -56,6 +56,7 @@ impl Recoverer {
                     read => break Rc::new(read?),
                 }
             };
+            self.env.note_descriptor_free();
             held.insert(journal, read.clone());
             Ok(read)
         })

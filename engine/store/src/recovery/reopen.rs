@@ -4,7 +4,6 @@
 
 use std::io::ErrorKind;
 use std::rc::Rc;
-use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::Checkpoint;
@@ -18,9 +17,6 @@ use crate::log::row_writer::RowWriter;
 use crate::log::state::StoredState;
 use crate::log::{OpenedLog, StoredLog};
 use crate::segment::segment_path;
-
-/// The polling interval while a frozen journal's last frames are in flight.
-const FRAMES_RETRY_AFTER: Duration = Duration::from_millis(1);
 
 impl StoredLog {
     /// Recovers a new log from the files of this closed or stopped one, and passes it to `attach`.
@@ -78,7 +74,7 @@ impl StoredLog {
         while !self.state.borrow().journaled.is_empty()
             && self.store.journal.borrow().oldest_submitted().is_some()
         {
-            self.store.env.runtime.sleep(FRAMES_RETRY_AFTER).await;
+            self.store.journal.frame_completed.notified().await;
         }
     }
 

@@ -85,6 +85,7 @@ impl StoredLog {
                 opened => break opened,
             }
         };
+        self.store.env.note_descriptor_free();
         let length = match &opened {
             Ok((file, _)) => file.length().await?,
             Err(_) => 0,
@@ -113,6 +114,7 @@ impl StoredLog {
                 let segment = self.store.env.new_segment_id();
                 match self.create_segment_file(segment, purpose).await {
                     Ok((file, file_bytes)) => {
+                        self.store.env.note_descriptor_free();
                         self.files.recycled.record_created(segment);
                         let checkpoint_entry = NextSegment { segment, file_bytes };
                         return Ok(PreallocatedSegment::new(Some(file), checkpoint_entry));
@@ -246,6 +248,7 @@ impl StoredLog {
             needed_bytes,
             is_refusing: self.lifecycle.is_disk_full(),
             has_marker: state.buffer.has_marker(),
+            reserve: self.store.packs.reserve(),
         }
     }
 

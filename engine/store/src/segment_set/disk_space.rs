@@ -1,16 +1,11 @@
 //! Decides the size of the next segment from the free disk space. No I/O.
 //!
-//! Segments leave a reserve for checkpoints, footers and promises, so that trims and restarts still
-//! work when appends are rejected. Source: docs/RECOVERY.md.
+//! Segments leave a [`Reserve`], so that trims and restarts still work when appends are rejected.
 
 use palisade_engine_format::id::BLOCK_BYTES;
 use palisade_engine_io::disk::DiskSpace;
 
-/// The fraction (1/n) of the disk that segments leave free.
-const RESERVE_SHARE: u64 = 32;
-
-/// The upper limit of the reserve: enough for the checkpoints of 10,000 partitions.
-const RESERVE_BYTES_MAX: u64 = 64 << 20;
+use crate::files::disk_account::Reserve;
 
 /// The smallest size that a segment shrinks to. A smaller one is not worth its fsyncs.
 const SHRUNK_SEGMENT_BYTES_MIN: u64 = 64 << 10;
@@ -28,6 +23,7 @@ pub(crate) struct SegmentPlan {
     /// Whether an epoch marker is waiting for the segment. A marker may use the reserve, because
     /// its epoch has already been promised.
     pub(crate) has_marker: bool,
+    pub(crate) reserve: Reserve,
 }
 
 /// The disk has too little free space for any segment.
@@ -35,11 +31,6 @@ pub(crate) struct SegmentPlan {
 pub(crate) struct TooLittleSpace {
     /// The free bytes needed to create a segment.
     pub(crate) needed_bytes: u64,
-}
-
-/// The space that segments leave free.
-pub(crate) fn reserve_bytes(space: DiskSpace) -> u64 {
-    (space.total_bytes / RESERVE_SHARE).min(RESERVE_BYTES_MAX)
 }
 
 /// Chooses the size of the next segment: the preferred size, halved until it fits, but not below
@@ -53,7 +44,7 @@ pub(crate) fn choose_bytes(wanted: SegmentPlan, space: DiskSpace) -> Result<u64,
         let least = choose_bytes(SegmentPlan { has_marker: false, ..wanted }, space);
         return Ok(least.unwrap_or(wanted.needed_bytes));
     }
-    let reserve_bytes = reserve_bytes(space);
+    let reserve_bytes = wanted.reserve.bytes(space);
     let free_bytes = space.available_bytes.saturating_sub(reserve_bytes);
     let least = wanted.needed_bytes.max(SHRUNK_SEGMENT_BYTES_MIN).min(wanted.planned_bytes);
     let mark = if wanted.is_refusing { 2 * least } else { least };
@@ -77,7 +68,9 @@ mod tests {
         needed_bytes: 100 << 10,
         is_refusing: false,
         has_marker: false,
+        reserve: Reserve::Checkpoints,
     };
+    const RESERVE_BYTES_MAX: u64 = 64 << 20;
     const TOTAL: u64 = 10 << 30;
 
     fn chosen(wanted: SegmentPlan, free_bytes: u64) -> Result<u64, TooLittleSpace> {
@@ -97,6 +90,13 @@ mod tests {
         assert_eq!(chosen(WANTED, 100 << 10), Ok(100 << 10));
         let needed_bytes = (100 << 10) + RESERVE_BYTES_MAX;
         assert_eq!(chosen(WANTED, (100 << 10) - 1), Err(TooLittleSpace { needed_bytes }));
+    }
+
+    #[test]
+    fn segment_leaves_packs_the_space_for_their_collection() {
+        let beside_packs = SegmentPlan { reserve: Reserve::Packs, ..WANTED };
+        assert!(chosen(beside_packs, 448 << 20).is_err());
+        assert_eq!(chosen(beside_packs, 449 << 20), Ok(1 << 20));
     }
 
     #[test]

@@ -32,6 +32,7 @@ impl StoredLog {
             needed_bytes: missing_bytes,
             is_refusing: false,
             has_marker: false,
+            reserve: self.store.packs.reserve(),
         };
         let disk = &self.store.env.disk;
         while choose_bytes(wanted, disk.space(&self.directory).await?).is_err() {

@@ -38,7 +38,7 @@ impl Store {
     /// Returns whether a batch is small enough for the journal, and the disk has space for a pack.
     #[inline]
     pub(crate) fn may_pack(&self, batch_bytes: usize) -> bool {
-        self.fits_in_journal(batch_bytes) && self.packs.space.is_enough()
+        self.fits_in_journal(batch_bytes) && self.env.space.is_enough()
     }
 
     #[inline]
@@ -94,7 +94,7 @@ impl StoredLog {
         if self.must_promote(state, demand) || state.segments.promotion() == Promotion::Wanted {
             return true;
         }
-        let space = &self.store.packs.space;
+        let space = &self.store.env.space;
         if demand.has_waiting && !space.is_enough() {
             self.reject_for_space_later(space.reserve_bytes());
         }

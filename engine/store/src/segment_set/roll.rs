@@ -14,12 +14,10 @@ use palisade_engine_io::disk::{Disk, DiskError, OpenMode};
 
 use super::zero_fill_pace::is_streaming;
 use crate::error::ChangeError;
-use crate::files::resource_wait::DESCRIPTOR_RETRY_AFTER;
 use crate::listener::Demand;
 use crate::log::StoredLog;
 use crate::log::change::Drained;
 use crate::log::checkpoint::CheckpointIntent;
-use crate::log::start::DISK_SPACE_RETRY_AFTER;
 use crate::log::state::{Purpose, StoredState};
 use crate::segment::{CloseSegmentError, close_segment, segment_path};
 
@@ -143,17 +141,15 @@ impl StoredLog {
             };
             if self.store.env.is_shortage(&error) {
                 self.fail_for_descriptors(error);
-                self.wait_outside_roll(self.store.env.runtime.sleep(DESCRIPTOR_RETRY_AFTER)).await;
-                continue;
+                let descriptor = self.store.env.wait_for_descriptor();
+                self.wait_outside_roll(self.wait_unless_ended(descriptor)).await;
+            } else if error.is_full() {
+                self.reject_for_disk_full(self.space_for_next().await);
+                self.wait_outside_roll(self.wait_for_next_segment()).await;
+            } else {
+                return self.stop(std::sync::Arc::new(error));
             }
-            if !error.is_full() {
-                self.stop(std::sync::Arc::new(error));
-                return;
-            }
-            let no_space = self.space_for_next().await;
-            self.reject_for_disk_full(no_space);
-            self.wait_outside_roll(self.store.env.runtime.sleep(DISK_SPACE_RETRY_AFTER)).await;
-            if !self.lifecycle.is_admitting() {
+            if !self.lifecycle.is_admitting() || self.lifecycle.is_deleting() {
                 self.clear_disk_full();
                 return;
             }
@@ -299,15 +295,16 @@ impl StoredLog {
                     break Ok(());
                 }
                 // A reopen waits for this task, and can recover the log without the checkpoint.
-                Err(error) if self.lifecycle.is_stopped() => break Err(error),
+                Err(error) if self.has_ended() => break Err(error),
                 Err(error) if self.store.env.is_shortage(&error) => {
-                    self.fail_for_descriptors(error)
+                    self.fail_for_descriptors(error);
+                    self.store.env.wait_for_descriptor().await;
                 }
                 Err(error) if error.is_full() && self.store.env.may_wait() => {
                     let no_space = self.measure_space(BLOCK_BYTES as u64).await;
                     self.reject_for_disk_full(no_space);
                     is_refusing = true;
-                    self.store.env.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
+                    self.wait_unless_ended(self.store.env.wait_for_space(BLOCK_BYTES as u64)).await;
                 }
                 written => break written,
             }

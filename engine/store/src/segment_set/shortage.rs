@@ -33,7 +33,11 @@ impl StoredLog {
     /// Closes the files of a closed log, and removes those that it kept for reuse.
     pub(crate) fn close_files(&self) -> LocalBoxFuture<'_, ()> {
         Box::pin(async move {
+            let has_files = self.state.borrow().segments.active().is_some();
             self.release_files();
+            if has_files {
+                self.store.env.note_descriptor_free();
+            }
             self.release_recycled().await;
         })
     }

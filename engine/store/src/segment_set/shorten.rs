@@ -101,6 +101,7 @@ impl StoredLog {
             self.publish_segments();
             self.remove_segments(&dropped.0).await;
             self.note_drop();
+            self.store.announce_space().await;
         })
     }
 

@@ -1,0 +1,124 @@
+//! A shard's account of the disk: the free space, the reserve that appends leave, and the work that
+//! waits for space. No I/O.
+
+use std::cell::Cell;
+
+use palisade_engine_io::disk::DiskSpace;
+
+use super::wait_queue::WaitQueue;
+use crate::job::Job;
+
+/// The size of a merged pack, in journals.
+const MERGED_JOURNALS: u64 = 4;
+
+/// What appends leave free, so that the work which frees space can run while they are rejected.
+/// Source: docs/RECOVERY.md.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reserve {
+    /// Enough for footers, promises and the checkpoints of 10,000 partitions.
+    Checkpoints,
+    /// Also enough to empty the journal and rewrite one pack.
+    Packs,
+}
+
+impl Reserve {
+    pub(crate) fn bytes(self, space: DiskSpace) -> u64 {
+        match self {
+            Reserve::Checkpoints => (space.total_bytes / 32).min(64 << 20),
+            Reserve::Packs => (space.total_bytes / 8).clamp(1, 512 << 20),
+        }
+    }
+}
+
+/// How urgently the disk needs space.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Pressure {
+    #[default]
+    None,
+    /// Less than twice the reserve for packs is free.
+    Low,
+    /// Packed partitions reject appends.
+    Full,
+}
+
+#[derive(Debug)]
+pub(crate) struct DiskAccount {
+    /// The free space at the last measurement.
+    available_bytes: Cell<u64>,
+    /// The size of [`Reserve::Packs`].
+    reserve_bytes: Cell<u64>,
+    /// The free space that each waiter needs.
+    waiters: WaitQueue<u64>,
+    /// The task that measures while there are waiters.
+    pub(crate) watching: Job,
+}
+
+impl Default for DiskAccount {
+    fn default() -> DiskAccount {
+        let unmeasured = DiskSpace { available_bytes: u64::MAX, total_bytes: u64::MAX };
+        DiskAccount {
+            available_bytes: Cell::new(unmeasured.available_bytes),
+            reserve_bytes: Cell::new(Reserve::Packs.bytes(unmeasured)),
+            waiters: WaitQueue::default(),
+            watching: Job::default(),
+        }
+    }
+}
+
+impl DiskAccount {
+    /// Records a measurement, and wakes the waiters for which the free space is enough.
+    pub(crate) fn update(&self, space: DiskSpace) {
+        self.available_bytes.set(space.available_bytes);
+        self.reserve_bytes.set(Reserve::Packs.bytes(space));
+        self.waiters.wake_if(|needed_bytes| *needed_bytes <= space.available_bytes);
+    }
+
+    /// Resolves at the first later measurement that finds `needed_bytes` free.
+    pub(crate) fn join(&self, needed_bytes: u64) -> impl Future<Output = ()> + use<> {
+        self.waiters.join(needed_bytes)
+    }
+
+    pub(crate) fn is_awaited(&self) -> bool {
+        !self.waiters.is_empty()
+    }
+
+    pub(crate) fn wake_all(&self) {
+        self.waiters.wake_if(|_| true);
+    }
+
+    /// Records that a write has found the disk or a quota full.
+    pub(crate) fn note_full(&self) {
+        self.available_bytes.set(0);
+    }
+
+    pub(crate) fn available_bytes(&self) -> u64 {
+        self.available_bytes.get()
+    }
+
+    /// Returns whether the reserve for packs was free at the last measurement.
+    #[inline]
+    pub(crate) fn is_enough(&self) -> bool {
+        self.available_bytes.get() >= self.reserve_bytes.get()
+    }
+
+    pub(crate) fn pressure(&self) -> Pressure {
+        match self.available_bytes.get() / self.reserve_bytes.get() {
+            0 => Pressure::Full,
+            1 => Pressure::Low,
+            _ => Pressure::None,
+        }
+    }
+
+    /// Returns whether a file of `bytes` leaves more than the reserve.
+    pub(crate) fn can_spare(&self, bytes: u64) -> bool {
+        self.available_bytes.get() >= self.reserve_bytes.get() + 2 * bytes
+    }
+
+    pub(crate) fn reserve_bytes(&self) -> u64 {
+        self.reserve_bytes.get()
+    }
+
+    pub(crate) fn merged_bytes_max(&self, journal_bytes: u64) -> u64 {
+        journal_bytes.saturating_mul(MERGED_JOURNALS).min(self.reserve_bytes.get() / 2)
+    }
+}
