@@ -63,8 +63,7 @@ impl Watchdog {
     }
 
     fn do_duties(&mut self, context: &LogContext) {
-        context.store.memory.age_tail();
-        context.store.defragment_arena();
+        context.store.do_duties();
         // The inspection comes first, because it lists partitions for the other duties.
         context.inspect_changed();
         if self.round.is_multiple_of(LAG_EVERY) {

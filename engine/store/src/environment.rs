@@ -1,5 +1,5 @@
 //! What every part of a shard's store may use: the disk, the runtime, the clock and the limits, and
-//! the queues in which it waits for disk space and file descriptors.
+//! the queues in which it waits for the device, disk space and file descriptors.
 
 use std::cell::RefCell;
 use std::path::PathBuf;
@@ -16,6 +16,7 @@ use palisade_engine_io::disk::{Disk, DiskError};
 use palisade_engine_io::runtime::Runtime;
 
 use crate::counters::LogCounters;
+use crate::device::gate::{IoGate, ReadLimits};
 use crate::error::ChangeError;
 use crate::files::descriptor_queue::DescriptorQueue;
 use crate::files::disk_account::DiskAccount;
@@ -59,6 +60,7 @@ pub struct ShardEnv {
     pub(crate) limits: ShardLimits,
     pub(crate) counters: Arc<LogCounters>,
     pub(crate) waits: ResourceWaits,
+    pub(crate) gate: Rc<IoGate>,
     pub(crate) space: DiskAccount,
     descriptors: DescriptorQueue,
     is_standalone: bool,
@@ -72,6 +74,7 @@ impl ShardEnv {
         // Mix in the time, so that an incarnation with a fixed seed does not generate its
         // predecessor's file names.
         let seed = setup.seed ^ setup.clock.wall().0.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let read_limits = ReadLimits::of(&setup.limits, setup.disk.arena().capacity_bytes());
         Rc::new(ShardEnv {
             disk: setup.disk.clone(),
             runtime: setup.runtime.clone(),
@@ -81,6 +84,7 @@ impl ShardEnv {
             limits: setup.limits,
             counters: setup.counters.clone(),
             waits: ResourceWaits::default(),
+            gate: IoGate::new(read_limits, setup.clock.clone()),
             space: DiskAccount::default(),
             descriptors: DescriptorQueue::default(),
             is_standalone: setup.is_standalone,
@@ -90,7 +94,7 @@ impl ShardEnv {
     }
 
     pub(crate) fn file_io(&self) -> FileIo {
-        FileIo::new(&self.disk, &self.runtime, self.caches.clone())
+        FileIo::new(&self.disk, &self.runtime, self.caches.clone()).with_gate(self.gate.clone())
     }
 
     /// Returns whether the engine enforces `rule`. Only tests disable one.

@@ -26,6 +26,7 @@
 
 mod compaction;
 mod counters;
+mod device;
 mod environment;
 mod erasure;
 mod error;

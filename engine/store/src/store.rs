@@ -31,7 +31,6 @@ use crate::memory::members::{Members, ShardMember};
 use crate::pack::Pack;
 use crate::pack::collector::{PackCollector, PackOwner};
 use crate::pack::packs::Packs;
-use crate::read::read_queue::{ReadQueue, ReadQueueLimits};
 use crate::recovery::recoverer::Recoverer;
 use crate::repair::file_audit::audit_shared_files;
 use crate::segment::Sharing;
@@ -52,7 +51,6 @@ pub struct Store {
     pub memory: MemoryBudget<StoredLog>,
     pub run_queue: RunQueue<StoredLog>,
     pub polling: Polling,
-    pub(crate) read_queue: Rc<ReadQueue>,
     pub(crate) members: Members<StoredLog>,
     pub(crate) tasks: TaskPool<WriteWork>,
     pub(crate) journal: JournalWriter,
@@ -87,12 +85,10 @@ impl Store {
     pub fn new(setup: StoreSetup) -> Rc<Store> {
         Rc::new_cyclic(|this: &Weak<Store>| {
             let env = ShardEnv::new(&setup, Some(this.clone()));
-            let StoreSetup { disk, runtime, clock, limits, counters, .. } = setup;
+            let StoreSetup { disk, clock, limits, counters, .. } = setup;
             let arena = disk.arena().clone();
             let journal = JournalId(env.new_id());
             let memory_bytes = arena.capacity_bytes() / JOURNAL_MEMORY_SHARE;
-            let read_limits = ReadQueueLimits::of(&limits, arena.capacity_bytes());
-            let read_queue = ReadQueue::new(read_limits, clock.clone());
             // The table's id is random too, without another draw.
             let packs = Packs::new(env.clone(), setup.shard, journal.0.rotate_left(32));
             Store {
@@ -113,16 +109,15 @@ impl Store {
                 flusher: Flusher::default(),
                 bulk_files: BulkFileKeeper::default(),
                 hot: HotPartitions::default(),
-                collector: PackCollector::new(packs.clone(), read_queue.clone(), this.clone()),
+                collector: PackCollector::new(packs.clone(), this.clone()),
                 recoverer: Recoverer::new(env.clone()),
-                cleaner: FileCleaner::new(disk, runtime),
+                cleaner: FileCleaner::new(env.file_io()),
                 tick: Tick::default(),
                 small_writes: Gauge::default(),
                 index_rebuilds: Gauge::default(),
                 started: Gauge::default(),
                 drops: Cell::new(0),
                 compacting: Mutex::default(),
-                read_queue,
                 packs,
                 env,
             }
@@ -200,9 +195,16 @@ impl Store {
 
     /// Records that a group or frame of `bytes` has become durable.
     pub(crate) fn note_written(&self, bytes: usize, submitted: Duration, now: Duration) {
-        self.read_queue.note_written(bytes, now.saturating_sub(submitted));
+        self.env.gate.note_written(bytes, submitted, now);
         self.polling.note_completed(now);
         self.memory.note_reclaimable();
+    }
+
+    /// Does the store's part of a round of the shard's watchdog.
+    pub fn do_duties(&self) {
+        self.memory.age_tail();
+        self.defragment_arena();
+        self.env.gate.admit_waiting();
     }
 
     /// Returns whether appends wait for space in the journal.
@@ -230,7 +232,7 @@ impl Store {
     /// Throttles to the catch-up rate while the shard has appends, to leave them the device and the
     /// network.
     pub async fn throttle_catch_up(&self, sent_bytes: usize) {
-        if sent_bytes > 0 && self.read_queue.has_recent_appends() {
+        if sent_bytes > 0 && self.env.gate.has_recent_appends() {
             let rate = self.env.limits.catch_up_bytes_per_second.max(1) as u64;
             let microseconds = sent_bytes as u64 * 1_000_000 / rate;
             self.env.runtime.sleep(Duration::from_micros(microseconds)).await;

@@ -7,19 +7,17 @@ use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::rc::Rc;
 
-use palisade_engine_io::AnyDisk;
 use palisade_engine_io::disk::{Disk, DiskError};
-use palisade_engine_io::runtime::Runtime;
 use tokio::sync::Notify;
+
+use super::file_io::FileIo;
 
 /// With less free disk space than this, files are deleted at once instead of in the background.
 const FREE_BYTES_MIN: u64 = 1 << 30;
 
 /// A shard's queue of files to delete.
-#[derive(Debug)]
 pub(crate) struct FileCleaner {
-    disk: AnyDisk,
-    runtime: Rc<dyn Runtime>,
+    io: FileIo,
     is_started: Cell<bool>,
     waiting: RefCell<VecDeque<PathBuf>>,
     is_running: Cell<bool>,
@@ -27,10 +25,9 @@ pub(crate) struct FileCleaner {
 }
 
 impl FileCleaner {
-    pub(crate) fn new(disk: AnyDisk, runtime: Rc<dyn Runtime>) -> Rc<FileCleaner> {
+    pub(crate) fn new(io: FileIo) -> Rc<FileCleaner> {
         Rc::new(FileCleaner {
-            disk,
-            runtime,
+            io,
             is_started: Cell::new(false),
             waiting: RefCell::default(),
             is_running: Cell::new(false),
@@ -47,8 +44,8 @@ impl FileCleaner {
     /// Deletes a file that no checkpoint names: at once if disk space is low, otherwise in the
     /// background. The next open deletes any file that is still queued when the process exits.
     pub(crate) async fn remove(self: &Rc<Self>, path: PathBuf) -> Result<(), DiskError> {
-        if self.disk.space(&path).await?.available_bytes < FREE_BYTES_MIN {
-            return self.disk.remove(&path).await;
+        if self.io.disk.space(&path).await?.available_bytes < FREE_BYTES_MIN {
+            return self.io.disk.remove(&path).await;
         }
         self.waiting.borrow_mut().push_back(path);
         self.remove_if_due();
@@ -62,11 +59,12 @@ impl FileCleaner {
             return;
         }
 
-        self.runtime.spawn(Box::pin(async move {
+        self.io.runtime.spawn(Box::pin(async move {
             loop {
                 let next = cleaner.waiting.borrow_mut().pop_front();
                 let Some(path) = next else { break };
-                match cleaner.disk.remove(&path).await {
+                cleaner.io.yield_to_appends().await;
+                match cleaner.io.disk.remove(&path).await {
                     // A missing file was deleted with its partition.
                     Err(error) if !error.is_missing() => {
                         tracing::warn!(%error,

@@ -13,6 +13,7 @@ use palisade_engine_io::runtime::Runtime;
 use palisade_engine_io::{AnyDisk, AnyFile};
 
 use super::listing::Listing;
+use crate::device::gate::IoGate;
 
 /// The size of one read or write. A journal frame that is submitted meanwhile waits for it.
 const CHUNK_BYTES_MAX: usize = 256 << 10;
@@ -43,6 +44,8 @@ pub trait Reclaim {
 pub struct FileIo {
     pub(crate) disk: AnyDisk,
     pub(crate) runtime: Rc<dyn Runtime>,
+    /// `None` for a tool that has the device to itself.
+    pub(crate) gate: Option<Rc<IoGate>>,
     shard: Option<Weak<dyn Reclaim>>,
 }
 
@@ -53,7 +56,18 @@ impl FileIo {
         runtime: &Rc<dyn Runtime>,
         shard: Option<Weak<dyn Reclaim>>,
     ) -> FileIo {
-        FileIo { disk: disk.clone(), runtime: runtime.clone(), shard }
+        FileIo { disk: disk.clone(), runtime: runtime.clone(), gate: None, shard }
+    }
+
+    pub(crate) fn with_gate(self, gate: Rc<IoGate>) -> FileIo {
+        FileIo { gate: Some(gate), ..self }
+    }
+
+    /// Waits until background work may start its next write or deletion.
+    pub(crate) async fn yield_to_appends(&self) {
+        if let Some(gate) = &self.gate {
+            gate.yield_to_appends().await;
+        }
     }
 
     fn shard(&self) -> Option<Rc<dyn Reclaim>> {

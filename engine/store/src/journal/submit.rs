@@ -80,7 +80,7 @@ impl Store {
 
     /// Schedules write-back if fragmentation has failed an allocation. Frames fill the gaps beside
     /// large buffers and outlive them, and they cannot be evicted.
-    pub fn defragment_arena(&self) {
+    pub(crate) fn defragment_arena(&self) {
         if self.memory.is_fragmented() {
             self.run_queue.push_journal();
         }
@@ -223,7 +223,7 @@ impl Store {
         let now = self.env.clock.now().boottime;
         let entries = self.journal.borrow().frames.open_entries();
         let Some(write) = self.journal.borrow_mut().seal(now) else { return false };
-        self.read_queue.note_append(now);
+        self.env.gate.note_append(now);
         if write.bytes.len() < DIRECT_BYTES_MIN {
             self.note_short_write(now);
         }

@@ -294,7 +294,7 @@ impl<L: ShardMember> MemoryBudget<L> {
     }
 
     /// Counts down the time since the last tail read. Called once per watchdog round.
-    pub fn age_tail(&self) {
+    pub(crate) fn age_tail(&self) {
         self.tail_rounds.set(self.tail_rounds.get().saturating_sub(1));
     }
 

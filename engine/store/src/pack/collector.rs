@@ -25,7 +25,6 @@ use crate::environment::ShardEnv;
 use crate::files::disk_account::Pressure;
 use crate::files::error::SharedError;
 use crate::job::Job;
-use crate::read::read_queue::ReadQueue;
 use crate::table::garbage_scope::{GarbageScope, OPEN_TIME};
 use crate::table::state::{LiveSegments, TableChange};
 
@@ -61,7 +60,6 @@ pub(crate) trait PackOwner {
 pub(crate) struct PackCollector {
     env: Rc<ShardEnv>,
     packs: Rc<Packs>,
-    read_queue: Rc<ReadQueue>,
     owner: Weak<dyn PackOwner>,
     job: Job,
     /// Held during one run.
@@ -71,15 +69,10 @@ pub(crate) struct PackCollector {
 }
 
 impl PackCollector {
-    pub(crate) fn new(
-        packs: Rc<Packs>,
-        read_queue: Rc<ReadQueue>,
-        owner: Weak<dyn PackOwner>,
-    ) -> Rc<PackCollector> {
+    pub(crate) fn new(packs: Rc<Packs>, owner: Weak<dyn PackOwner>) -> Rc<PackCollector> {
         Rc::new(PackCollector {
             env: packs.env.clone(),
             packs,
-            read_queue,
             owner,
             job: Job::default(),
             running: Mutex::default(),
@@ -351,8 +344,7 @@ impl PackCollector {
         let output = NewPack::in_directory(self.packs.table.directory(), id, last.entry.sequence);
         let path = output.path.clone();
         let is_cancelled = &|| self.env.is_closing();
-        let read_queue = Some(&self.read_queue);
-        let rewrite = Rewrite { inputs: &inputs, live, output, is_cancelled, read_queue };
+        let rewrite = Rewrite { inputs: &inputs, live, output, is_cancelled };
         match rewrite.run(&self.packs.reader).await {
             Ok(Rewritten::Pack(entry)) => {
                 self.env.counters.pack_bytes_rewritten.add(entry.data_bytes());

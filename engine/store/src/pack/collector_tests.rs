@@ -29,7 +29,6 @@ use super::writer::{PackWriter, describe_batches};
 use crate::environment::{ShardEnv, StoreSetup};
 use crate::files::layout::Layout;
 use crate::limits::ShardLimits;
-use crate::read::read_queue::{ReadQueue, ReadQueueLimits};
 use crate::settings::PartitionSettings;
 use crate::table::load::load_table;
 use crate::table::state::{Row, TableChange};
@@ -164,10 +163,8 @@ fn survives_crash_at(operation: u64, rules: Rules) -> Option<bool> {
     let machine = SimulatedMachine::alone(&runtime);
     let packs = new_packs(&machine, rules);
     runtime.block_on(fill(&packs)).unwrap();
-    let limits = ReadQueueLimits::of(&packs.env.limits, ARENA_BYTES);
-    let read_queue = ReadQueue::new(limits, packs.env.clock.clone());
     let owner: Rc<dyn PackOwner> = Rc::new(SavedRows);
-    let collector = PackCollector::new(packs.clone(), read_queue, Rc::downgrade(&owner));
+    let collector = PackCollector::new(packs.clone(), Rc::downgrade(&owner));
 
     machine.storage().crash_at(machine.storage().operations() + operation);
     collector.request_erasure();

@@ -15,8 +15,8 @@ use super::reader::{PackReader, RunCursor};
 use super::run_parts::narrow;
 use super::writer::{NewPack, PackWriter};
 use super::{Pacer, Pack};
+use crate::device::gate::{ReadPermit, ReadPriority};
 use crate::files::error::SharedError;
-use crate::read::read_queue::{ReadPermit, ReadPriority, ReadQueue};
 use crate::table::state::LiveSegments;
 
 /// A merge of several packs, or the removal of one pack's garbage.
@@ -26,8 +26,6 @@ pub(crate) struct Rewrite<'a> {
     pub(crate) live: &'a LiveSegments,
     pub(crate) output: NewPack,
     pub(crate) is_cancelled: &'a dyn Fn() -> bool,
-    /// The queue in which each chunk takes turns with the shard's readers, if it has any.
-    pub(crate) read_queue: Option<&'a Rc<ReadQueue>>,
 }
 
 pub(crate) enum Rewritten {
@@ -111,7 +109,7 @@ impl<'a> Rewrite<'a> {
 
     /// A lower priority would let busy readers keep a full disk from being freed.
     async fn take_turn(&self, reader: &PackReader) -> Option<ReadPermit> {
-        Some(self.read_queue?.acquire(reader.io.chunk_bytes(), ReadPriority::Demand).await)
+        Some(reader.io.gate.as_ref()?.acquire(reader.io.chunk_bytes(), ReadPriority::Demand).await)
     }
 
     async fn copy(

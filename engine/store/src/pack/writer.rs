@@ -162,7 +162,7 @@ impl<'a> PackWriter<'a> {
     /// Writes the whole chunks that have been pushed.
     pub(crate) async fn write(&mut self) -> Result<(), DiskError> {
         let bytes = self.pending.len() - self.pending.len() % self.io.chunk_bytes();
-        self.io.write(&self.file, self.written_end, &self.pending[..bytes]).await?;
+        write_in_background(self.io, &self.file, self.written_end, &self.pending[..bytes]).await?;
         self.pending.drain(..bytes);
         self.written_end = self.written_end.plus(bytes as u64);
         Ok(())
@@ -175,7 +175,7 @@ impl<'a> PackWriter<'a> {
     ) -> LocalBoxFuture<'a, Result<PackEntry, DiskError>> {
         Box::pin(async move {
             let PackWriter { io, pack, file, runs, data_start, pending, written_end, .. } = self;
-            io.write(&file, written_end, &pending).await?;
+            write_in_background(io, &file, written_end, &pending).await?;
             let mut index = PackSummary::of(&runs).encode(pack.id);
             let summary_bytes = index.len() as u64;
             let mut pacer = Pacer::new(io.runtime.as_ref());
@@ -197,8 +197,9 @@ impl<'a> PackWriter<'a> {
                 has_frames: self.has_frames,
             };
             for position in entry.index_copies() {
-                io.write(&file, position, &index).await?;
+                write_in_background(io, &file, position, &index).await?;
             }
+            io.yield_to_appends().await;
             file.sync().await?;
             let is_synced = io.disk.failed_syncs().check_since(self.failed_syncs, &pack.path);
             if entry.has_frames && is_synced.is_ok() {
@@ -211,4 +212,19 @@ impl<'a> PackWriter<'a> {
             Ok(entry)
         })
     }
+}
+
+/// Writes `bytes` a chunk at a time, and lets appends go before each.
+async fn write_in_background(
+    io: &FileIo,
+    file: &AnyFile,
+    mut position: Position,
+    bytes: &[u8],
+) -> Result<(), DiskError> {
+    for chunk in bytes.chunks(io.chunk_bytes()) {
+        io.yield_to_appends().await;
+        io.write(file, position, chunk).await?;
+        position = position.plus(chunk.len() as u64);
+    }
+    Ok(())
 }

@@ -1,5 +1,5 @@
 //! The disk read path: finds the segment, continues a sequential scan from its read-ahead if
-//! possible, and otherwise reads through the shard's read queue.
+//! possible, and otherwise reads through the shard's I/O gate.
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -16,9 +16,9 @@ use palisade_engine_io::disk::{Disk, DiskError, OpenMode};
 use palisade_engine_io::{AnyDisk, AnyFile};
 
 use super::open_segments::OpenSegment;
-use super::read_queue::ReadPriority;
 use super::scan_table::Scan;
 use super::segment_pin::SegmentPin;
+use crate::device::gate::ReadPriority;
 use crate::error::ReadError;
 use crate::files::resource_wait::DESCRIPTOR_RETRY_AFTER;
 use crate::limits::LIMIT_RETRY_AFTER;
@@ -32,7 +32,7 @@ use crate::segment::{
 };
 use crate::segment_set::open_segment::WritableSegment;
 
-/// The bytes charged to the read queue for loading a segment's index.
+/// The bytes charged to the I/O gate for loading a segment's index.
 pub(crate) const INDEX_READ_BYTES: usize = 1 << 20;
 
 /// How often one read evicts cached data to get memory. The first chunk may only reveal how large
@@ -354,10 +354,10 @@ impl StoredLog {
         source: &SegmentSource,
         mut read: SegmentRead,
     ) -> Result<SegmentReadAnswer, ReadError> {
-        let read_queue = &self.store.read_queue;
-        read.bytes_max = read.bytes_max.min(read_queue.window_bytes().unwrap_or(usize::MAX));
+        let gate = &self.store.env.gate;
+        read.bytes_max = read.bytes_max.min(gate.window_bytes().unwrap_or(usize::MAX));
         let first_bytes = chunk_bytes_for(&read).max(self.group_bytes_at(source, read.cursor));
-        let _permit = read_queue.acquire(first_bytes, ReadPriority::Demand).await;
+        let _permit = gate.acquire(first_bytes, ReadPriority::Demand).await;
         read.sharing = self.store.memory.sharing(first_bytes);
         let mut answer = source.reader.read_in_chunks(read, first_bytes, ChunkMemory::Arena).await;
         for _ in 0..MEMORY_ATTEMPTS_MAX {
@@ -520,13 +520,17 @@ impl StoredLog {
         let path = segment_path(&self.directory, closed.segment);
         let file = self.open_for_reading(&path).await?;
         let index = {
-            let read_queue = &self.store.read_queue;
-            let _permit = read_queue.acquire(INDEX_READ_BYTES, ReadPriority::Demand).await;
-            let load = async || load_index(&self.store.env.disk, &file, &closed, offset).await;
+            let load = async || {
+                let _permit =
+                    self.store.env.gate.acquire(INDEX_READ_BYTES, ReadPriority::Demand).await;
+                load_index(&self.store.env.disk, &file, &closed, offset).await
+            };
             let mut index = load().await;
             for _ in 0..MEMORY_ATTEMPTS_MAX {
                 let Err(ScanError::ArenaFull { bytes }) = index else { break };
-                self.store.wait_for_read_memory(bytes.max(READ_BYTES_MIN)).await;
+                if !self.store.wait_for_read_memory(bytes.max(READ_BYTES_MIN)).await {
+                    break;
+                }
                 index = load().await;
             }
             Arc::new(index.map_err(|error| match error {

@@ -6,8 +6,6 @@ pub(crate) mod open_segments;
 pub(crate) mod pack_scan;
 pub(crate) mod packed;
 pub(crate) mod read_ahead;
-pub(crate) mod read_queue;
-pub(crate) mod read_window;
 pub(crate) mod scan;
 pub(crate) mod scan_table;
 pub(crate) mod scan_window;

@@ -8,6 +8,7 @@ use palisade_engine_format::id::{BLOCK_BYTES, Offset, Position};
 use palisade_engine_format::pack::Run;
 use palisade_engine_format::{ClosedSegment, StoredBatch, WallTime};
 
+use crate::device::gate::ReadPriority;
 use crate::error::ReadError;
 use crate::files::resource_wait::DESCRIPTOR_RETRY_AFTER;
 use crate::log::StoredLog;
@@ -15,7 +16,6 @@ use crate::log::state::StoredState;
 use crate::pack::Pack;
 use crate::pack::search::PackedRead;
 use crate::read::disk_read::{ReadStep, segment_read_error};
-use crate::read::read_queue::ReadPriority;
 use crate::segment::{SegmentCursor, SegmentReadAnswer, SegmentReadError};
 
 /// The most that one read takes from packs.
@@ -47,7 +47,7 @@ impl StoredLog {
         priority: ReadPriority,
     ) -> Result<Vec<StoredBatch>, SegmentReadError> {
         let read = read_of(segment, offsets, bytes_max);
-        let _permit = self.store.read_queue.acquire(read.bytes_max.max(1), priority).await;
+        let _permit = self.store.env.gate.acquire(read.bytes_max.max(1), priority).await;
         let packs = self.nearby_packs(&read).await.unwrap_or_else(|| self.all_candidates(&read));
         read.read(&self.store.packs.reader, &packs, &self.packs_path()).await
     }
@@ -128,7 +128,7 @@ impl StoredLog {
             state.intact_range(segment, step.from..end)
         };
         let bytes_max =
-            step.bytes_max.min(self.store.read_queue.window_bytes().unwrap_or(usize::MAX));
+            step.bytes_max.min(self.store.env.gate.window_bytes().unwrap_or(usize::MAX));
         let read = if offsets.is_empty() {
             Ok(Vec::new())
         } else {
@@ -170,7 +170,7 @@ impl StoredLog {
     ) -> Result<Option<Offset>, ReadError> {
         let skipped = {
             let read = read_of(segment, from..segment.end_offset, 1);
-            let _permit = self.store.read_queue.acquire(SEARCH_BYTES, ReadPriority::Demand).await;
+            let _permit = self.store.env.gate.acquire(SEARCH_BYTES, ReadPriority::Demand).await;
             match self.locate_time(&read, time).await {
                 None => {
                     read.skip_before(&self.store.packs.reader, &self.all_candidates(&read), time)

@@ -20,8 +20,8 @@ use palisade_engine_io::disk::DiskFile;
 use palisade_engine_io::runtime::Runtime;
 use tokio::sync::Notify;
 
-use super::read_queue::{ReadPriority, ReadQueue};
 use super::segment_pin::SegmentPin;
+use crate::device::gate::{IoGate, ReadPriority};
 
 /// The age at which an unconsumed chunk may be evicted for another one.
 const CHUNK_AGE_MAX: Duration = Duration::from_secs(1);
@@ -205,7 +205,7 @@ impl ReadAhead {
     ) {
         let bytes = bytes_of(&positions);
         let Some(priority) = slot.upgrade().map(|slot| slot.priority.clone()) else { return };
-        let permit = source.read_queue.acquire_with_priority(bytes, priority).await;
+        let permit = source.gate.acquire_with_priority(bytes, priority).await;
         if slot.strong_count() == 0 {
             return;
         }
@@ -214,7 +214,7 @@ impl ReadAhead {
             None => None,
         };
         // The queued reads go to the device before the reader starts its work on this one.
-        let has_waiters = source.read_queue.has_waiters();
+        let has_waiters = source.gate.has_waiters();
         drop(permit);
         if has_waiters {
             source.runtime.busy_turn().await;
@@ -256,7 +256,7 @@ pub(crate) struct ChunkSource {
     pub(crate) file: AnyFile,
     pub(crate) arena: Arena,
     pub(crate) runtime: Rc<dyn Runtime>,
-    pub(crate) read_queue: Rc<ReadQueue>,
+    pub(crate) gate: Rc<IoGate>,
     /// Prevents a segment file from being recycled during the read.
     pub(crate) pin: Option<SegmentPin>,
 }

@@ -87,7 +87,7 @@ impl StoredLog {
                 file: source.reader.file().clone(),
                 arena: store.env.disk.arena().clone(),
                 runtime: store.env.runtime.clone(),
-                read_queue: store.read_queue.clone(),
+                gate: store.env.gate.clone(),
                 pin: Some(source.pin.clone()),
             };
             let slot = Rc::downgrade(&chunk.slot);
@@ -99,7 +99,7 @@ impl StoredLog {
 
     fn chunk_after(&self, source: &SegmentSource, start: Position) -> Option<Range<Position>> {
         let end = source.end.position;
-        let chunk_bytes = self.store.read_queue.piece_bytes();
+        let chunk_bytes = self.store.env.gate.piece_bytes();
         self.look_up(source, |index| next_piece(index.entries(), start, end, chunk_bytes))
     }
 

@@ -8,7 +8,7 @@ use palisade_engine_format::id::Offset;
 use palisade_engine_format::{ClosedSegment, WallTime};
 
 use super::disk_read::{INDEX_READ_BYTES, MEMORY_ATTEMPTS_MAX, SegmentSource};
-use super::read_queue::ReadPriority;
+use crate::device::gate::ReadPriority;
 use crate::error::ReadError;
 use crate::log::StoredLog;
 use crate::segment::{SegmentCursor, SegmentReadError};
@@ -104,7 +104,7 @@ impl StoredLog {
         let store = &self.store;
         let mut attempts = 0;
         loop {
-            let permit = store.read_queue.acquire(INDEX_READ_BYTES, ReadPriority::Demand).await;
+            let permit = store.env.gate.acquire(INDEX_READ_BYTES, ReadPriority::Demand).await;
             let found =
                 source.reader.offset_at(time, cursor.unwrap_or(source.cursor), source.end).await;
             drop(permit);

@@ -10,10 +10,10 @@ use palisade_engine_io::AnyDisk;
 use palisade_engine_io::disk::{Disk, DiskError, OpenMode};
 
 use super::rebuild_segment::RepairError;
+use crate::device::gate::ReadPriority;
 use crate::journal::backlog::WRITE_BACK_BYTES;
 use crate::log::StoredLog;
 use crate::read::disk_read::bytes_of;
-use crate::read::read_queue::ReadPriority;
 use crate::read::segment_pin::SegmentPin;
 use crate::segment::chunk::ChunkMemory;
 use crate::segment::{
@@ -141,8 +141,7 @@ pub(crate) async fn read_in_background(
     read: SegmentRead,
 ) -> Result<SegmentReadAnswer, SegmentReadError> {
     loop {
-        let permit =
-            store.read_queue.acquire(chunk_bytes_for(&read), ReadPriority::Background).await;
+        let permit = store.env.gate.acquire(chunk_bytes_for(&read), ReadPriority::Background).await;
         let answer =
             reader.read_in_chunks(read, chunk_bytes_for(&read), ChunkMemory::ArenaOrHeap).await;
         drop(permit);

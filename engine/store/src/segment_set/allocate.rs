@@ -167,7 +167,7 @@ impl StoredLog {
                     group_bytes: state.segments.active().map_or(0, WritableSegment::group_bytes),
                     groups_in_flight: state.in_flight.writing(),
                     is_appending: store.env.counters.appends_in_flight.get() > 0
-                        || store.read_queue.has_recent_appends(),
+                        || store.env.gate.has_recent_appends(),
                     is_awaited: self.demand().has_waiting_callers || self.lifecycle.is_paused(),
                     last_chunk_time: store.env.clock.now().elapsed_for_holder(chunk_began.get()),
                 }
@@ -176,6 +176,7 @@ impl StoredLog {
             if rest > Duration::ZERO {
                 store.env.runtime.sleep(rest).await;
             }
+            store.env.gate.yield_to_appends().await;
             chunk_began.set(store.env.clock.now());
             next_zero_fill(zero_fill)
         }

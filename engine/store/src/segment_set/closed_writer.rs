@@ -49,6 +49,7 @@ impl<'a> ClosedWriter<'a> {
         let durable = DurableMark { offset: self.writer.base_offset(), position: Position::ZERO };
         let reserved = self.writer.frame(&mut extent, group.len(), durable);
         let position = reserved.expect("the file was sized for all its groups").position;
+        self.store.env.gate.yield_to_appends().await;
         self.file.write(extent.freeze(), position, WriteMode::Written).await
     }
 

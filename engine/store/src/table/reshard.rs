@@ -153,13 +153,7 @@ async fn build_shard(
     {
         let inputs = [Rc::new(Pack::new(from, entry.clone()))];
         let output = NewPack::in_directory(&directory, PackId(random.u64(..)), entry.sequence);
-        let rewrite = Rewrite {
-            inputs: &inputs,
-            live: &live,
-            output,
-            is_cancelled: &|| false,
-            read_queue: None,
-        };
+        let rewrite = Rewrite { inputs: &inputs, live: &live, output, is_cancelled: &|| false };
         let entry: PackEntry = match rewrite.run(&reader).await {
             Ok(Rewritten::Pack(entry)) => entry,
             Ok(Rewritten::Nothing | Rewritten::Cancelled) => continue,

@@ -167,7 +167,7 @@ impl StoredLog {
         counters.groups.add(1);
         counters.group_bytes.add(reserved.bytes as u64);
         counters.groups_in_flight.add(1);
-        self.store.read_queue.note_append(end.submitted);
+        self.store.env.gate.note_append(end.submitted);
         GroupWrite { file, extent, position: reserved.position, number, kind }
     }
 

@@ -190,7 +190,7 @@ impl PackScan {
             target.into_iter().for_each(|key| self.cursors.close(key, usize::MAX));
             return false;
         }
-        self.pipeline.push(pack, Plan::new(&wanted, self.store.read_queue.piece_bytes()));
+        self.pipeline.push(pack, Plan::new(&wanted, self.store.env.gate.piece_bytes()));
         if let Some(key) = self.cursors.next_starved() {
             self.cursors.close(key, STARVED_READ_BYTES);
         }

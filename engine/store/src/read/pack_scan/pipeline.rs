@@ -15,10 +15,10 @@ use palisade_engine_io::disk::Disk;
 use tokio::sync::oneshot;
 
 use super::plan::{Plan, PlannedChunk, WantedRun};
+use crate::device::gate::ReadPriority;
 use crate::flush::plan::AHEAD;
 use crate::pack::Pack;
 use crate::read::read_ahead::{ChunkSlot, ChunkSource, bytes_of};
-use crate::read::read_queue::ReadPriority;
 use crate::segment::Sharing;
 use crate::store::Store;
 
@@ -139,9 +139,9 @@ impl Source {
             && let Ok(file) = store.packs.reader.file(&pack).await
         {
             let arena = store.env.disk.arena().clone();
-            let read_queue = store.read_queue.clone();
+            let gate = store.env.gate.clone();
             let runtime = store.env.runtime.clone();
-            let source = ChunkSource { file, arena, runtime, read_queue, pin: None };
+            let source = ChunkSource { file, arena, runtime, gate, pin: None };
             store.memory.read_ahead().clone().load(source, positions, slot).await;
         } else if let Some(slot) = slot.upgrade() {
             slot.fail();
@@ -169,7 +169,7 @@ impl Source {
     async fn copy(self) -> Option<Bytes> {
         let store = &self.store;
         let bytes = bytes_of(&self.positions);
-        let _permit = store.read_queue.acquire(bytes, ReadPriority::Demand).await;
+        let _permit = store.env.gate.acquire(bytes, ReadPriority::Demand).await;
         let pack = self.pack.upgrade()?;
         let Range { start, end } = self.positions;
         let copy = store.packs.reader.bytes(&pack, start.0..end.0).await.ok()?;

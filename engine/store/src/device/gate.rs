@@ -1,6 +1,8 @@
-//! A shard's queue of disk reads. It limits the reads and bytes in flight, with a `ReadWindow`
-//! while there are appends, so that scans do not delay writes. Demand reads go before read-ahead;
-//! otherwise the order is FIFO.
+//! The gate through which a shard's reads and background writes reach the device.
+//!
+//! Nothing passes while a write of appends has the device to itself (`AppendPriority`). Reads are
+//! also limited in number and size, by a `ReadWindow` while there are appends. Demand reads go
+//! before others, but not for ever. A job writes one chunk at a time, so writes need no such limit.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -11,12 +13,18 @@ use std::time::Duration;
 use palisade_engine_io::clock::Clock;
 use tokio::sync::oneshot;
 
+use super::append_priority::AppendPriority;
 use super::read_window::ReadWindow;
-use super::scan_window::{PIECE_BYTES, PIECE_BYTES_BESIDE_APPENDS};
 use crate::limits::ShardLimits;
+use crate::read::scan_window::{PIECE_BYTES, PIECE_BYTES_BESIDE_APPENDS};
+use crate::signal::Signal;
 
 /// How long the lower limit stays in force after an append.
 const RECENT_APPEND_WINDOW: Duration = Duration::from_millis(50);
+
+/// How many demand reads in a row may overtake the oldest read. That is the guaranteed share of
+/// read-ahead, compaction and repair.
+const OVERTAKEN_MAX: usize = 7;
 
 /// The priority of a disk read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,17 +37,17 @@ pub(crate) enum ReadPriority {
 
 /// The limits on disk reads in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ReadQueueLimits {
+pub(crate) struct ReadLimits {
     pub(crate) reads_max: usize,
     pub(crate) bytes_max: usize,
     pub(crate) bytes_during_appends_max: usize,
 }
 
-impl ReadQueueLimits {
+impl ReadLimits {
     /// Takes the shard's limits, capped at an eighth of its arena.
-    pub(crate) fn of(limits: &ShardLimits, arena_bytes: usize) -> ReadQueueLimits {
+    pub(crate) fn of(limits: &ShardLimits, arena_bytes: usize) -> ReadLimits {
         let share = arena_bytes / 8;
-        ReadQueueLimits {
+        ReadLimits {
             reads_max: limits.cold_reads_in_flight_max,
             bytes_max: limits.cold_bytes_in_flight_max.min(share),
             bytes_during_appends_max: limits.cold_bytes_beside_appends_max.min(share),
@@ -49,15 +57,15 @@ impl ReadQueueLimits {
 
 /// The disk reads in flight.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ReadQueueLoad {
+pub(crate) struct ReadLoad {
     reads: usize,
     bytes: usize,
 }
 
-impl ReadQueueLoad {
+impl ReadLoad {
     /// Returns whether a read of `bytes` may start. One read is always allowed, and more while they
     /// fit the limits.
-    fn admits(self, bytes: usize, limits: &ReadQueueLimits, window_bytes: Option<usize>) -> bool {
+    fn admits(self, bytes: usize, limits: &ReadLimits, window_bytes: Option<usize>) -> bool {
         let bytes_max = window_bytes.unwrap_or(limits.bytes_max);
         self.reads == 0
             || (self.reads < limits.reads_max && self.bytes.saturating_add(bytes) <= bytes_max)
@@ -73,35 +81,39 @@ struct Waiter {
 }
 
 #[derive(Default)]
-struct ReadQueueState {
-    load: ReadQueueLoad,
+struct Reads {
+    load: ReadLoad,
     waiting: VecDeque<Waiter>,
+    /// How many reads have overtaken the first waiting one.
+    overtaken: usize,
 }
 
-/// One shard's disk read queue.
-pub(crate) struct ReadQueue {
-    limits: ReadQueueLimits,
+/// One shard's gate.
+pub(crate) struct IoGate {
+    limits: ReadLimits,
     clock: Arc<dyn Clock>,
-    /// When the last group was submitted, on CLOCK_BOOTTIME.
-    appended_at: Cell<Option<Duration>>,
+    appends: RefCell<AppendPriority>,
+    /// Notified when background writes may start again.
+    opened: Signal,
     window: RefCell<ReadWindow>,
     /// The most bytes in flight since the last write completed.
     peak_bytes: Cell<usize>,
-    state: RefCell<ReadQueueState>,
+    state: RefCell<Reads>,
 }
 
 /// A permit for one disk read in flight, released on drop.
 pub(crate) struct ReadPermit {
-    read_queue: Rc<ReadQueue>,
+    gate: Rc<IoGate>,
     bytes: usize,
 }
 
-impl ReadQueue {
-    pub(crate) fn new(limits: ReadQueueLimits, clock: Arc<dyn Clock>) -> Rc<ReadQueue> {
-        Rc::new(ReadQueue {
+impl IoGate {
+    pub(crate) fn new(limits: ReadLimits, clock: Arc<dyn Clock>) -> Rc<IoGate> {
+        Rc::new(IoGate {
             limits,
             clock,
-            appended_at: Cell::default(),
+            appends: RefCell::default(),
+            opened: Signal::default(),
             window: RefCell::new(ReadWindow::new(
                 limits.bytes_during_appends_max,
                 limits.bytes_max,
@@ -129,22 +141,44 @@ impl ReadQueue {
         let (sender, granted) = oneshot::channel();
         self.state.borrow_mut().waiting.push_back(Waiter { bytes, priority, sender });
         self.grant();
-        granted.await.expect("the read queue outlives its waiters")
+        granted.await.expect("the gate outlives its waiters")
     }
 
     pub(crate) fn has_waiters(&self) -> bool {
         !self.state.borrow().waiting.is_empty()
     }
 
+    /// Waits until background work may start its next write or deletion. It takes no permit,
+    /// because a read with a permit may be waiting for the memory that a flush frees.
+    pub(crate) async fn yield_to_appends(&self) {
+        if self.is_closed() {
+            self.opened.notified().await;
+        }
+    }
+
+    fn is_closed(&self) -> bool {
+        self.appends.borrow().is_exclusive(|| self.clock.now().boottime)
+    }
+
+    /// Lets the waiting I/O start, unless appends have the device. The shard also calls this
+    /// periodically, because a write that hangs or fails never completes.
+    pub(crate) fn admit_waiting(self: &Rc<Self>) {
+        if !self.is_closed() {
+            self.opened.notify_waiters();
+            self.grant();
+        }
+    }
+
     /// Hands out permits while the limits allow. Skips reads that were cancelled.
     fn grant(self: &Rc<Self>) {
-        loop {
+        while self.has_waiters() && !self.is_closed() {
             let window_bytes = self.window_bytes();
             let waiter = {
                 let mut state = self.state.borrow_mut();
                 state.waiting.retain(|waiter| !waiter.sender.is_closed());
                 let is_demanded = |waiter: &Waiter| waiter.priority.get() == ReadPriority::Demand;
-                let next = state.waiting.iter().position(is_demanded).unwrap_or(0);
+                let demanded = state.waiting.iter().position(is_demanded);
+                let next = demanded.filter(|_| state.overtaken < OVERTAKEN_MAX).unwrap_or(0);
                 let admitted = state.waiting.get(next).is_some_and(|waiter| {
                     state.load.admits(waiter.bytes, &self.limits, window_bytes)
                 });
@@ -152,26 +186,28 @@ impl ReadQueue {
                     return;
                 }
                 let waiter = state.waiting.remove(next).expect("the waiter is in the queue");
+                state.overtaken = if next == 0 { 0 } else { state.overtaken + 1 };
                 state.load.reads += 1;
                 state.load.bytes += waiter.bytes;
                 self.peak_bytes.update(|peak| peak.max(state.load.bytes));
                 waiter
             };
-            let permit = ReadPermit { read_queue: self.clone(), bytes: waiter.bytes };
+            let permit = ReadPermit { gate: self.clone(), bytes: waiter.bytes };
             drop(waiter.sender.send(permit));
         }
     }
 
     /// Records that a group was submitted at `now`, as an owner or as a follower.
     pub(crate) fn note_append(&self, now: Duration) {
-        self.appended_at.set(Some(now));
+        self.appends.borrow_mut().note_submitted(now);
     }
 
-    /// Records the latency of a durable write that has just completed.
-    pub(crate) fn note_written(&self, bytes: usize, latency: Duration) {
-        let state = self.state.borrow();
-        let read_bytes = self.peak_bytes.replace(state.load.bytes);
-        self.window.borrow_mut().record(bytes, latency, read_bytes);
+    /// Records that a durable write of appends has completed.
+    pub(crate) fn note_written(self: &Rc<Self>, bytes: usize, submitted: Duration, now: Duration) {
+        let read_bytes = self.peak_bytes.replace(self.state.borrow().load.bytes);
+        self.window.borrow_mut().record(bytes, now.saturating_sub(submitted), read_bytes);
+        self.appends.borrow_mut().note_completed(submitted, now);
+        self.admit_waiting();
     }
 
     /// The limit on the bytes in flight, while there are appends.
@@ -189,18 +225,18 @@ impl ReadQueue {
     /// Returns whether the shard has had appends recently.
     pub(crate) fn has_recent_appends(&self) -> bool {
         let since = |at| self.clock.now().boottime.saturating_sub(at);
-        self.appended_at.get().is_some_and(|at| since(at) < RECENT_APPEND_WINDOW)
+        self.appends.borrow().last_submitted().is_some_and(|at| since(at) < RECENT_APPEND_WINDOW)
     }
 }
 
 impl Drop for ReadPermit {
     fn drop(&mut self) {
         {
-            let mut state = self.read_queue.state.borrow_mut();
+            let mut state = self.gate.state.borrow_mut();
             state.load.reads -= 1;
             state.load.bytes -= self.bytes;
         }
-        self.read_queue.grant();
+        self.gate.grant();
     }
 }
 
@@ -214,11 +250,11 @@ mod tests {
 
     use super::*;
 
-    const LIMITS: ReadQueueLimits =
-        ReadQueueLimits { reads_max: 3, bytes_max: 100, bytes_during_appends_max: 10 };
+    const LIMITS: ReadLimits =
+        ReadLimits { reads_max: 3, bytes_max: 100, bytes_during_appends_max: 10 };
 
-    fn read_queue() -> Rc<ReadQueue> {
-        ReadQueue::new(LIMITS, Arc::new(SimulatedClock::new(&SimulatedRuntime::new(1))))
+    fn gate() -> Rc<IoGate> {
+        IoGate::new(LIMITS, Arc::new(SimulatedClock::new(&SimulatedRuntime::new(1))))
     }
 
     fn poll<F: Future>(future: Pin<&mut F>) -> Poll<F::Output> {
@@ -234,7 +270,7 @@ mod tests {
 
     #[test]
     fn one_read_is_always_admitted_and_more_while_they_fit() {
-        let load = |reads, bytes| ReadQueueLoad { reads, bytes };
+        let load = |reads, bytes| ReadLoad { reads, bytes };
 
         assert!(load(0, 0).admits(1000, &LIMITS, Some(1)));
         assert!(load(1, 60).admits(40, &LIMITS, None));
@@ -247,10 +283,10 @@ mod tests {
 
     #[test]
     fn demand_read_goes_before_read_ahead() {
-        let read_queue = read_queue();
-        let first = expect_permit(pin!(read_queue.acquire(100, ReadPriority::Background)));
-        let mut ahead = pin!(read_queue.acquire(100, ReadPriority::Background));
-        let mut demanded = pin!(read_queue.acquire(100, ReadPriority::Demand));
+        let gate = gate();
+        let first = expect_permit(pin!(gate.acquire(100, ReadPriority::Background)));
+        let mut ahead = pin!(gate.acquire(100, ReadPriority::Background));
+        let mut demanded = pin!(gate.acquire(100, ReadPriority::Demand));
         assert!(poll(ahead.as_mut()).is_pending());
         assert!(poll(demanded.as_mut()).is_pending());
 
@@ -260,18 +296,55 @@ mod tests {
         let second = expect_permit(demanded.as_mut());
         drop(second);
         drop(expect_permit(ahead.as_mut()));
-        assert_eq!(read_queue.state.borrow().load, ReadQueueLoad::default());
+        assert_eq!(gate.state.borrow().load, ReadLoad::default());
+    }
+
+    #[test]
+    fn background_read_gets_its_turn_in_a_steady_flow_of_demand_reads() {
+        let gate = gate();
+        let mut current = expect_permit(pin!(gate.acquire(100, ReadPriority::Demand)));
+        let mut background = pin!(gate.acquire(100, ReadPriority::Background));
+        assert!(poll(background.as_mut()).is_pending());
+        for _ in 0..OVERTAKEN_MAX {
+            let mut next = pin!(gate.acquire(100, ReadPriority::Demand));
+            assert!(poll(next.as_mut()).is_pending());
+            drop(current);
+            current = expect_permit(next);
+        }
+        let mut next = pin!(gate.acquire(100, ReadPriority::Demand));
+        assert!(poll(next.as_mut()).is_pending());
+
+        drop(current);
+
+        assert!(poll(next).is_pending());
+        drop(expect_permit(background));
+    }
+
+    #[test]
+    fn reads_and_background_writes_start_between_the_writes_of_appends() {
+        let gate = gate();
+        let now = gate.clock.now().boottime;
+        gate.note_append(now);
+        gate.note_written(4096, now, now);
+        gate.note_append(now);
+        let mut read = pin!(gate.acquire(1, ReadPriority::Demand));
+        let mut write = pin!(gate.yield_to_appends());
+        assert!(poll(read.as_mut()).is_pending() && poll(write.as_mut()).is_pending());
+
+        gate.note_written(4096, now, now);
+
+        assert!(poll(read).is_ready() && poll(write).is_ready());
     }
 
     // Otherwise a steady flow of demand reads could starve it.
     #[test]
     fn promoted_read_ahead_keeps_its_queue_position() {
-        let read_queue = read_queue();
-        let first = expect_permit(pin!(read_queue.acquire(100, ReadPriority::Demand)));
+        let gate = gate();
+        let first = expect_permit(pin!(gate.acquire(100, ReadPriority::Demand)));
         let priority = Rc::new(Cell::new(ReadPriority::Background));
-        let mut ahead = pin!(read_queue.acquire_with_priority(100, priority.clone()));
+        let mut ahead = pin!(gate.acquire_with_priority(100, priority.clone()));
         assert!(poll(ahead.as_mut()).is_pending());
-        let mut later = pin!(read_queue.acquire(100, ReadPriority::Demand));
+        let mut later = pin!(gate.acquire(100, ReadPriority::Demand));
         assert!(poll(later.as_mut()).is_pending());
 
         priority.set(ReadPriority::Demand);
@@ -284,38 +357,38 @@ mod tests {
 
     #[test]
     fn cancelled_read_does_not_block_the_queue() {
-        let read_queue = read_queue();
-        let first = expect_permit(pin!(read_queue.acquire(100, ReadPriority::Demand)));
+        let gate = gate();
+        let first = expect_permit(pin!(gate.acquire(100, ReadPriority::Demand)));
         {
-            let mut gone = pin!(read_queue.acquire(100, ReadPriority::Demand));
+            let mut gone = pin!(gate.acquire(100, ReadPriority::Demand));
             assert!(poll(gone.as_mut()).is_pending());
         }
-        let mut next = pin!(read_queue.acquire(1, ReadPriority::Background));
+        let mut next = pin!(gate.acquire(1, ReadPriority::Background));
         assert!(poll(next.as_mut()).is_pending());
 
         drop(first);
 
         drop(expect_permit(next.as_mut()));
-        assert_eq!(read_queue.state.borrow().load, ReadQueueLoad::default());
+        assert_eq!(gate.state.borrow().load, ReadLoad::default());
     }
 
     #[test]
     fn old_appends_do_not_count_as_recent() {
         let runtime = SimulatedRuntime::new(1);
-        let read_queue = ReadQueue::new(LIMITS, Arc::new(SimulatedClock::new(&runtime)));
-        read_queue.note_append(read_queue.clock.now().boottime);
+        let gate = IoGate::new(LIMITS, Arc::new(SimulatedClock::new(&runtime)));
+        gate.note_append(gate.clock.now().boottime);
 
         runtime.run_for(2 * RECENT_APPEND_WINDOW);
 
-        assert!(!read_queue.has_recent_appends());
+        assert!(!gate.has_recent_appends());
     }
 
     #[test]
     fn recent_appends_lower_the_read_limit() {
-        let read_queue = read_queue();
-        read_queue.note_append(read_queue.clock.now().boottime);
-        let first = expect_permit(pin!(read_queue.acquire(8, ReadPriority::Demand)));
-        let mut second = pin!(read_queue.acquire(8, ReadPriority::Demand));
+        let gate = gate();
+        gate.note_append(gate.clock.now().boottime);
+        let first = expect_permit(pin!(gate.acquire(8, ReadPriority::Demand)));
+        let mut second = pin!(gate.acquire(8, ReadPriority::Demand));
 
         assert!(poll(second.as_mut()).is_pending());
 
