@@ -76,7 +76,7 @@ impl StateLog {
         runtime: Rc<dyn Runtime>,
         purpose: Purpose,
     ) -> Result<(StateLog, Option<Replayed>), StateError> {
-        let ownership = Rc::new(Ownership::of(partition.clone(), runtime.clone())?);
+        let ownership = Rc::new(Ownership::of(partition.clone())?);
         if partition.settings().await?.retention.is_limited() {
             return Err(StateError::HasRetention);
         }

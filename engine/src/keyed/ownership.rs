@@ -2,11 +2,9 @@
 //! was last reachable. All times are monotonic.
 
 use std::cell::Cell;
-use std::rc::Rc;
 use std::time::Duration;
 
 use palisade_engine_format::id::Epoch;
-use palisade_engine_io::runtime::Runtime;
 use palisade_engine_store::ReadError;
 
 use super::error::StateError;
@@ -23,7 +21,6 @@ const RETRY_AFTER: Duration = Duration::from_millis(50);
 
 pub(crate) struct Ownership {
     partition: Partition,
-    runtime: Rc<dyn Runtime>,
     /// The epoch in which the state was loaded, or `Epoch::NONE` in a standalone engine.
     epoch: Epoch,
     /// The end of the time in which the quorum counts as reachable, or `None` during an outage.
@@ -34,13 +31,12 @@ pub(crate) struct Ownership {
 }
 
 impl Ownership {
-    pub(super) fn of(partition: Partition, runtime: Rc<dyn Runtime>) -> Result<Self, StateError> {
+    pub(super) fn of(partition: Partition) -> Result<Self, StateError> {
         let epoch = partition.state_epoch().ok_or(StateError::NotOwner)?;
         let reachable_end = Cell::new(Some(Duration::ZERO));
         let outage_end = Cell::default();
         Ok(Ownership {
             partition,
-            runtime,
             epoch,
             reachable_end,
             outage_end,

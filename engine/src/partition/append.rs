@@ -18,7 +18,7 @@ use palisade_engine_format::{
 use palisade_engine_io::disk::{Disk, DiskError};
 use palisade_engine_protocol::{AppendTerms, Durability, GateError};
 use palisade_engine_store::{
-    AppendBatch, LIMIT_RETRY_AFTER, LogListener, NoSpace, Reserved, Space, batch_bytes_fitting,
+    Activity, AppendBatch, LIMIT_RETRY_AFTER, NoSpace, Reserved, Space, batch_bytes_fitting,
     buffer_bytes_min,
 };
 
@@ -76,9 +76,8 @@ impl PartitionLog {
 
                 self.add_appends_in_flight(1);
                 self.start_if_idle();
-                // The store may have to write buffered data before it has space.
+                // The store may have to write buffered data or allocate a segment first.
                 self.stored.schedule_submit();
-                self.stored.allocate_if_due(&self.demand());
             }
         }
     }
@@ -190,7 +189,7 @@ impl PartitionLog {
         if !self.context.is_standalone() {
             self.check_gate(&state)?;
         }
-        if self.stored.lifecycle().is_admitting()
+        if self.activity() == Activity::Admitting
             && state.pipeline.waiting() == 0
             && self.stored.has_space(batch.bytes())
             && (self.context.load.appends.get() < limits.appends_in_flight_max || is_ordered)
@@ -307,7 +306,7 @@ impl PartitionLog {
                 let Some(bytes) = state.pipeline.next_waiting_bytes() else { return };
                 let is_full =
                     self.stored.buffered_bytes() >= self.context.limits.gathered_bytes_max;
-                if !self.stored.lifecycle().is_admitting() || is_full {
+                if self.activity() != Activity::Admitting || is_full {
                     return;
                 }
                 if !self.stored.has_space(bytes) {

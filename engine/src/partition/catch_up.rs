@@ -164,7 +164,7 @@ impl PartitionLog {
         let Some(replica) = replica.filter(|replica| replica.stage == Stage::CatchingUp) else {
             return Next::Over;
         };
-        if self.stored.is_cached_after(replica.sent) {
+        if self.stored.cached_after(replica.sent, Some(replica.sent), 0).is_some() {
             replica.resume_streaming();
             self.context.schedule_send(self);
             return Next::Over;

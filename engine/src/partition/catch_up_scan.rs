@@ -51,7 +51,7 @@ impl CatchUpScans {
 
     fn join(&self, log: &Rc<PartitionLog>, member: Member) -> Option<oneshot::Receiver<()>> {
         let (epoch, position) =
-            log.scan_position(member).filter(|(_, it)| log.stored.is_in_pack(it.to.end))?;
+            log.scan_position(member).filter(|(_, it)| PackScan::covers(&log.stored, it.to.end))?;
         let mut scans = self.0.borrow_mut();
         let connection = log.context.connection(member.node);
         scans.retain(|_, scan| !scan.is_closed());

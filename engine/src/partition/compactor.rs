@@ -49,7 +49,7 @@ pub(crate) struct Compactor(pub(crate) Rc<PartitionLog>);
 impl Compactor {
     pub(crate) fn status(&self) -> Result<CompactionStatus, ReadError> {
         let log = &self.0;
-        if log.stored.lifecycle().is_closed() {
+        if log.is_closed() {
             return Err(ReadError::Closed);
         }
         let CompactionState { settings, marks, .. } = log.stored.compaction();
@@ -220,7 +220,7 @@ impl Compactor {
             // A delay that began while the clock was held back would end too early.
             let is_held_back = log.context.retention.is_ignoring_jump();
             if self.check_owner().is_ok_and(|it| it.tombstone_delay.is_zero() || !is_held_back) {
-                let waits = log.stored.enforces(CompactionRule::TombstonesWait);
+                let waits = CompactionRule::TombstonesWait.is_in(log.context.gate.rules);
                 let floor = self
                     .reports()
                     .into_iter()
@@ -281,7 +281,7 @@ impl Compactor {
 
     fn committed(&self) -> Offset {
         let watermarks = self.0.state.borrow().sequencer.watermarks();
-        if self.0.stored.enforces(CompactionRule::OnlyCommittedReplaces) {
+        if CompactionRule::OnlyCommittedReplaces.is_in(self.0.context.gate.rules) {
             watermarks.committed
         } else {
             watermarks.durable

@@ -15,6 +15,7 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use palisade_engine_format::id::{Offset, PartitionId};
+use palisade_engine_store::Inspection;
 
 use super::Compactor;
 use super::context::LogContext;
@@ -86,7 +87,7 @@ impl LogContext {
         let unsaved = logs.iter().filter_map(|log| Some((log.id, log.unsaved_committed()?)));
         let due = schedule.round(unsaved);
         for log in &logs {
-            if log.stored.is_persisting() || log.unsaved_committed().is_some() {
+            if log.stored.saved_committed().is_none() || log.unsaved_committed().is_some() {
                 log.watch(Duty::SaveCommitted);
             }
         }
@@ -115,16 +116,16 @@ impl PartitionLog {
     /// flight was submitted, on CLOCK_BOOTTIME.
     fn inspect(&self) -> Option<Duration> {
         let state = self.state.borrow();
-        self.status.set_preallocated(self.stored.update_preallocated());
+        let Inspection { preallocated_bytes, oldest_write } = self.stored.inspect();
+        self.status.set_preallocated(preallocated_bytes);
         // The failed write of a stopped log stays at the front of its queue.
-        if self.stored.lifecycle().is_stopped() {
+        if self.has_ended() {
             return None;
         }
-        let oldest_write = self.stored.oldest_write();
         let duties = [
             (Duty::Inspect, oldest_write.is_some()),
             (Duty::SampleLag, state.role.is_leader()),
-            (Duty::Repair, self.stored.has_damage()),
+            (Duty::Repair, self.stored.damage().is_some()),
             (Duty::Retention, self.stored.settings().retention.is_limited()),
             (Duty::Compaction, self.stored.needs_keys()),
             (Duty::SaveCommitted, !self.context.is_standalone()),
@@ -140,7 +141,7 @@ impl PartitionLog {
     fn unsaved_committed(&self) -> Option<Offset> {
         let state = self.state.borrow();
         let is_replicated = state.fence.descriptor().is_some_and(|it| it.set.members.len() > 1);
-        let is_open = !self.stored.lifecycle().has_ended();
+        let is_open = !self.has_ended();
         let committed =
             state.sequencer.watermarks().committed.min(state.sequencer.watermarks().durable);
         // Skip the partition while a checkpoint is being written, which already has a recent

@@ -14,7 +14,7 @@ use palisade_engine_format::rules::Rule;
 use palisade_engine_format::{Descriptor, LogPoint, Member, Policy, SuspectFlags};
 use palisade_engine_protocol::seal::Answer;
 use palisade_engine_protocol::{Append, Body, LeaseRule, SelfElection, Unable, next_ballot};
-use palisade_engine_store::ChangeError;
+use palisade_engine_store::{ChangeError, Damage};
 
 use super::api::grant::{GrantOutcome, SelfElectError};
 use super::catch_up::NoEntries;
@@ -129,7 +129,7 @@ impl PartitionLog {
         let (epoch, sets, descriptor) = {
             let state = self.state.borrow();
             self.check_electable()?;
-            if self.stored.has_loss() {
+            if self.stored.damage() == Some(Damage::Lost) {
                 return Err(SelfElectError::LogUnknown);
             }
             let descriptor =
@@ -282,9 +282,7 @@ impl PartitionLog {
 
     fn is_reconciling(&self, epoch: Epoch) -> bool {
         let state = self.state.borrow();
-        state.role.is_reconciling(epoch)
-            && state.fence.promised() == epoch
-            && !self.stored.lifecycle().has_ended()
+        state.role.is_reconciling(epoch) && state.fence.promised() == epoch && !self.has_ended()
     }
 
     /// Fetches, truncates or resets until the log ends exactly at `start`.
@@ -337,7 +335,7 @@ impl PartitionLog {
         if points.last() == start {
             return Gap::None;
         }
-        if state.must_reset(start, &self.stored) {
+        if state.must_reset(start, self) {
             return Gap::Dropped;
         }
         if points.has(start) {
@@ -445,7 +443,7 @@ impl PartitionLog {
             }
             {
                 let state = self.state.borrow();
-                if self.stored.lifecycle().is_disk_full() {
+                if self.stored.lifecycle().no_space().is_some() {
                     return Err(ReconcileError::NoSpace);
                 }
                 let is_waiting = state.role.follower().is_some_and(|own| own.has_waiting());
@@ -474,8 +472,7 @@ impl PartitionLog {
             let from = {
                 let state = log.state.borrow();
                 let points = state.sequencer.points();
-                let is_out =
-                    log.stored.lifecycle().is_stopped() || state.fence.suspect_flags().is_halted;
+                let is_out = log.has_ended() || state.fence.suspect_flags().is_halted;
                 (points.has(until) && !is_out).then(|| points.floor(after))
             };
             let chunk = match from {

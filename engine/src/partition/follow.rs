@@ -13,7 +13,7 @@ use palisade_engine_format::{
 };
 use palisade_engine_io::disk::Disk;
 use palisade_engine_protocol::{Append, Body, Judgement, Message, Unable};
-use palisade_engine_store::{Change, ChangeError, Space, buffer_bytes_min};
+use palisade_engine_store::{Activity, Change, ChangeError, Space, buffer_bytes_min};
 
 use super::gate::events::GateEvent;
 use super::log::{LogState, PartitionLog};
@@ -83,7 +83,7 @@ impl PartitionLog {
     /// This is where a follower rejects a stale owner.
     pub(crate) fn reject_stale_epoch(&self, epoch: Epoch) -> Option<Body> {
         let state = self.state.borrow();
-        if self.stored.lifecycle().has_ended() {
+        if self.has_ended() {
             return Some(Body::Unable(Unable::Offline));
         }
         state.fence.check_message(epoch).err()
@@ -167,7 +167,7 @@ impl PartitionLog {
     /// Matches a message against the log and appends its new entries.
     fn apply_message(&self, epoch: Epoch, message: &mut PendingMessage) -> Step {
         let state = self.state.borrow();
-        if state.must_reset(message.before, &self.stored) {
+        if state.must_reset(message.before, self) {
             return Step::ResetLog(epoch);
         }
         message.split_gap(state.sequencer.points(), state.sequencer.last_time());
@@ -197,9 +197,7 @@ impl PartitionLog {
             Judgement::New { present } => {
                 (0..present).for_each(|_| message.pass());
                 let sender = message.marks.as_deref().copied().unwrap_or_default();
-                if state.marks_after_taking(sender, &self.stored)
-                    != Some(self.stored.compaction().marks)
-                {
+                if state.marks_after_taking(sender, self) != Some(self.stored.compaction().marks) {
                     return Step::TakeMarks(epoch, state.sequencer.points().last(), sender);
                 }
                 drop(state);
@@ -211,11 +209,10 @@ impl PartitionLog {
     /// Appends a message's entries in order while there is space. The remainder is matched again
     /// later.
     fn append_new(&self, message: &mut PendingMessage) -> Step {
-        if !self.stored.lifecycle().is_running() {
-            return Step::Start;
-        }
-        if self.stored.lifecycle().is_paused() {
-            return Step::Blocked;
+        match self.activity() {
+            Activity::Admitting => {}
+            Activity::Paused => return Step::Blocked,
+            _ => return Step::Start,
         }
         self.stored.schedule_submit();
         while let Some(entry) = message.entries.front() {
@@ -370,7 +367,7 @@ impl PartitionLog {
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
             let change = log.stored.change().await;
-            let is_closed = log.stored.lifecycle().is_closed();
+            let is_closed = log.is_closed();
             if !is_closed && let Err(error) = change.save().await {
                 tracing::error!(partition = %log.id, %error,
                     "cannot checkpoint that this replica has halted; a restart will forget it");

@@ -18,7 +18,7 @@ use palisade_engine_protocol::{
     Body, Fence, LeaseRule, PromiseVerdict, Reconciliation, Unable, judge_promise, judge_take_up,
 };
 use palisade_engine_store::{
-    ChangeError, DESCRIPTOR_RETRY_AFTER, Drained, LIMIT_RETRY_AFTER, Paused, StoredLog,
+    ChangeError, DESCRIPTOR_RETRY_AFTER, Damage, Drained, LIMIT_RETRY_AFTER, Paused,
 };
 use tokio::sync::oneshot;
 
@@ -47,21 +47,23 @@ impl LogState {
 
     /// Returns whether the log must be reset because `point` cannot be matched: it has been
     /// trimmed or compacted, and an unclean election may have replaced the records after it.
-    pub(crate) fn must_reset(&self, point: LogPoint, stored: &StoredLog) -> bool {
+    pub(crate) fn must_reset(&self, point: LogPoint, log: &PartitionLog) -> bool {
+        let rules = log.context.gate.rules;
         let is_compacted = |marks: Marks| {
             point.end < marks.horizon
                 && marks.generation != self.fence.loss_generation()
-                && stored.enforces(CompactionRule::OwnHorizonChecked)
+                && CompactionRule::OwnHorizonChecked.is_in(rules)
         };
         !self.fence.is_confirmed()
             && (point.end < self.sequencer.watermarks().log_start
-                || is_compacted(stored.compaction().marks))
+                || is_compacted(log.stored.compaction().marks))
     }
 
     /// The marks that this log must have before it appends entries from a log with `sender`.
     /// Returns `None` if it must be emptied first.
-    pub(crate) fn marks_after_taking(&self, sender: Marks, stored: &StoredLog) -> Option<Marks> {
-        let own = stored.compaction().marks;
+    pub(crate) fn marks_after_taking(&self, sender: Marks, log: &PartitionLog) -> Option<Marks> {
+        let rules = log.context.gate.rules;
+        let own = log.stored.compaction().marks;
         let generation = self.fence.loss_generation();
         let watermarks = self.sequencer.watermarks();
         let end = watermarks.log_end;
@@ -72,14 +74,14 @@ impl LogState {
         if is_outdated
             && !is_empty
             && end <= sender.horizon
-            && stored.enforces(CompactionRule::OwnersHorizonChecked)
+            && CompactionRule::OwnersHorizonChecked.is_in(rules)
         {
             return None;
         }
         let marks = match own.after_taking(end, sender) {
-            _ if !stored.enforces(CompactionRule::MarksAdopted) => own,
+            _ if !CompactionRule::MarksAdopted.is_in(rules) => own,
             _ if is_empty && sender.horizon > end => sender,
-            None if !stored.enforces(CompactionRule::CatchUpChecked) => own,
+            None if !CompactionRule::CatchUpChecked.is_in(rules) => own,
             marks => marks?,
         };
         Some(Marks { generation, ..marks })
@@ -117,7 +119,7 @@ impl PartitionLog {
         }
         let is_durable = self.state.borrow().fence.is_durable_already(epoch);
         if is_durable || !self.context.gate.rules.keeps(Rule::PromiseDurable) {
-            change.assume_settings(settings.bounded());
+            change.set_settings(settings.bounded()).await.map_err(promise_error)?;
             self.apply_promise(epoch, descriptor);
         } else {
             change.promise(epoch, descriptor, settings.bounded()).await.map_err(promise_error)?;
@@ -139,7 +141,8 @@ impl PartitionLog {
     pub(crate) fn held_term(&self) -> Option<HeldTerm> {
         let _settled = self.stored.try_change()?;
         let state = self.state.borrow();
-        if self.stored.is_persisting() || self.stored.lifecycle().has_ended() {
+        let is_persisting = self.stored.saved_committed().is_none();
+        if is_persisting || self.has_ended() {
             return None;
         }
         let promised = state.fence.promised();
@@ -162,7 +165,8 @@ impl PartitionLog {
     fn promised(&self, state: &LogState) -> Promised {
         // Such a replica still knows where its log ends, so it votes if no election works without
         // it.
-        let has_lost_files = self.stored.has_loss() && state.fence.can_abstain();
+        let has_lost_files =
+            self.stored.damage() == Some(Damage::Lost) && state.fence.can_abstain();
         Promised {
             partition: self.id,
             epoch: state.fence.promised(),
@@ -457,7 +461,7 @@ impl PartitionLog {
         let log = self.clone();
         self.context.runtime.spawn(Box::pin(async move {
             let change = log.stored.change().await;
-            if log.stored.lifecycle().is_closed() {
+            if log.is_closed() {
                 return;
             }
             let cleared = change.clear_lost_tail().await;
@@ -497,7 +501,6 @@ impl PartitionLog {
             }
         }
         self.reset_log(&drained, Reset::default()).await.map_err(promise_error)?;
-        drained.free_preallocated().await.map_err(promise_error)?;
         tracing::info!(partition = %self.id,
             "deleted the records of a replica that left the replica set");
         Ok(())

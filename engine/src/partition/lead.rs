@@ -54,7 +54,7 @@ impl PartitionLog {
     pub(crate) fn lead(self: &Rc<Self>, start: Offset, elected_itself: bool) {
         let nodes: BTreeSet<NodeId> = {
             let mut state = self.state.borrow_mut();
-            if self.stored.lifecycle().is_stopped() {
+            if self.has_ended() {
                 return;
             }
             let epoch = state.role.owned().expect("the epoch has been activated").epoch;

@@ -14,7 +14,7 @@ use palisade_engine_format::{Descriptor, Member, Policy, ReplicaSet};
 use palisade_engine_io::disk::DiskError;
 use palisade_engine_protocol::{GateError, LeaseRule, Ownership};
 use palisade_engine_store::{
-    Change, ChangeError, Drained, OpenLogError, PartitionSettings, ReadError, StartCause,
+    Activity, Change, ChangeError, Drained, OpenLogError, PartitionSettings, ReadError, StartCause,
 };
 
 use super::api::append::{AppendError, UnknownReason};
@@ -47,8 +47,7 @@ impl PartitionLog {
     async fn start_claimed(self: &Rc<Self>) {
         let change = self.stored.change().await;
         // The log may have been closed, truncated or started by a grant while this task waited.
-        let lifecycle = self.stored.lifecycle();
-        if lifecycle.is_starting() && !lifecycle.is_stopped() {
+        if self.activity() == Activity::Starting {
             let started = self.start_for_appends(&change).await;
             drop(change);
             // A follower keeps its backlog, and would start again at once.
@@ -98,14 +97,7 @@ impl PartitionLog {
         activation: Option<Activation>,
     ) -> Result<(), ChangeError> {
         let promise = activation.as_ref().map(|it| (it.epoch, it.descriptor.clone()));
-        // The marker's memory comes first, so that no await separates it from the activation.
-        let marker = change.start(cause, promise).await?;
-        if self.stored.lifecycle().is_stopped() {
-            // The log stopped during the wait for memory. A stopped replica cannot promise, so it
-            // must not become the owner.
-            return Ok(());
-        }
-        let stamp = activation.map(|Activation { epoch, rule, .. }| {
+        let activate = |Activation { epoch, rule, .. }| {
             let mut state = self.state.borrow_mut();
             assert!(epoch >= state.fence.promised(), "a stale epoch is never activated");
             let is_sole = is_sole(&self.context, state.fence.descriptor());
@@ -113,8 +105,8 @@ impl PartitionLog {
             let now = self.context.clock.wall();
             let is_replicated = !self.context.is_standalone();
             state.sequencer.assign_marker(epoch, now, is_replicated)
-        });
-        change.finish_start(marker.zip(stamp));
+        };
+        change.start(cause, promise, || activation.map(activate)).await?;
         self.publish(&self.state.borrow());
         Ok(())
     }
@@ -167,11 +159,7 @@ impl PartitionLog {
     }
 
     pub(crate) fn settings(&self) -> Result<PartitionSettings, ReadError> {
-        if self.stored.lifecycle().is_closed() {
-            Err(ReadError::Closed)
-        } else {
-            Ok(self.stored.settings())
-        }
+        if self.is_closed() { Err(ReadError::Closed) } else { Ok(self.stored.settings()) }
     }
 
     /// Closes the active segment and returns the log end. The next append starts a new segment.
@@ -220,20 +208,9 @@ impl PartitionLog {
         })
     }
 
-    /// Closes the log and deletes its files. The deletion takes effect when the directory is
-    /// renamed.
+    /// Closes the log and deletes its files.
     pub(crate) async fn delete(self: &Rc<Self>) -> Result<(), ChangeError> {
-        self.stored.announce_deletion();
-        match self.close().await {
-            // A full disk is no obstacle: the closing checkpoint is not needed, and the deletion
-            // frees space.
-            Ok(_)
-            | Err(
-                ChangeError::Closed | ChangeError::Stopped { .. } | ChangeError::DiskFull { .. },
-            ) => {}
-            Err(error) => return Err(error),
-        }
-        self.stored.delete_files().await
+        self.stored.delete(async || self.close().await).await
     }
 
     /// Stops the log at its durable end. After the first disk error nothing more is acknowledged

@@ -15,7 +15,9 @@ use palisade_engine_format::producers::Producers;
 use palisade_engine_format::{Descriptor, Policy, WallTime, Watermarks};
 use palisade_engine_io::prefetch::prefetch;
 use palisade_engine_protocol::{Fence, Ownership, Sequencer, Standing};
-use palisade_engine_store::{Demand, LogListener, LogSummary, OpenedLog, StoreEvent, StoredLog};
+use palisade_engine_store::{
+    Access, Activity, Demand, LogListener, LogSummary, OpenedLog, StoreEvent, StoredLog,
+};
 
 use super::api::status::SharedStatus;
 use super::context::LogContext;
@@ -58,12 +60,12 @@ pub(crate) struct PartitionLog {
 impl PartitionLog {
     /// Builds a log on a store that was just created or opened.
     pub(crate) fn new(context: Rc<LogContext>, opened: OpenedLog) -> Rc<PartitionLog> {
-        let OpenedLog { stored, summary, last_time } = opened;
+        let OpenedLog { id, stored, summary, last_time } = opened;
         let status = Arc::new(SharedStatus::new(context.gate.has_had_fault.clone()));
         let log = Rc::new_cyclic(|log| PartitionLog {
             state: RefCell::new(LogState::restore(&context, summary, last_time)),
             context,
-            id: stored.id(),
+            id,
             stored,
             status,
             tasks: TaskFlags::default(),
@@ -84,7 +86,7 @@ impl PartitionLog {
     #[inline]
     pub(crate) fn prefetch(&self, stored: &StoredLog, status: &SharedStatus) {
         prefetch(self, offset_of!(Self, expiry));
-        StoredLog::prefetch_start(stored);
+        StoredLog::prefetch(stored, Access::Append);
         prefetch(status, SharedStatus::APPEND_BYTES);
     }
 
@@ -112,7 +114,16 @@ impl PartitionLog {
 
     /// Returns whether the log is closed or has stopped.
     pub(crate) fn has_ended(&self) -> bool {
-        self.stored.lifecycle().has_ended()
+        matches!(self.activity(), Activity::Closed | Activity::Stopped)
+    }
+
+    #[inline]
+    pub(crate) fn activity(&self) -> Activity {
+        self.stored.lifecycle().activity()
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.activity() == Activity::Closed
     }
 
     /// The inputs of the gate. An epoch that another thread has revoked counts as not owned.

@@ -14,7 +14,9 @@ use palisade_engine_format::id::{Epoch, Offset};
 use palisade_engine_format::rules::Rule;
 use palisade_engine_format::{Policy, StoredBatch, SuspectFlags, WallTime, Watermarks};
 use palisade_engine_protocol::ConfirmationRound;
-use palisade_engine_store::{LIMIT_RETRY_AFTER, MapSource, PayloadCheck, ReadError, StoredRead};
+use palisade_engine_store::{
+    Ended, LIMIT_RETRY_AFTER, MapSource, PayloadCheck, ReadError, StoredRead,
+};
 use tokio::sync::oneshot;
 
 use super::api::bounds::LogBounds;
@@ -124,10 +126,10 @@ impl PartitionLog {
 
     /// Fails if waiting for more records is pointless.
     fn check_growing(&self, was_owner: bool) -> Result<(), ReadError> {
-        match self.stored.lifecycle().stopped() {
-            Some(error) => Err(ReadError::Disk(error.clone())),
-            None if was_owner && self.status.owned().is_none() => Err(ReadError::NotOwner),
-            None => Ok(()),
+        match self.stored.lifecycle().check_open() {
+            Err(Ended::Stopped(error)) => Err(ReadError::Disk(error)),
+            _ if was_owner && self.status.owned().is_none() => Err(ReadError::NotOwner),
+            _ => Ok(()),
         }
     }
 
@@ -344,7 +346,7 @@ impl PartitionLog {
     }
 
     pub(crate) fn check_read(&self, state: &LogState, from: Offset) -> Result<(), ReadError> {
-        if self.stored.lifecycle().is_closed() {
+        if self.is_closed() {
             return Err(ReadError::Closed);
         }
         let lease = || self.context.gate.lease.state_at(self.context.clock.now());

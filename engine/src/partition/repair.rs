@@ -13,7 +13,7 @@ use futures_util::FutureExt;
 use futures_util::future::{Either, select};
 use palisade_engine_format::compaction::Marks;
 use palisade_engine_format::entries::Entries;
-use palisade_engine_format::id::{Epoch, NodeId, Offset, SegmentId};
+use palisade_engine_format::id::{Epoch, NodeId, Offset};
 use palisade_engine_format::{LogPoint, StoredBatch};
 use palisade_engine_protocol::Body;
 use palisade_engine_store::Restored;
@@ -54,28 +54,28 @@ impl PartitionLog {
     /// Starts the repair of the next damaged segment, if there is one and the partition has other
     /// replicas. The watchdog calls this again for as long as there is damage.
     pub(crate) fn repair_if_due(self: &Rc<Self>) {
-        if !self.stored.has_damage() || self.has_ended() {
+        if self.stored.damage().is_none() || self.has_ended() {
             return;
         }
         self.watch(Duty::Repair);
+        let log = self.clone();
+        let fetch = move |offsets| log.clone().fetch_lost(offsets).boxed_local();
         if !self.sources(&self.state.borrow()).is_empty()
-            && let Some(segment) = self.stored.begin_repair()
+            && let Some(repair) = self.stored.begin_repair(Rc::new(fetch))
         {
-            self.context.runtime.spawn(Box::pin(self.clone().repair(segment)));
+            let log = self.clone();
+            self.context.runtime.spawn(Box::pin(async move { log.end_repair(repair.await) }));
         }
     }
 
-    async fn repair(self: Rc<Self>, segment: SegmentId) {
-        let fetch = |offsets| self.clone().fetch_lost(offsets).boxed_local();
-        if let Some(Restored { offsets, records, from, .. }) =
-            self.stored.repair(segment, &fetch).await
-        {
+    fn end_repair(self: Rc<Self>, restored: Option<Restored>) {
+        if let Some(Restored { offsets, records, from, .. }) = restored {
             let partition = self.id;
             let node = from.map(|from| self.context.gate.name_of(from));
             tracing::warn!(%partition, ?offsets, records, node, "repaired a damaged segment");
             self.context.gate.events.post(GateEvent::Repaired { partition, offsets, records });
         }
-        if !self.stored.has_damage() {
+        if self.stored.damage().is_none() {
             Compactor(self.clone()).forget_failure();
         }
         self.repair_if_due();
@@ -164,7 +164,7 @@ impl PartitionLog {
                     return answer;
                 }
                 let is_there = connection.storage().is_some();
-                if self.stored.lifecycle().is_closed() || (is_sent && !is_there) {
+                if self.is_closed() || (is_sent && !is_there) {
                     return None;
                 }
                 if is_there && !is_sent {

@@ -87,7 +87,7 @@ impl PartitionLog {
                 self.roll_expired(&change).await?;
                 let now = self.context.retention_time();
                 let state = self.state.borrow();
-                match self.stored.retained_start(now) {
+                match self.stored.expiry(now).start {
                     Some(start) => (self.stored.settings().retention, start),
                     None => return Ok(state.sequencer.watermarks().log_start),
                 }
@@ -100,7 +100,7 @@ impl PartitionLog {
             self.stored.measure_if_size_limited().await;
             // The log or its settings may have changed meanwhile.
             let now = self.context.retention_time();
-            let expired = self.stored.retained_start(now);
+            let expired = self.stored.expiry(now).start;
             match expired {
                 Some(expired) => self.trim_as_owner(change, expired.min(start)).await,
                 None => Ok(self.state.borrow().sequencer.watermarks().log_start),
@@ -142,8 +142,7 @@ impl PartitionLog {
     /// closed segments.
     pub(crate) async fn roll_expired(&self, change: &Change<'_>) -> Result<(), ChangeError> {
         let now = self.context.retention_time();
-        let must_roll = self.stored.must_roll_for_age(now);
-        if must_roll {
+        if self.stored.expiry(now).needs_roll {
             change.roll().await?;
         }
         Ok(())
@@ -164,8 +163,8 @@ impl PartitionLog {
             _ => return,
         }
         let now = self.context.retention_time();
-        let is_due =
-            self.stored.must_roll_for_age(now) || self.stored.retained_start(now).is_some();
+        let expiry = self.stored.expiry(now);
+        let is_due = expiry.needs_roll || expiry.start.is_some();
         let watermarks = state.sequencer.watermarks();
         // A pass may fail, and a commit may let a segment expire.
         if is_due || watermarks.committed < watermarks.log_end {
@@ -174,8 +173,7 @@ impl PartitionLog {
         if is_due {
             return self.apply_retention_in_background();
         }
-        let expiry = self.stored.next_expiry();
-        self.expiry.set(expiry.map(|at| self.context.retention.start_timer(at, self)));
+        self.expiry.set(expiry.next.map(|at| self.context.retention.start_timer(at, self)));
     }
 
     fn apply_retention_in_background(self: &Rc<Self>) {

@@ -36,7 +36,7 @@ pub(crate) struct TruncationRequest {
     pub(crate) at: LogPoint,
 }
 
-/// How often a read is attempted while the shard is busy, for about a second in total.
+/// How often a read is attempted while the shard is busy.
 const READ_ATTEMPTS_MAX: usize = 20;
 
 /// Collects the last batches below the truncation point for each producer that loses batches. No
@@ -206,7 +206,6 @@ impl PartitionLog {
             if at.end == log_end {
                 return self.drop_markers(&drained, at.end, Some(at)).await;
             }
-            self.save_dropped_records(&drained, at.end).await?;
             // Uncommitted batches never evict entries from the producer table, so no search is
             // needed.
             let producers = self.state.borrow().sequencer.producers().entries_below(at.end);
@@ -258,7 +257,7 @@ impl PartitionLog {
             let state = self.state.borrow();
             // Entries from an earlier connection may have taken the log further than the owner
             // knew.
-            if state.sequencer.points().has(to) && !state.must_reset(to, &self.stored) {
+            if state.sequencer.points().has(to) && !state.must_reset(to, self) {
                 return Ok(());
             }
         }
@@ -282,7 +281,7 @@ impl PartitionLog {
             return Ok(());
         }
         self.check_truncation_by(epoch, last)?;
-        let marks = self.state.borrow().marks_after_taking(sender, &self.stored);
+        let marks = self.state.borrow().marks_after_taking(sender, self);
         if let Some(marks) = marks {
             return change
                 .set_compaction(|it| {
@@ -305,7 +304,6 @@ impl PartitionLog {
     ) -> LocalBoxFuture<'a, Result<(), ChangeError>> {
         Box::pin(async move {
             let to = reset.to;
-            self.save_dropped_records(drained, Offset::ZERO).await?;
             let producers =
                 Producers::from_entries(&reset.producers, self.context.limits.producers_max);
             let apply = || {
@@ -313,7 +311,7 @@ impl PartitionLog {
                 state.sequencer.reset(to, producers);
                 self.publish(&state);
             };
-            drained.reset(reset, apply).await
+            drained.reset(reset, self.must_save_dropped(), apply).await
         })
     }
 
@@ -332,18 +330,11 @@ impl PartitionLog {
         dropped.inspect_err(|_| self.state.borrow_mut().sequencer.restore_epochs(before))
     }
 
-    /// Saves the records from `from` on, if this log has not been matched since an unclean
-    /// election. In all other cases the records were never acknowledged, as the election proved, or
-    /// were trimmed.
-    async fn save_dropped_records(
-        &self,
-        drained: &Drained<'_>,
-        from: Offset,
-    ) -> Result<(), ChangeError> {
-        if self.state.borrow().fence.is_confirmed() {
-            return Ok(());
-        }
-        drained.save_records(from).await
+    /// Returns whether records that another replica makes this one drop must be saved first: if this
+    /// log has not been matched since an unclean election. In all other cases the records were
+    /// never acknowledged, as the election proved, or were trimmed.
+    fn must_save_dropped(&self) -> bool {
+        !self.state.borrow().fence.is_confirmed()
     }
 
     fn check_truncation(&self, to: Offset) -> Result<(), ChangeError> {
@@ -401,12 +392,14 @@ impl PartitionLog {
         producers: &[ProducerEntry],
     ) -> Result<(), ChangeError> {
         let end = last.unwrap_or_else(|| self.state.borrow().sequencer.end_after_truncation(to));
-        let truncation = Truncation { end, is_matched: last.is_some(), producers };
+        let is_matched = last.is_some();
+        let saves_records = is_matched && self.must_save_dropped();
+        let truncation = Truncation { end, is_matched, saves_records, producers };
         drained.truncate(truncation, || self.apply_truncation(truncation)).await
     }
 
     /// Applies a truncation that has become durable.
-    fn apply_truncation(&self, Truncation { end, is_matched, producers }: Truncation<'_>) {
+    fn apply_truncation(&self, Truncation { end, is_matched, producers, .. }: Truncation<'_>) {
         let to = end.end;
         let last = is_matched.then_some(end);
         {

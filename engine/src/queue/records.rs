@@ -1,14 +1,12 @@
 //! Reads the records that a queue delivers, from their batch or from their copy.
 
 use std::ops::Range;
-use std::rc::Rc;
 
 use palisade_engine_format::id::{Epoch, Offset};
 use palisade_engine_format::{
     BatchStamp, OwnedRecords, Producer, RecordBatch, RecordPlace, StoredBatch, StoredRecord,
     WallTime,
 };
-use palisade_engine_io::runtime::Runtime;
 use palisade_engine_store::ReadError;
 
 use super::run::Run;
@@ -101,7 +99,6 @@ pub(super) fn end_of_gap(error: &ReadError) -> Option<Offset> {
 /// Reads chunks, and keeps the last one.
 pub(super) struct Records {
     partition: Partition,
-    runtime: Rc<dyn Runtime>,
     /// Prefetches the backlog.
     backlog: Reader,
     /// The batches of the last read outside the backlog.
@@ -110,9 +107,9 @@ pub(super) struct Records {
 }
 
 impl Records {
-    pub(super) fn new(partition: Partition, runtime: Rc<dyn Runtime>) -> Records {
+    pub(super) fn new(partition: Partition) -> Records {
         let backlog = partition.reader(Offset::ZERO);
-        Records { partition, runtime, backlog, window: Vec::new(), last: Chunk::default() }
+        Records { partition, backlog, window: Vec::new(), last: Chunk::default() }
     }
 
     /// Gives the shard's memory back.

@@ -100,7 +100,7 @@ impl StateTask for QueueTask {
         intake.set_room(machine.room());
         Ok(QueueTask {
             scanner: Scanner::new(partition.clone(), machine.scanned()),
-            records: Records::new(partition.clone(), runtime.clone()),
+            records: Records::new(partition.clone()),
             partition,
             runtime,
             machine,

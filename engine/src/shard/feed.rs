@@ -11,7 +11,7 @@ use std::task::{Context, Poll};
 use futures_util::FutureExt;
 use palisade_engine_format::id::Offset;
 use palisade_engine_io::prefetch::prefetch;
-use palisade_engine_store::{PackScan, PayloadCheck, ReadError, ScanEvent, StoredLog};
+use palisade_engine_store::{Access, PackScan, PayloadCheck, ReadError, ScanEvent, StoredLog};
 use tokio::sync::oneshot;
 
 use super::feed_link::{Answer, Batches, Command, CursorId, FeedLink, Response, Start};
@@ -222,7 +222,8 @@ impl Feed {
         if let Some(cursor) = key.and_then(|key| self.cursors[key].as_ref()) {
             PartitionLog::prefetch_for_read(cursor.log.as_ptr());
             // After a scan, a partition is usually at its end.
-            StoredLog::prefetch_for_read(cursor.stored, finds && !cursor.was_scanned);
+            let access = if finds && !cursor.was_scanned { Access::Find } else { Access::Check };
+            StoredLog::prefetch(cursor.stored, access);
         }
     }
 

@@ -75,11 +75,11 @@ pub use journal::scan::ReplayError;
 pub use limits::{LIMIT_RETRY_AFTER, ShardLimits};
 pub use listener::{Demand, LogListener, LogSummary, StoreEvent};
 pub use log::change::{Change, Drained, Truncation};
-pub use log::lifecycle::{Ended, NoSpace};
+pub use log::lifecycle::{Activity, Ended, NoSpace};
 pub use log::pause::Paused;
-pub use log::start::{Marker, StartCause};
+pub use log::start::StartCause;
 pub use log::state::{batch_bytes_fitting, buffer_bytes_min};
-pub use log::{OpenedLog, StoredLog};
+pub use log::{Access, Inspection, OpenedLog, StoredLog};
 pub use memory::members::Members;
 pub use pack::Pack;
 pub use pack::reader::PackReader;
@@ -97,7 +97,8 @@ pub use recovery::found::FoundPartition;
 pub use recovery::open::find_partitions;
 pub use recovery::report::{LostRecords, Recovery, SetAside, SetAsideReason};
 pub use repair::rebuild_segment::Restored;
-pub use retention::{RetentionLimits, SegmentSpan, must_roll_for_age, retained_start};
+pub use repair::schedule::Damage;
+pub use retention::{Expiry, RetentionLimits, SegmentSpan, must_roll_for_age, retained_start};
 pub use segment::closing::{
     CloseSegmentError, close_segment, load_footer, load_index, missing_bytes, rebuild_footer,
     write_footer,

@@ -9,6 +9,17 @@ use std::time::Duration;
 use palisade_engine_format::WallTime;
 use palisade_engine_format::id::Offset;
 
+/// What retention has to do in one log.
+#[derive(Clone, Copy, Debug)]
+pub struct Expiry {
+    /// The end of the last closed segment that has expired, if any has.
+    pub start: Option<Offset>,
+    /// Whether records have expired that can be freed only after a roll.
+    pub needs_roll: bool,
+    /// The time at which retention by age next has something to do.
+    pub next: Option<WallTime>,
+}
+
 /// How much data a partition retains, and for how long. The default retains everything.
 ///
 /// Retention deletes whole closed segments, oldest first, when either limit is exceeded. It never

@@ -23,8 +23,8 @@ use self::plan::{AHEAD, FlushPlan};
 use crate::environment::ShardEnv;
 use crate::job::Job;
 use crate::journal::{BulkFile, EntryId, FrameHold};
-use crate::log::StoredLog;
 use crate::log::waits::Wait;
+use crate::log::{Access, StoredLog};
 use crate::pack::Pacer;
 use crate::store::Store;
 use crate::table::state::TableChange;
@@ -141,7 +141,7 @@ impl Flusher {
         let mut members = flush.members.drain(..);
         while let Some(member) = members.next() {
             if let Some(ahead) = members.as_slice().get(AHEAD) {
-                StoredLog::prefetch_start(ahead.log.as_ptr());
+                StoredLog::prefetch(ahead.log.as_ptr(), Access::Append);
             }
             let log = member.log.upgrade();
             let (_, run) = member.packed();
@@ -229,7 +229,7 @@ async fn plan_flush(store: &Store) -> (FlushPlan, Option<FrameHold>) {
         if ahead < end
             && let Some(log) = journal.borrow().frames.owner(ahead)
         {
-            StoredLog::prefetch_start(log.as_ptr());
+            StoredLog::prefetch(log.as_ptr(), Access::Append);
         }
         let log = journal.borrow().frames.owner_if_oldest(id, first).and_then(Weak::upgrade);
         if let Some(log) = log {

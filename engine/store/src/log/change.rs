@@ -4,7 +4,6 @@
 use std::ops::Deref;
 use std::rc::Rc;
 
-use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::compaction::CompactionState;
 use palisade_engine_format::entries::Reset;
 use palisade_engine_format::id::{Epoch, Offset};
@@ -13,7 +12,7 @@ use tokio::sync::MutexGuard;
 
 use super::StoredLog;
 use super::pause::Paused;
-use super::start::{Marker, StartCause};
+use super::start::StartCause;
 use crate::error::ChangeError;
 use crate::log::checkpoint::CheckpointIntent;
 use crate::settings::PartitionSettings;
@@ -70,6 +69,8 @@ pub struct Truncation<'a> {
     pub end: LogPoint,
     /// Log matching has chosen `end`, so the markers at that offset stay up to its epoch.
     pub is_matched: bool,
+    /// The dropped records are copied to `set-aside/` first.
+    pub saves_records: bool,
     pub producers: &'a [ProducerEntry],
 }
 
@@ -91,24 +92,22 @@ impl<'a> Change<'a> {
     }
 
     /// Opens or creates the active segment unless the log is running, and makes the promise
-    /// durable. Returns the memory for the promised epoch's marker.
-    pub fn start(
+    /// durable. Then calls `activate`, buffers a marker with the stamp that it returns, and lets the
+    /// log accept entries, all without an await.
+    ///
+    /// A log that has stopped meanwhile cannot promise, so it is not activated.
+    pub async fn start(
         &self,
         cause: StartCause,
         promise: Option<(Epoch, Descriptor)>,
-    ) -> LocalBoxFuture<'_, Result<Option<Marker>, ChangeError>> {
-        Box::pin(super::start::start(self, cause, promise))
-    }
-
-    /// Buffers the marker from [`start`](Self::start), and lets the log accept entries.
-    pub fn finish_start(&self, marker: Option<(Marker, BatchStamp)>) {
+        activate: impl FnOnce() -> Option<BatchStamp>,
+    ) -> Result<(), ChangeError> {
         let log = self.log;
-        if let Some((marker, stamp)) = marker {
-            log.push_marker(marker, &stamp);
+        let marker = super::start::start(self, cause, promise).await?;
+        if !log.lifecycle.is_stopped() {
+            log.finish_start(marker.zip(activate()));
         }
-        if log.lifecycle.finish_start() {
-            log.store.note_started();
-        }
+        Ok(())
     }
 
     /// Makes the log's current state durable.
@@ -133,11 +132,6 @@ impl<'a> Change<'a> {
             return Ok(());
         }
         self.save_with(settings, CheckpointIntent::default()).await
-    }
-
-    /// Changes the settings in memory. The next checkpoint makes them durable.
-    pub fn assume_settings(&self, settings: PartitionSettings) {
-        self.log.settings.set(settings);
     }
 
     /// After an error the old settings are in force, because a restart would bring them back, and a
@@ -253,12 +247,6 @@ impl Drained<'_> {
         self.save().await.inspect_err(|_| end_at(before))
     }
 
-    /// Copies the records from `from` on to `set-aside/`, before they are dropped.
-    pub async fn save_records(&self, from: Offset) -> Result<(), ChangeError> {
-        self.roll().await?;
-        self.change.log.save_dropped_records(self, from).await
-    }
-
     /// Makes the new end durable, calls `apply`, and then frees the segments after it. The log
     /// becomes idle.
     pub async fn truncate(
@@ -267,6 +255,9 @@ impl Drained<'_> {
         apply: impl FnOnce(),
     ) -> Result<(), ChangeError> {
         self.roll().await?;
+        if truncation.saves_records {
+            self.change.log.save_dropped_records(self, truncation.end.end).await?;
+        }
         let dropped = self.change.log.persist_truncation(self, truncation).await?;
         apply();
         self.change.log.free(dropped).await;
@@ -274,18 +265,29 @@ impl Drained<'_> {
     }
 
     /// Durably drops all records, calls `apply`, and then frees the segments. The log continues at
-    /// `reset`.
-    pub async fn reset(&self, reset: Reset, apply: impl FnOnce()) -> Result<(), ChangeError> {
+    /// `reset`. If that is the very beginning, it may never grow again, so it also gives up the
+    /// space for future appends.
+    ///
+    /// With `saves_records`, the records are copied to `set-aside/` first.
+    pub async fn reset(
+        &self,
+        reset: Reset,
+        saves_records: bool,
+        apply: impl FnOnce(),
+    ) -> Result<(), ChangeError> {
+        let log = self.change.log;
+        let is_beginning = reset.to == LogPoint::START;
         self.roll().await?;
-        let dropped = self.change.log.persist_reset(self, reset).await?;
+        if saves_records {
+            log.save_dropped_records(self, Offset::ZERO).await?;
+        }
+        let dropped = log.persist_reset(self, reset).await?;
         apply();
-        self.change.log.free(dropped).await;
+        log.free(dropped).await;
+        if is_beginning {
+            log.free_preallocated(self).await?;
+        }
         Ok(())
-    }
-
-    /// Frees the space that was allocated for future appends to an empty log.
-    pub async fn free_preallocated(&self) -> Result<(), ChangeError> {
-        self.change.log.free_preallocated(self).await
     }
 }
 

@@ -13,15 +13,28 @@ use crate::store::Store;
 use crate::table::state::TableChange;
 
 impl StoredLog {
-    /// Makes a task that waits for disk space to close a segment give up, before the close that
-    /// precedes [`delete_files`](Self::delete_files). The deletion frees space.
-    pub fn announce_deletion(&self) {
+    /// Runs `close`, and then removes the log's data. The deletion takes effect when the row is
+    /// deleted.
+    pub async fn delete<T>(
+        self: &Rc<Self>,
+        close: impl AsyncFnOnce() -> Result<T, ChangeError>,
+    ) -> Result<(), ChangeError> {
+        // A task that waits for disk space gives up, because the close would wait for it.
         self.lifecycle.set_deleting(true);
         self.progress.notify_waiters();
+        match close().await {
+            // A full disk is no obstacle: the closing checkpoint is not needed, and the deletion
+            // frees space.
+            Ok(_)
+            | Err(
+                ChangeError::Closed | ChangeError::Stopped { .. } | ChangeError::DiskFull { .. },
+            ) => self.delete_files().await,
+            Err(error) => Err(error),
+        }
     }
 
     /// Removes the data of a closed log, once no background task changes its files.
-    pub fn delete_files(self: &Rc<Self>) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
+    fn delete_files(self: &Rc<Self>) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
         Box::pin(async move {
             // Wakes any task that is creating a file. It sees that the log is closed and removes
             // the file.

@@ -56,11 +56,6 @@ impl StoreFiles {
         }
     }
 
-    /// Returns whether the partition's state is being written.
-    pub(crate) fn is_persisting(&self) -> bool {
-        self.checkpoints.try_lock().is_err()
-    }
-
     /// Returns whether the state on disk is complete and marked clean, so that a close has nothing
     /// to write.
     pub(crate) fn is_clean(&self) -> bool {

@@ -28,6 +28,22 @@ enum Phase {
     Closed,
 }
 
+/// What a log does with a new entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Activity {
+    /// The entry waits for a start, which its caller must [claim](Lifecycle::claim_start).
+    Idle,
+    /// The entry waits for the start that is in progress.
+    Starting,
+    /// The entry gets its offsets now.
+    Admitting,
+    /// The entry waits for a change.
+    Paused,
+    /// A disk error has stopped the log, and it has not been closed yet.
+    Stopped,
+    Closed,
+}
+
 /// The lack of disk space for which appends are rejected.
 #[derive(Clone, Debug)]
 pub struct NoSpace {
@@ -59,36 +75,48 @@ pub struct Lifecycle {
 }
 
 impl Lifecycle {
+    #[inline]
+    pub fn activity(&self) -> Activity {
+        match self.phase.get() {
+            Phase::Closed => Activity::Closed,
+            _ if self.is_stopped() => Activity::Stopped,
+            Phase::Running if self.is_paused.get() => Activity::Paused,
+            Phase::Running => Activity::Admitting,
+            Phase::Idle => Activity::Idle,
+            Phase::Starting => Activity::Starting,
+        }
+    }
+
     pub(crate) fn is_idle(&self) -> bool {
         self.phase.get() == Phase::Idle
     }
 
-    pub fn is_starting(&self) -> bool {
+    pub(crate) fn is_starting(&self) -> bool {
         self.phase.get() == Phase::Starting
     }
 
     /// Returns whether the log has started and has not stopped. A paused log is running.
     #[inline]
-    pub fn is_running(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         self.phase.get() == Phase::Running && self.stopped.get().is_none()
     }
 
-    pub fn is_paused(&self) -> bool {
+    pub(crate) fn is_paused(&self) -> bool {
         self.is_paused.get()
     }
 
     /// Returns whether new entries may get their offsets now.
     #[inline]
-    pub fn is_admitting(&self) -> bool {
-        self.is_running() && !self.is_paused.get()
+    pub(crate) fn is_admitting(&self) -> bool {
+        self.activity() == Activity::Admitting
     }
 
-    pub fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.phase.get() == Phase::Closed
     }
 
     #[inline]
-    pub fn is_stopped(&self) -> bool {
+    pub(crate) fn is_stopped(&self) -> bool {
         self.stopped.get().is_some()
     }
 
@@ -98,15 +126,15 @@ impl Lifecycle {
 
     /// Returns whether the log is closed or has stopped.
     #[inline]
-    pub fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         self.is_closed() || self.is_stopped()
     }
 
-    pub fn stopped(&self) -> Option<&Arc<DiskError>> {
+    pub(crate) fn stopped(&self) -> Option<&Arc<DiskError>> {
         self.stopped.get()
     }
 
-    pub fn is_disk_full(&self) -> bool {
+    pub(crate) fn is_disk_full(&self) -> bool {
         self.no_space.borrow().is_some()
     }
 

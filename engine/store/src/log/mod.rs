@@ -42,7 +42,7 @@ use crate::log::state::StoredState;
 use crate::log::timestamps::Timestamps;
 use crate::log::waits::Waits;
 use crate::memory::members::ShardMember;
-use crate::retention::{must_roll_for_age, retained_start};
+use crate::retention::{Expiry, must_roll_for_age, retained_start};
 use crate::segment_set::state::SegmentSet;
 use crate::segment_set::truncated_groups::TruncatedGroups;
 use crate::settings::PartitionSettings;
@@ -79,10 +79,31 @@ pub struct StoredLog {
 /// await.
 #[derive(Debug)]
 pub struct OpenedLog {
+    pub id: PartitionId,
     pub stored: Rc<StoredLog>,
     pub summary: LogSummary,
     /// The append time of the last batch.
     pub last_time: WallTime,
+}
+
+/// What a caller is about to do with a log.
+#[derive(Clone, Copy, Debug)]
+pub enum Access {
+    /// Append to it, or flush its appends.
+    Append,
+    /// Find a record in it.
+    Find,
+    /// Check that it is open.
+    Check,
+}
+
+/// The result of [`StoredLog::inspect`].
+#[derive(Clone, Copy, Debug)]
+pub struct Inspection {
+    /// The disk space that is allocated and holds no records yet.
+    pub preallocated_bytes: u64,
+    /// When the oldest write in flight was submitted, on CLOCK_BOOTTIME.
+    pub oldest_write: Option<Duration>,
 }
 
 impl StoredLog {
@@ -135,7 +156,7 @@ impl StoredLog {
             epochs,
             producers: checkpoint.producers,
         };
-        OpenedLog { stored, summary, last_time: last_time.unwrap_or(WallTime::UNKNOWN) }
+        OpenedLog { id, stored, summary, last_time: last_time.unwrap_or(WallTime::UNKNOWN) }
     }
 
     /// Sets the listener, and reports the state of the segments to it. The listener must live until
@@ -143,10 +164,6 @@ impl StoredLog {
     pub fn attach(&self, listener: Weak<dyn LogListener>) {
         assert!(self.listener.set(listener).is_ok(), "a log has only one listener");
         self.publish_segments();
-    }
-
-    pub fn id(&self) -> PartitionId {
-        self.id
     }
 
     pub fn name(&self) -> &PartitionName {
@@ -187,17 +204,18 @@ impl StoredLog {
         }
     }
 
-    /// Starts loading the most used fields of a log, which need not exist any more.
+    /// Starts loading the fields that `access` uses. The log need not exist any more.
     #[inline]
-    pub fn prefetch_start(log: *const Self) {
-        // One word more for the flag of the `RefCell`.
-        prefetch(log, offset_of!(Self, state) + size_of::<usize>() + StoredState::APPEND_BYTES);
-    }
-
-    /// Starts loading the fields that a read uses: to check the log, or also to find a record.
-    #[inline]
-    pub fn prefetch_for_read(log: *const Self, finds: bool) {
-        prefetch(log, if finds { offset_of!(Self, name) } else { offset_of!(Self, offsets) });
+    pub fn prefetch(log: *const Self, access: Access) {
+        let bytes = match access {
+            // One word more for the flag of the `RefCell`.
+            Access::Append => {
+                offset_of!(Self, state) + size_of::<usize>() + StoredState::APPEND_BYTES
+            }
+            Access::Find => offset_of!(Self, name),
+            Access::Check => offset_of!(Self, offsets),
+        };
+        prefetch(log, bytes);
     }
 
     /// Sets whether the listener gets [`StoreEvent::Cached`].
@@ -221,7 +239,7 @@ impl StoredLog {
     }
 
     /// Returns whether `rule` is enforced. Only the simulation disables one.
-    pub fn enforces(&self, rule: CompactionRule) -> bool {
+    pub(crate) fn enforces(&self, rule: CompactionRule) -> bool {
         rule.is_in(self.store.env.rules)
     }
 
@@ -246,24 +264,16 @@ impl StoredLog {
         self.stop(DiskError::new(DiskOperation::Write, &self.directory, None, source).into());
     }
 
-    /// Returns whether a checkpoint is being written.
-    pub fn is_persisting(&self) -> bool {
-        self.files.is_persisting()
-    }
-
-    /// The committed offset that a restart would start with, unless a checkpoint is being written.
+    /// The committed offset that a restart would start with. `None` while a checkpoint is being
+    /// written.
     pub fn saved_committed(&self) -> Option<Offset> {
         Some(self.files.checkpoints.try_lock().ok()?.committed())
     }
 
-    /// Returns whether records are unreadable because a file is missing or too short.
-    pub fn has_loss(&self) -> bool {
-        self.files.has_loss()
-    }
-
-    /// When the oldest write in flight was submitted, on CLOCK_BOOTTIME.
-    pub fn oldest_write(&self) -> Option<Duration> {
-        self.state.borrow().in_flight.oldest().map(|end| end.submitted)
+    /// Updates the log's share of the shard's gauges, and returns its own.
+    pub fn inspect(&self) -> Inspection {
+        let oldest_write = self.state.borrow().in_flight.oldest().map(|end| end.submitted);
+        Inspection { preallocated_bytes: self.update_preallocated(), oldest_write }
     }
 
     /// The offset ranges of the closed segments, oldest first.
@@ -277,36 +287,21 @@ impl StoredLog {
             .collect()
     }
 
-    /// The end of the last closed segment that has expired, if any has.
-    pub fn retained_start(&self, now: WallTime) -> Option<Offset> {
-        let (spans, active_bytes) = self.state.borrow().retention_spans();
-        retained_start(
-            self.settings.get().retention,
-            &spans,
-            active_bytes,
-            self.demand().committed,
-            now,
-        )
-    }
-
-    /// Returns whether records have expired that retention can free only after a roll.
-    pub fn must_roll_for_age(&self, now: WallTime) -> bool {
-        let limits = self.settings.get().retention;
-        self.state
-            .borrow()
-            .unrolled_times(&self.store)
-            .any(|time| must_roll_for_age(limits, time, now))
-    }
-
-    /// The time at which retention by age next has something to do.
-    pub fn next_expiry(&self) -> Option<WallTime> {
+    /// Applies the retention limits to the segments, and changes nothing.
+    pub fn expiry(&self, now: WallTime) -> Expiry {
         let state = self.state.borrow();
         let limits = self.settings.get().retention;
-        let oldest = state.unrolled_times(&self.store).chain(state.oldest_closed_time());
-        oldest.filter_map(|time| limits.expiry_of(time)).min()
+        let (spans, active_bytes) = state.retention_spans();
+        let unrolled = || state.unrolled_times(&self.store);
+        let oldest = unrolled().chain(state.oldest_closed_time());
+        Expiry {
+            start: retained_start(limits, &spans, active_bytes, self.demand().committed, now),
+            needs_roll: unrolled().any(|time| must_roll_for_age(limits, time, now)),
+            next: oldest.filter_map(|time| limits.expiry_of(time)).min(),
+        }
     }
 
-    /// Brings the sizes that [`retained_start`](Self::retained_start) uses up to date.
+    /// Brings the sizes that [`expiry`](Self::expiry) uses up to date.
     pub fn measure_if_size_limited(&self) -> LocalBoxFuture<'_, ()> {
         Box::pin(async move {
             if self.settings.get().retention.bytes_max.is_some() {

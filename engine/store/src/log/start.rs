@@ -4,9 +4,9 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use futures_util::future::{Either, select};
-use palisade_engine_format::Descriptor;
+use futures_util::future::{Either, LocalBoxFuture, select};
 use palisade_engine_format::id::Epoch;
+use palisade_engine_format::{BatchStamp, Descriptor};
 use palisade_engine_io::arena::Extent;
 use palisade_engine_io::disk::DiskError;
 
@@ -30,7 +30,7 @@ pub enum StartCause {
 
 /// The marker of an epoch, with the memory for it.
 #[derive(Debug)]
-pub struct Marker {
+pub(crate) struct Marker {
     pub(crate) buffer: Extent,
     pub(crate) descriptor: Vec<u8>,
 }
@@ -38,34 +38,46 @@ pub struct Marker {
 /// See [`Change::start`]. After a lack of descriptors or disk space the log returns to idle; any
 /// other error stops it. Unlike a change that drops records, a start does no harm if its checkpoint
 /// becomes durable all the same, so that includes a directory's fsync without a descriptor.
-pub(super) async fn start(
-    change: &Change<'_>,
+pub(super) fn start<'a>(
+    change: &'a Change<'_>,
     cause: StartCause,
     promise: Option<(Epoch, Descriptor)>,
-) -> Result<Option<Marker>, ChangeError> {
-    let log = change.log();
-    let descriptor = promise.as_ref().map(|(_, descriptor)| descriptor.encode());
-    let start = async {
-        log.begin_start(promise).await?;
-        match descriptor {
-            Some(descriptor) => log.reserve_marker(descriptor).await.map(Some),
-            None => Ok(None),
+) -> LocalBoxFuture<'a, Result<Option<Marker>, ChangeError>> {
+    Box::pin(async move {
+        let log = change.log();
+        let descriptor = promise.as_ref().map(|(_, descriptor)| descriptor.encode());
+        let start = async {
+            log.begin_start(promise).await?;
+            match descriptor {
+                Some(descriptor) => log.reserve_marker(descriptor).await.map(Some),
+                None => Ok(None),
+            }
+        };
+        match start.await {
+            Ok(marker) => Ok(marker),
+            Err(error) if error.is_full() => Err(log.fail_start_for_space(cause).await),
+            Err(error)
+                if error.is_out_of_files()
+                    && (cause == StartCause::Grant || log.store.env.may_wait()) =>
+            {
+                Err(log.fail_start_for_descriptors(cause, error))
+            }
+            Err(error) => Err(log.stop_change(error)),
         }
-    };
-    match start.await {
-        Ok(marker) => Ok(marker),
-        Err(error) if error.is_full() => Err(log.fail_start_for_space(cause).await),
-        Err(error)
-            if error.is_out_of_files()
-                && (cause == StartCause::Grant || log.store.env.may_wait()) =>
-        {
-            Err(log.fail_start_for_descriptors(cause, error))
-        }
-        Err(error) => Err(log.stop_change(error)),
-    }
+    })
 }
 
 impl StoredLog {
+    /// Buffers the marker, and lets the log accept entries.
+    pub(super) fn finish_start(self: &Rc<Self>, marker: Option<(Marker, BatchStamp)>) {
+        if let Some((marker, stamp)) = marker {
+            self.push_marker(marker, &stamp);
+        }
+        if self.lifecycle.finish_start() {
+            self.store.note_started();
+        }
+    }
+
     /// Opens or creates the active segment unless the log is running. One checkpoint then makes
     /// the promise and the unclean flag durable.
     async fn begin_start(

@@ -118,11 +118,6 @@ impl StoredLog {
         Some(cache.read(offsets.start, offsets.end, bytes_max, sharing).batches)
     }
 
-    /// Returns whether the tail cache has every submitted entry after `point`.
-    pub fn is_cached_after(&self, point: LogPoint) -> bool {
-        self.state.borrow().cache(&self.store, self.offsets.end()).reaches(point)
-    }
-
     /// Returns some entries after `point` for another replica, and none after `until`. Returns
     /// `None` if the tail cache does not reach back to `point`.
     pub fn cached_after(

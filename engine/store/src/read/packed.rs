@@ -94,10 +94,6 @@ impl StoredLog {
         (before.locate(packs, WallTime::UNKNOWN).await?.1.last_time < time).then_some(base_offset)
     }
 
-    pub fn is_in_pack(&self, offset: Offset) -> bool {
-        self.state.borrow().segments.packed_at(offset).is_some()
-    }
-
     /// The directory of the shard's packs.
     pub(crate) fn packs_path(&self) -> PathBuf {
         self.store.packs.table.directory().path.clone()

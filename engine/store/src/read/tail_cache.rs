@@ -71,7 +71,7 @@ impl TailCache {
     }
 
     /// Returns whether the cache has every submitted entry after `point`.
-    pub(crate) fn reaches(&self, point: LogPoint) -> bool {
+    fn reaches(&self, point: LogPoint) -> bool {
         self.start <= point
     }
 

@@ -48,8 +48,9 @@ pub(crate) enum RepairError {
 }
 
 /// Gets the first batches of a range from another replica, with that replica's node and marks.
-pub(crate) type Fetch<'a> =
-    &'a dyn Fn(Range<Offset>) -> LocalBoxFuture<'static, Option<(NodeId, Marks, Vec<StoredBatch>)>>;
+pub(crate) type FetchFn =
+    dyn Fn(Range<Offset>) -> LocalBoxFuture<'static, Option<(NodeId, Marks, Vec<StoredBatch>)>>;
+pub(crate) type Fetch<'a> = &'a FetchFn;
 
 /// The records that a rebuild restored.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use palisade_engine_format::rules::CompactionRule;
 use palisade_engine_format::{ClosedSegment, SegmentState};
 use palisade_engine_io::disk::Disk;
 
-use super::rebuild_segment::{Fetch, RepairError, Restored};
+use super::rebuild_segment::{Fetch, FetchFn, RepairError, Restored};
 use super::replacement_file::ReplacementFile;
 use super::state::Repairs;
 use super::taken_batches::TakenBatches;
@@ -22,6 +22,15 @@ use crate::log::state::StoredState;
 use crate::read::disk_read::segment_read_error;
 use crate::segment::{recycled_path, segment_path};
 use crate::segment_set::drop_plan::Replacement;
+
+/// The worst damage that is known in a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Damage {
+    /// Some records fail their checks.
+    Corrupt,
+    /// Some records are gone, because a file is missing or too short.
+    Lost,
+}
 
 impl StoredLog {
     /// Records that a segment is damaged, and starts a repair if possible.
@@ -58,42 +67,44 @@ impl StoredLog {
         self.publish_damage();
     }
 
-    pub fn has_damage(&self) -> bool {
-        !self.state.borrow().segments.quarantined().is_empty()
-            || self.files.known_repairs().is_some_and(Repairs::has_damage)
+    pub fn damage(&self) -> Option<Damage> {
+        if self.files.has_loss() {
+            return Some(Damage::Lost);
+        }
+        let is_corrupt = !self.state.borrow().segments.quarantined().is_empty()
+            || self.files.known_repairs().is_some_and(Repairs::has_damage);
+        is_corrupt.then_some(Damage::Corrupt)
     }
 
-    /// Chooses the damaged segment to [`repair`](Self::repair) next, if a repair may start now.
-    pub fn begin_repair(&self) -> Option<SegmentId> {
-        self.files
-            .repairs
-            .begin(&self.damaged(&self.state.borrow()), self.store.env.clock.now().boottime)
+    /// Begins the repair of the next damaged segment, unless one is running or backing off. The
+    /// caller must run the future, which returns the records that `fetch` has supplied.
+    pub fn begin_repair(
+        self: &Rc<Self>,
+        fetch: Rc<FetchFn>,
+    ) -> Option<LocalBoxFuture<'static, Option<Restored>>> {
+        let now = self.store.env.clock.now().boottime;
+        let segment = self.files.repairs.begin(&self.damaged(&self.state.borrow()), now)?;
+        let log = self.clone();
+        Some(Box::pin(async move { log.repair(segment, &*fetch).await }))
     }
 
-    /// Rebuilds a damaged segment, and returns the records that `fetch` has supplied for it.
-    pub fn repair<'a>(
-        self: &'a Rc<Self>,
-        segment: SegmentId,
-        fetch: Fetch<'a>,
-    ) -> LocalBoxFuture<'a, Option<Restored>> {
-        Box::pin(async move {
-            let restored = self.rewrite_segment(segment, Some(fetch)).await;
-            let now = self.store.env.clock.now().boottime;
-            let is_done = matches!(restored, Ok(_) | Err(RepairError::Gone | RepairError::Intact));
-            if is_done {
-                self.files.repairs.succeed(segment, now);
-            } else if self.files.repairs.fail(now)
-                && let Err(error) = &restored
-            {
-                tracing::warn!(partition = %self.id, %segment, %error,
+    async fn repair(self: &Rc<Self>, segment: SegmentId, fetch: Fetch<'_>) -> Option<Restored> {
+        let restored = self.rewrite_segment(segment, Some(fetch)).await;
+        let now = self.store.env.clock.now().boottime;
+        let is_done = matches!(restored, Ok(_) | Err(RepairError::Gone | RepairError::Intact));
+        if is_done {
+            self.files.repairs.succeed(segment, now);
+        } else if self.files.repairs.fail(now)
+            && let Err(error) = &restored
+        {
+            tracing::warn!(partition = %self.id, %segment, %error,
                 "cannot repair a damaged segment yet; retrying");
-            }
-            self.publish_damage();
-            let restored = restored.ok()?;
-            self.store.env.counters.repaired_segments.add(1);
-            self.store.env.counters.repaired_records.add(restored.records);
-            Some(restored)
-        })
+        }
+        self.publish_damage();
+        let restored = restored.ok()?;
+        self.store.env.counters.repaired_segments.add(1);
+        self.store.env.counters.repaired_records.add(restored.records);
+        Some(restored)
     }
 
     /// Copies the closed segment that contains `offset` to a file of its own, if it is packed. A

@@ -14,7 +14,7 @@ use crate::store::Store;
 
 impl StoredLog {
     /// Updates the partition's share of the shard's preallocated bytes, and returns it.
-    pub fn update_preallocated(&self) -> u64 {
+    pub(crate) fn update_preallocated(&self) -> u64 {
         let share = preallocated_of(&self.state.borrow());
         self.count_preallocated(share);
         share.active_bytes + share.next_bytes

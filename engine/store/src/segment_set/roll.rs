@@ -32,7 +32,7 @@ const OPEN_NEXT_AT: u64 = 16;
 impl StoredLog {
     /// Starts preallocating the next segment if the active one is filling up or appends are
     /// waiting.
-    pub fn allocate_if_due(self: &Rc<Self>, demand: &Demand) {
+    pub(crate) fn allocate_if_due(self: &Rc<Self>, demand: &Demand) {
         self.open_next_if_due();
         self.index_if_due();
         {

@@ -45,7 +45,7 @@ impl StoredLog {
     pub(crate) fn persist_truncation<'a>(
         &'a self,
         _: &Drained<'_>,
-        Truncation { end, is_matched, producers }: Truncation<'a>,
+        Truncation { end, is_matched, producers, .. }: Truncation<'a>,
     ) -> LocalBoxFuture<'a, Result<Dropped, ChangeError>> {
         Box::pin(async move {
             let to = end.end;

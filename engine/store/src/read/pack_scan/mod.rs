@@ -80,6 +80,11 @@ impl PackScan {
         self.cursors.insert(key, log, from)
     }
 
+    /// Returns whether a scan could read `log` at `offset`.
+    pub fn covers(log: &StoredLog, offset: Offset) -> bool {
+        log.state.borrow().segments.packed_at(offset).is_some()
+    }
+
     pub fn remove(&mut self, key: usize) {
         self.cursors.remove(key);
     }
