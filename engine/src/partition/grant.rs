@@ -484,23 +484,33 @@ impl PartitionLog {
     ///
     /// The promise comes first, so that any later request to this storage learns of the current
     /// replica set. It also rejects a stale removal: a replica that has been added back since has
-    /// promised a higher epoch.
+    /// promised a higher term. A learner whose change was withdrawn has promised the owner's epoch
+    /// of the same term, and no quorum has ever counted it.
     pub(crate) async fn remove_replica(
         self: &Rc<Self>,
         request: PromiseRequest,
     ) -> Result<(), PromiseError> {
-        let epoch = request.epoch;
-        self.promise(request).await?;
+        let term = request.descriptor.clone();
+        let is_excluded = |state: &LogState| {
+            state.fence.promised().term() == term.term
+                && state.fence.descriptor().is_some_and(|own| own.set == term.set)
+        };
+        if !is_excluded(&self.state.borrow()) {
+            self.promise(request).await?;
+        }
         let change = self.stored.change().await;
         let drained = change.drain().await.map_err(promise_error)?;
         {
             let state = self.state.borrow();
             self.check_promise(&state, state.fence.loss_generation())?;
-            if state.fence.promised() != epoch {
+            if !is_excluded(&state) {
                 return Err(promise_refusal(&state.fence));
             }
         }
-        self.reset_log(&drained, Reset::default()).await.map_err(promise_error)?;
+        let emptied = self.reset_log(&drained, Reset::default()).await;
+        // If the owner has taken the learner back meanwhile, it must begin again.
+        self.step_down(&StepDown::CannotFollow);
+        emptied.map_err(promise_error)?;
         tracing::info!(partition = %self.id,
             "deleted the records of a replica that left the replica set");
         Ok(())

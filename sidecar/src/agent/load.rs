@@ -6,10 +6,14 @@ use std::time::Duration;
 use palisade_engine::io::clock::ClockReading;
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::net::descriptors::Descriptors;
+use palisade_sidecar_metadata::state::PartitionId;
 use palisade_sidecar_metadata::status::NodeLoad;
+use palisade_sidecar_metadata::wire::session::health::{DiskUsage, ReplicaSize};
+use uuid::Uuid;
 
 use super::context::NodeContext;
 use super::data::connections::{CONNECTIONS_MAX, DataConnections};
+use super::disk_usage;
 use super::queue_reserve::QueueReserve;
 use super::sync::lock;
 
@@ -21,6 +25,7 @@ const WINDOW: Duration = Duration::from_secs(2);
 pub(crate) struct LoadMeter {
     window: Mutex<RateWindow>,
     latest: Mutex<NodeLoad>,
+    disk_usage: Mutex<Option<DiskUsage>>,
     pub(crate) queue_reserve: QueueReserve,
 }
 
@@ -41,6 +46,10 @@ struct ByteCounts {
 impl LoadMeter {
     pub(crate) fn latest(&self) -> NodeLoad {
         *lock(&self.latest)
+    }
+
+    pub(crate) fn disk_usage(&self) -> Option<DiskUsage> {
+        lock(&self.disk_usage).clone()
     }
 
     /// Measures the load, at most once per window. Also adapts the limit on client connections to
@@ -69,6 +78,16 @@ impl LoadMeter {
             };
         let recycled_bytes: u64 = shards.iter().map(|shard| shard.recycled_bytes).sum();
         self.queue_reserve.measured(disk_bytes, disk_free_bytes + recycled_bytes);
+        let sizes = partitions.iter().map(|it| ReplicaSize {
+            partition: PartitionId {
+                stream: Uuid::from_u128(it.id.stream.0),
+                index: it.id.index.0,
+            },
+            bytes: it.segment_bytes + it.preallocated_bytes,
+        });
+        *lock(&self.disk_usage) = (disk_bytes > 0).then(|| {
+            disk_usage::summarize(disk_bytes, disk_free_bytes + recycled_bytes, sizes.collect())
+        });
         let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
         *lock(&self.latest) = NodeLoad {
             append_bytes_per_s: window.rates.appended,

@@ -12,6 +12,7 @@ mod consumers;
 mod context;
 mod data;
 pub(crate) mod directory;
+mod disk_usage;
 mod health;
 mod lifecycle;
 mod load;

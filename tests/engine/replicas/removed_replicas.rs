@@ -2,8 +2,10 @@
 //! and a late removal request is harmless.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use palisade_engine::cluster::PromiseError;
+use palisade_engine::id::Epoch;
 use palisade_tests::Cluster;
 use palisade_tests::cluster::PARTITION;
 
@@ -49,6 +51,53 @@ fn removed_replica_frees_its_space_and_keeps_its_promise() {
     let replicas = cluster.engine(1).partitions();
     assert_eq!(replicas[0].promised.term(), promised);
     cluster.run(check_log(&cluster, 3, 0..310));
+}
+
+/// Makes node 3 a learner, and waits until it has the records below `end`.
+async fn catch_up_learner(cluster: &Cluster, epoch: Epoch, end: u64) {
+    let gate = cluster.engine(0).gate();
+    let learner = cluster.set(&[3], 1).members[0];
+    loop {
+        let replicas = gate.set_learners(PARTITION, epoch, vec![learner]).await.expect("it owns");
+        let mut following = replicas.iter().filter(|it| it.member == learner && it.is_following);
+        if following.any(|it| it.matched.end.0 == end) {
+            return;
+        }
+        cluster.sleep(Duration::from_millis(10)).await;
+    }
+}
+
+#[test]
+fn withdrawn_learner_frees_its_space_within_the_same_term() {
+    let cluster = Cluster::new(33, 4);
+    cluster.run(async {
+        let epoch = cluster.elect_and_wait(0, &cluster.set(&[0, 1, 2], 2)).await;
+        append_all(&cluster.replica(0), 0..300).await;
+        catch_up_learner(&cluster, epoch, 300).await;
+        let gate = cluster.engine(0).gate();
+        gate.set_learners(PARTITION, epoch, Vec::new()).await.expect("it owns");
+
+        cluster.remove_copy(3, &cluster.last_term()).await.expect("no set includes it");
+
+        assert_eq!(segments(&cluster, 3), 0);
+    });
+}
+
+#[test]
+fn learner_catches_up_again_after_a_late_removal() {
+    let cluster = Cluster::new(34, 4);
+    cluster.run(async {
+        let epoch = cluster.elect_and_wait(0, &cluster.set(&[0, 1, 2], 2)).await;
+        append_all(&cluster.replica(0), 0..300).await;
+        catch_up_learner(&cluster, epoch, 300).await;
+
+        cluster.remove_copy(3, &cluster.last_term()).await.expect("no set includes it");
+
+        append_all(&cluster.replica(0), 300..310).await;
+        catch_up_learner(&cluster, epoch, 310).await;
+        cluster.elect_and_wait(3, &cluster.set(&[0, 1, 3], 2)).await;
+        check_log(&cluster, 3, 0..310).await;
+    });
 }
 
 #[test]

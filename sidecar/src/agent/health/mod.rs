@@ -37,6 +37,7 @@ use self::voter_connections::VoterConnections;
 use super::assignments::state::Assignments;
 use super::consumers::ConsumerHost;
 use super::context::NodeContext;
+use super::disk_usage::FREE_PERCENT_MIN;
 use super::peers::PeerTable;
 use super::session::quorum_view::QuorumView;
 use crate::agent::load::LoadMeter;
@@ -45,8 +46,6 @@ use crate::agent::load::LoadMeter;
 const REPORT_EVERY_MIN: Duration = Duration::from_millis(250);
 /// How often the disk is probed.
 const PROBE_EVERY: Duration = Duration::from_secs(2);
-/// A disk with less free space is nearly full.
-const FREE_PERCENT_MIN: u64 = 5;
 
 /// The components that the health monitor uses.
 #[derive(Clone, Debug)]
@@ -120,6 +119,7 @@ fn measure(
         applied: lags.applied,
         disk,
         is_starting,
+        disk_usage: monitor.load.disk_usage(),
         probes: monitor.health.reachability().results(),
         data_address: monitor.context.addresses().advertised_data(),
         admin_address: monitor.context.addresses().advertised_admin(),

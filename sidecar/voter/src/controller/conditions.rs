@@ -4,12 +4,15 @@ use std::collections::BTreeSet;
 
 use palisade_sidecar_metadata::state::NodeId;
 
+use super::capacity::Capacity;
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Conditions {
     /// The nodes that run but cannot serve: they are unreachable, or cannot write.
     pub(crate) impaired: BTreeSet<NodeId>,
     /// The nodes that should receive no further replicas.
     pub(crate) short_of_space: BTreeSet<NodeId>,
+    pub(crate) capacity: Capacity,
     /// The nodes that have records which they cannot read.
     pub(crate) damaged: BTreeSet<NodeId>,
     /// The first node of each pair cannot reach the second.

@@ -7,6 +7,7 @@
 //! Nothing here does I/O or reads a clock. `session` passes in the metadata, the nodes' reports and
 //! a clock [`Reading`], and carries out the decisions. The simulator drives the same code.
 
+mod capacity;
 mod clock_reading;
 mod conditions;
 mod election;

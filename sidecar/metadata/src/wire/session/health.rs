@@ -20,6 +20,8 @@ use crate::wire::WireError;
 pub const REPORT_BYTES_MAX: usize = 256 << 10;
 /// How many lagging replicas one report lists. It counts the others.
 pub const LISTED_LAGS_MAX: usize = 256;
+/// How many replicas one report lists with their size.
+pub const LISTED_SIZES_MAX: usize = 64;
 /// Wall clocks that are at most this far apart agree.
 pub const CLOCKS_AGREE_WITHIN: Duration = Duration::from_secs(2);
 
@@ -66,6 +68,28 @@ pub struct HealthReport {
     pub probes: BTreeMap<u32, bool>,
     /// Whether the data port has opened so recently that failed probes of it may be older.
     pub is_starting: bool,
+    /// `None` until the disk has been measured, and from older releases.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disk_usage: Option<DiskUsage>,
+}
+
+/// What the voters need to decide whether a new replica fits on a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct DiskUsage {
+    /// The space that new replicas may take.
+    pub room_bytes: u64,
+    /// The node's largest replicas.
+    pub largest: Vec<ReplicaSize>,
+    /// No other replica of the node is larger.
+    pub unlisted_bytes_max: u64,
+}
+
+/// The disk space that one replica takes, with the space for its next appends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplicaSize {
+    pub partition: PartitionId,
+    pub bytes: u64,
 }
 
 /// The state of a disk that responds, from best to worst.
@@ -164,7 +188,10 @@ mod tests {
         r#""consumers":{"queues":[{"name":"q","partitions_counted":1,"ready":2,"in_flight":3,"#,
         r#""delayed":4,"dead":5,"oldest_age_ms":6}],"#,
         r#""groups":[{"stream":"s","group":"g","lag":7}]},"#,
-        r#""disk":"nearly-full","is_stall_partial":true,"probes":{"2":false},"is_starting":true}"#,
+        r#""disk":"nearly-full","is_stall_partial":true,"probes":{"2":false},"is_starting":true,"#,
+        r#""disk_usage":{"room_bytes":1,"largest":[{"partition":"#,
+        r#"{"stream":"00000000-0000-0000-0000-000000000008","index":9},"bytes":3}],"#,
+        r#""unlisted_bytes_max":2}}"#,
     );
 
     #[test]

@@ -70,11 +70,11 @@ impl<'a> Planner<'a> {
             .collect();
         let eligible = working()
             .filter(|it| it.duty == Duty::Serving && !conditions.short_of_space.contains(&it.id));
-        let mut targets = Targets::new(view, eligible.map(|node| node.id));
-        for (_, _, partition) in view.partitions().filter(|(_, _, it)| it.joining.is_some()) {
+        let mut targets = Targets::new(view, &conditions.capacity, eligible.map(|node| node.id));
+        for (id, _, partition) in view.partitions().filter(|(_, _, it)| it.joining.is_some()) {
             // A change that waits for a node must not hold up the others.
             if partition.owner().is_some_and(works) && awaited(partition).into_iter().all(works) {
-                targets.count(learners(partition), false);
+                targets.count(id, learners(partition), false);
             }
         }
         Planner {
@@ -104,8 +104,11 @@ impl<'a> Planner<'a> {
             return None;
         }
         if !has_quorum && let Some(set) = wanted.and_then(|it| self.fallback(id, partition, it)) {
-            self.targets
-                .count(set.0.iter().map(|it| it.0).filter(|it| !partition.has_replica(*it)), true);
+            self.targets.count(
+                id,
+                set.0.iter().map(|it| it.0).filter(|it| !partition.has_replica(*it)),
+                true,
+            );
             return Some(Action::Change(SetStep::FallBack(set)));
         }
         if partition.joining.is_some() {
@@ -140,7 +143,11 @@ impl<'a> Planner<'a> {
                 .or_else(|| self.without_missing(id, partition))
                 .filter(|(nodes, _)| is_possible(nodes))?,
         };
-        self.targets.count(nodes.into_iter().filter(|node| !partition.has_replica(*node)), true);
+        self.targets.count(
+            id,
+            nodes.into_iter().filter(|node| !partition.has_replica(*node)),
+            true,
+        );
         Some(action)
     }
 

@@ -240,6 +240,11 @@ impl ClusterHealth {
         Conditions {
             impaired,
             short_of_space: nodes(&|it| it.disk != DiskCondition::Good),
+            capacity: self
+                .reports
+                .iter()
+                .filter_map(|(node, it)| Some((*node, it.disk_usage.clone()?)))
+                .collect(),
             damaged: nodes(&|it| it.findings.iter().any(|it| it.code == "records_damaged")),
             broken_links: self.broken_links().collect(),
         }

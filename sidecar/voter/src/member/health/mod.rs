@@ -79,10 +79,9 @@ impl MetadataRole {
         let health = self.health();
         let view = health.view();
         let conditions = health.conditions(self.timings().unresponsive());
-        let short_of_space = conditions.short_of_space.first().map(|node| view.node_name(*node));
         let mut found = findings::examine(&health);
         found.extend(placement_findings::examine(view));
-        found.extend(placement_findings::check_rebuild(view, short_of_space.as_deref()));
+        found.extend(placement_findings::check_rebuild(view, &conditions));
         found.extend(findings::check_voter_clock(self.name(), self.clock_ahead_ms()));
         found
     }

@@ -1,13 +1,14 @@
 //! The checks of `palisade doctor` on how many replicas the partitions have, and where. No I/O.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use palisade_sidecar_metadata::state::View;
+use palisade_sidecar_metadata::state::{Duty, NodeId, View};
 use palisade_sidecar_metadata::status::Finding;
 use palisade_sidecar_metadata::wire::routes::OutOfSync;
 
 use super::tolerance::Calculator;
-use crate::controller::mass_outage;
+use crate::controller::{Conditions, mass_outage};
 
 /// With fewer racks, one of them always holds a quorum.
 const RACKS_MIN: usize = 3;
@@ -67,8 +68,26 @@ pub(super) fn examine(view: &View) -> Vec<Finding> {
     found.collect()
 }
 
-/// Says why the replicas of gone nodes will not be rebuilt. `short_of_space` names a live node.
-pub(super) fn check_rebuild(view: &View, short_of_space: Option<&str>) -> Option<Finding> {
+/// Finds a replica of a gone node for which no other node has room, and returns the emptiest of
+/// those nodes.
+fn find_too_full(view: &View, conditions: &Conditions) -> Option<NodeId> {
+    let capacity = &conditions.capacity;
+    let serving = view.lasting_nodes().filter(|node| !node.gone && node.duty == Duty::Serving);
+    let mut by_room: Vec<_> = serving.map(|node| node.id).collect();
+    by_room.sort_by_key(|node| Reverse(capacity.room_bytes(*node)));
+    let is_gone = |node| view.node(node).is_some_and(|it| it.gone);
+    view.partitions().find_map(|(id, _, partition)| {
+        let has_lost_one = partition.descriptor.replica_set.iter().any(|it| is_gone(it.0));
+        if !has_lost_one || partition.joining.is_some() {
+            return None;
+        }
+        let emptiest = *by_room.iter().find(|node| !partition.has_replica(**node))?;
+        (capacity.replica_bytes(id, partition) > capacity.room_bytes(emptiest)).then_some(emptiest)
+    })
+}
+
+/// Says why the replicas of gone nodes will not be rebuilt.
+pub(super) fn check_rebuild(view: &View, conditions: &Conditions) -> Option<Finding> {
     view.replicas_replace_after()?;
     view.lasting_nodes().find(|node| node.gone && view.replica_count(node.id) > 0)?;
     let (why, advice) = match mass_outage(view) {
@@ -77,7 +96,9 @@ pub(super) fn check_rebuild(view: &View, short_of_space: Option<&str>) -> Option
             "start the nodes again, or give one up with `palisade node drain NODE --replicas`",
         ),
         None => {
-            (format!("on {}, which lacks disk space", short_of_space?), "free space, or add a node")
+            let short = conditions.short_of_space.first().copied();
+            let node = view.node_name(short.or_else(|| find_too_full(view, conditions))?);
+            (format!("on {node}, which lacks disk space"), "free space, or add a node")
         }
     };
     let what = format!("the replicas of gone nodes are not rebuilt {why}");

@@ -5,6 +5,8 @@ use palisade_sidecar_metadata::state::{
     NewStream, Refusal, ReplicationChange, StreamChange,
 };
 
+use palisade_sidecar_metadata::wire::session::health::DiskUsage;
+
 use super::*;
 
 impl Cluster {
@@ -322,6 +324,30 @@ fn gone_node_is_rebuilt_after_the_delay_unless_many_are_gone_or_space_is_short()
     assert_eq!(left_after(&mut cluster, 20), held);
     cluster.conditions.short_of_space.clear();
     assert_eq!(left_after(&mut cluster, 0), 0);
+}
+
+#[test]
+fn replica_is_rebuilt_only_on_a_node_with_room_for_it() {
+    let mut cluster = Cluster::located("a b c");
+    cluster.create(1, 3).unwrap();
+    cluster.settle();
+    cluster.start(4, "d");
+    cluster.start(5, "e");
+    let rebuild = |cluster: &mut Cluster, rooms_bytes: [u64; 2]| {
+        let usage = |room_bytes| DiskUsage { room_bytes, largest: vec![], unlisted_bytes_max: 400 };
+        let rooms = [(2, 0), (4, rooms_bytes[0]), (5, rooms_bytes[1])];
+        cluster.conditions.capacity =
+            rooms.into_iter().map(|(node, room)| (NodeId(node), usage(room))).collect();
+        cluster.settle();
+        cluster.pass(20 * 60_000);
+        cluster.settle();
+        [1, 4, 5].map(|node| cluster.view.replica_count(NodeId(node)))
+    };
+
+    cluster.kill(1);
+
+    assert_eq!(rebuild(&mut cluster, [221, 399]), [1, 0, 0]);
+    assert_eq!(rebuild(&mut cluster, [221, 400]), [0, 0, 1]);
 }
 
 #[test]
