@@ -77,6 +77,18 @@ fn drain(table: &mut RatioTable) {
         values(&without, "/ack_us/p99"),
         before,
     );
+    table.gathered_beside(
+        row(format!("{work}, the appends' p50"), "us", "no drain", Goal::RelationAtMost(1.4)),
+        values(&with, "/ack_us/p50"),
+        values(&without, "/ack_us/p50"),
+        before,
+    );
+    table.gathered_beside(
+        row(format!("{work}, p99 without a drain"), "us", "the p50", Goal::RelationAtMost(5.0)),
+        values(&without, "/ack_us/p99"),
+        values(&without, "/ack_us/p50"),
+        before,
+    );
     let written = row(format!("{work}, written per byte"), "B", "", Goal::AtMost(1.3));
     table.gathered(written, values(&without, "/written_bytes_per_byte"), before);
 }

@@ -197,9 +197,8 @@ fn catch_up(table: &mut RatioTable, trio: &mut Trio) {
                 latencies.extend(lone_appends(&partition, Durability::Committed, 20));
             }
             let count = latencies.len().max(LONE_APPENDS);
-            hot.push(millis(quantile(&mut latencies, 0.99)));
-            let mut latencies = lone_appends(&partition, Durability::Committed, count);
-            alone.push(millis(quantile(&mut latencies, 0.99)));
+            hot.push(latencies);
+            alone.push(lone_appends(&partition, Durability::Committed, count));
         }
         trio.owner().reset();
     }
@@ -212,9 +211,14 @@ fn catch_up(table: &mut RatioTable, trio: &mut Trio) {
     };
     let fast = comparison(work.into(), "MB/s", "cold reads", Goal::RelationAtLeast(0.8));
     table.gathered_beside(fast, rates, reads, before);
-    let beside = format!("{work}: p99 of lone appends meanwhile");
-    let calm = comparison(beside, "ms", "without it", Goal::RelationAtMost(2.0));
-    table.gathered_beside(calm, hot, alone, before);
+    for (name, share) in [("p50", 0.5), ("p99", 0.99)] {
+        let of_rounds = |rounds: &mut [Vec<Duration>]| {
+            rounds.iter_mut().map(|latencies| millis(quantile(latencies, share))).collect()
+        };
+        let beside = format!("{work}: {name} of lone appends meanwhile");
+        let calm = comparison(beside, "ms", "without it", Goal::RelationAtMost(2.0));
+        table.gathered_beside(calm, of_rounds(&mut hot), of_rounds(&mut alone), before);
+    }
 }
 
 /// Measures fail-overs and planned moves in a cluster of processes.
