@@ -37,11 +37,23 @@ enum Step {
     ShortRuns,
     /// A compacted log with few keys fills the disk.
     FillDisk,
+    /// A log fills the disk, all logs are refused, and a trim ends that.
+    TrimFullDisk,
 }
 
-const STEPS: [Step; 8] = {
-    use Step::{CloseUnderLoad, Crowd, FillDisk, ShortRuns, StallReaders};
-    [Crowd, Crowd, Crowd, StallReaders, StallReaders, CloseUnderLoad, ShortRuns, FillDisk]
+const STEPS: [Step; 9] = {
+    use Step::{CloseUnderLoad, Crowd, FillDisk, ShortRuns, StallReaders, TrimFullDisk};
+    [
+        Crowd,
+        Crowd,
+        Crowd,
+        StallReaders,
+        StallReaders,
+        CloseUnderLoad,
+        ShortRuns,
+        FillDisk,
+        TrimFullDisk,
+    ]
 };
 
 struct Run {
@@ -107,6 +119,7 @@ impl Run {
             Step::CloseUnderLoad => self.close_under_load(),
             Step::ShortRuns => self.run_briefly(),
             Step::FillDisk => self.fill_disk(),
+            Step::TrimFullDisk => self.trim_full_disk(),
         }
     }
 
@@ -222,26 +235,53 @@ impl Run {
         }
     }
 
-    fn fill_disk(&mut self) {
-        let mut without_passes = Compaction::default();
-        without_passes.dirty_percent = u8::MAX;
-        let log = self.open_with("compacted/0", Setting::Compaction(Some(without_passes)));
+    /// Shrinks the disk, and appends to `log` until it is full. Returns the disk's former size.
+    fn fill_with(&self, log: &Partition) -> u64 {
         let storage = self.world.storage();
         let space = storage.space();
         // Packed partitions leave an eighth of the disk free.
         storage.set_capacity_bytes((space.total_bytes - space.available_bytes) / 6 * 7 + (6 << 20));
-        let mut appends = std::iter::repeat_with(|| self.world.run(append(&log, 20_000)));
+        let mut appends = std::iter::repeat_with(|| self.world.run(append(log, 20_000)));
         let refused = appends.find_map(Result::err);
         assert!(matches!(refused, Some(AppendError::DiskFull { .. })), "{refused:?}");
+        space.total_bytes
+    }
+
+    fn restore_disk(&self, total_bytes: u64, stream: &str) {
+        self.world.storage().set_capacity_bytes(total_bytes);
+        self.world.run(self.engine.delete_stream(stream)).expect("the stream is deleted");
+        self.world.runtime().run_for(Duration::from_secs(5));
+    }
+
+    fn fill_disk(&mut self) {
+        let mut without_passes = Compaction::default();
+        without_passes.dirty_percent = u8::MAX;
+        let log = self.open_with("compacted/0", Setting::Compaction(Some(without_passes)));
+        let total_bytes = self.fill_with(&log);
 
         self.open_with("compacted/0", Setting::Compaction(Some(Compaction::default())));
         self.world.runtime().run_for(Duration::from_secs(150));
 
-        let resumed = appends.take(50).collect::<Result<(), _>>();
+        let resumed = (0..50).try_for_each(|_| self.world.run(append(&log, 20_000)));
         resumed.expect("compaction has freed the disk");
-        storage.set_capacity_bytes(space.total_bytes);
-        self.world.run(self.engine.delete_stream("compacted")).expect("the stream is deleted");
-        self.world.runtime().run_for(Duration::from_secs(5));
+        self.restore_disk(total_bytes, "compacted");
+    }
+
+    fn trim_full_disk(&mut self) {
+        let log = self.open_with("filler/0", Setting::RetentionBytes(None));
+        let total_bytes = self.fill_with(&log);
+        let append_to_all = || self.world.run(join_all(self.logs.iter().map(|it| append(it, 100))));
+        for refused in append_to_all().into_iter().filter_map(Result::err) {
+            assert!(matches!(refused, AppendError::DiskFull { .. }), "{refused}");
+        }
+        self.world.runtime().run_for(Duration::from_secs(60));
+
+        let end = self.world.run(log.roll()).expect("a roll may use the reserve");
+        self.world.run(log.trim(end)).expect("a trim may use the reserve");
+        self.world.runtime().run_for(Duration::from_secs(60));
+
+        append_to_all().into_iter().for_each(|it| it.expect("the trim has freed the disk"));
+        self.restore_disk(total_bytes, "filler");
     }
 }
 

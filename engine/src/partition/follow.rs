@@ -1,9 +1,11 @@
 //! The follower: matches the owner's entries against the local log, truncates where they diverge,
 //! appends new entries and reports its durable end (`PROTOCOL.md` 12 to 15).
 
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use futures_util::future::select;
 use palisade_engine_format::compaction::Marks;
 use palisade_engine_format::entries::Reset;
 use palisade_engine_format::id::{Epoch, Offset};
@@ -295,7 +297,12 @@ impl PartitionLog {
             if let Err(error) = shorten(&log).await {
                 tracing::warn!(partition = %log.id, %error,
                     "cannot truncate the log yet; retrying");
-                log.context.store.env.wait_to_retry(&error).await;
+                let ended = async {
+                    while !log.has_ended() {
+                        log.stored.progress().notified().await;
+                    }
+                };
+                select(pin!(log.context.store.env.wait_to_retry(&error)), pin!(ended)).await;
             }
             log.set_truncating(epoch, false);
             log.stored.resume();

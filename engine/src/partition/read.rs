@@ -160,7 +160,7 @@ impl PartitionLog {
                 Err(ReadError::Busy { retry_after }) if mode.waits_for_room => retry_after,
                 answer => return self.check_fence(mode).and(answer),
             };
-            self.wait_to_read_again(retry_after).await;
+            self.wait_to_read_again(&read, retry_after).await;
             if read.freshness == Freshness::Known {
                 match self.read_now(&read) {
                     Ok(None) | Err(ReadError::Busy { .. }) => {}
@@ -172,11 +172,18 @@ impl PartitionLog {
     }
 
     /// Waits until the cause of a read's `Busy` may have ended.
-    async fn wait_to_read_again(&self, retry_after: Duration) {
-        let is_unready = self.state.borrow().role.leader().is_some_and(|it| !it.is_ready());
-        if is_unready {
+    async fn wait_to_read_again(&self, read: &Read, retry_after: Duration) {
+        let awaits_marker = {
+            let state = self.state.borrow();
+            let is_beyond = read.from > state.sequencer.watermarks().committed;
+            let is_unready = state.role.leader().is_some_and(|leader| !leader.is_ready());
+            is_unready && (is_beyond || read.freshness == Freshness::Latest)
+        };
+        if awaits_marker {
+            // The timeout lets the read notice that the lease has expired.
+            let timeout = self.context.runtime.sleep(ROUND_WAIT);
             let progress = pin!(self.stored.progress().notified());
-            select(progress, pin!(self.tail_moved.notified())).await;
+            select(select(progress, pin!(self.tail_moved.notified())), timeout).await;
         } else {
             self.context.store.wait_to_read_again(retry_after).await;
         }
@@ -251,7 +258,9 @@ impl PartitionLog {
             let log_start = self.state.borrow().sequencer.watermarks().log_start;
             self.check_read(&self.state.borrow(), log_start)?;
             match self.stored.timestamp_candidates(from, time).await {
-                Err(ReadError::Busy { retry_after }) => self.wait_to_read_again(retry_after).await,
+                Err(ReadError::Busy { retry_after }) => {
+                    self.context.store.wait_to_read_again(retry_after).await
+                }
                 found => return found,
             }
         }

@@ -12,7 +12,7 @@ use palisade_engine_format::id::SegmentId;
 use palisade_engine_format::rules::{Rules, StorageRule};
 use palisade_engine_io::AnyDisk;
 use palisade_engine_io::clock::Clock;
-use palisade_engine_io::disk::{Disk, DiskError};
+use palisade_engine_io::disk::{Disk, DiskError, DiskSpace};
 use palisade_engine_io::runtime::Runtime;
 
 use crate::counters::LogCounters;
@@ -217,11 +217,11 @@ impl ShardEnv {
         }
     }
 
-    /// Waits until a measurement finds `needed_bytes` free, or the shard is closing.
-    pub(crate) fn wait_for_space(
+    /// Waits until a measurement finds space that `is_enough`, or the shard is closing.
+    pub(crate) async fn wait_for_space(
         self: &Rc<Self>,
-        needed_bytes: u64,
-    ) -> impl Future<Output = ()> + use<> {
+        is_enough: impl Fn(DiskSpace) -> bool + 'static,
+    ) {
         if self.space.watching.request() {
             let env = self.clone();
             self.runtime.spawn(Box::pin(async move {
@@ -230,7 +230,7 @@ impl ShardEnv {
                 }
             }));
         }
-        self.space.join(needed_bytes)
+        self.space.join(Box::new(is_enough)).await;
     }
 
     async fn watch_space(&self) {
@@ -246,7 +246,15 @@ impl ShardEnv {
     /// Waits until a change that has failed with `error` is worth repeating.
     pub async fn wait_to_retry(self: &Rc<Self>, error: &ChangeError) {
         match error {
-            ChangeError::DiskFull { needed_bytes, .. } => self.wait_for_space(*needed_bytes).await,
+            &ChangeError::DiskFull { needed_bytes, .. } => {
+                // The change may only have waited for a flush, which can do with less.
+                let counters = self.counters.clone();
+                let flushes = counters.packs_written.get();
+                let is_enough = move |space: DiskSpace| {
+                    space.available_bytes >= needed_bytes || counters.packs_written.get() > flushes
+                };
+                self.wait_for_space(is_enough).await;
+            }
             ChangeError::TooFewFiles { .. } => self.wait_for_descriptor().await,
             // No resource is short: the change has lost a race with another one.
             _ => self.runtime.sleep(LIMIT_RETRY_AFTER).await,

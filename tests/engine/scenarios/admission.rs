@@ -183,3 +183,23 @@ fn largest_batch_is_appended_whatever_readers_hold() {
     }
     append_beside_stalled_readers(&RealWorld::new(TARGET), 8 << 20, 60);
 }
+
+#[test]
+fn trim_ends_a_full_disk_at_once() {
+    let world = SimulatedWorld::new(9);
+    let engine = world.open();
+    let log = world.run(engine.open_partition(&name("full/0"))).expect("it opens");
+    world.storage().set_capacity_bytes(4 << 20);
+    let append = || {
+        let batch = RecordBatch::single(&[7; 20_000]).expect("the record fits a batch");
+        world.run(log.append(batch, AppendOptions::default()))
+    };
+    let refused = std::iter::repeat_with(append).find_map(Result::err);
+    assert!(matches!(refused, Some(AppendError::DiskFull { .. })), "{refused:?}");
+
+    world.run(log.trim(log.watermarks().committed)).expect("a trim may use the reserve");
+    world.runtime().run_for(Duration::from_millis(100));
+
+    append().expect("the trim has woken the log");
+    world.close(engine);
+}

@@ -31,8 +31,11 @@ impl AppendPriority {
         }
     }
 
-    pub(super) fn note_completed(&mut self, submitted: Duration, now: Duration) {
+    pub(super) fn end_exclusive(&mut self) {
         self.exclusive_end = None;
+    }
+
+    pub(super) fn note_durable(&mut self, submitted: Duration, now: Duration) {
         if self.submitted == Some(submitted) {
             self.gap_end = Some(now + now.saturating_sub(submitted) / GAP_SHARE);
         }
@@ -58,7 +61,7 @@ mod tests {
         let at = Duration::from_micros;
         let mut priority = AppendPriority::default();
         priority.note_submitted(at(0));
-        priority.note_completed(at(0), at(300));
+        priority.note_durable(at(0), at(300));
         priority.note_submitted(at(300 + gap_micros));
         priority.is_exclusive(|| at(300 + gap_micros + age_micros))
     }
@@ -77,7 +80,7 @@ mod tests {
 
         priority.note_submitted(at(0));
         priority.note_submitted(at(1));
-        priority.note_completed(at(0), at(2));
+        priority.note_durable(at(0), at(2));
         priority.note_submitted(at(9));
 
         assert!(!priority.is_exclusive(|| at(9)));

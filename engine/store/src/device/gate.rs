@@ -161,7 +161,7 @@ impl IoGate {
     }
 
     /// Lets the waiting I/O start, unless appends have the device. The shard also calls this
-    /// periodically, because a write that hangs or fails never completes.
+    /// periodically, because a write may hang.
     pub(crate) fn admit_waiting(self: &Rc<Self>) {
         if !self.is_closed() {
             self.opened.notify_waiters();
@@ -202,12 +202,17 @@ impl IoGate {
         self.appends.borrow_mut().note_submitted(now);
     }
 
-    /// Records that a durable write of appends has completed.
-    pub(crate) fn note_written(self: &Rc<Self>, bytes: usize, submitted: Duration, now: Duration) {
+    /// Records that a write of appends has left the device, even if it has failed or needs a sync.
+    pub(crate) fn note_write_ended(self: &Rc<Self>) {
+        self.appends.borrow_mut().end_exclusive();
+        self.admit_waiting();
+    }
+
+    /// Records that a write of appends has become durable.
+    pub(crate) fn note_written(&self, bytes: usize, submitted: Duration, now: Duration) {
         let read_bytes = self.peak_bytes.replace(self.state.borrow().load.bytes);
         self.window.borrow_mut().record(bytes, now.saturating_sub(submitted), read_bytes);
-        self.appends.borrow_mut().note_completed(submitted, now);
-        self.admit_waiting();
+        self.appends.borrow_mut().note_durable(submitted, now);
     }
 
     /// The limit on the bytes in flight, while there are appends.
@@ -331,7 +336,7 @@ mod tests {
         let mut write = pin!(gate.yield_to_appends());
         assert!(poll(read.as_mut()).is_pending() && poll(write.as_mut()).is_pending());
 
-        gate.note_written(4096, now, now);
+        gate.note_write_ended();
 
         assert!(poll(read).is_ready() && poll(write).is_ready());
     }

@@ -41,14 +41,16 @@ pub(crate) enum Pressure {
     Full,
 }
 
-#[derive(Debug)]
+/// Returns whether a waiter can go on with that much space. It is asked at each measurement, because
+/// the waiter's need may shrink, as when a marker may use the reserve.
+type IsEnough = Box<dyn Fn(DiskSpace) -> bool>;
+
 pub(crate) struct DiskAccount {
     /// The free space at the last measurement.
     available_bytes: Cell<u64>,
     /// The size of [`Reserve::Packs`].
     reserve_bytes: Cell<u64>,
-    /// The free space that each waiter needs.
-    waiters: WaitQueue<u64>,
+    waiters: WaitQueue<IsEnough>,
     /// The task that measures while there are waiters.
     pub(crate) watching: Job,
 }
@@ -70,12 +72,12 @@ impl DiskAccount {
     pub(crate) fn update(&self, space: DiskSpace) {
         self.available_bytes.set(space.available_bytes);
         self.reserve_bytes.set(Reserve::Packs.bytes(space));
-        self.waiters.wake_if(|needed_bytes| *needed_bytes <= space.available_bytes);
+        self.waiters.wake_if(|is_enough| is_enough(space));
     }
 
-    /// Resolves at the first later measurement that finds `needed_bytes` free.
-    pub(crate) fn join(&self, needed_bytes: u64) -> impl Future<Output = ()> + use<> {
-        self.waiters.join(needed_bytes)
+    /// Resolves at the first later measurement for which `is_enough` holds.
+    pub(crate) fn join(&self, is_enough: IsEnough) -> impl Future<Output = ()> + use<> {
+        self.waiters.join(is_enough)
     }
 
     pub(crate) fn is_awaited(&self) -> bool {
@@ -89,10 +91,6 @@ impl DiskAccount {
     /// Records that a write has found the disk or a quota full.
     pub(crate) fn note_full(&self) {
         self.available_bytes.set(0);
-    }
-
-    pub(crate) fn available_bytes(&self) -> u64 {
-        self.available_bytes.get()
     }
 
     /// Returns whether the reserve for packs was free at the last measurement.

@@ -111,22 +111,8 @@ impl Flusher {
             store.release_recycled().await;
         }
         if !store.env.is_closing() {
-            self.wait_to_retry(&store.env, &error, flush.bytes).await;
+            wait_to_retry(store, &error, flush.bytes).await;
             self.job.request();
-        }
-    }
-
-    /// Waits for the resource that a flush of `bytes` has lacked. A change that requests a flush
-    /// meanwhile needs an answer, so it ends the wait at the next measurement.
-    async fn wait_to_retry(&self, env: &Rc<ShardEnv>, error: &DiskError, bytes: u64) {
-        if error.is_out_of_files() {
-            return env.wait_for_descriptor().await;
-        }
-        loop {
-            env.wait_for_space(0).await;
-            if env.space.available_bytes() >= bytes || self.job.is_requested() || env.is_closing() {
-                return;
-            }
         }
     }
 
@@ -195,6 +181,17 @@ impl Flusher {
             attempts += 1;
         }
     }
+}
+
+/// Waits for the resource that a flush of `bytes` has lacked. A change that requests a flush
+/// meanwhile needs an answer, so it ends the wait at the next measurement.
+async fn wait_to_retry(store: &Rc<Store>, error: &DiskError, bytes: u64) {
+    if error.is_out_of_files() {
+        return store.env.wait_for_descriptor().await;
+    }
+    let shard = Rc::downgrade(store);
+    let is_requested = move || shard.upgrade().is_none_or(|it| it.flusher.job.is_requested());
+    store.env.wait_for_space(move |space| space.available_bytes >= bytes || is_requested()).await;
 }
 
 /// Closes the current bulk file. Returns the end of the entries to flush, which are durable,

@@ -244,6 +244,7 @@ impl Store {
         written: Result<(), DiskError>,
     ) {
         self.journal.frame_completed.notify_waiters();
+        self.env.gate.note_write_ended();
         if let Err(error) = written {
             // The journal is shared, so its failure stops every partition of the shard.
             let error = Arc::new(error);

@@ -8,7 +8,7 @@ use futures_util::future::{Either, LocalBoxFuture, select};
 use palisade_engine_format::id::Epoch;
 use palisade_engine_format::{BatchStamp, Descriptor};
 use palisade_engine_io::arena::Extent;
-use palisade_engine_io::disk::DiskError;
+use palisade_engine_io::disk::{DiskError, DiskSpace};
 
 use super::StoredLog;
 use super::change::Change;
@@ -16,6 +16,7 @@ use super::lifecycle::NoSpace;
 use super::state::Purpose;
 use super::waits::Wait;
 use crate::error::ChangeError;
+use crate::files::disk_account::Reserve;
 use crate::listener::StoreEvent;
 use crate::log::checkpoint::CheckpointIntent;
 
@@ -140,36 +141,28 @@ impl StoredLog {
         no_space.into()
     }
 
-    /// Rejects appends until `needed_bytes` of the disk are free.
-    pub(crate) fn reject_for_space_later(self: &Rc<Self>, needed_bytes: u64) {
+    /// Rejects the appends of a packed log until the reserve for packs is free.
+    pub(crate) fn reject_until_reserve_is_free(self: &Rc<Self>) {
         if !self.waits.begin(Wait::DiskSpace) {
             return;
         }
         let log = self.clone();
         self.store.env.runtime.spawn(Box::pin(async move {
+            let needed_bytes = log.store.env.space.reserve_bytes();
             log.reject_for_disk_full(log.measure_space(needed_bytes).await);
-            log.wait_unless_ended(log.store.env.wait_for_space(needed_bytes)).await;
+            let is_enough =
+                move |space: DiskSpace| space.available_bytes >= Reserve::Packs.bytes(space);
+            log.wait_unless_ended(log.store.env.wait_for_space(is_enough)).await;
             log.waits.end(Wait::DiskSpace);
             log.clear_disk_full();
             log.resume();
         }));
     }
 
-    /// Waits until the disk has space for the smallest segment that the log could use.
-    pub(crate) async fn wait_for_next_segment(&self) {
-        let plan = self.plan_segment();
-        let needed_bytes = if plan.has_marker {
-            plan.needed_bytes
-        } else {
-            self.space_for_next().await.needed_bytes
-        };
-        self.wait_unless_ended(self.store.env.wait_for_space(needed_bytes)).await;
-    }
-
-    /// Waits for a resource, unless the log ends or is deleted first.
+    /// Waits for a resource, unless the log ends first.
     pub(crate) async fn wait_unless_ended(&self, resource: impl Future<Output = ()>) {
         let mut resource = pin!(resource);
-        while !self.has_ended() && !self.lifecycle.is_deleting() {
+        while !self.has_ended() {
             if let Either::Left(_) = select(&mut resource, pin!(self.progress.notified())).await {
                 return;
             }

@@ -8,7 +8,7 @@ use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{BLOCK_BYTES, Position, SegmentId};
 use palisade_engine_format::{FIRST_GROUP_POSITION, NextSegment, SegmentHeader};
 use palisade_engine_io::AnyFile;
-use palisade_engine_io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode};
+use palisade_engine_io::disk::{Disk, DiskError, DiskFile, DiskOperation, DiskSpace, OpenMode};
 
 use super::disk_space::{SegmentPlan, choose_bytes};
 use super::open_segment::{PreallocatedSegment, WritableSegment};
@@ -250,6 +250,24 @@ impl StoredLog {
             is_refusing: self.lifecycle.is_disk_full(),
             has_marker: state.buffer.has_marker(),
             reserve: self.store.packs.reserve(),
+        }
+    }
+
+    /// Waits until the disk has space for the next segment, or the log no longer needs any.
+    pub(crate) async fn wait_for_next_segment(self: &Rc<Self>) {
+        let log = Rc::downgrade(self);
+        let is_enough = move |space| log.upgrade().is_none_or(|log| log.could_prepare(space));
+        self.wait_unless_ended(self.store.env.wait_for_space(is_enough)).await;
+    }
+
+    fn could_prepare(&self, space: DiskSpace) -> bool {
+        let state = self.state.borrow();
+        let short = state.short_segment().filter(|_| self.demand().has_waiting);
+        match short {
+            Some(short) => choose_bytes(self.plan_extension(&short), space).is_ok(),
+            None => {
+                state.segments.next().is_some() || choose_bytes(self.plan_segment(), space).is_ok()
+            }
         }
     }
 

@@ -16,6 +16,17 @@ use crate::log::state::ShortSegment;
 use crate::segment::segment_path;
 
 impl StoredLog {
+    pub(super) fn plan_extension(&self, short: &ShortSegment) -> SegmentPlan {
+        let missing_bytes = short.needed_end.0 - short.allocated_end.0;
+        SegmentPlan {
+            planned_bytes: missing_bytes,
+            needed_bytes: missing_bytes,
+            is_refusing: false,
+            has_marker: false,
+            reserve: self.store.packs.reserve(),
+        }
+    }
+
     /// Extends a segment with zeros up to the end of its first group.
     ///
     /// # Errors
@@ -25,15 +36,8 @@ impl StoredLog {
         self: &Rc<Self>,
         short: ShortSegment,
     ) -> Result<(), DiskError> {
+        let wanted = self.plan_extension(&short);
         let ShortSegment { segment, allocated_end, needed_end } = short;
-        let missing_bytes = needed_end.0 - allocated_end.0;
-        let wanted = SegmentPlan {
-            planned_bytes: missing_bytes,
-            needed_bytes: missing_bytes,
-            is_refusing: false,
-            has_marker: false,
-            reserve: self.store.packs.reserve(),
-        };
         let disk = &self.store.env.disk;
         while choose_bytes(wanted, disk.space(&self.directory).await?).is_err() {
             if self.store.release_recycled().await == 0 {
@@ -45,7 +49,7 @@ impl StoredLog {
         let open = async || disk.open(&path, OpenMode::Write).await;
         let file = self.store.env.with_file_descriptor(open).await?;
         let zeros = loop {
-            match zeros(disk.arena(), missing_bytes) {
+            match zeros(disk.arena(), wanted.needed_bytes) {
                 Some(zeros) => break zeros,
                 None => self.store.memory.wait_for_memory(BLOCK_BYTES).await,
             }

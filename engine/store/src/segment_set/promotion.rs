@@ -94,9 +94,8 @@ impl StoredLog {
         if self.must_promote(state, demand) || state.segments.promotion() == Promotion::Wanted {
             return true;
         }
-        let space = &self.store.env.space;
-        if demand.has_waiting && !space.is_enough() {
-            self.reject_for_space_later(space.reserve_bytes());
+        if demand.has_waiting && !self.store.env.space.is_enough() {
+            self.reject_until_reserve_is_free();
         }
         false
     }

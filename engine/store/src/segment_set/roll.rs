@@ -5,9 +5,10 @@
 //! and next segments.
 
 use std::future::Future;
+use std::pin::pin;
 use std::rc::Rc;
 
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{LocalBoxFuture, select};
 use palisade_engine_format::id::{BLOCK_BYTES, Offset};
 use palisade_engine_io::AnyFile;
 use palisade_engine_io::disk::{Disk, DiskError, OpenMode};
@@ -149,7 +150,7 @@ impl StoredLog {
             } else {
                 return self.stop(std::sync::Arc::new(error));
             }
-            if !self.lifecycle.is_admitting() || self.lifecycle.is_deleting() {
+            if !self.lifecycle.is_admitting() {
                 self.clear_disk_full();
                 return;
             }
@@ -304,7 +305,7 @@ impl StoredLog {
                     let no_space = self.measure_space(BLOCK_BYTES as u64).await;
                     self.reject_for_disk_full(no_space);
                     is_refusing = true;
-                    self.wait_unless_ended(self.store.env.wait_for_space(BLOCK_BYTES as u64)).await;
+                    self.wait_for_checkpoint_space().await;
                 }
                 written => break written,
             }
@@ -313,6 +314,16 @@ impl StoredLog {
             self.clear_disk_full();
         }
         written
+    }
+
+    async fn wait_for_checkpoint_space(&self) {
+        let space = self.store.env.wait_for_space(|it| it.available_bytes >= BLOCK_BYTES as u64);
+        let deletion = async {
+            while !self.lifecycle.is_deleting() {
+                self.progress.notified().await;
+            }
+        };
+        select(pin!(self.wait_unless_ended(space)), pin!(deletion)).await;
     }
 
     /// Writes a segment's footer and fsyncs the file. On a full disk the footer is skipped: it is

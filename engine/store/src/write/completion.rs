@@ -26,6 +26,7 @@ impl StoredLog {
     ) {
         let store = &self.store;
         store.sub_group_in_flight(kind);
+        store.env.gate.note_write_ended();
         match written {
             Ok(()) => {
                 self.state.borrow_mut().in_flight.complete(number);
