@@ -28,6 +28,20 @@ impl Reserve {
             Reserve::Packs => (space.total_bytes / 8).clamp(1, 512 << 20),
         }
     }
+
+    /// The size of the reserve while the journal has `unflushed_bytes`.
+    pub(crate) fn bytes_beside(self, space: DiskSpace, unflushed_bytes: u64) -> u64 {
+        match self {
+            Reserve::Checkpoints => self.bytes(space),
+            Reserve::Packs => with_flush(self.bytes(space), unflushed_bytes),
+        }
+    }
+}
+
+/// Only on a small disk can a flush need more than half of the reserve for packs.
+#[inline]
+fn with_flush(reserve_bytes: u64, unflushed_bytes: u64) -> u64 {
+    reserve_bytes.max(reserve_bytes / 2 + unflushed_bytes)
 }
 
 /// How urgently the disk needs space.
@@ -88,6 +102,11 @@ impl DiskAccount {
         self.waiters.wake_if(|_| true);
     }
 
+    /// Counts `bytes` as used until the next measurement.
+    pub(crate) fn debit(&self, bytes: u64) {
+        self.available_bytes.update(|available| available.saturating_sub(bytes));
+    }
+
     /// Records that a write has found the disk or a quota full.
     pub(crate) fn note_full(&self) {
         self.available_bytes.set(0);
@@ -97,6 +116,18 @@ impl DiskAccount {
     #[inline]
     pub(crate) fn is_enough(&self) -> bool {
         self.available_bytes.get() >= self.reserve_bytes.get()
+    }
+
+    /// The free space that packed partitions need to take more appends, while the journal has
+    /// `unflushed_bytes`.
+    #[inline]
+    pub(crate) fn needed_for_packing(&self, unflushed_bytes: u64) -> u64 {
+        with_flush(self.reserve_bytes.get(), unflushed_bytes)
+    }
+
+    #[inline]
+    pub(crate) fn available_bytes(&self) -> u64 {
+        self.available_bytes.get()
     }
 
     pub(crate) fn pressure(&self) -> Pressure {

@@ -121,6 +121,8 @@ impl Flusher {
             return Ok(());
         }
         let sequence = self.add_pack(store, flush).await?;
+        // The journal gives up these bytes before the next measurement shows where they went.
+        store.env.space.debit(flush.bytes);
         let has_bulk_files = store.journal.borrow().bulk.can_allocate();
         store.hot.begin_flush(flush.bytes, has_bulk_files);
         let mut pacer = Pacer::new(store.env.runtime.as_ref());

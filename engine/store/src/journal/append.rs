@@ -126,7 +126,14 @@ impl StoredLog {
         self.state.borrow_mut().segments.want_space(batch_bytes);
         let state = self.state.borrow();
         let store = &self.store;
-        if !state.is_packed() || !store.may_pack(batch_bytes) {
+        if !state.is_packed() || !store.fits_in_journal(batch_bytes) {
+            return;
+        }
+        if !store.has_pack_space() {
+            // Without a journal, the log needs space for a segment file instead.
+            if self.lifecycle.is_running() && store.journal.borrow().is_ready() {
+                self.reject_until_packs_have_space();
+            }
             return;
         }
         if self.needs_packed_roll(&state) {

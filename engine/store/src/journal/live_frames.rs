@@ -114,7 +114,8 @@ impl<O> LiveFrames<O> {
         self.memory_bytes
     }
 
-    pub(super) fn journal_only_bytes(&self) -> usize {
+    #[inline]
+    pub(crate) fn journal_only_bytes(&self) -> usize {
         self.journal_only_bytes
     }
 

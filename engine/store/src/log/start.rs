@@ -8,7 +8,7 @@ use futures_util::future::{Either, LocalBoxFuture, select};
 use palisade_engine_format::id::Epoch;
 use palisade_engine_format::{BatchStamp, Descriptor};
 use palisade_engine_io::arena::Extent;
-use palisade_engine_io::disk::{DiskError, DiskSpace};
+use palisade_engine_io::disk::DiskError;
 
 use super::StoredLog;
 use super::change::Change;
@@ -16,7 +16,6 @@ use super::lifecycle::NoSpace;
 use super::state::Purpose;
 use super::waits::Wait;
 use crate::error::ChangeError;
-use crate::files::disk_account::Reserve;
 use crate::listener::StoreEvent;
 use crate::log::checkpoint::CheckpointIntent;
 
@@ -141,22 +140,38 @@ impl StoredLog {
         no_space.into()
     }
 
-    /// Rejects the appends of a packed log until the reserve for packs is free.
-    pub(crate) fn reject_until_reserve_is_free(self: &Rc<Self>) {
-        if !self.waits.begin(Wait::DiskSpace) {
+    /// Rejects the appends of a packed log until the disk has space for more packs.
+    pub(crate) fn reject_until_packs_have_space(self: &Rc<Self>) {
+        if self.lifecycle.is_disk_full() || !self.waits.begin(Wait::Rejection) {
             return;
         }
         let log = self.clone();
         self.store.env.runtime.spawn(Box::pin(async move {
-            let needed_bytes = log.store.env.space.reserve_bytes();
+            let needed_bytes = log.store.needed_pack_space();
+            if needed_bytes > log.store.env.space.reserve_bytes() {
+                // Only a flush lets a trim free the records that are in the journal.
+                log.store.flusher.flush_if_idle(&log.store);
+            }
             log.reject_for_disk_full(log.measure_space(needed_bytes).await);
-            let is_enough =
-                move |space: DiskSpace| space.available_bytes >= Reserve::Packs.bytes(space);
+            log.waits.end(Wait::Rejection);
+            // A promotion may have cleared the rejection of an earlier task, which still waits.
+            if !log.waits.begin(Wait::DiskSpace) {
+                return;
+            }
+            let waiter = Rc::downgrade(&log);
+            let is_enough = move |_| waiter.upgrade().is_none_or(|log| !log.lacks_pack_space());
             log.wait_unless_ended(log.store.env.wait_for_space(is_enough)).await;
             log.waits.end(Wait::DiskSpace);
             log.clear_disk_full();
             log.resume();
         }));
+    }
+
+    /// A log that has got files of its own meanwhile, or has lost the journal, needs no pack.
+    fn lacks_pack_space(&self) -> bool {
+        self.state.borrow().is_packed()
+            && self.store.journal.borrow().is_ready()
+            && !self.store.has_pack_space()
     }
 
     /// Waits for a resource, unless the log ends first.

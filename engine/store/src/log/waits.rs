@@ -13,6 +13,8 @@ pub(crate) enum Wait {
     Buffer,
     /// Memory for a write-back.
     WriteBackBuffer,
+    /// The measurement of the disk that its appends will be rejected with.
+    Rejection,
     /// The disk space without which its appends are rejected.
     DiskSpace,
 }

@@ -11,7 +11,7 @@ use tokio::sync::{Mutex, MutexGuard};
 use super::reader::PackReader;
 use super::writer::NewPack;
 use crate::environment::ShardEnv;
-use crate::files::disk_account::{Pressure, Reserve};
+use crate::files::disk_account::Pressure;
 use crate::files::layout::ShardDirectory;
 use crate::table::state::TableChange;
 use crate::table::writer::Table;
@@ -58,12 +58,6 @@ impl Packs {
     pub(crate) async fn measure_space(&self) {
         self.env.measure_space().await;
         self.table.is_space_short.set(self.env.space.pressure() != Pressure::None);
-    }
-
-    /// The reserve that appends to segment files leave. If they took the space that a collection of
-    /// packs needs, nothing could free the packs.
-    pub(crate) fn reserve(&self) -> Reserve {
-        if self.env.counters.packs.get() > 0 { Reserve::Packs } else { Reserve::Checkpoints }
     }
 
     /// Names the next pack with new records. The caller holds the lock on additions.

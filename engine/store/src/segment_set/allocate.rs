@@ -13,6 +13,7 @@ use palisade_engine_io::disk::{Disk, DiskError, DiskFile, DiskOperation, DiskSpa
 use super::disk_space::{SegmentPlan, choose_bytes};
 use super::open_segment::{PreallocatedSegment, WritableSegment};
 use super::zero_fill_pace::{ZeroFill, next_zero_fill, pause_after_chunk};
+use crate::files::disk_account::Reserve;
 use crate::files::resource_wait::DescriptorWait;
 use crate::log::StoredLog;
 use crate::log::lifecycle::NoSpace;
@@ -211,6 +212,7 @@ impl StoredLog {
             tracing::warn!(partition = %self.id, file_bytes, ?space,
                 "the disk is filling up: creating a smaller segment");
         }
+        self.store.env.space.debit(file_bytes);
         let _counted = self.store.allocator.count(file_bytes);
         let header = header(file_bytes);
         let rest = self.zero_fill_throttle(file_bytes);
@@ -221,7 +223,10 @@ impl StoredLog {
             };
             self.store.syncs.sync_new(file.path(), alone).await
         };
-        let file = make_segment_throttled(disk, &self.directory, &header, rest, sync).await?;
+        let made = make_segment_throttled(disk, &self.directory, &header, rest, sync).await;
+        // This replaces the debit. Deleted files earn no credit, so debits must not add up.
+        self.store.packs.measure_space().await;
+        let file = made?;
         self.store.env.counters.allocated_segments.add(u64::from(!file.is_prewritten()));
         Ok((file, file_bytes))
     }
@@ -249,8 +254,16 @@ impl StoredLog {
             needed_bytes,
             is_refusing: self.lifecycle.is_disk_full(),
             has_marker: state.buffer.has_marker(),
-            reserve: self.store.packs.reserve(),
+            reserve: self.disk_reserve(),
+            unflushed_bytes: self.store.unflushed_bytes(),
         }
+    }
+
+    /// If a segment file took the space that a flush or a collection needs, nothing could free the
+    /// packs.
+    pub(super) fn disk_reserve(&self) -> Reserve {
+        let has_packs = self.store.env.counters.packs.get() > 0 || self.state.borrow().is_packed();
+        if has_packs { Reserve::Packs } else { Reserve::Checkpoints }
     }
 
     /// Waits until the disk has space for the next segment, or the log no longer needs any.
@@ -262,6 +275,9 @@ impl StoredLog {
 
     fn could_prepare(&self, space: DiskSpace) -> bool {
         let state = self.state.borrow();
+        if self.lifecycle.is_idle() && state.segments.active().is_some() {
+            return true;
+        }
         let short = state.short_segment().filter(|_| self.demand().has_waiting);
         match short {
             Some(short) => choose_bytes(self.plan_extension(&short), space).is_ok(),

@@ -24,6 +24,8 @@ pub(crate) struct SegmentPlan {
     /// its epoch has already been promised.
     pub(crate) has_marker: bool,
     pub(crate) reserve: Reserve,
+    /// The bytes in the journal that a flush may have to write.
+    pub(crate) unflushed_bytes: u64,
 }
 
 /// The disk has too little free space for any segment.
@@ -44,7 +46,7 @@ pub(crate) fn choose_bytes(wanted: SegmentPlan, space: DiskSpace) -> Result<u64,
         let least = choose_bytes(SegmentPlan { has_marker: false, ..wanted }, space);
         return Ok(least.unwrap_or(wanted.needed_bytes));
     }
-    let reserve_bytes = wanted.reserve.bytes(space);
+    let reserve_bytes = wanted.reserve.bytes_beside(space, wanted.unflushed_bytes);
     let free_bytes = space.available_bytes.saturating_sub(reserve_bytes);
     let least = wanted.needed_bytes.max(SHRUNK_SEGMENT_BYTES_MIN).min(wanted.planned_bytes);
     let mark = if wanted.is_refusing { 2 * least } else { least };
@@ -69,6 +71,7 @@ mod tests {
         is_refusing: false,
         has_marker: false,
         reserve: Reserve::Checkpoints,
+        unflushed_bytes: 0,
     };
     const RESERVE_BYTES_MAX: u64 = 64 << 20;
     const TOTAL: u64 = 10 << 30;

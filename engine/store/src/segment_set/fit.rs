@@ -23,7 +23,8 @@ impl StoredLog {
             needed_bytes: missing_bytes,
             is_refusing: false,
             has_marker: false,
-            reserve: self.store.packs.reserve(),
+            reserve: self.disk_reserve(),
+            unflushed_bytes: self.store.unflushed_bytes(),
         }
     }
 

@@ -29,20 +29,31 @@ impl Store {
     #[inline]
     pub(crate) fn can_pack(&self, batch_bytes: usize) -> bool {
         let journal = self.journal.borrow();
-        self.may_pack(batch_bytes)
+        self.fits_in_journal(batch_bytes)
+            && self.has_pack_space()
             && self.journal.queue.is_open()
             && journal.is_ready()
             && journal.has_space_for(batch_bytes)
     }
 
-    /// Returns whether a batch is small enough for the journal, and the disk has space for a pack.
+    /// Returns whether the disk has space for the packs of more appends.
     #[inline]
-    pub(crate) fn may_pack(&self, batch_bytes: usize) -> bool {
-        self.fits_in_journal(batch_bytes) && self.env.space.is_enough()
+    pub(crate) fn has_pack_space(&self) -> bool {
+        self.env.space.available_bytes() >= self.needed_pack_space()
     }
 
     #[inline]
-    fn fits_in_journal(&self, batch_bytes: usize) -> bool {
+    pub(crate) fn needed_pack_space(&self) -> u64 {
+        self.env.space.needed_for_packing(self.unflushed_bytes())
+    }
+
+    #[inline]
+    pub(crate) fn unflushed_bytes(&self) -> u64 {
+        self.journal.borrow().frames.journal_only_bytes() as u64
+    }
+
+    #[inline]
+    pub(crate) fn fits_in_journal(&self, batch_bytes: usize) -> bool {
         GROUP_HEADER_BYTES + batch_bytes <= self.journal.borrow().group_bytes_max()
     }
 }
@@ -88,16 +99,9 @@ impl StoredLog {
             || !(has_journal || state.buffer.is_empty())
     }
 
-    /// Returns whether a packed log should get a segment file now. Rejects its queued appends if
-    /// they wait for disk space instead.
-    pub(crate) fn is_promotion_due(self: &Rc<Self>, state: &StoredState, demand: &Demand) -> bool {
-        if self.must_promote(state, demand) || state.segments.promotion() == Promotion::Wanted {
-            return true;
-        }
-        if demand.has_waiting && !self.store.env.space.is_enough() {
-            self.reject_until_reserve_is_free();
-        }
-        false
+    /// Returns whether a packed log should get a segment file now.
+    pub(crate) fn is_promotion_due(&self, state: &StoredState, demand: &Demand) -> bool {
+        self.must_promote(state, demand) || state.segments.promotion() == Promotion::Wanted
     }
 
     /// Gives a packed log a segment file. If that was only for its rate, a lack of space or
