@@ -330,9 +330,9 @@ impl PartitionLog {
         dropped.inspect_err(|_| self.state.borrow_mut().sequencer.restore_epochs(before))
     }
 
-    /// Returns whether records that another replica makes this one drop must be saved first: if this
-    /// log has not been matched since an unclean election. In all other cases the records were
-    /// never acknowledged, as the election proved, or were trimmed.
+    /// Returns whether records that another replica makes this one drop must be saved first,
+    /// because it has not been matched since an unclean election. In all other cases the records
+    /// were never acknowledged, as the election proved, or were trimmed.
     fn must_save_dropped(&self) -> bool {
         !self.state.borrow().fence.is_confirmed()
     }

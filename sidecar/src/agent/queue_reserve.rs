@@ -8,8 +8,9 @@ use palisade_sidecar_metadata::wire::data::DataError;
 
 use super::sync::lock;
 
-/// Queues leave this much of the disk free, or half of a small disk.
-const RESERVE_BYTES: u64 = 512 << 20;
+/// Queues leave this much of the disk free, or half of a small disk. The engine itself refuses all
+/// appends at up to half of this amount.
+const RESERVE_BYTES: u64 = 1 << 30;
 
 /// The space for queue records, which is unlimited until the disk has been measured.
 #[derive(Debug, Default)]

@@ -55,8 +55,8 @@ pub(crate) enum Pressure {
     Full,
 }
 
-/// Returns whether a waiter can go on with that much space. It is asked at each measurement, because
-/// the waiter's need may shrink, as when a marker may use the reserve.
+/// Returns whether a waiter can go on with that much space. It is asked at each measurement,
+/// because the waiter's need may shrink, as when a marker may use the reserve.
 type IsEnough = Box<dyn Fn(DiskSpace) -> bool>;
 
 pub(crate) struct DiskAccount {

@@ -92,8 +92,8 @@ impl<'a> Change<'a> {
     }
 
     /// Opens or creates the active segment unless the log is running, and makes the promise
-    /// durable. Then calls `activate`, buffers a marker with the stamp that it returns, and lets the
-    /// log accept entries, all without an await.
+    /// durable. Then calls `activate`, buffers a marker with the stamp that it returns, and lets
+    /// the log accept entries, all without an await.
     ///
     /// A log that has stopped meanwhile cannot promise, so it is not activated.
     pub async fn start(

@@ -14,7 +14,7 @@ use crate::store::Store;
 const MEMORY_WAIT_MAX: Duration = Duration::from_millis(500);
 
 impl Store {
-    /// Waits until the arena has `bytes` for a read. Returns `false` if it has not within the limit.
+    /// Waits until the arena has `bytes` for a read. Returns `false` if that takes too long.
     pub(crate) async fn wait_for_read_memory(&self, bytes: usize) -> bool {
         if !self.env.disk.arena().could_lend(bytes) {
             return false;

@@ -223,10 +223,9 @@ impl StoredLog {
             };
             self.store.syncs.sync_new(file.path(), alone).await
         };
-        let made = make_segment_throttled(disk, &self.directory, &header, rest, sync).await;
+        let file = make_segment_throttled(disk, &self.directory, &header, rest, sync).await?;
         // This replaces the debit. Deleted files earn no credit, so debits must not add up.
         self.store.packs.measure_space().await;
-        let file = made?;
         self.store.env.counters.allocated_segments.add(u64::from(!file.is_prewritten()));
         Ok((file, file_bytes))
     }
@@ -260,10 +259,15 @@ impl StoredLog {
     }
 
     /// If a segment file took the space that a flush or a collection needs, nothing could free the
-    /// packs.
+    /// packs. But a packed log that has lost the journal must write the entries that have offsets.
     pub(super) fn disk_reserve(&self) -> Reserve {
-        let has_packs = self.store.env.counters.packs.get() > 0 || self.state.borrow().is_packed();
-        if has_packs { Reserve::Packs } else { Reserve::Checkpoints }
+        let state = self.state.borrow();
+        let leaves_packs_space = if state.is_packed() {
+            state.buffer.is_empty() || self.store.journal.borrow().is_ready()
+        } else {
+            self.store.env.counters.packs.get() > 0
+        };
+        if leaves_packs_space { Reserve::Packs } else { Reserve::Checkpoints }
     }
 
     /// Waits until the disk has space for the next segment, or the log no longer needs any.

@@ -8,6 +8,7 @@ use palisade_engine_io::disk::{Disk, DiskSpace};
 
 use super::allocator::Preallocated;
 use crate::error::ReadError;
+use crate::files::disk_account::Reserve;
 use crate::log::StoredLog;
 use crate::log::state::StoredState;
 use crate::store::Store;
@@ -21,7 +22,7 @@ impl StoredLog {
     }
 
     /// Measures the disk that the next records go to. The partition's preallocated bytes and the
-    /// shard's recycled files count as available.
+    /// shard's recycled files count as available, and the additional reserve for packs does not.
     pub async fn usable_space(&self) -> Result<(Arc<Path>, DiskSpace), ReadError> {
         let measured = self.store.env.disk.space(self.space_path()).await;
         if self.lifecycle.is_closed() {
@@ -31,7 +32,9 @@ impl StoredLog {
         let own = preallocated_of(&self.state.borrow());
         let held_bytes =
             own.active_bytes + own.next_bytes + self.store.env.counters.recycled_bytes.get();
-        space.available_bytes = space.available_bytes.saturating_add(held_bytes);
+        let kept_bytes = self.disk_reserve().bytes(space) - Reserve::Checkpoints.bytes(space);
+        space.available_bytes =
+            space.available_bytes.saturating_add(held_bytes).saturating_sub(kept_bytes);
         Ok((self.space_path().into(), space))
     }
 

@@ -67,8 +67,9 @@ impl<'v> Targets<'v> {
         self.view.partition(id).map_or(0, |partition| self.capacity.replica_bytes(id, partition))
     }
 
-    /// Chooses a node to join `staying`, among those with room for the replica. Returns `None` while
-    /// the nodes that spread the replicas best are busy, because a worse choice would be permanent.
+    /// Chooses a node to join `staying`, among those with room for the replica. Returns `None`
+    /// while the nodes that spread the replicas best are busy, because a worse choice would be
+    /// permanent.
     pub(super) fn choose(
         &self,
         id: PartitionId,
