@@ -9,8 +9,8 @@ use palisade_engine_format::{
     WallTime, Watermarks,
 };
 use palisade_engine_store::{
-    AppendBatch, Demand, LogListener, LogSummary, OpenedLog, PayloadCheck, StartCause, StoreEvent,
-    StoredLog, Truncation,
+    Activity, AppendBatch, Demand, LogListener, LogSummary, OpenedLog, PayloadCheck, StartCause,
+    StoreEvent, StoredLog, Truncation,
 };
 
 pub(crate) struct Log {
@@ -82,10 +82,12 @@ impl Log {
         };
         let epoch = Epoch::named(term, node);
         let start = self.watermarks().log_end;
-        let started = change.start(StartCause::Appends, Some((epoch, descriptor))).await;
-        let marker = started.expect("the log starts");
-        self.summary.borrow_mut().epochs.push(EpochStart { epoch, start });
-        change.finish_start(marker.zip(Some(self.stamp())));
+        let activate = || {
+            self.summary.borrow_mut().epochs.push(EpochStart { epoch, start });
+            Some(self.stamp())
+        };
+        let started = change.start(StartCause::Appends, Some((epoch, descriptor)), activate).await;
+        started.expect("the log starts");
     }
 
     fn stamp(&self) -> BatchStamp {
@@ -97,7 +99,7 @@ impl Log {
     /// Resolves once the record is durable.
     pub(crate) async fn append(&self, record: &[u8]) {
         let stored = &self.stored;
-        if !stored.lifecycle().is_running() {
+        if stored.lifecycle().activity() == Activity::Idle {
             self.start().await;
         }
         let batch = AppendBatch::CallerOwned(RecordBatch::single(record).expect("it fits"));
@@ -128,7 +130,8 @@ impl Log {
         let change = self.stored.change().await;
         let drained = change.drain().await.expect("the log drains");
         let end = LogPoint::new(self.promise(), to);
-        let truncation = Truncation { end, is_matched: false, producers: &[] };
+        let truncation =
+            Truncation { end, is_matched: false, saves_records: false, producers: &[] };
         let apply = || self.summary.borrow_mut().watermarks.truncate(to);
         drained.truncate(truncation, apply).await.expect("the truncation succeeds");
     }
