@@ -100,12 +100,16 @@ fn quarantined_records_are_repaired_automatically() {
     let set = cluster.set(&[0, 1, 2], 2);
     cluster.run(async {
         cluster.elect_and_wait(0, &set).await;
-        // Wait for the checkpoints of the start, or one would vouch for the records.
-        cluster.sleep(Duration::from_secs(1)).await;
-        append_all(&cluster.replica(0), 0..10).await;
-        cluster.committed_on(&[0, 1, 2], 10).await;
+        append_all(&cluster.replica(0), 0..5).await;
+        // Wait for the checkpoints of the start and of the next segment, or one would vouch for the
+        // later records.
+        cluster.sleep(Duration::from_secs(5)).await;
+        for name in 5..10 {
+            append_all(&cluster.replica(0), name..name + 1).await;
+            cluster.committed_on(&[0, 1, 2], name + 1).await;
+        }
     });
-    restart_with(&cluster, &[(2, 4), (2, 7)]);
+    restart_with(&cluster, &[(2, 5), (2, 7)]);
     assert_eq!(damaged_segments(&cluster, 2), 1, "recovery has found it");
 
     cluster.run(async {
