@@ -31,7 +31,7 @@ enum Phase {
 /// What a log does with a new entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Activity {
-    /// The entry waits for a start, which its caller must [claim](Lifecycle::claim_start).
+    /// The entry waits for a start, which its caller must claim.
     Idle,
     /// The entry waits for the start that is in progress.
     Starting,
