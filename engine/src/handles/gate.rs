@@ -174,7 +174,8 @@ impl Gate {
     ///
     /// The request names the partition's current term, whose replica set must be settled and must
     /// not include this data directory. That term is promised first, so a stale request that
-    /// arrives after the replica has been added again changes nothing.
+    /// arrives after the replica has become a member again changes nothing. A learner of the same
+    /// term loses its copy, and catches up again if its owner still wants it.
     ///
     /// A partition that is not on this node counts as already removed. A
     /// [missing](super::Engine::missing_copies) replica is reset to an empty log with that promise.
