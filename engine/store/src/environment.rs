@@ -16,16 +16,16 @@ use palisade_engine_io::disk::{Disk, DiskError, DiskSpace};
 use palisade_engine_io::runtime::Runtime;
 
 use crate::counters::LogCounters;
-use crate::device::gate::{IoGate, ReadLimits};
 use crate::error::ChangeError;
-use crate::files::descriptor_queue::DescriptorQueue;
-use crate::files::disk_account::DiskAccount;
-use crate::files::file_io::{FileIo, Reclaim};
-use crate::files::layout::ShardDirectory;
-use crate::files::resource_wait::{
+use crate::limits::{LIMIT_RETRY_AFTER, ShardLimits};
+use crate::parts::device::gate::{IoGate, ReadLimits};
+use crate::parts::files::descriptor_queue::DescriptorQueue;
+use crate::parts::files::disk_account::DiskAccount;
+use crate::parts::files::file_io::{FileIo, Reclaim};
+use crate::parts::files::layout::ShardDirectory;
+use crate::parts::files::resource_wait::{
     DESCRIPTOR_RETRY_AFTER, DescriptorWait, RUNNING_WAIT_MAX, ResourceWaits,
 };
-use crate::limits::{LIMIT_RETRY_AFTER, ShardLimits};
 
 /// How often a shard measures the disk while any of its work waits for space. Other shards and
 /// processes free space without notice.

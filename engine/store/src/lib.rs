@@ -24,114 +24,102 @@
     reason = "most public items are only for the engine"
 )]
 
-mod compaction;
 mod counters;
-mod device;
 mod environment;
-mod erasure;
 mod error;
-mod files;
-mod flush;
 mod gauge;
-mod import;
 mod job;
-mod journal;
+mod jobs;
 mod limits;
 mod listener;
 mod log;
-mod memory;
-mod pack;
-mod read;
-mod recovery;
-mod repair;
+mod parts;
 mod retention;
-mod segment;
-mod segment_set;
 mod settings;
 mod signal;
 mod store;
-mod table;
-mod tick;
-mod write;
 
-pub use compaction::{CompactionError, DirtySegments, OpaqueFormat, Pass, RecordKey};
 pub use counters::{Counter, LogCounters};
 pub use environment::{ShardEnv, StoreSetup};
 pub use error::{ChangeError, ReadError};
-pub use files::budget::FileBudget;
-pub use files::error::SharedError;
-pub use files::file_io::FileIo;
-pub use files::layout::{Layout, SHARED, SHARED_IS_GONE};
-pub use files::parent_syncs::ParentSyncs;
-pub use files::resource_wait::DESCRIPTOR_RETRY_AFTER;
-pub use files::streams::{STREAMS, list_streams, partition_directory, remove_stream};
 pub use gauge::Gauge;
-pub use import::checkpoint_file::CHECKPOINT;
-pub use import::replica_lists::{ReplicaListError, listed_replicas, replica_lists};
-pub use journal::fault::{JournalFault, JournalFaultKind};
-pub use journal::file::{list_journals, remove_unfinished_journals};
-pub use journal::replay::{DamagedRange, Replay, ReplayItem, replay};
-pub use journal::scan::ReplayError;
+pub use jobs::compaction::{CompactionError, DirtySegments, OpaqueFormat, Pass, RecordKey};
+pub use jobs::import::replica_lists::{ReplicaListError, listed_replicas, replica_lists};
+pub use jobs::recovery::error::OpenLogError;
+pub use jobs::recovery::found::FoundPartition;
+pub use jobs::recovery::open::find_partitions;
+pub use jobs::repair::rebuild_segment::Restored;
+pub use jobs::repair::schedule::Damage;
 pub use limits::{LIMIT_RETRY_AFTER, ShardLimits};
 pub use listener::{Demand, LogListener, LogSummary, StoreEvent};
 pub use log::change::{Change, Drained, Truncation};
 pub use log::lifecycle::{Activity, Ended, NoSpace};
 pub use log::pause::Paused;
+pub use log::read::disk_read::{StoredRead, segment_read_error};
+pub use log::read::map::MapSource;
+pub use log::read::pack_scan::{PackScan, ScanEvent, ScannedRun};
+pub use log::recovery_report::{LostRecords, Recovery, SetAside, SetAsideReason};
+pub use log::segment_set::orphans::SET_ASIDE;
+pub use log::segment_set::set_aside::parse_kept_name;
 pub use log::start::StartCause;
 pub use log::state::{batch_bytes_fitting, buffer_bytes_min};
+pub use log::write::batch::{AppendBatch, Reserved};
+pub use log::write::group_commit::{
+    GROUP_BYTES_TARGET, GROUPS_IN_FLIGHT_MAX, GatheredBytes, GroupDecision, GroupToWrite,
+    GroupsInFlight, UNDURABLE_SYNCS_MAX, UNSYNCED_ARENA_SHARE, UNSYNCED_BYTES_MAX, Unsynced,
+    decide, is_sync_due, write_mode,
+};
+pub use log::write::in_flight::{GroupNumber, InFlight};
+pub use log::write::push::Space;
+pub use log::write::route::{DIRECT_BYTES_MIN, Route, RouteInputs, choose};
 pub use log::{Access, Inspection, OpenedLog, StoredLog};
-pub use memory::members::Members;
-pub use pack::Pack;
-pub use pack::reader::PackReader;
-pub use pack::replay::{PackedTail, replay_packs};
-pub use pack::search::PackedRead;
-pub use read::disk_read::{StoredRead, segment_read_error};
-pub use read::map::MapSource;
-pub use read::pack_scan::{PackScan, ScanEvent, ScannedRun};
-pub use read::scan_window::{
+pub use parts::device::scan_window::{
     PIECE_BYTES, PIECE_BYTES_BESIDE_APPENDS, SCANS_MAX, ScanWindow, next_piece,
 };
-pub use read::segment_pin::SegmentPin;
-pub use recovery::error::OpenLogError;
-pub use recovery::found::FoundPartition;
-pub use recovery::open::find_partitions;
-pub use recovery::report::{LostRecords, Recovery, SetAside, SetAsideReason};
-pub use repair::rebuild_segment::Restored;
-pub use repair::schedule::Damage;
-pub use retention::{Expiry, RetentionLimits, SegmentSpan, must_roll_for_age, retained_start};
-pub use segment::closing::{
+pub use parts::files::budget::FileBudget;
+pub use parts::files::error::SharedError;
+pub use parts::files::file_io::FileIo;
+pub use parts::files::layout::{Layout, SHARED, SHARED_IS_GONE};
+pub use parts::files::parent_syncs::ParentSyncs;
+pub use parts::files::resource_wait::DESCRIPTOR_RETRY_AFTER;
+pub use parts::files::streams::{
+    CHECKPOINT, STREAMS, list_streams, partition_directory, remove_stream,
+};
+pub use parts::journal::fault::{JournalFault, JournalFaultKind};
+pub use parts::journal::file::{list_journals, remove_unfinished_journals};
+pub use parts::journal::replay::{DamagedRange, Replay, ReplayItem, replay};
+pub use parts::journal::scan::ReplayError;
+pub use parts::memory::members::Members;
+pub use parts::pack::Pack;
+pub use parts::pack::reader::PackReader;
+pub use parts::pack::replay::{PackedTail, replay_packs};
+pub use parts::pack::search::PackedRead;
+pub use parts::segment::closing::{
     CloseSegmentError, close_segment, load_footer, load_index, missing_bytes, rebuild_footer,
     write_footer,
 };
-pub use segment::file::{
+pub use parts::segment::file::{
     MakeError, OpenSegmentError, is_recycled_name, make_segment, open_segment, recycled_path,
     reuse_segment, segment_id_of_name, segment_path,
 };
-pub use segment::group_check::{FoundGroup, GroupBatches, check_group, find_group};
-pub use segment::index::{INDEX_SPACING_BYTES, SparseIndex};
-pub use segment::mapped::SegmentMap;
-pub use segment::reader::{
+pub use parts::segment::group_check::{FoundGroup, GroupBatches, check_group, find_group};
+pub use parts::segment::index::{INDEX_SPACING_BYTES, SparseIndex};
+pub use parts::segment::mapped::SegmentMap;
+pub use parts::segment::pin::SegmentPin;
+pub use parts::segment::reader::{
     PayloadCheck, READ_BYTES_MAX, READ_BYTES_MIN, SegmentCursor, SegmentEnd, SegmentRead,
     SegmentReadAnswer, SegmentReadError, SegmentReader, Sharing,
 };
-pub use segment::scan::{CorruptRange, ScanError, ScanRange, ScanReport, Tail, scan_segment};
-pub use segment::survey::{DurableClaim, durable_claim};
-pub use segment::writer::{ReservedWrite, SegmentFull, SegmentWriter};
-pub use segment_set::orphans::SET_ASIDE;
-pub use segment_set::set_aside::parse_kept_name;
+pub use parts::segment::scan::{
+    CorruptRange, ScanError, ScanRange, ScanReport, Tail, scan_segment,
+};
+pub use parts::segment::survey::{DurableClaim, durable_claim};
+pub use parts::segment::writer::{ReservedWrite, SegmentFull, SegmentWriter};
+pub use parts::table::load::load_table;
+pub use parts::table::reshard::reshard;
+pub use retention::{Expiry, RetentionLimits, SegmentSpan, must_roll_for_age, retained_start};
 pub use settings::{
     PartitionSettings, PartitionSpec, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, Setting,
 };
 pub use signal::Signal;
 pub use store::Store;
-pub use table::load::load_table;
-pub use table::reshard::reshard;
-pub use write::batch::{AppendBatch, Reserved};
-pub use write::group_commit::{
-    GROUP_BYTES_TARGET, GROUPS_IN_FLIGHT_MAX, GatheredBytes, GroupDecision, GroupToWrite,
-    GroupsInFlight, UNDURABLE_SYNCS_MAX, UNSYNCED_ARENA_SHARE, UNSYNCED_BYTES_MAX, Unsynced,
-    decide, is_sync_due, write_mode,
-};
-pub use write::in_flight::{GroupNumber, InFlight};
-pub use write::push::Space;
-pub use write::route::{DIRECT_BYTES_MIN, Route, RouteInputs, choose};

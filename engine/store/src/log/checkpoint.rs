@@ -12,8 +12,8 @@ use crate::error::ChangeError;
 use crate::listener::{LogSummary, StoreEvent};
 use crate::log::StoredLog;
 use crate::log::lifecycle::NoSpace;
+use crate::log::segment_set::drop_plan::{DropPlan, Replacement};
 use crate::log::state::StoredState;
-use crate::segment_set::drop_plan::{DropPlan, Replacement};
 
 /// Changes that a checkpoint records before they are applied in memory.
 #[derive(Clone, Debug, Default)]

@@ -7,10 +7,10 @@ use palisade_engine_format::id::PartitionId;
 use palisade_engine_io::disk::{Disk, DiskError};
 
 use crate::error::ChangeError;
-use crate::files::streams::{delete_partition_directory, unless_missing};
 use crate::log::StoredLog;
+use crate::parts::files::streams::{delete_partition_directory, unless_missing};
+use crate::parts::table::state::TableChange;
 use crate::store::Store;
-use crate::table::state::TableChange;
 
 impl StoredLog {
     /// Runs `close`, and then removes the log's data. The deletion takes effect when the row is

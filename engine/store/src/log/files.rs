@@ -7,12 +7,12 @@ use palisade_engine_format::Checkpoint;
 use palisade_engine_io::disk::DiskError;
 use tokio::sync::Mutex;
 
-use crate::files::budget::{FileBudget, FilePermit};
+use crate::log::read::open_segments::ReadSegments;
+use crate::log::repairs::Repairs;
 use crate::log::row_writer::RowWriter;
-use crate::read::open_segments::ReadSegments;
-use crate::repair::state::Repairs;
-use crate::segment_set::allocator::Preallocated;
-use crate::segment_set::recycled_files::RecycledFiles;
+use crate::log::segment_set::allocator::Preallocated;
+use crate::log::segment_set::recycled_files::RecycledFiles;
+use crate::parts::files::budget::{FileBudget, FilePermit};
 
 /// The per-partition state of the store that lives across awaits. Only the store uses its fields.
 #[derive(Debug)]

@@ -1,19 +1,25 @@
 //! The storage of one partition: its state, the locks around that state, and its link to the log.
 //!
-//! The workflows in the folders beside this file borrow the state only between awaits.
+//! The workflows in the files and folders beside this one borrow the state only between awaits.
 
 pub(crate) mod change;
 pub(crate) mod checkpoint;
 pub(crate) mod delete;
 pub(crate) mod files;
+pub(crate) mod journaling;
 pub(crate) mod lifecycle;
 pub(crate) mod offsets;
 pub(crate) mod pause;
+pub(crate) mod read;
+pub(crate) mod recovery_report;
+pub(crate) mod repairs;
 pub(crate) mod row_writer;
+pub(crate) mod segment_set;
 pub(crate) mod start;
 pub(crate) mod state;
 pub(crate) mod timestamps;
 pub(crate) mod waits;
+pub(crate) mod write;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::mem::offset_of;
@@ -38,16 +44,19 @@ use crate::log::files::StoreFiles;
 use crate::log::lifecycle::Lifecycle;
 use crate::log::offsets::Offsets;
 use crate::log::row_writer::RowWriter;
+use crate::log::segment_set::state::SegmentSet;
+use crate::log::segment_set::truncated_groups::TruncatedGroups;
 use crate::log::state::StoredState;
 use crate::log::timestamps::Timestamps;
 use crate::log::waits::Waits;
-use crate::memory::members::ShardMember;
+use crate::parts::memory::members::ShardMember;
 use crate::retention::{Expiry, must_roll_for_age, retained_start};
-use crate::segment_set::state::SegmentSet;
-use crate::segment_set::truncated_groups::TruncatedGroups;
 use crate::settings::PartitionSettings;
 use crate::signal::Signal;
 use crate::store::Store;
+
+/// How many logs a loop over all of them prefetches. Hardly any of them is in the CPU cache.
+pub(crate) const AHEAD: usize = 8;
 
 /// The storage of one partition. Everything that a journaled append touches is at its start, so
 /// that the shard can load it into the CPU cache in one go.

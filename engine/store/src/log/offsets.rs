@@ -5,7 +5,7 @@ use std::cell::Cell;
 use palisade_engine_format::LogPoint;
 use palisade_engine_format::id::Offset;
 
-use crate::journal::EntrySpan;
+use crate::parts::journal::EntrySpan;
 
 /// `start <= durable <= end` always holds.
 #[derive(Debug)]

@@ -9,7 +9,7 @@ use super::state::buffer_bytes_min;
 use super::waits::Wait;
 use crate::error::ChangeError;
 use crate::listener::StoreEvent;
-use crate::memory::queues::Need;
+use crate::parts::memory::queues::Need;
 
 /// A guard that queues new appends. Dropping the outermost guard admits them.
 pub struct Paused {

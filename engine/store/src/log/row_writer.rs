@@ -3,11 +3,11 @@
 use palisade_engine_format::Checkpoint;
 use palisade_engine_format::id::Offset;
 use palisade_engine_format::row::RowTail;
-use palisade_engine_io::disk::DiskError;
+use palisade_engine_io::disk::{Disk, DiskError};
 
-use crate::import::checkpoint_file::import_late;
+use crate::parts::files::streams::{CHECKPOINT, partition_directory, unless_missing};
+use crate::parts::table::state::{Row, TableChange};
 use crate::store::Store;
-use crate::table::state::{Row, TableChange};
 
 #[derive(Debug, Default)]
 enum State {
@@ -96,4 +96,14 @@ impl RowWriter {
         store.env.counters.checkpoints.add(1);
         Ok(())
     }
+}
+
+/// Imports the file of one partition, for which the disk had no space at the open.
+async fn import_late(store: &Store, checkpoint: &Checkpoint) -> Result<(), DiskError> {
+    let row = TableChange::Row(checkpoint.partition, Row::of(checkpoint));
+    store.packs.table.commit([row]).await?;
+    let directory = partition_directory(&store.env.directory, &checkpoint.partition);
+    unless_missing(store.env.disk.remove(&directory.join(CHECKPOINT)).await)?;
+    // The row must not change while a power cut can bring the file back.
+    store.env.with_file_descriptor(async || store.env.disk.sync_directory(&directory).await).await
 }

@@ -8,20 +8,20 @@ use palisade_engine_format::pack::Run;
 use palisade_engine_format::{ClosedSegment, FIRST_GROUP_POSITION, LogPoint, WallTime};
 use palisade_engine_io::arena::Extent;
 
-use crate::journal::backlog::JournalBacklog;
-use crate::pack::PACKED_GROUP_BYTES_MAX;
-use crate::read::tail_cache::TailCache;
+use crate::log::journaling::backlog::JournalBacklog;
+use crate::log::read::tail_cache::TailCache;
+use crate::log::segment_set::drop_plan::DropPlan;
+use crate::log::segment_set::open_segment::WritableSegment;
+use crate::log::segment_set::state::{Promotion, SegmentSet};
+use crate::log::segment_set::truncated_groups::TruncatedGroups;
+use crate::log::write::buffer::WriteBuffer;
+use crate::log::write::group::GroupEnd;
+use crate::log::write::in_flight::InFlight;
+use crate::log::write::linger::Linger;
+use crate::log::write::route::PACKED_GROUP_BYTES_MAX;
+use crate::parts::segment::{ReservedWrite, SegmentWriter};
 use crate::retention::SegmentSpan;
-use crate::segment::{ReservedWrite, SegmentWriter};
-use crate::segment_set::drop_plan::DropPlan;
-use crate::segment_set::open_segment::WritableSegment;
-use crate::segment_set::state::{Promotion, SegmentSet};
-use crate::segment_set::truncated_groups::TruncatedGroups;
 use crate::store::Store;
-use crate::write::buffer::WriteBuffer;
-use crate::write::group::GroupEnd;
-use crate::write::in_flight::InFlight;
-use crate::write::linger::Linger;
 
 /// A packed segment may exceed the segment size by this fraction (1/n), and by one batch.
 const PACKED_EXCESS_SHARE: u64 = 4;

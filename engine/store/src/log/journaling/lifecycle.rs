@@ -1,0 +1,150 @@
+//! Creates and removes the journal file of a shard.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures_util::future::{LocalBoxFuture, join_all};
+use palisade_engine_format::JournalHeader;
+use palisade_engine_format::id::JournalId;
+use palisade_engine_io::AnyFile;
+use palisade_engine_io::disk::{Disk, DiskError};
+
+use crate::log::segment_set::orphans::SET_ASIDE;
+use crate::log::write::buffer::GROUP_BUFFER_BYTES_MAX;
+use crate::parts::journal::{create_journal, note_failure, remove_journal, set_journal_aside};
+use crate::store::Store;
+
+/// How long a shard does without a journal after it found no disk space for one.
+const DISK_SPACE_RETRY_AFTER: Duration = Duration::from_secs(10);
+
+/// The journal is created only if the disk has this many times its size free.
+const FREE_JOURNALS_MIN: u64 = 4;
+
+impl Store {
+    /// Records that one more partition has started, and creates the journal when the second one
+    /// does. Creating it on first use would compete with the partitions' own file creation and
+    /// fsyncs, and take seconds.
+    pub(crate) fn note_started(self: &Rc<Self>) {
+        self.started.add(1);
+        if self.started.get() > 1 {
+            self.create_journal_if_wanted();
+        }
+    }
+
+    /// Creates the journal in the background, unless it exists or is being created.
+    pub(crate) fn create_journal_if_wanted(self: &Rc<Self>) {
+        let is_due = self.journal.borrow_mut().begin_create();
+        if !is_due {
+            return;
+        }
+        let store = self.clone();
+        self.env.runtime.spawn(Box::pin(async move {
+            let (journal, file_bytes) = {
+                let journal = store.journal.borrow();
+                (journal.id(), journal.file_bytes())
+            };
+            store.env.counters.journal_file_bytes.set(file_bytes);
+            let journal_file = match store.env.disk.space(&store.env.directory).await {
+                Ok(space) if space.available_bytes < FREE_JOURNALS_MIN * file_bytes => None,
+                _ => {
+                    let created = store.env.clock.wall();
+                    let header = JournalHeader { journal, file_bytes, created };
+                    match store.create_journal(&header).await {
+                        Ok(file) => Some(file),
+                        Err(error) => {
+                            tracing::warn!(%error,
+                                "cannot create the journal; writing small groups directly to \
+                                 their segments");
+                            None
+                        }
+                    }
+                }
+            };
+            store.memory.keep_spare(GROUP_BUFFER_BYTES_MAX);
+            let is_created = journal_file.is_some();
+            store.journal.borrow_mut().finish_create(journal_file);
+            store.journal.created.notify_waiters();
+            if !is_created {
+                store.env.counters.journal_file_bytes.set(0);
+                store.env.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
+                store.journal.borrow_mut().allow_create();
+            }
+        }));
+    }
+
+    /// Creates the file, and records that in the rows of the partitions that have already started.
+    /// Their recovery then knows that a missing journal is a loss.
+    async fn create_journal(&self, header: &JournalHeader) -> Result<AnyFile, DiskError> {
+        let file = create_journal(&self.env.disk, &self.env.directory, header).await?;
+        self.journal.borrow_mut().note_created();
+        let mut started = self.members.all();
+        started.retain(|log| !log.files.is_clean());
+        let saved = join_all(started.iter().map(|log| log.save_journal_mark())).await;
+        saved.into_iter().collect::<Result<(), _>>().map(|()| file)
+    }
+
+    /// Creates the journal if necessary. Returns whether it accepts entries.
+    pub(crate) async fn wait_for_journal(self: &Rc<Self>) -> bool {
+        self.create_journal_if_wanted();
+        if self.journal.borrow().is_being_created() {
+            self.journal.created.notified().await;
+        }
+        self.journal.borrow().is_ready()
+    }
+
+    /// Records, if the device still allows it, that an I/O error may have left a torn write. The
+    /// next open then does not report that write as damage.
+    pub(crate) async fn note_failure(&self) {
+        let journal = self.journal.borrow().id();
+        if let Err(error) = note_failure(&self.env.disk, &self.env.directory, journal).await {
+            tracing::warn!(%error,
+                "cannot record the I/O error; the next open may report the failed write as damage");
+        }
+    }
+
+    /// Deletes the journal file. All partitions are clean, so no recovery needs it.
+    pub(crate) async fn remove_journal(&self) {
+        let (journal, is_ready) = {
+            let journal = self.journal.borrow();
+            (journal.id(), journal.is_ready())
+        };
+        if !is_ready {
+            return;
+        }
+        match remove_journal(&self.env.disk, &self.env.directory, journal).await {
+            Ok(()) => self.env.counters.journal_file_bytes.set(0),
+            Err(error) => {
+                tracing::warn!(%error,
+                    "cannot delete the unused journal; the next open will retry");
+            }
+        }
+    }
+
+    /// Deletes the intact journals of earlier incarnations, and moves damaged ones to `set-aside/`
+    /// for inspection.
+    pub fn remove_old_journals<'a>(
+        &'a self,
+        damaged: &'a [JournalId],
+        whole: &'a [JournalId],
+    ) -> LocalBoxFuture<'a, ()> {
+        Box::pin(async move {
+            let disk = &self.env.disk;
+            let directory = &self.env.directory;
+            for journal in whole {
+                if let Err(error) = remove_journal(disk, directory, *journal).await {
+                    tracing::warn!(%error, "cannot delete an old journal; the next open will retry");
+                }
+            }
+            for journal in damaged {
+                match set_journal_aside(disk, directory, *journal, SET_ASIDE).await {
+                    Ok(path) => tracing::error!(path = %path.display(),
+                    "a damaged journal was set aside"),
+                    Err(error) => {
+                        tracing::warn!(%error,
+                        "cannot set aside a damaged journal; the next open will retry");
+                    }
+                }
+            }
+        })
+    }
+}

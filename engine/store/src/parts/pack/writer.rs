@@ -1,0 +1,230 @@
+//! Writes one pack. The batches arrive sorted by segment and offset.
+
+use std::ops::Range;
+use std::path::PathBuf;
+
+use futures_util::future::LocalBoxFuture;
+use palisade_engine_format::id::{Position, SegmentId};
+use palisade_engine_format::pack::{
+    PackEntry, PackId, PackSummary, RUNS_PER_BLOCK, Run, encode_index_block, index_bytes_max,
+};
+use palisade_engine_format::{BatchHeader, BatchKind, WallTime};
+use palisade_engine_io::AnyFile;
+use palisade_engine_io::disk::{Disk, DiskError, DiskFile, OpenMode};
+
+use super::Pacer;
+use crate::parts::files::file_io::FileIo;
+use crate::parts::files::layout::ShardDirectory;
+
+/// A run takes no more batches once it has this size. A read fetches whole runs.
+const RUN_BYTES_TARGET: u32 = 64 << 10;
+
+/// The identity of a pack that is about to be written.
+#[derive(Clone, Debug)]
+pub(crate) struct NewPack {
+    pub(crate) id: PackId,
+    pub(crate) sequence: u64,
+    pub(crate) path: PathBuf,
+}
+
+impl NewPack {
+    pub(crate) fn in_directory(directory: &ShardDirectory, id: PackId, sequence: u64) -> NewPack {
+        NewPack { id, sequence, path: directory.pack_path(id) }
+    }
+}
+
+/// Describes valid, consecutive batches as a run without a position. Also returns the append time
+/// of the first one.
+pub(crate) fn describe_batches(segment: SegmentId, mut batches: &[u8]) -> (WallTime, Run) {
+    let decode = |bytes| BatchHeader::decode_own(bytes).expect("the batches were validated");
+    let bytes = u32::try_from(batches.len()).expect("a run is short");
+    let first = decode(batches);
+    let mut has_state = false;
+    let mut last = first;
+    loop {
+        has_state |= last.kind == BatchKind::Marker || last.stamp.producer.id != 0;
+        batches = &batches[last.total_bytes()..];
+        if batches.is_empty() {
+            break;
+        }
+        last = decode(batches);
+    }
+    let base_offset = first.stamp.base_offset;
+    let next_offset = last.next_offset();
+    let position = Position::ZERO;
+    let last_time = last.stamp.append_time;
+    let run = Run { segment, base_offset, next_offset, position, bytes, last_time, has_state };
+    (first.stamp.append_time, run)
+}
+
+/// A pack that is being written. If that fails, the caller removes its file.
+pub(crate) struct PackWriter<'a> {
+    io: &'a FileIo,
+    pack: &'a NewPack,
+    file: AnyFile,
+    runs: Vec<Run>,
+    data_start: Position,
+    /// The bytes that belong at `written_end`.
+    pending: Vec<u8>,
+    written_end: Position,
+    /// The count of failed syncs before the first write.
+    failed_syncs: u64,
+    has_frames: bool,
+}
+
+/// The space for the index of `bytes` of batches in at most `stretches` gapless ranges of offsets,
+/// and its number of runs.
+fn index_space(stretches: usize, bytes: u64) -> (Position, usize) {
+    let full_runs = usize::try_from(bytes / u64::from(RUN_BYTES_TARGET));
+    let runs_max = stretches + full_runs.expect("the runs fit in memory");
+    (Position(index_bytes_max(runs_max)), runs_max)
+}
+
+impl<'a> PackWriter<'a> {
+    /// Creates the file for `bytes` of batches, in at most `stretches` gapless ranges of offsets.
+    pub(crate) async fn create(
+        io: &'a FileIo,
+        pack: &'a NewPack,
+        stretches: usize,
+        bytes: u64,
+    ) -> Result<PackWriter<'a>, DiskError> {
+        let (data_start, runs_max) = index_space(stretches, bytes);
+        let file = io.open(&pack.path, OpenMode::CreateNew).await?;
+        Ok(PackWriter::new(io, pack, file, data_start..data_start, runs_max))
+    }
+
+    /// Makes a bulk file the pack, by giving it a second name. The file's `frames` are durable and
+    /// stay as they are. Returns `None` if the index would not fit before them.
+    pub(crate) async fn adopt(
+        io: &'a FileIo,
+        pack: &'a NewPack,
+        (file, frames): (&AnyFile, Range<Position>),
+        stretches: usize,
+        bytes: u64,
+    ) -> Result<Option<PackWriter<'a>>, DiskError> {
+        let (index_end, runs_max) = index_space(stretches, bytes);
+        if index_end > frames.start {
+            return Ok(None);
+        }
+        io.disk.link(file.path(), &pack.path).await?;
+        Ok(Some(PackWriter::new(io, pack, file.clone(), frames, runs_max)))
+    }
+
+    fn new(
+        io: &'a FileIo,
+        pack: &'a NewPack,
+        file: AnyFile,
+        frames: Range<Position>,
+        runs_max: usize,
+    ) -> PackWriter<'a> {
+        PackWriter {
+            file,
+            runs: Vec::with_capacity(runs_max),
+            data_start: frames.start,
+            pending: Vec::new(),
+            written_end: frames.end,
+            failed_syncs: io.disk.failed_syncs().count(),
+            has_frames: !frames.is_empty(),
+            io,
+            pack,
+        }
+    }
+
+    /// Adds the batches of `run`, whose position is ignored.
+    pub(crate) fn push(&mut self, run: &Run, batches: &[u8]) {
+        assert!(batches.len() == run.bytes as usize);
+        let position = self.written_end.plus(self.pending.len() as u64);
+        self.pending.extend_from_slice(batches);
+        self.push_in_place(&Run { position, ..*run });
+    }
+
+    /// Adds a run whose batches are already at its position.
+    pub(crate) fn push_in_place(&mut self, run: &Run) {
+        let Some(last) = self.runs.last_mut() else { return self.runs.push(*run) };
+        assert!((last.segment, last.next_offset) <= (run.segment, run.base_offset), "sorted");
+        let is_adjacent = (last.segment, last.next_offset) == (run.segment, run.base_offset)
+            && last.positions().end == run.position;
+        if is_adjacent && last.bytes < RUN_BYTES_TARGET {
+            last.next_offset = run.next_offset;
+            last.bytes += run.bytes;
+            last.last_time = last.last_time.max(run.last_time);
+            last.has_state |= run.has_state;
+        } else {
+            self.runs.push(*run);
+        }
+    }
+
+    /// Returns whether enough has been pushed for one write.
+    pub(crate) fn is_write_due(&self) -> bool {
+        self.pending.len() >= self.io.chunk_bytes()
+    }
+
+    /// Writes the whole chunks that have been pushed.
+    pub(crate) async fn write(&mut self) -> Result<(), DiskError> {
+        let bytes = self.pending.len() - self.pending.len() % self.io.chunk_bytes();
+        write_in_background(self.io, &self.file, self.written_end, &self.pending[..bytes]).await?;
+        self.pending.drain(..bytes);
+        self.written_end = self.written_end.plus(bytes as u64);
+        Ok(())
+    }
+
+    /// Writes the index, and makes the file and its name durable. The pack must have a run.
+    pub(crate) fn finish(
+        self,
+        is_covered: bool,
+    ) -> LocalBoxFuture<'a, Result<PackEntry, DiskError>> {
+        Box::pin(async move {
+            let PackWriter { io, pack, file, runs, data_start, pending, written_end, .. } = self;
+            write_in_background(io, &file, written_end, &pending).await?;
+            let mut index = PackSummary::of(&runs).encode(pack.id);
+            let summary_bytes = index.len() as u64;
+            let mut pacer = Pacer::new(io.runtime.as_ref());
+            for (number, block) in (0..).zip(runs.chunks(RUNS_PER_BLOCK)) {
+                encode_index_block(&mut index, pack.id, number, block);
+                pacer.step(block.len() / 8).await;
+            }
+            assert!(index.len() as u64 <= data_start.0, "the index fits in its reserved space");
+            let times = runs.iter().map(|run| run.last_time);
+            let (first, last) = times.clone().min().zip(times.max()).expect("a pack has a run");
+            let entry = PackEntry {
+                id: pack.id,
+                sequence: pack.sequence,
+                runs: runs.len() as u64,
+                summary_bytes,
+                data: data_start..written_end.plus(pending.len() as u64),
+                times: first..=last,
+                is_covered,
+                has_frames: self.has_frames,
+            };
+            for position in entry.index_copies() {
+                write_in_background(io, &file, position, &index).await?;
+            }
+            io.yield_to_appends().await;
+            file.sync().await?;
+            let is_synced = io.disk.failed_syncs().check_since(self.failed_syncs, &pack.path);
+            if entry.has_frames && is_synced.is_ok() {
+                // While a bulk file has its journal header, a shorter length would count as damage.
+                file.set_length(entry.index_copies()[1].0 + index.len() as u64).await?;
+            }
+            drop(file);
+            io.sync_directory(pack.path.parent().expect("a pack is in a directory")).await?;
+            io.disk.failed_syncs().check_since(self.failed_syncs, &pack.path)?;
+            Ok(entry)
+        })
+    }
+}
+
+/// Writes `bytes` a chunk at a time, and lets appends go before each.
+async fn write_in_background(
+    io: &FileIo,
+    file: &AnyFile,
+    mut position: Position,
+    bytes: &[u8],
+) -> Result<(), DiskError> {
+    for chunk in bytes.chunks(io.chunk_bytes()) {
+        io.yield_to_appends().await;
+        io.write(file, position, chunk).await?;
+        position = position.plus(chunk.len() as u64);
+    }
+    Ok(())
+}
