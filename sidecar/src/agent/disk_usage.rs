@@ -2,7 +2,10 @@
 
 use std::cmp::Reverse;
 
+use palisade_engine::id::PartitionId as EngineId;
+use palisade_sidecar_metadata::state::PartitionId;
 use palisade_sidecar_metadata::wire::session::health::{DiskUsage, LISTED_SIZES_MAX, ReplicaSize};
+use uuid::Uuid;
 
 /// A disk with less free space is nearly full.
 pub(crate) const FREE_PERCENT_MIN: u64 = 5;
@@ -11,6 +14,11 @@ pub(crate) const FREE_PERCENT_MIN: u64 = 5;
 /// constant if that is less. Source: `docs/RECOVERY.md`.
 const RESERVE_SHARE: u64 = 8;
 const RESERVE_BYTES_MAX: u64 = 512 << 20;
+
+/// Converts the engine's id of a partition to that of the metadata.
+pub(crate) fn id_of(id: EngineId) -> PartitionId {
+    PartitionId { stream: Uuid::from_u128(id.stream.0), index: id.index.0 }
+}
 
 /// New replicas must leave a disk neither nearly full, nor so full that appends are refused.
 pub(crate) fn summarize(
@@ -35,9 +43,6 @@ pub(crate) fn summarize(
 
 #[cfg(test)]
 mod tests {
-    use palisade_sidecar_metadata::state::PartitionId;
-    use uuid::Uuid;
-
     use super::*;
 
     #[test]

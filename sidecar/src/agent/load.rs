@@ -4,12 +4,11 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use palisade_engine::io::clock::ClockReading;
+use palisade_engine::partition::ShardLimits;
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::net::descriptors::Descriptors;
-use palisade_sidecar_metadata::state::PartitionId;
 use palisade_sidecar_metadata::status::NodeLoad;
 use palisade_sidecar_metadata::wire::session::health::{DiskUsage, ReplicaSize};
-use uuid::Uuid;
 
 use super::context::NodeContext;
 use super::data::connections::{CONNECTIONS_MAX, DataConnections};
@@ -79,15 +78,16 @@ impl LoadMeter {
         let recycled_bytes: u64 = shards.iter().map(|shard| shard.recycled_bytes).sum();
         self.queue_reserve.measured(disk_bytes, disk_free_bytes + recycled_bytes);
         let sizes = partitions.iter().map(|it| ReplicaSize {
-            partition: PartitionId {
-                stream: Uuid::from_u128(it.id.stream.0),
-                index: it.id.index.0,
-            },
+            partition: disk_usage::id_of(it.id),
             bytes: it.segment_bytes + it.preallocated_bytes,
         });
-        *lock(&self.disk_usage) = (disk_bytes > 0).then(|| {
-            disk_usage::summarize(disk_bytes, disk_free_bytes + recycled_bytes, sizes.collect())
-        });
+        // A shard creates its journal when it gets its second replica.
+        let without_journal = shards.iter().filter(|shard| shard.journal_file_bytes == 0).count();
+        let journal_bytes = ShardLimits::default().journal_bytes.min(disk_free_bytes / 4);
+        let available_bytes = (disk_free_bytes + recycled_bytes)
+            .saturating_sub(without_journal as u64 * journal_bytes);
+        *lock(&self.disk_usage) = (disk_bytes > 0)
+            .then(|| disk_usage::summarize(disk_bytes, available_bytes, sizes.collect()));
         let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
         *lock(&self.latest) = NodeLoad {
             append_bytes_per_s: window.rates.appended,

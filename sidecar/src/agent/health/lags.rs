@@ -5,16 +5,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use palisade_engine::engine::Engine;
-use palisade_engine::id::{Epoch, PartitionId as EngineId};
+use palisade_engine::id::Epoch;
 use palisade_sidecar_metadata::millis::millis;
-use palisade_sidecar_metadata::state::PartitionId;
 use palisade_sidecar_metadata::wire::session::MetadataPoint;
 use palisade_sidecar_metadata::wire::session::health::{LISTED_LAGS_MAX, PartitionLag, PeerLag};
 use tokio::time::Instant;
-use uuid::Uuid;
 
 use crate::agent::assignments::apply::partition_id;
 use crate::agent::assignments::state::Assignments;
+use crate::agent::disk_usage::id_of;
 
 /// A sample is reused for this many times as long as it took, up to [`REUSED_FOR_MAX`]. It visits
 /// every partition, and would slow down the failover of tens of thousands.
@@ -90,13 +89,11 @@ fn by_peer(mut lags: Vec<(u32, PartitionLag)>) -> Vec<PeerLag> {
     peers.into_values().collect()
 }
 
-fn id_of(id: EngineId) -> PartitionId {
-    PartitionId { stream: Uuid::from_u128(id.stream.0), index: id.index.0 }
-}
-
 #[cfg(test)]
 mod tests {
+    use palisade_sidecar_metadata::state::PartitionId;
     use palisade_sidecar_metadata::wire::session::health::{REPORT_BYTES_MAX, to_json};
+    use uuid::Uuid;
 
     use super::*;
 

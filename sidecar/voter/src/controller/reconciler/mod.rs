@@ -3,6 +3,7 @@
 //! The metadata holds the target of each change, so any leader can continue it. Only the time for
 //! which a node has been gone is counted anew.
 
+mod arrivals;
 mod planner;
 mod targets;
 
@@ -13,6 +14,7 @@ use palisade_sidecar_metadata::state::{
     Duty, Moved, Node, NodeId, PartitionId, ReplicaFault, SetChange, View,
 };
 
+use self::arrivals::Arrivals;
 use self::planner::{Action, Planner};
 use super::clock_reading::Reading;
 use super::input::{ElectorInput, NodeSession};
@@ -31,6 +33,7 @@ pub(crate) struct Reconciler {
     offline_since: BTreeMap<(NodeId, PartitionId), Reading>,
     /// Since when each impaired node has been so without a break.
     impaired_since: BTreeMap<NodeId, Reading>,
+    arrivals: Arrivals,
     /// The changes of the last pass that need metadata layout 8.
     changes: Vec<SetChange>,
 }
@@ -49,8 +52,9 @@ impl Reconciler {
         }
         self.last_pass = Some(input.now);
         self.changes.clear();
-        let mut planner =
-            Planner::new(input, sessions, self.leaving(input), self.given_up(input, sessions));
+        let leaving = self.leaving(input);
+        let given_up = self.given_up(input, sessions);
+        let mut planner = Planner::new(input, sessions, leaving, given_up, &mut self.arrivals);
         let mut moves = Vec::new();
         let planned = input.view.partitions().filter_map(|(id, stream, partition)| {
             Some((id, partition.epoch, planner.plan(id, stream, partition)?))

@@ -19,6 +19,7 @@ use palisade_sidecar_metadata::state::{
     SetStep, StorageId, Stream, View,
 };
 
+use super::arrivals::Arrivals;
 use super::targets::Targets;
 use crate::controller::input::{ElectorInput, NodeSession};
 
@@ -57,6 +58,7 @@ impl<'a> Planner<'a> {
         sessions: &'a BTreeMap<NodeId, NodeSession>,
         leaving: BTreeSet<NodeId>,
         given_up: BTreeSet<(NodeId, PartitionId)>,
+        arrivals: &'a mut Arrivals,
     ) -> Planner<'a> {
         let ElectorInput { view, conditions, .. } = input;
         let works = |node| input.is_live(sessions, node) && !input.is_impaired(node);
@@ -70,7 +72,7 @@ impl<'a> Planner<'a> {
             .collect();
         let eligible = working()
             .filter(|it| it.duty == Duty::Serving && !conditions.short_of_space.contains(&it.id));
-        let mut targets = Targets::new(view, &conditions.capacity, eligible.map(|node| node.id));
+        let mut targets = Targets::new(input, arrivals, eligible.map(|node| node.id));
         for (id, _, partition) in view.partitions().filter(|(_, _, it)| it.joining.is_some()) {
             // A change that waits for a node must not hold up the others.
             if partition.owner().is_some_and(works) && awaited(partition).into_iter().all(works) {

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use palisade_sidecar_metadata::state::{Location, NodeId, PartitionId, View};
 
+use super::arrivals::Arrivals;
 use crate::controller::capacity::Capacity;
+use crate::controller::clock_reading::Reading;
+use crate::controller::input::ElectorInput;
 
 /// The number of partitions that may be reassigned at once.
 const MOVING_MAX: usize = 64;
@@ -14,6 +17,8 @@ const MOVING_TO_ONE_MAX: usize = 8;
 pub(super) struct Targets<'v> {
     view: &'v View,
     capacity: &'v Capacity,
+    arrivals: &'v mut Arrivals,
+    now: Reading,
     nodes: BTreeMap<NodeId, Target<'v>>,
     moving: usize,
 }
@@ -22,23 +27,25 @@ struct Target<'v> {
     location: Location<'v>,
     replicas: u32,
     learners: usize,
-    /// The full size of the learners. The part that they have copied counts twice until they end.
+    /// The space for its recent learners. What they have copied counts twice for a while.
     arriving_bytes: u64,
 }
 
 impl<'v> Targets<'v> {
     pub(super) fn new(
-        view: &'v View,
-        capacity: &'v Capacity,
+        ElectorInput { view, conditions, now, .. }: ElectorInput<'v>,
+        arrivals: &'v mut Arrivals,
         eligible: impl Iterator<Item = NodeId>,
     ) -> Targets<'v> {
+        arrivals.forget_reported(now);
         let mut nodes = BTreeMap::new();
         for node in eligible {
             let location = view.location(node);
             let replicas = view.replica_count(node);
-            nodes.insert(node, Target { location, replicas, learners: 0, arriving_bytes: 0 });
+            let arriving_bytes = arrivals.bytes_on(node);
+            nodes.insert(node, Target { location, replicas, learners: 0, arriving_bytes });
         }
-        Targets { view, capacity, nodes, moving: 0 }
+        Targets { view, capacity: &conditions.capacity, arrivals, now, nodes, moving: 0 }
     }
 
     pub(super) fn has_capacity(&self) -> bool {
@@ -57,7 +64,8 @@ impl<'v> Targets<'v> {
         for node in learners {
             if let Some(target) = self.nodes.get_mut(&node) {
                 target.learners += 1;
-                target.arriving_bytes = target.arriving_bytes.saturating_add(bytes);
+                let added_bytes = self.arrivals.note(node, id, bytes, self.now);
+                target.arriving_bytes = target.arriving_bytes.saturating_add(added_bytes);
                 target.replicas += u32::from(is_new);
             }
         }

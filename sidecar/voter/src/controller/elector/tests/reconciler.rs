@@ -351,6 +351,28 @@ fn replica_is_rebuilt_only_on_a_node_with_room_for_it() {
 }
 
 #[test]
+fn finished_copies_count_against_a_report_that_may_be_older() {
+    let mut cluster = Cluster::located("a b c");
+    cluster.create(10, 3).unwrap();
+    cluster.settle();
+    cluster.start(4, "d");
+    let usage = DiskUsage { room_bytes: 800, largest: vec![], unlisted_bytes_max: 100 };
+    cluster.conditions.capacity =
+        [2, 4].map(|it| (NodeId(it), usage.clone())).into_iter().collect();
+
+    cluster.empty(1);
+
+    let counts = [(); 15].map(|()| {
+        cluster.step();
+        cluster.view.replica_count(NodeId(4))
+    });
+
+    // Each copy takes two steps of a second, but the next ones wait for a report that has it.
+    assert!(counts[4] > 0 && counts[5] <= 3, "{counts:?}");
+    assert!(counts[14] > 3, "{counts:?}");
+}
+
+#[test]
 fn move_of_a_sole_replica_goes_elsewhere_if_its_target_dies_before_it_owns() {
     for steps in 1.. {
         let mut cluster = Cluster::located("a b c");
