@@ -14,7 +14,7 @@ use palisade_engine_store::{
 };
 
 pub(crate) struct Log {
-    stored: Rc<StoredLog>,
+    pub(crate) stored: Rc<StoredLog>,
     summary: RefCell<LogSummary>,
     is_waiting: Cell<bool>,
 }
@@ -66,9 +66,7 @@ impl Log {
         self.summary.borrow().promise
     }
 
-    /// Starts an idle log in a new epoch.
-    async fn start(&self) {
-        let change = self.stored.change().await;
+    pub(crate) fn next_term(&self) -> (Epoch, Descriptor) {
         let term = self.promise().term() + 1;
         let node = NodeId::STANDALONE;
         let members = vec![Member { node, storage: StorageId(1) }];
@@ -80,7 +78,13 @@ impl Log {
             loss_generation: 0,
             successors: Vec::new(),
         };
-        let epoch = Epoch::named(term, node);
+        (Epoch::named(term, node), descriptor)
+    }
+
+    /// Starts the log in a new epoch.
+    pub(crate) async fn start(&self) {
+        let change = self.stored.change().await;
+        let (epoch, descriptor) = self.next_term();
         let start = self.watermarks().log_end;
         let activate = || {
             self.summary.borrow_mut().epochs.push(EpochStart { epoch, start });

@@ -1,6 +1,7 @@
 //! Crashes a store, without an engine, at every disk operation of one workload. Each log must then
 //! be as it was before or after its interrupted step, and must take another record.
 
+mod failed_changes;
 mod log;
 
 use std::cell::{Cell, RefCell};
