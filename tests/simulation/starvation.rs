@@ -39,22 +39,22 @@ enum Step {
     FillDisk,
     /// A log fills the disk, all logs are refused, and a trim ends that.
     TrimFullDisk,
+    /// The same, but the engine restarts while the disk is full.
+    RestartOnFullDisk,
 }
 
-const STEPS: [Step; 9] = {
-    use Step::{CloseUnderLoad, Crowd, FillDisk, ShortRuns, StallReaders, TrimFullDisk};
-    [
-        Crowd,
-        Crowd,
-        Crowd,
-        StallReaders,
-        StallReaders,
-        CloseUnderLoad,
-        ShortRuns,
-        FillDisk,
-        TrimFullDisk,
-    ]
-};
+const STEPS: [Step; 10] = [
+    Step::Crowd,
+    Step::Crowd,
+    Step::Crowd,
+    Step::StallReaders,
+    Step::StallReaders,
+    Step::CloseUnderLoad,
+    Step::ShortRuns,
+    Step::FillDisk,
+    Step::TrimFullDisk,
+    Step::RestartOnFullDisk,
+];
 
 struct Run {
     world: SimulatedWorld,
@@ -94,14 +94,20 @@ fn open(world: &SimulatedWorld, arena_bytes: usize, journal_bytes: u64) -> Engin
 
 impl Run {
     fn new(seed: u64) -> Run {
-        let world = SimulatedWorld::new(seed);
         let mut random = Rng::with_seed(seed);
         let arena_bytes = one_of(&mut random, &[1024, 2048, 3000, 8192]) << 10;
-        let journal_bytes = one_of(&mut random, &[0, 128, 128, 1024]) << 10;
+        let journal_bytes = one_of(&mut random, &[0, 128, 128, 1024, 8192]) << 10;
         // Without a journal, each log has files of its own.
         let counts = if journal_bytes == 0 { [3, 12, 40] } else { [12, 200, 2000] };
+        let log_count = one_of(&mut random, &counts);
+        Run { random, ..Run::with(seed, arena_bytes, journal_bytes, log_count) }
+    }
+
+    fn with(seed: u64, arena_bytes: usize, journal_bytes: u64, log_count: usize) -> Run {
+        let world = SimulatedWorld::new(seed);
+        let random = Rng::with_seed(seed);
         let engine = open(&world, arena_bytes, journal_bytes);
-        let logs = world.run(SlowPartitions::new(one_of(&mut random, &counts), 0).open(&engine));
+        let logs = world.run(SlowPartitions::new(log_count, 0).open(&engine));
         Run { world, random, arena_bytes, journal_bytes, engine, logs, held: Vec::new() }
     }
 
@@ -119,7 +125,8 @@ impl Run {
             Step::CloseUnderLoad => self.close_under_load(),
             Step::ShortRuns => self.run_briefly(),
             Step::FillDisk => self.fill_disk(),
-            Step::TrimFullDisk => self.trim_full_disk(),
+            Step::TrimFullDisk => self.trim_full_disk(|_| ()),
+            Step::RestartOnFullDisk => self.trim_full_disk(Run::restart),
         }
     }
 
@@ -267,9 +274,11 @@ impl Run {
         self.restore_disk(total_bytes, "compacted");
     }
 
-    fn trim_full_disk(&mut self) {
-        let log = self.open_with("filler/0", Setting::RetentionBytes(None));
-        let total_bytes = self.fill_with(&log);
+    fn trim_full_disk(&mut self, while_full: impl FnOnce(&mut Run)) {
+        let total_bytes =
+            self.fill_with(&self.open_with("filler/0", Setting::RetentionBytes(None)));
+        while_full(self);
+        let log = self.world.run(self.engine.open_partition(&name("filler/0"))).expect("it opens");
         let append_to_all = || self.world.run(join_all(self.logs.iter().map(|it| append(it, 100))));
         for refused in append_to_all().into_iter().filter_map(Result::err) {
             assert!(matches!(refused, AppendError::DiskFull { .. }), "{refused}");
@@ -280,7 +289,13 @@ impl Run {
         self.world.run(log.trim(end)).expect("a trim may use the reserve");
         self.world.runtime().run_for(Duration::from_secs(60));
 
-        append_to_all().into_iter().for_each(|it| it.expect("the trim has freed the disk"));
+        // Thousands of logs that start together can fill so small a disk for a moment.
+        let refused: Vec<_> =
+            self.logs.iter().zip(append_to_all()).filter(|it| it.1.is_err()).collect();
+        self.world.runtime().run_for(Duration::from_secs(5));
+        for (log, _) in refused {
+            self.world.run(append(log, 100)).expect("the trim has freed the disk");
+        }
         self.restore_disk(total_bytes, "filler");
     }
 }
@@ -298,4 +313,24 @@ fn every_call_ends_beside_bad_neighbours() {
         run.crowd();
         run.world.close(run.engine.clone());
     }
+}
+
+#[test]
+fn rows_of_many_logs_leave_room_for_a_trim() {
+    Run::with(1, 2 << 20, 128 << 10, 2000).take(Step::TrimFullDisk);
+}
+
+#[test]
+fn engine_that_restarts_on_a_full_disk_gets_a_smaller_journal() {
+    let mut run = Run::with(1, 8 << 20, 8 << 20, 2000);
+
+    run.take(Step::RestartOnFullDisk);
+
+    let journal_bytes = run.engine.metrics().shards[0].journal_file_bytes;
+    assert!((1..8 << 20).contains(&journal_bytes), "{journal_bytes}");
+}
+
+#[test]
+fn logs_that_start_on_a_full_disk_leave_room_for_a_flush() {
+    Run::with(1, 1 << 20, 1 << 20, 2000).take(Step::TrimFullDisk);
 }

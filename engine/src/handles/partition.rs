@@ -269,10 +269,15 @@ impl Partition {
         if batch.is_empty() {
             return Append::refused(AppendError::EmptyBatch);
         }
+        let busy = || Append::refused(AppendError::Busy { retry_after: MAILBOX_RETRY_AFTER });
+        // A flood must not take reply slots, because the shard would contend with it for the pool.
+        if self.shard.is_flooded() {
+            return busy();
+        }
         let (reply, answer) = self.shard.appends.pair();
         match self.shard.send(self.append_request(batch, options, AppendReply::new(reply))) {
             Sent::Taken => Append::waiting(answer),
-            Sent::Full => Append::refused(AppendError::Busy { retry_after: MAILBOX_RETRY_AFTER }),
+            Sent::Full => busy(),
         }
     }
 

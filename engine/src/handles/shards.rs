@@ -42,6 +42,12 @@ impl ShardHandle {
         }
     }
 
+    /// Returns whether [`send`](Self::send) would certainly refuse a request.
+    #[inline]
+    pub(crate) fn is_flooded(&self) -> bool {
+        self.mailbox.is_flooded() && find_local(self.key).is_none()
+    }
+
     /// Like [`send`](Self::send), but waits while the mailbox is full.
     pub(crate) async fn send_when_room(&self, mut request: Request) {
         while let Err(returned) = self.offer(request) {

@@ -34,7 +34,7 @@ pub(crate) struct Mailbox {
     requests: ArrayQueue<Request>,
     pub(crate) truncations: Arc<ShardTruncations>,
     shard: Arc<AtomicWaker>,
-    /// Whether a sender waits for `room`.
+    /// Whether a sender has found the mailbox full since the shard last received from it.
     is_room_wanted: AtomicBool,
     room: Notify,
     polling_gap_micros: AtomicU64,
@@ -89,8 +89,18 @@ impl Mailbox {
     pub(crate) fn send(&self, request: Request) -> Sent {
         match self.offer(request) {
             Ok(()) => Sent::Taken,
-            Err(_gone) => Sent::Full,
+            Err(_gone) => {
+                self.is_room_wanted.store(true, Ordering::Relaxed);
+                Sent::Full
+            }
         }
+    }
+
+    /// Returns whether the mailbox is still full after it has refused a request. Otherwise this
+    /// reads no cache line that the shard writes.
+    #[inline]
+    pub(crate) fn is_flooded(&self) -> bool {
+        self.is_room_wanted.load(Ordering::Relaxed) && self.requests.is_full()
     }
 
     /// Queues a request, or returns it if the mailbox is full.

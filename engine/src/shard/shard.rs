@@ -42,10 +42,10 @@ use crate::partition::{
 };
 use crate::replica::environment::ShardEnvironment;
 
-/// The most requests that one loop iteration takes from the mailbox while appends wait for a flush.
-/// The flush gets one short step for each iteration, so a flood of requests would starve it. With
-/// this limit the mailbox fills instead, and refuses the flood on the callers' threads.
-const RECEIVED_BESIDE_FLUSH: usize = 16;
+/// The most requests that one loop iteration takes from the mailbox during a flush. The flush gets
+/// one short step for each iteration, so a flood of requests would starve it until the journal was
+/// full. With this limit the mailbox fills instead, and refuses the flood on the callers' threads.
+const RECEIVED_BESIDE_FLUSH: usize = 64;
 
 /// The number of partitions that close concurrently, so that they share fsyncs.
 const CLOSED_AT_ONCE: usize = 1024;
@@ -263,7 +263,8 @@ impl Shard {
         self.context.store.scrub_in_background();
         self.context.save_committed_in_background();
         let runtime = self.context.runtime.clone();
-        let watchdog = Watchdog::new(&self.context, self.setup.counters.clone());
+        let has_partitions = !self.slots.borrow().is_empty();
+        let watchdog = Watchdog::new(&self.context, self.setup.counters.clone(), has_partitions);
         runtime.spawn(Box::pin(watchdog.run()));
         loop {
             let is_last = self.setup.mailbox.is_close_asked();
@@ -319,7 +320,7 @@ impl Shard {
     /// Dispatches the requests in the mailbox. Each partition is loaded into the CPU cache while
     /// the request before it is handled.
     fn receive_requests(self: &Rc<Self>, is_last: bool) {
-        let count = if self.context.store.is_journal_awaited() && !is_last {
+        let count = if self.context.store.is_flushing() && !is_last {
             RECEIVED_BESIDE_FLUSH
         } else {
             self.setup.limits.mailbox_slots

@@ -20,6 +20,10 @@ const REPAIR_EVERY: u64 = 10;
 /// Rounds between two checks of retention and compaction: 10 s.
 const RETENTION_EVERY: u64 = 100;
 
+/// The rounds of further checks after a node's restart, because it owns its partitions only once
+/// it has been granted them.
+const ROUNDS_AFTER_RESTART: [u64; 4] = [5, 10, 20, 50];
+
 /// The watchdog of one shard. It does not keep the shard alive.
 pub(super) struct Watchdog {
     context: Weak<LogContext>,
@@ -28,13 +32,18 @@ pub(super) struct Watchdog {
     /// When replica lag was last sampled, on CLOCK_BOOTTIME.
     lag_sampled_at: Duration,
     has_opaque_format: bool,
+    awaits_grants: bool,
 }
 
 impl Watchdog {
-    pub(super) fn new(context: &Rc<LogContext>, counters: Arc<ShardCounters>) -> Watchdog {
-        let context = Rc::downgrade(context);
+    pub(super) fn new(
+        context: &Rc<LogContext>,
+        counters: Arc<ShardCounters>,
+        has_partitions: bool,
+    ) -> Watchdog {
         Watchdog {
-            context,
+            context: Rc::downgrade(context),
+            awaits_grants: has_partitions && !context.is_standalone(),
             counters,
             round: 0,
             lag_sampled_at: Duration::ZERO,
@@ -74,7 +83,8 @@ impl Watchdog {
             context.start_repairs();
         }
         // The first round counts too, or a program with short runs would never get to them.
-        let is_due = self.round.is_multiple_of(RETENTION_EVERY);
+        let is_due = self.round.is_multiple_of(RETENTION_EVERY)
+            || (self.awaits_grants && ROUNDS_AFTER_RESTART.contains(&self.round));
         if is_due {
             context.start_retention();
         }

@@ -28,7 +28,8 @@ pub struct ShardLimits {
     pub tail_bytes_max: usize,
     /// The size of the shard's journal, a write-ahead log in which small appends to different
     /// partitions share one synchronous write. It is created when a second partition starts
-    /// appending. 0 turns it off, and then every partition needs segment files. Default: 64 MiB.
+    /// appending, and is smaller if the disk is nearly full. 0 turns it off, and then every
+    /// partition needs segment files. Default: 64 MiB.
     pub journal_bytes: u64,
     /// The total size of the files of deleted segments that are kept for reuse, which avoids
     /// zero-filling new ones. 0 turns recycling off, also that of packs. Default: 256 MiB.
@@ -69,7 +70,8 @@ pub struct ShardLimits {
     /// it, the longest-idle producer is evicted. 0 turns deduplication off. Default: 2,048,
     /// which is a [memory budget](Self::with_producer_bytes) of 2 MiB.
     pub producers_max: usize,
-    /// The most reads that are waiting for new records. Default: 16,384.
+    /// The most reads that are waiting for new records. A `Reader` or a subscription waits even
+    /// beyond it, because it has only one read at a time. Default: 16,384.
     pub readers_waiting_max: usize,
     /// The most closed segments per partition that are kept open for reading. Readers that
     /// alternate among more segments open a file for each read. Default: 8.

@@ -207,9 +207,10 @@ impl Store {
         self.env.gate.admit_waiting();
     }
 
-    /// Returns whether appends wait for space in the journal.
-    pub fn is_journal_awaited(&self) -> bool {
-        !self.journal.queue.is_open()
+    /// Returns whether a flush runs, or appends wait for one.
+    #[inline]
+    pub fn is_flushing(&self) -> bool {
+        self.flusher.is_running() || !self.journal.queue.is_open()
     }
 
     /// Returns whether the shard should poll the ring once more instead of parking.
@@ -245,7 +246,7 @@ impl Store {
             if self.env.counters.recycled_bytes.get() > 0 {
                 self.release_recycled().await;
             }
-            self.packs.measure_space().await;
+            self.env.measure_space().await;
         }
     }
 

@@ -100,6 +100,21 @@ fn owner_shows_no_trim_that_its_followers_lack() {
 }
 
 #[test]
+fn restarted_node_applies_overdue_retention_soon_after_its_grant() {
+    let cluster = Cluster::new(5, 3);
+    let set = cluster.set(&[0, 1, 2], 2);
+    cluster.run(cluster.elect_and_wait(0, &set));
+    cluster.kill(0);
+    cluster.start(0);
+    cluster.run(cluster.sleep(Duration::from_millis(300)));
+
+    expired_log(&cluster, &set);
+    cluster.run(cluster.sleep(Duration::from_secs(3)));
+
+    assert_eq!(start_of(&cluster, 0), 10);
+}
+
+#[test]
 fn retention_waits_for_a_later_renewal_with_the_same_limits() {
     let cluster = Cluster::new(4, 3);
     let engine = cluster.engine(0);

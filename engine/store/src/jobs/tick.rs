@@ -51,7 +51,7 @@ async fn check_space(store: &Store, is_forced: bool) {
     let has_recycled = store.env.counters.recycled_bytes.get() > 0;
     let has_garbage = store.env.counters.pack_garbage_bytes.get() > 0;
     if is_forced || has_recycled || has_garbage || !space.is_enough() {
-        store.packs.measure_space().await;
+        store.env.measure_space().await;
     }
     if has_recycled && !space.is_enough() {
         // Neither the table nor a pack can use those files.

@@ -61,7 +61,7 @@ impl Eraser {
             return;
         }
         if drops > Some(0) {
-            store.packs.measure_space().await;
+            store.env.measure_space().await;
         }
         if store.env.space.is_enough() {
             return;

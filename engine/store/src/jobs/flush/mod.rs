@@ -49,6 +49,11 @@ pub(crate) struct Flusher {
 }
 
 impl Flusher {
+    #[inline]
+    pub(crate) fn is_running(&self) -> bool {
+        self.job.is_running()
+    }
+
     /// The number of rows that may lack runs of a pack.
     pub(crate) fn unsaved_rows(&self) -> usize {
         self.unsaved.borrow().len()
@@ -91,7 +96,7 @@ impl Flusher {
         store.run_queue.push_journal();
         let Err(error) = flushed.map_err(Arc::new) else {
             self.failure.borrow_mut().1 = None;
-            packs.measure_space().await;
+            store.env.measure_space().await;
             return store.collector.request_run();
         };
         let logs = flush.members.iter().filter_map(|member| member.log.upgrade());

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use futures_util::future::{LocalBoxFuture, join_all};
 use palisade_engine_format::JournalHeader;
-use palisade_engine_format::id::JournalId;
+use palisade_engine_format::id::{BLOCK_BYTES, JournalId};
 use palisade_engine_io::AnyFile;
-use palisade_engine_io::disk::{Disk, DiskError};
+use palisade_engine_io::disk::{Disk, DiskError, DiskSpace};
 
 use crate::log::segment_set::orphans::SET_ASIDE;
 use crate::log::write::buffer::GROUP_BUFFER_BYTES_MAX;
@@ -19,6 +19,23 @@ const DISK_SPACE_RETRY_AFTER: Duration = Duration::from_secs(10);
 
 /// The journal is created only if the disk has this many times its size free.
 const FREE_JOURNALS_MIN: u64 = 4;
+
+/// A journal keeps its size until the next open. So it shrinks only to a quarter, or to this
+/// fraction (1/n) of a small disk, which fits even when only the reserve is free.
+const SHRUNK_DISK_SHARE: u64 = 128;
+const SHRUNK_BYTES_MIN: u64 = 512 << 10;
+
+/// Halves the journal until it fits. Without one, every partition would need segment files, which
+/// take far more space.
+fn choose_file_bytes(wanted_bytes: u64, space: DiskSpace) -> Option<u64> {
+    let bytes_min =
+        (wanted_bytes / 4).min(space.total_bytes / SHRUNK_DISK_SHARE).max(SHRUNK_BYTES_MIN);
+    let halve = |bytes: &u64| {
+        (bytes / 2 >= bytes_min).then(|| (bytes / 2).next_multiple_of(BLOCK_BYTES as u64))
+    };
+    std::iter::successors(Some(wanted_bytes), halve)
+        .find(|bytes| *bytes <= space.available_bytes / FREE_JOURNALS_MIN)
+}
 
 impl Store {
     /// Records that one more partition has started, and creates the journal when the second one
@@ -39,27 +56,11 @@ impl Store {
         }
         let store = self.clone();
         self.env.runtime.spawn(Box::pin(async move {
-            let (journal, file_bytes) = {
-                let journal = store.journal.borrow();
-                (journal.id(), journal.file_bytes())
-            };
-            store.env.counters.journal_file_bytes.set(file_bytes);
-            let journal_file = match store.env.disk.space(&store.env.directory).await {
-                Ok(space) if space.available_bytes < FREE_JOURNALS_MIN * file_bytes => None,
-                _ => {
-                    let created = store.env.clock.wall();
-                    let header = JournalHeader { journal, file_bytes, created };
-                    match store.create_journal(&header).await {
-                        Ok(file) => Some(file),
-                        Err(error) => {
-                            tracing::warn!(%error,
-                                "cannot create the journal; writing small groups directly to \
-                                 their segments");
-                            None
-                        }
-                    }
-                }
-            };
+            let journal_file = store.create_journal().await.unwrap_or_else(|error| {
+                tracing::warn!(%error,
+                    "cannot create the journal; writing small groups directly to their segments");
+                None
+            });
             store.memory.keep_spare(GROUP_BUFFER_BYTES_MAX);
             let is_created = journal_file.is_some();
             store.journal.borrow_mut().finish_create(journal_file);
@@ -73,14 +74,33 @@ impl Store {
     }
 
     /// Creates the file, and records that in the rows of the partitions that have already started.
-    /// Their recovery then knows that a missing journal is a loss.
-    async fn create_journal(&self, header: &JournalHeader) -> Result<AnyFile, DiskError> {
-        let file = create_journal(&self.env.disk, &self.env.directory, header).await?;
+    /// Their recovery then knows that a missing journal is a loss. Returns `None` if the disk is
+    /// too full.
+    async fn create_journal(&self) -> Result<Option<AnyFile>, DiskError> {
+        let env = &self.env;
+        let wanted_bytes = env.limits.journal_bytes.next_multiple_of(BLOCK_BYTES as u64);
+        env.counters.journal_file_bytes.set(wanted_bytes);
+        let space = env.disk.space(&env.directory).await?;
+        let Some(file_bytes) = choose_file_bytes(wanted_bytes, space) else { return Ok(None) };
+        if file_bytes < wanted_bytes {
+            tracing::warn!(
+                file_bytes,
+                ?space,
+                "the disk is short of space: creating a smaller journal"
+            );
+        }
+        self.journal.borrow_mut().resize(file_bytes);
+        env.counters.journal_file_bytes.set(file_bytes);
+        let journal = self.journal.borrow().id();
+        let header = JournalHeader { journal, file_bytes, created: env.clock.wall() };
+        let file = create_journal(&env.disk, &env.directory, &header).await?;
         self.journal.borrow_mut().note_created();
+        // Packed partitions start after this, and must know whether the disk is full.
+        env.measure_space().await;
         let mut started = self.members.all();
         started.retain(|log| !log.files.is_clean());
         let saved = join_all(started.iter().map(|log| log.save_journal_mark())).await;
-        saved.into_iter().collect::<Result<(), _>>().map(|()| file)
+        saved.into_iter().collect::<Result<(), _>>().map(|()| Some(file))
     }
 
     /// Creates the journal if necessary. Returns whether it accepts entries.
@@ -146,5 +166,28 @@ impl Store {
                 }
             }
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn chosen_mib(available_mib: u64, total_mib: u64) -> Option<u64> {
+        let space =
+            DiskSpace { available_bytes: available_mib << 20, total_bytes: total_mib << 20 };
+        choose_file_bytes(64 << 20, space).map(|bytes| bytes >> 20)
+    }
+
+    #[test]
+    fn journal_on_a_large_disk_shrinks_only_to_a_quarter() {
+        let chosen = [256, 255, 64, 63].map(|available| chosen_mib(available, 1 << 20));
+
+        assert_eq!(chosen, [Some(64), Some(32), Some(16), None]);
+    }
+
+    #[test]
+    fn journal_fits_into_the_reserve_of_a_small_disk() {
+        assert_eq!([64, 300, 1024].map(|total| chosen_mib(total / 8, total)), [2, 8, 32].map(Some));
     }
 }

@@ -227,7 +227,7 @@ impl StoredLog {
         };
         let file = make_segment_throttled(disk, &self.directory, &header, rest, sync).await?;
         // This replaces the debit. Deleted files earn no credit, so debits must not add up.
-        self.store.packs.measure_space().await;
+        self.store.env.measure_space().await;
         self.store.env.counters.allocated_segments.add(u64::from(!file.is_prewritten()));
         Ok((file, file_bytes))
     }
@@ -256,7 +256,7 @@ impl StoredLog {
             is_refusing: self.lifecycle.is_disk_full(),
             has_marker: state.buffer.has_marker(),
             reserve: self.disk_reserve(),
-            unflushed_bytes: self.store.unflushed_bytes(),
+            owed_bytes: self.store.owed_bytes(self.disk_reserve()),
         }
     }
 

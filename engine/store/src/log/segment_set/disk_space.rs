@@ -10,6 +10,10 @@ use crate::parts::files::disk_account::Reserve;
 /// The smallest size that a segment shrinks to. A smaller one is not worth its fsyncs.
 const SHRUNK_SEGMENT_BYTES_MIN: u64 = 64 << 10;
 
+/// A segment takes at most this fraction (1/n) of the space beside the reserve, because other logs
+/// and shards choose their segments by the same measurement.
+const FREE_SHARE: u64 = 8;
+
 /// The log's requirements for its next segment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SegmentPlan {
@@ -24,8 +28,8 @@ pub(crate) struct SegmentPlan {
     /// its epoch has already been promised.
     pub(crate) has_marker: bool,
     pub(crate) reserve: Reserve,
-    /// The bytes in the journal that a flush may have to write.
-    pub(crate) unflushed_bytes: u64,
+    /// The bytes that the table and a flush may have to write.
+    pub(crate) owed_bytes: u64,
 }
 
 /// The disk has too little free space for any segment.
@@ -35,8 +39,8 @@ pub(crate) struct TooLittleSpace {
     pub(crate) needed_bytes: u64,
 }
 
-/// Chooses the size of the next segment: the preferred size, halved until it fits, but not below
-/// the minimum.
+/// Chooses the size of the next segment: the preferred size, halved until it fits its share, but
+/// not below the minimum.
 ///
 /// # Errors
 ///
@@ -46,7 +50,7 @@ pub(crate) fn choose_bytes(wanted: SegmentPlan, space: DiskSpace) -> Result<u64,
         let least = choose_bytes(SegmentPlan { has_marker: false, ..wanted }, space);
         return Ok(least.unwrap_or(wanted.needed_bytes));
     }
-    let reserve_bytes = wanted.reserve.bytes_beside(space, wanted.unflushed_bytes);
+    let reserve_bytes = wanted.reserve.bytes_beside(space, wanted.owed_bytes);
     let free_bytes = space.available_bytes.saturating_sub(reserve_bytes);
     let least = wanted.needed_bytes.max(SHRUNK_SEGMENT_BYTES_MIN).min(wanted.planned_bytes);
     let mark = if wanted.is_refusing { 2 * least } else { least };
@@ -54,7 +58,7 @@ pub(crate) fn choose_bytes(wanted: SegmentPlan, space: DiskSpace) -> Result<u64,
         return Err(TooLittleSpace { needed_bytes: mark + reserve_bytes });
     }
     let mut bytes = wanted.planned_bytes;
-    while bytes > free_bytes {
+    while bytes > (free_bytes / FREE_SHARE).max(least) {
         bytes = (bytes / 2).next_multiple_of(BLOCK_BYTES as u64).max(least);
     }
     Ok(bytes)
@@ -71,7 +75,7 @@ mod tests {
         is_refusing: false,
         has_marker: false,
         reserve: Reserve::Checkpoints,
-        unflushed_bytes: 0,
+        owed_bytes: 0,
     };
     const RESERVE_BYTES_MAX: u64 = 64 << 20;
     const TOTAL: u64 = 10 << 30;
@@ -83,23 +87,30 @@ mod tests {
 
     #[test]
     fn segment_has_its_planned_size_while_there_is_space() {
-        assert_eq!(chosen(WANTED, DUE), Ok(DUE));
+        assert_eq!(chosen(WANTED, 8 * DUE), Ok(DUE));
     }
 
     #[test]
     fn segment_shrinks_down_to_the_needed_size() {
-        assert_eq!(chosen(WANTED, DUE - 1), Ok(DUE / 2));
-        assert_eq!(chosen(WANTED, 1 << 20), Ok(1 << 20));
+        assert_eq!(chosen(WANTED, 8 * DUE - 1), Ok(DUE / 2));
+        assert_eq!(chosen(WANTED, 8 << 20), Ok(1 << 20));
         assert_eq!(chosen(WANTED, 100 << 10), Ok(100 << 10));
         let needed_bytes = (100 << 10) + RESERVE_BYTES_MAX;
         assert_eq!(chosen(WANTED, (100 << 10) - 1), Err(TooLittleSpace { needed_bytes }));
     }
 
     #[test]
+    fn concurrent_segments_of_two_shards_leave_the_reserve() {
+        for free_bytes in (1..1000).map(|mib| mib << 20) {
+            assert!(8 * chosen(WANTED, free_bytes).unwrap() <= free_bytes);
+        }
+    }
+
+    #[test]
     fn segment_leaves_packs_the_space_for_their_collection() {
         let beside_packs = SegmentPlan { reserve: Reserve::Packs, ..WANTED };
         assert!(chosen(beside_packs, 448 << 20).is_err());
-        assert_eq!(chosen(beside_packs, 449 << 20), Ok(1 << 20));
+        assert_eq!(chosen(beside_packs, 456 << 20), Ok(1 << 20));
     }
 
     #[test]
@@ -112,7 +123,7 @@ mod tests {
     fn rejected_appends_resume_at_a_higher_threshold() {
         let refusing = SegmentPlan { is_refusing: true, ..WANTED };
         assert!(chosen(refusing, 199 << 10).is_err());
-        assert_eq!(chosen(refusing, 200 << 10), Ok(128 << 10));
+        assert_eq!(chosen(refusing, 200 << 10), Ok(100 << 10));
     }
 
     #[test]

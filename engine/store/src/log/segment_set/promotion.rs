@@ -10,7 +10,7 @@ use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::GROUP_HEADER_BYTES;
-use palisade_engine_io::disk::{Disk, DiskError, OpenMode};
+use palisade_engine_io::disk::{Disk, DiskError, DiskOperation, OpenMode};
 
 use crate::error::ChangeError;
 use crate::listener::Demand;
@@ -19,6 +19,7 @@ use crate::log::change::Change;
 use crate::log::checkpoint::CheckpointIntent;
 use crate::log::segment_set::state::Promotion;
 use crate::log::state::{Purpose, StoredState};
+use crate::parts::files::disk_account::Reserve;
 use crate::parts::segment::segment_path;
 use crate::settings::PartitionSettings;
 use crate::store::Store;
@@ -55,8 +56,12 @@ impl Store {
         self.env.space.needed_for_packing(self.unflushed_bytes())
     }
 
+    pub(super) fn owed_bytes(&self, reserve: Reserve) -> u64 {
+        self.env.space.owed_bytes(reserve, self.unflushed_bytes())
+    }
+
     #[inline]
-    pub(crate) fn unflushed_bytes(&self) -> u64 {
+    fn unflushed_bytes(&self) -> u64 {
         self.journal.borrow().frames.journal_only_bytes() as u64
     }
 
@@ -81,11 +86,21 @@ impl StoredLog {
             self.state.borrow_mut().segments.close_packed();
             return self.create_directory().await.map(|()| false);
         }
+        self.check_space_for_marker()?;
         self.give_up_files().await?;
         let mut state = self.state.borrow_mut();
         let log_end = self.offsets.end();
         state.segments.open_packed(store.env.new_segment_id(), log_end);
         Ok(true)
+    }
+
+    /// A standalone log starts only to append, so its marker may not use the reserve for packs.
+    pub(crate) fn check_space_for_marker(&self) -> Result<(), DiskError> {
+        if self.store.has_pack_space() || !self.store.env.is_standalone() {
+            return Ok(());
+        }
+        let full = std::io::ErrorKind::StorageFull.into();
+        Err(DiskError::new(DiskOperation::Space, &self.store.env.directory, None, full))
     }
 
     /// Asks for the promotion of a hot partition, unless too many have files.

@@ -134,8 +134,9 @@ impl StoredLog {
         let buffer_bytes = buffer_bytes_min(bytes).max(blocks_min * BLOCK_BYTES);
         let buffer = self.store.memory.allocate_waiting_for(Need::Marker, buffer_bytes).await;
         // Nothing times out a standalone log's drain, so its marker must not wait for disk space.
-        if self.store.env.is_standalone() {
+        if self.store.env.is_standalone() && self.state.borrow().is_packed() {
             self.wait_for_journal_space(bytes).await?;
+            self.check_space_for_marker()?;
         }
         Ok(Marker { buffer, descriptor })
     }

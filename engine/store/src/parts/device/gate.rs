@@ -164,7 +164,14 @@ impl IoGate {
     /// periodically, because a write may hang.
     pub(crate) fn admit_waiting(self: &Rc<Self>) {
         if !self.is_closed() {
-            self.opened.notify_waiters();
+            self.open();
+        }
+    }
+
+    #[inline]
+    fn open(self: &Rc<Self>) {
+        self.opened.notify_waiters();
+        if self.has_waiters() {
             self.grant();
         }
     }
@@ -205,7 +212,7 @@ impl IoGate {
     /// Records that a write of appends has left the device, even if it has failed or needs a sync.
     pub(crate) fn note_write_ended(self: &Rc<Self>) {
         self.appends.borrow_mut().end_exclusive();
-        self.admit_waiting();
+        self.open();
     }
 
     /// Records that a write of appends has become durable.

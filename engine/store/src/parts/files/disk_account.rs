@@ -29,19 +29,16 @@ impl Reserve {
         }
     }
 
-    /// The size of the reserve while the journal has `unflushed_bytes`.
-    pub(crate) fn bytes_beside(self, space: DiskSpace, unflushed_bytes: u64) -> u64 {
-        match self {
-            Reserve::Checkpoints => self.bytes(space),
-            Reserve::Packs => with_flush(self.bytes(space), unflushed_bytes),
-        }
+    /// The size of the reserve while `owed_bytes` have yet to be written.
+    pub(crate) fn bytes_beside(self, space: DiskSpace, owed_bytes: u64) -> u64 {
+        with_owed(self.bytes(space), owed_bytes)
     }
 }
 
-/// Only on a small disk can a flush need more than half of the reserve for packs.
+/// Only on a small disk can the table and a flush need more than half of a reserve.
 #[inline]
-fn with_flush(reserve_bytes: u64, unflushed_bytes: u64) -> u64 {
-    reserve_bytes.max(reserve_bytes / 2 + unflushed_bytes)
+fn with_owed(reserve_bytes: u64, owed_bytes: u64) -> u64 {
+    reserve_bytes.max(reserve_bytes / 2 + owed_bytes)
 }
 
 /// How urgently the disk needs space.
@@ -64,6 +61,8 @@ pub(crate) struct DiskAccount {
     available_bytes: Cell<u64>,
     /// The size of [`Reserve::Packs`].
     reserve_bytes: Cell<u64>,
+    /// The space with which the table can always commit.
+    table_bytes: Cell<u64>,
     waiters: WaitQueue<IsEnough>,
     /// The task that measures while there are waiters.
     pub(crate) watching: Job,
@@ -75,6 +74,7 @@ impl Default for DiskAccount {
         DiskAccount {
             available_bytes: Cell::new(unmeasured.available_bytes),
             reserve_bytes: Cell::new(Reserve::Packs.bytes(unmeasured)),
+            table_bytes: Cell::new(0),
             waiters: WaitQueue::default(),
             watching: Job::default(),
         }
@@ -107,6 +107,19 @@ impl DiskAccount {
         self.available_bytes.update(|available| available.saturating_sub(bytes));
     }
 
+    pub(crate) fn set_table_bytes(&self, bytes: u64) {
+        self.table_bytes.set(bytes);
+    }
+
+    /// What appends must leave to others, while the journal has `unflushed_bytes`.
+    #[inline]
+    pub(crate) fn owed_bytes(&self, reserve: Reserve, unflushed_bytes: u64) -> u64 {
+        match reserve {
+            Reserve::Checkpoints => self.table_bytes.get(),
+            Reserve::Packs => self.table_bytes.get() + unflushed_bytes,
+        }
+    }
+
     /// Records that a write has found the disk or a quota full.
     pub(crate) fn note_full(&self) {
         self.available_bytes.set(0);
@@ -115,14 +128,14 @@ impl DiskAccount {
     /// Returns whether the reserve for packs was free at the last measurement.
     #[inline]
     pub(crate) fn is_enough(&self) -> bool {
-        self.available_bytes.get() >= self.reserve_bytes.get()
+        self.available_bytes.get() >= self.reserve_bytes()
     }
 
     /// The free space that packed partitions need to take more appends, while the journal has
     /// `unflushed_bytes`.
     #[inline]
     pub(crate) fn needed_for_packing(&self, unflushed_bytes: u64) -> u64 {
-        with_flush(self.reserve_bytes.get(), unflushed_bytes)
+        with_owed(self.reserve_bytes.get(), self.owed_bytes(Reserve::Packs, unflushed_bytes))
     }
 
     #[inline]
@@ -131,7 +144,7 @@ impl DiskAccount {
     }
 
     pub(crate) fn pressure(&self) -> Pressure {
-        match self.available_bytes.get() / self.reserve_bytes.get() {
+        match self.available_bytes.get() / self.reserve_bytes() {
             0 => Pressure::Full,
             1 => Pressure::Low,
             _ => Pressure::None,
@@ -140,11 +153,12 @@ impl DiskAccount {
 
     /// Returns whether a file of `bytes` leaves more than the reserve.
     pub(crate) fn can_spare(&self, bytes: u64) -> bool {
-        self.available_bytes.get() >= self.reserve_bytes.get() + 2 * bytes
+        self.available_bytes.get() >= self.reserve_bytes() + 2 * bytes
     }
 
+    /// The size of the reserve for packs while the journal is empty.
     pub(crate) fn reserve_bytes(&self) -> u64 {
-        self.reserve_bytes.get()
+        self.needed_for_packing(0)
     }
 
     pub(crate) fn merged_bytes_max(&self, journal_bytes: u64) -> u64 {

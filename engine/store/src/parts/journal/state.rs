@@ -143,11 +143,6 @@ impl<O> Journal<O> {
         self.id
     }
 
-    /// Returns the size with which the file is created.
-    pub(crate) fn file_bytes(&self) -> u64 {
-        self.file_bytes
-    }
-
     /// The largest group whose batches the journal takes.
     pub(crate) fn group_bytes_max(&self) -> usize {
         self.group_bytes_max
@@ -169,6 +164,14 @@ impl<O> Journal<O> {
             self.file = JournalFile::Creating;
         }
         is_due
+    }
+
+    /// Changes the size of the file that is about to be created.
+    pub(crate) fn resize(&mut self, file_bytes: u64) {
+        assert!(self.frames.next_sequence() == FrameSequence(1), "the journal has had no frame");
+        let mut resized = Journal::new(self.id, file_bytes, self.memory_bytes_max);
+        resized.bulk.recycled = std::mem::take(&mut self.bulk.recycled);
+        *self = Journal { file: JournalFile::Creating, was_created: self.was_created, ..resized };
     }
 
     /// Records the result of creating the file. A failure is `None`.

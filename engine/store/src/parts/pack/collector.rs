@@ -144,7 +144,7 @@ impl PackCollector {
                 let began = self.env.clock.now().boottime;
                 let collected = self.collect_garbage(erases).await;
                 self.schedule.end(began, self.env.clock.now().boottime);
-                self.packs.measure_space().await;
+                self.env.measure_space().await;
                 if erases {
                     self.schedule.end_erasure(collected.is_err());
                 }
@@ -300,7 +300,7 @@ impl PackCollector {
                 new.inseparable_bytes.set(self.measure_pack(&new, &live).await?.dropped_bytes);
                 self.packs.table.state_mut().packs_mut().set_usage(&new, PackUsage::default());
             }
-            self.packs.measure_space().await;
+            self.env.measure_space().await;
             // A long collection must not let the small packs of new flushes pile up.
             self.merge_if_due().await?;
         }

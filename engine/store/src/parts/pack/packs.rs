@@ -11,7 +11,6 @@ use tokio::sync::{Mutex, MutexGuard};
 use super::reader::PackReader;
 use super::writer::NewPack;
 use crate::environment::ShardEnv;
-use crate::parts::files::disk_account::Pressure;
 use crate::parts::files::layout::ShardDirectory;
 use crate::parts::table::state::TableChange;
 use crate::parts::table::writer::Table;
@@ -33,7 +32,7 @@ impl Packs {
     /// `table` is the random id of a new table.
     pub(crate) fn new(env: Rc<ShardEnv>, directory: ShardDirectory, table: u64) -> Rc<Packs> {
         Rc::new(Packs {
-            table: Table::new(env.file_io(), directory, table),
+            table: Table::new(env.file_io(), env.space.clone(), directory, table),
             reader: PackReader::new(env.file_io()),
             additions: Mutex::default(),
             next_sequence: Cell::new(1),
@@ -53,11 +52,6 @@ impl Packs {
         self.env.counters.packs.set(state.packs().len() as u64);
         self.env.counters.pack_garbage_bytes.set(state.packs().garbage_bytes());
         self.env.counters.pack_bytes.set(state.packs().data_bytes());
-    }
-
-    pub(crate) async fn measure_space(&self) {
-        self.env.measure_space().await;
-        self.table.is_space_short.set(self.env.space.pressure() != Pressure::None);
     }
 
     /// Names the next pack with new records. The caller holds the lock on additions.

@@ -26,13 +26,19 @@ const SNAPSHOT_ROWS_MAX: usize = 1024;
 /// A new snapshot is due when the later commits are twice the size of the last one, plus this.
 const GROWTH_BYTES_MIN: u64 = 1 << 20;
 
+/// On a nearly full disk, obsolete commits keep space from appends. A snapshot is then due when they
+/// are half the size of the last one, plus this.
+const SMALL_GROWTH_BYTES_MIN: u64 = SLACK_BYTES / 4;
+
 pub(super) struct TableFiles {
     files: [AnyFile; 2],
     version: TableVersion,
     end: Position,
     /// The end of the blocks that both files have.
     allocated_end: Position,
-    snapshot_due_at: Position,
+    snapshot_bytes: u64,
+    /// The end when the last snapshot failed.
+    postponed_at: Position,
 }
 
 impl TableFiles {
@@ -50,8 +56,9 @@ impl TableFiles {
                 io.open(path, OpenMode::CreateNew).await
             };
             let files = [create(&paths[0]).await?, create(&paths[1]).await?];
-            let (end, allocated_end, snapshot_due_at) = Default::default();
-            let mut table = TableFiles { files, version, end, allocated_end, snapshot_due_at };
+            let (end, allocated_end, snapshot_bytes, postponed_at) = Default::default();
+            let mut table =
+                TableFiles { files, version, end, allocated_end, snapshot_bytes, postponed_at };
             table.write_snapshot(io, state).await?;
             table.reserve(io, 0, false).await?;
             table.sync().await?;
@@ -83,7 +90,7 @@ impl TableFiles {
             self.end = self.end.plus(commit.len() as u64);
         }
         self.allocated_end = self.end;
-        self.snapshot_due_at = Position(3 * self.end.0 + GROWTH_BYTES_MIN);
+        self.snapshot_bytes = self.end.0;
         Ok(())
     }
 
@@ -112,13 +119,18 @@ impl TableFiles {
         EndMark { generation: self.version.generation, position: self.end }
     }
 
-    pub(super) fn is_snapshot_due(&self) -> bool {
-        self.end >= self.snapshot_due_at
+    pub(super) fn is_snapshot_due(&self, is_space_short: bool) -> bool {
+        let (grown_bytes, extra_bytes) = if is_space_short {
+            (self.snapshot_bytes / 2 * 3, SMALL_GROWTH_BYTES_MIN)
+        } else {
+            (self.snapshot_bytes * 3, GROWTH_BYTES_MIN)
+        };
+        self.end >= Position(grown_bytes).max(self.postponed_at).plus(extra_bytes)
     }
 
     /// Continues with these files for a while, because a snapshot could not be written.
     pub(super) fn postpone_snapshot(&mut self) {
-        self.snapshot_due_at = self.end.plus(GROWTH_BYTES_MIN);
+        self.postponed_at = self.end;
     }
 
     /// Encodes the next commit.

@@ -177,7 +177,7 @@ async fn build_shard(
         };
         state.apply(TableChange::Pack(entry));
     }
-    let table = Table::new(io.clone(), directory, random.u64(..));
+    let table = Table::new(io.clone(), Rc::default(), directory, random.u64(..));
     table.restore(state, None, None);
     Ok(table.write_snapshot().await?)
 }

@@ -15,6 +15,7 @@ use tokio::sync::{Mutex, Notify};
 use super::end_mark::EndMark;
 use super::files::TableFiles;
 use super::state::{TableChange, TableState};
+use crate::parts::files::disk_account::{DiskAccount, Pressure};
 use crate::parts::files::file_io::FileIo;
 use crate::parts::files::layout::ShardDirectory;
 use crate::parts::files::listing::Listing;
@@ -42,13 +43,17 @@ pub(crate) struct Table {
     end_mark: Cell<Option<EndMark>>,
     queued: RefCell<(Vec<TableChange>, Rc<Outcome>)>,
     is_committing: Cell<bool>,
-    /// Whether the disk was nearly full at the last measurement.
-    pub(crate) is_space_short: Cell<bool>,
+    space: Rc<DiskAccount>,
 }
 
 impl Table {
     /// Returns an empty table with the random id `table`.
-    pub(crate) fn new(io: FileIo, directory: ShardDirectory, table: u64) -> Rc<Table> {
+    pub(crate) fn new(
+        io: FileIo,
+        space: Rc<DiskAccount>,
+        directory: ShardDirectory,
+        table: u64,
+    ) -> Rc<Table> {
         let ShardDirectory { shard, shards, .. } = directory;
         Rc::new(Table {
             io,
@@ -60,7 +65,7 @@ impl Table {
             end_mark: Cell::new(None),
             queued: RefCell::default(),
             is_committing: Cell::new(false),
-            is_space_short: Cell::new(false),
+            space,
         })
     }
 
@@ -74,6 +79,13 @@ impl Table {
         self.spare_copy.set(spare_copy);
         self.state.replace(state);
         self.version.set(found.unwrap_or(self.version.get()));
+        self.claim_space();
+    }
+
+    /// Keeps appends from taking the space of a snapshot. By the time that commits have used up
+    /// that much, one old copy is large enough to make room for the snapshot.
+    fn claim_space(&self) {
+        self.space.set_table_bytes(TableFiles::needed_bytes(&self.state()));
     }
 
     /// Spares the first commit a search for the end mark, if `listing` has exactly one.
@@ -140,8 +152,8 @@ impl Table {
             let result = self.append(&mut files, &changes).await;
             if result.is_ok() {
                 self.mark_end(files.as_ref()).await;
-                let mut state = self.state.borrow_mut();
-                changes.into_iter().for_each(|change| state.apply(change));
+                changes.into_iter().for_each(|change| self.state_mut().apply(change));
+                self.claim_space();
             }
             outcome.result.get_or_init(|| result);
             outcome.done.notify_waiters();
@@ -165,7 +177,8 @@ impl Table {
         files: &mut Option<TableFiles>,
         changes: &[TableChange],
     ) -> Result<(), DiskError> {
-        if files.as_ref().is_some_and(TableFiles::is_snapshot_due)
+        let is_space_short = self.space.pressure() != Pressure::None;
+        if files.as_ref().is_some_and(|files| files.is_snapshot_due(is_space_short))
             && let Err(error) = self.replace(files).await
         {
             match files.as_mut().filter(|_| error.is_full() || error.is_out_of_files()) {
@@ -183,7 +196,7 @@ impl Table {
             let entries =
                 changes.iter().zip(&patches).map(|(it, patch)| it.as_entry(patch.as_deref()));
             let commit = open.encode(entries.collect(), false);
-            match open.reserve(&self.io, commit.len(), self.is_space_short.get()).await {
+            match open.reserve(&self.io, commit.len(), is_space_short).await {
                 Ok(()) => break commit,
                 // Most of the files is obsolete commits, whose space a snapshot frees.
                 Err(error) if error.is_full() && !is_new && self.room().await?.is_some() => {
