@@ -5,7 +5,8 @@
 //! `benches/rivals --kafka` fetches Kafka and runs this.
 //!
 //! Goals: against Kafka with syncs, four times the throughput and a quarter of the p99. Against its
-//! defaults, the same throughput for writing and for a cold read.
+//! defaults, the same throughput for writing and for a cold read. With three replicas, 1,000
+//! partitions keep 0.9 of the throughput of 100.
 
 #![expect(clippy::cast_precision_loss, reason = "rates are only displayed")]
 
@@ -54,21 +55,29 @@ fn sync(brokers: &Brokers) {
     rustix::fs::syncfs(directory).expect("no fault occurs");
 }
 
-fn light_round(topic: &Topic) -> [f64; 3] {
-    let starts = topic.ends();
+fn megabytes_of(records: u64) -> f64 {
+    records as f64 * RECORD_BYTES as f64 / 1e6
+}
+
+/// Produces at full speed. Returns the number of records, and the rate in MB/s.
+fn produce_round(topic: &Topic) -> (u64, f64) {
     let clock = Stopwatch::start();
     let records_max = WRITE_RECORDS_MAX / topic.brokers.addresses().len() as u64;
     let records = topic.produce(Duration::from_millis(scaled(WRITE_MS)), records_max);
     // A rate is sustained only if the device keeps up with it.
     sync(topic.brokers);
-    let megabytes = records as f64 * RECORD_BYTES as f64 / 1e6;
-    let produce = megabytes / clock.elapsed().as_secs_f64();
+    (records, megabytes_of(records) / clock.elapsed().as_secs_f64())
+}
+
+fn light_round(topic: &Topic) -> [f64; 3] {
+    let starts = topic.ends();
+    let (records, produce) = produce_round(topic);
 
     topic.brokers.drop_pages();
     let ends = topic.ends();
     let clock = Stopwatch::start();
     assert_eq!(topic.drain(&starts, &ends), records, "every record is read once");
-    let drain = megabytes / clock.elapsed().as_secs_f64();
+    let drain = megabytes_of(records) / clock.elapsed().as_secs_f64();
 
     let p99 = topic.end_to_end_p99(scaled(PACED_BATCHES));
     sync(topic.brokers);
@@ -104,14 +113,31 @@ fn compare<const N: usize>(
     }
 }
 
-fn main() {
-    if !is_measuring() {
+/// Compares Palisade on many partitions with itself on few.
+fn compare_partitions(table: &mut RatioTable) {
+    let work = "Palisade alone, three replicas, produce to 1,000 partitions";
+    if !is_wanted(work) {
         return;
     }
-    let Some(java) = Java::from_environment() else {
-        return println!("skipped: `benches/rivals --kafka` runs the comparison with Apache Kafka");
+    let scratch = Scratch::new(env!("CARGO_TARGET_TMPDIR"));
+    let clusters = ["many", "few"].map(|name| Brokers::palisade(scratch.join(name), 3));
+    let many = Topic::create(&clusters[0], "synced", 1_000, &[]);
+    let few = Topic::create(&clusters[1], "synced", 100, &[]);
+    // The partitions start during this round.
+    for topic in [&many, &few] {
+        produce_round(topic);
+    }
+    let comparison = Comparison {
+        work: work.to_owned(),
+        unit: "MB/s",
+        beside: "100 partitions",
+        relation: Relation::Ratio,
+        goal: Some(Goal::RelationAtLeast(0.9)),
     };
-    let mut table = RatioTable::new("apache_kafka", env!("CARGO_TARGET_TMPDIR"));
+    table.alternate(comparison, || produce_round(&many).1, || produce_round(&few).1);
+}
+
+fn compare_with_kafka(table: &mut RatioTable, java: &Java) {
     for (replicas, name) in [(1, "one replica"), (3, "three replicas")] {
         for partitions in [100, 1_000] {
             let work = format!("{name}, {partitions} partitions");
@@ -119,7 +145,7 @@ fn main() {
                 continue;
             }
             let scratch = Scratch::new(env!("CARGO_TARGET_TMPDIR"));
-            let kafka = Brokers::kafka(&java, scratch.join("kafka"), replicas);
+            let kafka = Brokers::kafka(java, scratch.join("kafka"), replicas);
             let palisade = Brokers::palisade(scratch.join("palisade"), replicas);
             let topics = [
                 Topic::create(&palisade, "synced", partitions, &[]),
@@ -130,12 +156,24 @@ fn main() {
             for topic in topics.iter().chain(&topics) {
                 light_round(topic);
             }
-            compare(&mut table, &work, LIGHT_ROWS, &topics, light_round);
+            compare(table, &work, LIGHT_ROWS, &topics, light_round);
             // The tools' own JVM takes most of a small machine, so one case is enough.
             if (replicas, partitions) == (1, 100) {
-                compare(&mut table, &work, TOOL_ROWS, &topics, |topic| tool_round(&java, topic));
+                compare(table, &work, TOOL_ROWS, &topics, |topic| tool_round(java, topic));
             }
         }
+    }
+}
+
+fn main() {
+    if !is_measuring() {
+        return;
+    }
+    let mut table = RatioTable::new("apache_kafka", env!("CARGO_TARGET_TMPDIR"));
+    compare_partitions(&mut table);
+    match Java::from_environment() {
+        Some(java) => compare_with_kafka(&mut table, &java),
+        None => println!("skipped: `benches/rivals --kafka` runs the comparison with Apache Kafka"),
     }
     table.finish();
 }

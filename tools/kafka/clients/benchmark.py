@@ -218,6 +218,53 @@ def cleaning() -> None:
     compare("cleaning, MB/s", pairs[1:])
 
 
+def codecs() -> None:
+    def fill(topic: str, codec: str) -> None:
+        confluent.create_topic(address, topic)
+        settings = {"bootstrap.servers": address, "compression.type": codec, "linger.ms": 1000}
+        producer = Producer(settings)
+        for _ in range(4):
+            for _ in range(RECORDS):
+                value = random.randbytes(64).hex() * 8
+                producer.produce(topic, value, str(random.randrange(RECORDS * 4)))
+            assert producer.flush(DEADLINE_S) == 0
+        os.sync()
+
+    def append_us() -> float:
+        time.sleep(0.002)
+        writer.produce("other", b"x")
+        return seconds(partial(writer.flush, DEADLINE_S)) * 1e6
+
+    def passes() -> int:
+        return (path / "n1.log").read_text().count("pass has ended")
+
+    def one_round(topic: str, codec: str) -> tuple[float, float]:
+        """Returns the appends' p50 during a pass, and before it."""
+        fill(topic, codec)
+        alone, before = [append_us() for _ in range(200)], passes()
+        config = {"cleanup.policy": "compact", "max.compaction.lag.ms": "1"}
+        confluent.result(admin.alter_configs([ConfigResource("topic", topic, config)]))
+        samples, deadline = [], time.monotonic() + 120
+        while passes() == before:
+            samples.append((time.monotonic(), append_us()))
+            assert time.monotonic() < deadline, "no pass has ended"
+        pass_ms = re.findall(r"pass has ended.*ms=(\d+)", (path / "n1.log").read_text())[before]
+        began = samples[-1][0] - int(pass_ms) / 1000
+        confluent.result(admin.delete_topics([topic]))
+        return statistics.median(us for at, us in samples if at >= began), statistics.median(alone)
+
+    ENVIRONMENT["PALISADE_LOG"] = "info"
+    with scratch() as path, closing(Cluster(path)) as cluster:
+        cluster.start_single_broker()
+        address = cluster.bootstrap
+        confluent.create_topic(address, "other")
+        admin = confluent.open_admin(address)
+        writer = Producer({"bootstrap.servers": address, "linger.ms": 0})
+        for codec in ("none", "gzip", "snappy", "lz4", "zstd"):
+            pairs = [one_round(f"{codec}{number}", codec) for number in ROUNDS]
+            compare(f"append p50 during a pass, {codec}, us", pairs)
+
+
 def backup() -> None:
     def one_round() -> list[tuple[float, float]]:
         def speed(script: str) -> float:
@@ -248,7 +295,8 @@ def backup() -> None:
 
 if __name__ == "__main__":
     workloads = {
-        work.__name__: work for work in (throughput, topics, join, failover, cleaning, backup)
+        work.__name__: work
+        for work in (throughput, topics, join, failover, cleaning, codecs, backup)
     }
     for workload in sys.argv[2:] or ["topics", "join", "failover"]:
         workloads[workload]()
