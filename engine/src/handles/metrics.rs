@@ -136,8 +136,8 @@ pub struct ShardMetrics {
     pub stopped: u64,
     /// Appends rejected because the disk was full.
     pub disk_full: u64,
-    /// Segments created smaller than planned because the disk is filling up. Appends will soon be
-    /// rejected.
+    /// Segments created smaller than planned because the disk is filling up: fewer than eight of the
+    /// planned size would fit beside the reserve.
     pub shortened_segments: u64,
     /// Segments that were allocated instead of zero-filled, because large groups arrived faster
     /// than zeros could be written.

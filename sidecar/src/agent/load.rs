@@ -83,9 +83,10 @@ impl LoadMeter {
         });
         // A shard creates its journal when it gets its second replica.
         let without_journal = shards.iter().filter(|shard| shard.journal_file_bytes == 0).count();
-        let journal_bytes = ShardLimits::default().journal_bytes.min(disk_free_bytes / 4);
-        let available_bytes = (disk_free_bytes + recycled_bytes)
-            .saturating_sub(without_journal as u64 * journal_bytes);
+        let journal_bytes = without_journal as u64 * ShardLimits::default().journal_bytes;
+        // Journals shrink on a nearly full disk, and a few replicas use only a few shards.
+        let journal_bytes = journal_bytes.min(disk_free_bytes / 4);
+        let available_bytes = disk_free_bytes + recycled_bytes - journal_bytes;
         *lock(&self.disk_usage) = (disk_bytes > 0)
             .then(|| disk_usage::summarize(disk_bytes, available_bytes, sizes.collect()));
         let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);

@@ -126,13 +126,19 @@ impl StoredLog {
     }
 
     async fn fail_start_for_space(self: &Rc<Self>, cause: StartCause) -> ChangeError {
-        let no_space = self.space_for_next().await;
+        let needs_packs = self.store.env.is_standalone() && self.lacks_pack_space();
+        let no_space =
+            if needs_packs { self.space_for_packs().await } else { self.space_for_next().await };
         self.lifecycle.abort_start();
         if cause == StartCause::Appends {
             self.reject_for_disk_full(no_space.clone());
             let log = self.clone();
             self.store.env.runtime.spawn(Box::pin(async move {
-                log.wait_for_next_segment().await;
+                if needs_packs {
+                    log.wait_for_pack_space().await;
+                } else {
+                    log.wait_for_next_segment().await;
+                }
                 log.clear_disk_full();
                 log.resume();
             }));
@@ -147,29 +153,38 @@ impl StoredLog {
         }
         let log = self.clone();
         self.store.env.runtime.spawn(Box::pin(async move {
-            let needed_bytes = log.store.needed_pack_space();
-            if needed_bytes > log.store.env.space.reserve_bytes() {
-                // Only a flush lets a trim free the records that are in the journal.
-                log.store.flusher.flush_if_idle(&log.store);
-            }
-            log.reject_for_disk_full(log.measure_space(needed_bytes).await);
+            log.reject_for_disk_full(log.space_for_packs().await);
             log.waits.end(Wait::Rejection);
             // A promotion may have cleared the rejection of an earlier task, which still waits.
             if !log.waits.begin(Wait::DiskSpace) {
                 return;
             }
-            let waiter = Rc::downgrade(&log);
-            let is_enough = move |_| waiter.upgrade().is_none_or(|log| !log.lacks_pack_space());
-            log.wait_unless_ended(log.store.env.wait_for_space(is_enough)).await;
+            log.wait_for_pack_space().await;
             log.waits.end(Wait::DiskSpace);
             log.clear_disk_full();
             log.resume();
         }));
     }
 
-    /// A log that has got files of its own meanwhile, or has lost the journal, needs no pack.
+    /// Measures the free space and what packs need, and starts a flush if that can lower the need.
+    async fn space_for_packs(&self) -> NoSpace {
+        let needed_bytes = self.store.needed_pack_space();
+        if needed_bytes > self.store.env.space.reserve_bytes() {
+            // Only a flush lets a trim free the records that are in the journal.
+            self.store.flusher.flush_if_idle(&self.store);
+        }
+        self.measure_space(needed_bytes).await
+    }
+
+    async fn wait_for_pack_space(self: &Rc<Self>) {
+        let waiter = Rc::downgrade(self);
+        let is_enough = move |_| waiter.upgrade().is_none_or(|log| !log.lacks_pack_space());
+        self.wait_unless_ended(self.store.env.wait_for_space(is_enough)).await;
+    }
+
+    /// A log that has files of its own, or has lost the journal, needs no pack.
     fn lacks_pack_space(&self) -> bool {
-        self.state.borrow().is_packed()
+        (self.state.borrow().is_packed() || !self.files.is_hot())
             && self.store.journal.borrow().is_ready()
             && !self.store.has_pack_space()
     }

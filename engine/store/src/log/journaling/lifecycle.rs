@@ -80,8 +80,11 @@ impl Store {
         let env = &self.env;
         let wanted_bytes = env.limits.journal_bytes.next_multiple_of(BLOCK_BYTES as u64);
         env.counters.journal_file_bytes.set(wanted_bytes);
-        let space = env.disk.space(&env.directory).await?;
-        let Some(file_bytes) = choose_file_bytes(wanted_bytes, space) else { return Ok(None) };
+        // Without a measurement, the creation itself shows whether the file fits.
+        let space = env.disk.space(&env.directory).await;
+        let chosen =
+            space.as_ref().map_or(Some(wanted_bytes), |it| choose_file_bytes(wanted_bytes, *it));
+        let Some(file_bytes) = chosen else { return Ok(None) };
         if file_bytes < wanted_bytes {
             tracing::warn!(
                 file_bytes,

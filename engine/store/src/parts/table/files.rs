@@ -28,7 +28,7 @@ const GROWTH_BYTES_MIN: u64 = 1 << 20;
 
 /// On a nearly full disk, obsolete commits keep space from appends. A snapshot is then due when they
 /// are half the size of the last one, plus this.
-const SMALL_GROWTH_BYTES_MIN: u64 = SLACK_BYTES / 4;
+const SMALL_GROWTH_BYTES_MIN: u64 = SLACK_BYTES;
 
 pub(super) struct TableFiles {
     files: [AnyFile; 2],
@@ -37,8 +37,8 @@ pub(super) struct TableFiles {
     /// The end of the blocks that both files have.
     allocated_end: Position,
     snapshot_bytes: u64,
-    /// The end when the last snapshot failed.
-    postponed_at: Position,
+    /// No snapshot is due before this end, because one has failed.
+    postponed_until: Position,
 }
 
 impl TableFiles {
@@ -56,9 +56,9 @@ impl TableFiles {
                 io.open(path, OpenMode::CreateNew).await
             };
             let files = [create(&paths[0]).await?, create(&paths[1]).await?];
-            let (end, allocated_end, snapshot_bytes, postponed_at) = Default::default();
+            let (end, allocated_end, snapshot_bytes, postponed_until) = Default::default();
             let mut table =
-                TableFiles { files, version, end, allocated_end, snapshot_bytes, postponed_at };
+                TableFiles { files, version, end, allocated_end, snapshot_bytes, postponed_until };
             table.write_snapshot(io, state).await?;
             table.reserve(io, 0, false).await?;
             table.sync().await?;
@@ -120,17 +120,17 @@ impl TableFiles {
     }
 
     pub(super) fn is_snapshot_due(&self, is_space_short: bool) -> bool {
-        let (grown_bytes, extra_bytes) = if is_space_short {
-            (self.snapshot_bytes / 2 * 3, SMALL_GROWTH_BYTES_MIN)
+        let due_bytes = if is_space_short {
+            self.snapshot_bytes / 2 * 3 + SMALL_GROWTH_BYTES_MIN
         } else {
-            (self.snapshot_bytes * 3, GROWTH_BYTES_MIN)
+            self.snapshot_bytes * 3 + GROWTH_BYTES_MIN
         };
-        self.end >= Position(grown_bytes).max(self.postponed_at).plus(extra_bytes)
+        self.end >= Position(due_bytes).max(self.postponed_until)
     }
 
     /// Continues with these files for a while, because a snapshot could not be written.
     pub(super) fn postpone_snapshot(&mut self) {
-        self.postponed_at = self.end;
+        self.postponed_until = self.end.plus(GROWTH_BYTES_MIN);
     }
 
     /// Encodes the next commit.
