@@ -25,6 +25,8 @@ use crate::world::seed_range;
 const ITERATIONS_PER_APPEND: u64 = 12;
 const ITERATIONS_PER_SECOND: u64 = 100;
 
+const ROOM_BYTES_MIN: u64 = 6 << 20;
+
 #[derive(Clone, Copy, Debug)]
 enum Step {
     /// All logs get appends at once, and one of them the largest batch.
@@ -61,6 +63,8 @@ struct Run {
     random: Rng,
     arena_bytes: usize,
     journal_bytes: u64,
+    /// The space that a log may fill before the disk is full.
+    room_bytes: u64,
     engine: Engine,
     logs: Vec<Partition>,
     /// The subscriptions and batches of the stalled readers.
@@ -100,7 +104,10 @@ impl Run {
         // Without a journal, each log has files of its own.
         let counts = if journal_bytes == 0 { [3, 12, 40] } else { [12, 200, 2000] };
         let log_count = one_of(&mut random, &counts);
-        Run { random, ..Run::with(seed, arena_bytes, journal_bytes, log_count) }
+        // The reserve must hold the smallest journal four times, and the table holds each log's row
+        // in two copies and in their snapshots.
+        let room_bytes = ROOM_BYTES_MIN + (4 << 20) + 1000 * log_count as u64;
+        Run { random, room_bytes, ..Run::with(seed, arena_bytes, journal_bytes, log_count) }
     }
 
     fn with(seed: u64, arena_bytes: usize, journal_bytes: u64, log_count: usize) -> Run {
@@ -108,7 +115,17 @@ impl Run {
         let random = Rng::with_seed(seed);
         let engine = open(&world, arena_bytes, journal_bytes);
         let logs = world.run(SlowPartitions::new(log_count, 0).open(&engine));
-        Run { world, random, arena_bytes, journal_bytes, engine, logs, held: Vec::new() }
+        let room_bytes = ROOM_BYTES_MIN;
+        Run {
+            world,
+            random,
+            arena_bytes,
+            journal_bytes,
+            room_bytes,
+            engine,
+            logs,
+            held: Vec::new(),
+        }
     }
 
     fn restart(&mut self) {
@@ -247,7 +264,9 @@ impl Run {
         let storage = self.world.storage();
         let space = storage.space();
         // Packed partitions leave an eighth of the disk free.
-        storage.set_capacity_bytes((space.total_bytes - space.available_bytes) / 6 * 7 + (6 << 20));
+        storage.set_capacity_bytes(
+            (space.total_bytes - space.available_bytes) / 6 * 7 + self.room_bytes,
+        );
         let mut appends = std::iter::repeat_with(|| self.world.run(append(log, 20_000)));
         let refused = appends.find_map(Result::err);
         assert!(matches!(refused, Some(AppendError::DiskFull { .. })), "{refused:?}");

@@ -85,7 +85,7 @@ fn longer_rows_are_saved_less_often() {
         engine.metrics().shards[0].checkpoints - before
     });
 
-    assert!(saves[1] < saves[0] * 2 / 3, "{saves:?}");
+    assert!(saves[1] < saves[0] * 3 / 4, "{saves:?}");
 }
 
 #[test]

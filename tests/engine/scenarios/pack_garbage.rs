@@ -177,9 +177,12 @@ fn small_share_of_garbage_is_reported_and_kept_until_space_is_short() {
     let before = engine.pack_metrics()[0];
     assert!((400_000..650_000).contains(&before.reclaimable_bytes), "{before:?}");
 
-    let space = world.storage().space();
-    world.storage().set_capacity_bytes((space.total_bytes - space.available_bytes) / 8 * 9);
-    world.runtime().run_for(COLLECTED_WITHIN);
+    // The first time, the table's obsolete commits may free enough.
+    for _ in 0..2 {
+        let space = world.storage().space();
+        world.storage().set_capacity_bytes((space.total_bytes - space.available_bytes) / 6 * 7);
+        world.runtime().run_for(COLLECTED_WITHIN);
+    }
 
     let after = engine.pack_metrics()[0];
     assert!(after.pack_bytes + 300_000 < before.pack_bytes, "{after:?}");
