@@ -37,6 +37,14 @@ use crate::world::seed_range;
 /// These include seeds that lose records and waste space in release 0.2.0.
 const SEEDS: Range<u64> = 30..85;
 
+/// In these seeds, the journal gets space for its first waiter without a write.
+#[test]
+fn append_that_waits_for_the_journal_is_always_resumed() {
+    for seed in [741_005_764, 741_005_976] {
+        Run::new(seed, Machine::simulated(seed), false).complete();
+    }
+}
+
 #[test]
 fn engine_matches_its_model_on_a_simulated_disk() {
     let seeds = seed_range(SEEDS);

@@ -38,15 +38,24 @@ impl Store {
         }
         while self.submit_frame_if_due() {}
         self.bulk_files.maintain(self);
+        // The steps above can free space without a write, whose completion would come here again.
+        if self.has_space_for_first_waiter() {
+            self.run_queue.linger_journal();
+        }
         let memory = self.journal.borrow().frames.memory_bytes();
         self.env.counters.journal_memory_bytes.set(memory as u64);
+    }
+
+    fn has_space_for_first_waiter(&self) -> bool {
+        let first_bytes = self.journal.queue.first_bytes();
+        first_bytes.is_some_and(|bytes| !self.journal.borrow().is_full_for(bytes))
     }
 
     /// Resumes the partitions that wait for space, in order and while their batches fit.
     fn resume_waiting_for_space(&self) {
         let queue = &self.journal.queue;
         for resumed in 1.. {
-            if queue.first_bytes().is_none_or(|bytes| self.journal.borrow().is_full_for(bytes)) {
+            if !self.has_space_for_first_waiter() {
                 return;
             }
             let is_starting = queue.serve_first(|log| {
