@@ -130,7 +130,7 @@ impl TableFiles {
 
     /// Continues with these files for a while, because a snapshot could not be written.
     pub(super) fn postpone_snapshot(&mut self) {
-        self.postponed_until = self.end.plus(GROWTH_BYTES_MIN);
+        self.postponed_until = self.end.plus(SLACK_BYTES);
     }
 
     /// Encodes the next commit.
