@@ -353,3 +353,22 @@ fn engine_that_restarts_on_a_full_disk_gets_a_smaller_journal() {
 fn logs_that_start_on_a_full_disk_leave_room_for_a_flush() {
     Run::with(1, 1 << 20, 1 << 20, 2000).take(Step::TrimFullDisk);
 }
+
+#[test]
+fn logs_without_a_journal_that_start_together_leave_room_for_the_table() {
+    let run = Run::with(1, 8 << 20, 0, 400);
+    let storage = run.world.storage();
+    let space = storage.space();
+    let capacity_bytes = space.total_bytes - space.available_bytes + (16 << 20);
+    storage.set_capacity_bytes(capacity_bytes);
+
+    let appended = run.world.run(join_all(run.logs.iter().map(|log| append(log, 100))));
+
+    assert!(appended.iter().any(Result::is_ok), "no log has started");
+    for refused in appended.into_iter().filter_map(Result::err) {
+        assert!(matches!(refused, AppendError::DiskFull { .. }), "{refused}");
+    }
+    // The reserve is a 32nd of the disk, and the table may use half of it.
+    let available_bytes = storage.space().available_bytes;
+    assert!(available_bytes >= capacity_bytes / 64, "{available_bytes} bytes are free");
+}

@@ -204,6 +204,8 @@ impl StoredLog {
         }
         let disk = &self.store.env.disk;
         let space = disk.space(&self.directory).await?;
+        // Other logs may have chosen their segments during the measurement.
+        wanted.owed_bytes = self.owed_bytes();
         let Ok(file_bytes) = choose_bytes(wanted, space) else {
             let full = std::io::ErrorKind::StorageFull.into();
             let error = DiskError::new(DiskOperation::Space, &self.directory, None, full);
@@ -256,8 +258,13 @@ impl StoredLog {
             is_refusing: self.lifecycle.is_disk_full(),
             has_marker: state.buffer.has_marker(),
             reserve: self.disk_reserve(),
-            owed_bytes: self.store.owed_bytes(self.disk_reserve()),
+            owed_bytes: self.owed_bytes(),
         }
+    }
+
+    /// The space that others will take, and that a measurement may not show yet.
+    pub(super) fn owed_bytes(&self) -> u64 {
+        self.store.owed_bytes(self.disk_reserve()) + self.store.allocator.bytes_in_flight()
     }
 
     /// If a segment file took the space that a flush or a collection needs, nothing could free the

@@ -52,6 +52,11 @@ impl SegmentAllocator {
         Allocating { total: &self.bytes_in_flight, bytes }
     }
 
+    /// The total size of the files that are being created.
+    pub(crate) fn bytes_in_flight(&self) -> u64 {
+        self.bytes_in_flight.get()
+    }
+
     /// Changes one partition's share of the total from `old` to `new`.
     pub(crate) fn replace_share(&self, old: Preallocated, new: Preallocated) {
         let total = self.shares.get();

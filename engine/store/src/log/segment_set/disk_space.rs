@@ -28,7 +28,7 @@ pub(crate) struct SegmentPlan {
     /// its epoch has already been promised.
     pub(crate) has_marker: bool,
     pub(crate) reserve: Reserve,
-    /// The bytes that the table and a flush may have to write.
+    /// The bytes that the table, a flush and the segments of other logs may have to write.
     pub(crate) owed_bytes: u64,
 }
 

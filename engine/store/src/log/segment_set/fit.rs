@@ -24,7 +24,7 @@ impl StoredLog {
             is_refusing: false,
             has_marker: false,
             reserve: self.disk_reserve(),
-            owed_bytes: self.store.owed_bytes(self.disk_reserve()),
+            owed_bytes: self.owed_bytes(),
         }
     }
 

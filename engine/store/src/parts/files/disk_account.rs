@@ -60,7 +60,7 @@ pub(crate) struct DiskAccount {
     /// The free space at the last measurement.
     available_bytes: Cell<u64>,
     /// The size of [`Reserve::Packs`].
-    reserve_bytes: Cell<u64>,
+    packs_reserve_bytes: Cell<u64>,
     /// The space with which the table can always commit.
     table_bytes: Cell<u64>,
     waiters: WaitQueue<IsEnough>,
@@ -73,7 +73,7 @@ impl Default for DiskAccount {
         let unmeasured = DiskSpace { available_bytes: u64::MAX, total_bytes: u64::MAX };
         DiskAccount {
             available_bytes: Cell::new(unmeasured.available_bytes),
-            reserve_bytes: Cell::new(Reserve::Packs.bytes(unmeasured)),
+            packs_reserve_bytes: Cell::new(Reserve::Packs.bytes(unmeasured)),
             table_bytes: Cell::new(0),
             waiters: WaitQueue::default(),
             watching: Job::default(),
@@ -85,7 +85,7 @@ impl DiskAccount {
     /// Records a measurement, and wakes the waiters for which the free space is enough.
     pub(crate) fn update(&self, space: DiskSpace) {
         self.available_bytes.set(space.available_bytes);
-        self.reserve_bytes.set(Reserve::Packs.bytes(space));
+        self.packs_reserve_bytes.set(Reserve::Packs.bytes(space));
         self.waiters.wake_if(|is_enough| is_enough(space));
     }
 
@@ -135,7 +135,7 @@ impl DiskAccount {
     /// `unflushed_bytes`.
     #[inline]
     pub(crate) fn needed_for_packing(&self, unflushed_bytes: u64) -> u64 {
-        with_owed(self.reserve_bytes.get(), self.owed_bytes(Reserve::Packs, unflushed_bytes))
+        with_owed(self.packs_reserve_bytes.get(), self.owed_bytes(Reserve::Packs, unflushed_bytes))
     }
 
     #[inline]
@@ -162,6 +162,6 @@ impl DiskAccount {
     }
 
     pub(crate) fn merged_bytes_max(&self, journal_bytes: u64) -> u64 {
-        journal_bytes.saturating_mul(MERGED_JOURNALS).min(self.reserve_bytes.get() / 2)
+        journal_bytes.saturating_mul(MERGED_JOURNALS).min(self.packs_reserve_bytes.get() / 2)
     }
 }
