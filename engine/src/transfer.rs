@@ -1,10 +1,16 @@
 //! Copies batches out of one log and into another, at the same offsets. This is the engine's part
 //! of a backup, and has no stable API.
 
+use std::ops::Range;
+
 use bytes::{Buf, Bytes};
 use palisade_engine_format::compaction::Gap;
+use palisade_engine_format::id::{PartitionId, StreamId, StreamName};
+use palisade_engine_protocol::AppendTerms;
 
-use crate::error::{AppendError, BatchError, ChangeError, FormatError, ReadError};
+use crate::error::{AppendError, BatchError, ChangeError, CreateError, FormatError, ReadError};
+pub use crate::handles::Restoring;
+use crate::handles::{Engine, Gate};
 use crate::keyed::entry;
 use crate::partition::TruncationWatch;
 pub use crate::queue::unfinished::{QueueReplay, UnfinishedJobs};
@@ -25,10 +31,21 @@ pub struct Exported {
     pub horizon: u64,
 }
 
+/// The append times that imported batches get.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AppendTimes {
+    Original,
+    New,
+}
+
 #[derive(Debug, thiserror::Error)]
 pub enum ImportError {
     #[error("another writer has changed the log, which now ends at offset {end}")]
     Diverged { end: Offset },
+    #[error("another stream has this name")]
+    NameTaken,
+    #[error(transparent)]
+    Create(#[from] CreateError),
     #[error(transparent)]
     Format(#[from] FormatError),
     #[error(transparent)]
@@ -67,6 +84,40 @@ impl Truncations {
     }
 }
 
+/// Returns whether a queue, groups or keyed state is open on the partition. Such a log is valid only
+/// up to a recent end, because its writer trims it up to its last snapshot.
+pub fn has_open_state(partition: &Partition) -> bool {
+    partition.has_open_state()
+}
+
+/// Returns the stream of an offline partition, if its name could be read.
+pub fn offline_stream(engine: &Engine, id: PartitionId) -> Option<StreamName> {
+    engine.offline_stream(id)
+}
+
+/// Returns the ends that logs of one engine had at one instant during the call.
+///
+/// A record that was appended because of another has a later append time. So the cut is made by
+/// time, but it never leaves out a record that was committed before the call.
+pub async fn ends_at_one_instant(partitions: &[Partition]) -> Vec<Result<Offset, ReadError>> {
+    let earlier: Vec<_> = partitions.iter().map(|it| it.watermarks().committed).collect();
+    let Some(now) = partitions.first().map(|it| it.clock().wall()) else { return Vec::new() };
+    let mut ends = Vec::new();
+    for (partition, earlier) in partitions.iter().zip(earlier) {
+        ends.push(if partition.watermarks().committed == earlier {
+            Ok(earlier)
+        } else {
+            partition.offset_at(now).await.map(|end| end.max(earlier))
+        });
+    }
+    ends
+}
+
+/// Prepares a node's replicas of a stream for [`AppendTimes::Original`]. Call it before each grant.
+pub fn set_backdated(gate: &Gate, stream: StreamId, is_backdated: bool) {
+    gate.backdated().set(stream, is_backdated);
+}
+
 pub async fn export(
     partition: &Partition,
     from: Offset,
@@ -91,12 +142,17 @@ pub async fn import(
     partition: &Partition,
     start: Offset,
     batches: Bytes,
+    times: AppendTimes,
 ) -> Result<(), ImportError> {
+    let time_of = |batch: &StoredBatch| match times {
+        AppendTimes::Original if batch.append_time() != WallTime::UNKNOWN => batch.append_time(),
+        _ => AppendTerms::NOW,
+    };
     let batches = split(batches)?;
     let mut end = partition.sync().await?;
     let first = batches.first().map_or(start, StoredBatch::base_offset);
     if first <= start && end <= first {
-        fill(partition, end, first).await?;
+        fill(partition, end..first, batches.first().map_or(AppendTerms::NOW, time_of)).await?;
         end = first;
     }
     let mut appender = partition.appender();
@@ -107,6 +163,7 @@ pub async fn import(
             entry::for_another_log(&stored).unwrap_or_else(|| RecordBatch::copy_of(&stored))?;
         if base == end {
             let options = AppendOptions { client_time: stored.client_time(), ..at(base) };
+            appender.backdate(time_of(&stored));
             appender.send(batch, options).await?;
             end = next;
         } else if next == end {
@@ -122,8 +179,13 @@ pub async fn import(
     Ok(())
 }
 
-/// Moves the end of a log without records up to `to`.
-async fn fill(partition: &Partition, mut end: Offset, to: Offset) -> Result<(), ImportError> {
+/// Moves the end of a log without records across `offsets`.
+async fn fill(
+    partition: &Partition,
+    offsets: Range<Offset>,
+    time: WallTime,
+) -> Result<(), ImportError> {
+    let Range { start: mut end, end: to } = offsets;
     check_last(partition, end, FILLER).await?;
     if end == to {
         return Ok(());
@@ -133,6 +195,7 @@ async fn fill(partition: &Partition, mut end: Offset, to: Offset) -> Result<(), 
         started => return Ok(started?),
     }
     let mut appender = partition.appender();
+    appender.backdate(time);
     while end < to {
         let records = u32::try_from(to.0 - end.0).unwrap_or(u32::MAX).min(RECORDS_PER_BATCH_MAX);
         appender.send(RecordBatch::opaque(FILLER.into(), records)?, at(end)).await?;

@@ -80,4 +80,11 @@ pub enum Sequences {
 pub struct AppendTerms {
     pub options: AppendOptions,
     pub sequences: Sequences,
+    /// The time that a restored batch had in its original log, or [`NOW`](Self::NOW).
+    pub append_time_max: WallTime,
+}
+
+impl AppendTerms {
+    /// Stamps a batch with the current time.
+    pub const NOW: WallTime = WallTime(u64::MAX);
 }

@@ -99,7 +99,7 @@ impl Sequencer {
     pub fn check_batch(
         &self,
         records: u32,
-        AppendTerms { options, sequences }: &AppendTerms,
+        AppendTerms { options, sequences, .. }: &AppendTerms,
     ) -> Result<Option<ProducerEntry>, SequenceError> {
         let got = options.producer.sequence;
         let verdict = match sequences {
@@ -293,7 +293,11 @@ mod tests {
     use super::*;
 
     fn terms(options: AppendOptions) -> AppendTerms {
-        AppendTerms { options, sequences: Sequences::CountBatches }
+        AppendTerms {
+            options,
+            sequences: Sequences::CountBatches,
+            append_time_max: AppendTerms::NOW,
+        }
     }
 
     fn epoch(term: u32) -> Epoch {

@@ -66,6 +66,11 @@ pub struct Appender {
 }
 
 impl Appender {
+    /// Stamps the next batches with this time, unless it is in the future or before the log's last.
+    pub(crate) fn backdate(&mut self, time: crate::WallTime) {
+        self.partition.append_time_max = time;
+    }
+
     pub(super) fn new(partition: Partition) -> Appender {
         Appender {
             partition,

@@ -13,6 +13,7 @@ use palisade_engine_format::id::{
 };
 use palisade_engine_store::SetAside;
 
+use super::restoring::marker_of;
 use crate::partition::ReplicaFault;
 use crate::shard::{CreateError, PartitionRecord};
 
@@ -203,10 +204,20 @@ impl Catalog {
         Ok(open().last())
     }
 
+    /// Returns whether a standalone engine has the marker of this stream's unfinished restore.
+    pub(super) fn is_restoring(&self, stream: &StreamName) -> bool {
+        self.are_names_unique
+            && marker_of(stream).is_some_and(|marker| self.holders(&marker).next().is_some())
+    }
+
     /// Returns an error for each name that several partitions share although names must be unique.
     pub(super) fn ambiguous_names(&self) -> impl Iterator<Item = CreateError> {
         let shared = self.names.iter().filter(|(_, holders)| holders.len() > 1);
         shared.filter_map(|(name, _)| self.find(name).err())
+    }
+
+    pub(super) fn offline_name(&self, id: PartitionId) -> Option<&PartitionName> {
+        self.offline.iter().find(|it| it.0 == id)?.1.partition.as_ref()
     }
 
     /// Lists the offline replicas, each with its fault.

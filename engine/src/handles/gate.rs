@@ -138,6 +138,10 @@ pub struct Gate {
 }
 
 impl Gate {
+    pub(crate) fn backdated(&self) -> &crate::partition::BackdatedStreams {
+        &self.engine.gate.backdated
+    }
+
     /// Makes this node's replicas durably promise to reject lower epochs, and reports where their
     /// logs end.
     ///

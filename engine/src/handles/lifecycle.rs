@@ -82,6 +82,9 @@ impl Engine {
         name: &PartitionName,
         settings: PartitionSettings,
     ) -> Result<Partition, CreateError> {
+        if self.shared.catalog(|catalog| catalog.is_restoring(&name.stream)) {
+            return Err(CreateError::Restoring { name: name.clone() });
+        }
         loop {
             let entry = match self.shared.catalog(|it| it.find(name).map(Option::<&_>::cloned))? {
                 Some(record) => Entry::Found(record),

@@ -27,6 +27,7 @@ mod record_stream;
 mod replica_lag;
 mod replica_port;
 mod reservation;
+mod restoring;
 mod retention_gate;
 mod shard_task;
 mod shards;
@@ -47,7 +48,7 @@ use palisade_engine_io::ShardMain;
 use palisade_engine_io::clock::Clock;
 use palisade_engine_io::disk::Disk;
 use palisade_engine_io::transport::Transport;
-use palisade_engine_protocol::Sequences;
+use palisade_engine_protocol::{AppendTerms, Sequences};
 use palisade_engine_store::{CompactionError, OpaqueFormat};
 
 use self::catalog::Catalog;
@@ -77,6 +78,7 @@ pub use reader::Reader;
 pub use record_stream::RecordStream;
 pub use replica_port::{ListenError, ReplicaPort};
 pub use reservation::Reservation;
+pub use restoring::Restoring;
 pub use retention_gate::RetentionGate;
 pub use shards::ShardIndex;
 pub use shutdown::CloseReport;
@@ -216,7 +218,14 @@ impl Engine {
     /// [`CreateError::NameAmbiguous`].
     #[must_use]
     pub fn find(&self, name: &PartitionName) -> Option<Partition> {
-        let record = self.shared.catalog(|catalog| catalog.find(name).ok().flatten().cloned())?;
+        let record = self.shared.catalog(|catalog| {
+            catalog
+                .find(name)
+                .ok()
+                .flatten()
+                .filter(|_| !catalog.is_restoring(&name.stream))
+                .cloned()
+        })?;
         Some(self.handle(record))
     }
 
@@ -427,6 +436,7 @@ impl Engine {
             shard,
             engine: self.shared.clone(),
             sequences: Sequences::default(),
+            append_time_max: AppendTerms::NOW,
         }
     }
 }

@@ -58,6 +58,7 @@ pub struct Partition {
     pub(super) shard: ShardHandle,
     pub(super) engine: Arc<OpenEngine>,
     pub(super) sequences: Sequences,
+    pub(super) append_time_max: WallTime,
 }
 
 impl Partition {
@@ -290,7 +291,11 @@ impl Partition {
     ) -> Request {
         let client_time = options.client_time.max(batch.summary().timestamp_max);
         let options = AppendOptions { client_time, ..options };
-        let terms = AppendTerms { options, sequences: self.sequences };
+        let terms = AppendTerms {
+            options,
+            sequences: self.sequences,
+            append_time_max: self.append_time_max,
+        };
         Request::Append { slot: self.slot, batch, terms, reply }
     }
 
@@ -753,6 +758,11 @@ impl Partition {
     /// open runs a recovery scan.
     pub async fn close_partition(&self) -> Result<Offset, ChangeError> {
         self.change(Change::Close).await
+    }
+
+    /// Returns whether a queue, groups or keyed state is open on this partition.
+    pub(crate) fn has_open_state(&self) -> bool {
+        self.engine.state_claims.handover(&self.id()).is_some()
     }
 
     pub(crate) fn clock(&self) -> &dyn Clock {

@@ -140,7 +140,8 @@ impl PartitionLog {
             Err(error) => return self.reject(reply, error),
         };
 
-        let stamp = state.sequencer.assign(epoch, records, &options, self.context.clock.wall());
+        let time = self.context.clock.wall().min(terms.append_time_max);
+        let stamp = state.sequencer.assign(epoch, records, &options, time);
         drop(state);
         self.stored.push(space, batch, &stamp);
         let mut state = self.state.borrow_mut();

@@ -102,7 +102,7 @@ impl PartitionLog {
             assert!(epoch >= state.fence.promised(), "a stale epoch is never activated");
             let is_sole = is_sole(&self.context, state.fence.descriptor());
             state.role.own(Ownership { epoch, rule }, is_sole);
-            let now = self.context.clock.wall();
+            let now = self.context.gate.backdated.marker_time(self.id.stream, &*self.context.clock);
             let is_replicated = !self.context.is_standalone();
             state.sequencer.assign_marker(epoch, now, is_replicated)
         };

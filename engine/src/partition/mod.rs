@@ -42,6 +42,7 @@ pub(crate) use append::ReserveReply;
 pub use compactor::CompactionStatus;
 pub(crate) use compactor::Compactor;
 pub(crate) use context::LogContext;
+pub(crate) use gate::backdated::BackdatedStreams;
 pub use gate::events::GateEvent;
 pub(crate) use gate::ownership_feed::OwnershipInbox;
 pub(crate) use gate::state::GateState;

@@ -362,12 +362,10 @@ impl LogState {
 }
 
 impl LogContext {
-    /// Initializes the retention clock before the first append. A wrong wall clock is detected by
-    /// comparing it with the newest record, which stops working once it has stamped a record.
+    /// Takes the retention clock's first reading, against which a later jump shows. This comes
+    /// before the first append, because the reading is compared with the newest record.
     pub(crate) fn check_clock(&self) {
-        if self.newest_time() != WallTime::UNKNOWN {
-            self.retention_time();
-        }
+        self.retention_time();
     }
 
     fn newest_time(&self) -> WallTime {

@@ -99,7 +99,8 @@ fn create_error(error: CreateError) -> PromiseError {
         CreateError::TooFewFiles { .. } => {
             PromiseError::Busy { retry_after: DESCRIPTOR_RETRY_AFTER }
         }
-        CreateError::NameTaken { .. }
+        CreateError::Restoring { .. }
+        | CreateError::NameTaken { .. }
         | CreateError::NameAmbiguous { .. }
         | CreateError::IndexMismatch { .. }
         | CreateError::IdTaken { .. }

@@ -144,6 +144,12 @@ pub enum CreateError {
     /// The engine is closed.
     #[error("the engine is closed")]
     Closed,
+    /// A restore from a backup is writing the stream, or was interrupted.
+    #[error("the restore of {name} has not ended; run it again, or delete the stream")]
+    Restoring {
+        /// The requested name.
+        name: PartitionName,
+    },
 }
 
 impl CreateError {

@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::changes::configure_request::{CONFIGURE_MANY_PATH, CONFIGURE_PATH, ConfigureRequest};
+use super::changes::safeguard_request::{SAFEGUARDS_PATH, SafeguardRequest};
 use super::server::{BODY_BYTES_MAX, bad_request, problem};
 use super::users::{USERS_PATH, UserRequest};
 use super::{ChangeRequest, CreateQueueRequest, CreateStreamRequest};
@@ -63,6 +64,7 @@ fn describe(path: &str, body: &[u8]) -> Option<Value> {
         "/v1/queues" => parsed::<CreateQueueRequest>(body),
         CONFIGURE_PATH => parsed::<ConfigureRequest>(body),
         CONFIGURE_MANY_PATH => parsed::<Vec<ConfigureRequest>>(body),
+        SAFEGUARDS_PATH => parsed::<SafeguardRequest>(body),
         _ => None,
     }
 }

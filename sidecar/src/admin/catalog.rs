@@ -2,7 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use palisade_sidecar_metadata::state::{Labelled, QueueConfig, Stream, StreamRole, View};
+use palisade_engine::io::clock::Clock;
+use palisade_sidecar_metadata::host::clock::HostClock;
+use palisade_sidecar_metadata::state::{
+    Labelled, PausedRetention, QueueConfig, Stream, StreamRole, View,
+};
 use palisade_sidecar_metadata::status::Finding;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -10,9 +14,6 @@ use uuid::Uuid;
 use super::messages::StreamEntry;
 
 pub(super) const CATALOG_PATH: &str = "/v1/catalog";
-/// The label of a stream whose restore has not ended.
-#[doc(hidden)]
-pub const RESTORING_LABEL: &str = "palisade.restoring";
 
 /// The streams of a cluster, as one voter knows them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +27,12 @@ pub struct Catalog {
     pub has_majority: bool,
     /// All streams.
     pub streams: Vec<CatalogEntry>,
+    /// The space that new replicas may take on all nodes together, if every node has reported it.
+    #[serde(default)]
+    pub free_bytes: Option<u64>,
+    /// The voter's time, in milliseconds since 1970. Release 0.3.0 does not report it.
+    #[serde(default)]
+    pub time_ms: Option<u64>,
 }
 
 /// A stream with all of its settings.
@@ -44,8 +51,17 @@ pub struct CatalogEntry {
     pub stores_groups: bool,
 }
 
+impl CatalogEntry {
+    /// Returns the retention limits that wait for an operator's consent.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn paused_retention(&self) -> Option<PausedRetention> {
+        PausedRetention::of(&self.labels, [self.stream.retention_bytes, self.stream.retention_ms])
+    }
+}
+
 impl Catalog {
-    pub(super) fn of(view: &View, has_majority: bool) -> Catalog {
+    pub(super) fn of(view: &View, has_majority: bool, free_bytes: Option<u64>) -> Catalog {
         let entry = |stream: &Stream| CatalogEntry {
             stream: stream.into(),
             stores_groups: StreamRole::of(stream.uuid.as_u128()) == StreamRole::Groups,
@@ -54,18 +70,39 @@ impl Catalog {
             queue: view.queue_config(stream.uuid).cloned(),
         };
         let streams = view.streams().map(entry).collect();
-        Catalog { cluster: view.cluster, index: view.index, has_majority, streams }
+        Catalog {
+            cluster: view.cluster,
+            index: view.index,
+            has_majority,
+            streams,
+            free_bytes,
+            time_ms: Some(HostClock.wall().0 / 1000),
+        }
     }
 }
 
 pub(super) fn check_restores(view: &View) -> Option<Finding> {
-    let mut unfinished = view.streams().filter(|it| {
-        view.labels(Labelled::Stream(it.uuid)).is_some_and(|it| it.contains_key(RESTORING_LABEL))
-    });
+    let mut unfinished = view.streams().filter(|it| view.is_restoring(it.uuid));
     let first = &unfinished.next()?.name;
     let count = unfinished.count() + 1;
     let what = format!("the restore of {first} has not ended; such streams: {count}");
-    let advice =
-        "keep clients away; if `palisade restore` has stopped, run it again or delete them";
+    let advice = "they refuse clients; if `palisade restore` has stopped, run it again or delete \
+                  them";
     Some(Finding::new("restore_unfinished", what, advice))
+}
+
+pub(super) fn check_paused_retention(view: &View) -> Option<Finding> {
+    let mut paused = view.streams().filter(|it| {
+        let in_force = [it.settings.retention_bytes, it.settings.retention_ms];
+        let labels = view.labels(Labelled::Stream(it.uuid));
+        labels.is_some_and(|labels| PausedRetention::of(labels, in_force).is_some())
+    });
+    let first = &paused.next()?.name;
+    let count = paused.count() + 1;
+    let what = format!(
+        "{first} deletes no records, because its retention limits were restored and may be \
+         outdated; such streams: {count}"
+    );
+    let advice = "`palisade recover retention` lists the limits; apply them before the disks fill";
+    Some(Finding::new("retention_paused", what, advice))
 }

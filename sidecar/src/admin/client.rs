@@ -21,6 +21,7 @@ use super::changes::attempts::{Attempts, lacks_route};
 use super::changes::configure_request::{CONFIGURE_MANY_PATH, CONFIGURE_PATH, ConfigureRequest};
 use super::changes::queue_request::CreateQueueRequest;
 use super::changes::request::{AdminChange, ChangeRequest};
+use super::changes::safeguard_request::{SAFEGUARDS_PATH, SafeguardRequest};
 use super::error::AdminError;
 use super::http::{Failure, Reply, SNAPSHOT_PATH, read, read_answers, send_request};
 use super::messages::{
@@ -520,6 +521,18 @@ impl AdminClient {
         }
         let body = Bytes::from(format!("[{}]", items.join(",")));
         self.post_body(CONFIGURE_MANY_PATH, body, &ids, deadline).await
+    }
+
+    /// Makes a change of metadata layout 9.
+    #[doc(hidden)]
+    pub async fn safeguard(
+        &self,
+        request: &SafeguardRequest,
+        deadline: Duration,
+    ) -> Result<AdminAnswer, AdminError> {
+        let mut request = request.clone();
+        let operation_id = *request.operation_id.get_or_insert_with(OperationId::random);
+        self.post(SAFEGUARDS_PATH, &request, operation_id, deadline).await
     }
 
     /// Lists all users.

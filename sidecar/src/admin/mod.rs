@@ -21,10 +21,12 @@ mod users;
 mod voter_routes;
 mod voter_source;
 
-pub use catalog::{Catalog, CatalogEntry, RESTORING_LABEL};
+pub use catalog::{Catalog, CatalogEntry};
 pub use changes::configure_request::ConfigureRequest;
 pub use changes::queue_request::CreateQueueRequest;
 pub use changes::request::{AdminChange, ChangeRequest};
+#[doc(hidden)]
+pub use changes::safeguard_request::SafeguardRequest;
 pub use client::AdminClient;
 pub use error::AdminError;
 pub use messages::{
@@ -34,6 +36,10 @@ pub use messages::{
 };
 #[doc(hidden)]
 pub use metrics::{MetricKind, MetricsText, ProgramMetrics, seconds};
+#[doc(hidden)]
+pub use palisade_sidecar_metadata::state::{
+    Adoption, PAUSED_RETENTION_LABEL, PausedRetention, RESTORING_LABEL, SafeguardChange,
+};
 #[doc(inline)]
 pub use palisade_sidecar_voter::what_if::{Fate, Outlook, StreamOutlook};
 #[doc(hidden)]

@@ -175,7 +175,11 @@ pub(super) async fn list_elections(State(source): State<Source>) -> Response {
 
 pub(super) async fn catalog(State(source): State<Source>) -> Response {
     let Some(view) = source.view() else { return no_metadata() };
-    Json(super::Catalog::of(&view, source.status().majority.held)).into_response()
+    let free_bytes = source.role().map(|role| role.health()).and_then(|health| {
+        let nodes = view.nodes().filter(|node| node.duty != Duty::Retired);
+        nodes.map(|node| Some(health.report(node.id)?.disk_usage.as_ref()?.room_bytes)).sum()
+    });
+    Json(super::Catalog::of(&view, source.status().majority.held, free_bytes)).into_response()
 }
 
 pub(super) async fn stream(State(source): State<Source>, Path(name): Path<String>) -> Response {

@@ -20,6 +20,7 @@ use tokio::time::timeout;
 
 use super::changes::configure_request::{CONFIGURE_MANY_PATH, CONFIGURE_PATH};
 use super::changes::routes;
+use super::changes::safeguard_request::SAFEGUARDS_PATH;
 use super::connection::{
     CONNECTIONS_MAX, ConnectionState, LimitedListener, REQUEST_WITHIN, buffer_request,
 };
@@ -130,6 +131,7 @@ fn router(source: Source, bound: SocketAddr) -> Router {
         .route("/v1/queues", post(routes::create_queue))
         .route(CONFIGURE_PATH, post(routes::configure))
         .route(CONFIGURE_MANY_PATH, post(routes::configure_many))
+        .route(SAFEGUARDS_PATH, post(routes::safeguard))
         .route("/v1/node", get(queries::node))
         .route("/metrics", get(queries::metrics))
         .route("/ready/data", get(ready_data))

@@ -18,6 +18,7 @@ use palisade_sidecar_voter::member::MetadataRole;
 use super::changes::configure_request::ConfigureRequest;
 use super::changes::queue_request::CreateQueueRequest;
 use super::changes::request::ChangeRequest;
+use super::changes::safeguard_request::SafeguardRequest;
 use super::messages::{AdminAnswer, StatusReport};
 use super::metrics::MetricsText;
 use super::users::UserRequest;
@@ -69,6 +70,18 @@ pub trait AdminSource: Send + Sync + std::fmt::Debug + 'static {
         deadline: Duration,
     ) -> BoxFuture<'_, Vec<AdminAnswer>> {
         Box::pin(join_all(requests.into_iter().map(|request| self.configure(request, deadline))))
+    }
+
+    /// Makes a change of metadata layout 9 within `deadline`. The request has an operation id.
+    #[doc(hidden)]
+    fn safeguard(
+        &self,
+        request: SafeguardRequest,
+        deadline: Duration,
+    ) -> BoxFuture<'_, AdminAnswer> {
+        let _ = (request, deadline);
+        let refusal = Refusal::BadChange { rule: "this process stores no metadata".to_owned() };
+        Box::pin(std::future::ready(AdminAnswer::refused(&refusal, &self.status().majority, 0)))
     }
 
     /// Changes a user within `deadline`. The request has an operation id.

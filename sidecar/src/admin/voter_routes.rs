@@ -74,6 +74,7 @@ pub(super) async fn examine(State(source): State<Source>) -> Response {
         Some(role) => {
             let mut findings = role.examine();
             findings.extend(super::catalog::check_restores(&role.view()));
+            findings.extend(super::catalog::check_paused_retention(&role.view()));
             Json(findings).into_response()
         }
         None => no_voter(),

@@ -4,9 +4,12 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
+use palisade_engine::io::clock::Clock;
+use palisade_sidecar_metadata::host::clock::HostClock;
 use palisade_sidecar_metadata::security::Access;
 use palisade_sidecar_metadata::state::{
-    Command, Creation, Done, NodeId, OperationId, Outcome, Refusal, StreamKind, UserCommand, View,
+    Command, Creation, Done, NodeId, OperationId, Outcome, Refusal, SafeguardCommand, StreamKind,
+    UserCommand, View,
 };
 use palisade_sidecar_metadata::status::{Answer, Consumers, VoterRequest};
 use palisade_sidecar_voter::member::MetadataRole;
@@ -16,6 +19,7 @@ use tokio::time::{Instant, timeout};
 use super::changes::configure_request::ConfigureRequest;
 use super::changes::queue_request::CreateQueueRequest;
 use super::changes::request::{AdminChange, ChangeRequest};
+use super::changes::safeguard_request::SafeguardRequest;
 use super::messages::{AdminAnswer, NodeEntry, StatusReport, stream_of};
 use super::metrics::MetricsText;
 use super::source::{AdminSource, BoxFuture, Readiness, Ready};
@@ -88,6 +92,14 @@ impl AdminSource for VoterAdmin {
         Box::pin(submit_configuration(&self.role, request, deadline))
     }
 
+    fn safeguard(
+        &self,
+        request: SafeguardRequest,
+        deadline: Duration,
+    ) -> BoxFuture<'_, AdminAnswer> {
+        Box::pin(submit_safeguard(&self.role, request, deadline))
+    }
+
     fn change_user(&self, request: UserRequest, deadline: Duration) -> BoxFuture<'_, AdminAnswer> {
         Box::pin(submit_user(&self.role, request, deadline))
     }
@@ -136,6 +148,11 @@ impl AdminSource for VoterAdmin {
         text.gauge("nodes", "Nodes ever registered", view.nodes().count());
         let gone = view.nodes().filter(|node| node.gone).count();
         text.gauge("nodes_gone", "Nodes declared gone", gone);
+        if let Some(began_ms) = view.last_backup_ms() {
+            let help = "Time since the last complete backup of all streams began";
+            let now_ms = HostClock.wall().0 / 1000;
+            text.gauge("backup_age_seconds", help, now_ms.saturating_sub(began_ms) / 1000);
+        }
         let changes = self.role.changes_admitted();
         text.counter("changes_admitted_total", "Changes admitted while this voter led", changes);
         let help = "1 if this voter has stopped voting permanently and must be replaced";
@@ -299,6 +316,22 @@ async fn submit_queue(
         Ok(stream) if is_dry_run => dry_run(role, operation, |view| view.dry_run_creation(&stream)),
         Ok(stream) => role.propose_creation(Creation { operation, stream }, deadline).await.into(),
     }
+}
+
+async fn submit_safeguard(
+    role: &MetadataRole,
+    request: SafeguardRequest,
+    deadline: Duration,
+) -> AdminAnswer {
+    let operation = request.operation_id.unwrap_or_else(OperationId::random);
+    if let Some(reason) = role.halted() {
+        return refuse(role, &Refusal::KeptOut { why: reason.to_owned() }, RETRY_AFTER_MS);
+    }
+    if request.dry_run {
+        return dry_run(role, operation, |view| view.dry_run_safeguard(&request.change));
+    }
+    let command = SafeguardCommand { operation, change: request.change };
+    role.propose_safeguard(command, deadline).await.into()
 }
 
 async fn submit_user(role: &MetadataRole, request: UserRequest, deadline: Duration) -> AdminAnswer {

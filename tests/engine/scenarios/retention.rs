@@ -170,6 +170,25 @@ fn temporary_forward_clock_jump_expires_nothing() {
     world.close(engine);
 }
 
+/// Retention has not read the clock before the jump, as on a replica that has just become owner.
+#[test]
+fn clock_jump_before_the_first_retention_pass_expires_nothing() {
+    let world = SimulatedWorld::new(17);
+    let hour = Duration::from_secs(3_600);
+    let opened = world.open_as(|config| config.settings.retention.age_max = Some(hour));
+    let engine = opened.expect("the engine opens");
+    let partition = world.partition(&engine);
+    let append = || partition.append(batch(&["young".into()]), AppendOptions::default());
+    world.run(append()).expect("no fault occurs");
+    world.run(partition.roll()).expect("no fault occurs");
+
+    world.machine().clock().jump(SimulatedClockKind::Wall, 2 * hour);
+    world.run(append()).expect("no fault occurs");
+
+    assert_eq!(world.run(partition.apply_retention()).expect("it succeeds"), Offset::ZERO);
+    world.close(engine);
+}
+
 /// The machine has just booted, and its clock has not been set yet.
 #[test]
 fn clock_that_is_ahead_at_boot_expires_nothing() {

@@ -33,12 +33,7 @@ pub(crate) async fn run(command: &PartitionCommand, json: bool) -> anyhow::Resul
             let expected_epoch = args.expected_epoch.clone();
             (AdminChange::ChangeReplicas { partition, replicas, expected_epoch }, &args.change)
         }
-        PartitionCommand::Recover(args) => {
-            let partition = args.partition.clone();
-            let replica = args.from.clone();
-            let expected_epoch = args.expected_epoch.clone();
-            (AdminChange::AcceptLoss { partition, replica, expected_epoch }, &args.change)
-        }
+        PartitionCommand::Recover(args) => return crate::rescue::recover(args, json).await,
     };
     submit_and_print(change, args, json).await
 }

@@ -14,8 +14,12 @@ use palisade_sidecar::recovery::{self, RecoveryError, RestoreTarget, Survivor};
 
 use crate::new_file::SECRET;
 
+const RETENTION_PAUSED: &str =
+    "retention is paused until you confirm its limits with `palisade recover retention`";
+
 pub(crate) async fn recover(command: &RecoverCommand, json: bool) -> anyhow::Result<Outcome> {
     match command {
+        RecoverCommand::Retention(args) => return crate::paused_retention::run(args, json).await,
         RecoverCommand::Probe { data_dir } => {
             let mut survivors = Vec::new();
             for directory in data_dir {
@@ -58,6 +62,7 @@ pub(crate) async fn recover(command: &RecoverCommand, json: bool) -> anyhow::Res
                 let lineage = plan.new_lineage;
                 println!("{name} is the only voter of lineage {lineage}; start it as before");
                 println!("then add new voters on empty directories with `palisade voter add`");
+                println!("{RETENTION_PAUSED}");
             }
         }
     }
@@ -145,6 +150,7 @@ async fn restore(args: &SnapshotRestoreArgs, json: bool) -> anyhow::Result<Outco
         println!("{}", serde_json::json!({ "outcome": "restored", "lineage": lineage }));
     } else {
         println!("{} is the only voter of lineage {lineage}; start it with --join", args.name);
+        println!("{RETENTION_PAUSED}");
     }
     Ok(Outcome::Done)
 }

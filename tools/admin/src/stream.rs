@@ -23,6 +23,7 @@ use serde::de::value::{Error as ValueError, StrDeserializer};
 use serde::{Deserialize, Serialize};
 
 use super::{api_name, classify, not_found, print_answer, show, submit_and_print};
+use crate::losses::{Before, warn_and_confirm};
 use crate::partition::describe_replicas;
 use crate::tolerance_page;
 
@@ -34,6 +35,7 @@ pub(crate) async fn run(command: &StreamCommand, json: bool) -> anyhow::Result<O
         StreamCommand::Set(args) => set(args, json).await,
         StreamCommand::Grow(args) => grow(args, json).await,
         StreamCommand::Delete(args) => delete(args, json).await,
+        StreamCommand::Adopt(args) => crate::rescue::adopt(args, json).await,
     }
 }
 
@@ -198,6 +200,10 @@ async fn set(args: &StreamSetArgs, json: bool) -> anyhow::Result<Outcome> {
         retention_bytes: args.retention_bytes,
         retention_ms: args.retention_ms,
     };
+    if args.compact || args.retention_bytes.or(args.retention_ms).is_some() {
+        let loss = Before::look_up(&args.name, &args.change).await?.loss_of_settings(args);
+        warn_and_confirm(loss, &args.change, &args.confirm, json)?;
+    }
     let mut request = ConfigureRequest::new(change);
     (request.replicas, request.ack_quorum, request.min_replicas) =
         (args.replicas, args.ack_quorum, args.min_replicas);
@@ -242,11 +248,9 @@ async fn configure(
 }
 
 async fn grow(args: &StreamGrowArgs, json: bool) -> anyhow::Result<Outcome> {
-    // The previous count is only used in the warning. If it cannot be read, the change itself
-    // reports the error.
-    let admin = &args.change.admin;
-    let before = admin.client()?.stream(&args.name, admin.deadline / 4).await.ok().flatten();
-    let before = before.map(|stream| stream.partitions);
+    let before = Before::look_up(&args.name, &args.change).await?;
+    warn_and_confirm(before.loss_of_growth(&args.name), &args.change, &args.confirm, false)?;
+    let before = before.stream().map(|stream| stream.entry.partitions);
     let change = AdminChange::GrowStream {
         name: args.name.clone(),
         partitions: args.partitions,
@@ -270,6 +274,8 @@ async fn grow(args: &StreamGrowArgs, json: bool) -> anyhow::Result<Outcome> {
 
 async fn delete(args: &StreamDeleteArgs, json: bool) -> anyhow::Result<Outcome> {
     let name = args.name.clone();
+    let loss = Before::look_up(&name, &args.change).await?.loss_of_deletion(&name);
+    warn_and_confirm(loss, &args.change, &args.confirm, json)?;
     let expected_version = args.expected_version;
     submit_and_print(AdminChange::DeleteStream { name, expected_version }, &args.change, json).await
 }

@@ -1,37 +1,39 @@
 //! The backups in one place, and the operations on them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::Arc;
 
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use palisade_engine::StoredBatch;
+use palisade_object_store::{Directory, ObjectStore};
 use serde::Serialize;
 
-use crate::BackupError::{self, Refused};
-use crate::log::Log;
-use crate::manifest::{self, Manifest};
-use crate::object::{self, Object};
-use crate::store::Store;
-use crate::store::directory::Directory;
-use crate::{RestoreOptions, Result, S3Options, Site, copy, run_all};
+use crate::manifest::{Manifest, SavedStream};
+use crate::object_sizes::ObjectSizes;
+use crate::progress::Counters;
+use crate::repository::Repository;
+use crate::{
+    LARGE_COPIES_MAX, Progress, PruneOptions, Pruned, RestoreOptions, RestorePlan, Result,
+    S3Options, Site, backup, prune, run_all,
+};
 
 /// The backups of one cluster or engine. They share the objects that they have in common.
+///
+/// It displays as its absolute path or its URL.
 #[derive(Debug)]
 pub struct Archive {
-    store: Box<dyn Store>,
-    transferred_bytes: AtomicU64,
-    /// An object takes no further batch once it has this size.
-    pub(crate) object_bytes: usize,
+    pub(crate) repository: Repository,
+    pub(crate) sizes: ObjectSizes,
 }
 
-/// A backup, or the part of it that was restored.
+/// A backup, or the streams of a restore.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct Summary {
-    /// A sequence number, a dash, and the time at which the backup began.
+    /// A sequence number, a dash, and the time at which the backup began. For a restore, this is
+    /// the newest backup that it reads.
     pub id: String,
     /// The names of the streams.
     pub streams: Vec<String>,
@@ -39,30 +41,36 @@ pub struct Summary {
     pub bytes: u64,
     /// What is left out, or differs from the original.
     pub notes: Vec<String>,
-}
-
-/// What [`Archive::prune`] has deleted.
-#[derive(Clone, Debug, Default, Serialize)]
-#[non_exhaustive]
-pub struct Pruned {
-    /// The ids of the backups.
-    pub backups: Vec<String>,
-    /// The size of the objects.
-    pub bytes: u64,
+    /// The streams that the backup could not save.
+    pub omitted: Vec<String>,
+    /// For a restore, the id of each stream's backup.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub sources: BTreeMap<String, String>,
 }
 
 impl Summary {
-    fn of(manifest: Manifest) -> Summary {
-        let bytes = manifest.objects().iter().map(|it| it.bytes).fold(0, u64::saturating_add);
-        let streams = manifest.streams.into_iter().map(|it| it.name).collect();
-        Summary { id: manifest.id, streams, bytes, notes: manifest.notes }
+    pub(crate) fn of(manifest: Manifest) -> Summary {
+        Summary {
+            bytes: manifest.streams.iter().map(SavedStream::bytes).fold(0, u64::saturating_add),
+            omitted: manifest.omitted().map(str::to_owned).collect(),
+            streams: manifest.streams.into_iter().map(|it| it.name).collect(),
+            id: manifest.id,
+            notes: manifest.notes,
+            sources: BTreeMap::new(),
+        }
     }
 }
 
 impl Archive {
     /// The archive in a directory, which the first backup creates.
     pub fn in_directory(path: impl Into<PathBuf>) -> Archive {
-        Archive::new(Directory(path.into()))
+        Archive::in_store(Arc::new(Directory::new(path)))
+    }
+
+    /// The archive in any store.
+    pub fn in_store(store: Arc<dyn ObjectStore>) -> Archive {
+        let repository = Repository { store, counters: Counters::default() };
+        Archive { repository, sizes: ObjectSizes::default() }
     }
 
     /// The archive at a path, at `file://PATH`, or with the feature `s3` at `s3://BUCKET/PREFIX`.
@@ -70,84 +78,47 @@ impl Archive {
     /// # Errors
     ///
     /// The URL or the credentials cannot be used. Nothing is sent yet.
-    #[cfg_attr(not(feature = "s3"), expect(unused_variables, reason = "only S3 has options"))]
     pub fn open(url: &str, options: &S3Options) -> Result<Archive> {
-        match url.split_once("://").unwrap_or(("file", url)) {
-            ("file", path) if !path.is_empty() => Ok(Archive::in_directory(path)),
-            #[cfg(feature = "s3")]
-            ("s3", location) => crate::store::s3::Bucket::open(location, options).map(Archive::new),
-            #[cfg(not(feature = "s3"))]
-            ("s3", _) => {
-                Err(Refused("this program was built without the Cargo feature `s3`".to_owned()))
-            }
-            _ => Err(Refused(format!("{url:?} is neither a directory nor s3://BUCKET/PREFIX"))),
-        }
+        Ok(Archive::in_store(palisade_object_store::open(url, options)?))
     }
 
-    pub(crate) fn new(store: impl Store + 'static) -> Archive {
-        Archive {
-            store: Box::new(store),
-            transferred_bytes: AtomicU64::new(0),
-            object_bytes: 16 << 20,
-        }
+    /// Returns whether the directory exists, or whether any object has the bucket's prefix.
+    pub fn exists(&self) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move { Ok(self.repository.store.exists().await?) })
     }
 
     /// Returns the size of the batches that this handle has written and read so far.
     pub fn transferred_bytes(&self) -> u64 {
-        self.transferred_bytes.load(Ordering::Relaxed)
+        self.repository.counters.transferred_bytes()
+    }
+
+    /// Returns how far this handle's latest backup, restore or verification has come.
+    pub fn progress(&self) -> Progress {
+        self.repository.counters.progress()
     }
 
     /// Saves `streams`, or all if there are none. It copies only what the archive lacks.
+    ///
+    /// # Errors
+    ///
+    /// After [`BackupError::Incomplete`](crate::BackupError::Incomplete), the backup exists, but
+    /// lacks some streams. The next call reuses the objects of any other failed call.
     pub fn create<'a>(
         &'a self,
         site: &'a Site,
         streams: &[String],
     ) -> BoxFuture<'a, Result<Summary>> {
         let chosen = BTreeSet::from_iter(streams).into_iter().cloned().collect();
-        Box::pin(async move {
-            let newest = self.ids().await?.pop();
-            let number = newest.as_ref().map_or(1, |it| it.0 + 1);
-            let id = format!("{number}-{}", crate::now().format("%Y%m%dT%H%M%S%.3fZ"));
-            let blank = Manifest { id, chosen, ..Manifest::default() };
-            let (mut manifest, mut logs) = describe(site, blank.clone()).await?;
-            if let Some((_, id)) = newest
-                && let Manifest { source, .. } = self.manifest(&id).await?
-                && source != manifest.source
-            {
-                let name = Manifest::name_of(&id);
-                let own = manifest.source;
-                return Err(Refused(format!(
-                    "{name} is from the {source}; choose another place for the {own}"
-                )));
-            }
-            loop {
-                let ids: BTreeSet<_> = logs.iter().map(Log::id).collect();
-                let Err(error) = self.save_logs(logs, &mut manifest).await else { break };
-                // If a stream was deleted meanwhile, the backup goes on without it.
-                (manifest, logs) = match describe(site, blank.clone()).await {
-                    Ok(now) if !ids.is_subset(&now.1.iter().map(Log::id).collect()) => now,
-                    _ => return Err(error),
-                };
-            }
-            self.check_complete(&manifest).await?;
-            self.store.put(Manifest::name_of(&manifest.id), vec![manifest.encode().into()]).await?;
-            Ok(Summary::of(manifest))
-        })
-    }
-
-    async fn save_logs(&self, logs: Vec<Log>, manifest: &mut Manifest) -> Result<()> {
-        let listing = self.store.list(object::FOLDER).await?;
-        let saved = manifest.streams.iter_mut().flat_map(|it| &mut it.partitions);
-        let copies = saved.zip(logs).map(|(saved, log)| copy::save(self, &listing, log, saved));
-        run_all(copies.collect()).await.map(drop)
+        self.repository.counters.reset();
+        Box::pin(backup::create(&self.repository, &*site.0, chosen, self.sizes))
     }
 
     /// Returns the backups, oldest first. A manifest that cannot be read does not hide the others.
     pub fn list(&self) -> BoxFuture<'_, Result<Vec<Result<Summary>>>> {
         Box::pin(async move {
             let mut all = Vec::new();
-            for (_, id) in self.ids().await? {
-                all.push(self.manifest(&id).await.map(Summary::of));
+            for (_, id) in self.repository.ids().await? {
+                all.push(self.repository.manifest(&id).await.map(Summary::of));
             }
             Ok(all)
         })
@@ -155,162 +126,65 @@ impl Archive {
 
     /// Reads and checks every object of one backup, or of all, newest first. Returns the backups.
     pub fn verify<'a>(&'a self, backup: Option<&'a str>) -> BoxFuture<'a, Result<Vec<Summary>>> {
+        let repository = &self.repository;
         Box::pin(async move {
             let mut all = Vec::new();
             let mut seen = BTreeSet::new();
-            for id in self.find(backup).await?.into_iter().rev() {
-                let manifest = self.manifest(&id).await?;
+            repository.counters.reset();
+            for id in repository.find(backup).await? {
+                let manifest = repository.manifest(&id).await?;
                 let mut objects = manifest.objects();
                 objects.retain(|it| seen.insert(it.to_string()));
-                run_all(
-                    objects
-                        .into_iter()
-                        .map(|it| async move { self.load(it).await.map(drop) })
-                        .collect(),
-                )
-                .await
-                .map_err(|error| error.in_backup(&id))?;
+                repository.counters.set_left(objects.iter().map(|it| it.records()));
+                let loads = objects.into_iter().map(|object| async move {
+                    repository.load(object).await?;
+                    repository.counters.advance(object.records());
+                    Ok(())
+                });
+                run_all(loads.collect(), LARGE_COPIES_MAX).await.map_err(|it| it.in_backup(&id))?;
                 all.push(Summary::of(manifest));
             }
             Ok(all)
         })
     }
 
-    /// Keeps the newest `keep` backups of each choice of streams. Do not call it during a backup.
+    /// Keeps the newest `keep` backups of each choice of streams, and the newest copy of every
+    /// stream. It is safe beside a running backup, but then leaves the objects to a later call.
     pub fn prune(&self, keep: NonZeroUsize) -> BoxFuture<'_, Result<Pruned>> {
-        Box::pin(async move {
-            let listing = self.store.list(object::FOLDER).await?;
-            let newest =
-                self.store.list(manifest::FOLDER).await?.values().map(|it| it.modified).max();
-            let mut pruned = Pruned::default();
-            let mut counts = BTreeMap::new();
-            let mut needed = BTreeSet::new();
-            for id in self.find(None).await?.into_iter().rev() {
-                let manifest = self.manifest(&id).await?;
-                let objects = manifest.objects();
-                let count = counts.entry((manifest.source, manifest.chosen)).or_insert(0);
-                *count += 1;
-                if *count > keep.get() {
-                    pruned.backups.insert(0, id);
-                    continue;
-                }
-                // A backup that is incomplete must not take the place of an older one.
-                objects.iter().try_for_each(|it| it.check_listed(&listing))?;
-                needed.extend(objects.iter().map(Object::to_string));
-            }
-            for id in &pruned.backups {
-                self.store.delete(Manifest::name_of(id)).await?;
-            }
-            for (name, file) in listing {
-                let own_name = name.split('.').next().filter(|_| name.ends_with(".new"));
-                let is_own = Object::parse(own_name.unwrap_or(&name)).is_some();
-                // A newer object belongs to a backup that has not finished.
-                if is_own && !needed.contains(&name) && Some(file.modified) <= newest {
-                    self.store.delete(name).await?;
-                    pruned.bytes += file.bytes;
-                }
-            }
-            Ok(pruned)
-        })
+        self.prune_with(PruneOptions::new(keep))
     }
 
-    /// Creates the streams of a backup. It is refused if one of them exists.
+    /// Like [`prune`](Self::prune), with further options.
+    pub fn prune_with(&self, options: PruneOptions) -> BoxFuture<'_, Result<Pruned>> {
+        Box::pin(async move { prune::prune(&self.repository, &options).await })
+    }
+
+    /// Chooses the backup of each stream, and checks that the site can take the streams.
     ///
-    /// After a failure, the same call continues the logs of a cluster. Queues, and the streams of a
-    /// standalone engine, must be deleted first.
+    /// # Errors
+    ///
+    /// Nothing has been created. The restore is refused if one of the streams exists.
+    pub fn plan_restore<'a>(
+        &'a self,
+        site: &'a Site,
+        options: &'a RestoreOptions,
+    ) -> BoxFuture<'a, Result<RestorePlan<'a>>> {
+        Box::pin(RestorePlan::new(&self.repository, &*site.0, options))
+    }
+
+    /// [Plans](Self::plan_restore) a restore, and runs it. After a failure, the same call continues
+    /// it.
     pub fn restore<'a>(
         &'a self,
         site: &'a Site,
         options: &'a RestoreOptions,
     ) -> BoxFuture<'a, Result<Summary>> {
-        Box::pin(async move {
-            let mut manifest = self.choose(options).await?;
-            manifest
-                .streams
-                .retain(|it| options.streams.is_empty() || options.streams.contains(&it.name));
-            match (&options.rename, &mut manifest.streams[..]) {
-                (None, _) => {}
-                (Some(name), [only]) => only.name.clone_from(name),
-                _ => {
-                    return Err(Refused(
-                        "choose one stream to restore under another name".to_owned(),
-                    ));
-                }
-            }
-            self.check_complete(&manifest).await?;
-            let notes = site.0.restore(self, &manifest).await?;
-            // The notes of a backup are about the streams that it lacks.
-            manifest.notes.retain(|_| options.streams.is_empty());
-            manifest.notes.extend(notes);
-            Ok(Summary::of(manifest))
-        })
-    }
-
-    /// Without chosen streams, a backup of all streams counts before a newer one of some.
-    async fn choose(&self, options: &RestoreOptions) -> Result<Manifest> {
-        let mut partial = None;
-        for id in self.find(options.backup.as_deref()).await?.into_iter().rev() {
-            let manifest = self.manifest(&id).await?;
-            if options.streams.is_empty() && !manifest.chosen.is_empty() {
-                partial.get_or_insert(manifest);
-            } else if manifest.lacks(&options.streams).is_none() {
-                return Ok(manifest);
-            }
-        }
-        partial
-            .ok_or_else(|| Refused(format!("found no backup of {}", options.streams.join(" and "))))
-    }
-
-    /// Returns the numbers and ids of the backups, in order.
-    async fn ids(&self) -> Result<Vec<(u64, String)>> {
-        let listing = self.store.list(manifest::FOLDER).await?;
-        let ids: BTreeSet<_> = listing.keys().filter_map(|it| Manifest::parse_name(it)).collect();
-        Ok(ids.into_iter().collect())
-    }
-
-    /// Returns at least one id.
-    async fn find(&self, backup: Option<&str>) -> Result<Vec<String>> {
-        let mut ids = self.ids().await?;
-        ids.retain(|(number, id)| backup.is_none_or(|it| it == id || it.parse() == Ok(*number)));
-        match (ids.is_empty(), backup) {
-            (false, _) => Ok(ids.into_iter().map(|it| it.1).collect()),
-            (true, Some(id)) => Err(Refused(format!("there is no backup {id:?}"))),
-            (true, None) => {
-                Err(Refused("there is no finished backup at this path or URL".to_owned()))
-            }
-        }
-    }
-
-    async fn manifest(&self, id: &str) -> Result<Manifest> {
-        let name = Manifest::name_of(id);
-        let bytes = self.store.get(name.clone()).await?;
-        Manifest::decode(id, &bytes.ok_or_else(|| BackupError::bad_object(&name, "is missing"))?)
-    }
-
-    async fn check_complete(&self, manifest: &Manifest) -> Result<()> {
-        let listing = self.store.list(object::FOLDER).await?;
-        manifest.objects().iter().try_for_each(|it| it.check_listed(&listing))
-    }
-
-    pub(crate) async fn put(&self, object: Object, batches: Vec<StoredBatch>) -> Result<()> {
-        let parts = batches.into_iter().map(|it| it.bytes().clone()).collect();
-        self.store.put(object.to_string(), parts).await?;
-        self.transferred_bytes.fetch_add(object.bytes, Ordering::Relaxed);
-        Ok(())
-    }
-
-    pub(crate) async fn load(&self, object: Object) -> Result<(Bytes, Vec<StoredBatch>)> {
-        let content = object.load(&*self.store).await?;
-        self.transferred_bytes.fetch_add(object.bytes, Ordering::Relaxed);
-        Ok(content)
+        Box::pin(async move { self.plan_restore(site, options).await?.run().await })
     }
 }
 
-/// Adds the site's streams to `manifest`, and returns it with their logs.
-async fn describe(site: &Site, mut manifest: Manifest) -> Result<(Manifest, Vec<Log>)> {
-    let logs = site.0.describe(&mut manifest).await?;
-    match manifest.lacks(&manifest.chosen) {
-        Some(name) => Err(Refused(format!("there is no stream {name:?} to save"))),
-        None => Ok((manifest, logs)),
+impl fmt::Display for Archive {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(&self.repository.store, f)
     }
 }

@@ -4,91 +4,217 @@
 //! This needs no manifest, and so also resumes an interrupted backup. Of a compacted log, the copy
 //! is like a replica that catches up (`docs/PROTOCOL.md#compaction`).
 
-use futures_util::future::try_join;
-use palisade_engine::{Offset, StoredBatch};
+use futures_util::future::join;
+use palisade_engine::{LogBounds, Offset, StoredBatch};
+use palisade_object_store::Listing;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::error::Context;
+use crate::lock::Lock;
 use crate::log::Log;
 use crate::manifest::SavedLog;
 use crate::object::{Object, digest};
-use crate::store::Listing;
-use crate::{Archive, Result};
+use crate::object_sizes::ObjectSizes;
+use crate::repository::Repository;
+use crate::{BackupError, Result};
 
 const READ_BYTES: u32 = 1 << 20;
-const ATTEMPTS_MAX: usize = 10;
+/// How often a copy starts again with a later end before its log is given up.
+const RESTARTS_MAX: usize = 30;
 
-/// Sets the start and the objects of `saved`.
-pub(crate) async fn save(
-    archive: &Archive,
-    listing: &Listing,
-    log: Log,
-    saved: &mut SavedLog,
-) -> Result<()> {
-    let mut known = Object::listed(log.id(), listing);
-    known.sort_unstable_by_key(|it| (it.start, it.end));
-    for _ in 0..ATTEMPTS_MAX {
-        let before = log.bounds().await?;
-        let start = before.watermarks.log_start.0;
-        let end = before.watermarks.committed.0;
-        let mut copy = Attempt {
-            log: &log,
-            object_bytes: archive.object_bytes,
-            known: &known,
-            start,
-            next: start,
-            end,
-            cleaned: u64::MAX,
-            is_overtaken: false,
-        };
-        let mut objects = Vec::new();
-        let mut current = copy.next_object().await?;
-        while let Some((object, batches)) = current {
-            objects.push(object);
-            let write = async {
-                match object.check_listed(listing) {
-                    Ok(()) => Ok(()),
-                    Err(_missing) => archive.put(object, batches).await,
-                }
-            };
-            ((), current) = try_join(write, copy.next_object()).await?;
-        }
-        if !log.has_lost(Offset(copy.next), &before).await? && !copy.is_overtaken {
-            (saved.start, saved.objects) = (start, objects);
-            return Ok(());
-        }
-    }
-    Err("its records are deleted faster than they can be copied").cannot("save", log)
+/// What the copies of one backup share.
+pub(crate) struct Copying<'a> {
+    pub(crate) repository: &'a Repository,
+    pub(crate) lock: &'a Lock<'a>,
+    pub(crate) sizes: ObjectSizes,
+    /// A copy needs a permit to hold more than one read in memory.
+    pub(crate) large_copies: Semaphore,
 }
 
-/// A copy in progress.
-struct Attempt<'a> {
-    log: &'a Log,
-    object_bytes: usize,
+#[derive(Debug)]
+pub(crate) enum CopyError {
+    /// The backup goes on without the log's stream.
+    Log(BackupError),
+    /// The backup ends.
+    Archive(BackupError),
+}
+
+impl From<BackupError> for CopyError {
+    fn from(error: BackupError) -> CopyError {
+        CopyError::Log(error)
+    }
+}
+
+/// The copy of one log.
+pub(crate) struct LogCopy {
+    pub(crate) log: Log,
+    /// The settings, the start, and the objects so far.
+    saved: SavedLog,
+    is_queue: bool,
     /// The objects that the archive has, by their start.
-    known: &'a [Object],
-    start: u64,
+    known: Vec<Object>,
+    /// The bounds at the last check that the log still has the copied records.
+    bounds: LogBounds,
     next: u64,
     end: u64,
+    /// The size of the objects so far.
+    bytes: u64,
     /// The copy holds no record that one below this offset has replaced.
     cleaned: u64,
     /// The log has dropped records or tombstones that the copy needs.
     is_overtaken: bool,
+    has_moved: bool,
 }
 
-impl Attempt<'_> {
-    /// Returns the next object, and its batches unless it is reused.
-    async fn next_object(&mut self) -> Result<Option<(Object, Vec<StoredBatch>)>> {
-        let (earlier, later) =
-            self.known.split_at(self.known.partition_point(|it| it.start <= self.next));
-        if let Some(object) = self.find_reusable(earlier).await? {
-            (self.cleaned, self.next) = (self.cleaned.min(self.next), object.end);
+impl LogCopy {
+    /// Reads the log's start, and the end up to which a queue's state counts.
+    pub(crate) async fn begin(
+        log: Log,
+        saved: SavedLog,
+        is_queue: bool,
+        listing: &Listing,
+    ) -> Result<LogCopy> {
+        let mut copy = LogCopy {
+            known: Object::listed(log.id(), listing),
+            bounds: log.bounds().await?,
+            log,
+            saved,
+            is_queue,
+            next: 0,
+            end: 0,
+            bytes: 0,
+            cleaned: u64::MAX,
+            is_overtaken: false,
+            has_moved: false,
+        };
+        copy.start_again();
+        Ok(copy)
+    }
+
+    pub(crate) fn is_compacted(&self) -> bool {
+        self.saved.settings.compaction.is_some()
+    }
+
+    pub(crate) fn records_left(&self) -> u64 {
+        self.end.saturating_sub(self.next)
+    }
+
+    /// Returns whether the copy shows deletions that may be newer than the last cut, and resets
+    /// that.
+    pub(crate) fn take_moved(&mut self) -> bool {
+        std::mem::take(&mut self.has_moved)
+    }
+
+    pub(crate) fn into_saved(self) -> SavedLog {
+        self.saved
+    }
+
+    /// Moves the end to the log's committed end.
+    pub(crate) async fn cut(&mut self) -> Result<()> {
+        self.check_log().await?;
+        self.set_end(self.bounds.watermarks.committed.0);
+        Ok(())
+    }
+
+    pub(crate) fn set_end(&mut self, end: u64) {
+        self.end = end;
+    }
+
+    /// Copies the log up to the end.
+    pub(crate) async fn run(&mut self, shared: &Copying<'_>) -> Result<(), CopyError> {
+        let mut restarts = 0;
+        while restarts < RESTARTS_MAX {
+            if !self.is_overtaken {
+                if self.records_left() == 0 {
+                    return Ok(());
+                }
+                self.write_objects(shared).await?;
+            }
+            self.check_log().await?;
+            if !self.is_overtaken {
+                return Ok(());
+            }
+            // After a plain trim the end stays, so the copy ends however fast the log is trimmed.
+            // But state is trimmed up to its last snapshot, which may lie beyond the end.
+            let is_trimmed = self.bounds.watermarks.log_start.0 > self.next;
+            let end = self.end;
+            self.start_again();
+            self.has_moved = true;
+            if is_trimmed && !self.is_queue && !self.log.has_open_state() {
+                self.end = self.end.min(end);
+            } else {
+                restarts += 1;
+            }
+        }
+        Ok(Err("its records are replaced faster than they can be copied")
+            .cannot("save", &self.log)?)
+    }
+
+    async fn check_log(&mut self) -> Result<()> {
+        let now = self.log.bounds().await?;
+        self.is_overtaken |= self.log.has_lost(Offset(self.next), &self.bounds, &now);
+        self.bounds = now;
+        Ok(())
+    }
+
+    /// Starts at the last known bounds. The objects so far can be reused.
+    fn start_again(&mut self) {
+        self.known.append(&mut self.saved.objects);
+        self.known.sort_unstable_by_key(|it| (it.start, it.end));
+        self.saved.start = self.bounds.watermarks.log_start.0;
+        self.next = self.saved.start;
+        self.end = self.bounds.watermarks.committed.0;
+        self.saved.state_end = self.is_queue.then_some(self.end);
+        self.bytes = 0;
+        self.cleaned = u64::MAX;
+        self.is_overtaken = false;
+    }
+
+    /// Reads each object while the one before it is written.
+    async fn write_objects(&mut self, shared: &Copying<'_>) -> Result<(), CopyError> {
+        let mut permit = None;
+        let mut current = self.next_object(shared, &mut permit).await?;
+        while let Some((object, batches)) = current {
+            self.saved.objects.push(object);
+            self.bytes += object.bytes;
+            let write = async {
+                shared.lock.hold().await?;
+                if batches.is_empty() {
+                    Ok(())
+                } else {
+                    shared.repository.put(object, batches).await
+                }
+            };
+            let (written, next) = join(write, self.next_object(shared, &mut permit)).await;
+            written.map_err(CopyError::Archive)?;
+            shared.repository.counters.advance(object.records());
+            current = next?;
+        }
+        Ok(())
+    }
+
+    /// Returns the next object, and its batches unless the archive has it.
+    async fn next_object<'s>(
+        &mut self,
+        shared: &'s Copying<'_>,
+        permit: &mut Option<SemaphorePermit<'s>>,
+    ) -> Result<Option<(Object, Vec<StoredBatch>)>> {
+        let sizes =
+            if self.is_compacted() { shared.sizes.compacted(self.bytes) } else { shared.sizes };
+        if let Some(object) = self.find_reusable(sizes).await? {
+            self.cleaned = self.cleaned.min(self.next);
+            self.next = object.end;
             return Ok(Some((object, Vec::new())));
         }
-        let stop = later.iter().find(|it| it.last != 0).map_or(u64::MAX, |it| it.start);
         let mut batches = Vec::new();
         let mut bytes = 0;
-        let mut is_compacted = false;
-        while self.next < self.end.min(stop) && bytes < self.object_bytes {
+        let mut is_cleaned = false;
+        let mut is_complete = self.next >= self.end;
+        while !is_complete {
+            if bytes >= u64::from(READ_BYTES) / 2 && permit.is_none() {
+                // The semaphore is never closed.
+                *permit = shared.large_copies.acquire().await.ok();
+            }
             let from = self.next;
             let read = self.log.export(from, READ_BYTES).await?;
             let Some(read) = read.filter(|it| it.purged <= from.max(self.cleaned)) else {
@@ -96,32 +222,44 @@ impl Attempt<'_> {
                 return Ok(None);
             };
             // The records that have replaced the missing ones lie below the horizon.
+            self.has_moved |= read.horizon > self.end;
             self.end = self.end.max(read.horizon);
             self.cleaned = self.cleaned.min(read.cleaned.max(from));
-            is_compacted |= read.horizon > 0;
+            is_cleaned |= read.horizon > 0;
             for batch in read.batches {
-                if self.next >= self.end.min(stop) || bytes >= self.object_bytes {
+                if self.next != self.saved.start && self.next != batch.base_offset().0 {
+                    self.is_overtaken = true;
+                    return Ok(None);
+                }
+                self.next = batch.next_offset().0;
+                bytes += batch.bytes().len() as u64;
+                batches.push(batch);
+                is_complete = self.next >= self.end || sizes.ends_at(self.next, bytes, &self.known);
+                if is_complete {
                     break;
                 }
-                self.is_overtaken |= self.next != self.start && self.next != batch.base_offset().0;
-                (self.next, bytes) = (batch.next_offset().0, bytes + batch.bytes().len());
-                batches.push(batch);
             }
         }
-        Ok(Object::of(self.log.id(), &batches, is_compacted)
-            .filter(|_| !self.is_overtaken)
-            .map(|it| (it, batches)))
+        let Some(object) = Object::of(self.log.id(), &batches, is_cleaned) else { return Ok(None) };
+        let from = self.known.partition_point(|it| it.start < object.start);
+        let mut candidates = self.known[from..].iter().take_while(|it| it.start == object.start);
+        Ok(Some(match candidates.find(|it| it.has_same_batches(object)) {
+            Some(known) => (*known, Vec::new()),
+            None => (object, batches),
+        }))
     }
 
-    async fn find_reusable(&self, earlier: &[Object]) -> Result<Option<Object>> {
+    async fn find_reusable(&self, sizes: ObjectSizes) -> Result<Option<Object>> {
+        let earlier = &self.known[..self.known.partition_point(|it| it.start <= self.next)];
         for object in earlier.iter().rev() {
-            if object.start < self.next && self.next != self.start {
+            if object.start < self.next && self.next != self.saved.start {
                 break;
             }
             // An object that is mostly trimmed would keep the deleted records in every backup.
             if object.last != 0
                 && self.next <= object.start.midpoint(object.end)
                 && (self.next + 1..=self.end).contains(&object.end)
+                && sizes.is_worth_keeping(*object, self.end - object.end)
                 && let Some(read) = self.log.export(object.end - 1, 1).await?
                 && (read.horizon, digest(&read.batches[..1])) == (0, object.last)
             {

@@ -3,6 +3,10 @@
 use std::error::Error;
 use std::fmt::Display;
 
+use palisade_object_store::{OpenError, StoreError};
+
+use crate::Summary;
+
 /// Why a call has failed. No backup and no earlier stream was damaged by it.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -26,6 +30,33 @@ pub enum BackupError {
         /// The cause.
         source: Box<dyn Error + Send + Sync>,
     },
+    /// The backup was written, but lacks streams that could not be read. Its notes say why.
+    #[error("backup {} lacks {}", saved.id, saved.omitted.join(", "))]
+    Incomplete {
+        /// The backup, which can be restored like any other.
+        saved: Box<Summary>,
+    },
+}
+
+impl From<StoreError> for BackupError {
+    fn from(error: StoreError) -> BackupError {
+        BackupError::Failed { step: error.to_string(), source: error.source }
+    }
+}
+
+impl From<OpenError> for BackupError {
+    fn from(error: OpenError) -> BackupError {
+        match error {
+            OpenError::Client(error) => error.into(),
+            refusal => BackupError::Refused(refusal.to_string()),
+        }
+    }
+}
+
+/// Returns an error's message with those of its causes.
+pub(crate) fn describe(error: &BackupError) -> String {
+    let chain = std::iter::successors(Some(error as &dyn Error), |it| (*it).source());
+    Vec::from_iter(chain.map(ToString::to_string)).join(": ")
 }
 
 impl BackupError {

@@ -1,6 +1,7 @@
 //! Incremental backups of a running cluster or standalone engine, to a directory or to S3.
 //!
-//! A backup has every record that was committed before it began. Calls must run on a tokio runtime.
+//! A backup is one cut through all logs, with every record that was committed before it began.
+//! Calls must run on a tokio runtime. They use its timers to wait for a busy engine or a `prune`.
 //!
 //! ```
 //! # use palisade_engine::*;
@@ -29,38 +30,58 @@
 #![warn(missing_docs)]
 
 mod archive;
+mod backup;
 mod cluster;
 mod copy;
 mod error;
+mod lock;
 mod log;
 mod manifest;
 mod object;
+mod object_sizes;
+mod progress;
+mod prune;
+mod repository;
 mod restore;
 mod site;
 mod standalone;
-mod store;
 #[cfg(test)]
 mod tests;
 
-pub use archive::{Archive, Pruned, Summary};
-pub use error::BackupError;
-pub use restore::RestoreOptions;
-pub use site::Site;
-pub use store::S3Options;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use palisade_engine::io::clock::Clock;
+use palisade_sidecar_metadata::host::clock::HostClock;
 
-/// The number of partitions or objects in progress. Each holds up to two objects in memory.
-const CONCURRENCY: usize = 4;
+pub use archive::{Archive, Summary};
+pub use error::BackupError;
+pub use palisade_object_store::S3Options;
+pub use progress::Progress;
+pub use prune::{PruneOptions, Pruned};
+pub use restore::{RestoreOptions, RestorePlan};
+pub use site::Site;
+
+/// The number of logs or small requests in progress.
+const LOGS_AT_ONCE: usize = 32;
+/// The number of logs in progress that may hold two whole objects in memory.
+const LARGE_COPIES_MAX: usize = 4;
 
 type Result<T, E = BackupError> = std::result::Result<T, E>;
 
-/// Runs the futures a few at a time, and returns their results in order.
-async fn run_all<T>(futures: Vec<impl Future<Output = Result<T>>>) -> Result<Vec<T>> {
-    use futures_util::{StreamExt, TryStreamExt};
-
-    futures_util::stream::iter(futures).buffered(CONCURRENCY).try_collect().await
+/// Runs `at_once` of the futures at a time, and returns their results in order.
+async fn run_all<T>(
+    futures: Vec<impl Future<Output = Result<T>>>,
+    at_once: usize,
+) -> Result<Vec<T>> {
+    let mut numbered = Vec::new();
+    for (at, future) in futures.into_iter().enumerate() {
+        numbered.push(async move { Ok::<_, BackupError>((at, future.await?)) });
+    }
+    let mut results: Vec<_> =
+        stream::iter(numbered).buffer_unordered(at_once).try_collect().await?;
+    results.sort_unstable_by_key(|it| it.0);
+    Ok(results.into_iter().map(|it| it.1).collect())
 }
 
-#[expect(clippy::disallowed_methods, reason = "backups are not simulated")]
 fn now() -> chrono::DateTime<chrono::Utc> {
-    std::time::SystemTime::now().into()
+    (std::time::UNIX_EPOCH + std::time::Duration::from_micros(HostClock.wall().0)).into()
 }

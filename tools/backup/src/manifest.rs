@@ -1,6 +1,6 @@
 //! The description of one backup, which is written last (`docs/FORMAT.md#backups`). No I/O.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use palisade_sidecar::types::{CompactionConfig, Policy, QueueConfig};
 use serde::{Deserialize, Serialize};
@@ -11,6 +11,8 @@ use crate::{BackupError, Result};
 pub(crate) const FOLDER: &str = "manifests";
 const MAGIC: &str = "palisade-backup";
 const VERSION: &str = "1";
+/// The replicas that `self-elect` needs, and that a standalone engine's streams get in a cluster.
+const REPLICAS: u8 = 3;
 
 /// A group's partition, its offset once it has committed one, and a broker's metadata.
 type Position = (u32, Option<u64>, Vec<u8>);
@@ -25,20 +27,35 @@ pub(crate) struct Manifest {
     pub(crate) chosen: Vec<String>,
     pub(crate) notes: Vec<String>,
     pub(crate) streams: Vec<SavedStream>,
+    /// The streams that could not be saved; see [`Manifest::omitted`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) omitted: Vec<String>,
+    /// An offline partition may have belonged to any stream, so this replaces no other backup.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_uncertain: bool,
+    /// `prune` has reduced the backup to the streams that newer backups lack.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_remnant: bool,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct SavedStream {
     pub(crate) name: String,
+    /// The stream's id, which tells it from others of its name. Release 0.3.0 did not save it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) id: Option<String>,
     /// `None` for a standalone engine.
     pub(crate) replication: Option<Replication>,
     pub(crate) labels: BTreeMap<String, String>,
     pub(crate) queue: Option<QueueConfig>,
     pub(crate) groups: BTreeMap<String, Vec<Position>>,
+    /// Whether a running backup has to read `groups`.
+    #[serde(skip)]
+    pub(crate) has_groups: bool,
     pub(crate) partitions: Vec<SavedLog>,
 }
 
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Replication {
     pub(crate) replicas: u8,
     pub(crate) ack_quorum: u8,
@@ -53,6 +70,9 @@ pub(crate) struct SavedLog {
     /// The first object may begin earlier.
     pub(crate) start: u64,
     pub(crate) objects: Vec<Object>,
+    /// Only the records of a queue below this offset say which jobs have finished.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) state_end: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,6 +81,44 @@ pub(crate) struct LogSettings {
     pub(crate) retention_bytes: Option<u64>,
     pub(crate) retention_ms: Option<u64>,
     pub(crate) compaction: Option<CompactionConfig>,
+}
+
+impl SavedStream {
+    pub(crate) fn bytes(&self) -> u64 {
+        let objects = self.partitions.iter().flat_map(|it| &it.objects);
+        objects.map(|it| it.bytes).fold(0, u64::saturating_add)
+    }
+
+    pub(crate) fn is_compacted(&self) -> bool {
+        self.partitions.iter().any(|it| it.settings.compaction.is_some())
+    }
+
+    /// Returns `None` if the partitions of a standalone engine had different settings.
+    pub(crate) fn common_settings(&self) -> Option<LogSettings> {
+        let first = self.partitions.first()?.settings;
+        self.partitions.iter().all(|it| it.settings == first).then_some(first)
+    }
+
+    /// Returns the replication in a cluster.
+    pub(crate) fn replication(&self) -> Replication {
+        self.replication.unwrap_or(Replication::by_majority(REPLICAS, Policy::ServeSettled))
+    }
+}
+
+impl Replication {
+    fn by_majority(replicas: u8, policy: Policy) -> Replication {
+        Replication { replicas, ack_quorum: replicas / 2 + 1, min_replicas: None, policy }
+    }
+
+    pub(crate) fn with_replicas(self, replicas: u8) -> Replication {
+        match self.policy {
+            _ if replicas == self.replicas => self,
+            Policy::SelfElect if replicas < REPLICAS => {
+                Replication::by_majority(replicas, Policy::ServeSettled)
+            }
+            policy => Replication::by_majority(replicas, policy),
+        }
+    }
 }
 
 impl SavedLog {
@@ -94,9 +152,23 @@ impl Manifest {
             .collect()
     }
 
-    /// Returns the first of the streams that the backup does not have.
-    pub(crate) fn lacks<'a>(&self, names: &'a [String]) -> Option<&'a String> {
-        names.iter().find(|name| self.streams.iter().all(|it| it.name != **name))
+    /// Returns the streams that existed, but could not be saved. Release 0.3.0 wrote only a note.
+    pub(crate) fn omitted(&self) -> impl Iterator<Item = &str> {
+        let noted = self.notes.iter();
+        let noted =
+            noted.filter_map(|it| it.strip_suffix(" was being restored, and is not included"));
+        self.omitted.iter().map(String::as_str).chain(noted)
+    }
+
+    /// Makes this the remnant with only these streams. Returns whether that is a change.
+    pub(crate) fn reduce_to(&mut self, names: &BTreeSet<String>) -> bool {
+        let is_changed = !self.is_remnant || self.streams.len() != names.len();
+        self.streams.retain(|it| names.contains(&it.name));
+        self.chosen = names.iter().cloned().collect();
+        self.omitted.clear();
+        self.notes = vec!["prune has kept only the streams that newer backups lack".to_owned()];
+        self.is_remnant = true;
+        is_changed
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {

@@ -7,10 +7,10 @@ use bytes::Bytes;
 use palisade_engine::StoredBatch;
 use palisade_engine::format::BATCH_HEADER_BYTES;
 use palisade_engine::transfer::split;
+use palisade_object_store::Listing;
 use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;
 
-use crate::store::{Listing, Store};
 use crate::{BackupError, Result};
 
 pub(crate) const FOLDER: &str = "batches";
@@ -73,9 +73,18 @@ impl Object {
         }
     }
 
-    /// Returns the verified content, and its batches.
-    pub(crate) async fn load(self, store: &dyn Store) -> Result<(Bytes, Vec<StoredBatch>)> {
-        let bytes = store.get(self.to_string()).await?.ok_or_else(|| self.bad("is missing"))?;
+    pub(crate) fn records(self) -> u64 {
+        self.end - self.start
+    }
+
+    /// Ignores whether the log had been compacted when the object was written.
+    pub(crate) fn has_same_batches(self, other: Object) -> bool {
+        Object { last: other.last, ..self } == other
+    }
+
+    /// Checks what the store has under this name. Returns that content, and its batches.
+    pub(crate) fn verify(self, content: Option<Bytes>) -> Result<(Bytes, Vec<StoredBatch>)> {
+        let bytes = content.ok_or_else(|| self.bad("is missing"))?;
         let batches =
             split(bytes.clone()).map_err(|error| self.bad(format!("is damaged: {error}")))?;
         if Object::of(self.log, &batches, self.last == 0) == Some(self) {

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
-use super::{CredentialArgs, parse_duration};
+use super::{ConfirmArgs, CredentialArgs, parse_duration};
 
 #[derive(Debug, Subcommand)]
 pub enum BackupCommand {
     /// Save the records, settings, positions and unfinished jobs of a running cluster. Only what is
-    /// new is copied, also after an interruption.
+    /// new is copied, also after an interruption. If some streams cannot be read, it saves the
+    /// others and exits with 1.
     Create(BackupCreateArgs),
     /// List the backups, oldest first.
     List(ArchiveArgs),
@@ -22,14 +23,22 @@ pub enum BackupCommand {
         #[arg(long, value_name = "ID")]
         backup: Option<String>,
     },
-    /// Delete old backups, and the objects that no other one needs. Do not run it while `create`
-    /// runs.
+    /// Delete old backups, and the objects that no other one needs. The newest copy of every stream
+    /// stays, also of a deleted one.
     Prune {
         #[command(flatten)]
         archive: ArchiveArgs,
         /// Keep the newest N, at least 1. Backups with different --stream flags are counted apart.
         #[arg(long, value_name = "N")]
         keep: NonZeroUsize,
+        /// Let the last copies of these streams go with their backups.
+        #[arg(long, value_delimiter = ',', value_name = "NAME")]
+        forget: Vec<String>,
+        /// Only say what would be deleted.
+        #[arg(long)]
+        dry_run: bool,
+        #[command(flatten)]
+        confirm: ConfirmArgs,
     },
 }
 
@@ -39,12 +48,15 @@ pub struct ArchiveArgs {
     /// AWS_REGION from the environment.
     #[arg(value_name = "DIRECTORY_OR_URL")]
     pub url: String,
-    /// The S3 server, unless it is Amazon's.
-    #[arg(long, env = "AWS_ENDPOINT_URL", value_name = "URL")]
+    /// The S3 server [default: AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, or Amazon's].
+    #[arg(long, value_name = "URL")]
     pub s3_endpoint: Option<String>,
     /// Without keys, ask the cloud's metadata service for them.
     #[arg(long)]
     pub s3_instance_credentials: bool,
+    /// How long a partition or S3 may be unavailable before the command gives up on it.
+    #[arg(long, default_value = "1m", value_parser = parse_duration, value_name = "TIME")]
+    pub deadline: Duration,
 }
 
 #[derive(Debug, Args)]
@@ -63,9 +75,6 @@ pub struct BackupCreateArgs {
         required = true
     )]
     pub admin: Vec<String>,
-    /// How long a partition may be unavailable before the command gives up.
-    #[arg(long, default_value = "1m", value_parser = parse_duration, value_name = "TIME")]
-    pub deadline: Duration,
     #[command(flatten)]
     pub credentials: CredentialArgs,
 }
@@ -74,10 +83,19 @@ pub struct BackupCreateArgs {
 pub struct RestoreArgs {
     #[command(flatten)]
     pub common: BackupCreateArgs,
-    /// The id or number of the backup [default: the newest that has the streams].
+    /// The id or number of the backup [default: for each stream, the newest that has it].
     #[arg(long, value_name = "ID")]
     pub backup: Option<String>,
     /// Restore one stream under this name.
     #[arg(long = "as", value_name = "NAME")]
     pub rename: Option<String>,
+    /// The replicas of every stream [default: as saved, or as many as the cluster can place].
+    #[arg(long, value_name = "N")]
+    pub replicas: Option<u8>,
+    /// The dead-letter stream of the restored queues [default: as saved, but none with --as].
+    #[arg(long, value_name = "NAME")]
+    pub dead_letter: Option<String>,
+    /// Print and check the plan, without creating anything.
+    #[arg(long)]
+    pub dry_run: bool,
 }

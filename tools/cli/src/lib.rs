@@ -45,15 +45,15 @@ pub use node::{NodeAdminCommand, NodeCommand, NodeDutyArgs, NodeShowArgs};
 pub use op::{OpCommand, OpShowArgs};
 pub use palisade_process::args::{Io, SidecarCommand, parse_address};
 pub use palisade_process::security::CredentialArgs;
-pub use partition::{PartitionCommand, PartitionListArgs, PartitionShowArgs};
+pub use partition::{PartitionCommand, PartitionListArgs, PartitionRecoverArgs, PartitionShowArgs};
 pub use queue::{QueueArgs, QueueCommand, QueueReceiveArgs, QueueSettleArgs, QueueWorkArgs};
 pub use rebalance::RebalanceArgs;
-pub use recover::{RecoverCommand, SnapshotCommand, SnapshotRestoreArgs};
+pub use recover::{RecoverCommand, RecoverRetentionArgs, SnapshotCommand, SnapshotRestoreArgs};
 pub use start::Start;
 pub use status::StatusArgs;
 pub use stream::{
-    CompactionArgs, StreamCommand, StreamCreateArgs, StreamDeleteArgs, StreamGrowArgs,
-    StreamSetArgs, StreamShowArgs,
+    CompactionArgs, StreamAdoptArgs, StreamCommand, StreamCreateArgs, StreamDeleteArgs,
+    StreamGrowArgs, StreamSetArgs, StreamShowArgs,
 };
 pub use torture::TortureArgs;
 pub use user::{RightsArgs, UserCommand};
@@ -247,6 +247,14 @@ impl AdminArgs {
     pub fn client(&self) -> anyhow::Result<AdminClient> {
         Ok(AdminClient::with_credentials(self.admin.clone(), self.credentials.load()?))
     }
+}
+
+/// The flag of the commands that delete records.
+#[derive(Debug, Args)]
+pub struct ConfirmArgs {
+    /// Do not ask before deleting anything. Scripts are never asked.
+    #[arg(long, short)]
+    pub yes: bool,
 }
 
 /// The flags that every metadata change accepts.

@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand};
 
-use super::{AdminArgs, ChangeArgs};
+use super::{AdminArgs, ChangeArgs, ConfirmArgs};
 
 #[derive(Debug, Subcommand)]
 pub enum PartitionCommand {
@@ -75,12 +75,14 @@ pub struct PartitionRecoverArgs {
     /// The partition, for example `orders/3`.
     #[arg(value_name = "STREAM/NUMBER", value_parser = parse_partition)]
     pub partition: String,
-    /// The node whose replica the partition continues from.
+    /// The node whose replica the partition continues from. It may be a former member.
     #[arg(long, value_name = "NODE")]
     pub from: String,
     /// The current epoch of the partition (see `partition show`).
     #[arg(long, value_name = "EPOCH")]
     pub expected_epoch: String,
+    #[command(flatten)]
+    pub confirm: ConfirmArgs,
     #[command(flatten)]
     pub change: ChangeArgs,
 }

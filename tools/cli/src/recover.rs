@@ -4,8 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::AdminArgs;
-use super::CredentialArgs;
+use super::{AdminArgs, ConfirmArgs, CredentialArgs};
 
 #[derive(Debug, Subcommand)]
 pub enum RecoverCommand {
@@ -37,6 +36,24 @@ pub enum RecoverCommand {
         #[command(flatten)]
         credentials: CredentialArgs,
     },
+    /// List the retention limits that a recovery or a restore has paused, or apply them.
+    ///
+    /// To give a stream other limits or none, use `palisade stream set` instead.
+    Retention(RecoverRetentionArgs),
+}
+
+#[derive(Debug, Args)]
+pub struct RecoverRetentionArgs {
+    /// Put the limits in force, which deletes the records beyond them.
+    #[arg(long)]
+    pub apply: bool,
+    /// Only these streams [default: all].
+    #[arg(long, value_delimiter = ',', value_name = "NAME")]
+    pub stream: Vec<String>,
+    #[command(flatten)]
+    pub confirm: ConfirmArgs,
+    #[command(flatten)]
+    pub admin: AdminArgs,
 }
 
 #[derive(Debug, Subcommand)]

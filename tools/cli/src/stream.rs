@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use palisade_process::quantities::{parse_bytes, parse_duration, parse_millis, parse_seconds};
 
-use super::{AdminArgs, ChangeArgs};
+use super::{AdminArgs, ChangeArgs, ConfirmArgs};
 
 #[derive(Debug, Subcommand)]
 pub enum StreamCommand {
@@ -23,8 +23,10 @@ pub enum StreamCommand {
     /// A running `produce` uses new partitions within about two seconds, unless it has `--key`,
     /// `--key-separator`, `--producer`, `--partition` or `--partitions`.
     Grow(StreamGrowArgs),
-    /// Delete a stream.
+    /// Delete a stream, with its records and its consumer groups.
     Delete(StreamDeleteArgs),
+    /// Take back a stream that the nodes have, but that restored metadata does not know.
+    Adopt(StreamAdoptArgs),
 }
 
 #[derive(Debug, Args)]
@@ -155,6 +157,8 @@ pub struct StreamSetArgs {
     #[arg(long, value_name = "N")]
     pub expected_version: Option<u64>,
     #[command(flatten)]
+    pub confirm: ConfirmArgs,
+    #[command(flatten)]
     pub change: ChangeArgs,
 }
 
@@ -169,6 +173,8 @@ pub struct StreamGrowArgs {
     #[arg(long, value_name = "N")]
     pub expected_version: Option<u64>,
     #[command(flatten)]
+    pub confirm: ConfirmArgs,
+    #[command(flatten)]
     pub change: ChangeArgs,
 }
 
@@ -179,6 +185,19 @@ pub struct StreamDeleteArgs {
     /// Refuse the change unless the stream still has this version (see `stream show`).
     #[arg(long, value_name = "N")]
     pub expected_version: Option<u64>,
+    #[command(flatten)]
+    pub confirm: ConfirmArgs,
+    #[command(flatten)]
+    pub change: ChangeArgs,
+}
+
+#[derive(Debug, Args)]
+pub struct StreamAdoptArgs {
+    /// The name of the stream, as `palisade doctor` reports it.
+    pub name: String,
+    /// The stream's id, if the nodes have several unknown streams of that name.
+    #[arg(long, value_name = "UUID")]
+    pub id: Option<uuid::Uuid>,
     #[command(flatten)]
     pub change: ChangeArgs,
 }

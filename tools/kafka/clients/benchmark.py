@@ -266,7 +266,7 @@ def codecs() -> None:
 
 
 def backup() -> None:
-    def one_round() -> list[tuple[float, float]]:
+    def one_round(partitions: int) -> list[tuple[float, float]]:
         def speed(script: str) -> float:
             run = partial(subprocess.check_output, script, shell=True, cwd=path, env=environment)
             return RECORDS * RECORD_BYTES / 1e6 / seconds(run)
@@ -276,7 +276,9 @@ def backup() -> None:
             environment = cluster.environment | {"PATH": f"{BINARIES.resolve()}:{os.defpath}"}
             line = "x" * RECORD_BYTES + "\n"
             (path / "input").write_text(line * RECORDS)
-            cluster.palisade("stream", "create", "s")
+            cluster.palisade("stream", "create", "s", f"--partitions={partitions}")
+            # Every partition has an owner when this returns.
+            cluster.palisade("consume", "s")
             os.sync()
             produce, create = speed("palisade produce s <input"), speed("palisade backup create b")
             # Like a backup, the copy reads from the disk and syncs.
@@ -288,9 +290,10 @@ def backup() -> None:
             )
         return [(create, copy), (restore, produce), (second["written_bytes"], RECORD_BYTES * 1000)]
 
-    rounds = [one_round() for _ in ROUNDS]
-    for at, label in enumerate(["backup, MB/s", "restore, MB/s", "a second backup, bytes"]):
-        compare(label, [each[at] for each in rounds])
+    for partitions in 1, 1000:
+        rounds = [one_round(partitions) for _ in ROUNDS]
+        for at, label in enumerate(["backup, MB/s", "restore, MB/s", "a second backup, bytes"]):
+            compare(f"{label}, partitions: {partitions}", [each[at] for each in rounds])
 
 
 if __name__ == "__main__":

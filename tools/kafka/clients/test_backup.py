@@ -43,8 +43,7 @@ def run(cluster: Cluster, command: str) -> list[Any]:
 
 
 def records(cluster: Cluster, stream: str) -> list[str]:
-    """Append times are new."""
-    return sorted(str(record | {"time_us": 0}) for record in run(cluster, f"consume {stream}"))
+    return sorted(str(record) for record in run(cluster, f"consume {stream}"))
 
 
 def configs(cluster: Cluster, topic: str) -> list[str]:
@@ -126,8 +125,10 @@ def test_restore_continues_after_a_damaged_object(
     broker: Cluster, name: str, tmp_path: Path
 ) -> None:
     run(broker, f"stream create {name}")
-    for line in "a", "b":
-        broker.palisade("produce", name, stdin=line)
+    # The first object is too large to be joined with the second.
+    lines = ["a" * 150_000, "a" * 150_000, "b"]
+    for part in lines[:2], lines[2:]:
+        broker.palisade("produce", name, stdin="\n".join(part))
         run(broker, f"backup create {tmp_path} --stream {name}")
     last = max((tmp_path / "batches").iterdir())
     intact, restore = last.read_bytes(), f"restore {tmp_path} --as {name}-copy"
@@ -139,10 +140,10 @@ def test_restore_continues_after_a_damaged_object(
     last.write_bytes(intact)
     run(broker, restore)
 
-    assert broker.palisade("consume", f"{name}-copy") == "a\nb\n"
+    assert broker.palisade("consume", f"{name}-copy").split() == lines
 
 
-def test_incomplete_queue_is_reported_and_neither_saved_nor_continued(
+def test_incomplete_queue_is_reported_and_continued_but_not_saved(
     small: Cluster, tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
     run(small, "stream create jobs --kind queue")
@@ -156,12 +157,10 @@ def test_incomplete_queue_is_reported_and_neither_saved_nor_continued(
         run(small, restore)
     last.write_bytes(intact)
 
-    assert run(small, f"backup create {tmp_path}/other")[0]["streams"] == ["jobs"]
+    with pytest.raises(subprocess.CalledProcessError, match="status 1"):
+        run(small, f"backup create {tmp_path}/other")
     assert "restore_unfinished" in small.palisade("doctor", "--json", check=False)
     assert "may lack records" in capfd.readouterr().err
-    with pytest.raises(subprocess.CalledProcessError, match="status 3"):
-        run(small, restore)
-    run(small, "stream delete copy")
     run(small, restore)
     assert run(small, "queue show copy")[0]["ready"] == 1
     assert "restore_unfinished" not in small.palisade("doctor", "--json", check=False)

@@ -18,6 +18,7 @@ pub mod advertised;
 pub mod args;
 pub mod certificate_details;
 pub mod certificates;
+pub mod confirm;
 mod cores;
 mod inner_voter;
 pub mod manuals;

@@ -244,6 +244,10 @@ impl Scan {
         let mut is_known = !matches!(self.from, Start::Offset(_)) || !self.is_followed;
         let mut missing_since = None;
         let mut has_warned = false;
+        if end == 0 {
+            // A stream that is being restored can look empty, and refuses only reads.
+            self.client.read(stream, partition, end, 1, Duration::ZERO).await?;
+        }
         while reader.position() < end {
             let next = reader.position();
             match reader.read(READ_BYTES, wait).await {

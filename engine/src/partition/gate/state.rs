@@ -15,6 +15,7 @@ use palisade_engine_protocol::{LeaseTerm, PushPoint, SharedLease};
 use tokio::sync::Notify;
 use tokio::sync::futures::OwnedNotified;
 
+use super::backdated::BackdatedStreams;
 use super::committed_retention::CommittedRetention;
 use super::compactions::Compactions;
 use super::events::EventQueue;
@@ -37,6 +38,7 @@ pub(crate) struct GateState {
     pub(crate) lease: SharedLease,
     pub(crate) retention: CommittedRetention,
     pub(crate) compactions: Compactions,
+    pub(crate) backdated: BackdatedStreams,
     pub(crate) events: EventQueue,
     pub(crate) ownership: OwnershipFeed,
     /// Whether any open replica has ever had a fault. Until then, nobody needs to look for one.

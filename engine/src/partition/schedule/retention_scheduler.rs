@@ -86,12 +86,14 @@ impl<L> RetentionScheduler<L> {
         if clock.is_new() {
             clock.begin(newest_time(), boottime);
         }
-        if !system.is_wall_trusted() {
+        // Another thread may change the time and its trust during the reading.
+        let was_trusted = system.is_wall_trusted();
+        let wall = system.wall();
+        if !was_trusted || !system.is_wall_trusted() {
             self.clock.set(clock);
             return WallTime::UNKNOWN;
         }
         let was_ignoring_jump = clock.is_ignoring_jump();
-        let wall = system.wall();
         let time = clock.read(wall, boottime);
         if clock.is_ignoring_jump() && !was_ignoring_jump {
             tracing::error!(?wall, expected = ?time,

@@ -235,7 +235,11 @@ mod tests {
         pipeline.push_waiting(
             QueuedAppend {
                 batch,
-                terms: AppendTerms { options: Default::default(), sequences: Default::default() },
+                terms: AppendTerms {
+                    options: Default::default(),
+                    sequences: Default::default(),
+                    append_time_max: AppendTerms::NOW,
+                },
                 reply: AppendReply::new(reply),
             },
             &spare,

@@ -6,7 +6,7 @@
 //! | first | second | layout |
 //! |---|---|---|
 //! | operation id: a length, then 16 bytes | [`Command`] | 2 |
-//! | no id: a length of 0 | [`DirectoryCommand`] | 3 to 8 |
+//! | no id: a length of 0 | [`DirectoryCommand`] | 3 to 9 |
 
 use std::fmt;
 
@@ -20,6 +20,7 @@ use super::configuration::Configuration;
 use super::directories::DirectoryCommand;
 use super::id::OperationId;
 use super::queues::Creation;
+use super::safeguards::{SafeguardChange, SafeguardCommand};
 
 /// Anything that the leader can propose.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,6 +37,9 @@ impl AnyProposal {
         match self {
             AnyProposal::Public(proposal) => proposal.command != Command::Noop,
             AnyProposal::Directory(DirectoryCommand::Reconcile(changes)) => !changes.is_empty(),
+            AnyProposal::Directory(DirectoryCommand::Safeguard(command)) => {
+                command.change != SafeguardChange::Begin
+            }
             AnyProposal::Directory(command) => !matches!(command, DirectoryCommand::NoteStamps(_)),
         }
     }
@@ -62,6 +66,12 @@ impl From<Configuration> for AnyProposal {
 impl From<UserCommand> for AnyProposal {
     fn from(command: UserCommand) -> AnyProposal {
         AnyProposal::Directory(DirectoryCommand::ChangeUser(command))
+    }
+}
+
+impl From<SafeguardCommand> for AnyProposal {
+    fn from(command: SafeguardCommand) -> AnyProposal {
+        AnyProposal::Directory(DirectoryCommand::Safeguard(command))
     }
 }
 

@@ -5,7 +5,7 @@
 //! of log item (`any_proposal.rs`) and a table after the view (`View::encode`). Layout 4 adds one
 //! more command and table, for labels, layout 5 does so for queues and consumer groups, and layout
 //! 6 for users. Layout 7 adds only a command (`configuration.rs`), and layout 8 commands and a
-//! table (`replication.rs`). `version1.rs` reads layout 1.
+//! table (`replication.rs`), as does layout 9 (`safeguards.rs`). `version1.rs` reads layout 1.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -26,8 +26,10 @@ pub const USERS_LAYOUT: u8 = 6;
 pub const CONFIGURATION_LAYOUT: u8 = 7;
 /// The layout in which streams declare their replication, and nodes their hosts.
 pub const REPLICATION_LAYOUT: u8 = 8;
+/// The layout that refuses changes which lose records, and takes back forgotten replicas.
+pub const SAFEGUARDS_LAYOUT: u8 = 9;
 /// The newest layout that this program reads.
-pub const NEWEST_LAYOUT: u8 = REPLICATION_LAYOUT;
+pub const NEWEST_LAYOUT: u8 = SAFEGUARDS_LAYOUT;
 
 /// An error from decoding a stored value.
 #[derive(Debug, thiserror::Error)]

@@ -41,6 +41,8 @@ pub enum DirectoryCommand {
     RegisterOnHost(RegisterNode, DirectoryHistory, String),
     /// Changes replica sets for the reconciler. Even an empty list puts layout 8 in force.
     Reconcile(Vec<SetChange>),
+    /// Every voter must read layout 9.
+    Safeguard(super::SafeguardCommand),
 }
 
 /// The last stamp of each storage id of each node. The most recently used id comes last.

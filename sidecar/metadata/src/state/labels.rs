@@ -1,5 +1,5 @@
-//! The labels of nodes and streams (metadata layout 4). Palisade reads only those of
-//! `compaction.rs`.
+//! The labels of nodes and streams (metadata layout 4). Palisade reads only those whose keys
+//! begin with `palisade.`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,6 +13,10 @@ use super::shared_map::SharedMap;
 
 /// The most bytes in the keys and values of one node or stream. Each label counts 8 more.
 pub const LABEL_BYTES_MAX: usize = 4096;
+
+/// The label of a stream whose restore has not ended.
+#[doc(hidden)]
+pub const RESTORING_LABEL: &str = "palisade.restoring";
 
 const LABEL_OVERHEAD_BYTES: usize = 8;
 

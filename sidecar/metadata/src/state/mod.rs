@@ -25,6 +25,7 @@ pub mod name;
 mod node;
 mod operation_log;
 mod outcome;
+mod paused_retention;
 mod placement;
 pub(crate) mod position;
 #[cfg(test)]
@@ -34,6 +35,9 @@ mod refusal;
 #[cfg(test)]
 mod replica_tests;
 mod replication;
+#[cfg(test)]
+mod safeguard_tests;
+mod safeguards;
 mod setting;
 mod shared_map;
 mod stream;
@@ -48,7 +52,8 @@ pub use apply::{
 };
 pub use codec::{
     CONFIGURATION_LAYOUT, DIRECTORIES_LAYOUT, DecodeError, LABELS_LAYOUT, NEWEST_LAYOUT,
-    QUEUES_LAYOUT, REPLICATION_LAYOUT, STATE_VERSION, USERS_LAYOUT, decode, encode,
+    QUEUES_LAYOUT, REPLICATION_LAYOUT, SAFEGUARDS_LAYOUT, STATE_VERSION, USERS_LAYOUT, decode,
+    encode,
 };
 pub use command::{
     Adopted, AlterStream, Command, CreateStream, ElectOwner, GrowStream, Moved, Proposal,
@@ -67,9 +72,11 @@ pub use directory_history::{DirectoryHistory, Stamp};
 pub use id::{Epoch, NodeId, OperationId, PartitionId, StorageId};
 #[doc(hidden)]
 pub use labels::LabelChange;
-pub use labels::{LABEL_BYTES_MAX, LabelTarget, Labelled};
+pub use labels::{LABEL_BYTES_MAX, LabelTarget, Labelled, RESTORING_LABEL};
 pub use node::{Duty, Node};
 pub use outcome::{Done, Operation, Outcome};
+#[doc(hidden)]
+pub use paused_retention::{PAUSED_RETENTION_LABEL, PausedRetention};
 pub use placement::Location;
 #[doc(hidden)]
 pub use queues::Creation;
@@ -78,6 +85,8 @@ pub use queues::{
 };
 pub use refusal::Refusal;
 pub use replication::{OPEN_SETS_MAX, Replication, ReplicationChange, SetChange, SetStep};
+#[doc(hidden)]
+pub use safeguards::{Adoption, SafeguardChange, SafeguardCommand};
 pub use setting::{ADMISSION, CANARY_INTERVAL, MANUAL, SETTINGS, Setting};
 pub use stream::{
     Deposed, Descriptor, Election, FIRST_EVIDENCE, HISTORY_MAX, LogPoint, Partition, Policy,

@@ -296,6 +296,7 @@ impl From<View> for view::View {
             users: None,
             log_layout: None,
             declarations: None,
+            safeguards: None,
             derived: view::Derived::default(),
         }
     }

@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::apply::Recovery;
 use super::codec::{
     self, CONFIGURATION_LAYOUT, DIRECTORIES_LAYOUT, DecodeError, LABELS_LAYOUT, QUEUES_LAYOUT,
-    REPLICATION_LAYOUT, STATE_VERSION, USERS_LAYOUT,
+    REPLICATION_LAYOUT, SAFEGUARDS_LAYOUT, STATE_VERSION, USERS_LAYOUT,
 };
 use super::copies::ReplicaFault;
 use super::directories::Directories;
@@ -23,6 +23,7 @@ use super::operation_log::OperationLog;
 use super::outcome::Operation;
 use super::queues::QueueConfig;
 use super::replication::Declarations;
+use super::safeguards::Safeguards;
 use super::setting::{NEVER, OWNERS_RETURN, REPLACE_AFTER, REPLICAS_REPLACE, RETURN_AFTER};
 use super::shared_map::SharedMap;
 use super::stream::{Descriptor, LogPoint, Partition, Policy, ReplicaSet, Stream, StreamSettings};
@@ -77,6 +78,9 @@ pub struct View {
     /// `None` before layout 8.
     #[serde(skip)]
     pub(super) declarations: Option<Declarations>,
+    /// `None` before layout 9.
+    #[serde(skip)]
+    pub(super) safeguards: Option<Safeguards>,
     #[serde(skip)]
     pub(super) derived: Derived,
 }
@@ -143,9 +147,14 @@ impl View {
             ),
             layout => {
                 let tables = (&self.directories, &self.labels, &self.queues, &self.users);
-                match &self.declarations {
-                    Some(declarations) => codec::encode_as(layout, &(self, tables, declarations)),
-                    None => codec::encode_as(layout, &(self, tables)),
+                match (&self.declarations, &self.safeguards) {
+                    (Some(declarations), Some(safeguards)) => {
+                        codec::encode_as(layout, &(self, tables, declarations, safeguards))
+                    }
+                    (Some(declarations), None) => {
+                        codec::encode_as(layout, &(self, tables, declarations))
+                    }
+                    (None, _) => codec::encode_as(layout, &(self, tables)),
                 }
             }
         }
@@ -156,6 +165,7 @@ impl View {
     #[doc(hidden)]
     pub fn layout(&self) -> u8 {
         match (self.labels.is_some(), self.directories.is_empty()) {
+            _ if self.safeguards.is_some() => SAFEGUARDS_LAYOUT,
             _ if self.is_reconciled() => REPLICATION_LAYOUT,
             _ if let Some(layout) = self.log_layout => layout,
             _ if self.users.is_some() => USERS_LAYOUT,
@@ -189,6 +199,13 @@ impl View {
     /// [`DecodeError`] if the bytes are not a view in a supported version.
     pub fn decode(bytes: &[u8]) -> Result<View, DecodeError> {
         let mut view: View = match bytes.split_first() {
+            Some((&SAFEGUARDS_LAYOUT, rest)) => {
+                let (view, (directories, labels, queues, users), declarations, safeguards) =
+                    codec::take(rest)?;
+                let declarations = Some(declarations);
+                let safeguards = Some(safeguards);
+                View { directories, labels, queues, users, declarations, safeguards, ..view }
+            }
             Some((&REPLICATION_LAYOUT, rest)) => {
                 let (view, directories, labels, queues, users, declarations) = codec::take(rest)?;
                 View {

@@ -25,6 +25,8 @@ pub enum DirectoryRequest {
     Advanced(Stamp),
     /// Like `Register`, with the host, which may be empty. Only for voters of version 15.
     RegisterOnHost(Registration, DirectoryHistory, String),
+    /// Like `RegisterOnHost`, with the node's newest wire version. Only for voters of version 16.
+    RegisterWithVersion(Registration, DirectoryHistory, String, u8),
 }
 
 /// A voter's response to a [`DirectoryRequest`].
@@ -41,6 +43,11 @@ pub enum DirectoryAnswer {
     /// The new settings of compacted streams, before the push that needs them. Only a node that has
     /// registered with a host gets this.
     Compaction { at: super::session::MetadataPoint, streams: Vec<(u128, CompactionConfig)> },
+    /// All streams of the node's grants that are being restored, before the push that has those
+    /// grants. Only a node of version 16 gets this.
+    Restoring { at: super::session::MetadataPoint, streams: Vec<u128> },
+    /// All streams of the node's replicas that the metadata does not know. Only for version 16.
+    Unclaimed(Vec<u128>),
 }
 
 /// The only request on a data port connection on which two nodes compare stamps.

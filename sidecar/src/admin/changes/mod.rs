@@ -5,3 +5,4 @@ pub(crate) mod configure_request;
 pub(crate) mod queue_request;
 pub(crate) mod request;
 pub(crate) mod routes;
+pub(super) mod safeguard_request;

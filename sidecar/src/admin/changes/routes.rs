@@ -15,6 +15,7 @@ use uuid::Uuid;
 use super::configure_request::ConfigureRequest;
 use super::queue_request::CreateQueueRequest;
 use super::request::{AdminChange, ChangeRequest};
+use super::safeguard_request::SafeguardRequest;
 use crate::admin::messages::{AdminAnswer, CreateStreamRequest};
 use crate::admin::server::{Source, bad_request};
 
@@ -122,6 +123,25 @@ pub(crate) async fn configure(
         Ok(Terms { operation_id, dry_run, deadline }) => {
             let request = ConfigureRequest { dry_run, operation_id, ..request };
             to_response(source.configure(request, deadline).await)
+        }
+        Err(message) => bad_request(&message),
+    }
+}
+
+/// `POST /v1/safeguards`.
+pub(crate) async fn safeguard(
+    State(source): State<Source>,
+    query: ChangeParameters,
+    body: Bytes,
+) -> Response {
+    let request: SafeguardRequest = match read(&body) {
+        Ok(request) => request,
+        Err(message) => return bad_request(&message),
+    };
+    match Terms::of(query, request.operation_id, request.dry_run) {
+        Ok(Terms { operation_id, dry_run, deadline }) => {
+            let request = SafeguardRequest { dry_run, operation_id, ..request };
+            to_response(source.safeguard(request, deadline).await)
         }
         Err(message) => bad_request(&message),
     }

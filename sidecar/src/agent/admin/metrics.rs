@@ -76,7 +76,7 @@ fn of_health(node: &Components, text: &mut MetricsText) {
     let report = node.health.report();
     text.clock_offset(node.health.clock_ahead_ms());
     let help = "1 if other clocks have confirmed this node's time, so that retention uses it";
-    text.gauge("clock_confirmed", help, u8::from(node.health.clock().is_wall_trusted()));
+    text.gauge("clock_confirmed", help, u8::from(node.health.is_clock_confirmed()));
     let stalled = seconds(report.disk_stalled_ms.unwrap_or(0));
     text.gauge("disk_stalled_seconds", "How long the disk has been stalled", stalled);
     let help = "Files with records that were dropped after an accepted loss";

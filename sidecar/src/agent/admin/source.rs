@@ -101,6 +101,16 @@ impl AdminSource for NodeAdmin {
         })
     }
 
+    fn safeguard(
+        &self,
+        request: crate::admin::SafeguardRequest,
+        deadline: Duration,
+    ) -> BoxFuture<'_, AdminAnswer> {
+        Box::pin(
+            self.forward(move |voters| async move { voters.safeguard(&request, deadline).await }),
+        )
+    }
+
     fn change_user(&self, request: UserRequest, deadline: Duration) -> BoxFuture<'_, AdminAnswer> {
         Box::pin(
             self.forward(move |voters| async move { voters.change_user(&request, deadline).await }),

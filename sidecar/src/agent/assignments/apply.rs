@@ -20,6 +20,7 @@ use palisade_engine::partition::{
 };
 use palisade_engine::replica::LogPoint;
 use palisade_engine::shard::CreateError;
+use palisade_engine::transfer;
 use palisade_sidecar_metadata::wire::session::{
     self, GrantFrame, GrantReport, GrantReportOutcome, MetadataPoint, PartitionKey, Revocation,
 };
@@ -200,6 +201,7 @@ async fn try_apply_grant(
     at: MetadataPoint,
 ) -> Result<GrantReportOutcome, ApplyError> {
     let id = partition_id(frame.partition);
+    transfer::set_backdated(gate, id.stream, assignments.restoring.contains(id.stream.0));
     if let Some(partition) = engine.partition(&id) {
         if !is_stored(
             &partition,

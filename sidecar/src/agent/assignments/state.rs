@@ -13,12 +13,16 @@ use palisade_sidecar_metadata::wire::session::{
 use tokio::sync::Notify;
 
 use super::inbox::{Effect, OutOfSequence, PushInbox};
+use super::restoring::RestoringStreams;
 use crate::agent::sync::lock;
 
 /// The grants of one node. The applied metadata point never moves backwards.
 #[derive(Debug, Default)]
 pub(crate) struct Assignments {
     inbox: Mutex<PushInbox>,
+    pub(crate) restoring: RestoringStreams,
+    /// The streams of this node's replicas that the metadata does not know.
+    unclaimed: Mutex<BTreeSet<u128>>,
     /// The point of the last push that has been applied to the engine.
     applied: Mutex<MetadataPoint>,
     /// The newest report of each partition. Every new session sends them again, because the
@@ -45,6 +49,14 @@ impl Assignments {
         for (stream, config) in streams {
             lock(&self.inbox).set_compaction(at, stream, config);
         }
+    }
+
+    pub(crate) fn set_unclaimed(&self, streams: Vec<u128>) {
+        *lock(&self.unclaimed) = streams.into_iter().collect();
+    }
+
+    pub(crate) fn unclaimed(&self) -> BTreeSet<u128> {
+        lock(&self.unclaimed).clone()
     }
 
     pub(crate) fn forget_compactions(&self, streams: &[u128]) {

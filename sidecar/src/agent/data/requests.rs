@@ -12,7 +12,7 @@ use palisade_engine::io::ByteStream;
 use palisade_engine::io::transport::{Connection, FRAME_BYTES_MAX};
 use palisade_engine::{Append, BATCH_BYTES_MAX, Encoding, Partition, RecordBatch};
 use palisade_sidecar_metadata::security::{AUDIT_TARGET, Action, Caller};
-use palisade_sidecar_metadata::state::GROUPS_SUFFIX;
+use palisade_sidecar_metadata::state::{GROUPS_SUFFIX, StreamRole};
 use palisade_sidecar_metadata::wire::consumers::{ConsumerCall, ConsumerRequest, QueueCall};
 use palisade_sidecar_metadata::wire::data::{
     AppendRequest, DataError, Durability, PREFIX_BYTES, ReadRequest, Request, Response, split_as,
@@ -224,6 +224,10 @@ impl<'a, C: Connection> Requests<'a, C> {
     ) -> Result<(Rc<Partition>, Encoding), DataError> {
         self.check_access(ticket, request.partition, |stream| Action::Produce(stream))?;
         let partition = self.port.find_to_append(request.partition)?;
+        // The jobs of a queue are restored by appends, and other jobs among them do no harm.
+        if StreamRole::of(request.partition.stream) == StreamRole::Log {
+            self.check_open(request.partition)?;
+        }
         if request.durability == Durability::Committed && partition.lacks_quorum() {
             let reason = "the owner reaches too few replicas, so nothing was appended".to_owned();
             return Err(DataError::Unavailable { reason });
@@ -253,6 +257,10 @@ impl<'a, C: Connection> Requests<'a, C> {
                 Err(DataError::Malformed { reason: DataError::ClientsRefused.to_string() })
             }
         }
+    }
+
+    fn check_open(&self, key: PartitionKey) -> Result<(), DataError> {
+        self.port.service.assignments.restoring.check_open(key.stream)
     }
 
     /// The rights on a stream's consumer groups are those on the stream.
@@ -379,6 +387,9 @@ impl<'a, C: Connection> Requests<'a, C> {
             ConsumerCall::Queue(QueueCall::Status) => Action::Describe(stream),
             _ => Action::Consume(stream),
         })?;
+        if matches!(request.call, ConsumerCall::Queue(QueueCall::Receive { .. })) {
+            self.check_open(request.partition)?;
+        }
         if request.call == ConsumerCall::CreateGroups
             && self.port.service.access.security().tls().is_some()
         {
@@ -405,6 +416,7 @@ impl<'a, C: Connection> Requests<'a, C> {
 
     fn start_shared_read(&self, ticket: Ticket, request: SharedRead) -> Result<(), DataError> {
         self.check_access(ticket, request.partition, |stream| Action::Consume(stream))?;
+        self.check_open(request.partition)?;
         let reads = self.shared_reads.clone().try_lock_owned();
         let mut reads = reads.ok().ok_or(DataError::Busy { retry_after_ms: 10 })?;
         let port = self.port.clone();
@@ -435,6 +447,7 @@ impl<'a, C: Connection> Requests<'a, C> {
         guarantee: Guarantee,
     ) -> Result<(), DataError> {
         self.check_access(ticket, request.partition, |stream| Action::Consume(stream))?;
+        self.check_open(request.partition)?;
         let slot = self.read_slot()?;
         let port = self.port.clone();
         let budget = self.read_budget.clone();

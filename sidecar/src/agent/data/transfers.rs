@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use palisade_engine::Offset;
 use palisade_engine::error::{AppendError, ChangeError};
-use palisade_engine::transfer::{self, Exported, ImportError};
+use palisade_engine::transfer::{self, AppendTimes, Exported, ImportError};
 use palisade_sidecar_metadata::state::StreamRole;
 use palisade_sidecar_metadata::wire::data::{DataError, Response};
 use palisade_sidecar_metadata::wire::encoded::Reply;
@@ -77,7 +77,9 @@ async fn import(
     }
     let partition = port.find_to_append(key)?;
     port.check_role(&partition, Default::default(), 0)?;
-    match transfer::import(&partition, Offset(start), batches).await {
+    let is_closed = port.service.assignments.restoring.contains(key.stream);
+    let times = if is_closed { AppendTimes::Original } else { AppendTimes::New };
+    match transfer::import(&partition, Offset(start), batches, times).await {
         Ok(()) => port.bounds(key, true).await.map(Reply::Bounds),
         // The mismatch may come from an earlier attempt. The next one finds any other writer.
         Err(

@@ -14,6 +14,11 @@ use palisade_sidecar_metadata::wire::session::health::CLOCKS_AGREE_WITHIN;
 
 use crate::agent::sync::lock;
 
+/// A cluster time that moves ahead by more than this has jumped.
+const JUMP_MIN: Duration = Duration::from_secs(60);
+/// How long retention does not trust the time after a jump.
+const JUMP_IGNORED_FOR: Duration = Duration::from_hours(1);
+
 /// How long a voter's answer stays valid.
 const ANSWER_VALID_FOR: Duration = Duration::from_secs(3);
 
@@ -38,6 +43,26 @@ impl BootedAt {
     pub(super) fn agrees_with(self, other: BootedAt) -> bool {
         self.0.abs_diff(other.0) <= micros(CLOCKS_AGREE_WITHIN)
     }
+
+    fn has_jumped_from(self, earlier: BootedAt) -> bool {
+        self.0.saturating_sub(earlier.0) > micros(JUMP_MIN)
+    }
+}
+
+/// A forward jump of the cluster's time. All clocks may be wrong together, for example through
+/// their time server, so the voters' agreement does not rule out a mistake.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Jump {
+    before: BootedAt,
+    after: BootedAt,
+    /// On `CLOCK_BOOTTIME`.
+    pub(super) ignored_until: Duration,
+}
+
+impl Jump {
+    pub(super) fn size(&self) -> Duration {
+        Duration::from_micros(self.after.0 - self.before.0)
+    }
 }
 
 /// The cluster's time on this node. Until it is known, this is the machine's clock, untrusted.
@@ -45,7 +70,8 @@ impl BootedAt {
 pub(super) struct ClusterClock {
     /// A [`BootedAt`]; 0 until one is known.
     booted_at_us: AtomicU64,
-    is_trusted: AtomicBool,
+    is_confirmed: AtomicBool,
+    last_jump: Mutex<Option<Jump>>,
     /// The last answer of each voter by name, and its CLOCK_BOOTTIME.
     answers: Mutex<BTreeMap<String, (BootedAt, Duration)>>,
 }
@@ -55,7 +81,7 @@ impl ClusterClock {
     /// for append timestamps, but retention trusts it only if the machine's clock, `own`, agrees.
     pub(super) fn resume(&self, stored: BootedAt, own: BootedAt) {
         if stored.agrees_with(own) {
-            self.trust(own)
+            self.confirm(own)
         } else {
             self.booted_at_us.store(stored.0, Ordering::Relaxed)
         }
@@ -70,18 +96,49 @@ impl ClusterClock {
         all.sort();
         // A correct local clock is more precise than an answer that has crossed the network.
         let is_right = all.iter().any(|reported| reported.agrees_with(own));
-        self.trust(if is_right { own } else { all[all.len() / 2] });
+        let agreed = if is_right { own } else { all[all.len() / 2] };
+        // The engine must never see the new time without the jump.
+        *lock(&self.last_jump) = self.jump_to(agreed, now);
+        self.confirm(agreed);
     }
 
-    fn trust(&self, booted_at: BootedAt) {
-        self.booted_at_us.store(booted_at.0, Ordering::Relaxed);
-        self.is_trusted.store(true, Ordering::Release);
+    /// Returns the jump that is ignored once the time is `after`. A further jump starts the hour
+    /// again, and a correction ends it.
+    fn jump_to(&self, after: BootedAt, now: Duration) -> Option<Jump> {
+        let current = self.booted_at()?;
+        let earlier = self.ignored_jump(now);
+        let before = earlier.map_or(current, |jump| jump.before);
+        let ignored_until = match earlier {
+            Some(jump) if !after.has_jumped_from(current) => jump.ignored_until,
+            _ => now + JUMP_IGNORED_FOR,
+        };
+        after.has_jumped_from(before).then_some(Jump { before, after, ignored_until })
+    }
+
+    fn confirm(&self, booted_at: BootedAt) {
+        self.booted_at_us.store(booted_at.0, Ordering::Release);
+        self.is_confirmed.store(true, Ordering::Release);
+    }
+
+    /// Returns whether a majority of the cluster's clocks has confirmed the time.
+    pub(super) fn is_confirmed(&self) -> bool {
+        self.is_confirmed.load(Ordering::Acquire)
+    }
+
+    pub(super) fn ignored_jump(&self, now: Duration) -> Option<Jump> {
+        lock(&self.last_jump).filter(|jump| now < jump.ignored_until)
+    }
+
+    /// Returns the boot time for a later process to resume with. That is the time before an ignored
+    /// jump, so that the process notices the jump too.
+    pub(super) fn settled_booted_at(&self, now: Duration) -> Option<BootedAt> {
+        self.ignored_jump(now).map(|jump| jump.before).or(self.booted_at())
     }
 
     /// Returns the boot time that the engine uses, or `None` while it falls back to the machine's
     /// clock.
-    pub(super) fn booted_at(&self) -> Option<BootedAt> {
-        Some(BootedAt(self.booted_at_us.load(Ordering::Relaxed))).filter(|at| at.0 != 0)
+    fn booted_at(&self) -> Option<BootedAt> {
+        Some(BootedAt(self.booted_at_us.load(Ordering::Acquire))).filter(|at| at.0 != 0)
     }
 
     /// How far the machine's clock is ahead of the cluster's time, if that is known.
@@ -107,7 +164,7 @@ impl Clock for ClusterClock {
     }
 
     fn is_wall_trusted(&self) -> bool {
-        self.is_trusted.load(Ordering::Acquire)
+        self.is_confirmed() && self.ignored_jump(HostClock.boottime()).is_none()
     }
 }
 
@@ -130,7 +187,7 @@ mod tests {
     const BEHIND: BootedAt = BootedAt(RIGHT.0 - 18_000_000_000);
 
     fn state(clock: &ClusterClock) -> (Option<BootedAt>, bool) {
-        (clock.booted_at(), clock.is_wall_trusted())
+        (clock.booted_at(), clock.is_confirmed())
     }
 
     #[test]
@@ -144,6 +201,25 @@ mod tests {
             assert_eq!(state(&clock), (Some(RIGHT), true));
             assert!(clock.wall().0.abs_diff(RIGHT.0 + micros(HostClock.boottime())) < 60_000_000);
         }
+    }
+
+    #[test]
+    fn jump_of_all_clocks_is_ignored_for_an_hour_and_after_a_restart() {
+        let now = HostClock.boottime();
+        let clock = ClusterClock::default();
+        clock.learn("v1", RIGHT, RIGHT, now);
+        assert!(clock.is_wall_trusted());
+
+        clock.learn("v1", AHEAD, AHEAD, now);
+        clock.learn("v1", AHEAD, AHEAD, now + JUMP_IGNORED_FOR / 2);
+        let restarted = ClusterClock::default();
+        restarted.resume(clock.settled_booted_at(now).unwrap(), AHEAD);
+        restarted.learn("v1", AHEAD, AHEAD, now);
+
+        assert!(!clock.is_wall_trusted() && !restarted.is_wall_trusted());
+        assert_eq!(clock.settled_booted_at(now + JUMP_IGNORED_FOR), Some(AHEAD));
+        restarted.learn("v1", RIGHT, RIGHT, now);
+        assert!(restarted.is_wall_trusted(), "the clocks were corrected");
     }
 
     #[test]

@@ -6,7 +6,6 @@ use std::time::Duration;
 use palisade_engine::Engine;
 use palisade_engine::compaction::CompactionError;
 use palisade_engine::error::ChangeError;
-use palisade_engine::io::clock::Clock;
 use palisade_engine::partition::LeaseState;
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::millis::millis;
@@ -20,6 +19,8 @@ use crate::agent::context::NodeContext;
 const UNCONFIRMED_FOR_MAX: Duration = Duration::from_secs(10);
 /// How long a lease that was dropped because of diverging clocks is reported.
 const DIVERGENCE_REPORTED_FOR: Duration = Duration::from_secs(60);
+/// The most streams that one finding names.
+const NAMES_MAX: usize = 8;
 
 /// The state between two checks. Times are on `CLOCK_BOOTTIME`.
 #[derive(Debug)]
@@ -47,6 +48,7 @@ impl Findings {
         now: Duration,
     ) -> Vec<Finding> {
         let mut found = Vec::from_iter(self.check_wall_clock(context, health, now));
+        found.extend(check_clock_jump(context, health, now));
         found.extend(self.check_lease_clocks(context, now));
         found.extend(check_disk(context, health, stalled));
         found.extend(of_space.into_iter().flatten());
@@ -75,7 +77,7 @@ impl Findings {
         now: Duration,
     ) -> Option<Finding> {
         let name = &context.config().name;
-        let is_trusted = health.cluster_clock().is_wall_trusted();
+        let is_confirmed = health.is_clock_confirmed();
         let is_far = |ms: &i64| ms.unsigned_abs() > millis(CLOCKS_AGREE_WITHIN);
         if let Some(ahead_ms) = health.clock_ahead_ms().filter(is_far) {
             let what = format!("the clock of node {name} is {}", Finding::clock_offset(ahead_ms));
@@ -83,7 +85,7 @@ impl Findings {
                           the cluster's time";
             return Some(Finding::new("node_clock_off", what, advice));
         }
-        (!is_trusted && now.saturating_sub(self.started_at) > UNCONFIRMED_FOR_MAX).then(|| {
+        (!is_confirmed && now.saturating_sub(self.started_at) > UNCONFIRMED_FOR_MAX).then(|| {
             let what = format!(
                 "no majority of clocks has confirmed the clock of node {name}, so it expires no \
                  records by age"
@@ -108,6 +110,20 @@ impl Findings {
             Finding::new("lease_clocks_parted", what, advice)
         })
     }
+}
+
+fn check_clock_jump(context: &NodeContext, health: &Health, now: Duration) -> Option<Finding> {
+    let jump = health.cluster_clock().ignored_jump(now)?;
+    let what = format!(
+        "the cluster's time has jumped {} s ahead, so node {} expires no records by age for \
+         another {} min",
+        jump.size().as_secs(),
+        context.config().name,
+        (jump.ignored_until - now).as_secs().div_ceil(60),
+    );
+    let advice = "if the new time is wrong, correct the clocks before then, or lift the limits \
+                  with `palisade stream set --retention-ms 0`";
+    Some(Finding::new("clock_jumped", what, advice))
 }
 
 fn check_disk(
@@ -136,6 +152,22 @@ pub(super) fn check_space(name: &str, disk: DiskCondition, load: &NodeLoad) -> O
     let size = load.disk_bytes >> 20;
     let what = format!("the disk of node {name} is {state}: {free} of {size} MiB are free");
     Some(Finding::new(code, what, "free space, lower a retention limit, or move replicas away"))
+}
+
+/// Names the `streams` that this node has, and that the metadata does not know.
+pub(super) fn check_unclaimed(context: &NodeContext, streams: &BTreeSet<u128>) -> Option<Finding> {
+    let partitions = context.engine().filter(|_| !streams.is_empty())?.partitions();
+    let unclaimed = partitions.iter().filter(|it| streams.contains(&it.id.stream.0));
+    let names: BTreeSet<_> = unclaimed.map(|it| it.name.stream.as_str()).collect();
+    names.first()?;
+    let what = format!(
+        "node {} has streams or partitions that the metadata does not know: {}; such streams: {}",
+        context.config().name,
+        Vec::from_iter(names.iter().copied().take(NAMES_MAX)).join(", "),
+        names.len()
+    );
+    let advice = "`palisade stream adopt NAME` brings one back, and you can then delete it";
+    Some(Finding::new("streams_unclaimed", what, advice))
 }
 
 fn check_journals(name: &str, engine: &Engine) -> Option<Finding> {

@@ -19,7 +19,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use palisade_engine::engine::Engine;
-use palisade_engine::io::clock::Clock;
 use palisade_engine::status::ReplicaFault;
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::host::task::spawn_blocking;
@@ -137,6 +136,7 @@ fn measure(
             )
             .into_iter()
             .chain(monitor.consumers.findings())
+            .chain(findings::check_unclaimed(&monitor.context, &monitor.assignments.unclaimed()))
             .collect(),
         consumers: monitor.consumers.measured().worst(),
     }
@@ -211,7 +211,8 @@ async fn keep_time_stored(monitor: &HealthMonitor, mut stored: Option<BootedAt>)
     let mut is_failing = false;
     loop {
         monitor.health.time_learnt().await;
-        let Some(known) = monitor.health.cluster_clock().booted_at() else { continue };
+        let now = monitor.context.now().boottime;
+        let Some(known) = monitor.health.cluster_clock().settled_booted_at(now) else { continue };
         if stored.is_some_and(|stored| stored.agrees_with(known)) {
             continue;
         }
@@ -247,7 +248,7 @@ pub(crate) fn describe(context: &NodeContext, health: &Health, peers: &PeerTable
     });
     json!({
         "clock_ahead_ms": health.clock_ahead_ms(),
-        "is_clock_confirmed": health.cluster_clock().is_wall_trusted(),
+        "is_clock_confirmed": health.is_clock_confirmed(),
         "disk_stalled_ms": report.disk_stalled_ms,
         "lagging_replicas": lagging,
         "findings": report.findings,

@@ -48,6 +48,10 @@ impl Health {
         self.clock.clone()
     }
 
+    pub(crate) fn is_clock_confirmed(&self) -> bool {
+        self.clock.is_confirmed()
+    }
+
     /// How far the machine's clock is ahead of the cluster's time, if that is known.
     pub(crate) fn clock_ahead_ms(&self) -> Option<i64> {
         self.clock.machine_ahead_ms()
@@ -77,7 +81,7 @@ impl Health {
     /// together wait for at most `timeout`.
     pub(crate) async fn until_time_is_known(&self, timeout: Duration) {
         let learnt = self.time_learnt.notified();
-        if self.clock.is_wall_trusted() {
+        if self.is_clock_confirmed() {
             return;
         }
         let until = *self.grants_wait_until.get_or_init(|| Instant::now() + timeout);

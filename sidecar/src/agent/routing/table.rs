@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use palisade_sidecar_metadata::state::{STREAM_PARTITIONS_MAX, StreamRole};
+use palisade_sidecar_metadata::state::{RESTORING_LABEL, STREAM_PARTITIONS_MAX, StreamRole};
 use palisade_sidecar_metadata::wire::routes::{NodeRoute, OutOfSync, PartitionRoute, RouteUpdate};
 use palisade_sidecar_metadata::wire::session::MetadataPoint;
 
@@ -37,10 +37,10 @@ pub struct StreamRoute {
 
 impl StreamRoute {
     /// Returns whether this is an ordinary log. Do not append to or read from any other stream: it
-    /// is a queue, or stores consumer groups.
+    /// is a queue, stores consumer groups, or is still being restored from a backup.
     #[must_use]
     pub fn is_log(&self) -> bool {
-        StreamRole::of(self.id) == StreamRole::Log
+        StreamRole::of(self.id) == StreamRole::Log && !self.labels.contains_key(RESTORING_LABEL)
     }
 }
 

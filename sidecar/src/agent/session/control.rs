@@ -411,6 +411,14 @@ async fn read_messages<R: AsyncRead + Unpin>(
                 assignments.set_compactions(at, streams);
                 continue;
             }
+            Ok(VoterMessage::V10(DirectoryAnswer::Restoring { at, streams })) => {
+                assignments.restoring.replace(at, streams);
+                continue;
+            }
+            Ok(VoterMessage::V10(DirectoryAnswer::Unclaimed(streams))) => {
+                assignments.set_unclaimed(streams);
+                continue;
+            }
             Ok(VoterMessage::V10(_)) => {
                 Err(WireError::Unexpected { expected: "a message of a session" })
             }

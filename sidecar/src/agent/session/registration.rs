@@ -12,8 +12,8 @@ use palisade_sidecar_metadata::wire::hello::{Hello, Lane};
 use palisade_sidecar_metadata::wire::session::{
     FromNode, FromVoter, Registered, Registration, RegistrationRefusal,
 };
-use palisade_sidecar_metadata::wire::version::VERSION_15;
 use palisade_sidecar_metadata::wire::version::Versioned::{V9, V10};
+use palisade_sidecar_metadata::wire::version::{NEWEST_VERSION, VERSION_15, VERSION_16};
 
 use super::connect;
 use super::connect::ConnectError;
@@ -74,6 +74,10 @@ pub(crate) async fn register(
     let history = context.directory().history().history();
     let host = context.addresses().options().host.clone();
     let request: NodeMessage = match supports_stamps {
+        _ if welcome.version >= VERSION_16 => {
+            let host = host.unwrap_or_default();
+            V10(DirectoryRequest::RegisterWithVersion(own, history, host, NEWEST_VERSION))
+        }
         _ if welcome.version >= VERSION_15 => {
             V10(DirectoryRequest::RegisterOnHost(own, history, host.unwrap_or_default()))
         }

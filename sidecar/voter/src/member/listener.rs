@@ -199,6 +199,10 @@ async fn answer_to(voter: &Arc<VoterContext>, caller: &Caller, request: Request)
             let deadline = Duration::from_millis(deadline_ms);
             Response::Propose(voter.propose_forwarded(configuration.into(), deadline).await)
         }
+        Request::Safeguard { command, deadline_ms } => {
+            let deadline = Duration::from_millis(deadline_ms);
+            Response::Propose(voter.propose_forwarded(command.into(), deadline).await)
+        }
         Request::Ping(report) => {
             voter.note_report(&report);
             Response::Ping(voter.report())

@@ -11,7 +11,8 @@ use palisade_sidecar_metadata::host::net::Listener;
 use palisade_sidecar_metadata::security::Security;
 use palisade_sidecar_metadata::state::{
     AnyProposal, Command, Configuration, Creation, DIRECTORIES_LAYOUT, DirectoryCommand,
-    LABELS_LAYOUT, NodeId, OperationId, Outcome, Proposal, REPLICATION_LAYOUT, UserCommand, View,
+    LABELS_LAYOUT, NodeId, OperationId, Outcome, Proposal, REPLICATION_LAYOUT, SafeguardCommand,
+    UserCommand, View,
 };
 use palisade_sidecar_metadata::status::{
     Answer, Confirmed, DataLoad, NotLeading, QuorumStatus, VoterHint, VoterRequest,
@@ -214,6 +215,12 @@ impl MetadataRole {
     #[doc(hidden)]
     pub async fn propose_creation(&self, creation: Creation, deadline: Duration) -> Answer {
         self.voter.propose_creation(creation, deadline).await
+    }
+
+    /// Proposes a command of metadata layout 9. See [`propose_as`](Self::propose_as).
+    #[doc(hidden)]
+    pub async fn propose_safeguard(&self, command: SafeguardCommand, deadline: Duration) -> Answer {
+        self.voter.propose_safeguard(command, deadline).await
     }
 
     /// Returns whether the metadata may track data directories, which requires that every member

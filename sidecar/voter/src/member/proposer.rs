@@ -9,7 +9,8 @@ use openraft::ServerState;
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::state::{
     AnyProposal, Command, Configuration, Creation, DirectoryCommand, OperationId, Outcome,
-    Proposal, QUEUES_LAYOUT, Refusal, USERS_LAYOUT, UserCommand, encode,
+    Proposal, QUEUES_LAYOUT, Refusal, SAFEGUARDS_LAYOUT, SafeguardCommand, USERS_LAYOUT,
+    UserCommand, encode,
 };
 use palisade_sidecar_metadata::status::{Answer, VoterChange, VoterRequest};
 use tokio::sync::Semaphore;
@@ -43,6 +44,7 @@ pub(crate) enum LeaderRequest {
     Creation { creation: Creation, bytes: usize },
     Configuration { configuration: Configuration, bytes: usize },
     User { command: Box<UserCommand>, bytes: usize },
+    Safeguard { command: SafeguardCommand, bytes: usize },
     Voters(VoterRequest),
 }
 
@@ -53,6 +55,7 @@ impl LeaderRequest {
             LeaderRequest::Creation { creation, .. } => creation.operation,
             LeaderRequest::Configuration { configuration, .. } => configuration.operation,
             LeaderRequest::User { command, .. } => command.operation,
+            LeaderRequest::Safeguard { command, .. } => command.operation,
             LeaderRequest::Voters(request) => request.operation,
         }
     }
@@ -63,6 +66,7 @@ impl LeaderRequest {
             LeaderRequest::Proposal { proposal, .. } => proposal.repeats_safely(),
             LeaderRequest::Creation { .. }
             | LeaderRequest::Configuration { .. }
+            | LeaderRequest::Safeguard { .. }
             | LeaderRequest::User { .. } => true,
             // A membership change that is already in effect is not applied again.
             LeaderRequest::Voters(_) => true,
@@ -99,6 +103,9 @@ impl LeaderRequest {
             }
             LeaderRequest::User { command, .. } => {
                 Request::ChangeUser { command: UserCommand::clone(command), deadline_ms }
+            }
+            LeaderRequest::Safeguard { command, .. } => {
+                Request::Safeguard { command: command.clone(), deadline_ms }
             }
             LeaderRequest::Voters(request) => {
                 Request::ChangeVoters { request: request.clone(), deadline_ms }
@@ -146,6 +153,18 @@ impl VoterContext {
         let command = Box::new(command);
         match self.check_layout(USERS_LAYOUT).and_then(|()| self.checked_size(&command)) {
             Ok(bytes) => self.submit(LeaderRequest::User { command, bytes }, deadline).await,
+            Err(refused) => refused,
+        }
+    }
+
+    /// Proposes a command of layout 9 from any voter, if every voter can read it.
+    pub(crate) async fn propose_safeguard(
+        &self,
+        command: SafeguardCommand,
+        deadline: Duration,
+    ) -> Answer {
+        match self.check_layout(SAFEGUARDS_LAYOUT).and_then(|()| self.checked_size(&command)) {
+            Ok(bytes) => self.submit(LeaderRequest::Safeguard { command, bytes }, deadline).await,
             Err(refused) => refused,
         }
     }
@@ -224,6 +243,9 @@ impl VoterContext {
             }
             (_, LeaderRequest::User { command, bytes }) => {
                 self.propose_here(UserCommand::clone(command), *bytes, until).await
+            }
+            (_, LeaderRequest::Safeguard { command, bytes }) => {
+                self.propose_here(command.clone(), *bytes, until).await
             }
             (_, LeaderRequest::Voters(request)) => self.change_voters(request, until).await,
         }
@@ -351,6 +373,7 @@ fn operation_of(proposal: &AnyProposal) -> OperationId {
         AnyProposal::Directory(DirectoryCommand::Create(creation)) => creation.operation,
         AnyProposal::Directory(DirectoryCommand::ChangeUser(command)) => command.operation,
         AnyProposal::Directory(DirectoryCommand::Configure(change)) => change.operation,
+        AnyProposal::Directory(DirectoryCommand::Safeguard(command)) => command.operation,
         AnyProposal::Directory(_) => OperationId(uuid::Uuid::nil()),
     }
 }

@@ -7,7 +7,9 @@ use openraft::raft::{
     VoteRequest, VoteResponse,
 };
 use openraft::{LogId, Vote};
-use palisade_sidecar_metadata::state::{Configuration, Creation, Proposal, StorageId, UserCommand};
+use palisade_sidecar_metadata::state::{
+    Configuration, Creation, Proposal, SafeguardCommand, StorageId, UserCommand,
+};
 use palisade_sidecar_metadata::status::{Answer, LeaderLoad, VoterRequest};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -135,6 +137,11 @@ pub(crate) enum Request {
     /// The leader compares itself with a follower. Only for voters that read metadata layout 8.
     Probe {
         padding: String,
+    },
+    /// Like [`Request::Propose`]. It is sent only if every voter reads metadata layout 9.
+    Safeguard {
+        command: SafeguardCommand,
+        deadline_ms: u64,
     },
 }
 

@@ -1,8 +1,10 @@
 //! Inspects a snapshot file, or restores it into an empty directory as the start of a new lineage.
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use futures_util::future::BoxFuture;
+use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::state::{Recovery, View};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -44,7 +46,8 @@ pub fn inspect(file: &Path) -> Result<(SnapshotSummary, View), RecoveryError> {
 
 fn read(file: &Path) -> Result<(SnapshotSummary, View, SnapshotMeta), RecoveryError> {
     let unreadable = |source| RecoveryError::unreadable(file, source);
-    let bytes = std::fs::read(file).map_err(|source| RecoveryError::unreadable(file, source))?;
+    let bytes =
+        host::files().read(file).map_err(|source| RecoveryError::unreadable(file, source))?;
     let (meta, view) = decode_snapshot(&bytes).map_err(unreadable)?;
     let nodes = meta.last_membership.nodes();
     let summary = SnapshotSummary {
@@ -104,11 +107,11 @@ async fn restore_directory(file: &Path, target: &RestoreTarget) -> Result<u64, R
     }
     let unreadable = |source| RecoveryError::unreadable(path, source);
     // The root of a new file system has `lost+found`.
-    let is_used = path.exists()
-        && std::fs::read_dir(path)
-            .map_err(|e| RecoveryError::unreadable(path, e))?
-            .any(|entry| !entry.is_ok_and(|it| it.file_name() == "lost+found"));
-    if is_used {
+    let entries = match host::files().list(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+        listed => listed.map_err(|source| RecoveryError::unreadable(path, source))?,
+    };
+    if entries.iter().any(|entry| !entry.ends_with("lost+found")) {
         return Err(RecoveryError::NotEmpty { path: path.clone() });
     }
     let probe_identity = Identity::asking(&target.name, summary.cluster);

@@ -19,6 +19,7 @@ use palisade_sidecar_metadata::wire::session::{
     FromNode, FromVoter, GrantReport, GrantReportOutcome, MetadataPoint, NotLeading, Peer,
     PromiseOutcome, PromiseReport, Push,
 };
+use palisade_sidecar_metadata::wire::version::VERSION_16;
 use palisade_sidecar_metadata::wire::version::Versioned::{V9, V10};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, watch};
@@ -28,6 +29,7 @@ use super::convert::{frame_of, id_of, reported_terms_of};
 use super::registration;
 use super::registration::Applicant;
 use super::server::SessionContext;
+use super::stream_lists::SentStreamLists;
 use crate::controller::{EpochEvent, GrantSet, Promise, Reading, Run, chunk_grants};
 
 /// The number of messages from the node that may wait to be handled.
@@ -40,12 +42,17 @@ pub(super) async fn serve(
     hello: Hello,
 ) -> Result<(), WireError> {
     let first = NodeMessage::receive(&mut stream, RENEWAL_BYTES_MAX);
+    let mut takes_lists = false;
     let (registration, history, host) = match within(context.timings.lease, first).await? {
         V9(FromNode::Register(registration)) => (registration, None, None),
         V10(DirectoryRequest::Register(registration, history)) => {
             (registration, Some(history), None)
         }
         V10(DirectoryRequest::RegisterOnHost(registration, history, host)) => {
+            (registration, Some(history), Some(host))
+        }
+        V10(DirectoryRequest::RegisterWithVersion(registration, history, host, version)) => {
+            takes_lists = version >= VERSION_16;
             (registration, Some(history), Some(host))
         }
         V10(DirectoryRequest::Check(history)) => {
@@ -80,7 +87,8 @@ pub(super) async fn serve(
     context.elector().connect(run, Reading::now());
     context.elector_wakeup.notify_one();
     tracing::info!(node = hello.name, incarnation = run.incarnation, "session");
-    let outcome = run_session(&context, stream, run, since, changes.clone(), requests).await;
+    let lists = takes_lists.then(SentStreamLists::default);
+    let outcome = run_session(&context, stream, run, since, changes.clone(), requests, lists).await;
     // If a newer connection has replaced this one, its end says nothing about the node.
     if context.drop_control(run.node, &changes) {
         context.leases().disconnect(run);
@@ -97,6 +105,7 @@ async fn run_session(
     since: MetadataPoint,
     changes: watch::Receiver<()>,
     requests: mpsc::Receiver<FromVoter>,
+    lists: Option<SentStreamLists>,
 ) -> Result<(), WireError> {
     let (reader, writer) = stream.into_split();
     let (sender, mut messages) = mpsc::channel(MESSAGES_MAX);
@@ -116,7 +125,7 @@ async fn run_session(
     };
     tokio::select! {
         outcome = reports => outcome,
-        outcome = push(context, writer, run, since, changes.clone(), requests) => outcome,
+        outcome = push(context, writer, run, since, changes.clone(), requests, lists) => outcome,
         () = superseded(changes) => Ok(()),
     }
 }
@@ -171,6 +180,8 @@ fn note(context: &SessionContext, run: Run, since: MetadataPoint, message: FromN
         // Metadata from before the registration might not show that the node has rejoined a replica
         // set.
         FromNode::HasCopies(copies) if point_of(&context.role.view()) >= since => {
+            let replicas = copies.iter().copied().map(id_of);
+            context.unknown_streams.note_replicas(NodeId(run.node), replicas, &context.role.view());
             for part in chunk_grants(context.stray_replicas(NodeId(run.node), copies)) {
                 context.send_request(run.node, FromVoter::Remove(part));
             }
@@ -257,6 +268,7 @@ async fn push<W: AsyncWrite + Unpin>(
     since: MetadataPoint,
     mut changes: watch::Receiver<()>,
     mut requests: mpsc::Receiver<FromVoter>,
+    mut lists: Option<SentStreamLists>,
 ) -> Result<(), WireError> {
     // Metadata from before the registration might lack grants that the node rightly holds.
     if context.role.applied().wait_for(|applied| *applied >= since.index).await.is_err() {
@@ -273,7 +285,12 @@ async fn push<W: AsyncWrite + Unpin>(
         if let Some(peers) = next_peers(&view, run, &mut peers_index) {
             send(&mut writer, &FromVoter::Peers(peers)).await?;
         }
-        for message in compactions.bring_to(&view, NodeId(run.node)) {
+        let node = NodeId(run.node);
+        let mut messages = compactions.bring_to(&view, node);
+        if let Some(lists) = &mut lists {
+            messages.extend(lists.bring_to(&view, node, context.unknown_streams.of(node, &view)));
+        }
+        for message in messages {
             VoterMessage::V10(message).send(&mut writer).await?;
         }
         for push in next_pushes(&view, run, &mut grants, &mut grants_index) {

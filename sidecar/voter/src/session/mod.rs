@@ -16,6 +16,7 @@ mod registration;
 mod routes;
 mod server;
 mod stamps;
+mod stream_lists;
 mod unknown_streams;
 mod users;
 

@@ -63,6 +63,7 @@ async fn set_labels(context: &SessionContext, change: LabelChange) -> LabelAnswe
             reason:
                 reason @ (Refusal::StreamNotFound { .. }
                 | Refusal::NodeNotFound { .. }
+                | Refusal::BadCompaction { .. }
                 | Refusal::LimitReached { .. }),
             ..
         } => LabelAnswer::Refused(reason),

@@ -1,20 +1,30 @@
 //! Describes the streams of a cluster.
 
+mod dead_letters;
 mod new_stream;
+mod target;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::error::Error;
 use std::time::Duration;
 
+use chrono::{DateTime, Utc};
 use futures_util::future::BoxFuture;
-use palisade_sidecar::admin::{AdminClient, Catalog, CatalogEntry, RESTORING_LABEL, StreamEntry};
+use palisade_sidecar::admin::{
+    AdminAnswer, AdminClient, AdminError, Catalog, CatalogEntry, RESTORING_LABEL, SafeguardChange,
+    SafeguardRequest, StreamEntry,
+};
 use palisade_sidecar::client::{ClientError, DataClient, GroupClient, TransferClient};
 use palisade_sidecar::types::{CompactionConfig, GROUPS_SUFFIX, KAFKA_GROUPS_STREAM};
 
 use crate::error::Context;
 use crate::log::Log;
-use crate::manifest::{LogSettings, Manifest, Replication, SavedLog, SavedStream};
-use crate::site::Streams;
-use crate::{Archive, Result};
+use crate::manifest::{LogSettings, Replication, SavedLog, SavedStream};
+use crate::site::{Description, Source};
+use crate::{BackupError, Result};
+
+/// A backup does not need the voters' majority, so it does not wait long for them.
+const RECORDING_DEADLINE: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(crate) struct Cluster {
@@ -55,58 +65,81 @@ impl Cluster {
     }
 }
 
-impl Streams for Cluster {
-    /// The positions are read before the logs, so that no group skips a record.
-    fn describe<'a>(&'a self, manifest: &'a mut Manifest) -> BoxFuture<'a, Result<Vec<Log>>> {
+impl Source for Cluster {
+    fn describe<'a>(&'a self, chosen: &'a [String]) -> BoxFuture<'a, Result<Description>> {
         Box::pin(async move {
-            let catalog = self.catalog().await?;
-            let mut logs = Vec::new();
+            let mut catalog = self.catalog().await?;
             let id =
                 catalog.cluster.ok_or("it has not formed yet").cannot("save", "the cluster")?;
-            manifest.source = format!("cluster {id}");
+            let mut description =
+                Description { source: format!("cluster {id}"), ..Default::default() };
             if !catalog.has_majority {
-                manifest.notes.push(
-                    "the voters had no majority, so the newest streams may be missing".to_owned(),
-                );
+                let note = "the voters had no majority, so the newest streams may be missing";
+                description.notes.push(note.to_owned());
             }
-            let all: BTreeMap<_, _> =
-                catalog.streams.iter().map(|it| (&it.stream.name, it)).collect();
-            for (&name, &entry) in &all {
-                let is_chosen = manifest.chosen.is_empty() || manifest.chosen.contains(name);
-                if !is_chosen || name == KAFKA_GROUPS_STREAM || entry.stores_groups {
+            catalog.streams.sort_unstable_by(|one, other| one.stream.name.cmp(&other.stream.name));
+            let (groups, streams): (Vec<_>, Vec<_>) =
+                catalog.streams.iter().partition(|it| it.stores_groups);
+            let groups = groups.iter().filter_map(|it| it.stream.name.strip_suffix(GROUPS_SUFFIX));
+            let with_groups: BTreeSet<_> = groups.collect();
+            for entry in streams {
+                let name = &entry.stream.name;
+                if name == KAFKA_GROUPS_STREAM || !(chosen.is_empty() || chosen.contains(name)) {
                     continue;
                 }
                 if entry.labels.contains_key(RESTORING_LABEL) {
-                    manifest.notes.push(format!("{name} was being restored, and is not included"));
+                    let why = BackupError::Refused(format!("the restore of {name} has not ended"));
+                    description.omitted.push((name.clone(), why));
                     continue;
                 }
-                let mut saved = settings_of(entry);
-                if all.get(&format!("{name}{GROUPS_SUFFIX}")).is_some_and(|it| it.stores_groups) {
-                    self.add_groups(&mut saved).await.cannot("read the groups of", name)?;
-                }
-                logs.extend(
-                    saved
-                        .partitions
-                        .iter()
-                        .map(|it| self.log(name, entry.stream.uuid.as_u128(), it.index)),
-                );
-                manifest.streams.push(saved);
+                let saved =
+                    SavedStream { has_groups: with_groups.contains(&**name), ..settings_of(entry) };
+                let log = |it: &SavedLog| self.log(name, entry.stream.uuid.as_u128(), it.index);
+                let logs = saved.partitions.iter().map(log).collect();
+                description.streams.push((saved, logs));
             }
-            Ok(logs)
+            Ok(description)
         })
     }
 
-    fn restore<'a>(
-        &'a self,
-        archive: &'a Archive,
-        manifest: &'a Manifest,
-    ) -> BoxFuture<'a, Result<Vec<String>>> {
-        Box::pin(new_stream::restore_all(self, archive, manifest))
+    fn read_positions<'a>(&'a self, stream: &'a mut SavedStream) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            if !stream.has_groups {
+                return Ok(());
+            }
+            self.add_groups(stream).await.cannot("read the groups of", &stream.name)
+        })
+    }
+
+    fn record_backup(&self, began: DateTime<Utc>) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let began_ms = began.timestamp_millis().try_into().unwrap_or(0);
+            let request = SafeguardRequest::new(SafeguardChange::RecordBackup { began_ms });
+            let answer =
+                self.admin.safeguard(&request, self.deadline.min(RECORDING_DEADLINE)).await;
+            admitted(answer).map(drop).cannot("update", "the metric of the last backup")
+        })
     }
 }
 
+/// Returns the id of the stream that a change has created, if any.
+fn admitted(
+    answer: Result<AdminAnswer, AdminError>,
+) -> Result<Option<u128>, Box<dyn Error + Send + Sync>> {
+    match answer? {
+        AdminAnswer::Admitted { stream, .. } => Ok(stream.map(|it| it.as_u128())),
+        AdminAnswer::Refused { message, .. } => Err(message.into()),
+        AdminAnswer::Unknown { .. } => Err("the voters did not answer in time".into()),
+    }
+}
+
+fn replication_of(entry: &CatalogEntry) -> Replication {
+    let StreamEntry { replicas, ack_quorum, policy, .. } = entry.stream;
+    Replication { replicas, ack_quorum, policy, min_replicas: entry.min_replicas }
+}
+
 fn settings_of(entry: &CatalogEntry) -> SavedStream {
-    let stream @ &StreamEntry { replicas, ack_quorum, policy, .. } = &entry.stream;
+    let stream = &entry.stream;
     let [segment_bytes, retention_bytes, retention_ms] =
         [stream.segment_bytes, stream.retention_bytes, stream.retention_ms]
             .map(|it| (it > 0).then_some(it));
@@ -114,15 +147,12 @@ fn settings_of(entry: &CatalogEntry) -> SavedStream {
     let settings = LogSettings { segment_bytes, retention_bytes, retention_ms, compaction };
     SavedStream {
         name: stream.name.clone(),
-        replication: Some(Replication {
-            replicas,
-            ack_quorum,
-            policy,
-            min_replicas: entry.min_replicas,
-        }),
+        id: Some(stream.uuid.to_string()),
+        replication: Some(replication_of(entry)),
         labels: entry.labels.clone(),
         queue: entry.queue.clone(),
         groups: BTreeMap::new(),
+        has_groups: false,
         partitions: (0..)
             .take(stream.partitions)
             .map(|index| SavedLog { index, settings, ..SavedLog::default() })

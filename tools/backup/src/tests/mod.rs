@@ -1,6 +1,10 @@
 //! Backups of standalone engines, on real disks.
 
+mod costs;
+mod cuts;
+mod prunes;
 mod random_histories;
+mod restores;
 
 use std::fs;
 use std::num::NonZeroUsize;
@@ -8,11 +12,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use palisade_engine::keyed::KeyedState;
 use palisade_engine::queue::{Queue, QueueSettings, Settlement};
 use palisade_engine::{AppendOptions, Engine, IoChoice, Offset, Partition, RecordBatch, Setting};
 
+use crate::log::{LocalLog, Log};
 use crate::manifest::Manifest;
+use crate::object_sizes::ObjectSizes;
+use crate::restore::fill::restore_log;
 use crate::{Archive, BackupError, RestoreOptions, Result, Site};
 
 struct Fixture {
@@ -32,7 +40,7 @@ impl Fixture {
             .open()
             .unwrap();
         let mut archive = Archive::in_directory(directory.path());
-        archive.object_bytes = 200;
+        archive.sizes = ObjectSizes::new(200);
         Fixture { site: Site::engine(engine.clone()), engine, archive, directory }
     }
 
@@ -61,12 +69,21 @@ impl Fixture {
     async fn restore(&self, stream: &str) -> Result<Partition> {
         self.engine.delete_stream("copy").await.unwrap();
         let options = RestoreOptions {
-            backup: None,
             streams: vec![stream.into()],
             rename: Some("copy".into()),
+            ..RestoreOptions::default()
         };
         self.archive.restore(&self.site, &options).await?;
         Ok(self.open("copy").await)
+    }
+
+    /// Polls `work` until it has transferred an object.
+    async fn begin<T>(&self, work: &mut BoxFuture<'_, T>) {
+        let before = self.archive.transferred_bytes();
+        while self.archive.transferred_bytes() == before {
+            assert!(work.now_or_never().is_none());
+            tokio::task::yield_now().await;
+        }
     }
 
     fn files(&self, folder: &str) -> Vec<PathBuf> {
@@ -190,10 +207,7 @@ async fn backup_goes_on_without_a_stream_that_is_deleted_meanwhile() {
     it.append("gone", 100).await;
     it.append("s", 3).await;
     let mut backup = it.archive.create(&it.site, &[]);
-    while it.archive.transferred_bytes() == 0 {
-        assert!(backup.as_mut().now_or_never().is_none());
-        tokio::task::yield_now().await;
-    }
+    it.begin(&mut backup).await;
 
     it.engine.delete_stream("gone").await.unwrap();
 
@@ -213,10 +227,14 @@ async fn restore_continues_after_its_own_batches_only() {
 
     for (kept, foreign) in [(2, 0), (3, 0), (5, 0), (1, 1), (2, 1), (5, 1)] {
         it.restore("s").await.unwrap().truncate(Offset(kept)).await.unwrap();
-        let log = crate::log::Log::local(it.append("copy", foreign).await);
+        let log = LocalLog::open(&it.engine, it.append("copy", foreign).await).await.unwrap();
 
-        let resumed =
-            crate::restore::restore_log(&it.archive, &manifest.streams[0].partitions[0], log).await;
+        let resumed = restore_log(
+            &it.archive.repository,
+            &manifest.streams[0].partitions[0],
+            &Log::Local(log),
+        )
+        .await;
 
         assert_eq!(resumed.is_ok(), foreign == 0, "{kept}: {resumed:?}");
     }

@@ -1,21 +1,20 @@
 //! The log changes at random between the objects of a backup, and some writes fail.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
 use palisade_engine::compaction::Compaction;
 use palisade_engine::{AppendOptions, Offset, Partition, Read, Record, RecordBatch, Setting};
+use palisade_object_store::{Directory, Listing, ObjectStore, Request, StoreError};
 use tokio::sync::Mutex;
 
 use super::Fixture;
-use crate::error::Context;
-use crate::store::directory::Directory;
-use crate::store::{Listing, Store};
-use crate::{Archive, Result};
+use crate::Archive;
+use crate::object_sizes::ObjectSizes;
 
 /// A key and its value, which is empty in a tombstone.
 type Pair = (u8, Vec<u8>);
@@ -105,30 +104,42 @@ fn live<'a>(pairs: impl Iterator<Item = &'a Pair>) -> BTreeMap<u8, Vec<u8>> {
 #[derive(Debug)]
 struct BusyStore(Directory, Arc<Mutex<Writer>>);
 
-impl Store for BusyStore {
-    fn put(&self, name: String, parts: Vec<Bytes>) -> BoxFuture<'_, Result<()>> {
+impl fmt::Display for BusyStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(&self.0, f)
+    }
+}
+
+impl ObjectStore for BusyStore {
+    fn put<'a>(&'a self, name: &'a str, parts: Vec<Bytes>) -> Request<'a, ()> {
         Box::pin(async move {
-            let mut writer = self.1.lock().await;
-            for _ in 0..writer.random.u8(..4) {
-                writer.step().await;
-            }
-            if writer.random.u8(..40) == 0 {
-                return Err("an injected fault").cannot("write", name);
+            if !name.starts_with("locks/") {
+                let mut writer = self.1.lock().await;
+                for _ in 0..writer.random.u8(..4) {
+                    writer.step().await;
+                }
+                if writer.random.u8(..40) == 0 {
+                    return Err(StoreError::new("write", name, "an injected fault"));
+                }
             }
             self.0.put(name, parts).await
         })
     }
 
-    fn get(&self, name: String) -> BoxFuture<'_, Result<Option<Bytes>>> {
+    fn get<'a>(&'a self, name: &'a str) -> Request<'a, Option<Bytes>> {
         self.0.get(name)
     }
 
-    fn list(&self, folder: &'static str) -> BoxFuture<'_, Result<Listing>> {
+    fn list<'a>(&'a self, folder: &'a str) -> Request<'a, Listing> {
         self.0.list(folder)
     }
 
-    fn delete(&self, name: String) -> BoxFuture<'_, Result<()>> {
+    fn delete<'a>(&'a self, name: &'a str) -> Request<'a, ()> {
         self.0.delete(name)
+    }
+
+    fn exists(&self) -> Request<'_, bool> {
+        self.0.exists()
     }
 }
 
@@ -144,9 +155,9 @@ async fn run(seed: u64) {
     let earlier = Vec::new();
     let shared =
         Arc::new(Mutex::new(Writer { log, random, is_compacted, history, earlier, end_min: 0 }));
-    let mut archive =
-        Archive::new(BusyStore(Directory(it.directory.path().into()), shared.clone()));
-    archive.object_bytes = 400;
+    let store = BusyStore(Directory::new(it.directory.path()), shared.clone());
+    let mut archive = Archive::in_store(Arc::new(store));
+    archive.sizes = ObjectSizes::new(if is_compacted { 6400 } else { 400 });
 
     for round in 0..12 {
         let mut writer = shared.lock().await;

@@ -41,6 +41,10 @@ impl View {
                 .iter()
                 .try_for_each(|partition| self.check_can_elect(partition, None))?;
         }
+        if self.has_safeguards() {
+            let are_decided = [alter.retention_bytes, alter.retention_ms].map(|it| it.is_some());
+            self.end_pause_of_retention(alter.stream, are_decided);
+        }
         let index = self.index;
         let altered = Arc::make_mut(self.streams.get_mut(&alter.stream).expect("looked up above"));
         altered.policy = policy;
@@ -90,16 +94,20 @@ impl View {
             policy: stream.policy,
             settings: stream.settings,
         })?;
-        let index = self.index;
-        for (index, partition) in (found..).zip(&added) {
-            self.derived.add(PartitionId { stream: grow.stream, index }, partition);
+        self.add_partitions(grow.stream, added);
+        Ok(Done::Nothing)
+    }
+
+    pub(super) fn add_partitions(&mut self, stream: uuid::Uuid, added: Vec<Arc<Partition>>) {
+        let grown = Arc::make_mut(self.streams.get_mut(&stream).expect("the caller looked it up"));
+        let found = grown.partitions.len();
+        grown.partitions.extend(added.iter().cloned());
+        grown.version = self.index;
+        self.derived.partition_count += added.len() as u64;
+        for (index, partition) in (0..).skip(found).zip(&added) {
+            self.derived.add(PartitionId { stream, index }, partition);
             partition.owner().into_iter().for_each(|owner| self.touch_grants(owner));
         }
-        self.derived.partition_count += u64::from(more);
-        let grown = Arc::make_mut(self.streams.get_mut(&grow.stream).expect("looked up above"));
-        grown.partitions.extend(added);
-        grown.version = index;
-        Ok(Done::Nothing)
     }
 
     pub(super) fn existing(

@@ -28,6 +28,7 @@ impl View {
             DirectoryCommand::Create(creation) => result_of(self.apply_creation(creation)),
             DirectoryCommand::ChangeUser(command) => result_of(self.apply_user_command(command)),
             DirectoryCommand::Configure(change) => result_of(self.apply_configuration(change)),
+            DirectoryCommand::Safeguard(command) => result_of(self.apply_safeguard(command)),
             DirectoryCommand::NoteStamps(stamps) => {
                 for &(node, incarnation, stamp) in stamps {
                     let run = self.node(node).filter(|node| node.incarnation == incarnation);

@@ -2,7 +2,7 @@
 
 use uuid::Uuid;
 
-use crate::state::labels::{LabelChange, LabelTarget, Labelled};
+use crate::state::labels::{LabelChange, LabelTarget, Labelled, RESTORING_LABEL};
 use crate::state::outcome::Done;
 use crate::state::refusal::Refusal;
 use crate::state::view::View;
@@ -32,6 +32,22 @@ impl View {
         Ok(Done::Nothing)
     }
 
+    /// Returns whether a stream's restore from a backup has not ended.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn is_restoring(&self, stream: Uuid) -> bool {
+        self.labels(Labelled::Stream(stream)).is_some_and(|it| it.contains_key(RESTORING_LABEL))
+    }
+
+    /// Returns whether a restore has closed the stream to clients, and keeps its append times. The
+    /// restore of release 0.3.0 expects neither, and its label has only one word.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn is_closed_for_restore(&self, stream: Uuid) -> bool {
+        let label = self.labels(Labelled::Stream(stream)).and_then(|it| it.get(RESTORING_LABEL));
+        label.is_some_and(|label| label.contains(' '))
+    }
+
     /// Returns a stream's compaction settings, or `None` unless it is compacted.
     #[must_use]
     pub fn compaction(&self, stream: Uuid) -> Option<CompactionConfig> {
@@ -59,6 +75,9 @@ impl View {
         };
         if let Some(rule) = broken {
             return Err(Refusal::BadCompaction { rule: rule.to_owned() });
+        }
+        if self.compaction(uuid).is_none() {
+            self.check_has_no_letters(&stream)?;
         }
         // Only the releases with compaction register with a host.
         if let Some(old) =

@@ -12,6 +12,7 @@ mod queues;
 mod reconciliation;
 mod recovery;
 mod replicas;
+mod safeguards;
 mod streams;
 mod tables;
 mod users;

@@ -36,7 +36,7 @@ impl View {
         Ok(Done::StreamCreated { stream })
     }
 
-    fn create_queue(
+    pub(super) fn create_queue(
         &mut self,
         create: &CreateStream,
         config: &QueueConfig,
@@ -53,9 +53,11 @@ impl View {
                 ));
             }
             let missing = || Refusal::DeadLetterMissing { name: name.clone() };
-            if self.stream_by_name(name).ok_or_else(missing)?.role() == StreamRole::Groups {
+            let letters = self.stream_by_name(name).ok_or_else(missing)?;
+            if letters.role() == StreamRole::Groups {
                 return Err(rule("the dead-letter stream must be a log or a queue"));
             }
+            self.check_takes_letters(letters, &create.name)?;
         }
         let partitions = self.first_terms(create)?;
         let create = CreateStream { kind: StreamKind::Queue, ..as_log };

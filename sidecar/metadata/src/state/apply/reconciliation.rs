@@ -59,6 +59,9 @@ impl View {
         if is_raised && stream.partitions.iter().any(has_fallen) {
             return Err(Refusal::ChangeUnderWay);
         }
+        if is_raised {
+            self.check_reaches(uuid, minimum.min(stream.ack_quorum))?;
+        }
         if change.replicas.is_none() && ack_quorum != stream.ack_quorum {
             self.set_ack_quorum(uuid, ack_quorum)?;
         }

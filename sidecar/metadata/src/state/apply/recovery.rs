@@ -5,18 +5,23 @@
 //! avoid reusing a value that they assigned, and the replicas are queried for the terms that were
 //! lost.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 use super::elections::changed;
 use crate::state::command::Adopted;
 use crate::state::id::{NodeId, PartitionId};
+use crate::state::labels::Labelled;
 use crate::state::outcome::Done;
+use crate::state::paused_retention::{PAUSED_RETENTION_LABEL, PausedRetention};
 use crate::state::refusal::Refusal;
-use crate::state::stream::Reason;
+use crate::state::stream::{Reason, StreamSettings};
 use crate::state::view::View;
 
 /// The number of terms that each partition skips.
-const TERMS_SKIPPED: u32 = 1 << 16;
+pub(super) const TERMS_SKIPPED: u32 = 1 << 16;
 /// The number of node ids that are skipped.
 const NODE_IDS_SKIPPED: u32 = 1 << 12;
 /// The number of stream uuids that are skipped.
@@ -54,6 +59,7 @@ impl View {
         self.recoveries.push(recovery);
         self.node_id_last = (self.node_id_last + NODE_IDS_SKIPPED).min(NodeId::MAX.0);
         self.stream_count += STREAMS_SKIPPED;
+        self.pause_retention();
         let partitions: Vec<PartitionId> = self.partitions().map(|(id, ..)| id).collect();
         for id in partitions {
             // A partition that is out of terms keeps its last term and needs an unclean election.
@@ -65,6 +71,41 @@ impl View {
             *term = term.saturating_add(TERMS_SKIPPED);
             self.begin_term(id, next, Reason::MetadataRecovered, None);
         }
+    }
+
+    /// A lost change may have raised any limit, so none is applied until an operator confirms it.
+    fn pause_retention(&mut self) {
+        let limited = self.streams().filter_map(|stream| {
+            let StreamSettings { retention_bytes, retention_ms, .. } = stream.settings_in_force();
+            let limits = PausedRetention { bytes: retention_bytes, ms: retention_ms };
+            (limits != PausedRetention::default()).then_some((stream.uuid, limits))
+        });
+        for (uuid, limits) in limited.collect::<Vec<_>>() {
+            let mut labels = self.labels(Labelled::Stream(uuid)).cloned().unwrap_or_default();
+            let earlier =
+                PausedRetention::of(&labels, [limits.bytes, limits.ms]).unwrap_or_default();
+            let all =
+                PausedRetention { bytes: limits.bytes + earlier.bytes, ms: limits.ms + earlier.ms };
+            labels.insert(PAUSED_RETENTION_LABEL.to_owned(), all.to_label());
+            self.labels.get_or_insert_default().set(Labelled::Stream(uuid), labels);
+            let stream = Arc::make_mut(self.streams.get_mut(&uuid).expect("listed above"));
+            stream.settings.retention_bytes = 0;
+            stream.settings.retention_ms = 0;
+            stream.version = self.index;
+        }
+    }
+
+    /// An operator has set these limits, or has confirmed that there are none.
+    pub(super) fn end_pause_of_retention(&mut self, stream: Uuid, are_decided: [bool; 2]) {
+        let labelled = Labelled::Stream(stream);
+        let Some(labels) = self.labels(labelled) else { return };
+        let Some(paused) = PausedRetention::of(labels, [0, 0]) else { return };
+        let mut labels = labels.clone();
+        match paused.without(are_decided) {
+            Some(left) => labels.insert(PAUSED_RETENTION_LABEL.to_owned(), left.to_label()),
+            None => labels.remove(PAUSED_RETENTION_LABEL),
+        };
+        self.labels.get_or_insert_default().set(labelled, labels);
     }
 
     /// Returns every recovery, oldest first.

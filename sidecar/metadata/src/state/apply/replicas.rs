@@ -285,13 +285,40 @@ impl View {
         expected: Epoch,
         replica: NodeId,
     ) -> Result<Done, Refusal> {
+        let partition = self.check_lost(id, expected)?;
+        // A member that was left out of a smaller set still has its records.
+        let is_former = self.has_safeguards() && partition.holders().contains(&replica);
+        if !partition.has_replica(replica) && !is_former {
+            return Err(Refusal::NotAReplica { node: self.node_name(replica) });
+        }
+        self.continue_from(id, expected, replica)
+    }
+
+    /// Returns the partition, unless it can go on without a loss.
+    fn check_lost(&self, id: PartitionId, expected: Epoch) -> Result<&Partition, Refusal> {
         let partition = self.expect_epoch(id, Some(expected))?;
-        if partition.owner().is_some() && self.check_can_elect(partition, None).is_ok() {
+        // A sole replica stays the owner while its node is gone.
+        let is_sole_owner_gone = partition.open_sets().iter().all(|(set, _)| set.len() == 1)
+            && partition.owner().and_then(|owner| self.node(owner)).is_some_and(|it| it.gone);
+        if partition.owner().is_some()
+            && self.check_can_elect(partition, None).is_ok()
+            && !(is_sole_owner_gone && self.has_safeguards())
+        {
             return Err(Refusal::NothingLost { partition: id.to_string() });
         }
+        Ok(partition)
+    }
+
+    /// Like [`accept_loss`](Self::accept_loss), for any live node.
+    pub(super) fn continue_from(
+        &mut self,
+        id: PartitionId,
+        expected: Epoch,
+        replica: NodeId,
+    ) -> Result<Done, Refusal> {
+        self.check_lost(id, expected)?;
         // Use the current storage id: a restored directory holds what is left of the replica.
-        let survivor =
-            self.node(replica).filter(|node| !node.gone && partition.has_replica(replica));
+        let survivor = self.node(replica).filter(|node| !node.gone);
         let survivor = survivor.map(|node| (replica, node.storage));
         let name = self.node_name(replica);
         let survivor = survivor.ok_or_else(|| Refusal::NotAReplica { node: name.clone() })?;

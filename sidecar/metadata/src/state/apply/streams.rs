@@ -37,6 +37,16 @@ impl View {
     ) -> Uuid {
         self.stream_count += 1;
         let uuid = role.mark(derive_uuid(self.cluster.unwrap_or_default(), self.stream_count));
+        self.insert_stream_as(uuid, create, partitions);
+        uuid
+    }
+
+    pub(super) fn insert_stream_as(
+        &mut self,
+        uuid: Uuid,
+        create: &CreateStream,
+        partitions: Vec<Arc<Partition>>,
+    ) {
         for (index, partition) in (0u32..).zip(&partitions) {
             self.derived.add(PartitionId { stream: uuid, index }, partition);
             partition.owner().into_iter().for_each(|owner| self.touch_grants(owner));
@@ -56,7 +66,6 @@ impl View {
         self.derived.partition_count += stream.partitions.len() as u64;
         self.derived.stream_by_name.insert(stream.name.clone(), uuid);
         self.streams.insert(uuid, Arc::new(stream));
-        uuid
     }
 
     /// Places new partitions and creates their first terms.

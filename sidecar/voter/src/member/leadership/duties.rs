@@ -10,7 +10,7 @@ use openraft::error::{InitializeError, RaftError};
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::state::{
     ADMISSION, AnyProposal, CANARY_INTERVAL, Command, DirectoryCommand, MANUAL, OperationId,
-    Proposal, REPLICATION_LAYOUT, StorageId,
+    Proposal, REPLICATION_LAYOUT, SAFEGUARDS_LAYOUT, SafeguardChange, SafeguardCommand, StorageId,
 };
 use palisade_sidecar_metadata::status::Answer;
 use tokio::time::{Instant, sleep};
@@ -21,6 +21,21 @@ use crate::raft::Member;
 
 /// The period over which the rate of changes is averaged.
 const RATE_WINDOW: Duration = Duration::from_secs(2);
+
+/// Returns the proposal that puts in force the newest layout that every voter reads, if any is due.
+fn layout_upgrade(voter: &VoterContext) -> Option<AnyProposal> {
+    let in_force = voter.node.view().layout();
+    match voter.layout_read_by_all() {
+        SAFEGUARDS_LAYOUT.. if in_force < SAFEGUARDS_LAYOUT => {
+            let operation = OperationId(uuid::Uuid::nil());
+            Some(SafeguardCommand { operation, change: SafeguardChange::Begin }.into())
+        }
+        REPLICATION_LAYOUT.. if in_force < REPLICATION_LAYOUT => {
+            Some(AnyProposal::Directory(DirectoryCommand::Reconcile(Vec::new())))
+        }
+        _ => None,
+    }
+}
 
 /// Forms the Raft group on the voter with the lowest name, once it has reached every initial voter
 /// and none of them has been in a cluster.
@@ -90,12 +105,8 @@ pub(crate) async fn run_leader_duties(voter: Arc<VoterContext>) {
                     sleep(timings.heartbeat).await;
                 }
             }
-            Some(term)
-                if !voter.node.view().is_reconciled()
-                    && voter.layout_read_by_all() >= REPLICATION_LAYOUT =>
-            {
-                let adoption = AnyProposal::Directory(DirectoryCommand::Reconcile(Vec::new()));
-                let answer = voter.propose_in(term, adoption, timings.lease).await;
+            Some(term) if let Some(upgrade) = layout_upgrade(&voter) => {
+                let answer = voter.propose_in(term, upgrade, timings.lease).await;
                 if !matches!(answer, Answer::Admitted { .. }) {
                     sleep(timings.heartbeat).await;
                 }

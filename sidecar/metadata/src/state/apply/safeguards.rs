@@ -1,0 +1,187 @@
+//! The commands of metadata layout 9, and its rules against changes that would lose records.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use uuid::Uuid;
+
+use super::recovery::TERMS_SKIPPED;
+use super::streams::{check_replica_count, check_shape};
+use crate::state::replication::majority_of;
+use crate::state::safeguards::{Adoption, SafeguardChange, SafeguardCommand};
+use crate::state::{
+    CreateStream, Done, Epoch, GROUPS_SUFFIX, LabelChange, LabelTarget, NodeId, Outcome,
+    PartitionId, Policy, Reason, Refusal, Stream, StreamKind, StreamRole, StreamSettings, View,
+    codec,
+};
+
+impl View {
+    /// Returns whether layout 9 is in force.
+    pub(super) fn has_safeguards(&self) -> bool {
+        self.safeguards.is_some()
+    }
+
+    /// Returns when the last complete backup began, in milliseconds since 1970.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn last_backup_ms(&self) -> Option<u64> {
+        self.safeguards?.last_backup_ms
+    }
+
+    /// Returns the outcome that a change would have now, without applying it.
+    #[doc(hidden)]
+    pub fn dry_run_safeguard(&self, change: &SafeguardChange) -> Outcome {
+        self.clone().safeguard(change).map_or_else(Outcome::Refused, Outcome::Done)
+    }
+
+    pub(super) fn apply_safeguard(&mut self, command: &SafeguardCommand) -> Outcome {
+        // Even a refused change is in the log, which only a voter with layout 9 can read.
+        self.begin_reconciling();
+        self.safeguards.get_or_insert_default();
+        if command.change == SafeguardChange::Begin {
+            return Outcome::Done(Done::Nothing);
+        }
+        let encoded = codec::encode(command);
+        self.recorded(command.operation, &encoded, |view| (view.safeguard(&command.change), None))
+    }
+
+    fn safeguard(&mut self, change: &SafeguardChange) -> Result<Done, Refusal> {
+        match *change {
+            SafeguardChange::Begin => Ok(Done::Nothing),
+            SafeguardChange::RecordBackup { began_ms } => {
+                self.safeguards.get_or_insert_default().last_backup_ms = Some(began_ms);
+                Ok(Done::Nothing)
+            }
+            SafeguardChange::Adopt(ref adoption) => self.adopt_stream(adoption),
+            SafeguardChange::AcceptLoss { partition, expected_epoch, replica } => {
+                self.continue_from(partition, expected_epoch, replica)
+            }
+            SafeguardChange::CreateQueue { ref create, ref config, ref labels } => {
+                let mut trial = self.clone();
+                let stream = trial.create_queue(create, config)?;
+                let target = LabelTarget::Stream(create.name.clone());
+                trial.set_labels(&LabelChange {
+                    target,
+                    replaces_all: false,
+                    changes: labels.clone(),
+                })?;
+                *self = trial;
+                Ok(Done::StreamCreated { stream })
+            }
+        }
+    }
+
+    /// Each partition starts on all nodes that have it, and has no owner until they have reported
+    /// their terms, as after a recovery. A known stream gets the partitions of a lost growth.
+    fn adopt_stream(&mut self, adoption: &Adoption) -> Result<Done, Refusal> {
+        let Adoption { uuid, name, replicas } = adoption;
+        let mut sets: BTreeMap<u32, BTreeSet<NodeId>> = BTreeMap::new();
+        for (node, indexes) in replicas {
+            self.node(*node).ok_or_else(|| Refusal::NodeNotFound { name: node.to_string() })?;
+            indexes.iter().for_each(|index| _ = sets.entry(*index).or_default().insert(*node));
+        }
+        let known = self.stream(*uuid).map_or(0, |stream| stream.partitions.len());
+        if !sets.keys().copied().eq((0..).skip(known).take(sets.len())) {
+            return Err(bad_change(
+                "the reported partitions leave a gap, or the metadata has them",
+            ));
+        }
+        let count = |set: &BTreeSet<NodeId>| u8::try_from(set.len()).unwrap_or(u8::MAX);
+        let replicas = sets.values().map(count).max().unwrap_or(1);
+        check_replica_count(replicas)?;
+        let mut create = CreateStream {
+            name: name.clone(),
+            kind: StreamKind::Log,
+            partitions: u32::try_from(known + sets.len()).unwrap_or(u32::MAX),
+            replicas,
+            ack_quorum: majority_of(replicas),
+            policy: Policy::ServeSettled,
+            settings: StreamSettings::default(),
+        };
+        check_shape(&create)?;
+        let partitions = sets.values().map(|set| {
+            let all = CreateStream { ack_quorum: count(set), ..create.clone() };
+            let mut partition = self.first_term(&Vec::from_iter(set.iter().copied()), &all);
+            partition.epoch = Epoch::promise_of(1);
+            partition.must_ask = Some(0);
+            Arc::new(partition)
+        });
+        let partitions = partitions.collect();
+        if known > 0 {
+            self.add_partitions(*uuid, partitions);
+        } else {
+            self.check_adoption(*uuid, &create)?;
+            if StreamRole::of(uuid.as_u128()) == StreamRole::Queue {
+                // The queue reads its real settings from its log.
+                create.kind = StreamKind::Queue;
+                self.queues.get_or_insert_default().insert(*uuid, Arc::default());
+            }
+            self.insert_stream_as(*uuid, &create, partitions);
+        }
+        for &index in sets.keys() {
+            let id = PartitionId { stream: *uuid, index };
+            let mut next = self.next_term(id).expect("the partition is in its first term");
+            next.descriptor.term += TERMS_SKIPPED;
+            self.begin_term(id, next, Reason::MetadataRecovered, None);
+        }
+        Ok(Done::StreamCreated { stream: *uuid })
+    }
+
+    fn check_adoption(&self, uuid: Uuid, create: &CreateStream) -> Result<(), Refusal> {
+        self.check_create(create)?;
+        let grouped =
+            create.name.strip_suffix(GROUPS_SUFFIX).and_then(|it| self.stream_by_name(it));
+        if StreamRole::of(uuid.as_u128()) == StreamRole::Groups && grouped.is_none() {
+            return Err(bad_change("consumer groups can be adopted only after their stream"));
+        }
+        self.tombstone(uuid).map_or(Ok(()), |_| Err(bad_change("this stream has been deleted")))
+    }
+
+    /// Refuses to compact a stream that gets a queue's dead letters.
+    pub(super) fn check_has_no_letters(&self, stream: &Stream) -> Result<(), Refusal> {
+        let queues = self.queues.iter().filter(|_| self.has_safeguards()).flat_map(|it| it.iter());
+        let mut senders = queues.filter(|(_, it)| it.dead_letter.as_ref() == Some(&stream.name));
+        match senders.next().and_then(|(queue, _)| self.stream(*queue)) {
+            Some(queue) => {
+                Err(Refusal::BadCompaction { rule: letters_rule(&stream.name, &queue.name) })
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Refuses a compacted stream for a queue's dead letters.
+    pub(super) fn check_takes_letters(&self, stream: &Stream, queue: &str) -> Result<(), Refusal> {
+        if self.has_safeguards() && self.compaction(stream.uuid).is_some() {
+            return Err(Refusal::BadQueue { rule: letters_rule(&stream.name, queue) });
+        }
+        Ok(())
+    }
+
+    /// Refuses a raised minimum that would not be in force, because a partition has fallen below it
+    /// and its reconciler has given up the missing replicas.
+    pub(super) fn check_reaches(&self, stream: Uuid, minimum: u8) -> Result<(), Refusal> {
+        let stream = self.existing(stream, None)?;
+        let fewest = stream.partitions.iter().map(|it| it.descriptor.ack_quorum).min();
+        match fewest.filter(|fewest| self.has_safeguards() && *fewest < minimum) {
+            Some(fewest) => Err(Refusal::BadChange {
+                rule: format!(
+                    "a partition of {} continues with a quorum of {fewest}, so a minimum of \
+                     {minimum} would not be in force; bring its replicas back first",
+                    stream.name
+                ),
+            }),
+            None => Ok(()),
+        }
+    }
+}
+
+fn bad_change(rule: &str) -> Refusal {
+    Refusal::BadChange { rule: rule.to_owned() }
+}
+
+fn letters_rule(letters: &str, queue: &str) -> String {
+    format!(
+        "{letters} cannot be both compacted and the dead-letter stream of {queue}, because \
+         compaction would delete dead jobs that share a key"
+    )
+}

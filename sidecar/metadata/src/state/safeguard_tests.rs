@@ -1,0 +1,178 @@
+//! Tests the commands and the rules of layout 9, and that no rule applies before it.
+
+use uuid::Uuid;
+
+use super::apply_tests::{Log, alter, create, register};
+use super::{
+    Adoption, AlterStream, Command, CompactionConfig, Configuration, CreateStream, Creation,
+    DirectoryCommand, DirectoryHistory, Labelled, NewStream, NodeId, OperationId, Outcome,
+    PartitionId, PausedRetention, QueueConfig, Recovery, ReplicationChange, SafeguardChange,
+    SafeguardCommand, SetChange, SetStep, StreamChange, StreamSettings, View,
+};
+
+/// A cluster with the nodes `a`, `b` and `c`, in layout 8 or 9.
+struct Cluster(Log);
+
+impl Cluster {
+    fn new(has_safeguards: bool) -> Cluster {
+        let mut cluster = Cluster(Log::formed());
+        for (storage, name) in (0..).zip(["a", "b", "c"]) {
+            let Command::RegisterNode(node) = register(name, 1, storage) else { unreachable!() };
+            let history = DirectoryHistory::new(node.storage, 1);
+            cluster.apply(DirectoryCommand::RegisterOnHost(node, history, String::new()));
+        }
+        if has_safeguards {
+            cluster.safeguard(SafeguardChange::Begin);
+        }
+        cluster
+    }
+
+    fn apply(&mut self, command: DirectoryCommand) -> &'static str {
+        code_of(self.0.view.apply_directory(self.0.view.index + 1, &command))
+    }
+
+    fn safeguard(&mut self, change: SafeguardChange) -> &'static str {
+        let operation = OperationId::random();
+        self.apply(DirectoryCommand::Safeguard(SafeguardCommand { operation, change }))
+    }
+
+    fn configure(&mut self, stream: StreamChange, is_compacted: bool) -> &'static str {
+        let labels = CompactionConfig::default().to_labels().filter(|_| is_compacted).collect();
+        let operation = OperationId::random();
+        self.apply(DirectoryCommand::Configure(Configuration { operation, stream, labels }))
+    }
+
+    fn create_queue(&mut self, name: &str, letters: &str) -> &'static str {
+        let config = QueueConfig { dead_letter: Some(letters.to_owned()), ..Default::default() };
+        let stream = NewStream::Queue(create(name, 1), config);
+        self.apply(DirectoryCommand::Create(Creation { operation: OperationId::random(), stream }))
+    }
+
+    fn first_partition(&self, stream: &str) -> PartitionId {
+        PartitionId { stream: self.0.view.stream_by_name(stream).unwrap().uuid, index: 0 }
+    }
+
+    /// Creates the pair `s`, and lets its first member continue alone. Returns the other.
+    fn fall_back_to_one(&mut self) -> (PartitionId, NodeId) {
+        let create = CreateStream { replicas: 2, ack_quorum: 2, ..create("s", 1) };
+        self.configure(StreamChange::CreateDeclared { create, min_replicas: 1 }, false);
+        let id = self.first_partition("s");
+        let pair = self.0.view.partition(id).unwrap().clone();
+        let [first, second] = pair.descriptor.replica_set[..] else { unreachable!() };
+        let step = SetStep::FallBack((vec![first], 1));
+        let change = SetChange { partition: id, expected_epoch: pair.epoch, step };
+        self.apply(DirectoryCommand::Reconcile(vec![change]));
+        (id, second.0)
+    }
+}
+
+fn code_of(outcome: Outcome) -> &'static str {
+    match outcome {
+        Outcome::Done(_) => "done",
+        Outcome::Refused(refusal) => refusal.code(),
+    }
+}
+
+#[test]
+fn view_takes_layout_9_and_keeps_the_time_of_the_last_backup() {
+    let mut cluster = Cluster::new(false);
+
+    cluster.safeguard(SafeguardChange::RecordBackup { began_ms: 7 });
+
+    let encoded = cluster.0.view.encode();
+    assert_eq!((encoded[0], &encoded[encoded.len() - 2..]), (9, &[1, 7][..]));
+    assert_eq!(View::decode(&encoded).unwrap(), cluster.0.view);
+    let change = SafeguardChange::RecordBackup { began_ms: 7 };
+    let command = SafeguardCommand { operation: OperationId(Uuid::nil()), change };
+    let bytes = postcard::to_allocvec(&DirectoryCommand::Safeguard(command)).unwrap();
+    assert_eq!(bytes, [&[8, 16][..], &[0; 16], &[1, 7]].concat());
+}
+
+#[test]
+fn dead_letters_are_not_compacted_in_any_order() {
+    let outcomes = [false, true].map(|has_safeguards| {
+        let mut cluster = Cluster::new(has_safeguards);
+        cluster.configure(StreamChange::Create(create("keyed", 1)), true);
+        cluster.configure(StreamChange::Create(create("dead", 1)), false);
+        assert_eq!(cluster.create_queue("jobs", "dead"), "done");
+        let stream = cluster.first_partition("dead").stream;
+        let queue = cluster.create_queue("other", "keyed");
+        let altered =
+            cluster.configure(StreamChange::Alter { alter: alter(stream), ack_quorum: None }, true);
+        cluster.0.done(Command::DeleteStream { stream, expected_version: None });
+        [queue, altered, cluster.configure(StreamChange::Create(create("dead", 1)), true)]
+    });
+
+    assert_eq!(outcomes, [["done"; 3], ["bad_queue", "bad_compaction", "bad_compaction"]]);
+}
+
+#[test]
+fn minimum_is_not_raised_above_a_partition_that_has_lost_replicas() {
+    let outcomes = [false, true].map(|has_safeguards| {
+        let mut cluster = Cluster::new(has_safeguards);
+        let (partition, _) = cluster.fall_back_to_one();
+        let replicas =
+            vec![cluster.0.view.partition(partition).unwrap().descriptor.replica_set[0].0];
+        cluster.0.done(Command::ChangeReplicas { partition, replicas, expected_epoch: None });
+        let replication = ReplicationChange { min_replicas: Some(2), ..Default::default() };
+        cluster
+            .configure(StreamChange::Declare { alter: alter(partition.stream), replication }, false)
+    });
+
+    assert_eq!(outcomes, ["done", "bad_change"]);
+}
+
+#[test]
+fn partition_continues_from_a_former_member() {
+    let outcomes = [false, true].map(|has_safeguards| {
+        let mut cluster = Cluster::new(has_safeguards);
+        let (partition, replica) = cluster.fall_back_to_one();
+        let expected_epoch = cluster.0.view.partition(partition).unwrap().epoch;
+        code_of(cluster.0.apply(Command::AcceptLoss { partition, replica, expected_epoch }))
+    });
+
+    assert_eq!(outcomes, ["not_a_replica", "done"]);
+}
+
+#[test]
+fn recovery_pauses_retention_until_a_limit_is_set() {
+    let mut cluster = Cluster::new(true);
+    let settings = StreamSettings { retention_ms: 5, ..Default::default() };
+    cluster.0.done(Command::CreateStream(CreateStream { settings, ..create("s", 1) }));
+    let id = cluster.first_partition("s");
+    let paused =
+        |view: &View| PausedRetention::of(view.labels(Labelled::Stream(id.stream))?, [0, 0]);
+
+    for lineage in [2, 3] {
+        let index = cluster.0.view.index + 1;
+        cluster.0.view.begin_lineage(Recovery { lineage, index, ..Recovery::default() });
+    }
+    cluster
+        .0
+        .done(Command::AlterStream(AlterStream { retention_bytes: Some(9), ..alter(id.stream) }));
+
+    assert_eq!(cluster.0.view.term(id).unwrap().settings.retention_ms, 0);
+    assert_eq!(paused(&cluster.0.view), Some(PausedRetention { bytes: 0, ms: 5 }));
+    cluster.0.done(Command::AlterStream(AlterStream { retention_ms: Some(0), ..alter(id.stream) }));
+    assert_eq!(paused(&cluster.0.view), None);
+}
+
+#[test]
+fn adopted_stream_has_no_owner_until_its_replicas_have_reported() {
+    let mut cluster = Cluster::new(true);
+    let mut adopt = |uuid, name: &str, replicas| {
+        let adoption = Adoption { uuid: Uuid::from_u128(uuid), name: name.to_owned(), replicas };
+        cluster.safeguard(SafeguardChange::Adopt(adoption))
+    };
+
+    assert_eq!(adopt(7, "s", vec![(NodeId(1), vec![1])]), "bad_change");
+    assert_eq!(adopt(7, "s", vec![(NodeId(9), vec![0])]), "node_not_found");
+    assert_eq!(adopt(7, "s", Vec::new()), "bad_partition_count");
+    assert_eq!(adopt(7, "s", vec![(NodeId(1), vec![0]), (NodeId(2), vec![1])]), "done");
+    assert_eq!(adopt(7, "t", vec![(NodeId(1), vec![0])]), "bad_change");
+    assert_eq!(adopt(8, "s", vec![(NodeId(1), vec![0])]), "stream_exists");
+
+    let view = &cluster.0.view;
+    assert!(view.partitions().all(|(.., it)| it.owner().is_none() && it.must_ask.is_some()));
+    assert_eq!(View::decode(&view.encode()).unwrap(), *view);
+}

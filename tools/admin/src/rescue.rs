@@ -1,0 +1,152 @@
+//! Takes back the replicas that nodes have, and that the metadata no longer lists.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Context;
+use futures_util::future::try_join_all;
+use palisade_cli::{AdminArgs, ChangeArgs, PartitionRecoverArgs, StreamAdoptArgs};
+use palisade_process::outcome::{Outcome, Refusal};
+use palisade_sidecar::admin::{
+    AdminAnswer, AdminChange, AdminClient, Adoption, NodeEntry, SafeguardChange, SafeguardRequest,
+};
+use palisade_sidecar::state::{Duty, Epoch, NodeId, OperationId, PartitionId};
+use palisade_sidecar::types::GROUPS_SUFFIX;
+use uuid::Uuid;
+
+use crate::losses::warn_and_confirm;
+use crate::{classify, print_answer, submit};
+
+/// A replica as its node reports it.
+struct Replica {
+    node: NodeId,
+    stream: String,
+    id: PartitionId,
+    /// A replica that has moved away leaves an empty log behind.
+    is_empty: bool,
+}
+
+pub(crate) async fn adopt(args: &StreamAdoptArgs, json: bool) -> anyhow::Result<Outcome> {
+    let admin = &args.change.admin;
+    let client = admin.client()?;
+    let streams = client.catalog(admin.deadline).await.map_err(classify)?.streams;
+    let known: BTreeMap<_, _> =
+        streams.iter().map(|it| (it.stream.uuid, it.stream.partitions)).collect();
+    let is_known =
+        |id: PartitionId| known.get(&id.stream).is_some_and(|count| (id.index as usize) < *count);
+    let nodes = client.nodes(admin.deadline).await.map_err(classify)?;
+    // A node that is left out may have the only replica of the last partitions.
+    let nodes = nodes.iter().filter(|it| it.duty != Duty::Retired);
+    let reports = try_join_all(nodes.map(|node| replicas_of(node, admin))).await.context(
+        "every node must report its replicas; start this one, or remove it from the cluster",
+    )?;
+    let unknown: Vec<_> = reports.into_iter().flatten().filter(|it| !is_known(it.id)).collect();
+    let mut candidates = adoptions(&unknown, &args.name);
+    candidates.retain(|it| args.id.is_none_or(|id| id == it.uuid));
+    let adoption = match &candidates[..] {
+        [only] => only.clone(),
+        [] => {
+            return Err(
+                Refusal(format!("no node has an unknown partition of {:?}", args.name)).into()
+            );
+        }
+        several => {
+            let ids = Vec::from_iter(several.iter().map(|it| it.uuid.to_string())).join(", ");
+            return Err(Refusal(format!("choose one of these streams with --id: {ids}")).into());
+        }
+    };
+    let is_new = !known.contains_key(&adoption.uuid);
+    let operation_id = args.change.operation_id.map(OperationId);
+    let answer = propose(SafeguardChange::Adopt(adoption), operation_id, &args.change).await?;
+    let outcome = print_answer(&answer, json)?;
+    if outcome != Outcome::Done || args.change.dry_run || !is_new {
+        return Ok(outcome);
+    }
+    eprintln!(
+        "warning: the settings of {} were lost with the metadata; set its policy, retention and \
+         compaction again with `palisade stream set`. If it was being restored from a backup, it \
+         may lack records",
+        args.name
+    );
+    let groups = format!("{}{GROUPS_SUFFIX}", args.name);
+    if let [only] = &adoptions(&unknown, &groups)[..] {
+        let answer = propose(SafeguardChange::Adopt(only.clone()), None, &args.change).await?;
+        if !matches!(answer, AdminAnswer::Admitted { .. }) {
+            eprintln!("warning: its consumer groups were not adopted; try that with {groups}");
+        }
+    }
+    Ok(outcome)
+}
+
+/// Returns an adoption for each stream of that name.
+fn adoptions(replicas: &[Replica], name: &str) -> Vec<Adoption> {
+    let mut streams: BTreeMap<Uuid, BTreeMap<NodeId, Vec<u32>>> = BTreeMap::new();
+    let named = || replicas.iter().filter(|it| it.stream == name);
+    let filled: BTreeSet<_> = named().filter(|it| !it.is_empty).map(|it| it.id).collect();
+    for Replica { node, id, .. } in named().filter(|it| !it.is_empty || !filled.contains(&it.id)) {
+        streams.entry(id.stream).or_default().entry(*node).or_default().push(id.index);
+    }
+    let adoption =
+        |(uuid, nodes)| Adoption { uuid, name: name.to_owned(), replicas: Vec::from_iter(nodes) };
+    streams.into_iter().map(adoption).collect()
+}
+
+pub(crate) async fn recover(args: &PartitionRecoverArgs, json: bool) -> anyhow::Result<Outcome> {
+    let PartitionRecoverArgs { partition, from, expected_epoch, confirm, change } = args;
+    let loss = format!("this gives up the records of {partition} that {from} does not have");
+    warn_and_confirm(Some(loss), change, confirm, json)?;
+    let accept = AdminChange::AcceptLoss {
+        partition: partition.clone(),
+        replica: from.clone(),
+        expected_epoch: expected_epoch.clone(),
+    };
+    let mut answer = submit(accept, change).await?;
+    if matches!(&answer, AdminAnswer::Refused { reason, .. } if reason == "not_a_replica")
+        && let Some(expected_epoch) = Epoch::parse(expected_epoch)
+        && let Some(Replica { node, id, .. }) = find_former(args).await?
+    {
+        let accept = SafeguardChange::AcceptLoss { partition: id, expected_epoch, replica: node };
+        // The expected epoch makes a repetition harmless.
+        answer = propose(accept, None, change).await?;
+    }
+    print_answer(&answer, json)
+}
+
+/// Returns the replica that a live node still has, although it has left the partition.
+async fn find_former(args: &PartitionRecoverArgs) -> anyhow::Result<Option<Replica>> {
+    let admin = &args.change.admin;
+    let client = admin.client()?;
+    let Some((name, index)) = args.partition.rsplit_once('/') else { return Ok(None) };
+    let stream = client.stream(name, admin.deadline).await.map_err(classify)?;
+    let nodes = client.nodes(admin.deadline).await.map_err(classify)?;
+    let node = nodes.iter().find(|it| it.name == args.from && !it.gone);
+    let (Some(stream), Some(node)) = (stream, node) else { return Ok(None) };
+    let id = PartitionId { stream: stream.uuid, index: index.parse()? };
+    Ok(replicas_of(node, admin).await?.into_iter().find(|it| it.id == id && !it.is_empty))
+}
+
+async fn replicas_of(node: &NodeEntry, admin: &AdminArgs) -> anyhow::Result<Vec<Replica>> {
+    let client =
+        AdminClient::with_credentials(vec![node.admin_address.clone()], admin.credentials.load()?);
+    let asking = || format!("asking node {}", node.name);
+    let status = client.node(admin.deadline).await.with_context(asking)?;
+    anyhow::ensure!(status.node == Some(node.id), "node {} is not at its address", node.name);
+    let mut replicas = Vec::new();
+    for partition in status.partitions {
+        let (stream, index) = partition.name.rsplit_once('/').with_context(asking)?;
+        let id = PartitionId { stream: partition.stream.parse()?, index: index.parse()? };
+        let is_empty = partition.watermarks.log_end == 0;
+        replicas.push(Replica { node: NodeId(node.id), stream: stream.to_owned(), id, is_empty });
+    }
+    Ok(replicas)
+}
+
+async fn propose(
+    change: SafeguardChange,
+    operation_id: Option<OperationId>,
+    args: &ChangeArgs,
+) -> anyhow::Result<AdminAnswer> {
+    let mut request = SafeguardRequest::new(change);
+    request.dry_run = args.dry_run;
+    request.operation_id = operation_id;
+    args.admin.client()?.safeguard(&request, args.admin.deadline).await.map_err(classify)
+}

@@ -1,0 +1,163 @@
+//! Restores streams to a cluster.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::BoxFuture;
+use palisade_engine::WallTime;
+use palisade_sidecar::admin::{CatalogEntry, RESTORING_LABEL};
+
+use super::new_stream::NewStream;
+use super::{Cluster, dead_letters, replication_of};
+use crate::manifest::{Replication, SavedStream};
+use crate::restore::fill::Destination;
+use crate::restore::{Mark, SiteClock};
+use crate::site::{Existing, Target, check_space};
+use crate::{BackupError, LOGS_AT_ONCE, RestoreOptions, Result, run_all};
+
+impl Target for Cluster {
+    fn existing<'a>(
+        &'a self,
+        names: &'a [String],
+    ) -> BoxFuture<'a, Result<BTreeMap<String, Existing>>> {
+        Box::pin(async move {
+            let streams = self.catalog().await?.streams.into_iter();
+            let existing = streams.filter(|it| names.binary_search(&it.stream.name).is_ok());
+            let describe = |entry: CatalogEntry| {
+                let mark = entry.labels.get(RESTORING_LABEL).and_then(|it| Mark::parse(it));
+                (entry.stream.name, Existing { mark, stream_id: entry.stream.uuid.as_u128() })
+            };
+            Ok(existing.map(describe).collect())
+        })
+    }
+
+    fn fit<'a>(
+        &'a self,
+        streams: &'a mut Vec<SavedStream>,
+        _existing: &'a BTreeMap<String, Existing>,
+        options: &'a RestoreOptions,
+    ) -> BoxFuture<'a, Result<Vec<String>>> {
+        Box::pin(async move {
+            let catalog = self.catalog().await?;
+            let entries: BTreeMap<_, _> =
+                catalog.streams.iter().map(|it| (&it.stream.name, it)).collect();
+            let logs_and_queues = catalog.streams.iter().filter(|it| !it.stores_groups);
+            let is_compacted = |it| super::settings_of(it).is_compacted();
+            let in_cluster = logs_and_queues.map(|it| (it.stream.name.clone(), is_compacted(it)));
+            let mut notes = dead_letters::arrange(streams, in_cluster.collect(), options)?;
+            let fits = streams.iter_mut().map(|saved| {
+                let entry = entries.get(&saved.name).copied();
+                fit_stream(self, saved, entry, options.replicas)
+            });
+            notes.extend(run_all(fits.collect(), LOGS_AT_ONCE).await?.into_iter().flatten());
+            // A queue gets only its unfinished jobs, whose size is unknown.
+            let new =
+                streams.iter().filter(|it| !entries.contains_key(&it.name) && it.queue.is_none());
+            let needed = new.map(|it| it.bytes().saturating_mul(it.replication().replicas.into()));
+            check_space(
+                needed.fold(0, u64::saturating_add),
+                catalog.free_bytes.unwrap_or(u64::MAX),
+            )?;
+            Ok(notes)
+        })
+    }
+
+    fn clock(&self) -> BoxFuture<'_, Result<SiteClock>> {
+        Box::pin(async move {
+            let own_ms = || crate::now().timestamp_millis().try_into().unwrap_or(0);
+            let time_ms: u64 = self.catalog().await?.time_ms.unwrap_or_else(own_ms);
+            Ok(SiteClock::showing(WallTime(time_ms.saturating_mul(1000))))
+        })
+    }
+
+    fn create<'a>(
+        &'a self,
+        saved: &'a SavedStream,
+        mark: Mark,
+        existing: Option<Existing>,
+    ) -> BoxFuture<'a, Result<Vec<Destination>>> {
+        Box::pin(async move {
+            let name = &saved.name;
+            let stream_id = NewStream::new(self, saved).create(mark, existing).await?;
+            let destinations = saved.partitions.iter().map(|log| match saved.queue {
+                None => Destination::Log(self.log(name, stream_id, log.index)),
+                Some(_) => Destination::Queue {
+                    client: self.client.clone(),
+                    name: name.clone(),
+                    producer_id: mark.producer_id(),
+                },
+            });
+            Ok(destinations.collect())
+        })
+    }
+
+    fn remark<'a>(&'a self, saved: &'a SavedStream, mark: Mark) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move { NewStream::new(self, saved).set_mark(mark).await })
+    }
+
+    fn finish<'a>(
+        &'a self,
+        saved: &'a SavedStream,
+        _destinations: Vec<Destination>,
+        has_expired_records: bool,
+    ) -> BoxFuture<'a, Result<Option<String>>> {
+        Box::pin(async move {
+            NewStream::new(self, saved).open(has_expired_records).await?;
+            Ok(has_expired_records.then(|| {
+                format!(
+                    "the limit of age of {} is paused, because it would delete restored records at \
+                     once; `palisade recover retention` applies it",
+                    saved.name
+                )
+            }))
+        })
+    }
+}
+
+/// Gives a stream as many of its replicas as the cluster's placement rule allows, and returns how
+/// it will differ from the original. `entry` is what an earlier attempt has created.
+async fn fit_stream(
+    cluster: &Cluster,
+    saved: &mut SavedStream,
+    entry: Option<&CatalogEntry>,
+    replicas: Option<u8>,
+) -> Result<Vec<String>> {
+    let original = saved.replication;
+    let wanted = saved.replication();
+    let mut fitted = wanted.with_replicas(replicas.unwrap_or(wanted.replicas));
+    match entry.map(replication_of) {
+        Some(created) => fitted = wanted.with_replicas(created.replicas),
+        None => loop {
+            saved.replication = Some(fitted);
+            match NewStream::new(cluster, saved).dry_run().await? {
+                None => break,
+                Some(refusal)
+                    if refusal.is_for_replicas && replicas.is_none() && fitted.replicas > 1 =>
+                {
+                    fitted = wanted.with_replicas(fitted.replicas - 1);
+                }
+                Some(refusal) => {
+                    return Err(BackupError::Refused(format!(
+                        "cannot create {}: {}",
+                        saved.name, refusal.message
+                    )));
+                }
+            }
+        },
+    }
+    saved.replication = Some(fitted);
+    let name = &saved.name;
+    let mut notes = Vec::new();
+    if original != Some(fitted) {
+        let Replication { replicas, policy, .. } = fitted;
+        let policy = serde_json::json!(policy);
+        notes.push(format!(
+            "to fit this cluster, {name} has --replicas {replicas} --policy {policy}"
+        ));
+    }
+    if saved.common_settings().is_none() {
+        notes.push(format!(
+            "{name} has no retention or compaction, because its partitions had different settings"
+        ));
+    }
+    Ok(notes)
+}

@@ -1,0 +1,148 @@
+//! Writes the objects of one saved log into a new log or queue.
+
+use bytes::{Buf, Bytes};
+use futures_util::future::{BoxFuture, OptionFuture, join};
+use futures_util::stream;
+use palisade_engine::transfer::QueueReplay;
+use palisade_engine::{Offset, StoredBatch};
+use palisade_sidecar::client::{AppendOptions, DataClient, ProducerClient};
+use tokio::sync::Semaphore;
+
+use super::SiteClock;
+use crate::Result;
+use crate::error::Context;
+use crate::log::Log;
+use crate::manifest::SavedLog;
+use crate::repository::Repository;
+
+/// A request takes no further batch once it has this size.
+const IMPORT_BYTES_FULL: usize = 4 << 20;
+/// A log with a larger object needs a permit, which bounds the memory of a restore.
+const SMALL_OBJECT_BYTES_MAX: u64 = 1 << 20;
+
+/// Where one saved log goes.
+pub(crate) enum Destination {
+    Log(Log),
+    /// A node starts a new queue's log with its own state, so the jobs cannot keep their offsets.
+    Queue {
+        client: DataClient,
+        name: String,
+        producer_id: u64,
+    },
+}
+
+impl Destination {
+    /// Continues where an earlier attempt has stopped. Returns whether the saved limit of age would
+    /// delete restored records at once.
+    pub(crate) fn fill<'a>(
+        &'a self,
+        repository: &'a Repository,
+        saved: &'a SavedLog,
+        large_copies: &'a Semaphore,
+        clock: SiteClock,
+    ) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            let is_large = saved.objects.iter().any(|it| it.bytes > SMALL_OBJECT_BYTES_MAX);
+            let _permit = OptionFuture::from(is_large.then(|| large_copies.acquire())).await;
+            match self {
+                Destination::Log(log) => {
+                    restore_log(repository, saved, log).await?;
+                    has_expired_records(saved, log, clock).await
+                }
+                Destination::Queue { client, name, producer_id } => {
+                    let producer =
+                        ProducerClient::named(client.clone(), name, saved.index, *producer_id, 0);
+                    let name = format!("{name}/{}", saved.index);
+                    restore_jobs(repository, saved, producer, &name, clock).await.map(|()| false)
+                }
+            }
+        })
+    }
+}
+
+/// Continues at the end of `log`, which must hold only a part of `saved`.
+pub(crate) async fn restore_log(
+    repository: &Repository,
+    saved: &SavedLog,
+    log: &Log,
+) -> Result<()> {
+    let done = log.bounds().await?.watermarks.committed.0;
+    // The import compares the last batch that the log already has.
+    let (earlier, objects) =
+        saved.objects.split_at(saved.objects.partition_point(|it| it.end < done));
+    earlier.iter().for_each(|it| repository.counters.advance(it.records()));
+    let load = |at: usize| OptionFuture::from(objects.get(at).map(|it| repository.load(*it)));
+    let mut current = load(0).await;
+    for (at, object) in objects.iter().enumerate() {
+        let content = current.expect("the object at this index was loaded")?;
+        let (next, imported) = join(load(at + 1), import(log, saved.start, content)).await;
+        current = imported.map(|()| next)?;
+        repository.counters.advance(object.records());
+    }
+    if saved.objects.is_empty() {
+        log.import(saved.start, Bytes::new()).await?;
+    }
+    if log.bounds().await?.watermarks.committed.0 == saved.end() {
+        Ok(())
+    } else {
+        Err("another writer has changed the log").cannot("restore", log)
+    }
+}
+
+async fn import(
+    log: &Log,
+    start: u64,
+    (mut content, batches): (Bytes, Vec<StoredBatch>),
+) -> Result<()> {
+    let mut bytes = 0;
+    for batch in batches {
+        bytes += batch.bytes().len();
+        if batch.next_offset().0 <= start {
+            content.advance(std::mem::take(&mut bytes));
+        } else if bytes >= IMPORT_BYTES_FULL || bytes == content.len() {
+            log.import(start, content.split_to(std::mem::take(&mut bytes))).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn has_expired_records(saved: &SavedLog, log: &Log, clock: SiteClock) -> Result<bool> {
+    let Some(age_max_ms) = saved.settings.retention_ms.filter(|_| !saved.objects.is_empty()) else {
+        return Ok(false);
+    };
+    let Some(read) = log.export(saved.start, 1).await? else { return Ok(false) };
+    Ok(clock.now().0.saturating_sub(read.batches[0].append_time().0) / 1000 >= age_max_ms)
+}
+
+/// Sends the jobs that were unfinished when the queue's state was read, and all later ones.
+async fn restore_jobs(
+    repository: &Repository,
+    saved: &SavedLog,
+    mut producer: ProducerClient,
+    name: &str,
+    clock: SiteClock,
+) -> Result<()> {
+    let state_end = Offset(saved.state_end.unwrap_or(u64::MAX));
+    let mut replay = QueueReplay::new(Offset(saved.start));
+    for object in saved.objects.iter().filter(|it| it.start < state_end.0) {
+        let batches = repository.load(*object).await?.1;
+        let mut state = batches.iter().filter(|it| it.base_offset() < state_end);
+        state.try_for_each(|it| replay.apply(it)).cannot("restore", name)?;
+    }
+    let unfinished = replay.finish().cannot("restore", name)?;
+    for object in &saved.objects {
+        let mut batches = Vec::new();
+        for stored in repository.load(*object).await?.1 {
+            let jobs = unfinished.jobs_in(&stored, clock.now()).cannot("restore", name)?;
+            if !jobs.is_empty() {
+                let jobs =
+                    jobs.compressed(stored.encoding().compression).cannot("restore", name)?;
+                batches.push((jobs.into(), ()));
+            }
+        }
+        let sent = producer.append_all(stream::iter(batches), AppendOptions::default(), |(), _| {});
+        sent.await.cannot("restore", name)?;
+        repository.counters.advance(object.records());
+    }
+    Ok(())
+}

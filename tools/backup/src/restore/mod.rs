@@ -1,0 +1,178 @@
+//! Plans and checks a restore, and then creates, fills and opens its streams.
+//!
+//! No stream is opened before all are whole. The mark of the last stream then says so, and that
+//! stream is opened last. A later attempt thus knows whether it may have opened the others.
+
+mod clock;
+pub(crate) mod fill;
+mod mark;
+mod sources;
+
+use std::collections::BTreeMap;
+
+use futures_util::future::BoxFuture;
+use palisade_engine::id::StreamName;
+use palisade_sidecar::types::{GROUPS_SUFFIX, KAFKA_GROUPS_STREAM};
+use tokio::sync::Semaphore;
+
+pub(crate) use self::clock::SiteClock;
+pub(crate) use self::mark::Mark;
+use self::sources::Sources;
+use crate::BackupError::Refused;
+use crate::manifest::{Manifest, SavedStream};
+use crate::repository::Repository;
+use crate::site::{Existing, Target, stream_exists};
+use crate::{LARGE_COPIES_MAX, LOGS_AT_ONCE, Result, Summary, run_all};
+
+/// What to restore. Start from the default, which is the newest copy of every stream.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct RestoreOptions {
+    /// A backup's id or number. By default, each stream comes from the newest backup that has it.
+    pub backup: Option<String>,
+    /// Only these streams.
+    pub streams: Vec<String>,
+    /// Another name for the only stream.
+    pub rename: Option<String>,
+    /// The replicas of every stream in a cluster. The default is the saved number, or as many as
+    /// the cluster can place.
+    pub replicas: Option<u8>,
+    /// The dead-letter stream of every queue in a cluster, instead of the saved one.
+    pub dead_letter: Option<String>,
+}
+
+impl RestoreOptions {
+    fn name_of<'a>(&'a self, saved_name: &'a str) -> &'a str {
+        self.rename.as_deref().unwrap_or(saved_name)
+    }
+}
+
+/// A restore that has been checked, and has changed nothing yet.
+#[derive(Debug)]
+#[must_use = "only `run` restores the streams"]
+pub struct RestorePlan<'a> {
+    repository: &'a Repository,
+    target: &'a dyn Target,
+    /// In the order of their creation.
+    streams: Vec<PlannedStream>,
+    summary: Summary,
+}
+
+#[derive(Debug)]
+struct PlannedStream {
+    saved: SavedStream,
+    mark: Mark,
+    /// What an interrupted restore has left.
+    existing: Option<Existing>,
+}
+
+impl<'a> RestorePlan<'a> {
+    pub(crate) async fn new(
+        repository: &'a Repository,
+        target: &'a dyn Target,
+        options: &RestoreOptions,
+    ) -> Result<RestorePlan<'a>> {
+        let mut sources = Sources::find(repository, options).await?;
+        if let Some(name) = &options.rename {
+            check_new_name(name, sources.streams.len())?;
+        }
+        let names = Vec::from_iter(sources.streams.keys().map(|it| options.name_of(it).to_owned()));
+        let mut existing = target.existing(&names).await?;
+        sources.follow_marks(repository, &existing, options).await?;
+        let Sources { id, streams, notes } = sources;
+        let (mut streams, ids): (Vec<_>, Vec<_>) = streams.into_values().unzip();
+        streams.iter_mut().zip(&names).for_each(|(stream, name)| stream.name.clone_from(name));
+        let mut marks: BTreeMap<_, _> = names.iter().cloned().zip(Mark::of_all(&streams)).collect();
+        let manifest = Manifest { id, notes, streams, ..Manifest::default() };
+        repository.check_listed(&manifest.objects()).await?;
+        let mut streams = manifest.streams.clone();
+        let mut summary = Summary::of(manifest);
+        summary.sources = names.iter().cloned().zip(ids).collect();
+        summary.notes.extend(target.fit(&mut streams, &existing, options).await?);
+        let last_mark =
+            streams.last().and_then(|last| marks.get_mut(&last.name).zip(existing.get(&last.name)));
+        let mut may_be_open = false;
+        if let Some((mark, _)) = last_mark.filter(|it| it.1.mark == Some(it.0.whole())) {
+            *mark = mark.whole();
+            may_be_open = true;
+        }
+        let mut planned = Vec::new();
+        for saved in streams {
+            let mark = marks[&saved.name];
+            let existing = existing.remove(&saved.name);
+            match existing.map(|it| it.mark) {
+                None => {}
+                Some(Some(earlier)) if mark.continues(earlier, saved.queue.is_some()) => {
+                    may_be_open = false;
+                }
+                Some(Some(_)) => {
+                    return Err(Refused(format!(
+                        "{} is being restored from a backup that is gone or was not chosen, or by an \
+                         earlier release; delete the stream to start again",
+                        saved.name
+                    )));
+                }
+                Some(None) if may_be_open => {
+                    summary.notes.push(format!("an earlier attempt has finished {}", saved.name));
+                    continue;
+                }
+                Some(None) => return Err(stream_exists(&saved.name)),
+            }
+            planned.push(PlannedStream { saved, mark, existing });
+        }
+        Ok(RestorePlan { repository, target, streams: planned, summary })
+    }
+
+    /// Returns the streams, the backup of each, and how they will differ from the originals.
+    #[must_use]
+    pub fn summary(&self) -> &Summary {
+        &self.summary
+    }
+
+    /// Creates the streams. Clients cannot use them until all are whole.
+    ///
+    /// # Errors
+    ///
+    /// The streams stay closed. A new plan with the same options continues them.
+    pub fn run(self) -> BoxFuture<'a, Result<Summary>> {
+        let RestorePlan { repository, target, streams, mut summary } = self;
+        Box::pin(async move {
+            let logs = streams.iter().flat_map(|it| &it.saved.partitions);
+            repository.counters.reset();
+            repository.counters.set_left(logs.flat_map(|it| &it.objects).map(|it| it.records()));
+            let clock = target.clock().await?;
+            let mut destinations = Vec::new();
+            for PlannedStream { saved, mark, existing } in &streams {
+                destinations.push(target.create(saved, *mark, *existing).await?);
+            }
+            let large_copies = &Semaphore::new(LARGE_COPIES_MAX);
+            let fills = streams.iter().zip(&destinations).flat_map(|(stream, destinations)| {
+                let logs = stream.saved.partitions.iter().zip(destinations);
+                logs.map(|(saved, destination)| {
+                    destination.fill(repository, saved, large_copies, clock)
+                })
+            });
+            let mut have_expired = run_all(fills.collect(), LOGS_AT_ONCE).await?.into_iter();
+            if let [_, .., last] = &streams[..] {
+                target.remark(&last.saved, last.mark.whole()).await?;
+            }
+            for (PlannedStream { saved, .. }, destinations) in streams.iter().zip(destinations) {
+                let expired =
+                    have_expired.by_ref().take(destinations.len()).filter(|it| *it).count();
+                summary.notes.extend(target.finish(saved, destinations, expired > 0).await?);
+            }
+            Ok(summary)
+        })
+    }
+}
+
+fn check_new_name(name: &str, streams: usize) -> Result<()> {
+    if streams != 1 {
+        return Err(Refused("choose one stream to restore under another name".to_owned()));
+    }
+    StreamName::new(name).map_err(|error| Refused(format!("cannot use {name:?}: {error}")))?;
+    if name.ends_with(GROUPS_SUFFIX) || name == KAFKA_GROUPS_STREAM {
+        return Err(Refused(format!("the name {name} is reserved for consumer groups")));
+    }
+    Ok(())
+}
