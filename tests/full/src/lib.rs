@@ -1,9 +1,11 @@
 //! `simulate --full`: the test kit, applied to Palisade itself through the kit's public API.
 //!
 //! Each node runs the Kafka broker, which the kit's clients use. The script adds the clients of
-//! `palisade torture`, an operator, and the checks of liveness and truth.
+//! `palisade torture`, an operator, backups, and the checks of liveness and truth.
 
+mod backups;
 mod compaction;
+mod disasters;
 mod kafka;
 mod liveness;
 mod node;
@@ -36,7 +38,8 @@ pub fn simulate(seed: u64, faults: &[Fault], is_safety_only: bool) -> (Report, R
             .nodes(if random.u8(..4) == 0 { 4 } else { 3 })
             .faults(faults)
             .script(async move |cluster| {
-                let reached = script::run(cluster, is_safety_only, seed.is_multiple_of(3)).await?;
+                let ran = script::run(cluster, is_safety_only, seed.is_multiple_of(3)).await;
+                let reached = ran.map_err(|error| format!("{error:#}"))?;
                 result.get_or_init(|| reached);
                 Ok(())
             })
@@ -56,7 +59,7 @@ mod tests {
 
         for (report, reached) in &runs {
             assert_eq!(report.violations, [], "{:#?}", report.events);
-            assert!(report.acknowledged > 0 && reached.acknowledged > 0);
+            assert!(report.acknowledged > 0 && reached.acknowledged > 0 && reached.backups > 0);
         }
         assert!(runs.iter().any(|(_, reached)| reached.changes > 0));
         assert_ne!(runs[0].0.fingerprint, runs[1].0.fingerprint);

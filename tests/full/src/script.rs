@@ -15,10 +15,11 @@ use palisade_workload::log_history::LogHistory;
 use palisade_workload::pace::Pace;
 use palisade_workload::target::{Target, until};
 
+use crate::backups::{Backups, back_up_dying_jobs};
 use crate::compaction::workload::Compacted;
 use crate::operator::{Operator, SINGLE, destroys_data};
 use crate::scratch::Scratch;
-use crate::{kafka, liveness, node, truth};
+use crate::{disasters, kafka, liveness, node, truth};
 
 /// The clients are slow, so that virtual time is cheap. They are hurried before each fault.
 const PACE: Duration = Duration::from_millis(300);
@@ -34,6 +35,8 @@ pub struct Reached {
     pub self_elections: usize,
     pub redelivered_by_successors: usize,
     pub dead_letters: usize,
+    /// The backups that have finished, with or without omissions.
+    pub backups: usize,
 }
 
 struct Script<'a> {
@@ -80,6 +83,12 @@ pub(crate) async fn run(
     if let Some(compacted) = compacted {
         compacted.check().await;
     }
+    match fastrand::u8(..16) {
+        0 => disasters::jump_clocks(cluster).await?,
+        1 => disasters::restore_metadata(cluster).await?,
+        2 => back_up_dying_jobs(cluster).await?,
+        _ => {}
+    }
     Ok(reached)
 }
 
@@ -89,10 +98,18 @@ impl Script<'_> {
         let plan = &self.plan;
         let clients = Clients::start(&mut self, plan).await?;
         let operator = Operator::new(cluster).await?;
-        self.inject_faults(&clients, &operator).await?;
+        let backups = Backups::start(cluster, &clients).await?;
+        tokio::select! {
+            injected = self.inject_faults(&clients, &operator) => injected?,
+            () = backups.run() => unreachable!("the backups do not end"),
+        }
         cluster.heal_all();
+        let recovering = async {
+            backups.finish_restore().await;
+            self.recover(&clients).await
+        };
         let recovered = tokio::select! {
-        recovered = self.recover(&clients) => recovered,
+        recovered = recovering => recovered,
         () = operator.keep_undoing() => unreachable!("the operator does not end"),
         };
         if let Err(error) = recovered {
@@ -102,6 +119,7 @@ impl Script<'_> {
         let self_elections = count_self_elections(&clients);
         let checked = clients.finish_and_check(&self).await;
         checked.violations.iter().for_each(|text| cluster.fail(Check::Safety, text));
+        backups.check().await;
         let [_, redelivered_by_successors, dead_letters] = checked.queue_coverage;
         let acknowledged = checked.acknowledged;
         Ok(Reached {
@@ -110,6 +128,7 @@ impl Script<'_> {
             self_elections,
             redelivered_by_successors,
             dead_letters,
+            backups: backups.finished(),
         })
     }
 

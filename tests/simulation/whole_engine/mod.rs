@@ -4,6 +4,7 @@
 //! combination many times. `run.rs` takes the steps, and `costs.rs` bounds disk space and writes.
 //! If `PALISADE_SIMULATION_SEED` names a single seed, the run prints its actions.
 
+mod backups;
 mod batches;
 mod compacted;
 mod context;
@@ -84,6 +85,16 @@ fn compacted_logs_match_their_model_beside_the_other_users() {
         Run::new(seed, Machine::simulated(seed), seed_range(0..12).count() == 1)
             .with_compacted_logs()
             .complete();
+    }
+}
+
+#[test]
+fn backups_beside_the_other_users_are_restored() {
+    for seed in seed_range(0..12) {
+        let _context = FailureContext::new(format!("seed {seed}"));
+        let run = Run::new(seed, Machine::simulated(seed), seed_range(0..12).count() == 1);
+        let run = if seed.is_multiple_of(2) { run.with_compacted_logs() } else { run };
+        run.with_backups().complete();
     }
 }
 

@@ -8,6 +8,7 @@ use palisade_engine::Engine;
 use palisade_engine::status::OpenReport;
 use palisade_tests::{Crash, crash_in};
 
+use super::backups::Backups;
 use super::context::Context;
 use super::costs::check_empty;
 use super::full_disk::fill_and_free;
@@ -51,6 +52,7 @@ const WEIGHTS: &[(Step, usize)] = &[
 pub(super) struct Run {
     random: Rng,
     users: Users,
+    backups: Option<Backups>,
     limits: Limits,
     /// The largest value that each limit has had.
     largest: Limits,
@@ -66,11 +68,16 @@ impl Run {
         let limits = Limits::draw(&mut random);
         let cx = Context::new(machine, is_traced);
         let coverage = Coverage::new();
-        Run { random, users, limits, largest: limits, engine: None, coverage, cx }
+        Run { random, users, backups: None, limits, largest: limits, engine: None, coverage, cx }
     }
 
     pub(super) fn with_compacted_logs(mut self) -> Run {
         self.users.add_compacted_logs();
+        self
+    }
+
+    pub(super) fn with_backups(mut self) -> Run {
+        self.backups = Some(Backups::new(self.random.fork()));
         self
     }
 
@@ -93,6 +100,7 @@ impl Run {
     /// Returns `None` if the step has reached a planned crash.
     fn step(&mut self, step: Step) -> Option<()> {
         let engine = self.open()?;
+        self.back_up(&engine)?;
         let cx = &self.cx;
         cx.trace(format_args!("== {step:?}"));
         if self.random.u8(..6) == 0 {
@@ -115,6 +123,24 @@ impl Run {
             Step::Crash => self.plan_crash(),
             Step::LimitDisk => cx.limit_disk(one_of(&mut self.random, &[0, 100 << 10, 1 << 20])),
         }
+        Some(())
+    }
+
+    /// Sometimes checks a backup that is taken while the users act, and one that is taken at rest.
+    fn back_up(&mut self, engine: &Engine) -> Option<()> {
+        let Some(backups) = &mut self.backups else { return Some(()) };
+        if !backups.is_due() {
+            return Some(());
+        }
+        let cx = &self.cx;
+        cx.trace(format_args!("== a backup"));
+        cx.machine.run(cx.restore_disk())?;
+        // A backup opens the partitions that were closed.
+        engine.partitions().iter().for_each(|_| cx.budget.add_change());
+        cx.machine.run(async { tokio::join!(backups.take(engine), self.users.act(cx, engine)) })?;
+        backups.check(None);
+        let content = cx.machine.run(backups.take_at_rest(engine))?;
+        backups.check(Some(content));
         Some(())
     }
 

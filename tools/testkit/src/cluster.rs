@@ -17,7 +17,7 @@ use crate::member::VOTERS;
 use crate::report::SharedReport;
 use crate::workload::Workload;
 use crate::world::World;
-use crate::{Check, Error, Fault, Member};
+use crate::{Check, Error, Fault, Member, voter};
 
 const ROUNDS: usize = 3;
 const SUPERVISE_EVERY: Duration = Duration::from_millis(500);
@@ -108,6 +108,27 @@ impl Cluster {
         drop(self.machine(to));
         self.machine(from).cut(from, to);
         self.note(format!("nothing passes from {from} to {to}"));
+    }
+
+    /// Sets the wall clocks of all members ahead, as a wrong time server does. Healing a member
+    /// corrects its clock.
+    pub fn set_clocks_ahead(&self, by: Duration) {
+        let seconds = i64::try_from(by.as_secs()).unwrap_or(i64::MAX);
+        self.machines.borrow_mut().values_mut().for_each(|machine| machine.shift_clock(seconds));
+        self.note(format!("all clocks jump {seconds} s ahead"));
+    }
+
+    /// Loses all voters for good, and starts the first one again from a snapshot of
+    /// [`AdminClient::snapshot`], as `palisade snapshot restore` does. Call it at most once.
+    pub fn restore_metadata(&self, snapshot: &[u8]) {
+        let [first, others @ ..] = VOTERS;
+        for voter in others {
+            self.machine(voter).reinstall(Box::new(|| Box::pin(std::future::pending())));
+        }
+        let snapshot = Rc::<[u8]>::from(snapshot);
+        let main = move || Box::pin(voter::run_restored(first, snapshot.clone())) as _;
+        self.machine(first).reinstall(Box::new(main));
+        self.note(format!("all voters are lost, and {first} starts from a snapshot"));
     }
 
     /// Takes a snapshot of a member's disk, for [`Fault::Restore`].

@@ -22,6 +22,7 @@ mod process;
 mod report;
 mod run;
 mod simulation;
+mod voter;
 mod workload;
 mod world;
 

@@ -187,6 +187,14 @@ impl Machine {
         Some(outcome)
     }
 
+    /// Starts another program on an empty disk.
+    pub(crate) fn reinstall(&mut self, main: Box<dyn Fn() -> Main>) {
+        self.replace_disk(None);
+        self.disk_faults.clear();
+        self.main = main;
+        self.restart();
+    }
+
     fn restart(&mut self) {
         (self.process, self.exit) = (None, Rc::default());
         let main = (self.main)();
@@ -233,7 +241,7 @@ impl Machine {
         }
     }
 
-    fn shift_clock(&mut self, seconds: i64) {
+    pub(crate) fn shift_clock(&mut self, seconds: i64) {
         self.clock_ahead_s += seconds;
         match Duration::from_secs(seconds.unsigned_abs()) {
             jump if seconds < 0 => self.hardware.clock().jump_wall_back(jump),

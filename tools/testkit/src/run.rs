@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use palisade_sidecar::admin::{AdminAnswer, CreateStreamRequest};
 use palisade_sidecar::types::Policy;
-use palisade_sidecar::{NodeConfig, Timings, Voter, VoterConfig};
+use palisade_sidecar::{NodeConfig, Timings};
 use palisade_workload::target::ADMIN_DEADLINE;
 use palisade_workload::timeline::Timeline;
 use tokio::time::{sleep, timeout};
@@ -18,7 +18,7 @@ use crate::member::VOTERS;
 use crate::report::SharedReport;
 use crate::workload::{self, Workload};
 use crate::world::World;
-use crate::{Check, Cluster, Error, Fault, Member, Report};
+use crate::{Check, Cluster, Error, Fault, Member, Report, voter};
 
 const CLIENT_HOST: [u8; 4] = [127, 0, 3, 1];
 const ARENA_BYTES: usize = 8 << 20;
@@ -94,7 +94,7 @@ impl Run {
 
     fn main(&self, member: Member) -> Box<dyn Fn() -> Main> {
         if member.is_voter() {
-            return Box::new(move || Box::pin(run_voter(member)));
+            return Box::new(move || Box::pin(voter::run_founder(member)));
         }
         let voters = VOTERS.iter().filter(|_| self.has_voters).map(|it| it.address().to_string());
         let mut config = NodeConfig::new(&member.to_string(), DIRECTORY.into(), voters.collect());
@@ -192,17 +192,4 @@ fn with_advice(failure: &str) -> String {
         ""
     };
     format!("{failure}{advice}")
-}
-
-async fn run_voter(member: Member) -> Result<(), Error> {
-    let config = VoterConfig {
-        name: member.to_string(),
-        data_directory: DIRECTORY.into(),
-        listen: member.address(),
-        admin_listen: member.admin_address(),
-        peers: VOTERS.map(|voter| (voter.to_string(), voter.address().to_string())).into(),
-        failure_domain: member.to_string(),
-        timings: Timings::default(),
-    };
-    Err(Voter::start(config).await?.failed().await.into())
 }

@@ -25,7 +25,7 @@ const STREAMS: [(&str, Policy); 3] = [
     ("self-elect", Policy::SelfElect),
 ];
 pub const QUEUE: &str = "jobs";
-const DEAD_LETTERS: &str = "dead-jobs";
+pub const DEAD_LETTERS: &str = "dead-jobs";
 const PARTITIONS: u32 = 2;
 const CONSUMERS: u64 = 4;
 const VISIBILITY_MS: u64 = 1_000;
@@ -166,6 +166,10 @@ impl Clients {
 
     pub fn logs(&self) -> &[Arc<LogWorkload>] {
         &self.logs
+    }
+
+    pub fn queue(&self) -> Option<&Arc<QueueWorkload>> {
+        self.queue.as_ref()
     }
 
     pub fn progress(&self) -> Progress {

@@ -63,6 +63,21 @@ impl LogHistory {
         is_first
     }
 
+    /// Compares a restored copy of the log with the first `acknowledged` records. A copy has epochs
+    /// of its own.
+    #[must_use]
+    pub fn check_copy(&self, acknowledged: usize, mut copy: Log) -> Vec<(LogFault, String)> {
+        copy.values_mut().for_each(|record| record.0 = 0);
+        let saved = self.acknowledged[..acknowledged].iter().map(|it| (it.0, 0, it.2.clone()));
+        let history = LogHistory {
+            acknowledged: saved.collect(),
+            refused: self.refused.clone(),
+            abandoned: self.abandoned.clone(),
+            ..LogHistory::default()
+        };
+        history.check(&copy)
+    }
+
     /// Compares the history with the whole log at the end.
     #[must_use]
     pub fn check(&self, log: &Log) -> Vec<(LogFault, String)> {

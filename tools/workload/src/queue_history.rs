@@ -83,6 +83,14 @@ impl QueueHistory {
         self.life(record).is_dead_lettered = true;
     }
 
+    /// Returns the records that were sent, and that no consumer has tried to acknowledge.
+    pub fn unacknowledged(&self) -> impl Iterator<Item = u64> {
+        let records = self.records.iter();
+        records
+            .filter(|(_, it)| it.is_sent && it.acknowledgements().next().is_none())
+            .map(|it| *it.0)
+    }
+
     fn life(&mut self, record: u64) -> &mut Life {
         self.records.entry(record).or_default()
     }
