@@ -86,6 +86,14 @@ impl Labels {
         self.0.get(&labelled).map(Arc::as_ref)
     }
 
+    /// Returns each stream that has the label `key`, with its value.
+    pub(super) fn streams_with(&self, key: &str) -> impl Iterator<Item = (Uuid, &String)> {
+        self.0.iter().filter_map(move |(labelled, labels)| match labelled {
+            Labelled::Stream(stream) => Some((*stream, labels.get(key)?)),
+            Labelled::Node(_) => None,
+        })
+    }
+
     pub(super) fn set(&mut self, labelled: Labelled, labels: BTreeMap<String, String>) {
         if labels.is_empty() {
             self.0.remove(&labelled)

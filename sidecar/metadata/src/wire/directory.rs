@@ -43,8 +43,8 @@ pub enum DirectoryAnswer {
     /// The new settings of compacted streams, before the push that needs them. Only a node that has
     /// registered with a host gets this.
     Compaction { at: super::session::MetadataPoint, streams: Vec<(u128, CompactionConfig)> },
-    /// All streams of the node's grants that are being restored, before the push that has those
-    /// grants. Only a node of version 16 gets this.
+    /// All streams that are being restored, before any push with their grants. Only a node of
+    /// version 16 gets this.
     Restoring { at: super::session::MetadataPoint, streams: Vec<u128> },
     /// All streams of the node's replicas that the metadata does not know. Only for version 16.
     Unclaimed(Vec<u128>),

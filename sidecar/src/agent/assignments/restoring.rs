@@ -1,4 +1,4 @@
-//! The streams of this node's grants that are being restored, and so are closed to clients.
+//! The streams that are being restored, and so are closed to clients.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;

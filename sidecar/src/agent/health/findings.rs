@@ -9,6 +9,7 @@ use palisade_engine::error::ChangeError;
 use palisade_engine::partition::LeaseState;
 use palisade_sidecar_metadata::host;
 use palisade_sidecar_metadata::millis::millis;
+use palisade_sidecar_metadata::state::GROUPS_SUFFIX;
 use palisade_sidecar_metadata::status::{Finding, NodeLoad};
 use palisade_sidecar_metadata::wire::session::health::{CLOCKS_AGREE_WITHIN, DiskCondition};
 
@@ -158,7 +159,9 @@ pub(super) fn check_space(name: &str, disk: DiskCondition, load: &NodeLoad) -> O
 pub(super) fn check_unclaimed(context: &NodeContext, streams: &BTreeSet<u128>) -> Option<Finding> {
     let partitions = context.engine().filter(|_| !streams.is_empty())?.partitions();
     let unclaimed = partitions.iter().filter(|it| streams.contains(&it.id.stream.0));
-    let names: BTreeSet<_> = unclaimed.map(|it| it.name.stream.as_str()).collect();
+    let names = unclaimed.map(|it| it.name.stream.as_str());
+    // Consumer groups are adopted with their stream.
+    let names: BTreeSet<_> = names.map(|it| it.strip_suffix(GROUPS_SUFFIX).unwrap_or(it)).collect();
     names.first()?;
     let what = format!(
         "node {} has streams or partitions that the metadata does not know: {}; such streams: {}",

@@ -288,7 +288,7 @@ async fn push<W: AsyncWrite + Unpin>(
         let node = NodeId(run.node);
         let mut messages = compactions.bring_to(&view, node);
         if let Some(lists) = &mut lists {
-            messages.extend(lists.bring_to(&view, node, context.unknown_streams.of(node, &view)));
+            messages.extend(lists.bring_to(&view, context.unknown_streams.of(node, &view)));
         }
         for message in messages {
             VoterMessage::V10(message).send(&mut writer).await?;

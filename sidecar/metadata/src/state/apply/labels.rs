@@ -39,13 +39,12 @@ impl View {
         self.labels(Labelled::Stream(stream)).is_some_and(|it| it.contains_key(RESTORING_LABEL))
     }
 
-    /// Returns whether a restore has closed the stream to clients, and keeps its append times. The
-    /// restore of release 0.3.0 expects neither, and its label has only one word.
-    #[must_use]
+    /// Returns the streams that a restore has closed to clients, and whose append times it keeps.
+    /// The restore of release 0.3.0 expects neither, and its label has only one word.
     #[doc(hidden)]
-    pub fn is_closed_for_restore(&self, stream: Uuid) -> bool {
-        let label = self.labels(Labelled::Stream(stream)).and_then(|it| it.get(RESTORING_LABEL));
-        label.is_some_and(|label| label.contains(' '))
+    pub fn closed_for_restore(&self) -> impl Iterator<Item = Uuid> + '_ {
+        let marks = self.labels.iter().flat_map(|labels| labels.streams_with(RESTORING_LABEL));
+        marks.filter(|(_, mark)| mark.contains(' ')).map(|(stream, _)| stream)
     }
 
     /// Returns a stream's compaction settings, or `None` unless it is compacted.
