@@ -98,6 +98,7 @@ fn backup_saves_what_it_can_and_fits_one_host() {
     let mut small = Cluster::new(1, 3);
     ["n1", "n2", "n3"].iter().for_each(|node| small.add_flag(node, "--host", "spare"));
     small.start_all();
+    small.until_held();
     small.until_serving();
     assert_eq!(attempt(&small, &format!("restore {archive} --replicas 3"), "").0, 3);
     assert!(run(&small, &format!("restore {archive} --dry-run"), "").contains("--replicas 1"));
