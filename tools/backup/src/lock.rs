@@ -1,7 +1,7 @@
-//! Keeps `prune` from deleting the objects that a running backup reuses.
+//! Keeps `prune` from deleting the objects that a running backup reuses, or that a restore reads.
 //!
 //! Each side writes a lock of its own, and then lists the locks, so at least one sees the other. A
-//! backup then waits, and `prune` gives way, also to another `prune`.
+//! backup or restore then waits. `prune` stops, also if it sees another `prune`.
 //! The lock of a program that was killed expires by the store's clock.
 
 use std::time::{Duration, SystemTime};
@@ -10,7 +10,7 @@ use palisade_object_store::ObjectStore;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
-use crate::Result;
+use crate::{BackupError, Result};
 
 const FOLDER: &str = "locks";
 const RENEW_AFTER: Duration = Duration::from_secs(10);
@@ -19,6 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Holder {
+    /// A backup or a restore.
     Backup,
     Prune,
 }
@@ -97,6 +98,16 @@ impl<'a> Lock<'a> {
             sleep(POLL_INTERVAL).await;
         }
         Ok(())
+    }
+
+    /// Renews the lock until this is dropped or a renewal fails.
+    pub(crate) async fn keep_renewed(&self) -> BackupError {
+        loop {
+            sleep(RENEW_AFTER).await;
+            if let Err(error) = self.hold().await {
+                return error;
+            }
+        }
     }
 
     /// Deletes the lock. Returns a note if that fails, because the holder's work is done anyway.

@@ -209,7 +209,8 @@ async fn delete_objects(
             Renewal::Contended(_) => false,
         };
         if !is_safe {
-            let note = "a backup is running, or was interrupted; the next prune frees the objects";
+            let note = "a backup or restore is running, or was interrupted; the next prune frees \
+                        the objects";
             pruned.notes.push(note.to_owned());
             break;
         }

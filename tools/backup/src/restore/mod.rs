@@ -19,6 +19,8 @@ pub(crate) use self::clock::SiteClock;
 pub(crate) use self::mark::Mark;
 use self::sources::Sources;
 use crate::BackupError::Refused;
+use crate::error::describe;
+use crate::lock::{Holder, Lock};
 use crate::manifest::{Manifest, SavedStream};
 use crate::repository::Repository;
 use crate::site::{Existing, Target, stream_exists};
@@ -135,34 +137,56 @@ impl<'a> RestorePlan<'a> {
     ///
     /// The streams stay closed. A new plan with the same options continues them.
     pub fn run(self) -> BoxFuture<'a, Result<Summary>> {
-        let RestorePlan { repository, target, streams, mut summary } = self;
         Box::pin(async move {
-            let logs = streams.iter().flat_map(|it| &it.saved.partitions);
-            repository.counters.reset();
-            repository.counters.set_left(logs.flat_map(|it| &it.objects).map(|it| it.records()));
-            let clock = target.clock().await?;
-            let mut destinations = Vec::new();
-            for PlannedStream { saved, mark, existing } in &streams {
-                destinations.push(target.create(saved, *mark, *existing).await?);
-            }
-            let large_copies = &Semaphore::new(LARGE_COPIES_MAX);
-            let fills = streams.iter().zip(&destinations).flat_map(|(stream, destinations)| {
-                let logs = stream.saved.partitions.iter().zip(destinations);
-                logs.map(|(saved, destination)| {
-                    destination.fill(repository, saved, large_copies, clock)
-                })
-            });
-            let mut have_expired = run_all(fills.collect(), LOGS_AT_ONCE).await?.into_iter();
-            if let [_, .., last] = &streams[..] {
-                target.remark(&last.saved, last.mark.whole()).await?;
-            }
-            for (PlannedStream { saved, .. }, destinations) in streams.iter().zip(destinations) {
-                let expired =
-                    have_expired.by_ref().take(destinations.len()).filter(|it| *it).count();
-                summary.notes.extend(target.finish(saved, destinations, expired > 0).await?);
-            }
+            let lock = Lock::new(&*self.repository.store, Holder::Backup);
+            // A restore needs only the right to read, so it goes on if it cannot write its lock.
+            let mut failure = lock.hold().await.err();
+            let is_locked = failure.is_none();
+            let renewing = async {
+                if is_locked {
+                    failure = Some(lock.keep_renewed().await);
+                }
+                std::future::pending().await
+            };
+            let restored = tokio::select! {
+                restored = self.restore() => restored,
+                never = renewing => never,
+            };
+            let note = if is_locked { lock.release().await } else { None };
+            let mut summary = restored?;
+            let unprotected =
+                |error| format!("the restore ran without a lock: {}", describe(&error));
+            summary.notes.extend(failure.map(unprotected).into_iter().chain(note));
             Ok(summary)
         })
+    }
+
+    async fn restore(self) -> Result<Summary> {
+        let RestorePlan { repository, target, streams, mut summary } = self;
+        let logs = streams.iter().flat_map(|it| &it.saved.partitions);
+        repository.counters.reset();
+        repository.counters.set_left(logs.flat_map(|it| &it.objects).map(|it| it.records()));
+        let clock = target.clock().await?;
+        let mut destinations = Vec::new();
+        for PlannedStream { saved, mark, existing } in &streams {
+            destinations.push(target.create(saved, *mark, *existing).await?);
+        }
+        let large_copies = &Semaphore::new(LARGE_COPIES_MAX);
+        let fills = streams.iter().zip(&destinations).flat_map(|(stream, destinations)| {
+            let logs = stream.saved.partitions.iter().zip(destinations);
+            logs.map(|(saved, destination)| {
+                destination.fill(repository, saved, large_copies, clock)
+            })
+        });
+        let mut have_expired = run_all(fills.collect(), LOGS_AT_ONCE).await?.into_iter();
+        if let [_, .., last] = &streams[..] {
+            target.remark(&last.saved, last.mark.whole()).await?;
+        }
+        for (PlannedStream { saved, .. }, destinations) in streams.iter().zip(destinations) {
+            let expired = have_expired.by_ref().take(destinations.len()).filter(|it| *it).count();
+            summary.notes.extend(target.finish(saved, destinations, expired > 0).await?);
+        }
+        Ok(summary)
     }
 }
 

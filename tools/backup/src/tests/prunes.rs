@@ -9,7 +9,7 @@ use palisade_object_store::{Faults, SimulatedStore};
 
 use super::Fixture;
 use crate::object_sizes::ObjectSizes;
-use crate::{Archive, BackupError, PruneOptions};
+use crate::{Archive, BackupError, PruneOptions, RestoreOptions};
 
 #[tokio::test]
 async fn prune_leaves_the_objects_that_a_running_backup_reuses() {
@@ -29,6 +29,26 @@ async fn prune_leaves_the_objects_that_a_running_backup_reuses() {
     assert_eq!((pruned.bytes, pruned.notes.len()), (0, 1));
     backup.await.unwrap();
     assert_eq!(it.restore("s").await.unwrap().watermarks().committed, Offset(80));
+    assert_eq!(it.files("locks").len(), 0);
+}
+
+#[tokio::test]
+async fn prune_leaves_the_objects_that_a_running_restore_reads() {
+    let it = Fixture::new();
+    let log = it.append("s", 40).await;
+    it.save().await;
+    let new = Fixture::new();
+    let options = RestoreOptions::default();
+    let mut restore = it.archive.restore(&new.site, &options);
+    it.begin(&mut restore).await;
+    log.trim(Offset(40)).await.unwrap();
+    it.save().await;
+
+    let pruned = it.archive.prune(NonZeroUsize::MIN).await.unwrap();
+
+    assert_eq!((pruned.backups.len(), pruned.bytes), (1, 0));
+    restore.await.unwrap();
+    assert_eq!(new.open("s").await.watermarks().committed, Offset(40));
     assert_eq!(it.files("locks").len(), 0);
 }
 
