@@ -118,6 +118,13 @@ fn restored_metadata_deletes_nothing_and_adopts_a_newer_stream() {
     run(&cluster, "produce limited --partition 1", "c\n");
     run(&cluster, "stream create late --replicas 3", "");
     run(&cluster, "produce late", "a\nb\n");
+    let archive = scratch.path().join("archive");
+    run(&cluster, &format!("backup create {} --stream late", archive.display()), "");
+    for object in fs::read_dir(archive.join("batches")).unwrap().map(|it| it.unwrap().path()) {
+        fs::write(&object, vec![0; fs::read(&object).unwrap().len()]).unwrap();
+    }
+    assert_eq!(attempt(&cluster, &format!("restore {} --as half", archive.display()), "").0, 1);
+    assert_eq!(attempt(&cluster, "stream grow half --partitions 2", "").0, 3);
     assert_eq!(run(&cluster, "consume late --group g --max 1", ""), "a\n");
     cluster.kill("v1");
     let directory = cluster.directory("v1");
@@ -136,7 +143,7 @@ fn restored_metadata_deletes_nothing_and_adopts_a_newer_stream() {
     cluster.start("v1");
 
     until_found(&cluster, "retention_paused");
-    until_found(&cluster, "does not know: late, limited");
+    until_found(&cluster, "does not know: half, late, limited");
     assert_eq!(run_json(&cluster, "stream show limited")["retention_ms"], 0);
     assert_eq!(run_json(&cluster, "recover retention --apply")[0]["stream"], "limited");
     assert_eq!(run_json(&cluster, "stream show limited")["retention_ms"], 604_800_000);
@@ -147,6 +154,9 @@ fn restored_metadata_deletes_nothing_and_adopts_a_newer_stream() {
     run(&cluster, "stream adopt limited", "");
     assert_eq!(run(&cluster, "consume limited --partition 1", ""), "c\n");
     assert_eq!(run(&cluster, "consume late --group g --max 1", ""), "b\n");
+    run(&cluster, "stream adopt half", "");
+    until_found(&cluster, "restore_unfinished");
+    assert_ne!(attempt(&cluster, "consume half --deadline 2s", "").0, 0);
 }
 
 #[test]

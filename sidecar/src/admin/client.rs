@@ -146,6 +146,13 @@ impl AdminClient {
         self.get_json("/v1/node", deadline).await
     }
 
+    /// Returns the key `health` of a node's own status.
+    #[doc(hidden)]
+    pub async fn node_health(&self, deadline: Duration) -> Result<serde_json::Value, AdminError> {
+        let mut status: serde_json::Value = self.get_json("/v1/node", deadline).await?;
+        Ok(status.get_mut("health").map(serde_json::Value::take).unwrap_or_default())
+    }
+
     /// Lists all cluster settings.
     ///
     /// # Errors

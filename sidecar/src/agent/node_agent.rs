@@ -25,6 +25,7 @@ use super::admin::source::NodeAdmin;
 use super::admin::status::node_status;
 use super::assignments::apply_loop;
 use super::assignments::reopener;
+use super::assignments::restoring::RestoringStreams;
 use super::config::{NodeConfig, NodeError, NodeOptions};
 use super::context::NodeContext;
 use super::data::owner_lookup;
@@ -150,17 +151,19 @@ impl NodeAgent {
         let directory = config.data_directory.clone();
         let name = config.name.clone();
         let locking = spawn_blocking(move || {
-            DataDirectory::open(&directory, &name)
-                .map(|locked| (locked, UserCopy::load(&directory)))
+            DataDirectory::open(&directory, &name).map(|locked| {
+                (locked, UserCopy::load(&directory), RestoringStreams::load(&directory))
+            })
         });
         let Ok(directory) = locking.await else { return Err(NodeError::Stopped) };
-        let (directory, users) = directory?;
+        let (directory, users, restoring) = directory?;
         let (admin_address, admin) = bind_admin(config.admin_listen)?;
         let addresses = Addresses::new(options, config.listen, admin_address);
         let (lookups, lookup_queue) = OwnerLookups::new();
         let node = Arc::new(Components::new(
             NodeContext::new(config, directory, addresses),
             users,
+            restoring,
             lookups,
         ));
         let (started, starting) = oneshot::channel();

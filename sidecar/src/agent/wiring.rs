@@ -18,6 +18,7 @@ use std::sync::Arc;
 
 use palisade_sidecar_metadata::net::descriptors::Descriptors;
 
+use super::assignments::restoring::RestoringStreams;
 use super::assignments::state::Assignments;
 use super::consumers::ConsumerHost;
 use super::context::NodeContext;
@@ -55,13 +56,18 @@ pub(crate) struct Components {
 }
 
 impl Components {
-    pub(crate) fn new(context: NodeContext, users: UserCopy, lookups: OwnerLookups) -> Components {
+    pub(crate) fn new(
+        context: NodeContext,
+        users: UserCopy,
+        restoring: RestoringStreams,
+        lookups: OwnerLookups,
+    ) -> Components {
         let consumers = Arc::<ConsumerHost>::default();
         Components {
             context: Arc::new(context),
             session: Arc::default(),
             quorum: Arc::default(),
-            assignments: Arc::default(),
+            assignments: Arc::new(Assignments::new(restoring)),
             peers: Arc::default(),
             connections: Arc::new(DataConnections::new(Descriptors::of_process())),
             load: Arc::default(),

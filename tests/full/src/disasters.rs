@@ -158,7 +158,7 @@ async fn adopt(cluster: &Cluster, stream: &str) -> anyhow::Result<()> {
         }
     }
     let uuid = uuid::Uuid::from_u128(id.context("no node has the stream")?);
-    let adoption = Adoption { uuid, name: stream.to_owned(), replicas };
+    let adoption = Adoption { uuid, name: stream.to_owned(), replicas, is_restoring: false };
     admitted(
         cluster
             .admin()

@@ -83,7 +83,7 @@ impl Before {
         self.stream()?.compaction.map(|_| {
             format!(
                 "{name} is compacted, and most keys will move to another partition. Their old \
-                 values stay for good, even after a tombstone, unless every producer keeps the \
+                 values stay for ever, even after a tombstone, unless every producer keeps the \
                  previous mapping"
             )
         })

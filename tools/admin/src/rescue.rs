@@ -23,6 +23,8 @@ struct Replica {
     id: PartitionId,
     /// A replica that has moved away leaves an empty log behind.
     is_empty: bool,
+    /// The node has seen the stream's restore begin, but not end.
+    is_restoring: bool,
 }
 
 pub(crate) async fn adopt(args: &StreamAdoptArgs, json: bool) -> anyhow::Result<Outcome> {
@@ -55,6 +57,7 @@ pub(crate) async fn adopt(args: &StreamAdoptArgs, json: bool) -> anyhow::Result<
         }
     };
     let is_new = !known.contains_key(&adoption.uuid);
+    let is_restoring = adoption.is_restoring;
     let operation_id = args.change.operation_id.map(OperationId);
     let answer = propose(SafeguardChange::Adopt(adoption), operation_id, &args.change).await?;
     let outcome = print_answer(&answer, json)?;
@@ -63,10 +66,15 @@ pub(crate) async fn adopt(args: &StreamAdoptArgs, json: bool) -> anyhow::Result<
     }
     eprintln!(
         "warning: the settings of {} were lost with the metadata; set its policy, retention and \
-         compaction again with `palisade stream set`. If it was being restored from a backup, it \
-         may lack records",
+         compaction again with `palisade stream set`",
         args.name
     );
+    if is_restoring {
+        eprintln!(
+            "warning: its restore from a backup had not ended, so it stays closed; delete it, and \
+             restore it again"
+        );
+    }
     let groups = format!("{}{GROUPS_SUFFIX}", args.name);
     if let [only] = &adoptions(&unknown, &groups)[..] {
         let answer = propose(SafeguardChange::Adopt(only.clone()), None, &args.change).await?;
@@ -85,8 +93,13 @@ fn adoptions(replicas: &[Replica], name: &str) -> Vec<Adoption> {
     for Replica { node, id, .. } in named().filter(|it| !it.is_empty || !filled.contains(&it.id)) {
         streams.entry(id.stream).or_default().entry(*node).or_default().push(id.index);
     }
-    let adoption =
-        |(uuid, nodes)| Adoption { uuid, name: name.to_owned(), replicas: Vec::from_iter(nodes) };
+    let adoption = |(uuid, nodes)| Adoption {
+        uuid,
+        name: name.to_owned(),
+        replicas: Vec::from_iter(nodes),
+        // A node may have missed either end of the restore, so a doubt leaves the stream closed.
+        is_restoring: named().any(|it| it.id.stream == uuid && it.is_restoring),
+    };
     streams.into_iter().map(adoption).collect()
 }
 
@@ -130,12 +143,21 @@ async fn replicas_of(node: &NodeEntry, admin: &AdminArgs) -> anyhow::Result<Vec<
     let asking = || format!("asking node {}", node.name);
     let status = client.node(admin.deadline).await.with_context(asking)?;
     anyhow::ensure!(status.node == Some(node.id), "node {} is not at its address", node.name);
+    let health = client.node_health(admin.deadline).await.with_context(asking)?;
+    let unfinished = health["unfinished_restores"].as_array().map_or(&[][..], Vec::as_slice);
     let mut replicas = Vec::new();
     for partition in status.partitions {
         let (stream, index) = partition.name.rsplit_once('/').with_context(asking)?;
         let id = PartitionId { stream: partition.stream.parse()?, index: index.parse()? };
         let is_empty = partition.watermarks.log_end == 0;
-        replicas.push(Replica { node: NodeId(node.id), stream: stream.to_owned(), id, is_empty });
+        let is_restoring = unfinished.iter().any(|it| *it == id.stream.to_string());
+        replicas.push(Replica {
+            node: NodeId(node.id),
+            stream: stream.to_owned(),
+            id,
+            is_empty,
+            is_restoring,
+        });
     }
     Ok(replicas)
 }

@@ -118,7 +118,7 @@ impl Cluster {
         self.note(format!("all clocks jump {seconds} s ahead"));
     }
 
-    /// Loses all voters for good, and starts the first one again from a snapshot of
+    /// Destroys all voters, and starts the first one again from a snapshot of
     /// [`AdminClient::snapshot`], as `palisade snapshot restore` does. Call it at most once.
     pub fn restore_metadata(&self, snapshot: &[u8]) {
         let [first, others @ ..] = VOTERS;

@@ -161,7 +161,12 @@ fn recovery_pauses_retention_until_a_limit_is_set() {
 fn adopted_stream_has_no_owner_until_its_replicas_have_reported() {
     let mut cluster = Cluster::new(true);
     let mut adopt = |uuid, name: &str, replicas| {
-        let adoption = Adoption { uuid: Uuid::from_u128(uuid), name: name.to_owned(), replicas };
+        let adoption = Adoption {
+            uuid: Uuid::from_u128(uuid),
+            name: name.to_owned(),
+            replicas,
+            is_restoring: false,
+        };
         cluster.safeguard(SafeguardChange::Adopt(adoption))
     };
 

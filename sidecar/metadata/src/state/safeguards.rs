@@ -50,6 +50,9 @@ pub struct Adoption {
     pub name: String,
     /// Each node with the indexes of the partitions that it has.
     pub replicas: Vec<(NodeId, Vec<u32>)>,
+    /// The stream's restore from a backup had not ended, so it stays closed.
+    #[serde(default)]
+    pub is_restoring: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -179,7 +179,11 @@ impl AdminSource for NodeAdmin {
     }
 
     fn node_health(&self) -> Option<serde_json::Value> {
-        Some(health::describe(&self.node.context, &self.node.health, &self.node.peers))
+        let mut health = health::describe(&self.node.context, &self.node.health, &self.node.peers);
+        let unfinished = self.node.assignments.restoring.unfinished().into_iter();
+        let ids = unfinished.map(|stream| uuid::Uuid::from_u128(stream).to_string());
+        health["unfinished_restores"] = ids.collect();
+        Some(health)
     }
 }
 

@@ -10,7 +10,7 @@ pub(crate) mod learners;
 pub(crate) mod promises;
 pub(crate) mod reopener;
 pub(crate) mod reports;
-mod restoring;
+pub(crate) mod restoring;
 pub(crate) mod state;
 pub(crate) mod stray_replicas;
 pub(crate) mod watchdog;

@@ -41,6 +41,10 @@ pub(crate) struct Assignments {
 }
 
 impl Assignments {
+    pub(crate) fn new(restoring: RestoringStreams) -> Assignments {
+        Assignments { restoring, ..Assignments::default() }
+    }
+
     pub(crate) fn set_compactions(
         &self,
         at: MetadataPoint,

@@ -412,7 +412,8 @@ async fn read_messages<R: AsyncRead + Unpin>(
                 continue;
             }
             Ok(VoterMessage::V10(DirectoryAnswer::Restoring { at, streams })) => {
-                assignments.restoring.replace(at, streams);
+                // The grants that follow must find the list on the disk.
+                assignments.restoring.replace(at, streams).await;
                 continue;
             }
             Ok(VoterMessage::V10(DirectoryAnswer::Unclaimed(streams))) => {

@@ -443,6 +443,7 @@ fn hint_of(not_leading: RoleNotLeading) -> NotLeading {
 async fn notify_changes(context: Arc<SessionContext>, mut stopped: watch::Receiver<bool>) {
     let mut applied = context.role.applied();
     let mut told = MetadataPoint::default();
+    let mut restoring = Vec::new();
     loop {
         tokio::select! {
             changed = applied.changed() => if changed.is_err() { return },
@@ -450,9 +451,12 @@ async fn notify_changes(context: Arc<SessionContext>, mut stopped: watch::Receiv
         }
         let view = context.role.view();
         let is_other_history = view.lineage != told.lineage;
+        let was_restoring = std::mem::replace(&mut restoring, view.closed_for_restore().collect());
         let control = lock(&context.control);
-        // Nodes need each other's addresses, to replicate and to probe.
-        let is_for_all = is_other_history || view.nodes_index() > told.index;
+        // Nodes need each other's addresses, to replicate and to probe. Followers serve reads too,
+        // so they need to know which streams are closed.
+        let is_for_all =
+            is_other_history || view.nodes_index() > told.index || restoring != was_restoring;
         for node in view.nodes().filter(|n| is_for_all || n.grants_index > told.index) {
             if let Some(lane) = control.get(&node.id.0) {
                 lane.changed.send_replace(());

@@ -71,6 +71,7 @@ impl View {
                 rule: "the consumer groups of a stream have one partition".into(),
             });
         }
+        self.check_not_restoring(&stream)?;
         let found = u32::try_from(stream.partitions.len()).expect("bounded when it was created");
         let partitions = grow.partitions;
         if partitions > STREAM_PARTITIONS_MAX {

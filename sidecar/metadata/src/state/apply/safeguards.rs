@@ -10,10 +10,13 @@ use super::streams::{check_replica_count, check_shape};
 use crate::state::replication::majority_of;
 use crate::state::safeguards::{Adoption, SafeguardChange, SafeguardCommand};
 use crate::state::{
-    CreateStream, Done, Epoch, GROUPS_SUFFIX, LabelChange, LabelTarget, NodeId, Outcome,
-    PartitionId, Policy, Reason, Refusal, Stream, StreamKind, StreamRole, StreamSettings, View,
-    codec,
+    CreateStream, Done, Epoch, GROUPS_SUFFIX, LabelChange, LabelTarget, Labelled, NodeId, Outcome,
+    PartitionId, Policy, RESTORING_LABEL, Reason, Refusal, Stream, StreamKind, StreamRole,
+    StreamSettings, View, codec,
 };
+
+/// Closes a stream, and matches the checksums of no backup.
+const MARK_OF_UNKNOWN_BACKUP: &str = "00000000 00000000";
 
 impl View {
     /// Returns whether layout 9 is in force.
@@ -74,7 +77,7 @@ impl View {
     /// Each partition starts on all nodes that have it, and has no owner until they have reported
     /// their terms, as after a recovery. A known stream gets the partitions of a lost growth.
     fn adopt_stream(&mut self, adoption: &Adoption) -> Result<Done, Refusal> {
-        let Adoption { uuid, name, replicas } = adoption;
+        let Adoption { uuid, name, replicas, is_restoring } = adoption;
         let mut sets: BTreeMap<u32, BTreeSet<NodeId>> = BTreeMap::new();
         for (node, indexes) in replicas {
             self.node(*node).ok_or_else(|| Refusal::NodeNotFound { name: node.to_string() })?;
@@ -117,6 +120,10 @@ impl View {
                 self.queues.get_or_insert_default().insert(*uuid, Arc::default());
             }
             self.insert_stream_as(*uuid, &create, partitions);
+            if *is_restoring {
+                let label = (RESTORING_LABEL.to_owned(), MARK_OF_UNKNOWN_BACKUP.to_owned());
+                self.labels.get_or_insert_default().set(Labelled::Stream(*uuid), [label].into());
+            }
         }
         for &index in sets.keys() {
             let id = PartitionId { stream: *uuid, index };
@@ -135,6 +142,14 @@ impl View {
             return Err(bad_change("consumer groups can be adopted only after their stream"));
         }
         self.tombstone(uuid).map_or(Ok(()), |_| Err(bad_change("this stream has been deleted")))
+    }
+
+    /// Refuses to change the shape of a stream that a restore is still filling.
+    pub(super) fn check_not_restoring(&self, stream: &Stream) -> Result<(), Refusal> {
+        if self.has_safeguards() && self.closed_for_restore().any(|it| it == stream.uuid) {
+            return Err(bad_change("the stream is being restored from a backup"));
+        }
+        Ok(())
     }
 
     /// Refuses to compact a stream that gets a queue's dead letters.
