@@ -21,6 +21,8 @@ pub enum Violation {
     CommittedDiffers,
     /// I10: a replica is asked to truncate below its committed offset.
     CutBelowCommitted,
+    /// I13: a successor raises its promise although `w` members still hear the owner.
+    HealthyOwnerChallenged,
 }
 
 /// Checks the invariants that a state shows by itself. The others are checked by the steps.
@@ -57,6 +59,7 @@ impl fmt::Display for Violation {
             Violation::StaleRead => "I5: a linearizable read is stale",
             Violation::CommittedDiffers => "I6: a committed prefix differs",
             Violation::CutBelowCommitted => "I10: a truncation removes committed entries",
+            Violation::HealthyOwnerChallenged => "I13: a successor stands against a healthy owner",
         })
     }
 }

@@ -37,6 +37,10 @@ mutations! {
     SuccessorSealsNewOnly = "successor-seals-new-only",
     /// A successor does not seal the term's own set (rule 22).
     SuccessorSealsOldOnly = "successor-seals-old-only",
+    /// A successor stands as soon as it misses the owner itself (rule 22).
+    StandWithoutPreVote = "stand-without-pre-vote",
+    /// A pre-vote asks about the owner that the successor knows, not the member's (rule 22).
+    PreVoteOnOwnPromise = "pre-vote-on-own-promise",
     /// A report of an earlier term settles the current change (rule 19).
     LateSettledReport = "late-settled-report",
     /// The first owner after a change counts `w` on the old set (rule 19).

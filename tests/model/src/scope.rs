@@ -55,6 +55,9 @@ pub struct Scope {
     /// No witness remembers a generation, so no copy is detected as stale (rule 33). Records can
     /// then be lost, and the only invariant is that an epoch has one owner.
     pub(crate) is_unwitnessed: bool,
+    /// A successor needs a pre-vote (rule 22). Otherwise it may stand at any time, which allows more
+    /// than the real system does.
+    pub(crate) has_pre_votes: bool,
     pub(crate) states_max: usize,
 }
 
@@ -96,7 +99,7 @@ const LAYOUTS: [Layout; 20] = [
 ];
 
 const LIMITS: &str = "terms, epochs, appends, crashes, wipes, starts, self-elections, reads, \
-    states; and, as 0 or 1, pushes, withdrawals, fallbacks, sync-at-once, unwitnessed";
+    states; and, as 0 or 1, pushes, withdrawals, fallbacks, sync-at-once, unwitnessed, pre-votes";
 
 impl Scope {
     pub(crate) fn set(&self, id: SetId) -> ReplicaSet {
@@ -126,6 +129,7 @@ impl Scope {
             falls_back: false,
             syncs_at_once: false,
             is_unwitnessed: false,
+            has_pre_votes: false,
             states_max: 20_000_000,
         }
     }
@@ -151,6 +155,7 @@ impl Scope {
             "fallbacks" => self.falls_back = number != 0,
             "sync-at-once" => self.syncs_at_once = number != 0,
             "unwitnessed" => self.is_unwitnessed = number != 0,
+            "pre-votes" => self.has_pre_votes = number != 0,
             _ => return None,
         }
         Some(())

@@ -127,6 +127,8 @@ pub(crate) struct Ownership {
     pub(crate) log: Log,
     /// How much each member has reported as synced.
     pub(crate) reported: [u8; MEMBERS_MAX],
+    /// The members that no longer hear the owner.
+    pub(crate) missed_by: u8,
 }
 
 /// A request for promises, and the answers to it.

@@ -16,6 +16,7 @@ pub(crate) enum Step {
     CutBehindDuplicate(Member, Epoch, u8),
     LearnCommitted(Member, Epoch, u8),
     Promise(Member, Epoch),
+    Miss(Member, Epoch),
     Stand(Member, Epoch),
     WinSelfElection(Member, Epoch),
     TakeGrant(Member, Epoch),
@@ -56,6 +57,7 @@ impl fmt::Display for Step {
                 write!(f, "{who} learns in {epoch} that {length} entries are committed")
             }
             Step::Promise(who, epoch) => write!(f, "{who} promises {epoch}"),
+            Step::Miss(who, epoch) => write!(f, "{who} stops hearing the owner of {epoch}"),
             Step::Stand(who, epoch) => write!(f, "{who} starts a self-election for {epoch}"),
             Step::WinSelfElection(who, epoch) => write!(f, "{who} has its seal and owns {epoch}"),
             Step::TakeGrant(who, epoch) => write!(f, "{who} activates the grant of {epoch}"),

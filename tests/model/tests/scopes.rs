@@ -2,6 +2,8 @@
 
 use palisade_model::{Mutation, Outcome, Scope, ScopeError, Violation, explore};
 
+const PRE_VOTES: &str = "4w2 terms=1 appends=0 self-elections=2 pre-votes=1";
+
 fn violation(scope: &str, mutation: Option<Mutation>) -> Option<Violation> {
     let report = explore(&scope.parse().expect("the scope is valid"), mutation);
     println!("{scope} with {mutation:?}: {report}");
@@ -39,6 +41,7 @@ fn scope_of(mutation: Mutation) -> &'static str {
         Mutation::LateSettledReport => "shrink terms=4 appends=0",
         Mutation::SuccessorSealsOldOnly => "lower-w self-elections=1 appends=0",
         Mutation::PromiseWithoutDescriptor => "lower-w self-elections=1",
+        Mutation::StandWithoutPreVote | Mutation::PreVoteOnOwnPromise => PRE_VOTES,
         Mutation::CountOnLatestSet => "lower-w pushes=1",
         Mutation::RestoreKeepsStorageId | Mutation::CloneSharesIncarnation => {
             "new-owner-disk starts=1"
@@ -52,6 +55,8 @@ fn elections_crashes_and_changes_of_set_break_no_invariant() {
         "3w2 crashes=1",
         "3w2 self-elections=1 appends=0",
         "3w2 reads=1",
+        "3w2 terms=1 self-elections=2 pre-votes=1",
+        PRE_VOTES,
         "shrink terms=3 appends=0 pushes=1 withdrawals=1",
         "new-follower-disk wipes=1",
     ] {

@@ -1,6 +1,6 @@
 //! Replicas promise, self-elect and become owners (rules 3, 5 to 9, 11 and 22).
 
-use super::Successors;
+use super::{Successors, pre_votes};
 use crate::invariants::Violation;
 use crate::list::List;
 use crate::log::{BALLOT_LAST, Entry, Epoch, Log, Point};
@@ -102,6 +102,9 @@ fn stand(next: &mut Successors, slot: Slot) {
     if !is_member || before.promised.term() > term || ballot > BALLOT_LAST {
         return;
     }
+    if !pre_votes::is_won(next, before, descriptor.set) {
+        return;
+    }
 
     let mut committed = before.log.iter().take(usize::from(before.committed));
     let is_settled = committed.any(|entry| entry.epoch.term() == before.described);
@@ -122,7 +125,7 @@ fn stand(next: &mut Successors, slot: Slot) {
     state.used.self_elections += 1;
     state.replica_mut(slot).promised = epoch;
     state.add_election(election);
-    next.add(Step::Stand(before.member, epoch), state);
+    next.add_checked(Step::Stand(before.member, epoch), state, pre_votes::check(next, term));
 }
 
 fn take_grants(next: &mut Successors, slot: Slot) {

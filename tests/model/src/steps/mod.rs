@@ -3,6 +3,7 @@
 mod directories;
 mod elections;
 mod metadata;
+mod pre_votes;
 mod reads;
 mod replication;
 
@@ -43,6 +44,7 @@ impl Model<'_> {
         found.clear();
         let next = &mut Successors { scope: self.scope, mutation: self.mutation, from, found };
         replication::steps(next);
+        pre_votes::steps(next);
         elections::steps(next);
         directories::steps(next);
         metadata::steps(next);
