@@ -1,6 +1,6 @@
 //! What a caller asks of an append.
 
-use palisade_engine_format::id::Offset;
+use palisade_engine_format::id::{Epoch, Offset};
 use palisade_engine_format::{Producer, WallTime};
 
 /// How durable a batch must be before its append is acknowledged.
@@ -82,6 +82,8 @@ pub struct AppendTerms {
     pub sequences: Sequences,
     /// The time that a restored batch had in its original log, or [`NOW`](Self::NOW).
     pub append_time_max: WallTime,
+    /// The only epoch in which the batch may be appended, or [`Epoch::NONE`] for any.
+    pub epoch: Epoch,
 }
 
 impl AppendTerms {

@@ -295,6 +295,15 @@ impl Progress {
         })
     }
 
+    /// Returns the highest self-elected epoch that a member has promised in place of this one.
+    pub fn successor(&self) -> Option<Epoch> {
+        let promises = self.replicas.iter().filter_map(|replica| match replica.stage {
+            Stage::Refused(promised) if replica.is_voter && promised.ballot() > 0 => Some(promised),
+            _ => None,
+        });
+        promises.max()
+    }
+
     /// Starts a confirmation round: the next message to each replica asks whether it is still in
     /// this epoch.
     pub(crate) fn begin_confirmation(&mut self) -> ConfirmationRound {

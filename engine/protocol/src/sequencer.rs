@@ -297,6 +297,7 @@ mod tests {
             options,
             sequences: Sequences::CountBatches,
             append_time_max: AppendTerms::NOW,
+            epoch: Epoch::NONE,
         }
     }
 

@@ -236,12 +236,20 @@ impl Gate {
         GateEvents(self.engine.gate.clone())
     }
 
+    /// Returns how many members, counting this node, must miss the owner before this node calls
+    /// [`self_elect`](Self::self_elect). Returns `None` unless the policy is `self-elect`.
+    #[must_use]
+    pub fn seal_quorum(&self, partition: PartitionId) -> Option<usize> {
+        let (record, _) = self.engine.locate(&partition)?;
+        Some(record.status.seal_quorum()).filter(|quorum| *quorum > 0)
+    }
+
     /// Elects this node owner of a partition without the coordinator, at the next ballot of the
     /// current term (`PROTOCOL.md` 22).
     ///
-    /// The caller must have established that the metadata majority is lost and that it is this
-    /// node's turn. The future resolves once the replica sets are sealed. [`GateEvent::Ready`]
-    /// reports when the epoch starts to serve.
+    /// The caller must have established that the metadata majority is lost, that it is this node's
+    /// turn, and that a [seal quorum](Self::seal_quorum) misses the owner. The future resolves once
+    /// the replica sets are sealed. [`GateEvent::Ready`] reports when the epoch starts to serve.
     ///
     /// # Errors
     ///

@@ -36,6 +36,7 @@ mod state_claims;
 mod streams;
 mod subscription;
 mod timestamp_search;
+mod tombstone_check;
 
 use std::any::Any;
 use std::future::Future;
@@ -437,6 +438,7 @@ impl Engine {
             engine: self.shared.clone(),
             sequences: Sequences::default(),
             append_time_max: AppendTerms::NOW,
+            append_epoch: Epoch::NONE,
         }
     }
 }

@@ -46,6 +46,7 @@ pub(super) const MAILBOX_RETRY_AFTER: Duration = Duration::from_millis(1);
 /// |---|---|
 /// | write | [`appender`](Self::appender), [`append`](Self::append), [`reserve`](Self::reserve), [`sync`](Self::sync) |
 /// | read | [`records`](Self::records), [`reader`](Self::reader), [`read`](Self::read), [`wait_for`](Self::wait_for) |
+/// | fence | [`in_epoch`](Self::in_epoch), [`read_confirmed`](Self::read_confirmed) |
 /// | search by time | [`Self::offset_at`], [`Self::offset_at_timestamp`] |
 /// | find where an epoch ends | [`epoch_end`](Self::epoch_end) |
 /// | delete records | [`trim`](Self::trim), [`truncate`](Self::truncate) |
@@ -59,6 +60,8 @@ pub struct Partition {
     pub(super) engine: Arc<OpenEngine>,
     pub(super) sequences: Sequences,
     pub(super) append_time_max: WallTime,
+    /// [`Epoch::NONE`] allows every epoch.
+    pub(super) append_epoch: Epoch,
 }
 
 impl Partition {
@@ -127,6 +130,22 @@ impl Partition {
     #[must_use]
     pub fn with_sequences(self, sequences: Sequences) -> Partition {
         Partition { sequences, ..self }
+    }
+
+    /// Returns a handle that appends only while this node owns the partition in `epoch`. That
+    /// includes its appenders and reservations.
+    ///
+    /// Use it when a batch depends on state that you have built in that epoch. An ordinary handle
+    /// would append the batch after this node had lost the partition and got it back. This one
+    /// fails with [`AppendError::Fenced`].
+    ///
+    /// # Panics
+    ///
+    /// If `epoch` is [`Epoch::NONE`].
+    #[must_use]
+    pub fn in_epoch(self, epoch: Epoch) -> Partition {
+        assert!(epoch != Epoch::NONE, "nobody owns a partition in `Epoch::NONE`");
+        Partition { append_epoch: epoch, ..self }
     }
 
     /// Returns an [`Appender`], which keeps many batches in flight and in order.
@@ -295,6 +314,7 @@ impl Partition {
             options,
             sequences: self.sequences,
             append_time_max: self.append_time_max,
+            epoch: self.append_epoch,
         };
         Request::Append { slot: self.slot, batch, terms, reply }
     }
@@ -338,8 +358,8 @@ impl Partition {
     /// Like [`read`](Self::read), but only while this node owns the partition in `epoch`.
     ///
     /// The check is local, and is repeated before the read returns. An owner that is cut off learns
-    /// of its successor late, unless the policy is `fail-closed`. To rule that out, also set
-    /// [`Freshness::Latest`], which asks the other replicas.
+    /// of its successor late, unless the policy is `fail-closed`. To rule that out, use
+    /// [`read_confirmed`](Self::read_confirmed).
     ///
     /// # Errors
     ///
@@ -347,6 +367,17 @@ impl Partition {
     pub async fn read_fenced(&self, epoch: Epoch, read: Read) -> Result<ReadAnswer, ReadError> {
         let mode = ReadMode { fence: Some(epoch), ..ReadMode::ORDINARY };
         self.finish_read(&mut self.start_read(read, mode)).await
+    }
+
+    /// Like [`read_fenced`](Self::read_fenced), but also has the other replicas confirm `epoch`,
+    /// whatever `read.freshness` says. The answer thus covers every record that any owner had
+    /// acknowledged before the call.
+    ///
+    /// # Errors
+    ///
+    /// [`ReadError::NotConfirmed`], and those of [`read_fenced`](Self::read_fenced).
+    pub async fn read_confirmed(&self, epoch: Epoch, read: Read) -> Result<ReadAnswer, ReadError> {
+        self.read_fenced(epoch, Read { freshness: Freshness::Latest, ..read }).await
     }
 
     /// Like [`read`](Self::read) or [`read_fenced`](Self::read_fenced), but waits where they would
@@ -535,7 +566,7 @@ impl Partition {
     }
 
     /// Returns a stream of the records from exactly `from` on. It waits for new records, and ends
-    /// when the partition is closed.
+    /// when the partition is closed. To stop at an offset, use [`Reader::until`].
     ///
     /// # Examples
     ///

@@ -9,6 +9,7 @@ use palisade_engine_store::ReadError;
 use super::mapped::MappedSegment;
 use super::partition::{Partition, PendingRead};
 use super::record_stream::RecordStream;
+use super::tombstone_check::TombstoneCheck;
 use crate::partition::{Read, ReadAnswer, ReadMode, TruncationWatch, Verification, Wait};
 
 /// The size of each read that the reader submits.
@@ -82,6 +83,8 @@ pub struct Reader {
     pending: Option<PendingRead>,
     truncation_watches: TruncationWatch,
     progress: Progress,
+    end: Option<Offset>,
+    tombstones: Option<TombstoneCheck>,
 }
 
 impl Reader {
@@ -103,6 +106,8 @@ impl Reader {
             pending: None,
             truncation_watches,
             progress,
+            end: None,
+            tombstones: None,
         }
     }
 
@@ -149,10 +154,31 @@ impl Reader {
         self
     }
 
+    /// Makes the reader stop at `end`, even if compaction has removed the records just below it. A
+    /// [`tailing`](Self::tailing) reader waits until the log has reached `end`.
+    ///
+    /// The last batch may go beyond `end`, but a [stream of records](Self::into_records) does not.
+    #[must_use]
+    pub fn until(mut self, end: Offset) -> Reader {
+        self.end = Some(end);
+        self
+    }
+
+    /// Makes the reader fail with [`ReadError::TombstonesPurged`] if it may have missed a tombstone.
+    /// Use it to build a table from a [compacted](crate::compaction) log.
+    ///
+    /// A reader that starts above the log's start counts as having read the records below.
+    #[must_use]
+    pub fn checking_tombstones(mut self) -> Reader {
+        self.tombstones = Some(TombstoneCheck::default());
+        self
+    }
+
     /// Turns the reader into a stream of single records, from exactly its next offset.
     pub fn into_records(self) -> RecordStream {
         let from = self.next_offset();
-        RecordStream::new(self, from)
+        let end = self.end.unwrap_or(Offset(u64::MAX));
+        RecordStream::new(self, from..end)
     }
 
     /// Returns the offset of the next record that the reader will return.
@@ -166,6 +192,7 @@ impl Reader {
     pub fn seek(&mut self, offset: Offset) {
         self.truncation_watches.take();
         self.progress = Progress::Reading;
+        self.tombstones = self.tombstones.map(|_| TombstoneCheck::default());
         self.restart_at(offset);
     }
 
@@ -201,10 +228,13 @@ impl Reader {
                 }
                 Progress::Ended => return None,
             }
+            if self.end.is_some_and(|end| self.next_offset() >= end) {
+                return None;
+            }
             if let Some(batch) = self.ready.pop_front() {
                 return Some(Ok(batch));
             }
-            let answer = self.read_more().await;
+            let answer = self.read_checked().await;
             if self.apply_truncations() {
                 // Discard the result, which may predate the truncation.
                 continue;
@@ -249,6 +279,17 @@ impl Reader {
 
     fn has_map(&self) -> bool {
         matches!(self.maps, Maps::On { mapped: Some(_), .. })
+    }
+
+    async fn read_checked(&mut self) -> Result<ReadAnswer, ReadError> {
+        if let Some(check) = &mut self.tombstones {
+            check.begin(&self.partition, self.next_offset).await?;
+        }
+        let answer = self.read_more().await?;
+        if let Some(check) = self.tombstones {
+            check.check(&self.partition, self.next_offset).await?;
+        }
+        Ok(answer)
     }
 
     async fn read_more(&mut self) -> Result<ReadAnswer, ReadError> {

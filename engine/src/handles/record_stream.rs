@@ -1,7 +1,8 @@
 //! A stream of single records from an exact offset.
 
+use std::ops::Range;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use futures_util::stream::{self, BoxStream, Stream, StreamExt};
 use palisade_engine_format::id::Offset;
@@ -18,45 +19,90 @@ use super::reader::Reader;
 ///
 /// [`Partition::records`]: super::Partition::records
 #[must_use = "a stream reads nothing unless it is polled"]
-pub struct RecordStream(BoxStream<'static, Result<StoredRecord, ReadError>>);
+pub struct RecordStream {
+    items: BoxStream<'static, Result<Item, ReadError>>,
+    /// The offsets that are still to come.
+    offsets: Range<Offset>,
+}
+
+enum Item {
+    /// A record, and the offset after it.
+    Record(StoredRecord, Offset),
+    /// No further record is below this offset.
+    Reached(Offset),
+}
 
 impl RecordStream {
-    pub(super) fn new(reader: Reader, from: Offset) -> RecordStream {
+    pub(super) fn new(reader: Reader, offsets: Range<Offset>) -> RecordStream {
+        let from = offsets.start;
         let batches = stream::unfold(Some(reader), move |reader| async move {
             let mut reader = reader?;
-            match reader.next().await?.and_then(|batch| records_from(batch, from)) {
-                Ok(records) => Some((stream::iter(records.map(Ok)).left_stream(), Some(reader))),
-                Err(ReadError::Closed) => None,
-                Err(error) => Some((stream::iter([Err(error)]).right_stream(), None)),
-            }
+            let batch = reader.next().await;
+            let reached = Ok(Item::Reached(reader.next_offset()));
+            let last = match batch.map(|batch| records_from(batch?, from)) {
+                Some(Ok(records)) => {
+                    let items = records.map(Ok).chain([reached]);
+                    return Some((stream::iter(items).left_stream(), Some(reader)));
+                }
+                None | Some(Err(ReadError::Closed)) => reached,
+                Some(Err(error)) => Err(error),
+            };
+            Some((stream::iter([last]).right_stream(), None))
         });
-        RecordStream(batches.flatten().fuse().boxed())
+        RecordStream { items: batches.flatten().fuse().boxed(), offsets }
     }
 
     /// Waits for the next record, without the need for a `StreamExt` trait. This is cancel safe.
     pub async fn next(&mut self) -> Option<Result<StoredRecord, ReadError>> {
-        self.0.next().await
+        StreamExt::next(self).await
+    }
+
+    /// Returns the offset at which a new stream would continue this one. It also advances over the
+    /// records that compaction has removed, while [`next`](Self::next) looks for a record.
+    #[must_use]
+    pub fn next_offset(&self) -> Offset {
+        self.offsets.start
+    }
+
+    fn advance_to(&mut self, offset: Offset) {
+        self.offsets.start = self.offsets.start.max(offset.min(self.offsets.end));
     }
 }
 
 /// Decodes each record only when it is returned, because a decoded record can take many times the
 /// memory of a stored one.
-fn records_from(batch: StoredBatch, from: Offset) -> Result<OwnedRecords, ReadError> {
+fn records_from(batch: StoredBatch, from: Offset) -> Result<impl Iterator<Item = Item>, ReadError> {
     let offsets = batch.base_offset()..batch.next_offset();
+    let end = offsets.end;
     let is_opaque = batch.encoding().layout == RecordLayout::Opaque;
     let mut records =
         OwnedRecords::new(batch).map_err(|source| ReadError::Undecodable { offsets, source })?;
     if !is_opaque {
         records.skip_below(from);
     }
-    Ok(records)
+    Ok(records.map(move |record| {
+        let next = if is_opaque { end } else { Offset(record.offset().0 + 1) };
+        Item::Record(record, next)
+    }))
 }
 
 impl Stream for RecordStream {
     type Item = Result<StoredRecord, ReadError>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.0.poll_next_unpin(context)
+        while !self.offsets.is_empty()
+            && let Some(item) = ready!(self.items.poll_next_unpin(context))
+        {
+            match item {
+                Ok(Item::Record(record, next)) if record.offset() < self.offsets.end => {
+                    self.advance_to(next);
+                    return Poll::Ready(Some(Ok(record)));
+                }
+                Ok(Item::Record(_, offset) | Item::Reached(offset)) => self.advance_to(offset),
+                Err(error) => return Poll::Ready(Some(Err(error))),
+            }
+        }
+        Poll::Ready(None)
     }
 }
 

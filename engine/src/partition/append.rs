@@ -131,6 +131,7 @@ impl PartitionLog {
         let checked = reply
             .check_order()
             .and_then(|()| self.check_gate(&state))
+            .and_then(|owned| check_epoch(terms.epoch, owned))
             .and_then(|epoch| Ok((epoch, state.sequencer.check_batch(records, &terms)?)));
         let epoch = match checked {
             Ok((epoch, None)) => epoch,
@@ -561,5 +562,17 @@ fn reason(shut: GateError, promised: Epoch) -> UnknownReason {
     match shut {
         GateError::LeaseExpired { .. } => UnknownReason::LeaseExpired,
         GateError::NotOwner | GateError::Fenced { .. } => UnknownReason::EpochEnded { promised },
+    }
+}
+
+/// Fails if an append names another epoch than the `owned` one.
+#[inline]
+fn check_epoch(named: Epoch, owned: Epoch) -> Result<Epoch, AppendError> {
+    if named == Epoch::NONE || named == owned {
+        Ok(owned)
+    } else if named < owned {
+        Err(AppendError::Fenced { promised: owned })
+    } else {
+        Err(AppendError::NotOwner)
     }
 }

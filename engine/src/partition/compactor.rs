@@ -7,10 +7,10 @@ use std::rc::Rc;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
-use palisade_engine_format::Compaction;
 use palisade_engine_format::compaction::CompactionState;
 use palisade_engine_format::id::{Epoch, NodeId, Offset};
 use palisade_engine_format::rules::CompactionRule;
+use palisade_engine_format::{Compaction, Member};
 use palisade_engine_protocol::Body;
 use palisade_engine_store::{ChangeError, CompactionError, DirtySegments, Pass, ReadError};
 
@@ -245,11 +245,17 @@ impl Compactor {
 
     /// Sends the owner's state to the replicas that have not reached it.
     fn announce(&self) {
+        self.announce_to(|_| true);
+    }
+
+    pub(super) fn announce_to(&self, is_chosen: impl Fn(Member) -> bool) {
         let log = &self.0;
         let own = self.0.stored.compaction();
         let state = self.0.state.borrow();
         let Some(leader) = state.role.leader().filter(|_| own.settings.is_some()) else { return };
-        for replica in leader.progress().replicas.iter().filter(|it| it.is_receiving()) {
+        for replica in
+            leader.progress().replicas.iter().filter(|it| it.is_receiving() && is_chosen(it.member))
+        {
             if replica.compaction.as_ref().is_none_or(|it| !it.has_reached(&own)) {
                 let message = log.message(leader.epoch(), Body::Compaction(Box::new(own)));
                 log.context.connection(replica.member.node).send(message);

@@ -18,6 +18,7 @@ use tokio::sync::futures::OwnedNotified;
 
 use super::api::append::AppendError;
 use super::api::grant::GrantError;
+use super::compactor::Compactor;
 use super::context::LogContext;
 use super::gate::events::GateEvent;
 use super::grant::grant_error;
@@ -245,10 +246,17 @@ impl PartitionLog {
         };
         match received {
             Received::Ignored if !has_start => return,
+            // A successor needs the compaction settings, even if this owner fails at once.
+            Received::Progress
+                if matches!(body, Body::Begun { .. }) && self.stored.needs_keys() =>
+            {
+                Compactor(self.clone()).announce_to(|member| member == from);
+            }
             Received::Ignored | Received::Progress => {}
             Received::Refused(promised) => {
                 let partition = self.id;
                 self.context.gate.events.post(GateEvent::Refused { partition, epoch, promised });
+                self.watch_quorum();
             }
             Received::Retry => self.retry_begin_later(node),
             Received::Offline => {
@@ -419,7 +427,8 @@ impl PartitionLog {
     }
 }
 
-/// Reports that the owner cannot reach an ack quorum, and later that it can again.
+/// Reports that the owner cannot reach an ack quorum, and later that it can again. An owner that
+/// knows of a successor steps down instead (`PROTOCOL.md` 6).
 async fn watch_lost_quorum(log: Weak<PartitionLog>, context: Rc<LogContext>, epoch: Epoch) {
     let mut is_reported = false;
     loop {
@@ -440,6 +449,12 @@ async fn watch_lost_quorum(log: Weak<PartitionLog>, context: Rc<LogContext>, epo
                 }
                 None => log.post_ready(&state),
             }
+            return;
+        }
+        // No leader ends this epoch while the majority is lost, and clients would stay here.
+        if let Some(promised) = leader.progress().successor() {
+            drop(state);
+            log.lose_epoch(promised);
             return;
         }
         if !std::mem::replace(&mut is_reported, true) {

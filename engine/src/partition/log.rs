@@ -14,6 +14,7 @@ use palisade_engine_format::id::{Epoch, PartitionId, PartitionName};
 use palisade_engine_format::producers::Producers;
 use palisade_engine_format::{Descriptor, Policy, WallTime, Watermarks};
 use palisade_engine_io::prefetch::prefetch;
+use palisade_engine_protocol::seal::seal_quorum;
 use palisade_engine_protocol::{Fence, Ownership, Sequencer, Standing};
 use palisade_engine_store::{
     Access, Activity, Demand, LogListener, LogSummary, OpenedLog, StoreEvent, StoredLog,
@@ -138,7 +139,10 @@ impl PartitionLog {
         self.status.watermarks.publish(state.sequencer.watermarks());
         if self.status.promised() != state.fence.promised() {
             let election = state.fence.descriptor().filter(|d| d.policy == Policy::SelfElect);
-            self.status.set_successors(election.map_or(&[], |descriptor| &descriptor.successors));
+            match election {
+                Some(term) => self.status.set_successors(&term.successors, seal_quorum(&term.set)),
+                None => self.status.set_successors(&[], 0),
+            }
         }
         // A replica that has promised a higher epoch owns nothing, even if no revocation ever
         // arrives.

@@ -1,6 +1,6 @@
 //! A thread-local registry of shards, so that calls on a shard's own thread bypass the mailbox.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use super::request::Request;
@@ -19,13 +19,24 @@ thread_local! {
     // One entry per shard. In simulation, one thread runs several shards.
     static SHARDS: RefCell<Vec<(ShardKey, Rc<dyn LocalShard>)>> =
         const { RefCell::new(Vec::new()) };
+    static IS_OTHER_THREAD: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Returns the shard if it runs on this thread.
 pub(crate) fn find(key: ShardKey) -> Option<Rc<dyn LocalShard>> {
     SHARDS.with_borrow(|shards| {
-        shards.iter().find(|(other, _)| *other == key).map(|(_, shard)| shard.clone())
+        let (_, shard) = shards.iter().find(|(other, _)| *other == key)?;
+        (!IS_OTHER_THREAD.get()).then(|| shard.clone())
     })
+}
+
+/// Makes the calls of `work` go through the mailboxes. The test kit runs a whole process on the
+/// shards' thread, where an append would otherwise take effect before the call returns.
+pub fn as_other_thread<T>(work: impl FnOnce() -> T) -> T {
+    let before = IS_OTHER_THREAD.replace(true);
+    let result = work();
+    IS_OTHER_THREAD.set(before);
+    result
 }
 
 /// Keeps a shard in this thread's registry until dropped.

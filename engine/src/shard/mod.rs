@@ -20,6 +20,7 @@ mod shard;
 mod watchdog;
 
 pub(crate) use counters::ShardCounters;
+pub use local::as_other_thread;
 pub(crate) use local::{ShardKey, find as find_local};
 pub(crate) use mailbox::{EndOnDrop, Mailbox, Sent};
 pub(crate) use query::Query;

@@ -130,6 +130,15 @@ pub enum ReadError {
         /// The first offset whose record was removed or replaced.
         to: Offset,
     },
+    /// Compaction has removed tombstones that a `Reader` had not reached, so the reader's earlier
+    /// records may have keys that are deleted by now. Discard them, and read from the log's start.
+    #[error("tombstones below offset {purged} are gone, and the reader is only at {from}")]
+    TombstonesPurged {
+        /// The reader's position.
+        from: Offset,
+        /// Below this offset, tombstones may be gone.
+        purged: Offset,
+    },
     /// The stored bytes are corrupt, and stay on disk. To skip them, continue from `offsets.end`.
     #[error(
         "{}: bytes {} to {} are damaged; offsets {} to {} are unreadable",

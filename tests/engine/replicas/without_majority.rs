@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::join;
 use palisade_engine::cluster::{GateEvent, GrantOutcome, SelfElectError};
-use palisade_engine::error::ReadError;
+use palisade_engine::error::{AppendError, ReadError};
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
 use palisade_engine::{Durability, Freshness, Offset, Read};
@@ -41,6 +41,48 @@ fn successor_takes_over_and_the_old_owner_follows_it() {
         for node in 0..3 {
             check_log(&cluster, node, 0..70).await;
         }
+    });
+}
+
+#[test]
+fn handle_of_an_epoch_is_fenced_after_the_partition_has_come_back() {
+    let cluster = Cluster::new(23, 3);
+    cluster.run(async {
+        let set = cluster.set(&[0, 1, 2], 2);
+        cluster.elect_and_wait(0, &set).await;
+        let first = cluster.replica(0).serving_epoch().unwrap();
+        let log = cluster.replica(0).in_epoch(first);
+        append_all(&log, 0..5).await;
+        cluster.elect_and_wait(1, &set).await;
+        cluster.elect_and_wait(0, &set).await;
+
+        let error = append(&log, 99, Durability::Committed).await.unwrap_err();
+
+        assert!(matches!(error, AppendError::Fenced { .. }) && !error.may_be_in_log(), "{error}");
+        append_all(&cluster.replica(0), 5..6).await;
+        check_log(&cluster, 0, 0..6).await;
+    });
+}
+
+#[test]
+fn owner_that_is_cut_off_refuses_a_confirmed_read_and_cannot_tell_the_outcome_of_an_append() {
+    let cluster = Cluster::new(24, 3);
+    cluster.run(async {
+        cluster.elect_and_wait(0, &cluster.set(&[0, 1, 2], 2)).await;
+        let (old, from) = (cluster.replica(0), Read::from(Offset(0)));
+        let epoch = old.serving_epoch().unwrap();
+        append_all(&old, 0..5).await;
+        assert_eq!(old.read_confirmed(epoch, from).await.unwrap().next_offset, Offset(5));
+        cluster.isolate(0, true);
+        let waiting = append(&old, 99, Durability::Committed);
+        cluster.ready(1, self_elect(&cluster, 1).await.unwrap().epoch).await;
+        append_all(&cluster.replica(1), 5..10).await;
+
+        assert_eq!(old.read_fenced(epoch, from).await.unwrap().next_offset, Offset(5));
+        let confirmed = old.read_confirmed(epoch, from).await;
+        assert!(matches!(confirmed, Err(ReadError::NotConfirmed { .. })), "{confirmed:?}");
+        cluster.isolate(0, false);
+        assert!(waiting.await.unwrap_err().may_be_in_log());
     });
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use palisade_engine::compaction::{Compaction, CompactionError};
-use palisade_engine::error::{AppendError, ChangeError};
+use palisade_engine::error::{AppendError, ChangeError, ReadError};
 use palisade_engine::{
     AppendOptions, Engine, Offset, Partition, Record, RecordBatch, Setting, offline,
 };
@@ -59,6 +59,47 @@ fn pass_leaves_the_latest_records_in_one_segment_on_a_real_disk() {
         let report = offline::verify(&world.directory(), None).unwrap();
         assert!(!report.has_damage(), "{report:?}");
     }
+}
+
+#[test]
+fn bounded_stream_ends_although_a_pass_has_removed_the_last_record() {
+    let world = RealWorld::new(TARGET);
+    let (engine, partition) = open(&world, false, compacted(NO_DELAY));
+    world.run(KeyedLog::new(10).append(&partition, overwrites()));
+    world.run(partition.compact()).unwrap();
+
+    for (end, expected) in [(41, 31..40), (35, 31..35), (20, 0..0)] {
+        let mut records = partition.reader(Offset(0)).tailing().until(Offset(end)).into_records();
+        let mut offsets = Vec::new();
+        while let Some(record) = world.run(records.next()) {
+            offsets.push(record.unwrap().offset().0);
+            assert_eq!(records.next_offset().0, offsets[offsets.len() - 1] + 1);
+        }
+        assert_eq!((offsets, records.next_offset()), (Vec::from_iter(expected), Offset(end)));
+    }
+    world.close(engine);
+}
+
+#[test]
+fn reader_learns_that_it_has_missed_a_tombstone_unless_it_began_after_the_pass() {
+    let world = RealWorld::new(TARGET);
+    let log = KeyedLog::new(10);
+    let (engine, partition) = open(&world, false, compacted(NO_DELAY));
+    let table_reader = || partition.reader(Offset(0)).checking_tombstones();
+    world.run(log.append(&partition, [(0, 1)]));
+    let mut slow = table_reader().tailing();
+    world.run(slow.next()).unwrap().unwrap();
+    world.run(log.append(&partition, [(0, 0), (1, 1)]));
+    world.run(partition.compact()).unwrap();
+
+    // The reader may have prefetched the tombstone, but one that resumes here has not.
+    let mut resumed = partition.reader(slow.next_offset()).checking_tombstones();
+    let missed = world.run(resumed.next()).unwrap();
+
+    assert!(matches!(missed, Err(ReadError::TombstonesPurged { from: Offset(1), .. })));
+    let first = world.run(table_reader().into_records().next()).unwrap().unwrap();
+    assert_eq!(first.offset(), Offset(2));
+    world.close(engine);
 }
 
 #[test]

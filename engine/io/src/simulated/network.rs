@@ -147,7 +147,8 @@ pub(super) struct NetworkState {
     blocked: HashSet<(IpAddr, IpAddr)>,
     down: HashSet<IpAddr>,
     pub(super) refusing: HashSet<IpAddr>,
-    dropping_large: HashSet<IpAddr>,
+    /// The hosts that drop large packets, each with whether it drops only its own requests.
+    dropping_large: HashMap<IpAddr, bool>,
     /// The process that runs on each host, by number.
     processes: HashMap<IpAddr, u64>,
     free_port: u16,
@@ -225,11 +226,17 @@ pub fn set_refusing(network: &SimulatedNetwork, host: IpAddr, is_refusing: bool)
 /// so it blocks the rest of its connection.
 pub fn set_dropping_large(network: &SimulatedNetwork, host: IpAddr, is_dropping: bool) {
     if is_dropping {
-        network.state().dropping_large.insert(host);
+        network.state().dropping_large.insert(host, false);
     } else {
         network.state().dropping_large.remove(&host);
         network.deliver_delayed();
     }
+}
+
+/// Like [`set_dropping_large`], which also ends it, but only for what `host` sends on the
+/// connections that it has opened.
+pub fn drop_large_requests(network: &SimulatedNetwork, host: IpAddr) {
+    network.state().dropping_large.entry(host).or_insert(true);
 }
 
 impl SimulatedNetwork {
@@ -246,7 +253,7 @@ impl SimulatedNetwork {
             blocked: HashSet::new(),
             down: HashSet::new(),
             refusing: HashSet::new(),
-            dropping_large: HashSet::new(),
+            dropping_large: HashMap::new(),
             processes: HashMap::new(),
             free_port: FIRST_FREE_PORT,
             last_id: 0,
@@ -386,10 +393,14 @@ impl SimulatedNetwork {
                 return;
             }
             let NetworkState { links, random, dropping_large, .. } = &mut *state;
+            let drops = match (dropping_large.get(&hosts.0), dropping_large.get(&hosts.1)) {
+                (Some(false), _) | (_, Some(false)) => true,
+                (sender, _) => sender.is_some() && matches!(to, Side::Server),
+            };
             let is_dropped = |packet: &Packet| {
                 matches!(packet, Packet::Frame(frame) if frame.len() > SMALL_PACKET_BYTES)
                     && hosts.0 != hosts.1
-                    && (dropping_large.contains(&hosts.0) || dropping_large.contains(&hosts.1))
+                    && drops
             };
             let end = links.get_mut(&link_id).expect("just found").end(to);
             let mut is_refused = false;

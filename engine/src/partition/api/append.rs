@@ -27,6 +27,7 @@ pub struct Appended {
 /// After [`Unknown`](AppendError::Unknown), [`AlreadyAppended`](AppendError::AlreadyAppended) or
 /// [`ProducerForgotten`](AppendError::ProducerForgotten), the batch may be in the log. Every other
 /// variant means that this append wrote nothing that is or will become readable.
+/// [`may_be_in_log`](AppendError::may_be_in_log) tells the two kinds apart.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum AppendError {
@@ -180,11 +181,24 @@ pub enum AppendError {
     /// [`producer`](crate::AppendOptions::producer) sequence.
     #[error("it is unknown whether the batch was appended: {reason}")]
     Unknown {
-        /// The offset assigned to the batch, if it was assigned one.
+        /// The offset assigned to the batch, if it was assigned one. The next owner may give the
+        /// same offset to another record.
         base_offset: Option<Offset>,
         /// What interrupted the append.
         reason: UnknownReason,
     },
+}
+
+impl AppendError {
+    /// Returns whether the batch may be in the log, from this attempt or from an earlier one with
+    /// the same producer sequence. Tell a client that its record was refused only if this is false.
+    #[must_use]
+    pub fn may_be_in_log(&self) -> bool {
+        matches!(
+            self,
+            Self::Unknown { .. } | Self::AlreadyAppended { .. } | Self::ProducerForgotten { .. }
+        )
+    }
 }
 
 #[doc(hidden)]

@@ -1,6 +1,6 @@
 //! A partition's status for other threads, mostly in atomics that its shard writes.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use palisade_engine_format::id::{Epoch, NodeId};
@@ -52,6 +52,8 @@ pub(crate) struct SharedStatus {
     /// The nodes that may elect themselves, from the promise's descriptor. Changes only with the
     /// promise.
     successors: Mutex<Vec<NodeId>>,
+    /// How many of the successors seal their set.
+    seal_quorum: AtomicUsize,
     /// The replicas that were not in sync at the owner's last sample.
     lagging: Mutex<Vec<ReplicaLag>>,
     segments: AtomicU64,
@@ -127,7 +129,8 @@ impl SharedStatus {
         self.owned().is_some_and(|owned| owned.packed() == self.lost_quorum.load(Ordering::Acquire))
     }
 
-    pub(crate) fn set_successors(&self, successors: &[NodeId]) {
+    pub(crate) fn set_successors(&self, successors: &[NodeId], seal_quorum: usize) {
+        self.seal_quorum.store(seal_quorum, Ordering::Release);
         // The list is replaced as a whole, so a poisoned lock is harmless.
         successors.clone_into(&mut self.successors.lock().unwrap_or_else(PoisonError::into_inner));
     }
@@ -201,6 +204,10 @@ impl SharedStatus {
 
     pub(crate) fn successors(&self) -> Vec<NodeId> {
         self.successors.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(crate) fn seal_quorum(&self) -> usize {
+        self.seal_quorum.load(Ordering::Acquire)
     }
 
     pub(crate) fn segments(&self) -> u64 {

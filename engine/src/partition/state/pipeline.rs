@@ -239,6 +239,7 @@ mod tests {
                     options: Default::default(),
                     sequences: Default::default(),
                     append_time_max: AppendTerms::NOW,
+                    epoch: Epoch::NONE,
                 },
                 reply: AppendReply::new(reply),
             },

@@ -9,6 +9,7 @@ use futures_util::FutureExt;
 use palisade_engine::error::ReadError;
 use palisade_engine::{AppendOptions, Offset};
 use palisade_tests::Sweep;
+use palisade_tests::cluster::PARTITION;
 use palisade_tests::keyed_log::{Triples, compacted, draw_compaction};
 use palisade_tests::simulated::seed_range;
 use palisade_tests::{Cluster, FailureContext, KeyedLog};
@@ -46,6 +47,7 @@ impl History {
     fn elect(&mut self) {
         let cluster = &self.cluster;
         let owner = self.nodes[0];
+        let earlier = cluster.engine(owner).partition(&PARTITION).and_then(|it| it.serving_epoch());
         let asked: Vec<_> = (0..4).filter(|it| !self.is_isolated || *it != self.nodes[2]).collect();
         cluster.run(async {
             let outcome = cluster.elect(owner, &cluster.set(&self.nodes[..3], 2), &asked).await;
@@ -55,6 +57,11 @@ impl History {
                 .set(draw_compaction(&mut self.random))
                 .await
                 .expect("the settings are stored");
+            if let Some(earlier) = earlier {
+                let (log, batch) = (cluster.replica(owner), self.log.batch(&[(0, 255)]));
+                let late = log.in_epoch(earlier).append(batch, AppendOptions::default()).await;
+                assert!(late.is_err_and(|error| !error.may_be_in_log()));
+            }
         });
     }
 
@@ -107,6 +114,7 @@ impl History {
             8..12 => assert!(owner.compact().now_or_never().is_none()),
             13 => self.damage_a_former_member(),
             12 => _ = cluster.run(self.log.check(&owner)).expect("the log is readable"),
+            14 => self.read_a_prefix(),
             _ => {
                 for _ in 0..self.random.u8(1..12) {
                     cluster
@@ -116,6 +124,23 @@ impl History {
             }
         }
         self.pause();
+    }
+
+    /// A bounded stream must end, whichever records a pass removes meanwhile.
+    fn read_a_prefix(&mut self) {
+        let owner = self.cluster.replica(self.nodes[0]);
+        let watermarks = owner.watermarks();
+        let end = Offset(self.random.u64(watermarks.log_start.0..=watermarks.committed.0));
+        let reader = owner.reader(watermarks.log_start).tailing().checking_tombstones();
+        let mut records = reader.until(end).into_records();
+        while let Some(record) = self.cluster.run(records.next()) {
+            match record {
+                Ok(record) => assert!(record.offset() < end),
+                Err(ReadError::TombstonesPurged { from, purged }) => return assert!(from < purged),
+                Err(error) => panic!("the log is unreadable: {error}"),
+            }
+        }
+        assert_eq!(records.next_offset(), end);
     }
 
     fn settle(&mut self, pause: Duration) {
