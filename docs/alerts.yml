@@ -2,6 +2,15 @@
 # Give each cluster its own job or a `cluster` label. No rule aggregates across them.
 # `promtool test rules alerts_test.yml` tests the rules.
 groups:
+  - name: palisade-findings
+    rules:
+      # This covers all that `palisade doctor` finds. The metric gives the severity, which is
+      # critical, warning or advice. The rules below it fire sooner, or say more.
+      - alert: PalisadeFinding
+        expr: max by (job, cluster, code, severity) (palisade_findings) > 0
+        for: 2m
+        annotations:
+          summary: "`palisade doctor` reports {{ $labels.code }}, and says what to do."
   - name: palisade-majority
     rules:
       - alert: PalisadeMajorityLost

@@ -44,6 +44,19 @@ tests:
       - expr: count by (alertname, job, cluster, node) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples: []
+  - name: any finding fires one alert with its own severity
+    interval: 1m
+    input_series:
+      - series: 'palisade_findings{job="a", instance="v1", code="compaction_stopped", severity="warning"}'
+        values: "1x30"
+      - series: 'palisade_findings{job="a", instance="n1", code="compaction_stopped", severity="warning"}'
+        values: "1x30"
+    promql_expr_test:
+      - expr: count by (code, severity) (ALERTS{alertstate="firing", alertname="PalisadeFinding"})
+        eval_time: 10m
+        exp_samples:
+          - labels: '{code="compaction_stopped", severity="warning"}'
+            value: 1
   - name: a healthy cluster does not hide the lost majority of another job
     interval: 1m
     input_series:

@@ -22,8 +22,7 @@ use palisade_engine::io::disk::Disk;
 use palisade_engine::io::transport::{Connection, Listener, Transport};
 use palisade_engine::io::{ByteStream, Environment, ShardMain};
 use palisade_engine::{
-    AppendOptions, Engine, Epoch, Freshness, Offset, OwnershipEvent, Partition, Read, RecordBatch,
-    ShardIndex,
+    AppendOptions, Engine, Epoch, Offset, OwnershipEvent, Partition, Read, RecordBatch, ShardIndex,
 };
 use palisade_sidecar::admin::{AdminAnswer, AdminClient, CreateStreamRequest};
 use palisade_sidecar::{NodeAgent, NodeConfig, NodeOptions, Routes, Timings, Voter, VoterConfig};
@@ -79,6 +78,7 @@ pub(crate) async fn run_broker(config: NodeConfig, address: SocketAddr) -> Resul
     let (ended, outcome) = oneshot::channel();
     let server = Server { address, engine: engine.clone(), routes: node.routes(), ended };
     engine.spawn_main(ShardIndex(0), server)?;
+    node.set_client_port(STREAM, Some(address.to_string()));
     tokio::select! {
         outcome = outcome => outcome?,
         error = node.failed() => Err(error.into()),
@@ -122,7 +122,7 @@ impl ShardMain for Server {
                 tokio::select! {
                     event = events.next() => *owned.borrow_mut() = match event {
                         Some(OwnershipEvent::Gained { partition, epoch }) => {
-                            self.engine.partition(&partition).map(|log| (log, epoch))
+                            self.engine.partition(&partition).map(|log| (log.in_epoch(epoch), epoch))
                         }
                         Some(_) => None,
                         None => return Ok(()),
@@ -169,8 +169,7 @@ async fn answer(line: &[u8], log: &Partition, epoch: Epoch) -> Result<Vec<u8>, E
     }
     let offset = line.strip_prefix(b"GET ").ok_or("expected PUT text or GET offset")?;
     let from = Offset(std::str::from_utf8(offset)?.parse()?);
-    let latest = Read { freshness: Freshness::Latest, ..Read::from(from) };
-    let read = log.read_fenced(epoch, latest).await?;
+    let read = log.read_confirmed(epoch, Read::from(from)).await?;
     let mut reply = format!("OK {}\n", read.next_offset.0 - from.0).into_bytes();
     for (_, record) in read.batches.iter().flatten().filter(|(offset, _)| *offset >= from) {
         reply.extend_from_slice(record);

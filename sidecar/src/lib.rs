@@ -88,6 +88,7 @@
 // The supported API: these modules and the names that are re-exported below.
 pub mod admin;
 pub mod client;
+pub mod net;
 pub mod recovery;
 pub mod security;
 pub mod types;

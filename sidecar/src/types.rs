@@ -22,7 +22,7 @@ pub use palisade_sidecar_metadata::status::node::{
 #[doc(inline)]
 pub use palisade_sidecar_metadata::status::{
     Consumers, DataLoad, Finding, GroupSummary, Job, Load, Majority, Membership, MetadataLoad,
-    PolicyShape, QueueSummary, VoterChange, VoterStatus,
+    PolicyShape, QueueSummary, Severity, VoterChange, VoterStatus,
 };
 #[doc(inline)]
 pub use palisade_sidecar_metadata::wire::{
@@ -32,7 +32,7 @@ pub use palisade_sidecar_metadata::wire::{
     session::MetadataPoint,
 };
 #[doc(inline)]
-pub use palisade_sidecar_voter::member::{ReplicaState, ReplicaStatus, Tolerance};
+pub use palisade_sidecar_voter::member::{ReplicaCopy, ReplicaState, ReplicaStatus, Tolerance};
 
 #[doc(hidden)]
 pub use crate::compat::state::CopyFault;

@@ -15,6 +15,7 @@ use palisade_sidecar_metadata::status::{Finding, VoterChange, VoterStatus};
 use palisade_sidecar_voter::what_if::Outlook;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
+use uuid::Uuid;
 
 use super::catalog::{CATALOG_PATH, Catalog};
 use super::changes::attempts::{Attempts, lacks_route};
@@ -24,6 +25,7 @@ use super::changes::request::{AdminChange, ChangeRequest};
 use super::changes::safeguard_request::{SAFEGUARDS_PATH, SafeguardRequest};
 use super::error::AdminError;
 use super::http::{Failure, Reply, SNAPSHOT_PATH, read, read_answers, send_request};
+use super::logs::{LogEntry, TRIM_PATH, TrimRequest};
 use super::messages::{
     AdminAnswer, CanStop, ClusterStatus, ConfigEntry, CreateStreamRequest, DrillAnswer, NodeEntry,
     OperationEntry, PartitionEntry, PartitionHealth, StatusReport, StreamEntry, StreamHealth,
@@ -144,6 +146,45 @@ impl AdminClient {
     /// As [`status`](AdminClient::status). A process that is not a node refuses the request.
     pub async fn node(&self, deadline: Duration) -> Result<NodeStatus, AdminError> {
         self.get_json("/v1/node", deadline).await
+    }
+
+    /// Lists the partitions of a stream that a node owns, with their offsets and sizes.
+    ///
+    /// # Errors
+    ///
+    /// As [`node`](AdminClient::node).
+    pub async fn logs(
+        &self,
+        stream: Uuid,
+        deadline: Duration,
+    ) -> Result<Vec<LogEntry>, AdminError> {
+        self.get_json(&format!("/v1/logs/{stream}"), deadline).await
+    }
+
+    /// Deletes the records of a partition below the offset `before`, and returns the new log start.
+    /// The client's first address must be that of the partition's owner.
+    ///
+    /// # Errors
+    ///
+    /// The node has refused, or has not answered. In that case the trim may still take effect, and
+    /// is safe to repeat.
+    pub async fn trim(
+        &self,
+        stream: Uuid,
+        index: u32,
+        before: u64,
+        deadline: Duration,
+    ) -> Result<u64, AdminError> {
+        let url = self.urls.first().ok_or(AdminError::NoAddress)?;
+        let body = serde_json::json!(TrimRequest { stream, index, before }).to_string().into();
+        let until = Instant::now() + deadline;
+        let target = (url.as_str(), &self.credentials);
+        match send_request(target, &Method::POST, TRIM_PATH, body, (until, until)).await? {
+            Ok(reply) => read(reply),
+            Err(Failure::NotSent(why) | Failure::Lost(why)) => {
+                Err(AdminError::Unreachable { tried: vec![why] })
+            }
+        }
     }
 
     /// Returns the key `health` of a node's own status.

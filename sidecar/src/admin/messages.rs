@@ -252,6 +252,8 @@ pub struct ClusterStatus {
     /// The failures that the weakest 1,000 streams survive. Empty if no voter can be asked.
     #[serde(default)]
     pub survives: Vec<Tolerance>,
+    /// What is wrong, unless the process's release does not say.
+    pub verdict: Option<super::Verdict>,
 }
 
 /// All keys of `GET /v1/streams/NAME`.
@@ -580,6 +582,9 @@ pub struct PartitionHealth {
     /// election fails if as many of those nodes are down as that quorum.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub previous_sets: Vec<(Vec<String>, u8)>,
+    /// The new replicas that are being copied.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub copies: Vec<crate::types::ReplicaCopy>,
 }
 
 /// The answer to `GET /v1/can-stop/NAME`.

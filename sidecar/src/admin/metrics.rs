@@ -86,6 +86,27 @@ impl MetricsText {
         samples: impl IntoIterator<Item = ([String; N], u64)>,
     ) {
         self.head(MetricKind::Counter, name, help);
+        self.samples(name, labels, samples);
+    }
+
+    /// Like [`counters`](Self::counters), for a gauge.
+    pub(super) fn labelled_gauges<const N: usize>(
+        &mut self,
+        name: &str,
+        help: &str,
+        labels: [&str; N],
+        samples: impl IntoIterator<Item = ([String; N], u64)>,
+    ) {
+        self.head(MetricKind::Gauge, name, help);
+        self.samples(name, labels, samples);
+    }
+
+    fn samples<const N: usize>(
+        &mut self,
+        name: &str,
+        labels: [&str; N],
+        samples: impl IntoIterator<Item = ([String; N], u64)>,
+    ) {
         for (values, count) in samples {
             let pair = |(label, value): (&&str, String)| format!("{label}=\"{}\"", escaped(&value));
             let pairs: Vec<_> = labels.iter().zip(values).map(pair).collect();

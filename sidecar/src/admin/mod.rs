@@ -11,6 +11,7 @@ mod connection;
 mod error;
 pub(crate) mod guard;
 mod http;
+mod logs;
 mod messages;
 mod metrics;
 mod origin;
@@ -18,6 +19,7 @@ mod queries;
 mod server;
 mod source;
 mod users;
+mod verdict;
 mod voter_routes;
 mod voter_source;
 
@@ -29,13 +31,15 @@ pub use changes::request::{AdminChange, ChangeRequest};
 pub use changes::safeguard_request::SafeguardRequest;
 pub use client::AdminClient;
 pub use error::AdminError;
+pub use logs::{LogCompaction, LogEntry};
 pub use messages::{
     AdminAnswer, CanStop, ClusterStatus, ConfigEntry, CreateStreamRequest, DrillAnswer,
     ElectionEntry, LatestElection, NodeEntry, OperationEntry, PartitionEntry, PartitionHealth,
     StatusReport, StreamEntry, StreamHealth,
 };
 #[doc(hidden)]
-pub use metrics::{MetricKind, MetricsText, ProgramMetrics, seconds};
+pub use metrics::{MetricKind, seconds};
+pub use metrics::{MetricsText, ProgramMetrics};
 #[doc(hidden)]
 pub use palisade_sidecar_metadata::state::{
     Adoption, PAUSED_RETENTION_LABEL, PausedRetention, RESTORING_LABEL, SafeguardChange,
@@ -49,5 +53,6 @@ pub use server::{AdminServer, BODY_BYTES_MAX};
 #[doc(hidden)]
 pub use source::{AGE_HEADER, AdminSource, BoxFuture, Page, Readiness, Ready};
 pub use users::{UserEntry, UserRequest};
+pub use verdict::{RatedFinding, Verdict};
 #[doc(hidden)]
 pub use voter_source::VoterAdmin;

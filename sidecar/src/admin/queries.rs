@@ -12,6 +12,7 @@ use axum::response::{Html, IntoResponse, Json, Response};
 use palisade_sidecar_metadata::state::{Duty, OperationId, Refusal, View};
 use palisade_sidecar_metadata::status::node::NodeStatus;
 use palisade_sidecar_voter::member::{ClusterHealth, MetadataRole, Tolerance};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -22,6 +23,7 @@ use super::messages::{
 use super::metrics::{self, MetricsText};
 use super::server::{Source, bad_request, problem};
 use super::source::{AGE_HEADER, Ready};
+use super::verdict::{VERDICT_PATH, Verdict};
 
 /// The most elections in one response.
 const ELECTIONS_LISTED_MAX: usize = 20;
@@ -44,11 +46,17 @@ pub(super) async fn page() -> impl IntoResponse {
 pub(super) async fn status(State(source): State<Source>) -> Response {
     let report = source.status();
     let consumers = source.consumers().worst();
-    let survives = match weakest_streams(&source) {
-        Some(survives) => survives,
-        None => weakest_streams_by_voter(&source).await.unwrap_or_default(),
+    let (survives, verdict) = match weakest_streams(&source) {
+        Some(survives) => (Some(survives), Some(Verdict::local(&source, &report.majority))),
+        None => tokio::join!(ask_voter(&source, SURVIVES_PATH), ask_voter(&source, VERDICT_PATH)),
     };
-    Json(ClusterStatus { report, consumers, survives }).into_response()
+    let survives = survives.unwrap_or_default();
+    let verdict = verdict.or_else(|| Some(Verdict::without_voters(&source, &report.majority)));
+    Json(ClusterStatus { report, consumers, survives, verdict }).into_response()
+}
+
+pub(super) async fn verdict(State(source): State<Source>) -> Response {
+    listed(&source, |_| Verdict::local(&source, &source.status().majority))
 }
 
 pub(super) async fn list_tolerances(State(source): State<Source>) -> Response {
@@ -62,10 +70,8 @@ fn weakest_streams(source: &Source) -> Option<Vec<Tolerance>> {
     Some(all)
 }
 
-async fn weakest_streams_by_voter(source: &Source) -> Option<Vec<Tolerance>> {
-    let page = tokio::time::timeout(VOTER_WAIT, source.elsewhere(SURVIVES_PATH.to_owned()))
-        .await
-        .ok()??;
+async fn ask_voter<T: DeserializeOwned>(source: &Source, path: &str) -> Option<T> {
+    let page = tokio::time::timeout(VOTER_WAIT, source.elsewhere(path.to_owned())).await.ok()??;
     // A voter of an earlier release answers with a refusal.
     serde_json::from_slice(&page.body).ok()
 }
@@ -148,6 +154,7 @@ pub(super) async fn list_partitions(
             entry,
             replica_states: health.replicas(id, partition),
             previous_sets: previous.collect(),
+            copies: health.copies_of(id, partition),
         }
     });
     Json(entries.collect::<Vec<_>>()).into_response()
@@ -217,7 +224,9 @@ pub(super) async fn operation(State(source): State<Source>, Path(id): Path<Strin
 
 pub(super) async fn metrics(State(source): State<Source>) -> Response {
     let mut text = MetricsText::default();
-    metrics::of_status(&source.status(), &source.readiness(), &mut text);
+    let status = source.status();
+    metrics::of_status(&status, &source.readiness(), &mut text);
+    Verdict::local(&source, &status.majority).write_metrics(&mut text);
     source.metrics(&mut text);
     if let Some(tls) = source.access().security().tls() {
         metrics::of_certificate(tls, &mut text);
@@ -281,7 +290,7 @@ pub(super) fn no_metadata() -> Response {
 mod tests {
     use palisade_sidecar_metadata::state::{Kept, KeptBecause, ReplicaFault};
 
-    /// No test runs the page's script, so this checks that its wording matches the command line's.
+    /// The page's wording must match the command line's.
     #[test]
     fn page_describes_every_replica_fault() {
         let page = include_str!("page.html");

@@ -125,6 +125,16 @@ pub trait AdminSource: Send + Sync + std::fmt::Debug + 'static {
         None
     }
 
+    /// Returns the node's engine, once it is open.
+    fn engine(&self) -> Option<palisade_engine::Engine> {
+        None
+    }
+
+    /// Returns the findings that a node has about itself.
+    fn own_findings(&self) -> Vec<crate::types::Finding> {
+        Vec::new()
+    }
+
     /// Adds this process's own metrics to `/metrics`.
     fn metrics(&self, text: &mut MetricsText);
 

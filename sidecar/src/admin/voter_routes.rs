@@ -71,12 +71,7 @@ pub(super) async fn explain(
 pub(super) async fn examine(State(source): State<Source>) -> Response {
     match source.role() {
         Some(role) if role.view().cluster.is_none() => no_cluster(),
-        Some(role) => {
-            let mut findings = role.examine();
-            findings.extend(super::catalog::check_restores(&role.view()));
-            findings.extend(super::catalog::check_paused_retention(&role.view()));
-            Json(findings).into_response()
-        }
+        Some(role) => Json(super::verdict::examine(role)).into_response(),
         None => no_voter(),
     }
 }

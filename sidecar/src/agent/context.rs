@@ -15,6 +15,7 @@ use super::addresses::Addresses;
 use super::config::NodeConfig;
 use super::directory::DataDirectory;
 use super::lifecycle::Lifecycle;
+use super::self_election::OwnerBoard;
 use super::stalls::Stalls;
 use super::sync::lock;
 
@@ -28,6 +29,7 @@ pub(crate) struct NodeContext {
     lifecycle: Lifecycle,
     engine: OnceLock<Engine>,
     stalls: Stalls,
+    owners: OwnerBoard,
     /// The lease duration and renewal interval that the voters last announced.
     lease_timings: Mutex<Option<(Duration, Duration)>>,
 }
@@ -42,6 +44,7 @@ impl NodeContext {
             lifecycle: Lifecycle::default(),
             engine: OnceLock::new(),
             stalls: Stalls::default(),
+            owners: OwnerBoard::default(),
             lease_timings: Mutex::default(),
         }
     }
@@ -83,6 +86,10 @@ impl NodeContext {
     /// Returns which parts of the engine are stalled.
     pub(crate) fn stalls(&self) -> &Stalls {
         &self.stalls
+    }
+
+    pub(crate) fn owners(&self) -> &OwnerBoard {
+        &self.owners
     }
 
     pub(crate) fn set_engine(&self, engine: Engine) {

@@ -10,6 +10,7 @@ mod assignments;
 mod config;
 mod consumers;
 mod context;
+mod crash_marker;
 mod data;
 pub(crate) mod directory;
 mod disk_usage;

@@ -28,6 +28,7 @@ use super::assignments::reopener;
 use super::assignments::restoring::RestoringStreams;
 use super::config::{NodeConfig, NodeError, NodeOptions};
 use super::context::NodeContext;
+use super::crash_marker;
 use super::data::owner_lookup;
 use super::data::owner_lookup::OwnerLookups;
 use super::directory::{DataDirectory, rollback};
@@ -373,6 +374,16 @@ impl NodeAgent {
         self.running.node.health.set_program_finding(subject, finding);
     }
 
+    /// Has the other nodes probe a port at which your program serves clients. Call this once the
+    /// port is open, with the `host:port` that clients use, and with `None` before you close it.
+    ///
+    /// If the others cannot connect, `palisade doctor` reports that, and this node's partitions get
+    /// other owners. Give the port the same `name` on every node: a port that no node reaches on
+    /// any other counts as being on a network of its own. At most 16 ports are probed.
+    pub fn set_client_port(&self, name: &str, address: Option<String>) {
+        self.running.node.health.client_ports().set(name, address);
+    }
+
     /// Stops the node gracefully. It stops accepting requests, answers those in flight, releases
     /// its epochs and its lease, and closes the engine.
     ///
@@ -470,6 +481,7 @@ async fn run_session(
     started: oneshot::Sender<Result<(), NodeError>>,
     stopped: oneshot::Sender<StopReport>,
 ) {
+    node.health.set_follows_crash(crash_marker::set(&node.context).await);
     let source = Arc::new(NodeAdmin::new(node.clone()));
     let admin = admin.attach().and_then(|listener| AdminServer::serve(listener, source));
     let opened = match &admin {
@@ -486,7 +498,7 @@ async fn run_session(
             tokio::join!(
                 health::run(node.health_monitor()),
                 control::run(node.control_session()),
-                owner_lookup::run(context, &node.quorum, lookup_queue),
+                owner_lookup::run(context, &node.quorum, &node.peers, lookup_queue),
                 quorum_watch::run(context, &node.quorum, measure_load),
                 refresh::run(context, &node.peers),
                 node.routes.run(context, &node.quorum),
@@ -505,6 +517,9 @@ async fn run_session(
     }
     node.context.lifecycle().stop();
     let report = close(node).await;
+    if !node.context.lifecycle().has_failed() {
+        crash_marker::clear(&node.context).await;
+    }
     if let Ok(admin) = admin {
         admin.stop().await;
     }

@@ -1,9 +1,11 @@
 //! One result of `palisade doctor`.
 
+use std::fmt;
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
+use super::Majority;
 use crate::security::Security;
 
 /// A problem that an operator should fix.
@@ -17,7 +19,89 @@ pub struct Finding {
     pub advice: String,
 }
 
+/// How urgent a [`Finding`] is, from the least to the most.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Severity {
+    /// Nothing has failed, but the cluster could be set up better.
+    Advice,
+    /// Something has failed or soon will, and the cluster still serves.
+    Warning,
+    /// Requests or changes fail now, or records are lost.
+    #[serde(other)]
+    Critical,
+}
+
+impl fmt::Display for Severity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Severity::Advice => "advice",
+            Severity::Warning => "warning",
+            Severity::Critical => "critical",
+        })
+    }
+}
+
 impl Finding {
+    /// Returns the severity of the code. A program's own codes are warnings.
+    #[must_use]
+    pub fn severity(&self) -> Severity {
+        match self.code.as_str() {
+            "majority_lost"
+            | "nothing_admitted"
+            | "partitions_not_served"
+            | "recovery_needed"
+            | "records_lost"
+            | "disk_full"
+            | "disk_failing"
+            | "disk_stalled"
+            | "voter_halted"
+            | "voters_differ"
+            | "voter_rolled_back"
+            | "queue_stalled"
+            | "queue_reserve_reached"
+            | "kafka_coordinator_failed" => Severity::Critical,
+            "single_voter"
+            | "even_voters"
+            | "failure_domain_unknown"
+            | "shared_failure_domain"
+            | "single_copy"
+            | "single_acknowledgement"
+            | "no_failure_tolerated"
+            | "host_holds_quorum"
+            | "rack_holds_quorum"
+            | "node_underused"
+            | "port_open"
+            | "slow_disk"
+            | "voters_far_apart"
+            | "versions_differ" => Severity::Advice,
+            _ => Severity::Warning,
+        }
+    }
+
+    /// Reports a majority that cannot admit a change.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn of_majority(majority: &Majority) -> Option<Finding> {
+        let Majority { held, live, needed, drill_ms_left, .. } = majority;
+        let (what, advice) = match drill_ms_left {
+            Some(_) => (
+                "a drill acts as if the metadata majority were lost".to_owned(),
+                "it ends by itself, or with `palisade drill lose-majority --for 0s`",
+            ),
+            None if live < needed => (
+                format!("the metadata majority is lost: {live} of {needed} voters needed are live"),
+                "start the missing voters on their own directories",
+            ),
+            None => (
+                "enough voters are live, but they admit no change".to_owned(),
+                "an election takes seconds; if this lasts, check the voters' disks and network",
+            ),
+        };
+        (!held).then(|| Finding::new("majority_lost", what, advice))
+    }
+
     /// Checks the security of a process that listens at `addresses`.
     #[doc(hidden)]
     pub fn of_security(

@@ -15,7 +15,7 @@ mod voter_change;
 
 pub use answer::{Answer, Confirmed, NotLeading, VoterHint};
 pub use consumers::{Consumers, GroupSummary, QueueSummary};
-pub use finding::Finding;
+pub use finding::{Finding, Severity};
 pub use impact::{MajorityView, PolicyShape, describe_impact, partitions_of};
 pub use load::{DataLoad, Job, LeaderLoad, Load, MetadataLoad, NodeLoad, STRAIN_PERCENT, percent};
 pub use quorum::{Majority, Membership, QuorumStatus, VoterStatus};

@@ -75,6 +75,15 @@ impl Connector {
         })
     }
 
+    /// Connects to `host:port`, and closes the connection without sending anything.
+    ///
+    /// # Errors
+    ///
+    /// The name did not resolve, or the connection failed.
+    pub async fn knock(&self, address: &str) -> io::Result<()> {
+        self.resolver.connect(address).await.map(drop)
+    }
+
     async fn finish(&self, handshake: Handshake) -> io::Result<Stream> {
         let mut attempt = Attempt { connector: self, handshake: None };
         let stream = attempt.handshake.insert(handshake).stream.as_mut().await;

@@ -12,6 +12,7 @@ pub mod encoded;
 pub mod frame;
 pub mod hello;
 pub mod port;
+pub mod pre_vote;
 pub mod probe;
 pub mod reads;
 pub mod records;

@@ -1,7 +1,10 @@
 //! The messages of wire version 15 with which a node probes another node's data port.
 //!
 //! A [`Probe`] is the first frame of a connection, and gets a [`ProbeAnswer`]. The prober then
-//! sends a frame of [`PADDING_BYTES`], which is sent back.
+//! sends a frame of [`PADDING_BYTES`], which is sent back. From version 16 on, [`ClientPorts`]
+//! follows.
+
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
@@ -24,4 +27,13 @@ pub struct ProbeAnswer {
     pub reaches_you: Option<bool>,
     /// Whether its disk completes durable writes.
     pub can_write: bool,
+}
+
+/// The ports at which the probed node's program serves clients, by name.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct ClientPorts {
+    /// The `host:port` of each.
+    pub addresses: BTreeMap<String, String>,
+    /// Whether the probed node can connect to each of the prober's addresses.
+    pub reaches_yours: BTreeMap<String, bool>,
 }

@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use palisade_engine::engine::PartitionStatus;
+use palisade_engine::engine::{Engine, PartitionStatus};
 use palisade_engine::partition::LeaseState;
 use palisade_sidecar_metadata::host::HashSet;
 use palisade_sidecar_metadata::security::Access;
 use palisade_sidecar_metadata::state::{Duty, Refusal, View};
 use palisade_sidecar_metadata::status::node::NodeStatus;
-use palisade_sidecar_metadata::status::{Consumers, QuorumStatus, partitions_of};
+use palisade_sidecar_metadata::status::{Consumers, Finding, QuorumStatus, partitions_of};
 use palisade_sidecar_metadata::wire::session::Policy;
 use tokio::time::Instant;
 
@@ -144,7 +144,14 @@ impl AdminSource for NodeAdmin {
             Phase::Serving | Phase::Waiting { .. }
                 if self.node.health.reachability().is_unreachable() =>
             {
-                Ready::No { reason: "no other node can reach its data port".to_owned() }
+                let reason =
+                    "no other node can reach its data port, or it can reach none of theirs";
+                Ready::No { reason: reason.to_owned() }
+            }
+            Phase::Serving | Phase::Waiting { .. }
+                if let Some((port, _)) = self.node.health.client_ports().blocked() =>
+            {
+                Ready::No { reason: format!("no other node can connect to its port {port}") }
             }
             Phase::Serving => self.readiness_of_owner(),
             // Without voters, the node keeps serving the partitions that it owns.
@@ -176,6 +183,14 @@ impl AdminSource for NodeAdmin {
 
     fn node(&self) -> Option<NodeStatus> {
         Some(node_status(&self.node))
+    }
+
+    fn engine(&self) -> Option<Engine> {
+        self.node.context.engine().cloned()
+    }
+
+    fn own_findings(&self) -> Vec<Finding> {
+        self.node.health.report().findings.clone()
     }
 
     fn node_health(&self) -> Option<serde_json::Value> {

@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use palisade_engine::cluster::CopyStatus;
 use palisade_engine::engine::{Engine, Gate};
 use palisade_engine::format::Member;
-use palisade_engine::id::{Epoch, NodeId, StorageId};
+use palisade_engine::id::{Epoch, NodeId, Offset, StorageId};
 use palisade_engine::partition::GrantError;
+use palisade_sidecar_metadata::wire::session::health::{LISTED_LEARNERS_MAX, LearnerProgress};
 use palisade_sidecar_metadata::wire::session::{CopiesReport, FromNode, GrantFrame, PartitionKey};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
@@ -16,6 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::apply::{partition_id, unless_stalled};
 use super::state::Assignments;
 use crate::agent::context::NodeContext;
+use crate::agent::disk_usage::id_of;
 
 /// The shortest pause between two polls of the learners' progress.
 const PAUSE_MIN: Duration = Duration::from_millis(25);
@@ -58,9 +61,13 @@ pub(crate) async fn run(
             }
         }
         let mut reports = Vec::new();
+        let mut progress = Vec::new();
         for grant in changing.values() {
             match follow(&gate, grant.partition, grant.epoch, learners(grant)).await {
-                Ok(report) => reports.push(report),
+                Ok(replicas) => {
+                    reports.push(report(grant, &replicas));
+                    progress.extend(measure(&engine, grant, &replicas));
+                }
                 Err(error) => {
                     tracing::debug!(
                         partition = ?grant.partition, %error,
@@ -69,6 +76,8 @@ pub(crate) async fn run(
                 }
             }
         }
+        progress.truncate(LISTED_LEARNERS_MAX);
+        assignments.set_learners(progress);
         watched = changing.into_iter().map(|(partition, grant)| (partition, grant.epoch)).collect();
         if !reports.is_empty() && outbox.send(FromNode::Copies(reports)).await.is_err() {
             return;
@@ -91,13 +100,32 @@ async fn follow(
     partition: PartitionKey,
     epoch: u64,
     learners: Vec<Member>,
-) -> Result<CopiesReport, GrantError> {
+) -> Result<Vec<CopyStatus>, GrantError> {
     let id = partition_id(partition);
     let asked = gate.set_learners(id, Epoch::from_packed(epoch), learners);
     let is_stalled = GrantError::Busy { retry_after: Duration::ZERO };
-    let replicas = unless_stalled(gate, &id, asked).await.ok_or(is_stalled)??;
+    unless_stalled(gate, &id, asked).await.ok_or(is_stalled)?
+}
+
+fn report(
+    &GrantFrame { partition, epoch, .. }: &GrantFrame,
+    replicas: &[CopyStatus],
+) -> CopiesReport {
     let following =
         replicas.iter().filter(|it| it.is_following && it.matched.epoch.packed() == epoch);
     let following = following.map(|replica| replica.member.node.get()).collect();
-    Ok(CopiesReport { partition, epoch, following })
+    CopiesReport { partition, epoch, following }
+}
+
+fn measure(engine: &Engine, grant: &GrantFrame, replicas: &[CopyStatus]) -> Vec<LearnerProgress> {
+    let id = partition_id(grant.partition);
+    let Some(log) = engine.partition(&id).map(|it| it.watermarks()) else { return Vec::new() };
+    let records_below = |end: Offset| end.min(log.durable).0.saturating_sub(log.log_start.0);
+    let progress = |learner: &CopyStatus| LearnerProgress {
+        partition: id_of(id),
+        node: learner.member.node.get(),
+        copied_records: records_below(learner.matched.end),
+        total_records: records_below(log.durable),
+    };
+    replicas.iter().filter(|it| !it.is_voter).map(progress).collect()
 }

@@ -7,6 +7,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use palisade_sidecar_metadata::state::CompactionConfig;
+use palisade_sidecar_metadata::wire::session::health::LearnerProgress;
 use palisade_sidecar_metadata::wire::session::{
     GrantFrame, GrantReport, GrantReportOutcome, MetadataPoint, PartitionKey, Push,
 };
@@ -23,6 +24,8 @@ pub(crate) struct Assignments {
     pub(crate) restoring: RestoringStreams,
     /// The streams of this node's replicas that the metadata does not know.
     unclaimed: Mutex<BTreeSet<u128>>,
+    /// The progress of the learners of this node's partitions.
+    learners: Mutex<Vec<LearnerProgress>>,
     /// The point of the last push that has been applied to the engine.
     applied: Mutex<MetadataPoint>,
     /// The newest report of each partition. Every new session sends them again, because the
@@ -53,6 +56,14 @@ impl Assignments {
         for (stream, config) in streams {
             lock(&self.inbox).set_compaction(at, stream, config);
         }
+    }
+
+    pub(crate) fn set_learners(&self, learners: Vec<LearnerProgress>) {
+        *lock(&self.learners) = learners;
+    }
+
+    pub(crate) fn learners(&self) -> Vec<LearnerProgress> {
+        lock(&self.learners).clone()
     }
 
     pub(crate) fn set_unclaimed(&self, streams: Vec<u128>) {

@@ -15,16 +15,14 @@ use palisade_sidecar_metadata::wire::directory::PeerRequest;
 use palisade_sidecar_metadata::wire::frame::HELLO_BYTES_MAX;
 use palisade_sidecar_metadata::wire::hello::{HelloAnswer, HelloRefusal, Lane, Welcome};
 use palisade_sidecar_metadata::wire::port::Port;
-use palisade_sidecar_metadata::wire::probe::{PADDING_BYTES, Probe, ProbeAnswer};
 use palisade_sidecar_metadata::wire::users::Login;
-use palisade_sidecar_metadata::wire::version::{
-    NEWEST_VERSION, VERSION_10, VERSION_13, VERSION_15,
-};
-use palisade_sidecar_metadata::wire::{WireError, decode_as, encode_as};
+use palisade_sidecar_metadata::wire::version::{NEWEST_VERSION, VERSION_10, VERSION_13};
+use palisade_sidecar_metadata::wire::{WireError, decode_as};
 use tokio::sync::Semaphore;
 
 use super::client_session::Client;
 use super::connections::{Admitted, Stage};
+use super::member_requests::MemberRequest;
 use super::server::{ConnectionError, DataService};
 use super::shard_port::ShardPort;
 use crate::agent::directory::rollback;
@@ -80,10 +78,14 @@ impl Handshake<'_> {
                 return Ok(None);
             }
         }
-        if let Ok(probe) = decode_as(VERSION_15, &hello) {
+        if let Some(request) = MemberRequest::decode(&hello) {
+            // This takes no client's place, so it works at the connection limit.
+            let checked = service.access.security().check_member(&connection.peer_identity(), None);
+            checked
+                .map_err(|error| ConnectionError::Refused(unauthenticated(&connection, &error)))?;
             return tokio::select! {
                 biased;
-                answered = answer_probe(&connection, service, probe) => answered.map(|()| None),
+                answered = request.answer(&connection, port) => answered.map(|()| None),
                 () = runtime.sleep(HELLO_TIMEOUT) => Ok(None),
                 () = slot.evicted() => Ok(None),
             };
@@ -145,27 +147,6 @@ async fn serve_replica<C: Connection>(
         log_refusal(*address, source);
     }
     Ok(served?)
-}
-
-/// A probe takes no client's place, so it works at the connection limit.
-async fn answer_probe<C: Connection>(
-    connection: &SecureConnection<C>,
-    service: &DataService,
-    probe: Probe,
-) -> Result<(), ConnectionError> {
-    let checked = service.access.security().check_member(&connection.peer_identity(), None);
-    checked.map_err(|error| ConnectionError::Refused(unauthenticated(connection, &error)))?;
-    let own = service.context.directory().identity().membership;
-    if own.is_none_or(|own| (own.cluster, own.node) != (probe.cluster, probe.to)) {
-        return Err(WireError::Unexpected { expected: "a probe of this node" }.into());
-    }
-    let answer = ProbeAnswer {
-        reaches_you: service.health.reachability().results().remove(&probe.from),
-        can_write: service.health.report().can_write(service.context.timings().unresponsive()),
-    };
-    connection.send(vec![encode_as(VERSION_15, &answer).into()]).await?;
-    let padding = connection.receive_up_to(PADDING_BYTES).await?.ok_or(WireError::Closed)?;
-    Ok(connection.send(vec![padding]).await?)
 }
 
 async fn admit(port: &ShardPort, caller: Caller) -> Result<Client, HelloRefusal> {

@@ -6,6 +6,7 @@ pub(crate) mod connections;
 mod consumer_calls;
 pub(crate) mod convert;
 mod handshake;
+mod member_requests;
 mod outbox;
 pub(crate) mod owner_lookup;
 pub(crate) mod requests;

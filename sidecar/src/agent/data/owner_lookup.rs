@@ -1,8 +1,9 @@
 //! Looks up the owners of a stream's partitions. It asks any reachable voter, and falls back to the
-//! partitions that this node owns.
+//! partitions that this node owns, and to the successors that it has seen serve.
 
 use std::time::Duration;
 
+use palisade_engine::id::StreamName;
 use palisade_engine::{Epoch, PartitionId};
 use palisade_sidecar_metadata::host::HashMap;
 use palisade_sidecar_metadata::stop_flag::raised;
@@ -14,6 +15,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::agent::context::NodeContext;
+use crate::agent::peers::PeerTable;
 use crate::agent::session::lookup::{AnswerQuality, LookupConnection};
 use crate::agent::session::quorum_view::QuorumView;
 
@@ -56,6 +58,7 @@ impl OwnerLookups {
 pub(crate) async fn run(
     context: &NodeContext,
     quorum: &QuorumView,
+    peers: &PeerTable,
     mut lookups: mpsc::Receiver<QueuedLookup>,
 ) {
     let mut stopping = context.lifecycle().watch_stop();
@@ -77,7 +80,7 @@ pub(crate) async fn run(
             waiting.push(lookup);
         }
         let stream = waiting[0].stream.clone();
-        let answer = voters.ask(context, quorum, stream.clone()).await;
+        let answer = voters.ask(context, quorum, peers, stream.clone()).await;
         for lookup in waiting.extract_if(.., |lookup| lookup.stream == stream) {
             // The client may have disconnected.
             drop(lookup.reply.send(answer.clone()));
@@ -95,10 +98,16 @@ impl Voters {
         &mut self,
         context: &NodeContext,
         quorum: &QuorumView,
+        peers: &PeerTable,
         stream: String,
     ) -> Result<StreamOwners, DataError> {
         let owned = context.engine().map(|engine| engine.owned(&stream)).unwrap_or_default();
-        let own = |reported| own_partitions(context, of_one_stream(&owned, reported));
+        let successors = context.owners().latest();
+        let name = StreamName::new(&stream).ok();
+        let successors =
+            name.and_then(|name| successors.successors.get(&name)).into_iter().flatten();
+        let known: Vec<_> = successors.chain(&owned).copied().collect();
+        let own = |reported| known_owners(context, peers, of_one_stream(&known, reported));
         // Successors and clients that look for an owner must not wait for voters that are known to
         // be silent.
         let must_answer_locally = !owned.is_empty() && quorum.is_silent();
@@ -150,30 +159,41 @@ fn of_one_stream(
         .collect()
 }
 
-/// Describes the partitions of a stream that this node owns itself, if there are any. Stalled ones
-/// are left out, so that their successors take over.
-fn own_partitions(context: &NodeContext, owned: Vec<(PartitionId, Epoch)>) -> Option<StreamOwners> {
-    let node = context.directory().identity().membership?.node;
-    let address = context.addresses().advertised_data_if_open()?;
-    let mut owners =
-        StreamOwners { stream: 0, at: MetadataPoint::default(), partitions: 0, owners: Vec::new() };
+/// Describes the owners of one stream that this node knows of by itself, if there are any.
+///
+/// The node leaves out its `self-elect` partitions that are stalled or have no quorum, so that
+/// their successors take over.
+fn known_owners(
+    context: &NodeContext,
+    peers: &PeerTable,
+    known: Vec<(PartitionId, Epoch)>,
+) -> Option<StreamOwners> {
+    let own = context.directory().identity().membership?.node;
+    let own_address = context.addresses().advertised_data_if_open()?;
+    let engine = context.engine()?;
+    let stream = known.first()?.0.stream.0;
     let stalled = context.stalls().latest();
-    if owned.is_empty() {
-        return None;
-    }
-    for (id, epoch) in owned {
-        owners.stream = id.stream.0;
-        if stalled.yielded.contains(&id) {
-            continue;
-        }
-        owners.owners.push(PartitionOwner {
-            index: id.index.0,
-            epoch: epoch.packed(),
-            node,
-            address: address.clone(),
-        });
-    }
-    Some(owners)
+    let gate = engine.gate();
+    let is_given_up = |id: &PartitionId| {
+        stalled.yielded.contains(id)
+            || (gate.seal_quorum(*id).is_some()
+                && engine.partition(id).is_some_and(|it| it.lacks_quorum()))
+    };
+    let owners = known.into_iter().filter_map(|(id, epoch)| {
+        let node = epoch.node()?.get();
+        let address = if node == own {
+            (!is_given_up(&id)).then(|| own_address.clone())?
+        } else {
+            peers.address_of(node)?
+        };
+        Some(PartitionOwner { index: id.index.0, epoch: epoch.packed(), node, address })
+    });
+    Some(StreamOwners {
+        stream,
+        at: MetadataPoint::default(),
+        partitions: 0,
+        owners: owners.collect(),
+    })
 }
 
 /// Marks a voter's answer as not authoritative, because the majority is lost. Successors may have

@@ -13,6 +13,7 @@ use palisade_sidecar_metadata::state::GROUPS_SUFFIX;
 use palisade_sidecar_metadata::status::{Finding, NodeLoad};
 use palisade_sidecar_metadata::wire::session::health::{CLOCKS_AGREE_WITHIN, DiskCondition};
 
+use super::client_ports::ClientPorts;
 use super::{Health, blocking};
 use crate::agent::context::NodeContext;
 
@@ -152,7 +153,20 @@ pub(super) fn check_space(name: &str, disk: DiskCondition, load: &NodeLoad) -> O
     let free = load.disk_free_bytes >> 20;
     let size = load.disk_bytes >> 20;
     let what = format!("the disk of node {name} is {state}: {free} of {size} MiB are free");
+    if disk == DiskCondition::Full && free > size / 2 {
+        let what = format!("{what}, so it may lack inodes, or be at a quota");
+        return Some(Finding::new(code, what, "look at `df -i` and the quotas, and remove files"));
+    }
     Some(Finding::new(code, what, "free space, lower a retention limit, or move replicas away"))
+}
+
+pub(super) fn check_client_ports(name: &str, ports: &ClientPorts) -> Option<Finding> {
+    let (port, address) = ports.blocked()?;
+    let what =
+        format!("other nodes cannot connect to the port {port} of node {name}, at {address}");
+    let advice = "check the firewall and the advertised address; meanwhile other nodes own its \
+                  replicated partitions";
+    Some(Finding::new("client_port_unreachable", what, advice))
 }
 
 /// Names the `streams` that this node has, and that the metadata does not know.

@@ -1,14 +1,17 @@
 //! Monitors the node's clock, its disk and its followers' lag, and reports them to every voter. It
 //! needs no session, so it continues while the majority is lost.
 
+mod client_ports;
 mod clock_file;
 mod cluster_clock;
 mod disk_watch;
 mod findings;
 mod lags;
+mod lost_records;
 mod prober;
 mod reachability;
 mod state;
+mod successions;
 mod voter_connections;
 
 pub(crate) use state::Health;
@@ -75,6 +78,7 @@ pub(crate) async fn run(monitor: HealthMonitor) {
         () = keep_probing(&monitor) => {}
         () = prober::run(&monitor.context, &monitor.health, &monitor.peers) => {}
         () = keep_examining_files(&monitor) => {}
+        () = keep_losses_reported(&monitor) => {}
         () = keep_time_stored(&monitor, stored) => {}
         () = raised(&mut stopping) => {}
     }
@@ -114,12 +118,18 @@ fn measure(
     let disk = disk_condition(monitor, &load);
     let of_space =
         [findings::check_space(name, disk, &load), monitor.load.queue_reserve.finding(name)];
+    let blocked_port = findings::check_client_ports(name, monitor.health.client_ports());
     HealthReport {
         applied: lags.applied,
         disk,
         is_starting,
         disk_usage: monitor.load.disk_usage(),
         probes: monitor.health.reachability().results(),
+        unreached_by: monitor.health.reachability().unreached_by(),
+        is_client_port_blocked: blocked_port.is_some(),
+        follows_crash: monitor.health.follows_crash(),
+        successions: successions::list(&monitor.context.owners().latest().successions),
+        learners: monitor.assignments.learners(),
         data_address: monitor.context.addresses().advertised_data(),
         admin_address: monitor.context.addresses().advertised_admin(),
         disk_stalled_ms: stalled.map(millis),
@@ -135,6 +145,7 @@ fn measure(
                 now,
             )
             .into_iter()
+            .chain(blocked_port)
             .chain(monitor.consumers.findings())
             .chain(findings::check_unclaimed(&monitor.context, &monitor.assignments.unclaimed()))
             .collect(),
@@ -169,6 +180,7 @@ async fn keep_checking_stalls(monitor: &HealthMonitor) {
         // If no disk has space, the owner stays and serves reads.
         let gives_way = probe_age > limit
             || reachability.is_unreachable()
+            || monitor.health.report().is_client_port_blocked
             || (disk >= DiskCondition::Full && reachability.has_writable_neighbour());
         context.stalls().check(engine, gives_way, now, limit);
     }
@@ -194,6 +206,35 @@ async fn keep_examining_files(monitor: &HealthMonitor) {
         if monitor.context.engine().is_some() {
             count_kept_files(monitor).await;
         }
+    }
+}
+
+/// Stores the losses that the engine has found, and reports those that are stored.
+async fn keep_losses_reported(monitor: &HealthMonitor) {
+    let config = monitor.context.config();
+    let mut unstored = match monitor.context.engine() {
+        Some(engine) => lost_records::find(engine).await,
+        // A node that is not a member yet has no records.
+        None => return std::future::pending().await,
+    };
+    loop {
+        let directory = config.data_directory.clone();
+        let lines = unstored.clone();
+        let updating = blocking(move || {
+            if !lines.is_empty() {
+                lost_records::append(&directory, &lines)?;
+            }
+            lost_records::read(&directory)
+        });
+        let stored = updating.await.inspect(|_| unstored.clear());
+        let lines = stored.as_deref().unwrap_or(&unstored);
+        monitor.health.set_lost_records(lost_records::finding(&config.name, lines));
+        match stored {
+            Ok(lines) if lines.is_empty() => return std::future::pending().await,
+            Ok(_) => {}
+            Err(error) => tracing::warn!(%error, "cannot update the file `records-lost`"),
+        }
+        sleep(PROBE_EVERY).await;
     }
 }
 

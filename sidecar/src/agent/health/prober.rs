@@ -1,14 +1,17 @@
 //! Probes the neighbouring nodes as a client would: on a new connection to the advertised address,
-//! and with a large frame. Each node probes a fixed number of others, whatever the cluster's size.
+//! and with a large frame. It also connects to their programs' client ports. Each node probes a
+//! fixed number of others, whatever the cluster's size.
 
 use std::sync::OnceLock;
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use palisade_sidecar_metadata::wire::frame::{HELLO_BYTES_MAX, read_frame, send_encoded};
-use palisade_sidecar_metadata::wire::probe::{PADDING_BYTES, Probe, ProbeAnswer};
+use palisade_sidecar_metadata::wire::frame::{
+    HELLO_BYTES_MAX, RENEWAL_BYTES_MAX, read_frame, send_encoded,
+};
+use palisade_sidecar_metadata::wire::probe::{ClientPorts, PADDING_BYTES, Probe, ProbeAnswer};
 use palisade_sidecar_metadata::wire::session::Peer;
-use palisade_sidecar_metadata::wire::version::VERSION_15;
+use palisade_sidecar_metadata::wire::version::{VERSION_15, VERSION_16};
 use palisade_sidecar_metadata::wire::{WIRE_VERSION, WireError, decode_as, encode_as};
 use tokio::time::{sleep, timeout};
 
@@ -32,9 +35,13 @@ pub(super) async fn run(context: &NodeContext, health: &Health, peers: &PeerTabl
     loop {
         let probed = neighbours(&peers.borrow(), own.node);
         health.reachability().clear();
+        health.client_ports().clear();
         let probing = probed.iter().map(|peer| {
             let request = Probe { cluster: own.cluster, from: own.node, to: peer.node };
-            keep_probing(context, health, peer, request)
+            join(
+                keep_probing(context, health, peer, request),
+                keep_probing_ports(context, health, peer),
+            )
         });
         tokio::select! {
             _ = join_all(probing), if !probed.is_empty() => {}
@@ -53,7 +60,9 @@ fn neighbours(peers: &Peers, own: u32) -> Vec<Peer> {
 async fn keep_probing(context: &NodeContext, health: &Health, peer: &Peer, request: Probe) {
     loop {
         let answer = OnceLock::new();
-        let is_reached = probe(context, peer, request, &answer).await;
+        let ports = probe(context, &peer.name, || attempt(context, peer, request, &answer)).await;
+        let is_reached = ports.is_some();
+        health.client_ports().learn(peer.node, ports.unwrap_or_default());
         if health.reachability().record(peer.node, is_reached, answer.into_inner()) {
             health.request_report();
         }
@@ -63,28 +72,45 @@ async fn keep_probing(context: &NodeContext, health: &Health, peer: &Peer, reque
     }
 }
 
-/// Attempts overlap, so that neither a lost packet nor a slow node fails the probe.
-async fn probe(
+async fn keep_probing_ports(context: &NodeContext, health: &Health, peer: &Peer) {
+    loop {
+        sleep(context.timings().unresponsive() / 2).await;
+        let probing =
+            health.client_ports().addresses_of(peer.node).into_iter().map(async |address| {
+                let knock = || async { Ok(context.connector().knock(&address).await?) };
+                let is_reached = probe(context, &address, knock).await.is_some();
+                health.client_ports().record(peer.node, address, is_reached);
+            });
+        join_all(probing).await;
+    }
+}
+
+/// Returns the result of the first attempt that succeeds. Attempts overlap, so that neither a lost
+/// packet nor a slow node fails the probe.
+async fn probe<T, F: Future<Output = Result<T, WireError>>>(
     context: &NodeContext,
-    peer: &Peer,
-    request: Probe,
-    answer: &OnceLock<ProbeAnswer>,
-) -> bool {
+    target: &str,
+    attempt: impl Fn() -> F,
+) -> Option<T> {
     let mut attempts = FuturesUnordered::new();
     for _ in 0..ATTEMPTS {
-        attempts.push(attempt(context, peer, request, answer));
+        attempts.push(attempt());
         let succeeded = async {
             while let Some(result) = attempts.next().await {
-                let Err(error) = result else { return };
-                tracing::debug!(peer = peer.name, %error, "a probe has failed");
+                match result {
+                    Ok(answer) => return answer,
+                    Err(error) => tracing::debug!(peer = target, %error, "a probe has failed"),
+                }
             }
-            std::future::pending::<()>().await;
+            std::future::pending().await
         };
-        if timeout(context.timings().unresponsive() / (ATTEMPTS + 1), succeeded).await.is_ok() {
-            return true;
+        if let Ok(answer) =
+            timeout(context.timings().unresponsive() / (ATTEMPTS + 1), succeeded).await
+        {
+            return Some(answer);
         }
     }
-    false
+    None
 }
 
 async fn attempt(
@@ -92,19 +118,24 @@ async fn attempt(
     peer: &Peer,
     request: Probe,
     answer: &OnceLock<ProbeAnswer>,
-) -> Result<(), WireError> {
+) -> Result<ClientPorts, WireError> {
     let mut stream = context.connector().connect(&peer.address).await?;
     stream.check_server(&peer.name)?;
     send_encoded(&mut stream, &encode_as(VERSION_15, &request)).await?;
     let frame = read_frame(&mut stream, HELLO_BYTES_MAX).await?.ok_or(WireError::Closed)?;
     // An earlier release refuses the version, which shows that it is reachable.
     if frame.first() == Some(&WIRE_VERSION) {
-        return Ok(());
+        return Ok(ClientPorts::default());
     }
     let decoded = decode_as(VERSION_15, &frame)?;
     answer.get_or_init(|| decoded);
     send_encoded(&mut stream, &[0; PADDING_BYTES]).await?;
-    read_frame(&mut stream, PADDING_BYTES).await?.map(drop).ok_or(WireError::Closed)
+    read_frame(&mut stream, PADDING_BYTES).await?.ok_or(WireError::Closed)?;
+    // Release 0.3.0 closes the connection here.
+    match read_frame(&mut stream, RENEWAL_BYTES_MAX).await? {
+        Some(frame) => decode_as(VERSION_16, &frame),
+        None => Ok(ClientPorts::default()),
+    }
 }
 
 #[cfg(test)]

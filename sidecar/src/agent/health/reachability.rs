@@ -1,6 +1,6 @@
 //! What the probes have shown about this node's neighbours, and about this node. No I/O.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
 use palisade_sidecar_metadata::wire::probe::ProbeAnswer;
@@ -20,6 +20,10 @@ struct Neighbour {
     answer: Option<ProbeAnswer>,
     /// The number of answers in a row which say that the neighbour cannot reach this node.
     complaints: u32,
+    /// Whether the neighbour has probed this node since this node's last probe ended.
+    has_probed: bool,
+    /// Whether the last probe has failed although the neighbour is running.
+    is_running_unreached: bool,
 }
 
 impl Reachability {
@@ -29,8 +33,27 @@ impl Reachability {
         let before = neighbours.remove(&node).unwrap_or_default();
         let complains = answer.is_some_and(|it| it.reaches_you == Some(false));
         let complaints = if complains { before.complaints.saturating_add(1) } else { 0 };
-        neighbours.insert(node, Neighbour { is_reached, answer, complaints });
+        // A neighbour may have stopped just after its last probe, so one failure proves nothing.
+        let is_running_unreached =
+            !is_reached && !before.is_reached && (before.has_probed || answer.is_some());
+        let now =
+            Neighbour { is_reached, answer, complaints, has_probed: false, is_running_unreached };
+        neighbours.insert(node, now);
         before.is_reached != is_reached
+    }
+
+    /// Notes a neighbour's probe, and returns whether this node's own probes of it succeed.
+    pub(crate) fn note_probed_by(&self, node: u32) -> Option<bool> {
+        let mut neighbours = lock(&self.0);
+        let neighbour = neighbours.get_mut(&node)?;
+        neighbour.has_probed = true;
+        Some(neighbour.is_reached)
+    }
+
+    /// Returns the neighbours that say that they cannot reach this node.
+    pub(super) fn unreached_by(&self) -> BTreeSet<u32> {
+        let neighbours = lock(&self.0);
+        neighbours.iter().filter(|it| it.1.complaints >= COMPLAINTS_MIN).map(|it| *it.0).collect()
     }
 
     pub(super) fn clear(&self) {
@@ -38,15 +61,18 @@ impl Reachability {
     }
 
     /// Returns whether the last probe of each neighbour has succeeded.
-    pub(crate) fn results(&self) -> BTreeMap<u32, bool> {
+    pub(super) fn results(&self) -> BTreeMap<u32, bool> {
         lock(&self.0).iter().map(|(node, it)| (*node, it.is_reached)).collect()
     }
 
-    /// Returns whether no neighbour that answers can reach this node.
+    /// Returns whether no neighbour that answers can reach this node, or this node reaches none
+    /// although several are running. With only one, the fault could be that neighbour's.
     pub(crate) fn is_unreachable(&self) -> bool {
         let neighbours = lock(&self.0);
         let answering = neighbours.values().filter(|it| it.answer.is_some());
         answering.map(|it| it.complaints).min() >= Some(COMPLAINTS_MIN)
+            || (neighbours.values().all(|it| !it.is_reached)
+                && neighbours.values().filter(|it| it.is_running_unreached).count() > 1)
     }
 
     pub(super) fn has_writable_neighbour(&self) -> bool {
@@ -71,5 +97,22 @@ mod tests {
         assert!(!after(2, Some(false)));
         assert!(after(2, Some(false)));
         assert!(!after(1, Some(true)));
+    }
+
+    #[test]
+    fn node_that_reaches_neither_of_two_running_neighbours_is_at_fault() {
+        let reachability = Reachability::default();
+        let after_failure = |node, is_running: bool| {
+            reachability.record(node, false, None);
+            if is_running {
+                reachability.note_probed_by(node);
+            }
+            reachability.record(node, false, None);
+            reachability.is_unreachable()
+        };
+
+        assert!(!after_failure(1, true));
+        assert!(!after_failure(2, false));
+        assert!(after_failure(2, true));
     }
 }

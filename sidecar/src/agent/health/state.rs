@@ -1,7 +1,7 @@
 //! [`Health`]: the results of the health monitor, as the rest of the node reads them.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use palisade_sidecar_metadata::wire::session::health::HealthReport;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
 
+use super::client_ports::ClientPorts;
 use super::cluster_clock::{BootedAt, ClusterClock};
 use super::disk_watch::DiskWatch;
 use super::reachability::Reachability;
@@ -26,6 +27,11 @@ pub(crate) struct Health {
     clock: Arc<ClusterClock>,
     disk: DiskWatch,
     reachability: Reachability,
+    client_ports: ClientPorts,
+    /// Whether the run before this one has ended without a graceful stop.
+    follows_crash: AtomicBool,
+    /// The losses that no operator has accepted yet.
+    lost_records: Mutex<Option<Finding>>,
     /// Files with records that a replica dropped after an accepted loss.
     kept_files: AtomicUsize,
     /// Properties of the data directory's file system that put records at risk.
@@ -64,6 +70,22 @@ impl Health {
 
     pub(crate) fn reachability(&self) -> &Reachability {
         &self.reachability
+    }
+
+    pub(crate) fn client_ports(&self) -> &ClientPorts {
+        &self.client_ports
+    }
+
+    pub(super) fn follows_crash(&self) -> bool {
+        self.follows_crash.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_follows_crash(&self, follows_crash: bool) {
+        self.follows_crash.store(follows_crash, Ordering::Relaxed);
+    }
+
+    pub(super) fn set_lost_records(&self, finding: Option<Finding>) {
+        *lock(&self.lost_records) = finding;
     }
 
     /// Sends the next report at once.
@@ -110,8 +132,9 @@ impl Health {
         };
     }
 
-    /// Publishes a new report, together with the program's findings.
+    /// Publishes a new report, together with the findings that were set here.
     pub(super) fn publish(&self, mut report: HealthReport) {
+        report.findings.extend(lock(&self.lost_records).clone());
         let added = lock(&self.program_findings);
         report.findings.extend(added.values().take(PROGRAM_FINDINGS_MAX).cloned());
         self.report.send_replace(Arc::new(report));

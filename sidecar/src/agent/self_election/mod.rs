@@ -1,14 +1,16 @@
 //! Self-election: takes over partitions of `self-elect` streams when both the metadata majority and
 //! the owner are unavailable.
 //!
-//! This module only decides whose turn it is, by the committed order of successors. The engine
-//! decides through promises whether a successor can become the owner (`PROTOCOL.md` 22 to 24).
-//! Safety does not depend on any delay in this file.
+//! This module only decides whether a seal quorum misses the owner, and whose turn it is. The
+//! engine decides through promises whether a successor can become the owner (`PROTOCOL.md` 22 to
+//! 24). Safety depends on nothing in this module.
 //!
 //! The first successor starts after 1/20 of a lease. Each further one starts a quarter of a lease
 //! later, or once the earlier ones stop making progress, and a restarted owner is last. A live
 //! candidate gets at least one lease, and high ballots lengthen all waits.
 
+mod board;
+mod pre_votes;
 mod probes;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,12 +18,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
-use palisade_engine::engine::Engine;
+use palisade_engine::engine::{Engine, PartitionStatus};
 use palisade_engine::id::{Epoch, NodeId, PartitionId};
 use palisade_engine::io::clock::ClockReading;
 use palisade_sidecar_metadata::stop_flag::raised;
 use palisade_sidecar_metadata::timings::Timings;
 
+pub(crate) use self::board::OwnerBoard;
+use self::board::Owners;
+use self::pre_votes::PreVotes;
 use self::probes::{Absence, Followed, Probes};
 use super::context::NodeContext;
 use super::peers::PeerTable;
@@ -53,6 +58,8 @@ struct Vacant {
     rank: u32,
     /// How long this node waits before it becomes a candidate.
     pause: Duration,
+    /// Whether a seal quorum misses the owner too.
+    has_consent: bool,
 }
 
 /// Tracks since when each partition has had no serving owner. It does no I/O.
@@ -70,7 +77,9 @@ pub(crate) async fn run(election: SelfElection) {
 
 async fn watch(election: &SelfElection) {
     let mut lost_since = None;
+    let mut asked_at = None;
     let mut probes = Probes::default();
+    let mut pre_votes = PreVotes::default();
     let mut vacancies = Vacancies::default();
     loop {
         let timings = election.context.timings();
@@ -89,24 +98,63 @@ async fn watch(election: &SelfElection) {
             .identity()
             .membership
             .and_then(|place| NodeId::new(place.node));
-        // A clone of this node could use the same ballot, and would then hold the same epoch.
-        let may_elect = is_lost && election.context.directory().history().is_confirmed();
-        let (true, Some(engine), Some(me)) = (may_elect, election.context.engine(), me) else {
-            (probes, vacancies) = Default::default();
+        let context = &election.context;
+        asked_at = context.owners().take_asked().then_some(now).or(asked_at);
+        let is_asked = asked_at.is_some_and(|at| now.elapsed_for_waiter(at) < timings.lease);
+        let (true, Some(engine), Some(me)) = (is_lost || is_asked, context.engine(), me) else {
+            (probes, pre_votes, vacancies) = Default::default();
+            context.owners().publish(None);
             continue;
         };
-        let mut followed = find_followed(engine, me);
-        let stalled = election.context.stalls().latest();
-        followed.retain(|replica| !stalled.yielded.contains(&replica.id));
-        probes.advance(&election.context, &election.peers, &followed, me);
-        let vacant = followed.iter().filter_map(|replica| {
+        let mut replicas = engine.partitions();
+        replicas.retain(|it| !it.successors.is_empty() && it.stopped.is_none() && !it.is_closed);
+        let (owned, others): (Vec<_>, Vec<_>) =
+            replicas.into_iter().partition(|it| it.owned.is_some());
+        let mut followed: Vec<_> =
+            others.into_iter().filter_map(|it| as_followed(it, me)).collect();
+        probes.advance(context, &election.peers, &followed, me);
+        let yielded = &context.stalls().latest().yielded;
+        context.owners().publish(Some(find_owners(&owned, yielded, &followed, &probes, me)));
+
+        // A clone of this node could use the same ballot, and would then hold the same epoch.
+        let may_elect = is_lost && context.directory().history().is_confirmed();
+        followed.retain(|replica| may_elect && !yielded.contains(&replica.id));
+        let absent = || followed.iter().filter_map(|it| Some((it, probes.absence(it, me)?)));
+        pre_votes.advance(context, &election.peers, absent().map(|(replica, _)| replica), me);
+        let gate = engine.gate();
+        let vacant = absent().map(|(replica, absence)| {
             let Followed { id, promised, rank, .. } = *replica;
-            let pause = election_delay(rank, promised, probes.absence(replica, me)?, timings.lease);
-            Some(Vacant { id, promised, rank, pause })
+            let pause = election_delay(rank, promised, absence, timings.lease);
+            let has_consent = gate.seal_quorum(id).is_some_and(|it| pre_votes.count(replica) >= it);
+            Vacant { id, promised, rank, pause, has_consent }
         });
         let due = vacancies.update(&vacant.collect::<Vec<_>>(), &followed, now);
         self_elect_all(&election.quorum, engine, due).await;
     }
+}
+
+/// Sums up which partitions are served, by this node or by the owners that it probes.
+fn find_owners(
+    owned: &[PartitionStatus],
+    yielded: &BTreeSet<PartitionId>,
+    followed: &[Followed],
+    probes: &Probes,
+    me: NodeId,
+) -> Owners {
+    let mut owners = Owners::default();
+    for replica in owned.iter().filter(|it| !it.is_cut_off && !yielded.contains(&it.id)) {
+        owners.served.insert(replica.id);
+        let epoch = replica.owned.filter(|epoch| epoch.ballot() > 0);
+        owners.successions.extend(epoch.map(|epoch| (replica.id, epoch)));
+    }
+    for replica in followed.iter().filter(|it| probes.absence(it, me).is_none()) {
+        owners.served.insert(replica.id);
+        if replica.promised.ballot() > 0 && probes.has_served(replica) {
+            let of_stream = owners.successors.entry(replica.stream.clone()).or_default();
+            of_stream.push((replica.id, replica.promised));
+        }
+    }
+    owners
 }
 
 /// Returns whether a majority that has not been held for `lost_for` counts as lost.
@@ -128,8 +176,9 @@ fn is_majority_lost(
 }
 
 impl Vacancies {
-    /// Records the partitions that are vacant now, and returns those that have been vacant for
-    /// longer than this node's delay. Any new candidate, including this node, restarts the delay.
+    /// Records the partitions that are vacant now, and returns those that have consent and have
+    /// been vacant for longer than this node's delay. Any new candidate, including this node,
+    /// restarts the delay.
     fn update(
         &mut self,
         vacant: &[Vacant],
@@ -149,7 +198,7 @@ impl Vacancies {
             let known =
                 before.get(&replica.id).filter(|(known, _)| known.promised == replica.promised);
             let mut since = known.filter(|_| !must_wait).map_or(now, |(_, since)| *since);
-            if now.elapsed_for_waiter(since) > replica.pause {
+            if replica.has_consent && now.elapsed_for_waiter(since) > replica.pause {
                 due.push(*replica);
                 since = now;
             }
@@ -182,20 +231,11 @@ fn election_delay(rank: u32, promised: Epoch, absence: Absence, lease: Duration)
     }
 }
 
-/// Returns the local replicas that this node may take over.
-fn find_followed(engine: &Engine, me: NodeId) -> Vec<Followed> {
-    let replicas = engine.partitions().into_iter();
-    let able = replicas.filter(|it| it.owned.is_none() && it.stopped.is_none() && !it.is_closed);
-    able.filter_map(|replica| {
-        let rank = rank_of(&replica.successors, replica.promised, me)?;
-        Some(Followed {
-            id: replica.id,
-            stream: replica.name.stream,
-            promised: replica.promised,
-            rank,
-        })
-    })
-    .collect()
+/// Returns `None` unless this node may take the replica over.
+fn as_followed(replica: PartitionStatus, me: NodeId) -> Option<Followed> {
+    let PartitionStatus { id, name, promised, successors, .. } = replica;
+    let rank = rank_of(&successors, promised, me)?;
+    Some(Followed { id, stream: name.stream, promised, rank, members: successors })
 }
 
 async fn self_elect_all(quorum: &QuorumView, engine: &Engine, due: Vec<Vacant>) {
@@ -245,7 +285,7 @@ mod tests {
 
     fn vacant(index: u32, promised: Epoch, rank: u32) -> Vacant {
         let id = PartitionId { stream: StreamId(1), index: PartitionIndex(index) };
-        Vacant { id, promised, rank, pause: Duration::from_secs(1) }
+        Vacant { id, promised, rank, pause: Duration::from_secs(1), has_consent: true }
     }
 
     /// Returns the partition indexes that are due, if the node follows only `replicas`.
@@ -255,6 +295,7 @@ mod tests {
             stream: StreamName::new("orders").unwrap(),
             promised,
             rank,
+            members: Vec::new(),
         });
         let due = vacancies.update(replicas, &followed.collect::<Vec<_>>(), at(milliseconds));
         due.iter().map(|replica| replica.id.index.0).collect()
@@ -310,6 +351,17 @@ mod tests {
         assert!(due(vacancies, &[], 3000).is_empty());
         assert!(due(vacancies, &taken, 3600).is_empty(), "it was served meanwhile");
         assert_eq!(due(vacancies, &taken, 4601), [0]);
+    }
+
+    #[test]
+    fn election_waits_for_consent_and_then_starts_at_once() {
+        let agreed = vacant(0, Epoch::named(7, node(2)), 0);
+        let alone = Vacant { has_consent: false, ..agreed };
+        let vacancies = &mut Vacancies::default();
+
+        assert!(due(vacancies, &[alone], 0).is_empty());
+        assert!(due(vacancies, &[alone], 9000).is_empty());
+        assert_eq!(due(vacancies, &[agreed], 9001), [0]);
     }
 
     #[test]

@@ -25,6 +25,7 @@ pub(super) struct Followed {
     pub(super) promised: Epoch,
     /// How many successors come before this node.
     pub(super) rank: u32,
+    pub(super) members: Vec<NodeId>,
 }
 
 /// Why the node of a promised epoch does not serve a partition.
@@ -97,14 +98,18 @@ impl Probes {
         }
     }
 
+    /// Returns whether the node of the promised epoch has said that it serves the partition.
+    pub(super) fn has_served(&self, replica: &Followed) -> bool {
+        self.served.get(&replica.id) == Some(&replica.promised)
+    }
+
     /// Returns why a replica has no serving owner, or `None` if its owner serves it or might.
     pub(super) fn absence(&self, replica: &Followed, me: NodeId) -> Option<Absence> {
         let Some(owner) = replica.promised.node().filter(|owner| *owner != me) else {
             return Some(Absence::NotServing);
         };
-        let has_served = self.served.get(&replica.id) == Some(&replica.promised);
         match *self.results.get(&owner)?.get(&(replica.id, replica.promised))? {
-            Some(Absence::NotServing) if has_served => Some(Absence::Yielded),
+            Some(Absence::NotServing) if self.has_served(replica) => Some(Absence::Yielded),
             absence => absence,
         }
     }

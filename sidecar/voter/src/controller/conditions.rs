@@ -1,15 +1,19 @@
 //! What the nodes' probes and disk checks have shown. It is never stored, and never affects safety.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use palisade_sidecar_metadata::state::NodeId;
 
 use super::capacity::Capacity;
+use crate::member::Outage;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Conditions {
     /// The nodes that run but cannot serve: they are unreachable, or cannot write.
     pub(crate) impaired: BTreeSet<NodeId>,
+    /// The nodes that replicate, but whose clients cannot connect.
+    pub(crate) unreachable_by_clients: BTreeSet<NodeId>,
+    pub(crate) outages: BTreeMap<NodeId, Outage>,
     /// The nodes that should receive no further replicas.
     pub(crate) short_of_space: BTreeSet<NodeId>,
     pub(crate) capacity: Capacity,

@@ -71,6 +71,11 @@ impl ElectorInput<'_> {
         self.conditions.impaired.contains(&id)
     }
 
+    /// Returns whether a node should own nothing for now, although it may be a sound replica.
+    pub(crate) fn cannot_serve(self, id: NodeId) -> bool {
+        self.is_impaired(id) || self.conditions.unreachable_by_clients.contains(&id)
+    }
+
     /// Returns whether a partition stores groups, and `node` and another working node cannot reach
     /// each other. The owner of such a partition calls other owners, so a quorum is not enough.
     pub(crate) fn lacks_link(

@@ -47,7 +47,7 @@ impl PreferredOwners {
             let is_serving = input.view.node(id).is_some_and(|node| node.duty == Duty::Serving);
             let has_stayed =
                 sessions.get(&id).is_some_and(|session| input.now.since(session.since) > after);
-            is_serving && has_stayed && input.is_live(sessions, id) && !input.is_impaired(id)
+            is_serving && has_stayed && input.is_live(sessions, id) && !input.cannot_serve(id)
         };
         let mut returning = Vec::new();
         for id in input.view.away() {

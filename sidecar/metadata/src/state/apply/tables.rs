@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use crate::state::Epoch;
 use crate::state::id::{NodeId, PartitionId};
 use crate::state::node::{Duty, Node};
 use crate::state::shared_map::SharedMap;
@@ -12,16 +13,29 @@ use crate::state::view::{Derived, View};
 impl View {
     /// Replaces a partition, and marks the grants of its old and new owners as changed.
     pub(super) fn put_partition(&mut self, id: PartitionId, next: Partition) {
+        let owner = next.owner();
+        let epoch = next.epoch;
+        let before = self.replace_partition(id, next);
+        if before.epoch != epoch {
+            before.owner().into_iter().chain(owner).for_each(|owner| self.touch_grants(owner));
+        }
+    }
+
+    /// Shows a self-elected owner that no leader has recorded, unless a higher epoch is known. This
+    /// is only for a copy of the metadata that describes the cluster.
+    #[doc(hidden)]
+    pub fn assume_successor(&mut self, id: PartitionId, epoch: Epoch, incarnation: u64) {
+        if let Some(known) = self.partition(id).filter(|known| known.epoch < epoch) {
+            self.replace_partition(id, Partition { epoch, incarnation, ..known.clone() });
+        }
+    }
+
+    fn replace_partition(&mut self, id: PartitionId, next: Partition) -> Arc<Partition> {
         let stream = self.streams.get_mut(&id.stream).map(Arc::make_mut).expect("looked up");
         let place = stream.partitions.get_mut(id.index as usize).expect("looked up");
         self.derived.remove(id, place);
         self.derived.add(id, &next);
-        let owners = (place.owner(), next.owner());
-        let is_regranted = place.epoch != next.epoch;
-        *place = Arc::new(next);
-        if is_regranted {
-            owners.0.into_iter().chain(owners.1).for_each(|owner| self.touch_grants(owner));
-        }
+        std::mem::replace(place, Arc::new(next))
     }
 
     pub(super) fn touch_grants(&mut self, node: NodeId) {

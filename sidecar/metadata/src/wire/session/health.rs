@@ -5,11 +5,12 @@
 
 #![expect(missing_docs, reason = "internal to the sidecar")]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 use super::MetadataPoint;
 use crate::state::PartitionId;
@@ -22,6 +23,11 @@ pub const REPORT_BYTES_MAX: usize = 256 << 10;
 pub const LISTED_LAGS_MAX: usize = 256;
 /// How many replicas one report lists with their size.
 pub const LISTED_SIZES_MAX: usize = 64;
+/// How many learners one report lists.
+pub const LISTED_LEARNERS_MAX: usize = 64;
+/// How many successions one report lists, and how many partitions in all of them.
+pub const LISTED_SUCCESSIONS_MAX: usize = 256;
+pub const SUCCEEDED_PARTITIONS_MAX: usize = 8192;
 /// Wall clocks that are at most this far apart agree.
 pub const CLOCKS_AGREE_WITHIN: Duration = Duration::from_secs(2);
 
@@ -71,6 +77,39 @@ pub struct HealthReport {
     /// `None` until the disk has been measured, and from older releases.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk_usage: Option<DiskUsage>,
+    /// The neighbours that say that their probes of this node fail. Their own reports may be too
+    /// large to arrive.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub unreached_by: BTreeSet<u32>,
+    /// Whether the neighbours cannot connect to a port at which the node's program serves clients.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_client_port_blocked: bool,
+    /// Whether the run before this one has ended without a graceful stop.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub follows_crash: bool,
+    /// The partitions that the node serves as a self-elected owner while the majority is lost.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub successions: Vec<Succession>,
+    /// The learners that the node is catching up.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub learners: Vec<LearnerProgress>,
+}
+
+/// Some partitions of one stream that a node serves in one self-elected epoch.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Succession {
+    pub stream: Uuid,
+    pub epoch: u64,
+    pub indexes: Vec<u32>,
+}
+
+/// How much of its owner's log a learner has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LearnerProgress {
+    pub partition: PartitionId,
+    pub node: u32,
+    pub copied_records: u64,
+    pub total_records: u64,
 }
 
 /// What the voters need to decide whether a new replica fits on a node.
@@ -191,7 +230,11 @@ mod tests {
         r#""disk":"nearly-full","is_stall_partial":true,"probes":{"2":false},"is_starting":true,"#,
         r#""disk_usage":{"room_bytes":1,"largest":[{"partition":"#,
         r#"{"stream":"00000000-0000-0000-0000-000000000008","index":9},"bytes":3}],"#,
-        r#""unlisted_bytes_max":2}}"#,
+        r#""unlisted_bytes_max":2},"unreached_by":[3],"is_client_port_blocked":true,"#,
+        r#""follows_crash":true,"successions":[{"stream":"00000000-0000-0000-0000-000000000008","#,
+        r#""epoch":1,"indexes":[9]}],"learners":[{"partition":"#,
+        r#"{"stream":"00000000-0000-0000-0000-000000000008","index":9},"node":4,"#,
+        r#""copied_records":1,"total_records":2}]}"#,
     );
 
     #[test]

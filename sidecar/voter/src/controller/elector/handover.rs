@@ -98,7 +98,7 @@ impl Elector {
     /// otherwise.
     pub(super) fn has_failed(&self, id: PartitionId, node: NodeId, input: ElectorInput) -> bool {
         let incarnation = input.view.node(node).map_or(0, |node| node.incarnation);
-        input.is_impaired(node)
+        input.cannot_serve(node)
             || input.lacks_link(&self.sessions, node, id)
             || input.view.copy_fault(node, id).is_some()
             || self.failed_replicas.contains(&(id, Run { node: node.0, incarnation }))

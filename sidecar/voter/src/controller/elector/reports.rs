@@ -81,11 +81,12 @@ impl Elector {
         input: ElectorInput,
         decisions: &mut Decisions,
     ) {
-        for id in input.conditions.impaired.iter().flat_map(|node| input.view.owned(*node)) {
+        let unable = input.conditions.impaired.union(&input.conditions.unreachable_by_clients);
+        for id in unable.flat_map(|node| input.view.owned(*node)) {
             let Some(partition) = input.view.partition(id) else { continue };
             let is_healthy = |node| {
                 input.is_live(&self.sessions, node)
-                    && !input.is_impaired(node)
+                    && !input.cannot_serve(node)
                     && input.view.copy_fault(node, id).is_none()
             };
             if partition.can_go_on(is_healthy, true)

@@ -1,7 +1,6 @@
 //! Brings every partition to the replica set that its stream declares, a few at a time.
 //!
-//! The metadata holds the target of each change, so any leader can continue it. Only the time for
-//! which a node has been gone is counted anew.
+//! The metadata holds the target of each change, so any leader can continue it.
 
 mod arrivals;
 mod planner;
@@ -76,18 +75,29 @@ impl Reconciler {
         std::mem::take(&mut self.changes)
     }
 
-    /// Returns the nodes that should hold no replicas: they are being emptied, or gone for too
-    /// long.
-    fn leaving(&mut self, ElectorInput { view, now, .. }: ElectorInput) -> BTreeSet<NodeId> {
+    /// Returns the nodes that should hold no replicas: they are being emptied, or have been gone or
+    /// kept crashing for too long.
+    fn leaving(&mut self, input: ElectorInput) -> BTreeSet<NodeId> {
+        let ElectorInput { view, now, conditions, rules, .. } = input;
         self.gone_since
             .retain(|id, (version, _)| view.node(*id).is_some_and(|it| it.version == *version));
         for node in view.lasting_nodes().filter(|node| node.gone) {
             self.gone_since.entry(node.id).or_insert((node.version, now));
         }
         let delay = replace_delay(view);
-        let overdue = self.gone_since.iter().filter(|(_, (_, since))| now.since(*since) >= delay);
-        let emptying = view.nodes().filter(|node| node.duty == Duty::Emptying);
-        overdue.map(|(id, _)| *id).chain(emptying.map(|node| node.id)).collect()
+        let outage_of = |id: &NodeId| conditions.outages.get(id).copied().unwrap_or_default();
+        // A node that is gone only for want of a leader gets time to register with this one.
+        let overdue = self.gone_since.iter().filter(|(id, (_, since))| {
+            let gone_for = now.since(*since);
+            gone_for >= delay || (gone_for >= rules.begin && outage_of(id).down_for >= delay)
+        });
+        let is_common =
+            || outage(view, &|it| it.gone || outage_of(&it.id).keeps_crashing()).is_some();
+        let crashing = conditions.outages.iter().filter(|(_, outage)| {
+            outage.keeps_crashing() && outage.crashing_for >= delay && !is_common()
+        });
+        let emptying = view.nodes().filter(|node| node.duty == Duty::Emptying).map(|node| node.id);
+        overdue.map(|(id, _)| *id).chain(crashing.map(|(id, _)| *id)).chain(emptying).collect()
     }
 
     /// Returns the replicas and learners on nodes that have been unreachable or unable to write for

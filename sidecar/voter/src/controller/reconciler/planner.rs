@@ -71,7 +71,8 @@ impl<'a> Planner<'a> {
             .map(|it| (it.id, it.storage))
             .collect();
         let eligible = working()
-            .filter(|it| it.duty == Duty::Serving && !conditions.short_of_space.contains(&it.id));
+            .filter(|it| it.duty == Duty::Serving && !conditions.short_of_space.contains(&it.id))
+            .filter(|it| !leaving.contains(&it.id));
         let mut targets = Targets::new(input, arrivals, eligible.map(|node| node.id));
         for (id, _, partition) in view.partitions().filter(|(_, _, it)| it.joining.is_some()) {
             // A change that waits for a node must not hold up the others.

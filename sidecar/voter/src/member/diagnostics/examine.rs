@@ -30,7 +30,9 @@ impl MetadataRole {
             members.voters().into_iter().map(|member| voter.summary(member)).collect();
         let view = voter.node.view();
         let streams = view.streams().map(|it| (it.name.as_str(), it.replicas, it.ack_quorum));
-        let mut findings = examine(&summaries);
+        let status = self.quorum_status();
+        let mut findings = Vec::from_iter(Finding::of_majority(&status.majority));
+        findings.extend(examine(&summaries));
         findings.extend(voter.peer_findings());
         let listening = [voter.config.listen, voter.config.admin_listen];
         findings.extend(Finding::of_security(voter.name(), &voter.security, listening));
@@ -46,7 +48,7 @@ impl MetadataRole {
         findings.extend(check_failed_replicas(&view.name_failed_copies()));
         findings.extend(super::replaced_directories::check(&view));
         findings.extend(self.examine_health());
-        findings.extend(check_served(&self.quorum_status().policies));
+        findings.extend(check_served(&status.policies));
         findings
     }
 

@@ -5,13 +5,18 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use palisade_sidecar_metadata::millis::millis;
-use palisade_sidecar_metadata::state::{Node, NodeId, View};
+use palisade_sidecar_metadata::state::{Duty, Node, NodeId, View};
 use palisade_sidecar_metadata::wire::session::health::HealthReport;
 use tokio::time::Instant;
+
+use super::outages::{Outage, Outages};
 
 /// The time agreed by all clocks is cached for this long. With many nodes it is too costly to
 /// compute for every report.
 const TIME_CACHED_FOR: Duration = Duration::from_millis(250);
+
+/// How often the nodes' outages are sampled, at most.
+const SAMPLE_EVERY: Duration = Duration::from_millis(250);
 
 /// One report, with its sender and its time of arrival.
 #[derive(Clone, Debug)]
@@ -47,6 +52,7 @@ impl Received {
 pub(crate) struct HealthBoard {
     reports: Mutex<BTreeMap<NodeId, Received>>,
     registrations: Mutex<Registrations>,
+    outages: Mutex<(Option<Instant>, Outages)>,
     counted_time: Mutex<Option<(Instant, u64)>>,
 }
 
@@ -83,8 +89,29 @@ impl HealthBoard {
         let mut reports = lock(&self.reports);
         let is_registered_run = |known: &Received| known.is_of(node) && known.is_current(fresh_for);
         if received.is_of(node) || !reports.get(&node.id).is_some_and(is_registered_run) {
+            if reports.get(&node.id).is_none_or(|known| known.incarnation != received.incarnation) {
+                let follows_crash = received.report.follows_crash;
+                lock(&self.outages).1.note_start(node.id, follows_crash, received.at);
+            }
             reports.insert(node.id, received);
         }
+    }
+
+    /// Notes which nodes are out of service, unless that was just done.
+    pub(super) fn sample_outages(&self, view: &View) {
+        let (sampled_at, outages) = &mut *lock(&self.outages);
+        let now = Instant::now();
+        if sampled_at.is_none_or(|at| now - at >= SAMPLE_EVERY) {
+            *sampled_at = Some(now);
+            for node in view.nodes() {
+                let is_down = node.gone || node.opened != node.incarnation;
+                outages.observe(node.id, is_down && node.duty != Duty::Retired, now);
+            }
+        }
+    }
+
+    pub(super) fn outages(&self) -> BTreeMap<NodeId, Outage> {
+        lock(&self.outages).1.all()
     }
 
     /// Records that the connection that delivered `report` has closed.

@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use palisade_sidecar_metadata::state::{Duty, Node, NodeId, Partition, PartitionId, Stream, View};
+use palisade_sidecar_metadata::state::{
+    Duty, Epoch, Node, NodeId, Partition, PartitionId, Stream, View,
+};
 use palisade_sidecar_metadata::status::PolicyShape;
 use palisade_sidecar_metadata::wire::routes::OutOfSync;
 use palisade_sidecar_metadata::wire::session::MetadataPoint;
@@ -14,6 +16,7 @@ use palisade_sidecar_metadata::wire::session::health::{
 };
 use serde::{Deserialize, Serialize};
 
+use super::outages::Outage;
 use super::tolerance::{Calculator, Tolerance};
 use crate::controller::Conditions;
 
@@ -93,6 +96,29 @@ impl fmt::Display for ReplicaStatus {
     }
 }
 
+/// A new replica that a rebuild or a move is copying.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ReplicaCopy {
+    /// `STREAM/NUMBER`.
+    pub partition: String,
+    /// The name of the node that receives it.
+    pub node: String,
+    /// How many of the owner's offsets it has.
+    pub copied_records: u64,
+    /// How many offsets the owner's log spans.
+    pub total_records: u64,
+}
+
+impl fmt::Display for ReplicaCopy {
+    /// Formats the progress, such as `n4 has 45 % (450 of 1000 records)`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let ReplicaCopy { node, copied_records, total_records, .. } = self;
+        let percent = copied_records.saturating_mul(100).checked_div(*total_records).unwrap_or(100);
+        write!(f, "{node} has {percent} % ({copied_records} of {total_records} records)")
+    }
+}
+
 /// The health of the nodes and replicas at one instant.
 #[derive(Debug)]
 pub struct ClusterHealth {
@@ -109,6 +135,9 @@ pub struct ClusterHealth {
     unreported: BTreeSet<NodeId>,
     /// For each node, the probes of it that have failed minus those that have succeeded.
     failed_probes: BTreeMap<NodeId, i32>,
+    outages: BTreeMap<NodeId, Outage>,
+    /// The nodes that reach too few of the nodes that all others reach.
+    cut_off: OnceLock<BTreeSet<NodeId>>,
     /// Whether any fault is known of a replica that the metadata considers in service.
     has_faults: bool,
 }
@@ -136,6 +165,8 @@ impl ClusterHealth {
             down,
             unreported,
             failed_probes,
+            outages: BTreeMap::new(),
+            cut_off: OnceLock::new(),
             has_faults: false,
         }
     }
@@ -152,7 +183,26 @@ impl ClusterHealth {
         self.restarted.insert(node, report);
     }
 
+    pub(super) fn note_outages(&mut self, outages: BTreeMap<NodeId, Outage>) {
+        self.outages = outages;
+    }
+
+    /// Shows the owners that have elected themselves. Only their own nodes can report them.
+    pub(super) fn assume_successors(&mut self) {
+        for (node, report) in self.reports.iter().filter(|it| !it.1.successions.is_empty()) {
+            let view = Arc::make_mut(&mut self.view);
+            let incarnation = view.node(*node).map_or(0, |node| node.incarnation);
+            for succession in &report.successions {
+                for &index in &succession.indexes {
+                    let id = PartitionId { stream: succession.stream, index };
+                    view.assume_successor(id, Epoch(succession.epoch), incarnation);
+                }
+            }
+        }
+    }
+
     fn note_probes(&mut self, report: &HealthReport) {
+        self.has_faults |= !report.unreached_by.is_empty();
         for (node, is_reached) in &report.probes {
             *self.failed_probes.entry(NodeId(*node)).or_default() +=
                 if *is_reached { -1 } else { 1 };
@@ -212,10 +262,59 @@ impl ClusterHealth {
             || self.report(node).is_some_and(|report| !report.is_starting)
     }
 
-    /// Returns whether a node runs, but most of the nodes that probe it cannot reach it.
+    /// Returns whether a node runs, but most probes of it fail, or most of its own probes do.
     #[must_use]
     pub fn is_unreachable(&self, node: NodeId) -> bool {
+        self.fails_probes(node) || self.cut_off().contains(&node)
+    }
+
+    pub(super) fn fails_probes(&self, node: NodeId) -> bool {
         self.failed_probes.get(&node) > Some(&0) && self.has_started(node)
+    }
+
+    /// Only the neighbours' reports count, because the node's own may be too large to arrive. One
+    /// failed probe could be the fault of either end.
+    fn cut_off(&self) -> &BTreeSet<NodeId> {
+        self.cut_off.get_or_init(|| {
+            let mut counts: BTreeMap<NodeId, (u32, u32)> = BTreeMap::new();
+            let reports = self.reports.iter().chain(&self.restarted);
+            for (_, report) in reports.filter(|it| !it.1.is_starting && !self.fails_probes(*it.0)) {
+                for node in report.probes.keys() {
+                    let (failed, all) = counts.entry(NodeId(*node)).or_default();
+                    *failed += u32::from(report.unreached_by.contains(node));
+                    *all += 1;
+                }
+            }
+            counts.retain(|_, (failed, all)| *failed > 1 && *failed > *all / 2);
+            counts.into_keys().filter(|node| self.has_started(*node)).collect()
+        })
+    }
+
+    pub(super) fn outage(&self, node: NodeId) -> Outage {
+        self.outages.get(&node).copied().unwrap_or_default()
+    }
+
+    /// Returns the progress of all rebuilds and moves that the owners report.
+    pub fn copies(&self) -> Vec<ReplicaCopy> {
+        let learners = self.reports.values().flat_map(|report| &report.learners);
+        let ids: BTreeSet<_> = learners.map(|learner| learner.partition).collect();
+        let partitions = ids.into_iter().filter_map(|id| Some((id, self.view.partition(id)?)));
+        partitions.flat_map(|(id, partition)| self.copies_of(id, partition)).collect()
+    }
+
+    pub fn copies_of(&self, id: PartitionId, partition: &Partition) -> Vec<ReplicaCopy> {
+        let owner = partition.owner().filter(|_| partition.joining.is_some());
+        let learners =
+            owner.and_then(|it| self.reports.get(&it)).into_iter().flat_map(|it| &it.learners);
+        let copies = learners.filter(|learner| learner.partition == id).filter_map(|learner| {
+            Some(ReplicaCopy {
+                partition: format!("{}/{}", self.view.stream(id.stream)?.name, id.index),
+                node: self.view.node_name(NodeId(learner.node)),
+                copied_records: learner.copied_records,
+                total_records: learner.total_records,
+            })
+        });
+        copies.collect()
     }
 
     /// Returns the pairs of running nodes whose first cannot reach the second.
@@ -239,6 +338,8 @@ impl ClusterHealth {
         impaired.extend(self.failed_probes.keys().filter(|node| self.is_unreachable(**node)));
         Conditions {
             impaired,
+            unreachable_by_clients: nodes(&|it| it.is_client_port_blocked),
+            outages: self.outages.clone(),
             short_of_space: nodes(&|it| it.disk != DiskCondition::Good),
             capacity: self
                 .reports

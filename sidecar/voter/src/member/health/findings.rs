@@ -19,6 +19,7 @@ pub(super) fn examine(health: &ClusterHealth) -> Vec<Finding> {
     let mut findings = Vec::new();
     for node in health.view().nodes() {
         findings.extend(check_presence(health, node));
+        findings.extend(check_crashes(health, node));
         findings.extend(check_port(health, node).or_else(|| check_reports(health, node)));
         findings.extend(health.report(node.id).into_iter().flat_map(|it| it.findings.clone()));
     }
@@ -43,7 +44,14 @@ fn check_presence(health: &ClusterHealth, node: &Node) -> Option<Finding> {
     let name = &node.name;
     if health.is_missing(node) {
         let replicas = health.view().replica_count(node.id);
-        let what = format!("node {name} is gone; replicas on it: {replicas}");
+        let delay = health.view().replicas_replace_after().filter(|_| replicas > 0);
+        let countdown = match delay.map(|it| it.saturating_sub(health.outage(node.id).down_for)) {
+            Some(left) if !left.is_zero() => {
+                format!("; their rebuild is due in {} s", left.as_secs() + 1)
+            }
+            _ => String::new(),
+        };
+        let what = format!("node {name} is gone; replicas on it: {replicas}{countdown}");
         let advice = format!(
             "start it again; otherwise other nodes, if there are any, rebuild its replicas after \
              `replicas.replace`, or at once after `palisade node drain {name} --replicas`; then \
@@ -70,6 +78,18 @@ fn check_presence(health: &ClusterHealth, node: &Node) -> Option<Finding> {
     })
 }
 
+fn check_crashes(health: &ClusterHealth, node: &Node) -> Option<Finding> {
+    let outage = health.outage(node.id);
+    (outage.keeps_crashing() && node.duty != Duty::Retired).then(|| {
+        let seconds = outage.crashing_for.as_secs();
+        let what =
+            format!("node {} has crashed {} times in {seconds} s", node.name, outage.crashes);
+        let advice = "read its log and the kernel's; if the crashes go on for `replicas.replace`, \
+                      other nodes rebuild its replicas";
+        Finding::new("node_crashing", what, advice)
+    })
+}
+
 fn check_port(health: &ClusterHealth, node: &Node) -> Option<Finding> {
     health.is_unreachable(node.id).then(|| {
         let Node { name, data_address, .. } = node;
@@ -78,7 +98,11 @@ fn check_port(health: &ClusterHealth, node: &Node) -> Option<Finding> {
         } else {
             "may be down: it sends no reports, and"
         };
-        let what = format!("node {name} {state} other nodes cannot reach it at {data_address}");
+        let what = if health.fails_probes(node.id) {
+            format!("node {name} {state} other nodes cannot reach it at {data_address}")
+        } else {
+            format!("node {name} runs, but cannot reach other nodes, or only with small frames")
+        };
         Finding::new("node_unreachable", what, NETWORK_ADVICE)
     })
 }

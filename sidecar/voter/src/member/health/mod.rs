@@ -7,6 +7,7 @@ mod board;
 mod cluster_health;
 mod cluster_time;
 mod findings;
+mod outages;
 mod placement_findings;
 #[cfg(test)]
 mod tests;
@@ -21,7 +22,8 @@ use tokio::time::Instant;
 pub(crate) use self::board::HealthBoard;
 use self::board::Received;
 pub use self::cluster_health::ClusterHealth;
-pub use self::cluster_health::{ReplicaState, ReplicaStatus};
+pub use self::cluster_health::{ReplicaCopy, ReplicaState, ReplicaStatus};
+pub(crate) use self::outages::Outage;
 pub use self::tolerance::Tolerance;
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::state::{Duty, NodeId};
@@ -47,6 +49,7 @@ impl MetadataRole {
         let voter = &self.voter;
         let view = self.view();
         voter.health_reports.expect_reports(&view);
+        voter.health_reports.sample_outages(&view);
         if let Some(node) = hello.node.and_then(|node| view.node(NodeId(node))) {
             let incarnation = hello.incarnation;
             let at = Instant::now();
@@ -97,6 +100,8 @@ impl VoterContext {
         let reports = self.health_reports.all();
         let fresh_for = self.report_fresh_for();
         let mut health = ClusterHealth::new(Arc::clone(&view));
+        self.health_reports.sample_outages(&view);
+        health.note_outages(self.health_reports.outages());
         // A leader declares silent nodes gone. Without a leader, only this voter's own contacts
         // count.
         let is_led = self.leader().is_some();
@@ -126,6 +131,9 @@ impl VoterContext {
                     }
                 }
             }
+        }
+        if !is_led {
+            health.assume_successors();
         }
         health
     }
