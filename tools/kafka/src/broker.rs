@@ -117,6 +117,9 @@ impl Broker {
         let mut tasks = JoinSet::new();
         let control = Arc::new(Control::start(cluster.clone(), stopping.clone(), &mut tasks));
         port::open(&cluster, control, stopping).await?;
+        for listener in &cluster.listeners {
+            node.set_client_port(&listener.port_name(), Some(listener.advertised()));
+        }
         if !cluster.config.listeners.is_empty() {
             tasks.spawn(watch_listeners(cluster.clone()));
         }
@@ -140,6 +143,14 @@ impl Broker {
     /// Returns the address that the Kafka port has bound.
     pub fn address(&self) -> SocketAddr {
         self.cluster.listeners[0].bound()
+    }
+}
+
+impl Drop for Broker {
+    fn drop(&mut self) {
+        for listener in &self.cluster.listeners {
+            self.cluster.node.set_client_port(&listener.port_name(), None);
+        }
     }
 }
 

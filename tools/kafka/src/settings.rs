@@ -55,7 +55,7 @@ pub(crate) fn broker_config(
     flags: KafkaArgs,
     file: KafkaArgs,
     authorities: Option<&Path>,
-) -> Result<BrokerConfig, UsageError> {
+) -> anyhow::Result<BrokerConfig> {
     let mut config = BrokerConfig::default();
     config.listen = flags.kafka_listen.or(file.kafka_listen).unwrap_or(config.listen);
     config.advertise =
@@ -65,7 +65,8 @@ pub(crate) fn broker_config(
             "clients cannot connect to --kafka-listen {}: set --kafka-advertise to the host name \
              or address that they use for this machine",
             config.listen
-        )));
+        ))
+        .into());
     }
     let creates_topics = flags.kafka_auto_create_topics.or(file.kafka_auto_create_topics);
     config.creates_topics = creates_topics.unwrap_or(config.creates_topics);
@@ -88,7 +89,11 @@ pub(crate) fn broker_config(
     let listeners = Some(flags.kafka_listener).filter(|given| !given.is_empty());
     for text in listeners.unwrap_or(file.kafka_listener) {
         let invalid = |error| UsageError(format!("--kafka-listener {text}: {error:#}"));
-        config.listeners.push(parse_listener(&text, authorities).map_err(invalid)?);
+        let (mut listener, files) = parse_listener(&text, authorities).map_err(invalid)?;
+        // This is no usage error, because the files may be written later.
+        let tls = files.map(|files| Tls::load(files, TlsMode::Require)).transpose();
+        listener.tls = tls.with_context(|| format!("--kafka-listener {text}"))?;
+        config.listeners.push(listener);
     }
     config.check().map_err(|error| UsageError(error.to_string()))?;
     Ok(config)
@@ -102,7 +107,11 @@ fn parse_time(flag: &str, text: &str) -> Result<Duration, UsageError> {
     }
 }
 
-fn parse_listener(text: &str, authorities: Option<&Path>) -> anyhow::Result<ListenerConfig> {
+/// Also returns the files of the listener's own certificate.
+fn parse_listener(
+    text: &str,
+    authorities: Option<&Path>,
+) -> anyhow::Result<(ListenerConfig, Option<TlsFiles>)> {
     let mut pairs = text.split(',').map(|pair| pair.trim().split_once('='));
     let (name, address) = pairs.next().flatten().context("it must start with NAME=IP:PORT")?;
     let mut listener = ListenerConfig::new(&name.to_ascii_lowercase(), address.parse()?);
@@ -122,9 +131,7 @@ fn parse_listener(text: &str, authorities: Option<&Path>) -> anyhow::Result<List
     let is_reachable = listener.advertise.is_some() || !listener.listen.ip().is_unspecified();
     ensure!(is_reachable, "clients cannot connect to that address; add advertise=HOST");
     ensure!(certificate.is_some() == key.is_some(), "cert and key go together");
-    if let Some((certificate, key)) = certificate.zip(key) {
-        let files = TlsFiles::new(authorities.context("a certificate needs a node with --tls-ca")?);
-        listener.tls = Some(Tls::load(files.with_certificate(certificate, key), TlsMode::Require)?);
-    }
-    Ok(listener)
+    let Some((certificate, key)) = certificate.zip(key) else { return Ok((listener, None)) };
+    let files = TlsFiles::new(authorities.context("a certificate needs a node with --tls-ca")?);
+    Ok((listener, Some(files.with_certificate(certificate, key))))
 }

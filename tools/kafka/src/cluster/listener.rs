@@ -56,6 +56,11 @@ impl Listener {
         Listener { config, label, bound: OnceLock::new() }
     }
 
+    /// Returns the name under which the other nodes probe this port.
+    pub(crate) fn port_name(&self) -> String {
+        self.label.replacen(".address", "", 1)
+    }
+
     pub(crate) fn set_bound(&self, address: SocketAddr) {
         self.bound.get_or_init(|| address);
     }

@@ -200,17 +200,37 @@ impl Cluster {
     }
 
     /// Returns the newest owner of a partition that this broker knows of, with that owner's epoch.
+    /// This broker does not name itself while it cannot confirm that it still leads.
     pub(crate) fn leader(&self, stream: &StreamRoute, index: u32) -> Option<Leader> {
         let route = stream.partitions.get(index as usize)?;
         let routed = route.owner.map(|owner| (route.epoch, owner));
         // A grant can arrive before the table that shows it.
         let own = self.served(Some(stream), index.cast_signed()).ok();
+        let is_unconfirmed = own.as_ref().is_some_and(|(log, _)| self.is_unconfirmed(log));
         let own = own.map(|(_, epoch)| (epoch.packed(), self.id)).filter(|it| it.0 > route.epoch);
         let (epoch, id) = routed.max(own).max(self.successors.of(stream, index))?;
-        Some(Leader {
+        (id != self.id || !is_unconfirmed).then(|| Leader {
             leader_id: id.cast_signed(),
             leader_epoch: leader_epoch::of(Epoch::from_packed(epoch)),
         })
+    }
+
+    /// Returns whether this broker reaches neither a quorum of a partition that it owns, nor the
+    /// voters' majority. It would not learn of a successor.
+    pub(crate) fn is_unconfirmed(&self, partition: &Partition) -> bool {
+        partition.lacks_quorum() && !self.node.majority().held
+    }
+
+    /// Returns whether that holds for all partitions that this broker owns, so that it is of no use
+    /// to any client.
+    pub(crate) fn is_isolated(&self) -> bool {
+        if self.node.majority().held {
+            return false;
+        }
+        let mut owned = self.engine.partitions();
+        owned.retain(|partition| partition.owned.is_some());
+        let lacks_quorum = |id| self.engine.partition(id).is_some_and(|it| it.lacks_quorum());
+        !owned.is_empty() && owned.iter().all(|partition| lacks_quorum(&partition.id))
     }
 
     /// Like [`served`](Self::served), for a client that knows the leader epoch `asked`. It confirms

@@ -36,7 +36,7 @@ enum Call {
     Due(oneshot::Sender<Vec<(GroupName, Usage)>>),
 }
 
-type Inboxes = BTreeMap<u32, mpsc::Sender<Call>>;
+type Inboxes = BTreeMap<u32, (mpsc::Sender<Call>, Partition)>;
 
 #[derive(Debug, Default)]
 pub(crate) struct Coordinators(Mutex<Inboxes>);
@@ -84,7 +84,10 @@ impl Coordinators {
         partition: u32,
         call: impl FnOnce(oneshot::Sender<T>) -> Call,
     ) -> Result<T, ErrorCode> {
-        let inbox = self.inboxes().get(&partition).cloned();
+        // A coordinator without its quorum may have been replaced. Its members would keep the
+        // partitions that the successor gives away.
+        let inbox =
+            self.inboxes().get(&partition).filter(|it| !it.1.lacks_quorum()).map(|it| it.0.clone());
         let (sender, receiver) = oneshot::channel();
         let call = call(sender);
         let calling = async {
@@ -109,7 +112,7 @@ impl Coordinators {
                     let is_ours = |it: &Partition| it.name().stream.as_str() == COORDINATOR_STREAM;
                     if let Some(partition) = cluster.engine.partition(&id).filter(is_ours) {
                         let (inbox, calls) = mpsc::channel(CALLS_QUEUED_MAX);
-                        self.inboxes().insert(id.index.0, inbox);
+                        self.inboxes().insert(id.index.0, (inbox, partition.clone()));
                         running.insert(
                             id,
                             tasks.spawn(coordinate(cluster.clone(), partition, epoch, calls)),

@@ -142,7 +142,10 @@ impl Writers {
                     let checked =
                         check(shard, stream, records.0.pop().unwrap_or_default(), terms).await?;
                     let writer = self.writer(data.name.clone(), index, cluster.now());
-                    let served = cluster.served(stream, index).map(|(partition, _)| partition);
+                    let served = cluster.served(stream, index).and_then(|(partition, _)| {
+                        let is_leading = !cluster.is_unconfirmed(&partition);
+                        is_leading.then_some(partition).ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)
+                    });
                     shard
                         .within(timeout, writer.submit(served, checked, cluster.now()))
                         .await

@@ -101,9 +101,13 @@ impl Handler for MetadataRequest {
         let streams: Vec<_> = keys.iter().flat_map(|key| find(call, &table, key)).collect();
         cluster.find_successors(&table, &streams).await;
 
-        let brokers: Vec<_> =
+        let mut brokers: Vec<_> =
             table.nodes().filter_map(|node| cluster.broker(node, &call.peer.listener)).collect();
         let live: BTreeSet<_> = brokers.iter().map(|broker| broker.node_id).collect();
+        // Clients ask the broker that they used last, so they would never learn of a successor.
+        if brokers.len() > 1 && cluster.is_isolated() {
+            brokers.retain(|broker| broker.node_id != cluster.id.cast_signed());
+        }
         let topics = each(&keys, |key| match find(call, &table, key) {
             Ok(stream) => MetadataTopic {
                 name: Some(stream.name.clone()),
