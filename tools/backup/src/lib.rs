@@ -2,6 +2,7 @@
 //!
 //! A backup is one cut through all logs, with every record that was committed before it began.
 //! Calls must run on a tokio runtime. They use its timers to wait for a busy engine or a `prune`.
+//! Without the default feature `cluster`, the crate does not depend on `palisade-sidecar`.
 //!
 //! ```
 //! # use palisade_engine::*;
@@ -28,9 +29,18 @@
 
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
+#![cfg_attr(
+    not(feature = "cluster"),
+    allow(
+        dead_code,
+        irrefutable_let_patterns,
+        reason = "some code and variants serve only clusters"
+    )
+)]
 
 mod archive;
 mod backup;
+#[cfg(feature = "cluster")]
 mod cluster;
 mod copy;
 mod error;

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use palisade_engine::error::ReadError;
 use palisade_engine::transfer::{self, AppendTimes, Exported, Truncations};
 use palisade_engine::{Engine, Freshness, LogBounds, Offset, Partition, StoredBatch};
+#[cfg(feature = "cluster")]
 use palisade_sidecar::client::{ClientError, DataError, TransferClient};
 
 use crate::Result;
@@ -16,6 +17,7 @@ const BUSY_ATTEMPTS_MAX: usize = 10_000;
 
 pub(crate) enum Log {
     Local(LocalLog),
+    #[cfg(feature = "cluster")]
     Remote(TransferClient),
 }
 
@@ -91,6 +93,7 @@ impl Log {
                 let id = it.partition().id();
                 (id.stream.0, id.index.0)
             }
+            #[cfg(feature = "cluster")]
             Log::Remote(it) => (it.stream_id, it.partition),
         }
     }
@@ -107,6 +110,7 @@ impl Log {
                 }
                 bounds.cannot("read", self)
             }
+            #[cfg(feature = "cluster")]
             Log::Remote(it) => it.bounds().await.cannot("read", self),
         }
     }
@@ -126,6 +130,7 @@ impl Log {
                 // Whole objects would otherwise hold the memory that appends need.
                 Exported { batches: read.batches.iter().map(StoredBatch::copied).collect(), ..read }
             }
+            #[cfg(feature = "cluster")]
             Log::Remote(it) => match it.export(from, bytes_max).await {
                 Err(ClientError::Data(
                     DataError::BelowLogStart { .. } | DataError::BeyondEnd { .. },
@@ -143,6 +148,7 @@ impl Log {
                     .await
                     .cannot("restore", self)
             }
+            #[cfg(feature = "cluster")]
             Log::Remote(it) => it.import(start, batches).await.cannot("restore", self),
         }
     }
@@ -166,6 +172,7 @@ impl fmt::Display for Log {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Log::Local(it) => it.partition().name().fmt(f),
+            #[cfg(feature = "cluster")]
             Log::Remote(it) => write!(f, "{}/{}", it.stream, it.partition),
         }
     }

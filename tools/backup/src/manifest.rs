@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use palisade_sidecar::types::{CompactionConfig, Policy, QueueConfig};
+use palisade_sidecar_metadata::state::{CompactionConfig, Policy, QueueConfig};
 use serde::{Deserialize, Serialize};
 
 use crate::object::Object;

@@ -3,15 +3,13 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::future::ready;
-use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use futures_util::future::BoxFuture;
 use palisade_engine::{Engine, PartitionId};
-use palisade_sidecar::admin::AdminClient;
-use palisade_sidecar::client::DataClient;
+#[cfg(feature = "cluster")]
+use palisade_sidecar::{admin::AdminClient, client::DataClient};
 
-use crate::cluster::Cluster;
 use crate::log::Log;
 use crate::manifest::SavedStream;
 use crate::restore::fill::Destination;
@@ -29,8 +27,13 @@ impl Site {
     }
 
     /// A cluster. A call survives an outage that is shorter than the deadline of `client`.
-    pub fn cluster(admin: AdminClient, client: DataClient, admin_deadline: Duration) -> Site {
-        Site(Box::new(Cluster { admin, client, deadline: admin_deadline }))
+    #[cfg(feature = "cluster")]
+    pub fn cluster(
+        admin: AdminClient,
+        client: DataClient,
+        admin_deadline: std::time::Duration,
+    ) -> Site {
+        Site(Box::new(crate::cluster::Cluster { admin, client, deadline: admin_deadline }))
     }
 }
 

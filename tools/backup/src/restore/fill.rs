@@ -2,10 +2,9 @@
 
 use bytes::{Buf, Bytes};
 use futures_util::future::{BoxFuture, OptionFuture, join};
-use futures_util::stream;
-use palisade_engine::transfer::QueueReplay;
-use palisade_engine::{Offset, StoredBatch};
-use palisade_sidecar::client::{AppendOptions, DataClient, ProducerClient};
+use palisade_engine::StoredBatch;
+#[cfg(feature = "cluster")]
+use palisade_sidecar::client::{DataClient, ProducerClient};
 use tokio::sync::Semaphore;
 
 use super::SiteClock;
@@ -24,6 +23,7 @@ const SMALL_OBJECT_BYTES_MAX: u64 = 1 << 20;
 pub(crate) enum Destination {
     Log(Log),
     /// A node starts a new queue's log with its own state, so the jobs cannot keep their offsets.
+    #[cfg(feature = "cluster")]
     Queue {
         client: DataClient,
         name: String,
@@ -49,11 +49,14 @@ impl Destination {
                     restore_log(repository, saved, log).await?;
                     has_expired_records(saved, log, clock).await
                 }
+                #[cfg(feature = "cluster")]
                 Destination::Queue { client, name, producer_id } => {
                     let producer =
                         ProducerClient::named(client.clone(), name, saved.index, *producer_id, 0);
                     let name = format!("{name}/{}", saved.index);
-                    restore_jobs(repository, saved, producer, &name, clock).await.map(|()| false)
+                    super::jobs::restore_jobs(repository, saved, producer, &name, clock)
+                        .await
+                        .map(|()| false)
                 }
             }
         })
@@ -112,37 +115,4 @@ async fn has_expired_records(saved: &SavedLog, log: &Log, clock: SiteClock) -> R
     };
     let Some(read) = log.export(saved.start, 1).await? else { return Ok(false) };
     Ok(clock.now().0.saturating_sub(read.batches[0].append_time().0) / 1000 >= age_max_ms)
-}
-
-/// Sends the jobs that were unfinished when the queue's state was read, and all later ones.
-async fn restore_jobs(
-    repository: &Repository,
-    saved: &SavedLog,
-    mut producer: ProducerClient,
-    name: &str,
-    clock: SiteClock,
-) -> Result<()> {
-    let state_end = Offset(saved.state_end.unwrap_or(u64::MAX));
-    let mut replay = QueueReplay::new(Offset(saved.start));
-    for object in saved.objects.iter().filter(|it| it.start < state_end.0) {
-        let batches = repository.load(*object).await?.1;
-        let mut state = batches.iter().filter(|it| it.base_offset() < state_end);
-        state.try_for_each(|it| replay.apply(it)).cannot("restore", name)?;
-    }
-    let unfinished = replay.finish().cannot("restore", name)?;
-    for object in &saved.objects {
-        let mut batches = Vec::new();
-        for stored in repository.load(*object).await?.1 {
-            let jobs = unfinished.jobs_in(&stored, clock.now()).cannot("restore", name)?;
-            if !jobs.is_empty() {
-                let jobs =
-                    jobs.compressed(stored.encoding().compression).cannot("restore", name)?;
-                batches.push((jobs.into(), ()));
-            }
-        }
-        let sent = producer.append_all(stream::iter(batches), AppendOptions::default(), |(), _| {});
-        sent.await.cannot("restore", name)?;
-        repository.counters.advance(object.records());
-    }
-    Ok(())
 }

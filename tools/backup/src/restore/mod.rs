@@ -5,6 +5,8 @@
 
 mod clock;
 pub(crate) mod fill;
+#[cfg(feature = "cluster")]
+mod jobs;
 mod mark;
 mod sources;
 
@@ -12,7 +14,7 @@ use std::collections::BTreeMap;
 
 use futures_util::future::BoxFuture;
 use palisade_engine::id::StreamName;
-use palisade_sidecar::types::{GROUPS_SUFFIX, KAFKA_GROUPS_STREAM};
+use palisade_sidecar_metadata::state::{GROUPS_SUFFIX, KAFKA_GROUPS_STREAM};
 use tokio::sync::Semaphore;
 
 pub(crate) use self::clock::SiteClock;

@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use palisade_engine::error::ReadError;
 use palisade_engine::transfer::{self, Restoring};
 use palisade_engine::{Engine, Partition, PartitionId};
-use palisade_sidecar::types::CompactionConfig;
+use palisade_sidecar_metadata::state::CompactionConfig;
 
 use crate::BackupError::{self, Refused};
 use crate::Result;
