@@ -9,7 +9,7 @@ use crate::harness::partitions::{owner, partition};
 use crate::log_commands::{palisade, scratch};
 
 /// Runs a command, and returns its exit code, its output and its errors.
-fn attempt(cluster: &Cluster, command: &str, input: &str) -> (i32, String, String) {
+pub(crate) fn attempt(cluster: &Cluster, command: &str, input: &str) -> (i32, String, String) {
     let admin = cluster.admin("v1");
     let mut arguments: Vec<_> = command.split(' ').collect();
     if !command.starts_with("backup prune") {
@@ -23,17 +23,17 @@ fn attempt(cluster: &Cluster, command: &str, input: &str) -> (i32, String, Strin
     (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
 }
 
-fn run(cluster: &Cluster, command: &str, input: &str) -> String {
+pub(crate) fn run(cluster: &Cluster, command: &str, input: &str) -> String {
     let (code, output, errors) = attempt(cluster, command, input);
     assert_eq!(code, 0, "{command}: {output}{errors}");
     output
 }
 
-fn run_json(cluster: &Cluster, command: &str) -> Value {
+pub(crate) fn run_json(cluster: &Cluster, command: &str) -> Value {
     serde_json::from_str(&run(cluster, &format!("{command} --json"), "")).unwrap()
 }
 
-fn until_found(cluster: &Cluster, text: &str) {
+pub(crate) fn until_found(cluster: &Cluster, text: &str) {
     cluster.until(&format!("doctor finds {text}"), || {
         attempt(cluster, "doctor --json", "").1.contains(text)
     });

@@ -31,4 +31,5 @@ mod recovery;
 mod released;
 mod security;
 mod torture;
+mod verdict;
 mod voter_procedures;

@@ -33,7 +33,7 @@ pub(crate) async fn run(command: &PartitionCommand, json: bool) -> anyhow::Resul
             let expected_epoch = args.expected_epoch.clone();
             (AdminChange::ChangeReplicas { partition, replicas, expected_epoch }, &args.change)
         }
-        PartitionCommand::Recover(args) => return crate::rescue::recover(args, json).await,
+        PartitionCommand::Recover(args) => return crate::unclean_election::run(args, json).await,
     };
     submit_and_print(change, args, json).await
 }
@@ -66,9 +66,10 @@ fn table(partitions: &[PartitionHealth]) -> String {
         "losses",
         "not in sync",
     ]);
-    for PartitionHealth { entry: partition, replica_states, .. } in partitions {
+    for PartitionHealth { entry: partition, replica_states, copies, .. } in partitions {
         let faulty = replica_states.iter().filter(|it| it.state != ReplicaState::InSync);
-        let faulty: Vec<_> = faulty.map(ToString::to_string).collect();
+        let copies = copies.iter().map(ToString::to_string);
+        let faulty: Vec<_> = faulty.map(ToString::to_string).chain(copies).collect();
         let faulty = match (replica_states.is_empty(), faulty.is_empty()) {
             (true, _) => "unknown".to_owned(),
             (false, true) => "none".to_owned(),

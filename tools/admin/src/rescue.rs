@@ -4,25 +4,24 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context;
 use futures_util::future::try_join_all;
-use palisade_cli::{AdminArgs, ChangeArgs, PartitionRecoverArgs, StreamAdoptArgs};
+use palisade_cli::{AdminArgs, StreamAdoptArgs};
 use palisade_process::outcome::{Outcome, Refusal};
 use palisade_sidecar::admin::{
-    AdminAnswer, AdminChange, AdminClient, Adoption, NodeEntry, SafeguardChange, SafeguardRequest,
+    AdminAnswer, AdminClient, Adoption, NodeEntry, SafeguardChange, SafeguardRequest,
 };
-use palisade_sidecar::state::{Duty, Epoch, NodeId, OperationId, PartitionId};
+use palisade_sidecar::state::{Duty, NodeId, OperationId, PartitionId};
 use palisade_sidecar::types::GROUPS_SUFFIX;
 use uuid::Uuid;
 
-use crate::losses::warn_and_confirm;
-use crate::{classify, print_answer, submit};
+use crate::{classify, print_answer};
 
 /// A replica as its node reports it.
-struct Replica {
-    node: NodeId,
-    stream: String,
-    id: PartitionId,
+pub(crate) struct Replica {
+    pub(crate) node: NodeId,
+    pub(crate) stream: String,
+    pub(crate) id: PartitionId,
     /// A replica that has moved away leaves an empty log behind.
-    is_empty: bool,
+    pub(crate) is_empty: bool,
     /// The node has seen the stream's restore begin, but not end.
     is_restoring: bool,
 }
@@ -59,7 +58,8 @@ pub(crate) async fn adopt(args: &StreamAdoptArgs, json: bool) -> anyhow::Result<
     let is_new = !known.contains_key(&adoption.uuid);
     let is_restoring = adoption.is_restoring;
     let operation_id = args.change.operation_id.map(OperationId);
-    let answer = propose(SafeguardChange::Adopt(adoption), operation_id, &args.change).await?;
+    let answer =
+        propose(SafeguardChange::Adopt(adoption), operation_id, args.change.dry_run, admin).await?;
     let outcome = print_answer(&answer, json)?;
     if outcome != Outcome::Done || args.change.dry_run || !is_new {
         return Ok(outcome);
@@ -77,7 +77,8 @@ pub(crate) async fn adopt(args: &StreamAdoptArgs, json: bool) -> anyhow::Result<
     }
     let groups = format!("{}{GROUPS_SUFFIX}", args.name);
     if let [only] = &adoptions(&unknown, &groups)[..] {
-        let answer = propose(SafeguardChange::Adopt(only.clone()), None, &args.change).await?;
+        let answer =
+            propose(SafeguardChange::Adopt(only.clone()), None, args.change.dry_run, admin).await?;
         if !matches!(answer, AdminAnswer::Admitted { .. }) {
             eprintln!("warning: its consumer groups were not adopted; try that with {groups}");
         }
@@ -103,41 +104,10 @@ fn adoptions(replicas: &[Replica], name: &str) -> Vec<Adoption> {
     streams.into_iter().map(adoption).collect()
 }
 
-pub(crate) async fn recover(args: &PartitionRecoverArgs, json: bool) -> anyhow::Result<Outcome> {
-    let PartitionRecoverArgs { partition, from, expected_epoch, confirm, change } = args;
-    let loss = format!("this gives up the records of {partition} that {from} does not have");
-    warn_and_confirm(Some(loss), change, confirm, json)?;
-    let accept = AdminChange::AcceptLoss {
-        partition: partition.clone(),
-        replica: from.clone(),
-        expected_epoch: expected_epoch.clone(),
-    };
-    let mut answer = submit(accept, change).await?;
-    if matches!(&answer, AdminAnswer::Refused { reason, .. } if reason == "not_a_replica")
-        && let Some(expected_epoch) = Epoch::parse(expected_epoch)
-        && let Some(Replica { node, id, .. }) = find_former(args).await?
-    {
-        let accept = SafeguardChange::AcceptLoss { partition: id, expected_epoch, replica: node };
-        // The expected epoch makes a repetition harmless.
-        answer = propose(accept, None, change).await?;
-    }
-    print_answer(&answer, json)
-}
-
-/// Returns the replica that a live node still has, although it has left the partition.
-async fn find_former(args: &PartitionRecoverArgs) -> anyhow::Result<Option<Replica>> {
-    let admin = &args.change.admin;
-    let client = admin.client()?;
-    let Some((name, index)) = args.partition.rsplit_once('/') else { return Ok(None) };
-    let stream = client.stream(name, admin.deadline).await.map_err(classify)?;
-    let nodes = client.nodes(admin.deadline).await.map_err(classify)?;
-    let node = nodes.iter().find(|it| it.name == args.from && !it.gone);
-    let (Some(stream), Some(node)) = (stream, node) else { return Ok(None) };
-    let id = PartitionId { stream: stream.uuid, index: index.parse()? };
-    Ok(replicas_of(node, admin).await?.into_iter().find(|it| it.id == id && !it.is_empty))
-}
-
-async fn replicas_of(node: &NodeEntry, admin: &AdminArgs) -> anyhow::Result<Vec<Replica>> {
+pub(crate) async fn replicas_of(
+    node: &NodeEntry,
+    admin: &AdminArgs,
+) -> anyhow::Result<Vec<Replica>> {
     let client =
         AdminClient::with_credentials(vec![node.admin_address.clone()], admin.credentials.load()?);
     let asking = || format!("asking node {}", node.name);
@@ -162,13 +132,14 @@ async fn replicas_of(node: &NodeEntry, admin: &AdminArgs) -> anyhow::Result<Vec<
     Ok(replicas)
 }
 
-async fn propose(
+pub(crate) async fn propose(
     change: SafeguardChange,
     operation_id: Option<OperationId>,
-    args: &ChangeArgs,
+    dry_run: bool,
+    admin: &AdminArgs,
 ) -> anyhow::Result<AdminAnswer> {
     let mut request = SafeguardRequest::new(change);
-    request.dry_run = args.dry_run;
+    request.dry_run = dry_run;
     request.operation_id = operation_id;
-    args.admin.client()?.safeguard(&request, args.admin.deadline).await.map_err(classify)
+    admin.client()?.safeguard(&request, admin.deadline).await.map_err(classify)
 }

@@ -65,7 +65,10 @@ async fn watch_on_screen(args: &StatusArgs) -> anyhow::Result<Outcome> {
     let _screen = Screen::open()?;
     loop {
         let next = Instant::now() + WATCH_EVERY;
-        let response = client.status(args.admin.deadline).await;
+        let response = client.cluster_status(args.admin.deadline).await.map(|status| {
+            page.set_verdict(status.verdict);
+            status.report
+        });
         page.update(response.map_err(|error| error.to_string()), opened.elapsed());
         let (width, height) = terminal_size().unwrap_or(SIZE_UNKNOWN);
         write(&redraw(&page.lines(opened.elapsed(), width.into(), height.into())))?;
@@ -97,7 +100,7 @@ fn write(text: &str) -> std::io::Result<()> {
 }
 
 fn whole_page(status: &ClusterStatus, is_terminal: bool) -> String {
-    page(&status.report, is_terminal)
+    page(&status.report, status.verdict.as_ref(), is_terminal)
         + &tolerance_page(&status.survives)
         + &consumers_page(&status.consumers)
 }

@@ -1,25 +1,28 @@
-//! Formats the status as text: first the majority, then what is stopped, then the rest. Does no
-//! I/O.
+//! Formats the status as text: the verdict, the majority, what is stopped, and then the rest. Does
+//! no I/O.
 
 use std::fmt::Write as _;
 
 use comfy_table::Table;
 use comfy_table::presets::NOTHING;
 use palisade_process::quantities::counted;
-use palisade_sidecar::admin::{NodeEntry, StatusReport};
+use palisade_sidecar::admin::{NodeEntry, StatusReport, Verdict};
 use palisade_sidecar::role::{Job, Majority};
 use palisade_sidecar::state::Duty;
+
+use crate::verdict_page::{details, headline};
 
 /// The maximum number of nodes to list. The rest are only counted.
 const NODES_MAX: usize = 20;
 
 pub(super) const GREEN: &str = "\x1b[1;32m";
+pub(super) const YELLOW: &str = "\x1b[1;33m";
 pub(super) const RED: &str = "\x1b[1;31m";
 pub(super) const PLAIN: &str = "\x1b[0m";
 
 /// Formats the whole page, optionally with terminal colours.
-pub(super) fn page(status: &StatusReport, with_colours: bool) -> String {
-    let mut text = String::new();
+pub(super) fn page(status: &StatusReport, verdict: Option<&Verdict>, with_colours: bool) -> String {
+    let mut text = headline(verdict, with_colours) + "\n";
     let majority = &status.majority;
     let colour = if majority.held { GREEN } else { RED };
     let (begin, end) = if with_colours { (colour, PLAIN) } else { ("", "") };
@@ -51,6 +54,7 @@ pub(super) fn page(status: &StatusReport, with_colours: bool) -> String {
             list.iter().for_each(|line| text.push_str(&format!("  {sign} {line}\n")));
         }
     }
+    text.extend(details(verdict).into_iter().map(|line| line + "\n"));
     text.push_str(&faults(status));
     text.push_str(&load(status));
     let _ = writeln!(text, "\n{}", voters(status));
@@ -226,16 +230,16 @@ mod tests {
     }
 
     #[test]
-    fn the_majority_comes_first_and_then_what_stops() {
-        let text = page(&status(1), false);
+    fn the_majority_follows_the_verdict_and_then_what_stops() {
+        let text = page(&status(1), Some(&Verdict::default()), false);
 
         assert!(
-            text.starts_with("metadata majority LOST: 1 live, 2 needed; missing v2, v3"),
+            text.contains("found\nmetadata majority LOST: 1 live, 2 needed; missing v2, v3"),
             "{text}"
         );
         assert!(text.find("stops now") < text.find("continues"));
         assert!(text.contains("no leader for 2.5 s") && !text.contains('\x1b'), "{text}");
-        assert!(page(&status(2), true).starts_with("\x1b[1;32mmetadata majority HELD"));
+        assert!(page(&status(2), None, true).contains("\x1b[1;32mmetadata majority HELD"));
     }
 
     #[test]

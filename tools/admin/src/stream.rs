@@ -13,8 +13,8 @@ use palisade_cli::{
 use palisade_process::outcome::{Outcome, UsageError};
 use palisade_process::quantities::counted;
 use palisade_sidecar::admin::{
-    AdminChange, ConfigureRequest, CreateQueueRequest, CreateStreamRequest, PartitionEntry,
-    StreamHealth,
+    AdminChange, ConfigureRequest, CreateQueueRequest, CreateStreamRequest, LogCompaction,
+    LogEntry, PartitionEntry, StreamHealth,
 };
 use palisade_sidecar::state::{OperationId, QueueConfig, StreamKind};
 use palisade_sidecar::types::CompactionConfig;
@@ -23,9 +23,13 @@ use serde::de::value::{Error as ValueError, StrDeserializer};
 use serde::{Deserialize, Serialize};
 
 use super::{api_name, classify, not_found, print_answer, show, submit_and_print};
+use crate::logs::Logs;
 use crate::losses::{Before, warn_and_confirm};
 use crate::partition::describe_replicas;
-use crate::tolerance_page;
+use crate::{status_page, tolerance_page};
+
+/// `stream show` must also work with a hung owner.
+const OWNER_WAIT: std::time::Duration = std::time::Duration::from_secs(2);
 
 pub(crate) async fn run(command: &StreamCommand, json: bool) -> anyhow::Result<Outcome> {
     match command {
@@ -34,6 +38,7 @@ pub(crate) async fn run(command: &StreamCommand, json: bool) -> anyhow::Result<O
         StreamCommand::Show(args) => show_one(args, json).await,
         StreamCommand::Set(args) => set(args, json).await,
         StreamCommand::Grow(args) => grow(args, json).await,
+        StreamCommand::Trim(args) => crate::logs::trim(args, json).await,
         StreamCommand::Delete(args) => delete(args, json).await,
         StreamCommand::Adopt(args) => crate::rescue::adopt(args, json).await,
     }
@@ -135,6 +140,8 @@ struct StreamDetails {
     #[serde(flatten)]
     stream: StreamHealth,
     owners: Vec<PartitionEntry>,
+    /// The logs whose owners have answered.
+    logs: Vec<LogEntry>,
 }
 
 async fn show_one(args: &StreamShowArgs, json: bool) -> anyhow::Result<Outcome> {
@@ -143,7 +150,10 @@ async fn show_one(args: &StreamShowArgs, json: bool) -> anyhow::Result<Outcome> 
     let stream = client.stream_health(&args.name, deadline).await.map_err(classify)?;
     let stream = stream.ok_or_else(|| not_found("stream", &args.name))?;
     let owners = client.partitions(Some(&args.name), deadline).await.map_err(classify)?;
-    show(&StreamDetails { stream, owners }, json, text_of)
+    let Logs { found, errors } = Logs::ask(&owners, &args.admin, deadline.min(OWNER_WAIT)).await?;
+    errors.iter().for_each(|error| eprintln!("palisade: {error}"));
+    let logs = found.into_values().map(|(log, _)| log).collect();
+    show(&StreamDetails { stream, owners, logs }, json, text_of)
 }
 
 fn text_of(details: &StreamDetails) -> String {
@@ -159,10 +169,16 @@ fn text_of(details: &StreamDetails) -> String {
         0 => "any age".to_owned(),
         ms => format!("{ms} ms"),
     };
+    let size = status_page::bytes(details.logs.iter().map(|log| log.bytes).sum());
+    let size = match stream.partitions.saturating_sub(details.logs.len()) {
+        0 => format!("{size} for each copy"),
+        unknown => format!("{size} for each copy, without {}", counted(unknown, "partition")),
+    };
     let lines = [
         format!("stream {} ({}), version {}", stream.name, api_name(&stream.kind), stream.version),
         format!("  uuid        {}", stream.uuid),
         format!("  partitions  {}", stream.partitions),
+        format!("  size        {size}"),
         format!("  replicas    {}, acknowledged by {}{fewer}", stream.replicas, stream.ack_quorum),
         format!("  survives    {survives}"),
         format!("  policy      {}", api_name(&stream.policy)),
@@ -175,14 +191,30 @@ fn text_of(details: &StreamDetails) -> String {
     ];
     let mut table = Table::new();
     table.load_preset(UTF8_FULL_CONDENSED);
-    table.set_header(["partition", "owner", "epoch", "replicas"]);
+    let head = ["partition", "owner", "epoch", "replicas", "start", "end", "size"];
+    table.set_header(head.into_iter().chain(compaction.map(|_| "compacted")));
     for partition in &details.owners {
         let owner = match (&partition.owner, partition.owner_gone) {
             (Some(owner), true) => format!("{owner} (gone)"),
             (Some(owner), false) => owner.clone(),
             (None, _) => "none".to_owned(),
         };
-        table.add_row([&partition.name, &owner, &partition.epoch, &describe_replicas(partition)]);
+        let mut row = vec![
+            partition.name.clone(),
+            owner,
+            partition.epoch.clone(),
+            describe_replicas(partition),
+        ];
+        if let Ok(at) = details.logs.binary_search_by_key(&partition.index, |log| log.index) {
+            let log = &details.logs[at];
+            row.extend([
+                log.log_start.to_string(),
+                log.committed.to_string(),
+                status_page::bytes(log.bytes),
+            ]);
+            row.extend(log.compaction.as_ref().map(describe_progress));
+        }
+        table.add_row(row);
     }
     let more = match stream.partitions.saturating_sub(details.owners.len()) {
         0 => String::new(),
@@ -229,6 +261,18 @@ fn describe_compaction(config: CompactionConfig) -> String {
         format_duration(settings.lag_min),
         format_duration(settings.tombstone_delay)
     )
+}
+
+fn describe_progress(compaction: &LogCompaction) -> String {
+    let mut text = format!("below {}", compaction.cleaned);
+    if compaction.replicas_behind > 0 {
+        text +=
+            &format!("; tombstones wait for {}", counted(compaction.replicas_behind, "replica"));
+    }
+    if let Some(error) = &compaction.error {
+        text += &format!("; stopped: {error}");
+    }
+    text
 }
 
 async fn configure(

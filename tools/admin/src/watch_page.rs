@@ -6,9 +6,10 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use palisade_process::quantities::counted;
-use palisade_sidecar::admin::StatusReport;
+use palisade_sidecar::admin::{StatusReport, Verdict};
 
 use super::status_page::{GREEN, PLAIN, RED, bytes, counts, nodes, time, voters};
+use super::verdict_page::{details, headline};
 
 /// The maximum number of events to keep.
 const EVENTS_MAX: usize = 100;
@@ -23,6 +24,7 @@ const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█']
 #[derive(Debug, Default)]
 pub(super) struct WatchPage {
     last: Option<StatusReport>,
+    verdict: Option<Verdict>,
     /// The error of the last request, if it failed.
     last_error: Option<String>,
     /// The events with their times, newest first.
@@ -57,6 +59,10 @@ impl WatchPage {
             self.samples.pop_front();
         }
         self.last = Some(status);
+    }
+
+    pub(super) fn set_verdict(&mut self, verdict: Option<Verdict>) {
+        self.verdict = verdict;
     }
 
     fn note(&mut self, at: Duration, what: String) {
@@ -94,6 +100,7 @@ impl WatchPage {
             lines.push("  showing the last known status".to_owned());
         }
         let Some(status) = &self.last else { return lines };
+        lines.push(headline(self.verdict.as_ref(), true));
         let majority = &status.majority;
         let (colour, word) = if majority.held { (GREEN, "HELD") } else { (RED, "LOST") };
         lines.push(format!("{colour}metadata majority {word}{PLAIN}: {}", counts(majority)));
@@ -110,6 +117,7 @@ impl WatchPage {
                 lines.extend(list.iter().map(|line| format!("  {line}")));
             }
         }
+        lines.extend(details(self.verdict.as_ref()));
         lines.push(String::new());
         let now = self.samples.back().copied().unwrap_or_default();
         for (place, name) in ["records in", "records out", "changes"].into_iter().enumerate() {

@@ -45,7 +45,9 @@ pub use node::{NodeAdminCommand, NodeCommand, NodeDutyArgs, NodeShowArgs};
 pub use op::{OpCommand, OpShowArgs};
 pub use palisade_process::args::{Io, SidecarCommand, parse_address};
 pub use palisade_process::security::CredentialArgs;
-pub use partition::{PartitionCommand, PartitionListArgs, PartitionRecoverArgs, PartitionShowArgs};
+pub use partition::{
+    PartitionCommand, PartitionListArgs, PartitionRecoverArgs, PartitionShowArgs, parse_partition,
+};
 pub use queue::{QueueArgs, QueueCommand, QueueReceiveArgs, QueueSettleArgs, QueueWorkArgs};
 pub use rebalance::RebalanceArgs;
 pub use recover::{RecoverCommand, RecoverRetentionArgs, SnapshotCommand, SnapshotRestoreArgs};
@@ -53,7 +55,7 @@ pub use start::Start;
 pub use status::StatusArgs;
 pub use stream::{
     CompactionArgs, StreamAdoptArgs, StreamCommand, StreamCreateArgs, StreamDeleteArgs,
-    StreamGrowArgs, StreamSetArgs, StreamShowArgs,
+    StreamGrowArgs, StreamSetArgs, StreamShowArgs, StreamTrimArgs,
 };
 pub use torture::TortureArgs;
 pub use user::{RightsArgs, UserCommand};

@@ -72,15 +72,16 @@ pub struct PartitionReplicasArgs {
 
 #[derive(Debug, Args)]
 pub struct PartitionRecoverArgs {
-    /// The partition, for example `orders/3`.
-    #[arg(value_name = "STREAM/NUMBER", value_parser = parse_partition)]
-    pub partition: String,
+    /// The partitions, for example `orders/3`. The name of a stream stands for those of its
+    /// partitions that cannot continue without a loss, and that have a replica on `--from`.
+    #[arg(value_name = "STREAM[/NUMBER]", required = true)]
+    pub partitions: Vec<String>,
     /// The node whose replica the partition continues from. It may be a former member.
     #[arg(long, value_name = "NODE")]
     pub from: String,
-    /// The current epoch of the partition (see `partition show`).
-    #[arg(long, value_name = "EPOCH")]
-    pub expected_epoch: String,
+    /// The current epoch of each `STREAM/NUMBER`, separated by commas (see `partition show`).
+    #[arg(long, value_name = "EPOCH", value_delimiter = ',')]
+    pub expected_epoch: Vec<String>,
     #[command(flatten)]
     pub confirm: ConfirmArgs,
     #[command(flatten)]
@@ -88,7 +89,11 @@ pub struct PartitionRecoverArgs {
 }
 
 /// Checks the syntax of `STREAM/NUMBER`.
-fn parse_partition(text: &str) -> Result<String, String> {
+///
+/// # Errors
+///
+/// A text that says what is expected.
+pub fn parse_partition(text: &str) -> Result<String, String> {
     match text.rsplit_once('/') {
         Some((stream, number)) if !stream.is_empty() && number.parse::<u32>().is_ok() => {
             Ok(text.to_owned())

@@ -13,7 +13,7 @@ pub enum StreamCommand {
     Create(StreamCreateArgs),
     /// List the streams.
     List(AdminArgs),
-    /// Show the settings of a stream and the owners of its partitions.
+    /// Show the settings of a stream, and the owners, offsets and sizes of its partitions.
     Show(StreamShowArgs),
     /// Change the replicas, policy, segment size, retention or compaction of a stream.
     Set(StreamSetArgs),
@@ -23,6 +23,8 @@ pub enum StreamCommand {
     /// A running `produce` uses new partitions within about two seconds, unless it has `--key`,
     /// `--key-separator`, `--producer`, `--partition` or `--partitions`.
     Grow(StreamGrowArgs),
+    /// Delete the oldest records of a stream. The remaining ones keep their offsets.
+    Trim(StreamTrimArgs),
     /// Delete a stream, with its records and its consumer groups.
     Delete(StreamDeleteArgs),
     /// Take back a stream that the nodes have, but that restored metadata does not know.
@@ -176,6 +178,28 @@ pub struct StreamGrowArgs {
     pub confirm: ConfirmArgs,
     #[command(flatten)]
     pub change: ChangeArgs,
+}
+
+#[derive(Debug, Args)]
+pub struct StreamTrimArgs {
+    /// The name of the stream.
+    pub name: String,
+    /// Trim only this partition. `--before` needs it if the stream has several.
+    #[arg(long, value_name = "NUMBER")]
+    pub partition: Option<u32>,
+    /// Delete the records below this offset.
+    #[arg(long, value_name = "OFFSET", required_unless_present = "all")]
+    pub before: Option<u64>,
+    /// Delete all records that are committed now.
+    #[arg(long, conflicts_with = "before")]
+    pub all: bool,
+    /// Show where the partitions would start, without trimming them.
+    #[arg(long)]
+    pub dry_run: bool,
+    #[command(flatten)]
+    pub confirm: ConfirmArgs,
+    #[command(flatten)]
+    pub admin: AdminArgs,
 }
 
 #[derive(Debug, Args)]

@@ -3,6 +3,7 @@
 //! A batch is sent when it is full, or when the input pauses for longer than the linger.
 
 use std::io::{self, BufReader, Read};
+use std::sync::OnceLock;
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
@@ -44,6 +45,7 @@ pub(super) struct Batcher {
     has_tombstones: bool,
     headers: Vec<(String, String)>,
     compression: Compression,
+    first_without_key: OnceLock<u64>,
 }
 
 impl Batcher {
@@ -57,6 +59,7 @@ impl Batcher {
             key_separator: args.key_separator.clone().map(String::into_bytes),
             headers: args.header.iter().cloned().chain(args.delay.map(delay_header)).collect(),
             compression: args.compression.into(),
+            first_without_key: OnceLock::new(),
         }
     }
 
@@ -69,6 +72,8 @@ impl Batcher {
         let headers = headers.collect::<Vec<_>>();
         let mut line = Vec::new();
         let tombstone_headers = [&headers[..], &[(TOMBSTONE_HEADER, &[][..])]].concat();
+        // A file may end with blank lines, which a compacted stream would refuse for lack of a key.
+        let mut blank_lines = Vec::new();
         let mut read_all = || {
             for number in 1u64.. {
                 if !self.framing.read(&mut input, &mut line).context("reading standard input")? {
@@ -80,14 +85,25 @@ impl Batcher {
                          may not match; convert it with `iconv -f UTF-16 -t UTF-8`"
                     );
                 }
+                if self.has_text_keys() && matches!(line[..], [] | [b'\r']) {
+                    blank_lines.push(line.clone());
+                    continue;
+                }
                 let batches = &mut input.get_mut().0;
-                let record = self.record_of(&line, &headers);
-                let pushed = if self.is_tombstone(&record) {
-                    batches.push(&record.with_headers(&tombstone_headers))
-                } else {
-                    batches.push(&record)
-                };
-                pushed.with_context(|| format!("record {number} of standard input"))?;
+                let first = number - blank_lines.len() as u64;
+                let held = std::mem::take(&mut blank_lines);
+                for (number, line) in (first..).zip(held.iter().chain([&line])) {
+                    let record = self.record_of(line, &headers);
+                    if record.key().is_none() {
+                        self.first_without_key.get_or_init(|| number);
+                    }
+                    let pushed = if self.is_tombstone(&record) {
+                        batches.push(&record.with_headers(&tombstone_headers))
+                    } else {
+                        batches.push(&record)
+                    };
+                    pushed.with_context(|| format!("record {number} of standard input"))?;
+                }
                 if batches.has_failed {
                     break;
                 }
@@ -108,8 +124,16 @@ impl Batcher {
     }
 
     fn has_utf16_key(&self, line: &[u8]) -> bool {
-        let has_text_keys = self.key_separator.is_some() && self.framing == Framing::Lines;
-        has_text_keys && matches!(line, [0xff, 0xfe, ..] | [0xfe, 0xff, ..])
+        self.has_text_keys() && matches!(line, [0xff, 0xfe, ..] | [0xfe, 0xff, ..])
+    }
+
+    fn has_text_keys(&self) -> bool {
+        self.key_separator.is_some() && self.framing == Framing::Lines
+    }
+
+    /// Returns the number of the first record that had no key.
+    pub(super) fn first_without_key(&self) -> Option<u64> {
+        self.first_without_key.get().copied()
     }
 
     fn record_of<'a>(&self, line: &'a [u8], headers: &'a [(&'a str, &'a [u8])]) -> Record<'a> {

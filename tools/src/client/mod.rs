@@ -228,12 +228,15 @@ fn classify(error: ClientError) -> anyhow::Error {
             let what = "if this producer has never sent anything, pass --first";
             Refusal(format!("{error}; {what}")).into()
         }
-        ClientError::Data(DataError::Malformed { reason })
-            if *reason == AppendError::MissingKey.to_string() =>
-        {
+        ClientError::Data(DataError::Malformed { reason }) if is_missing_key(&error) => {
             let what = "pass --key-separator, and put the separator into every record";
             Refusal(format!("{reason}; {what}")).into()
         }
         _ => Refusal(error.to_string()).into(),
     }
+}
+
+fn is_missing_key(error: &ClientError) -> bool {
+    let missing = AppendError::MissingKey.to_string();
+    matches!(error, ClientError::Data(DataError::Malformed { reason }) if *reason == missing)
 }

@@ -74,8 +74,9 @@ pub(crate) async fn run(args: &ProduceArgs, json: bool) -> anyhow::Result<Outcom
     if !is_bound && args.partition.is_none() && args.partitions.is_none() {
         tokio::spawn(follow_growth(client.clone(), args.stream.clone(), used, found));
     }
-    let batcher = Batcher::new(args);
-    let reading = tokio::task::spawn_blocking(move || batcher.read_batches(queues));
+    let batcher = Arc::new(Batcher::new(args));
+    let reader = batcher.clone();
+    let reading = tokio::task::spawn_blocking(move || reader.read_batches(queues));
     let failure = writers.finish(interrupted, grown).await?;
     let sent: Vec<Sent> = writers.counts.iter().map(|sent| *lock(sent)).collect();
     let Some(failure) = failure else {
@@ -89,6 +90,11 @@ pub(crate) async fn run(args: &ProduceArgs, json: bool) -> anyhow::Result<Outcom
     // Standard input may never end, so do not wait for the reader thread.
     let is_any_sent = sent.iter().any(|sent| sent.records + sent.repeated > 0);
     let Failure { error, is_outcome_unknown } = failure;
+    if let Some(number) =
+        batcher.first_without_key().filter(|_| error.as_ref().is_some_and(super::is_missing_key))
+    {
+        eprintln!("palisade: record {number} of standard input has no key");
+    }
     let why = match &error {
         None => "interrupted".to_owned(),
         Some(error) => match waiting_owner(&client, &args.stream, &sent).await {
