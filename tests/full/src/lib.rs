@@ -4,6 +4,7 @@
 //! `palisade torture`, an operator, backups, and the checks of liveness and truth.
 
 mod backups;
+mod calm;
 mod compaction;
 mod disasters;
 mod kafka;

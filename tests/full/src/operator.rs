@@ -86,15 +86,22 @@ impl Operator<'_> {
     /// Undoes the changes that weaken the cluster until it is dropped, because a change with an
     /// unknown outcome may take effect late.
     pub(crate) async fn keep_undoing(&self) {
+        let mut weakened = BTreeSet::new();
         for seconds in 1.. {
-            if let Err(error) = self.undo(seconds > UNDO_ATTEMPTS).await {
-                self.cluster.note(format!("the operator cannot undo a change: {error}"));
+            // A stream that a restore has only just created lacks replicas too.
+            let is_stuck = |stream: &str| seconds > UNDO_ATTEMPTS && weakened.contains(stream);
+            match self.undo(is_stuck).await {
+                Ok(streams) => weakened = streams,
+                Err(error) => {
+                    self.cluster.note(format!("the operator cannot undo a change: {error}"));
+                }
             }
             sleep(Duration::from_secs(seconds)).await;
         }
     }
 
-    async fn undo(&self, is_stuck: bool) -> anyhow::Result<()> {
+    /// Returns the streams that lacked replicas.
+    async fn undo(&self, is_stuck: impl Fn(&str) -> bool) -> anyhow::Result<BTreeSet<String>> {
         let admin = self.cluster.admin();
         let mut changes = Vec::new();
         let status = admin.status(ADMIN_DEADLINE).await?;
@@ -112,19 +119,19 @@ impl Operator<'_> {
             let is_weak = partition.replicas.len() < 3
                 || partition.replicas.len() == usize::from(partition.ack_quorum);
             if is_weak && !partition.name.starts_with(SINGLE) {
-                if is_stuck {
+                if is_stuck(&stream_of(&partition.name)) {
                     changes.extend(self.recover(&partition));
                 }
                 weakened.insert(stream_of(&partition.name));
             }
         }
-        for stream in weakened {
-            self.declare(admin, stream, (3, 2, 0)).await?;
+        for stream in &weakened {
+            self.declare(admin, stream.clone(), (3, 2, 0)).await?;
         }
         for change in changes {
             self.change(admin, change).await?;
         }
-        Ok(())
+        Ok(weakened)
     }
 
     /// Continues a stuck partition from its owner, so that its records can still be checked.

@@ -19,7 +19,7 @@ use crate::backups::{Backups, back_up_dying_jobs};
 use crate::compaction::workload::Compacted;
 use crate::operator::{Operator, SINGLE, destroys_data};
 use crate::scratch::Scratch;
-use crate::{disasters, kafka, liveness, node, truth};
+use crate::{calm, disasters, kafka, liveness, node, truth};
 
 /// The clients are slow, so that virtual time is cheap. They are hurried before each fault.
 const PACE: Duration = Duration::from_millis(300);
@@ -87,6 +87,7 @@ pub(crate) async fn run(
         0 => disasters::jump_clocks(cluster).await?,
         1 => disasters::restore_metadata(cluster).await?,
         2 => back_up_dying_jobs(cluster).await?,
+        3..8 if !is_safety_only => calm::disturb_a_follower(cluster).await?,
         _ => {}
     }
     Ok(reached)

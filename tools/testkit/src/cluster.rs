@@ -7,23 +7,29 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use palisade_engine_io::runtime::Runtime as _;
-use palisade_sidecar::admin::AdminClient;
+use palisade_sidecar::admin::{AdminAnswer, AdminChange, AdminClient, ChangeRequest};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
-use crate::fault_mix::{FaultMix, WITNESSED_WITHIN, random_pause};
+use crate::fault_mix::{FaultMix, Step, WITNESSED_WITHIN};
 use crate::machine::Machine;
 use crate::member::VOTERS;
 use crate::report::SharedReport;
 use crate::workload::Workload;
 use crate::world::World;
-use crate::{Check, Error, Fault, Member, voter};
+use crate::{Check, Error, Fault, Member, Outcome, voter};
 
 const ROUNDS: usize = 3;
 const SUPERVISE_EVERY: Duration = Duration::from_millis(500);
 
 /// About the time that a replicated append takes.
 const IN_FLIGHT_US: u64 = 3_000;
+
+/// How long the voters have to admit a planned move.
+const MOVE_DEADLINE: Duration = Duration::from_secs(1);
+
+/// The time in which a new owner gets a request from each of its clients.
+const VISIT: Duration = Duration::from_millis(1500);
 
 /// The machines of one run. The kit's clients keep working while a [script] uses it.
 ///
@@ -37,6 +43,8 @@ pub struct Cluster {
     workload: Rc<Workload>,
     report: SharedReport,
     admin: AdminClient,
+    /// The name of the stream that the kit has created.
+    stream: Option<String>,
     before_fault: Notify,
     /// When a voter or the victim of the mix was last healed.
     witnesses_healed_at: Cell<Duration>,
@@ -49,12 +57,23 @@ impl Cluster {
         mix: FaultMix,
         workload: Rc<Workload>,
         report: SharedReport,
+        stream: Option<String>,
     ) -> Cluster {
         let admin =
             AdminClient::new(VOTERS.map(|it| format!("http://{}", it.admin_address())).into());
         let (before_fault, witnesses_healed_at) = Default::default();
         let machines = RefCell::new(machines);
-        Cluster { world, machines, mix, workload, report, admin, before_fault, witnesses_healed_at }
+        Cluster {
+            world,
+            machines,
+            mix,
+            workload,
+            report,
+            admin,
+            stream,
+            before_fault,
+            witnesses_healed_at,
+        }
     }
 
     /// Returns the voters, and then the nodes.
@@ -62,9 +81,16 @@ impl Cluster {
         self.machines.borrow().keys().copied().collect()
     }
 
-    /// Returns the node that has acknowledged the latest append.
+    /// Returns the node that has last acknowledged an append to the first partition, for the writer
+    /// that follows the owner.
     pub fn owner(&self) -> Member {
-        Member::Node(self.workload.owner().unwrap_or(1))
+        Member::Node(self.workload.owners()[0].unwrap_or(1))
+    }
+
+    /// Sends one more record to the first partition at `broker`, and checks it with the others.
+    pub async fn append(&self, broker: Member) -> Outcome {
+        drop(self.machine(broker));
+        self.workload.append(broker).await
     }
 
     /// Returns a client of the voters' admin API.
@@ -88,7 +114,10 @@ impl Cluster {
         self.workload.hurry();
         self.before_fault.notify_waiters();
         self.world.runtime.sleep(Duration::from_micros(fastrand::u64(..IN_FLIGHT_US))).await;
-        self.inject_now(fault, member);
+        match fault {
+            Fault::PlannedMove => self.move_to(member).await,
+            _ => self.inject_now(fault, member),
+        }
     }
 
     /// Returns just before the next fault, so that a script's own clients can send requests too.
@@ -173,36 +202,38 @@ impl Cluster {
             !self.faults().iter().any(|(_, member)| self.affects_witnesses(*member));
         let Some((fault, member)) = self.mix.choose(self.owner(), has_witnesses) else { return };
         if fault != Fault::Restore {
-            return self.inject(fault, member).await;
+            return self.inject_if_kept(fault, member).await;
         }
         let ready_at = self.witnesses_healed_at.get() + WITNESSED_WITHIN;
         sleep(ready_at.saturating_sub(self.world.runtime.now())).await;
-        self.inject(fault, member).await;
+        self.inject_if_kept(fault, member).await;
         // The node asks its witnesses before the next fault can hit them.
         sleep(SUPERVISE_EVERY).await;
     }
 
     /// Injects and heals a few rounds of overlapping faults that the seed chooses, including a lost
-    /// majority and a power cut of all machines. The faults of the last round are not healed.
+    /// majority, a power cut of all machines and planned moves. The faults of the last round are
+    /// not healed.
     pub async fn inject_rounds(&self) {
-        let is_enabled = |fault| self.enabled_faults().contains(&fault);
         for _ in 0..ROUNDS {
             self.heal_all();
-            for _ in 0..fastrand::u8(1..=3) {
-                sleep(random_pause()).await;
-                match fastrand::u8(..8) {
-                    0 | 1 if is_enabled(Fault::Kill) && self.members().contains(&VOTERS[0]) => {
-                        self.lose_majority().await
-                    }
-                    2 if is_enabled(Fault::PowerCut) => self.black_out().await,
-                    _ => self.inject_random().await,
+            if let Some(node) = self.mix.choose_move() {
+                sleep(self.mix.choose_pause()).await;
+                self.inject_if_kept(Fault::PlannedMove, node).await;
+            }
+            for step in self.mix.choose_round() {
+                sleep(self.mix.choose_pause()).await;
+                match step {
+                    Step::LoseMajority => self.lose_random_majority().await,
+                    Step::BlackOut => self.black_out().await,
+                    Step::Single => self.inject_random().await,
                 }
             }
-            sleep(2 * random_pause()).await;
+            sleep(2 * self.mix.choose_pause()).await;
         }
     }
 
-    /// Waits until the log acknowledges a record that was sent after this call.
+    /// Waits until each partition acknowledges a record that was sent after this call.
     ///
     /// # Errors
     ///
@@ -219,6 +250,60 @@ impl Cluster {
     /// Adds a violation to the report. The run continues.
     pub fn fail(&self, check: Check, text: impl fmt::Display) {
         self.report.lock().fail(check, text);
+    }
+
+    /// Loses the majority in half of the seeds.
+    pub(crate) async fn maybe_lose_majority(&self) {
+        if self.mix.toss_coin() {
+            self.lose_random_majority().await;
+        }
+    }
+
+    /// Moves the partitions to each node in turn, so that former owners get them back.
+    pub(crate) async fn move_to_each_node(&self) {
+        let nodes = self.members().into_iter().filter(|it| !it.is_voter() && self.mix.has_moves());
+        for node in nodes {
+            self.inject_if_kept(Fault::PlannedMove, node).await;
+            sleep(VISIT).await;
+        }
+    }
+
+    async fn lose_random_majority(&self) {
+        for voter in self.mix.choose_majority() {
+            self.inject_if_kept(Fault::Kill, voter).await;
+        }
+    }
+
+    async fn inject_if_kept(&self, fault: Fault, member: Member) {
+        if self.keeps_next_fault() {
+            self.inject(fault, member).await;
+        }
+    }
+
+    fn keeps_next_fault(&self) -> bool {
+        self.mix.take_number().is_some_and(|number| self.report.lock().fault_numbers.insert(number))
+    }
+
+    /// Without the majority, or to a node without a replica, nothing moves.
+    async fn move_to(&self, node: Member) {
+        drop(self.machine(node));
+        let Some(stream) = &self.stream else { return };
+        for index in 0..self.workload.owners().len() {
+            let partition = format!("{stream}/{index}");
+            let event = format!("{}: {partition} to {node}", Fault::PlannedMove.name());
+            let change = AdminChange::MovePartition {
+                partition,
+                to: node.to_string(),
+                expected_epoch: None,
+            };
+            let request = ChangeRequest { change, dry_run: false, operation_id: None };
+            match self.admin.change(&request, MOVE_DEADLINE).await {
+                Ok(AdminAnswer::Admitted { .. }) => self.note(event),
+                Ok(AdminAnswer::Refused { reason, .. }) => self.note(format!("{event} ({reason})")),
+                _ => self.note(format!("{event} (no answer)")),
+            }
+        }
+        *self.report.lock().faults.entry(Fault::PlannedMove).or_default() += 1;
     }
 
     /// Takes the backup for random restores. Some seeds have none, and use an empty disk.
@@ -247,15 +332,17 @@ impl Cluster {
     fn sample(&self) {
         let now = self.world.runtime.now();
         let mut report = self.report.lock();
-        let log = ("log".to_owned(), report.acknowledged, self.workload.owner().map(u32::from));
+        let log = ("log".to_owned(), report.acknowledged, self.workload.owners()[0].map(u32::from));
         report.timeline.sample(now, vec![log]);
         report.checkpoints.push((now, self.world.runtime.fingerprint()));
     }
 
     async fn black_out(&self) {
         let members = self.members();
-        self.inject(Fault::PowerCut, members[0]).await;
-        members[1..].iter().for_each(|member| self.inject_now(Fault::PowerCut, *member));
+        self.inject_if_kept(Fault::PowerCut, members[0]).await;
+        for member in members[1..].iter().filter(|_| self.keeps_next_fault()) {
+            self.inject_now(Fault::PowerCut, *member);
+        }
     }
 
     fn inject_now(&self, fault: Fault, member: Member) {

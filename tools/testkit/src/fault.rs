@@ -22,7 +22,8 @@ pub enum Fault {
     SlowLinks,
     /// The machine refuses connections, and resets those that it has accepted. It can connect.
     BlockedPorts,
-    /// A connection to or from the machine stalls at its first write of more than 1,400 bytes.
+    /// A connection stalls at its first write of more than 1,400 bytes. This hits all of the
+    /// machine's connections, or only its writes to those that it has opened.
     LargeFramesDropped,
     /// The disk completes no operation.
     HungDisk,
@@ -36,6 +37,9 @@ pub enum Fault {
     Restore,
     /// The wall clock is ahead or behind, by between a second and three months.
     WrongClock,
+    /// The voters move the stream's partitions to this node, as `palisade partition move` does.
+    /// There is nothing to heal.
+    PlannedMove,
 }
 
 impl Fault {
@@ -56,6 +60,7 @@ impl Fault {
         Fault::LostFiles,
         Fault::Restore,
         Fault::WrongClock,
+        Fault::PlannedMove,
     ];
 
     /// Returns its name in reports, such as `power_cut`.
@@ -77,6 +82,7 @@ impl Fault {
             Fault::LostFiles => "lost_files",
             Fault::Restore => "restore",
             Fault::WrongClock => "wrong_clock",
+            Fault::PlannedMove => "planned_move",
         }
     }
 

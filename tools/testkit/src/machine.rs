@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use palisade_engine::id::Position;
-use palisade_engine_io::simulated::network::{DELAY_DEFAULT, set_dropping_large, set_refusing};
+use palisade_engine_io::simulated::network::{
+    DELAY_DEFAULT, drop_large_requests, set_dropping_large, set_refusing,
+};
 use palisade_engine_io::simulated::storage::set_hung;
 use palisade_engine_io::simulated::{PowerLoss, SimulatedClockKind, SimulatedMachine};
 
@@ -113,6 +115,10 @@ impl Machine {
             }
             Fault::SlowLinks => self.set_delay(&SLOW_DELAY),
             Fault::BlockedPorts => set_refusing(hardware.network(), host, true),
+            Fault::LargeFramesDropped if fastrand::u8(..3) == 0 => {
+                drop_large_requests(hardware.network(), host);
+                return Some("only on the connections that it opens".to_owned());
+            }
             Fault::LargeFramesDropped => set_dropping_large(hardware.network(), host, true),
             Fault::HungDisk => set_hung(hardware.storage(), true),
             Fault::FullDisk => {
@@ -130,6 +136,7 @@ impl Machine {
                 self.shift_clock(if fastrand::bool() { 1 } else { -1 } << fastrand::u32(..24));
                 return Some(format!("{:+} s", self.clock_ahead_s));
             }
+            Fault::PlannedMove => unreachable!("a move is no fault of a machine"),
         }
         None
     }

@@ -36,6 +36,11 @@ impl Member {
         self.address().ip()
     }
 
+    pub(crate) fn number(self) -> u8 {
+        let (Member::Voter(number) | Member::Node(number)) = self;
+        number
+    }
+
     pub(crate) fn is_voter(self) -> bool {
         matches!(self, Member::Voter(_))
     }

@@ -8,6 +8,8 @@ use std::time::Duration;
 use palisade_workload::timeline::{Injected, Timeline};
 
 use crate::Fault;
+use crate::fault_mix::FaultNumbers;
+use crate::simulation::{FAULTS_VARIABLE, SEED_VARIABLE};
 
 /// One lost record usually causes many violations.
 const VIOLATIONS_SHOWN: usize = 10;
@@ -71,12 +73,16 @@ pub struct Report {
     pub acknowledged: usize,
     /// How often another broker took over acknowledging.
     pub failovers: usize,
+    /// How many of those failovers have found a request at the old owner.
+    pub overlapped_failovers: usize,
     /// How long the run would have taken on real machines.
     pub virtual_time: Duration,
     /// A hash of every step and its time.
     pub fingerprint: u64,
     /// The fingerprint at regular times.
     pub(crate) checkpoints: Vec<(Duration, u64)>,
+    /// The random faults that were injected.
+    pub(crate) fault_numbers: FaultNumbers,
     pub(crate) timeline: Timeline,
     pub(crate) healed: Vec<Injected>,
 }
@@ -88,6 +94,10 @@ impl Report {
         let mut faults = self.healed.clone();
         faults.sort_by_key(|(_, during)| during.start);
         self.timeline.page(&format!("seed {}", self.seed), &self.verdict(), &faults)
+    }
+
+    pub(crate) fn has_failed(&self) -> bool {
+        !self.violations.is_empty()
     }
 
     pub(crate) fn fail(&mut self, check: Check, text: impl fmt::Display) {
@@ -138,27 +148,38 @@ impl SharedReport {
 /// the command that replays it.
 #[non_exhaustive]
 pub struct Failure {
-    /// The report of that seed.
+    /// The report of that seed, with only the random faults that the failure needs.
     pub report: Box<Report>,
     /// The name of the test, which is that of its thread.
     test: String,
+    /// The number of random faults before the shrinking, if any were left out.
+    shrunk_from: Option<usize>,
 }
 
 impl Failure {
-    pub(crate) fn new(report: Report) -> Failure {
+    pub(crate) fn new(report: Report, shrunk_from: Option<usize>) -> Failure {
         let test = std::thread::current().name().filter(|it| *it != "main").map(str::to_owned);
-        Failure { report: Box::new(report), test: test.unwrap_or_default() }
+        Failure { report: Box::new(report), test: test.unwrap_or_default(), shrunk_from }
     }
 }
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Failure { report, test } = self;
+        let Failure { report, test, shrunk_from } = self;
         writeln!(f, "seed {} has failed", report.seed)?;
         report.verdict().iter().try_for_each(|line| writeln!(f, "  {line}"))?;
-        writeln!(f, "events:")?;
+        match shrunk_from {
+            Some(all) => writeln!(
+                f,
+                "events, with {} of the seed's {all} faults:",
+                report.fault_numbers.len()
+            )?,
+            None => writeln!(f, "events:")?,
+        }
         report.events.iter().try_for_each(|line| writeln!(f, "  {line}"))?;
-        writeln!(f, "replay: PALISADE_SIMULATION_SEED={} cargo test {test}", report.seed)?;
+        let numbers = Vec::from_iter(report.fault_numbers.iter().map(usize::to_string)).join(",");
+        let faults = format!("{FAULTS_VARIABLE}={numbers}");
+        writeln!(f, "replay: {faults} {SEED_VARIABLE}={} cargo test {test}", report.seed)?;
         f.write_str("PALISADE_SIMULATION_LOG=info adds logs, ")?;
         f.write_str("and PALISADE_SIMULATION_TIMELINE=FILE.html a timeline")
     }

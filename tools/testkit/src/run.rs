@@ -1,18 +1,20 @@
 //! One seed from start to end: the cluster forms, the script runs, and the log is checked.
 
+use std::future::poll_fn;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
-use palisade_sidecar::admin::{AdminAnswer, CreateStreamRequest};
+use palisade_engine::shard::as_other_thread;
+use palisade_sidecar::admin::{AdminAnswer, AdminChange, ConfigureRequest, CreateStreamRequest};
 use palisade_sidecar::types::Policy;
 use palisade_sidecar::{NodeConfig, Timings};
 use palisade_workload::target::ADMIN_DEADLINE;
 use palisade_workload::timeline::Timeline;
 use tokio::time::{sleep, timeout};
 
-use crate::fault_mix::FaultMix;
+use crate::fault_mix::{FaultMix, FaultNumbers};
 use crate::machine::{DIRECTORY, Machine, Main};
 use crate::member::VOTERS;
 use crate::report::SharedReport;
@@ -42,8 +44,11 @@ pub(crate) struct Run {
     pub(crate) broker: Arc<dyn Fn(NodeConfig) -> Main + Send + Sync>,
     pub(crate) clients: workload::Settings,
     pub(crate) has_voters: bool,
-    pub(crate) stream: Option<(String, Policy)>,
+    pub(crate) stream: Option<ConfigureRequest>,
     pub(crate) faults: Vec<Fault>,
+    pub(crate) has_random_faults: bool,
+    /// The random faults to inject, if not all.
+    pub(crate) kept_faults: Option<FaultNumbers>,
     pub(crate) script: Option<Arc<Script>>,
 }
 
@@ -71,9 +76,12 @@ impl Run {
         let members: Vec<_> = voters.chain((1..=self.clients.nodes).map(Member::Node)).collect();
         let start = |it: &Member| (*it, Machine::start(&world, *it, &members, self.main(*it)));
         let machines = members.iter().map(start).collect();
-        let mix = FaultMix::new(&self.faults, &members, self.clients.nodes);
+        let mut faults = self.faults.clone();
+        faults.retain(|fault| !fault.destroys_data() || self.survives_a_node());
+        let mix = FaultMix::new(&faults, &members, self.clients.nodes, self.kept_faults.clone());
         let workload = Rc::new(Workload::new(self.clients.clone(), world.clone(), report.clone()));
-        let cluster = Cluster::new(world, machines, mix, workload.clone(), report);
+        let stream = self.creation().map(|it| it.name.clone());
+        let cluster = Cluster::new(world, machines, mix, workload.clone(), report, stream);
         let test = async {
             self.form(&cluster).await?;
             tokio::select! {
@@ -92,6 +100,20 @@ impl Run {
         }
     }
 
+    fn creation(&self) -> Option<&CreateStreamRequest> {
+        match &self.stream.as_ref().filter(|_| self.has_voters)?.change {
+            AdminChange::CreateStream(creation) => Some(creation),
+            _ => None,
+        }
+    }
+
+    /// Returns whether the stream can both commit and elect an owner without any one node.
+    fn survives_a_node(&self) -> bool {
+        self.creation().is_none_or(|CreateStreamRequest { replicas, ack_quorum, .. }| {
+            (2..*replicas).contains(&ack_quorum.unwrap_or(replicas / 2 + 1))
+        })
+    }
+
     fn main(&self, member: Member) -> Box<dyn Fn() -> Main> {
         if member.is_voter() {
             return Box::new(move || Box::pin(voter::run_founder(member)));
@@ -105,7 +127,8 @@ impl Run {
             let config = NodeConfig { shards: fastrand::usize(1..=2), ..config.clone() };
             // The user's function must be called inside its own process.
             let broker = broker.clone();
-            Box::pin(async move { broker(config).await })
+            let mut main = Box::pin(async move { broker(config).await });
+            Box::pin(poll_fn(move |context| as_other_thread(|| main.as_mut().poll(context))))
         })
     }
 
@@ -125,9 +148,11 @@ impl Run {
             "the nodes have not registered: start a `NodeAgent` with the given `NodeConfig`, or \
              call `Simulation::without_voters`",
         ))?;
-        let Some((name, policy)) = self.stream.clone() else { return Ok(()) };
-        let request = CreateStreamRequest { name, policy, replicas: 3, ..Default::default() };
-        match admin.create_stream(&request, RECOVERY_WAIT).await? {
+        let Some(mut request) = self.stream.clone() else { return Ok(()) };
+        if let AdminChange::CreateStream(creation) = &mut request.change {
+            creation.partitions = creation.partitions.max(self.clients.partitions);
+        }
+        match admin.configure(&request, RECOVERY_WAIT).await? {
             AdminAnswer::Admitted { .. } => Ok(()),
             AdminAnswer::Refused { message, .. } => Err(format!("no stream: {message}").into()),
             answer => Err(format!("the stream was not created: {answer:?}").into()),
@@ -142,50 +167,72 @@ impl Run {
                  on a real socket"
             )
         })?;
-        match &self.script {
-            Some(script) => match timeout(SCRIPT_TIME_MAX, script(cluster)).await {
-                Ok(Ok(())) => {}
-                Ok(Err(error)) => cluster.fail(Check::Run, format!("the script failed: {error:#}")),
-                Err(_) => cluster.fail(Check::Run, "the script did not end in a virtual hour"),
-            },
-            None => {
-                self.serve_through_one_fault(cluster).await;
-                cluster.inject_rounds().await;
-            }
-        }
+        tokio::join!(self.run_script(cluster), self.inject_random_faults(cluster));
         cluster.heal_all();
-        if let Err(error) = cluster.wait_until_served(RECOVERY_WAIT).await {
+        let mut served = cluster.wait_until_served(RECOVERY_WAIT).await;
+        if served.is_ok() && self.has_random_faults && self.creation().is_some() {
+            cluster.move_to_each_node().await;
+            served = cluster.wait_until_served(RECOVERY_WAIT).await;
+        }
+        if let Err(error) = served {
             cluster.fail(Check::Liveness, format!("after all faults have ended, {error}"));
         }
         Ok(())
     }
 
+    async fn run_script(&self, cluster: &Cluster) {
+        let Some(script) = &self.script else { return };
+        match timeout(SCRIPT_TIME_MAX, script(cluster)).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => cluster.fail(Check::Run, format!("the script failed: {error:#}")),
+            Err(_) => cluster.fail(Check::Run, "the script did not end in a virtual hour"),
+        }
+    }
+
+    async fn inject_random_faults(&self, cluster: &Cluster) {
+        if self.has_random_faults {
+            self.serve_through_one_fault(cluster).await;
+            cluster.inject_rounds().await;
+            // A script beside the faults may need a working cluster to end.
+            cluster.heal_all();
+        }
+    }
+
     async fn serve_through_one_fault(&self, cluster: &Cluster) {
         sleep(SETTLING_TIME).await;
-        let elects_itself = self.has_voters && matches!(self.stream, Some((_, Policy::SelfElect)));
-        if elects_itself && self.faults.contains(&Fault::Kill) && fastrand::bool() {
-            cluster.lose_majority().await;
+        let elects_itself = self.creation().is_some_and(|it| it.policy == Policy::SelfElect);
+        if elects_itself && self.faults.contains(&Fault::Kill) {
+            cluster.maybe_lose_majority().await;
         }
         cluster.inject_random().await;
         // The leases from before the fault would hide a cluster that cannot renew them.
         sleep(Timings::default().lease).await;
         let served = cluster.wait_until_served(FAILOVER_WAIT + 2 * self.clients.request_timeout);
         match served.await {
-            Err(error) if cluster.faults().iter().all(|(fault, _)| fault.is_tolerated()) => {
+            Err(error) if self.must_serve(&cluster.faults(), elects_itself) => {
                 cluster.fail(Check::Liveness, format!("while the first fault lasted, {error}"));
             }
             Err(error) => cluster.note(error),
             Ok(()) => {}
         }
     }
+
+    /// A script may have added faults to the first one.
+    fn must_serve(&self, faults: &[(Fault, Member)], elects_itself: bool) -> bool {
+        let at_voters = faults.iter().filter(|(_, member)| member.is_voter()).count();
+        self.survives_a_node()
+            && faults.iter().all(|(fault, _)| fault.is_tolerated())
+            && faults.len() - at_voters <= 1
+            && (at_voters <= 1 || elects_itself)
+    }
 }
 
 /// Adds what to do, if a failure looks like a call that a simulated process must not make.
 fn with_advice(failure: &str) -> String {
-    let signs = ["the real machine", "Operation canceled", "IO is disabled", "task panicked"];
+    let signs = ["the real machine", "Operation canceled", "IO is disabled"];
     let advice = if signs.iter().any(|it| failure.contains(it)) {
         ". A simulated process cannot use real sockets, files or threads. If it has tried to, use \
-         the shard's `Transport`, or the kit's `Socket`, `Listener` and `open_engine`"
+         the shard's `Transport`, `palisade_sidecar::net`, or the kit's `open_engine`"
     } else if failure.contains("address not available") {
         ". Listen on the IP of `NodeConfig::listen`"
     } else {

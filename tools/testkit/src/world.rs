@@ -14,6 +14,7 @@ use tracing::subscriber::DefaultGuard;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
 
+use crate::panics;
 use crate::process::{Process, seeded};
 
 /// A filter such as `info`. With it, the processes log to standard error.
@@ -42,13 +43,13 @@ impl World {
                 if let Err(error) = crate::confinement::confine_thread() {
                     eprintln!("real sockets, files and threads will not be detected: {error}");
                 }
-                main(&Rc::new(World { network: with_byte_streams(&runtime), runtime }))
+                panics::catch(|| {
+                    main(&Rc::new(World { network: with_byte_streams(&runtime), runtime }))
+                })
             })
         });
-        thread.map_err(|error| format!("cannot start a thread: {error}"))?.join().map_err(|panic| {
-            let text = panic.downcast_ref::<String>().map(String::as_str);
-            format!("a panic: {}", text.or(panic.downcast_ref().copied()).unwrap_or("no message"))
-        })
+        let thread = thread.map_err(|error| format!("cannot start a thread: {error}"))?;
+        thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
 
     pub(crate) fn machine(&self, host: IpAddr) -> SimulatedMachine {

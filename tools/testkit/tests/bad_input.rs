@@ -66,3 +66,24 @@ fn script_that_fails_or_names_no_member_fails() {
     });
     assert_fails(&script, "the cluster has no n0");
 }
+
+#[test]
+fn panic_in_a_task_is_reported_with_its_own_text() {
+    let broker = async |config| {
+        tokio::spawn(async { panic!("the broker's own words") });
+        start(config).await
+    };
+
+    let report = Simulation::new(broker, || LineClient).run_seed(0);
+
+    let text = &report.violations[0].text;
+    assert!(text.contains("the broker's own words") && text.contains("bad_input.rs"), "{text}");
+    assert!(!text.contains("real sockets"), "{text}");
+}
+
+#[test]
+fn run_whose_faults_cause_no_failover_fails() {
+    let simulation = Simulation::new(start, || LineClient).stream("lines", Policy::SelfElect);
+
+    assert_fails(&simulation.faults(&[Fault::WrongClock]), "could not have found a race");
+}

@@ -7,6 +7,7 @@ mod broken_brokers;
 #[expect(dead_code, reason = "the kit replaces its `main`")]
 #[path = "../../../sidecar/examples/replicated_broker.rs"]
 mod broker;
+mod calm_elections;
 mod example;
 mod lines;
 mod own_coordinator;

@@ -54,7 +54,7 @@ async fn run(config: NodeConfig, seals: bool) -> Result<(), Error> {
         let batch = RecordBatch::single(record.as_bytes())?;
         Ok(Some(log()?.append(batch, AppendOptions::default()).await?.base_offset))
     };
-    serve(config.listen.ip(), put, async |from| read_latest(&log()?, from).await).await
+    serve(config.listen.ip(), 0, put, async |from| read_latest(&log()?, from).await).await
 }
 
 /// Unless it `seals`, the new owner starts from its own log, which may lack acknowledged records.
@@ -125,11 +125,4 @@ fn coordinator_that_does_not_seal_is_caught() {
     let failure = simulation(false).run(0..100).map(drop).unwrap_err();
 
     assert!(failure.report.violations.iter().any(|it| it.check == Check::Safety), "{failure}");
-}
-
-#[test]
-fn seeds_that_reach_no_failover_fail() {
-    let failure = simulation(true).faults(&[]).run(0..20).map(drop).unwrap_err();
-
-    assert!(failure.to_string().contains("no seed has reached a failover"), "{failure}");
 }

@@ -1,12 +1,17 @@
 //! A member that runs but cannot serve gives way, and `doctor` names it. Times are virtual.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
+use palisade_engine::{AppendOptions, RecordBatch};
 use palisade_sidecar::types::Policy;
-use palisade_testkit::{Cluster, Error, Fault, Member, Simulation};
+use palisade_sidecar::{NodeAgent, NodeConfig};
+use palisade_testkit::{Cluster, Error, Fault, Listener, Member, Report, Simulation};
+use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::example::{LineClient, start};
+use crate::example::{LineClient, PORT, start};
+use crate::lines::{read_latest, serve};
 
 const WAIT: Duration = Duration::from_secs(20);
 
@@ -74,4 +79,71 @@ fn voter_with_a_hung_disk_is_a_finding() {
     });
 
     assert_eq!(script.run_seed(1).violations, []);
+}
+
+#[test]
+fn owner_that_cannot_send_large_frames_is_replaced() {
+    let script = simulation(Policy::ServeSettled).script(async |cluster| {
+        let faulty = cluster.owner();
+        cluster.inject(Fault::LargeFramesDropped, faulty).await;
+        sleep(WAIT / 2).await;
+        cluster.wait_until_served(WAIT).await?;
+        assert_ne!(cluster.owner(), faulty);
+        assert_found(cluster, "node_unreachable", faulty).await
+    });
+    let is_one_way = |report: &Report| report.events.concat().contains("that it opens");
+
+    let mut reports = (0..20).map(|seed| script.run_seed(seed));
+
+    assert!(reports.any(|report| {
+        assert_eq!(report.violations, []);
+        is_one_way(&report)
+    }));
+}
+
+#[test]
+fn owner_whose_client_port_is_closed_is_replaced_with_and_without_the_majority() {
+    thread_local! {
+        static CLOSED: watch::Sender<String> = watch::Sender::default();
+    }
+    let broker = async |config: NodeConfig| -> Result<(), Error> {
+        let address = SocketAddr::new(config.listen.ip(), PORT + 1);
+        let name = config.name.clone();
+        let node = NodeAgent::start(config).await?;
+        let probed = async {
+            let listener = Listener::bind(address).unwrap();
+            node.set_client_port("other", Some(address.to_string()));
+            let mut closed = CLOSED.with(watch::Sender::subscribe);
+            while *closed.borrow_and_update() != name {
+                tokio::select! {
+                    _ = closed.changed() => {}
+                    _ = listener.accept() => {}
+                }
+            }
+        };
+        let owned = || node.engine().and_then(|it| it.partition(&it.owned("lines").first()?.0));
+        let put = async |record: &str| {
+            let batch = RecordBatch::single(record.as_bytes())?;
+            let Some(log) = owned() else { return Ok(None) };
+            Ok(Some(log.append(batch, AppendOptions::default()).await?.base_offset))
+        };
+        let get = async |from| read_latest(&owned().ok_or("not the owner")?, from).await;
+        tokio::join!(probed, serve(address.ip(), 0, put, get)).1
+    };
+    for has_majority in [true, false] {
+        let simulation = Simulation::new(broker, || LineClient).stream("lines", Policy::SelfElect);
+        let script = simulation.script(async move |cluster| {
+            if !has_majority {
+                cluster.lose_majority().await;
+            }
+            let faulty = cluster.owner();
+            CLOSED.with(|closed| closed.send_replace(faulty.to_string()));
+            sleep(WAIT).await;
+            cluster.wait_until_served(WAIT).await?;
+            assert_ne!(cluster.owner(), faulty);
+            assert_found(cluster, "client_port_unreachable", faulty).await
+        });
+
+        assert_eq!(script.run_seed(1).violations, [], "majority: {has_majority}");
+    }
 }

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use palisade_sidecar::admin::{AdminChange, ConfigureRequest, CreateStreamRequest};
 use palisade_sidecar::types::Policy;
-use palisade_testkit::{Cluster, Fault, Member, Simulation};
+use palisade_testkit::{Client as _, Cluster, Fault, Member, Outcome, Simulation};
 use tokio::time::sleep;
 
 use crate::example::{LineClient, start};
@@ -75,4 +76,25 @@ fn partial_fault_of_all_nodes_stops_appends_until_it_is_healed() {
 
         assert_eq!(script.run_seed(1).violations, [], "{fault:?}");
     }
+}
+
+#[test]
+fn script_runs_beside_the_random_faults_and_may_append_its_own_records() {
+    let name = "lines".to_owned();
+    let creation =
+        CreateStreamRequest { name, replicas: 3, ack_quorum: Some(3), ..Default::default() };
+    let stream = ConfigureRequest::new(AdminChange::CreateStream(creation));
+    let script = async |cluster: &Cluster| {
+        let owner = cluster.owner();
+        let own = LineClient.append(owner.address().ip(), "the script's").await?;
+        assert!(matches!(own, Outcome::Acknowledged(_)));
+        assert!(matches!(cluster.append(owner).await, Outcome::Acknowledged(_)));
+        cluster.before_fault().await;
+        Ok(())
+    };
+    let simulation = Simulation::new(start, || LineClient).stream_with(stream);
+
+    let reports = simulation.script_beside_faults(script).run(0..2).unwrap();
+
+    assert!(reports.iter().all(|report| !report.faults.is_empty()));
 }

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::task::AtomicWaker;
+use palisade_engine::shard::as_other_thread;
 use palisade_engine_io::clock::Clock as _;
 use palisade_engine_io::runtime::{LocalFuture, Runtime, Turn};
 use palisade_engine_io::simulated::{SimulatedClock, TaskGroup};
@@ -106,7 +107,7 @@ impl Executor {
         if !fires_timers && !seeded::has_ready_tasks(runtime) {
             return polled;
         }
-        runtime.block_on(async {
+        let tasks = async {
             for _ in 0..ROUNDS_MAX {
                 tokio::task::yield_now().await;
                 assert_nothing_refused();
@@ -115,7 +116,8 @@ impl Executor {
                 }
             }
             panic!("a task spins without waiting, so the virtual time cannot advance");
-        })
+        };
+        as_other_thread(|| runtime.block_on(tasks))
     }
 }
 

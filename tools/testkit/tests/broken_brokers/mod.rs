@@ -1,0 +1,90 @@
+//! Brokers with one mistake each, all of which the kit must catch.
+
+mod log;
+mod mistake;
+
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use palisade_sidecar::types::Policy;
+use palisade_sidecar::{NodeAgent, NodeConfig};
+use palisade_testkit::{Check, Error, Failure, Simulation};
+
+use self::log::BrokenLog;
+use self::mistake::Mistake;
+use crate::lines::{PipelinedClient, serve};
+
+async fn run(config: NodeConfig, mistake: Mistake) -> Result<(), Error> {
+    let host = config.listen.ip();
+    let node = NodeAgent::start(config).await?;
+    let serving = async {
+        while node.engine().is_none() {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        let serve_log = async |index| {
+            let log = BrokenLog::new(node.engine().unwrap(), host, index, mistake);
+            serve(host, index, async |line| log.put(line).await, async |at| log.get(at).await).await
+        };
+        try_join_all((0..2).map(&serve_log)).await.map(drop)
+    };
+    tokio::select! {
+        served = serving => served,
+        error = node.failed() => Err(error.into()),
+    }
+}
+
+fn simulation(mistake: Mistake) -> Simulation {
+    let partitions = if mistake == Mistake::ChecksOwnershipPerStream { 2 } else { 1 };
+    Simulation::new(move |config| run(config, mistake), || PipelinedClient(0))
+        .stream("lines", Policy::SelfElect)
+        .partitions(partitions, PipelinedClient)
+}
+
+#[test]
+fn each_mistake_is_caught_within_100_seeds_and_half_of_them_within_10() {
+    let seeds_needed = Mistake::ALL.map(|(mistake, expected)| {
+        let simulation = simulation(mistake);
+        let mut reports = (0..100).map(|seed| simulation.run_seed(seed));
+        let report = reports.find(|it| !it.violations.is_empty());
+        let report = report.unwrap_or_else(|| panic!("{mistake:?} is not caught"));
+        let first = report.violations[0].to_string();
+        assert!(expected.iter().any(|it| first.contains(it)), "{mistake:?}: {first}");
+        report.seed + 1
+    });
+
+    assert!(seeds_needed.iter().filter(|seeds| **seeds <= 10).count() * 2 >= Mistake::ALL.len());
+}
+
+#[test]
+fn broker_without_a_mistake_passes_on_two_partitions() {
+    simulation(Mistake::None).partitions(2, PipelinedClient).run(0..6).unwrap();
+}
+
+#[test]
+fn failure_is_shrunk_and_names_the_wrong_answer_and_the_replay() {
+    let failure = simulation(Mistake::RefusesAfterTimeout).run(0..100).map(drop).unwrap_err();
+
+    let text = failure.to_string();
+    assert_eq!(failure.report.violations[0].check, Check::Safety);
+    assert!(failure.report.faults.values().sum::<u64>() <= 3, "{text}");
+    assert!(text.contains("was refused by n") && text.contains("of the seed's"), "{text}");
+    assert!(text.contains(&format!("PALISADE_SIMULATION_SEED={} cargo test", failure.report.seed)));
+}
+
+/// Prints the table of `docs/TESTKIT.md`.
+#[test]
+#[ignore = "it measures the kit, and takes minutes"]
+fn seeds_and_faults_that_each_mistake_takes() {
+    for (mistake, _) in Mistake::ALL {
+        let Err(Failure { report, .. }) = simulation(mistake).run(0..100) else {
+            println!("{mistake:?}: not caught");
+            continue;
+        };
+        let faults: u64 = report.faults.values().sum();
+        println!(
+            "{mistake:?}: {} seeds, {faults} faults; {}",
+            report.seed + 1,
+            report.violations[0]
+        );
+    }
+}
