@@ -1,11 +1,12 @@
 //! A cluster of processes with one `self-elect` stream of three replicas, and its writers.
 
+use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use palisade_benches::built_program;
-use palisade_cluster::Members;
+use palisade_cluster::{Members, PrivateNetwork};
 use palisade_sidecar::admin::{AdminAnswer, AdminClient, CreateStreamRequest, PartitionEntry};
 use palisade_sidecar::client::{
     AppendOptions, DataClient, DataClientConfig, ProducerClient, RecordBatch,
@@ -38,9 +39,25 @@ impl Cluster {
         nodes: usize,
         stream: CreateStreamRequest,
     ) -> anyhow::Result<Cluster> {
+        Cluster::start_in(None, directory, nodes, stream).await
+    }
+
+    /// In a `network`, each process gets the group by which the firewall knows its packets.
+    pub(crate) async fn start_in(
+        network: Option<&PrivateNetwork>,
+        directory: &Path,
+        nodes: usize,
+        stream: CreateStreamRequest,
+    ) -> anyhow::Result<Cluster> {
         let mut members = Members::on_loopback(directory, 3, nodes)?;
         members.add_node_flags(&["--shards", "1", "--unpinned"]);
-        members.iter_mut().try_for_each(|member| member.start(built_program("palisade")))?;
+        for (index, member) in members.iter_mut().enumerate() {
+            let mut command = built_program("palisade");
+            if network.is_some() {
+                command.gid(PrivateNetwork::group_of(index));
+            }
+            member.start(command)?;
+        }
         let cluster = Cluster { admin: AdminClient::new(members.admin_urls()), members };
         until("the nodes", async || {
             Ok(cluster.admin.nodes(TIMEOUT).await.is_ok_and(|found| found.len() == nodes))

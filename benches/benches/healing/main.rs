@@ -1,11 +1,12 @@
-//! Question: how soon is a half-working owner replaced, what does a rebuild cost, and does overload
-//! move owners?
+//! Question: how soon is a half-working owner replaced, what do a broken link and a rebuild cost,
+//! and does overload move owners?
 //!
 //! Workload: three voters and three or four nodes as processes, with the default timings. The
 //! partial faults need root. Each round has a new cluster.
 //!
 //! Goals: stated with each row.
 
+mod broken_link;
 mod cluster;
 mod overload;
 mod partial_faults;
@@ -28,7 +29,10 @@ fn main() -> anyhow::Result<()> {
     let mut table = RatioTable::new("healing", env!("CARGO_TARGET_TMPDIR"));
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
         match &network {
-            Ok(network) => partial_faults::measure(&mut table, network).await?,
+            Ok(network) => {
+                partial_faults::measure(&mut table, network).await?;
+                broken_link::measure(&mut table, network).await?;
+            }
             Err(reason) => table.note(format!("the partial faults were skipped: {reason}")),
         }
         rebuild::measure(&mut table).await?;

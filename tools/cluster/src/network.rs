@@ -81,6 +81,17 @@ impl PrivateNetwork {
     ) -> anyhow::Result<()> {
         run("nft", &[&rules(cut, processes)])
     }
+
+    /// Drops the packets of these links, and ends all other faults. Each end of a link is the index
+    /// of a process, and its port.
+    pub fn cut_links(&self, links: &[[(usize, u16); 2]]) -> anyhow::Result<()> {
+        let directions = links.iter().flat_map(|[one, other]| [(one.0, other.1), (other.0, one.1)]);
+        let rules = directions.map(|(from, port)| {
+            let group = PrivateNetwork::group_of(from);
+            format!("; add rule ip faults cut meta skgid {group} tcp dport {port} drop")
+        });
+        run("nft", &[&format!("{TABLE}{}", String::from_iter(rules))])
+    }
 }
 
 /// The first rule stops the connections that the process opens, and the second those to it.
