@@ -51,6 +51,7 @@ const LOST: &str = "is lost";
 const MISPLACED: &str = "is at offset";
 const DUPLICATE: &str = "is a duplicate";
 const REFUSED: &str = "was refused";
+const REORDERED: &str = "has overtaken";
 const STALE: &str = "a stale read";
 
 impl Mistake {
@@ -64,14 +65,14 @@ impl Mistake {
         (Mistake::PredictsOffset, &[MISPLACED]),
         (Mistake::ReusesProducerSequence, &[LOST]),
         (Mistake::CrossesReplies, &[LOST, MISPLACED]),
-        (Mistake::RetriesOutOfOrder, &["has overtaken"]),
+        (Mistake::RetriesOutOfOrder, &[REORDERED]),
         (Mistake::ReadsEndFromCache, &[STALE]),
         (Mistake::ReadsWithoutConfirmation, &[STALE]),
         (Mistake::ChecksOwnershipPerStream, &[STALE]),
         (Mistake::ServesUncommitted, &["served by"]),
         (Mistake::KeepsFirstEpoch, &["liveness"]),
         (Mistake::AcknowledgesBeforeSync, &[LOST, STALE]),
-        (Mistake::ForwardsUnknown, &[DUPLICATE]),
+        (Mistake::ForwardsUnknown, &[DUPLICATE, REORDERED]),
         (Mistake::KeepsOffsetCounter, &[MISPLACED]),
         (Mistake::ReplaysRefused, &[REFUSED]),
         (Mistake::TrustsOldConfirmation, &[STALE]),
