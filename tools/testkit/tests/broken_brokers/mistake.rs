@@ -1,4 +1,4 @@
-//! The mistakes. `docs/TESTKIT.md` names the public report on which each is modelled.
+//! The mistakes. `docs/TESTKIT.md` gives the seeds that each takes.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Mistake {
