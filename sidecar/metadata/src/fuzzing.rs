@@ -7,8 +7,8 @@ use serde::de::DeserializeOwned;
 use crate::security::{Access, Rights, Security, Token, User, UserChange, Users};
 use crate::wire::session::health::{HealthReport, LookupV10, from_json};
 use crate::wire::{
-    consumers, data, decode_as, directory, discovery, encode_as, encoded, hello, reads, routes,
-    session, users,
+    consumers, data, decode_as, directory, discovery, encode_as, encoded, hello, pre_vote, probe,
+    reads, routes, session, users,
 };
 
 /// Checks that a value which decodes is encoded in a way that decodes to the same bytes again.
@@ -35,6 +35,8 @@ pub fn data_frame(frame: &[u8]) {
     round_trip::<discovery::ToClient>(frame);
     round_trip::<directory::PeerRequest>(frame);
     round_trip::<directory::PeerAnswer>(frame);
+    round_trip::<pre_vote::PreVote>(frame);
+    round_trip::<probe::ClientPorts>(frame);
 }
 
 /// Decodes a frame as each message between a node and a voter.
