@@ -29,7 +29,8 @@ const DELAY_MAX: Duration = Duration::from_millis(100);
 pub(crate) async fn back_up_dying_jobs(cluster: &Cluster) -> anyhow::Result<()> {
     let stream = |name: &str| CreateStreamRequest {
         name: name.to_owned(),
-        replicas: 3,
+        // A seed that checks only safety can end with a node that is still drained.
+        replicas: 2,
         ..Default::default()
     };
     let mut config = QueueConfig::default();
