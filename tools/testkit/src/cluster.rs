@@ -46,6 +46,7 @@ pub struct Cluster {
     /// The name of the stream that the kit has created.
     stream: Option<String>,
     before_fault: Notify,
+    have_random_faults_ended: Cell<bool>,
     /// When a voter or the victim of the mix was last healed.
     witnesses_healed_at: Cell<Duration>,
 }
@@ -61,7 +62,7 @@ impl Cluster {
     ) -> Cluster {
         let admin =
             AdminClient::new(VOTERS.map(|it| format!("http://{}", it.admin_address())).into());
-        let (before_fault, witnesses_healed_at) = Default::default();
+        let (before_fault, have_random_faults_ended, witnesses_healed_at) = Default::default();
         let machines = RefCell::new(machines);
         Cluster {
             world,
@@ -72,6 +73,7 @@ impl Cluster {
             admin,
             stream,
             before_fault,
+            have_random_faults_ended,
             witnesses_healed_at,
         }
     }
@@ -121,8 +123,25 @@ impl Cluster {
     }
 
     /// Returns just before the next fault, so that a script's own clients can send requests too.
+    ///
+    /// Once the random faults beside a script have ended, it waits for at most a second.
     pub async fn before_fault(&self) {
-        self.before_fault.notified().await;
+        let ended = async {
+            sleep(Duration::from_secs(1)).await;
+            while !self.have_random_faults_ended.get() {
+                sleep(Duration::from_secs(1)).await;
+            }
+        };
+        tokio::select! {
+            () = self.before_fault.notified() => {}
+            () = ended => {}
+        }
+    }
+
+    /// A script beside the faults may need a working cluster to end.
+    pub(crate) fn end_random_faults(&self) {
+        self.heal_all();
+        self.have_random_faults_ended.set(true);
     }
 
     /// Kills two of the three voters.

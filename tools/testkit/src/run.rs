@@ -193,8 +193,7 @@ impl Run {
         if self.has_random_faults {
             self.serve_through_one_fault(cluster).await;
             cluster.inject_rounds().await;
-            // A script beside the faults may need a working cluster to end.
-            cluster.heal_all();
+            cluster.end_random_faults();
         }
     }
 

@@ -212,16 +212,17 @@ impl Simulation {
         let mut last = reports.pop().expect("there is a seed");
         let faults = last.fault_numbers.len();
         if last.has_failed() && kept.is_none() && faults > 0 {
-            let seed = last.seed;
-            show_progress(&format!("seed {seed} has failed; shrinking its {faults} faults"));
+            let (seed, first) = (last.seed, &last.violations[0]);
+            show_progress(&format!("seed {seed} has failed: {first}; shrinking {faults} faults"));
             last = shrink(last, |kept| self.run_with(seed, Some(kept)));
         }
         // One replayed seed need not have a failover.
         let is_replay = chosen_seeds.is_some() && reports.is_empty();
         if self.run.has_random_faults && !could_find_races && !is_replay && !last.has_failed() {
             let text = "no seed has reached a failover that overlapped a request, so this run could \
-                        not have found a race: run more seeds, enable faults that stop an owner, \
-                        and send each append to the broker that the kit names";
+                        not have found a race: give the stream several replicas, run more seeds, \
+                        enable faults that stop an owner, and send each append to the broker that \
+                        the kit names";
             last.fail(Check::Run, text);
         }
         if let Some(path) = std::env::var_os(TIMELINE_VARIABLE)

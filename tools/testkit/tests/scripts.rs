@@ -98,3 +98,16 @@ fn script_runs_beside_the_random_faults_and_may_append_its_own_records() {
 
     assert!(reports.iter().all(|report| !report.faults.is_empty()));
 }
+
+#[test]
+fn script_that_waits_for_a_fault_ends_when_shrinking_has_removed_them_all() {
+    let simulation = simulation(Policy::SelfElect).script_beside_faults(async |cluster| {
+        cluster.before_fault().await;
+        Err("it has given up".into())
+    });
+
+    let failure = simulation.run(0..1).map(drop).unwrap_err();
+
+    assert!(failure.report.faults.is_empty(), "{failure}");
+    assert!(failure.to_string().contains("it has given up"), "{failure}");
+}
