@@ -137,10 +137,46 @@ fn all_stranded_partitions_of_a_stream_are_recovered_at_once() {
     }
     cluster.until("both are gone", || cluster.metric("v1", "nodes_gone") == Some(2));
 
+    let epoch = run_json(&cluster, "partition show s/0")["epoch"].take();
+    let epochs = format!("--expected-epoch {},9.0.9", epoch.as_str().unwrap());
+    let partly = format!("partition recover s/0 s/1 --from {survivor} {epochs}");
+    assert_eq!(attempt(&cluster, &partly, "").0, 1, "3 would say that nothing has changed");
+    cluster.until("s/0 is served", || attempt(&cluster, "consume s --partition 0", "").0 == 0);
     let answers = run(&cluster, &format!("{recover} --json"), "");
 
     let name = |line| serde_json::from_str::<Value>(line).unwrap()["partition"].take();
-    assert_eq!(Vec::from_iter(answers.lines().map(name)), ["s/0", "s/1", "s/2"]);
+    assert_eq!(Vec::from_iter(answers.lines().map(name)), ["s/1", "s/2"]);
     run(&cluster, "produce s --partition 2", "b\n");
     assert_eq!(run(&cluster, "consume s --partition 0", ""), "a\n");
+}
+
+#[test]
+fn only_replica_whose_directory_is_gone_starts_again_empty() {
+    let mut cluster = Cluster::formed(1, 1);
+    run(&cluster, "stream create s", "");
+    run(&cluster, "produce s", "a\n");
+    cluster.terminate("n1");
+    fs::remove_dir_all(cluster.directory("n1").join("streams")).unwrap();
+    cluster.start("n1");
+    until_found(&cluster, "copy_failed");
+
+    run(&cluster, "partition recover s --from n1", "");
+
+    run(&cluster, "produce s", "b\n");
+    assert_eq!(run(&cluster, "consume s", ""), "b\n");
+}
+
+#[test]
+fn trim_without_a_quorum_is_refused_or_unknown_as_it_says() {
+    let mut cluster = Cluster::formed(1, 3);
+    run(&cluster, "stream create s --replicas 3", "");
+    run(&cluster, "produce s", "a\n");
+    let survivor = owner(&cluster, "v1", "s");
+    ["n1", "n2", "n3"].into_iter().filter(|it| *it != survivor).for_each(|it| cluster.kill(it));
+
+    cluster.until("the trim is refused", || {
+        let (code, _, errors) = attempt(&cluster, "stream trim s --all", "");
+        assert!(code != 3 || !errors.contains("may still take effect"), "{errors}");
+        code == 3
+    });
 }

@@ -25,7 +25,7 @@ pub struct LogEntry {
     pub log_start: u64,
     /// The offset after the last committed record.
     pub committed: u64,
-    /// The size of the owner's segments.
+    /// The size of the owner's log, without the newest records if only the journal has them yet.
     pub bytes: u64,
     /// The state of compaction, if it is on.
     pub compaction: Option<LogCompaction>,
@@ -100,6 +100,9 @@ pub(super) async fn trim(State(source): State<Source>, body: axum::body::Bytes) 
         || log.name().stream.as_str() == KAFKA_GROUPS_STREAM
     {
         return problem(StatusCode::CONFLICT, "not_a_log", "queues and groups trim themselves");
+    }
+    if log.lacks_quorum() {
+        return problem(StatusCode::CONFLICT, "no_quorum", "too few of the replicas are up");
     }
     match log.trim(Offset(before)).await {
         Ok(log_start) => Json(log_start.0).into_response(),

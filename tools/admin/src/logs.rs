@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use anyhow::Context;
 use futures_util::future::join_all;
 use palisade_cli::{AdminArgs, StreamTrimArgs};
 use palisade_process::confirm::{confirm, is_interactive};
-use palisade_process::outcome::{Outcome, Refusal};
+use palisade_process::outcome::{Outcome, Refusal, UnknownOutcome};
 use palisade_process::quantities::counted;
-use palisade_sidecar::admin::{AdminClient, LogEntry, PartitionEntry, RESTORING_LABEL};
+use palisade_sidecar::admin::{
+    AdminAnswer, AdminClient, AdminError, LogEntry, PartitionEntry, RESTORING_LABEL,
+};
 use serde_json::json;
 
 use crate::{classify, not_found, show};
@@ -111,8 +112,7 @@ pub(crate) async fn trim(args: &StreamTrimArgs, json: bool) -> anyhow::Result<Ou
         if !args.dry_run {
             let trimmed =
                 owner.trim(stream.stream.uuid, log.index, log_start, admin.deadline).await;
-            let doing = || format!("trimming {partition}, after {} others", starts.len());
-            log_start = trimmed.map_err(classify).with_context(doing)?;
+            log_start = trimmed.map_err(|error| trim_error(error, &partition, starts.len()))?;
         }
         starts.push((partition, log_start));
     }
@@ -125,4 +125,16 @@ pub(crate) async fn trim(args: &StreamTrimArgs, json: bool) -> anyhow::Result<Ou
             .map(|(partition, start)| format!("{partition} {verb} at offset {start}\n"))
             .collect()
     })
+}
+
+/// A refusal says that nothing has changed, so it holds only for the first partition.
+fn trim_error(error: AdminError, partition: &str, trimmed: usize) -> anyhow::Error {
+    let text = format!("trimming {partition}, after {trimmed} others");
+    let is_refused = matches!(&error, AdminError::Refused { answer, .. }
+        if matches!(&**answer, AdminAnswer::Refused { reason, .. } if reason != "not_trimmed"));
+    match (is_refused, trimmed) {
+        (true, 0) => classify(error).context(text),
+        (true, _) => anyhow::anyhow!("{text}: {error}"),
+        (false, _) => UnknownOutcome(format!("{text}: {error}")).into(),
+    }
 }

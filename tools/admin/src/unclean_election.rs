@@ -1,7 +1,5 @@
 //! `palisade partition recover`: lets partitions continue from one replica.
 
-use std::io::{Write as _, stdout};
-
 use palisade_cli::{ChangeArgs, PartitionRecoverArgs, parse_partition};
 use palisade_process::outcome::{Outcome, Refusal, UsageError};
 use palisade_sidecar::admin::{
@@ -13,7 +11,7 @@ use tokio::sync::OnceCell;
 
 use crate::losses::warn_and_confirm;
 use crate::rescue::{Replica, propose, replicas_of};
-use crate::{classify, not_found, print_answer};
+use crate::{classify, not_found, print_answer, show};
 
 /// The most partitions that the warning names.
 const NAMES_MAX: usize = 8;
@@ -54,19 +52,10 @@ pub(crate) async fn run(args: &PartitionRecoverArgs, json: bool) -> anyhow::Resu
     }
     let loss = format!("this gives up the records of {names} that {} does not have", args.from);
     warn_and_confirm(Some(loss), &args.change, &args.confirm, json)?;
-    let mut worst = Outcome::Done;
-    for lost in &lost {
-        let answer = recovery.accept(lost, args.change.dry_run).await?;
-        let outcome = if is_single {
-            print_answer(&answer, json)?
-        } else {
-            print_named(lost, &answer, json)?
-        };
-        if worst == Outcome::Done || outcome == Outcome::Unknown {
-            worst = outcome;
-        }
+    if is_single {
+        return print_answer(&recovery.accept(&lost[0], args.change.dry_run).await?, json);
     }
-    Ok(worst)
+    recovery.accept_all(&lost, json).await
 }
 
 /// Returns whether enough replicas are up to elect an owner and to acknowledge. The voters would
@@ -79,22 +68,41 @@ fn can_continue(partition: &PartitionHealth) -> bool {
     up >= ack_quorum && up + ack_quorum > partition.entry.replicas.len()
 }
 
-fn print_named(lost: &Lost, answer: &AdminAnswer, json: bool) -> anyhow::Result<Outcome> {
-    if !json {
-        writeln!(stdout(), "{}:", lost.partition)?;
-        return print_answer(answer, false);
-    }
+/// A closed pipe must not end the command, which still has partitions to recover.
+fn print_named(lost: &Lost, answer: &AdminAnswer, json: bool) -> anyhow::Result<()> {
     let mut line = serde_json::to_value(answer)?;
     line["partition"] = lost.partition.as_str().into();
-    writeln!(stdout(), "{line}")?;
-    Ok(match answer {
-        AdminAnswer::Admitted { .. } => Outcome::Done,
-        AdminAnswer::Refused { .. } => Outcome::Refused,
-        AdminAnswer::Unknown { .. } => Outcome::Unknown,
-    })
+    let result = match answer {
+        AdminAnswer::Admitted { dry_run: true, .. } => "would be recovered".to_owned(),
+        AdminAnswer::Admitted { index, .. } => format!("admitted at index {index}"),
+        AdminAnswer::Refused { reason, message, .. } => format!("refused ({reason}): {message}"),
+        AdminAnswer::Unknown { .. } => "the outcome is unknown; see `partition show`".to_owned(),
+    };
+    show(&line, json, |_| format!("{}: {result}\n", lost.partition)).map(drop)
 }
 
 impl Recovery<'_> {
+    /// Recovers the partitions one by one. If only some are refused, the command has failed.
+    async fn accept_all(&self, all: &[Lost], json: bool) -> anyhow::Result<Outcome> {
+        let dry_run = self.args.change.dry_run;
+        let (mut admitted, mut unknown) = (0, 0);
+        for lost in all {
+            let answer = self.accept(lost, dry_run).await?;
+            admitted += usize::from(matches!(answer, AdminAnswer::Admitted { .. }));
+            unknown += usize::from(matches!(answer, AdminAnswer::Unknown { .. }));
+            print_named(lost, &answer, json)?;
+        }
+        Ok(if unknown > 0 {
+            Outcome::Unknown
+        } else if admitted == all.len() {
+            Outcome::Done
+        } else if admitted == 0 || dry_run {
+            Outcome::Refused
+        } else {
+            Outcome::Failed
+        })
+    }
+
     /// Returns the partitions of a stream whose recovery the voters would admit.
     async fn find_lost(&self, stream: &str) -> anyhow::Result<Vec<Lost>> {
         let admin = &self.args.change.admin;

@@ -53,6 +53,7 @@ impl Finding {
             | "partitions_not_served"
             | "recovery_needed"
             | "records_lost"
+            | "records_damaged"
             | "disk_full"
             | "disk_failing"
             | "disk_stalled"

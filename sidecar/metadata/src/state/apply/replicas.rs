@@ -297,9 +297,13 @@ impl View {
     /// Returns the partition, unless it can go on without a loss.
     fn check_lost(&self, id: PartitionId, expected: Epoch) -> Result<&Partition, Refusal> {
         let partition = self.expect_epoch(id, Some(expected))?;
-        // A sole replica stays the owner while its node is gone.
+        // A sole replica stays the owner while its node is gone, or its files are.
+        let is_gone = |owner| {
+            self.node(owner).is_some_and(|it| it.gone)
+                || self.copy_fault(owner, id).is_some_and(|fault| !fault.may_promise())
+        };
         let is_sole_owner_gone = partition.open_sets().iter().all(|(set, _)| set.len() == 1)
-            && partition.owner().and_then(|owner| self.node(owner)).is_some_and(|it| it.gone);
+            && partition.owner().is_some_and(is_gone);
         if partition.owner().is_some()
             && self.check_can_elect(partition, None).is_ok()
             && !(is_sole_owner_gone && self.has_safeguards())
