@@ -49,7 +49,9 @@ async fn round(network: &PrivateNetwork) -> anyhow::Result<Vec<f64>> {
     let mut links = Vec::new();
     for name in ["held", "lost"] {
         let stream = CreateStreamRequest { partitions: 3, ..Default::default() };
-        let mut cluster = Cluster::start_in(Some(network), &scratch.join(name), 3, stream).await?;
+        let directory = scratch.join(name);
+        std::fs::create_dir(&directory)?;
+        let mut cluster = Cluster::start_in(Some(network), &directory, 3, stream).await?;
         // The voters must first have told every node of the stream.
         try_join_all((0..3).map(|index| cluster.write(index, BATCH_BYTES, |acks| acks.len() > 20)))
             .await?;
