@@ -71,6 +71,7 @@ impl Source for Engine {
         Box::pin(async move {
             let partition = |log: &&Log| match log {
                 Log::Local(it) => Some(it.partition()),
+                #[cfg(feature = "cluster")]
                 Log::Remote(_) => None,
             };
             let partitions: Vec<_> = logs.iter().map(partition).collect::<Option<_>>()?;
