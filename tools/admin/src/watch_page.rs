@@ -222,6 +222,7 @@ fn millis(duration: Duration) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::status_page::YELLOW;
 
     fn status(live: usize) -> StatusReport {
         let voter = |name: &str, live: bool| {
@@ -258,9 +259,8 @@ mod tests {
         let small = page.lines(at(12), 20, 12);
         assert_eq!(small.len(), 12);
         assert!(small.iter().any(|line| line.starts_with("...")), "{small:?}");
-        assert!(
-            small.iter().all(|line| line.replace(RED, "").replace(PLAIN, "").chars().count() <= 20)
-        );
+        let plain = |line: &str| line.replace(RED, "").replace(YELLOW, "").replace(PLAIN, "");
+        assert!(small.iter().all(|line| plain(line).chars().count() <= 20), "{small:?}");
     }
 
     #[test]

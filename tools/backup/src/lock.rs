@@ -102,6 +102,10 @@ impl<'a> Lock<'a> {
 
     /// Renews the lock until this is dropped or a renewal fails.
     pub(crate) async fn keep_renewed(&self) -> BackupError {
+        // A restore from a program's own store may run on another executor, which has no timers.
+        if tokio::runtime::Handle::try_current().is_err() {
+            std::future::pending::<()>().await;
+        }
         loop {
             sleep(RENEW_AFTER).await;
             if let Err(error) = self.hold().await {

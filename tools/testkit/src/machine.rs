@@ -281,7 +281,9 @@ mod tests {
             (before, machine.storage().files(DIRECTORY.as_ref()))
         });
 
-        let (before, after) = files.unwrap();
+        let (mut before, after) = files.unwrap();
+        // The marker of a crash is not synced.
+        before.retain(|path| !path.ends_with("running"));
         assert!(!before.is_empty());
         assert_eq!(before, after);
     }
