@@ -81,6 +81,24 @@ impl EpochHistory {
         self.starts.extend(self.last);
     }
 
+    /// Records that an entry of `epoch` is at `offset`, inside the log. Crash recovery misses the
+    /// start of an epoch whose first entries were lost, and a repair finds them.
+    #[doc(hidden)]
+    pub fn correct(&mut self, epoch: Epoch, offset: Offset) {
+        let index = self.starts.partition_point(|entry| entry.epoch < epoch);
+        let follows = self.starts[..index].last().is_none_or(|before| before.start <= offset);
+        let Some(next) = self.starts.get_mut(index).filter(|it| follows && offset <= it.start)
+        else {
+            return;
+        };
+        if next.epoch == epoch {
+            next.start = offset;
+        } else {
+            self.starts.insert(index, EpochStart { epoch, start: offset });
+        }
+        self.last = self.starts.last().copied();
+    }
+
     /// Drops the epochs after `point`, which must be a point of this log.
     pub fn cut(&mut self, point: LogPoint) {
         self.keep_first(self.starts.partition_point(|entry| entry.epoch <= point.epoch));
@@ -164,6 +182,18 @@ mod tests {
 
     fn pairs(history: &EpochHistory) -> Vec<(u32, u64)> {
         history.entries().iter().map(|entry| (entry.epoch.term(), entry.start.0)).collect()
+    }
+
+    #[test]
+    fn correction_moves_a_start_back_and_adds_a_missed_epoch() {
+        let mut history = history(&[(1, 0), (3, 20)]);
+
+        for (term, offset) in [(1, 5), (2, 10), (2, 12), (3, 15), (3, 18), (4, 19)] {
+            history.correct(epoch(term), Offset(offset));
+        }
+
+        assert_eq!(pairs(&history), vec![(1, 0), (2, 10), (3, 15)]);
+        assert_eq!(history.last().map(|last| last.start), Some(Offset(15)));
     }
 
     // L12: two epoch changes without records, then a truncation at the log end.

@@ -250,6 +250,11 @@ impl Sequencer {
         self.committed_epoch = self.committed_epoch.min(self.durable_epoch);
     }
 
+    /// See [`EpochHistory::correct`].
+    pub fn correct_epoch(&mut self, epoch: Epoch, offset: Offset) {
+        self.epochs.correct(epoch, offset);
+    }
+
     pub fn save_epochs(&self) -> SavedEpochs {
         SavedEpochs(self.epochs.clone(), self.durable_epoch, self.committed_epoch)
     }

@@ -108,7 +108,10 @@ impl PartitionLog {
             } else {
                 LogPoint::new(state.sequencer.epochs().epoch_below(start), start)
             };
-            let end = LogPoint::new(state.sequencer.epochs().epoch_below(until), until);
+            let epochs = state.sequencer.epochs();
+            // An epoch may have begun inside a hole, so only the entry after it is certain.
+            let after_hole = epochs.epoch_at(until).filter(|_| self.stored.has_hole_until(until));
+            let end = LogPoint::new(after_hole.unwrap_or(epochs.epoch_below(until)), until);
             (at, end, self.sources(&state))
         };
         for node in sources {
@@ -118,6 +121,7 @@ impl PartitionLog {
                 if !self.may_take(start, marks) {
                     break;
                 }
+                self.correct_epochs(&entries, end);
                 let (batches, last) = records_of(&entries);
                 if !batches.is_empty() {
                     return Some((node, marks, batches));
@@ -131,6 +135,15 @@ impl PartitionLog {
             }
         }
         None
+    }
+
+    /// Learns where epochs began from the entries of a log that has the point `shared`.
+    fn correct_epochs(&self, entries: &Entries, shared: LogPoint) {
+        let sequencer = &mut self.state.borrow_mut().sequencer;
+        // A truncation may have removed that point during the request.
+        if sequencer.points().has(shared) {
+            entries.batches().for_each(|it| sequencer.correct_epoch(it.epoch(), it.base_offset()));
+        }
     }
 
     /// Returns whether batches from `start` on may come from a log with the marks `sender`. Across

@@ -120,6 +120,40 @@ fn zeroed_frames_below_the_saved_end_are_a_loss() {
 }
 
 #[test]
+fn hole_that_hides_the_start_of_an_epoch_is_repaired_with_its_history() {
+    for (cluster, directory) in
+        [(Cluster::packed(4, 3), "journals"), (Cluster::new(5, 3), "streams")]
+    {
+        let set = cluster.set(&[0, 1, 2], 2);
+        cluster.run(async {
+            for (owner, records) in [(0, 0..20), (2, 20..25), (0, 25..RECORDS)] {
+                cluster.elect_and_wait(owner, &set).await;
+                for record in records {
+                    append_all(&cluster.replica(owner), record..record + 1).await;
+                    cluster.committed_on(&[0, 1, 2], record + 1).await;
+                }
+            }
+        });
+        cluster.kill(1);
+        let file = files_with(&cluster, directory, "record 24").remove(0);
+        let bytes = cluster.storage(1).read_file(&file).unwrap();
+        let [from, to] = [b"record 24", b"record 30"]
+            .map(|text| bytes.windows(text.len()).position(|found| found == text).unwrap());
+
+        cluster.storage(1).corrupt(&file, Position(from as u64), &vec![7; to - from]).unwrap();
+        cluster.start(1);
+
+        check_repair(&cluster);
+        let [repaired, intact] = [1, 2].map(|node| {
+            cluster.kill(node);
+            cluster.start(node);
+            stored_checkpoint(&cluster, node).epochs
+        });
+        assert_eq!(repaired, intact, "{directory}");
+    }
+}
+
+#[test]
 fn replica_without_all_of_a_pack_or_segment_abstains_until_it_is_repaired() {
     for variant in 0..8 {
         let [is_packed, is_truncated, is_running] = [1, 2, 4].map(|bit| variant & bit != 0);

@@ -76,6 +76,12 @@ impl StoredLog {
         is_corrupt.then_some(Damage::Corrupt)
     }
 
+    /// Returns whether crash recovery has found records lost up to `end`. It could not see which
+    /// epochs began among them.
+    pub fn has_hole_until(&self, end: Offset) -> bool {
+        self.state.borrow().segments.quarantined().iter().any(|hole| hole.offsets.end == end)
+    }
+
     /// Begins the repair of the next damaged segment, unless one is running or backing off. The
     /// caller must run the future, which returns the records that `fetch` has supplied.
     pub fn begin_repair(
