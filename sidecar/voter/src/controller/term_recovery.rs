@@ -92,11 +92,12 @@ impl Inquiry {
         })
     }
 
-    /// Returns the reported terms that are at least as new as the one in the metadata.
+    /// Returns the reported terms that the metadata lacks. Of its own term it knows more than the
+    /// replicas: which of the earlier sets have been retired since.
     fn newer(&self, partition: &Partition) -> impl Iterator<Item = &ReportedTerm> {
         let known = partition.must_ask.unwrap_or(0);
         let report = self.reports.values().filter_map(|report| report.newest.as_ref());
-        report.filter(move |report| report.term >= known)
+        report.filter(move |report| report.term > known)
     }
 
     /// Returns every replica set that could have committed records: the known ones and those of the

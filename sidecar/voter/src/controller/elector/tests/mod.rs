@@ -497,6 +497,33 @@ fn after_a_recovery_replicas_report_their_terms_before_promising() {
     assert_eq!(cluster.partition(0).start.map(|start| start.end), Some(9));
 }
 
+// The replicas' copy of the known term still names a set that has been retired, and one of its two
+// members is gone.
+#[test]
+fn after_a_recovery_a_retired_set_is_not_waited_for() {
+    let mut cluster = Cluster::new(4, 3, 2, 1, Policy::ServeSettled);
+    let known = cluster.partition(0).open_sets().remove(0);
+    let retired = (vec![known.0[0], (NodeId(9), storage(9))], 2);
+    let term = cluster.partition(0).descriptor.term;
+    let newest = ReportedTerm {
+        term,
+        replica_set: known.clone(),
+        seal_sets: vec![retired],
+        loss_generation: 0,
+    };
+    let index = cluster.view.index + 1;
+    let recovery = Recovery { lineage: 2, index, voter: "v1".into(), ..Recovery::default() };
+    cluster.view.begin_lineage(recovery);
+    cluster.look();
+
+    for (node, storage) in known.0 {
+        let told = ReportedTerms { storage, promised: term, newest: Some(newest.clone()) };
+        cluster.elector.describe(Run { node: node.0, incarnation: 1 }, cluster.id(0), told);
+    }
+
+    assert_eq!(cluster.look().adopt.len(), 1);
+}
+
 #[test]
 fn a_successor_that_elected_itself_is_recorded_when_the_majority_is_back() {
     let mut cluster = Cluster::new(3, 3, 2, 1, Policy::SelfElect);
