@@ -62,6 +62,22 @@ fn page_status_and_gauge_are_not_green_with_a_dead_node() {
 }
 
 #[test]
+fn status_names_a_killed_node_before_its_lease_has_ended() {
+    let mut cluster = Cluster::new(1, 3);
+    cluster.change_timings("lease=400s,node-silent=150s");
+    cluster.start_all();
+    cluster.until_serving();
+    // A stream's health is known only from the reports of its nodes.
+    run(&cluster, "stream create s --replicas 3", "");
+    cluster.until("n3 has reported", || attempt(&cluster, "can-stop n1", "").0 == 0);
+
+    cluster.kill("n3");
+
+    let status = || attempt(&cluster, "status", "").1;
+    cluster.until("the status warns", || status().contains("node n3 is silent"));
+}
+
+#[test]
 fn stream_shows_its_offsets_and_is_trimmed() {
     let cluster = Cluster::formed(1, 3);
     run(&cluster, "stream create s --replicas 3 --partitions 2", "");

@@ -89,7 +89,8 @@ impl HealthBoard {
         let mut reports = lock(&self.reports);
         let is_registered_run = |known: &Received| known.is_of(node) && known.is_current(fresh_for);
         if received.is_of(node) || !reports.get(&node.id).is_some_and(is_registered_run) {
-            if reports.get(&node.id).is_none_or(|known| known.incarnation != received.incarnation) {
+            // The first report that this voter gets may follow a crash of any age.
+            if reports.get(&node.id).is_some_and(|it| it.incarnation != received.incarnation) {
                 let follows_crash = received.report.follows_crash;
                 lock(&self.outages).1.note_start(node.id, follows_crash, received.at);
             }

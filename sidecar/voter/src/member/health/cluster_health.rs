@@ -250,7 +250,11 @@ impl ClusterHealth {
 
     /// Returns whether a node is gone although the cluster still depends on it.
     pub fn is_missing(&self, node: &Node) -> bool {
-        node.gone && (node.duty == Duty::Serving || self.view.replica_count(node.id) > 0)
+        node.gone && self.is_needed(node)
+    }
+
+    pub(super) fn is_needed(&self, node: &Node) -> bool {
+        node.duty == Duty::Serving || self.view.replica_count(node.id) > 0
     }
 
     pub fn is_stalled(&self, node: NodeId) -> bool {

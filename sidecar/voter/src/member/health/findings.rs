@@ -59,9 +59,8 @@ fn check_presence(health: &ClusterHealth, node: &Node) -> Option<Finding> {
         );
         return Some(Finding::new("node_gone", what, &advice));
     }
-    if health.is_silent(node.id) && node.duty != Duty::Waiting {
-        let what =
-            format!("node {name} is silent, and there is no known leader to declare it gone");
+    if health.is_silent(node.id) && health.is_needed(node) {
+        let what = format!("node {name} is silent, and no leader has declared it gone yet");
         return Some(Finding::new(
             "node_silent",
             what,

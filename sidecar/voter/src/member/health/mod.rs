@@ -119,6 +119,10 @@ impl VoterContext {
                 None if is_led && self.health_reports.silence(node) > fresh_for * 5 / 4 => {
                     health.note_unreported(node.id)
                 }
+                // Its process has probably ended, which the leader declares only after a lease.
+                None if is_led && received.is_some_and(|it| it.is_closed && it.is_of(node)) => {
+                    health.note_silent(node.id)
+                }
                 _ if is_led => {}
                 Some(received) => health.note_restarted(node.id, Arc::clone(&received.report)),
                 None => {
