@@ -282,7 +282,7 @@ pub(super) fn no_metadata() -> Response {
     problem(
         StatusCode::SERVICE_UNAVAILABLE,
         "no_metadata",
-        "this process has no metadata: ask another voter",
+        "this process has no metadata, and reaches no voter that has: start a voter, or ask another",
     )
 }
 

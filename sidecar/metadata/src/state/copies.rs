@@ -255,7 +255,7 @@ impl View {
             })
     }
 
-    fn partition_name(&self, id: PartitionId) -> String {
+    pub(super) fn partition_name(&self, id: PartitionId) -> String {
         let stream = self.stream(id.stream).map_or_else(String::new, |stream| stream.name.clone());
         format!("{stream}/{}", id.index)
     }

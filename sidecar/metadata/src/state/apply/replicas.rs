@@ -308,7 +308,7 @@ impl View {
             && self.check_can_elect(partition, None).is_ok()
             && !(is_sole_owner_gone && self.has_safeguards())
         {
-            return Err(Refusal::NothingLost { partition: id.to_string() });
+            return Err(Refusal::NothingLost { partition: self.partition_name(id) });
         }
         Ok(partition)
     }
