@@ -18,6 +18,7 @@ use palisade_workload::target::{ADMIN_DEADLINE, RECOVERY_WAIT, until};
 use tokio::time::sleep;
 
 use crate::node;
+use crate::operator::replace_after;
 
 /// These fill several segments.
 const RECORDS: usize = 6;
@@ -58,6 +59,8 @@ pub(crate) async fn restore_metadata(cluster: &Cluster) -> anyhow::Result<()> {
     const MOVED: &str = "moved";
     const LATE: &str = "late";
 
+    // Otherwise the replica would leave its new node again, if that has crashed often.
+    change(cluster, replace_after("never")).await?;
     create(cluster, CreateStreamRequest { retention_bytes: 1, ..stream(LIMITED, 3) }).await?;
     create(cluster, stream(MOVED, 1)).await?;
     write(cluster, MOVED).await?;
@@ -141,7 +144,10 @@ async fn move_away(cluster: &Cluster, stream: &str) -> anyhow::Result<()> {
         .await?;
     until(async || {
         let marks = node::replica(old[0], stream).map(|it| it.watermarks());
-        ensure!(marks.is_none_or(|it| it.log_start == it.log_end), "{} has {marks:?}", old[0]);
+        if marks.is_some_and(|it| it.log_start < it.log_end) {
+            let entries = cluster.admin().partitions(Some(stream), ADMIN_DEADLINE).await?;
+            bail!("{} still has the records of {entries:?}", old[0]);
+        }
         Ok(())
     })
     .await

@@ -18,8 +18,9 @@ use crate::{node, scratch};
 /// The stream that has one replica.
 pub(crate) const SINGLE: &str = "single";
 
-/// These take about 45 s, after which a partition that lacks replicas counts as stuck.
-const UNDO_ATTEMPTS: u64 = 9;
+/// These take about 90 s, after which a partition that lacks replicas counts as stuck. A node that
+/// has crashed often gets no new replica for a minute.
+const UNDO_ATTEMPTS: u64 = 13;
 
 #[derive(Clone, Copy, Debug)]
 enum Action {
@@ -269,7 +270,7 @@ pub(crate) fn stream_of(partition: &str) -> String {
     partition.split_once('/').map_or(partition, |(stream, _)| stream).to_owned()
 }
 
-fn replace_after(delay: &str) -> AdminChange {
+pub(crate) fn replace_after(delay: &str) -> AdminChange {
     AdminChange::SetConfig {
         key: "replicas.replace".to_owned(),
         value: delay.to_owned(),

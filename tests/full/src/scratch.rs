@@ -1,11 +1,13 @@
-//! A stream that is grown, deleted and created again, and whose retention limit comes and goes.
+//! A stream that is grown, trimmed, deleted and created again, and whose limit comes and goes.
 //!
 //! One task changes, writes and reads it, and so knows which records must still be there.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use palisade_sidecar::admin::{AdminAnswer, AdminChange, ChangeRequest, CreateStreamRequest};
+use palisade_sidecar::admin::{
+    AdminAnswer, AdminChange, AdminClient, ChangeRequest, CreateStreamRequest,
+};
 use palisade_sidecar::client::{
     BatchingOptions, BatchingProducer, ClientError, DataClient, DataError, ProducerClient, Record,
 };
@@ -13,6 +15,7 @@ use palisade_sidecar::types::{OperationId, Policy};
 use palisade_testkit::{Check, Cluster};
 use palisade_workload::pace::Pace;
 use palisade_workload::target::ADMIN_DEADLINE;
+use uuid::Uuid;
 
 use crate::node;
 
@@ -48,6 +51,7 @@ impl Scratch<'_> {
                 1 if self.partitions < 3 => self.grow().await,
                 2 => self.set_limited(true).await,
                 3..12 if self.is_limited => self.set_limited(false).await,
+                12 => self.trim().await,
                 // Errors are expected during a fault. The last check finds a record that is gone.
                 _ => drop(self.append().await),
             }
@@ -134,6 +138,23 @@ impl Scratch<'_> {
         let partitions = self.partitions + 1;
         let grow = AdminChange::GrowStream { name, partitions, expected_version: None };
         self.partitions += u32::from(self.change(grow).await.is_some());
+    }
+
+    /// Asks any node to trim up to a known record. Only the owner does it.
+    async fn trim(&mut self) {
+        let (Some(id), Some(&(index, before))) = (self.id, fastrand::choice(self.kept.keys()))
+        else {
+            return;
+        };
+        let Some(asked) = fastrand::choice(node::all(self.cluster)) else { return };
+        // The task may be dropped while the outcome is unknown.
+        self.kept.retain(|&(partition, offset), _| partition != index || offset >= before);
+        let admin = AdminClient::new(vec![format!("http://{}", asked.admin_address())]);
+        let trimmed = admin.trim(Uuid::from_u128(id), index, before, ADMIN_DEADLINE).await;
+        self.cluster.note(format!("{asked} trims {STREAM}/{index} to {before}: {trimmed:?}"));
+        if trimmed.is_ok_and(|start| start != before) {
+            self.cluster.fail(Check::Safety, format!("the trim of {STREAM}/{index} has missed"));
+        }
     }
 
     async fn set_limited(&mut self, is_limited: bool) {
