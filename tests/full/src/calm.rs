@@ -49,10 +49,10 @@ pub(crate) async fn disturb_a_follower(cluster: &Cluster) -> anyhow::Result<()> 
     cluster.heal_all();
 
     let after = until(async || settled(cluster).await).await?;
-    let known = before.history.last().map_or(0, |it| it.index);
-    let mut elections = after.history.iter().filter(|it| it.index > known).peekable();
+    // The voters may record an earlier election late, so a higher index proves nothing.
+    let mut elections = after.history.iter().skip_while(|it| it.epoch != before.epoch);
     // The operator's settings may have the owner or a replica move.
-    match elections.peek().map(|it| it.reason.clone()) {
+    match elections.nth(1).map(|it| it.reason.clone()) {
         Some(reason @ (Reason::SelfElected | Reason::OwnerFailed)) => {
             let text = format!("the healthy owner {} was deposed: {reason:?}", owner[0]);
             cluster.fail(Check::Liveness, text);
