@@ -7,7 +7,7 @@ use palisade_engine::cluster::{PromiseError, UnknownLog};
 use palisade_engine::id::{Offset, Position};
 use palisade_engine::partition::ReplicaFault;
 use palisade_engine::replica::rules::Rules;
-use palisade_tests::Cluster;
+use palisade_tests::{Cluster, read_log};
 
 use crate::journals::stored_checkpoint;
 use crate::{append_all, check_log};
@@ -142,6 +142,8 @@ fn hole_that_hides_the_start_of_an_epoch_is_repaired_with_its_history() {
 
         cluster.storage(1).corrupt(&file, Position(from as u64), &vec![7; to - from]).unwrap();
         cluster.start(1);
+        // Recovery does not read what a checkpoint covers.
+        cluster.run(read_log(&cluster.replica(1))).expect("the read completes");
 
         check_repair(&cluster);
         let [repaired, intact] = [1, 2].map(|node| {
