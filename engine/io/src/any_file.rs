@@ -67,6 +67,10 @@ impl disk::DiskFile for AnyFile {
         self.as_dyn().is_prewritten()
     }
 
+    fn can_allocate(&self) -> bool {
+        self.as_dyn().can_allocate()
+    }
+
     async fn write(
         &self,
         bytes: SharedExtent,
@@ -112,6 +116,7 @@ trait DynFile: Any + Debug {
     fn shares_syncs(&self) -> bool;
     fn is_prewritten(&self) -> bool;
     fn has_one_name(&self) -> bool;
+    fn can_allocate(&self) -> bool;
     fn write(&self, bytes: SharedExtent, position: Position, mode: WriteMode) -> Call<'_, ()>;
     fn read(&self, buffer: Extent, position: Position) -> Call<'_, Extent>;
     fn sync(&self) -> Call<'_, ()>;
@@ -135,6 +140,10 @@ impl<F: disk::DiskFile> DynFile for F {
 
     fn is_prewritten(&self) -> bool {
         disk::DiskFile::is_prewritten(self)
+    }
+
+    fn can_allocate(&self) -> bool {
+        disk::DiskFile::can_allocate(self)
     }
 
     fn write(&self, bytes: SharedExtent, position: Position, mode: WriteMode) -> Call<'_, ()> {

@@ -310,6 +310,12 @@ pub trait DiskFile: Clone + std::fmt::Debug + 'static {
         false
     }
 
+    /// Returns whether [`allocate`](Self::allocate) is expected to reserve blocks on this file's
+    /// file system.
+    fn can_allocate(&self) -> bool {
+        false
+    }
+
     /// Extends the file to `length_bytes`, if it is shorter, and reserves the blocks without
     /// writing them (`fallocate`). The new range reads as zeros and becomes durable with the next
     /// [`sync`](Self::sync).

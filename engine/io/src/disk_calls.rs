@@ -17,6 +17,7 @@ use rustix::io::{Errno, ReadWriteFlags};
 use tokio::sync::Semaphore;
 
 use super::arena::{Extent, SharedExtent};
+use super::block_device::BlockDevice;
 use super::cores::spawn_helper;
 use super::disk::{
     DirectoryEntry, DirectoryLook, DiskError, DiskOperation, DiskSpace, OpenMode, WriteMode,
@@ -196,6 +197,8 @@ pub(crate) struct OpenedFile {
     /// Whether the file is writable and its writes really bypass the page cache. tmpfs, and ext4
     /// with data journalling, accept `O_DIRECT` but still buffer.
     pub(crate) writes_to_device: bool,
+    /// Whether a direct write becomes durable only by a flush of the device's cache.
+    pub(crate) needs_flushes: bool,
     pub(crate) has_one_name: bool,
     /// The device whose write cache receives in-place overwrites of this file. A sync of any file
     /// with the same value covers them all. `None` if that is not known to hold.
@@ -217,6 +220,12 @@ impl OpenedFile {
 
     pub(crate) fn shares_syncs(&self) -> bool {
         self.cache.is_some() && self.is_prewritten()
+    }
+
+    /// Only for direct writes on ext4. During a shutdown, XFS reports writes to allocated blocks as
+    /// durable and then loses them; see docs/STORAGE.md#why-only-ext4.
+    pub(crate) fn can_allocate(&self) -> bool {
+        self.cache.is_some()
     }
 
     pub(crate) fn is_prewritten(&self) -> bool {
@@ -279,6 +288,7 @@ fn open(path: &Path, mode: OpenMode, direct: bool) -> io::Result<OpenedFile> {
         descriptor,
         is_direct,
         writes_to_device: device.is_some(),
+        needs_flushes: device.is_some_and(|it| BlockDevice::of(it).needs_flushes()),
         has_one_name,
         cache,
         has_unwritten,
@@ -400,9 +410,7 @@ fn length_of(descriptor: &OwnedFd) -> io::Result<u64> {
 /// Reserves blocks up to `length_bytes` without writing them. Returns `false` if the file system
 /// cannot do that, or is not known to preserve later writes to such blocks.
 pub(crate) fn allocate(file: &OpenedFile, length_bytes: u64) -> io::Result<bool> {
-    // Only for direct writes on ext4. During a shutdown, XFS reports such writes as durable and
-    // then loses them; see docs/STORAGE.md#segment-allocation.
-    if file.cache.is_none() {
+    if !file.can_allocate() {
         return Ok(false);
     }
     let call =

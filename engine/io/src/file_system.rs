@@ -11,6 +11,8 @@ use std::path::Path;
 
 use palisade_engine_format::id::BLOCK_BYTES;
 
+use crate::block_device::BlockDevice;
+
 /// The major and minor version of a kernel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct KernelVersion(pub(crate) u32, pub(crate) u32);
@@ -217,26 +219,13 @@ struct Storage {
 
 impl Storage {
     fn under(directory: &Path) -> io::Result<Storage> {
-        let number = fs::metadata(directory)?.st_dev();
-        let major = rustix::fs::major(number);
-        let minor = rustix::fs::minor(number);
-        let device = fs::canonicalize(format!("/sys/dev/block/{major}:{minor}")).ok();
-        let read = |path: &Path| fs::read_to_string(path).ok().map(|text| text.trim().to_owned());
-        // A disk partition has no `queue` directory; its parent disk has one. Source: the kernel's
-        // sysfs-block ABI.
-        let queue = |name: &str| {
-            let mut disks = device.as_ref()?.ancestors().take(2);
-            disks.find_map(|disk| read(&disk.join("queue").join(name)))
-        };
-        let name = device.as_deref().and_then(Path::file_name);
-        let journal =
-            name.and_then(|name| read(&Path::new("/sys/fs/ext4").join(name).join("journal_task")));
+        let device = BlockDevice::of(fs::metadata(directory)?.st_dev());
         Ok(Storage {
             file_system: FileSystem::of(&rustix::fs::statfs(directory)?),
             kernel: KernelVersion::running(),
-            has_journal: journal.map(|task| task != "<none>"),
-            has_write_cache: queue("write_cache").map(|mode| mode != "write through"),
-            sector_bytes: queue("logical_block_size").and_then(|bytes| bytes.parse().ok()),
+            has_journal: device.has_ext4_journal(),
+            has_write_cache: device.has_write_cache(),
+            sector_bytes: device.sector_bytes(),
         })
     }
 

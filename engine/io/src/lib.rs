@@ -7,6 +7,7 @@
 mod any_disk;
 mod any_file;
 pub mod arena;
+mod block_device;
 #[doc(hidden)]
 pub mod blocking;
 mod byte_stream;

@@ -1,5 +1,5 @@
-//! When large groups fill segments faster than they can be zero-filled, segments are only
-//! allocated. They must still keep every acknowledged record.
+//! Segments are only allocated if large groups fill them faster than zeros could, or if small groups
+//! reach them through the journal. They must still keep every acknowledged record.
 
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -32,7 +32,10 @@ impl Served {
             config.settings.first_segment_bytes = 1 << 20;
             config.settings.segment_bytes = 4 << 20;
         });
-        let engine = engine.expect("the engine opens");
+        Served::on(world, engine.expect("the engine opens"))
+    }
+
+    fn on(world: &impl World, engine: Engine) -> Served {
         let partition = world.run(engine.open_partition(&name("s/0"))).expect("the open succeeds");
         Served { engine, partition, workload: Workload::new(1), acknowledged: Vec::new() }
     }
@@ -92,15 +95,37 @@ fn crash_around_an_allocated_segment_loses_nothing() {
 }
 
 #[test]
-fn small_groups_get_zero_filled_segments() {
+fn lone_small_groups_go_through_the_journal_into_allocated_segments() {
     let world = SimulatedWorld::new(1);
     let mut served = Served::open(&world);
+    while served.metrics().rolls < 1 {
+        world.run(served.trickle());
+    }
+    let bytes_before = world.storage().written_bytes();
+    let records_before = served.acknowledged.len();
 
-    while served.metrics().rolls < 2 {
+    while served.metrics().rolls < 3 {
         world.run(served.trickle());
     }
 
-    assert_eq!((served.metrics().allocated_segments, served.metrics().journal_frames), (0, 0));
+    // A record takes a block of the journal and its own bytes, and no zeros.
+    let records = (served.acknowledged.len() - records_before) as u64;
+    let bytes_each = (world.storage().written_bytes() - bytes_before) / records;
+    assert!(bytes_each < 4096 + SMALL_BYTES as u64 * 5 / 4, "{bytes_each}");
+    world.crash(Crash::Mixed);
+    assert_kept(&world, &served.acknowledged);
+}
+
+#[test]
+fn lone_log_has_no_journal_while_its_segments_are_small() {
+    let world = SimulatedWorld::new(1);
+    let engine = world.open_as(|config| config.limits.journal_bytes = 64 << 20);
+    let mut served = Served::on(&world, engine.expect("the engine opens"));
+
+    world.run(served.trickle());
+
+    let metrics = served.metrics();
+    assert_eq!((metrics.allocated_segments, metrics.journal_file_bytes), (0, 0));
 }
 
 /// In an allocated segment, a sync of another file does not make small groups durable. That also

@@ -1,5 +1,5 @@
 //! [`Disk`] on io_uring: `O_DIRECT` reads and writes of arena memory, made durable with
-//! `RWF_DSYNC`.
+//! `RWF_DSYNC` or by a sync that follows them.
 //!
 //! Metadata operations are rare and run on helper threads. Nothing here blocks the shard.
 
@@ -417,14 +417,21 @@ impl DiskFile for RingFile {
         if mode == WriteMode::Written {
             return self.write_all(bytes, position, 0).await.map_err(failed);
         }
-        match self.write_all(bytes.clone(), position, RWF_DSYNC).await {
-            // The file system rejected RWF_DSYNC before writing anything, so write and then sync.
-            Err(refused) if Errno::from_io_error(&refused) == Some(Errno::OPNOTSUPP) => {
-                self.write_all(bytes, position, 0).await.map_err(failed)?;
-                self.sync().await
+        // With `RWF_DSYNC` a kernel worker would start the flush, and on busy cores it waits for the
+        // scheduler's next tick. Source: docs/STORAGE.md#durable-writes.
+        if !self.file.needs_flushes {
+            match self.write_all(bytes.clone(), position, RWF_DSYNC).await {
+                // The file system rejected the flag before writing anything.
+                Err(refused) if Errno::from_io_error(&refused) == Some(Errno::OPNOTSUPP) => {}
+                answer => return answer.map_err(failed),
             }
-            answer => answer.map_err(failed),
         }
+        let failed_syncs = self.shared.calls.failed_syncs();
+        let failures_before = failed_syncs.count();
+        // Never link the sync to the write. If the link is cut, the sync can run first and succeed.
+        self.write_all(bytes, position, 0).await.map_err(failed)?;
+        self.sync().await?;
+        failed_syncs.check_since(failures_before, &self.file.path)
     }
 
     async fn read(&self, buffer: Extent, position: Position) -> Result<Extent, DiskError> {
@@ -443,6 +450,10 @@ impl DiskFile for RingFile {
 
     fn is_prewritten(&self) -> bool {
         self.file.is_prewritten()
+    }
+
+    fn can_allocate(&self) -> bool {
+        self.file.can_allocate()
     }
 
     async fn allocate(&self, length_bytes: u64) -> Result<bool, DiskError> {

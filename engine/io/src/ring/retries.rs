@@ -123,6 +123,40 @@ pub(super) mod tests {
         }
     }
 
+    /// Makes durable writes at every fill level of the submission queue.
+    struct Crowded;
+
+    impl ShardMain for Crowded {
+        async fn run<D: Disk, T: Transport>(self, environment: Environment<D, T>) {
+            let disk = environment.disk;
+            let directory = scratch_directory();
+            let path = directory.path().join("f");
+            let file = disk.open(&path, OpenMode::CreateNew).await.unwrap();
+            let mut bytes = disk.arena().allocate(BLOCK_BYTES).unwrap();
+            bytes.as_mut_slice().fill(7);
+            let bytes = bytes.freeze();
+            // The kernel rejects this position, but would sync the file.
+            let too_far = Position(1 << 63);
+
+            for queued in 0..=2 * crate::ring::runtime::ENTRIES {
+                for position in [too_far, Position::ZERO] {
+                    let turns: Vec<_> =
+                        (0..queued).map(|_| environment.runtime.busy_turn()).collect();
+                    let written = file.write(bytes.clone(), position, WriteMode::Durable).await;
+                    assert_eq!(written.is_err(), position == too_far, "{queued} queued");
+                    futures_util::future::join_all(turns).await;
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn sync_acknowledges_no_failed_write_when_the_queue_is_full() {
+        if has_ring() {
+            RingRuntime::run(ThreadOptions::new(1 << 20), Crowded).unwrap();
+        }
+    }
+
     #[test]
     fn transient_errors_are_retried_and_are_not_failed_syncs() {
         if has_ring() {

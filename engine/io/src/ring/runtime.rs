@@ -25,7 +25,7 @@ use crate::tasks::Tasks;
 
 /// Entries are submitted when the thread parks or when this many are queued. With a longer queue, a
 /// busy thread would delay them.
-const ENTRIES: u32 = 64;
+pub(super) const ENTRIES: u32 = 64;
 
 /// Each yield takes 2 to 3 µs, and a small durable write takes about 100 µs. Source:
 /// docs/STORAGE.md#shard-scheduling.

@@ -195,6 +195,10 @@ impl DiskFile for SimulatedFile {
         self.file.is_prewritten.get()
     }
 
+    fn can_allocate(&self) -> bool {
+        true
+    }
+
     async fn allocate(&self, length_bytes: u64) -> Result<bool, DiskError> {
         self.check_writable(DiskOperation::Length, None)?;
         self.file.is_prewritten.set(false);

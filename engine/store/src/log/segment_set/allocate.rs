@@ -16,11 +16,16 @@ use super::zero_fill_pace::{ZeroFill, next_zero_fill, pause_after_chunk};
 use crate::log::StoredLog;
 use crate::log::lifecycle::NoSpace;
 use crate::log::state::{Purpose, StoredState};
+use crate::log::write::route::DIRECT_BYTES_MIN;
 use crate::parts::files::disk_account::Reserve;
 use crate::parts::files::resource_wait::DescriptorWait;
 use crate::parts::segment::{
     FillStep, MakeError, OpenSegmentError, make_segment_throttled, segment_path,
 };
+
+/// The journal is zero-filled too, so a log that is alone gets one only when its segments have
+/// grown to this fraction (1/n) of the journal's size.
+const JOURNAL_SHARE_OF_SEGMENT: u64 = 8;
 
 /// The end of the space for groups in a file of `length_bytes`.
 fn allocated_end_of(length_bytes: u64) -> Position {
@@ -147,6 +152,16 @@ impl StoredLog {
         })
     }
 
+    /// Returns whether a segment of `file_bytes` should be allocated without zeros, and be written
+    /// densely from the journal. A small group would otherwise take a block, and its zeros another.
+    fn prefers_journal(&self, state: &StoredState, file_bytes: u64) -> bool {
+        let is_small = |active: &WritableSegment| {
+            state.journaled.is_journaling() || active.group_bytes() < DIRECT_BYTES_MIN as u64
+        };
+        file_bytes >= self.store.env.limits.journal_bytes / JOURNAL_SHARE_OF_SEGMENT
+            && state.segments.active().is_some_and(|it| it.can_allocate() && is_small(it))
+    }
+
     /// Returns the zero-fill throttle for a file of `file_bytes`: after each chunk it pauses as
     /// [`pause_after_chunk`] decides, and returns the next chunk.
     fn zero_fill_throttle(&self, file_bytes: u64) -> impl AsyncFn(u64) -> FillStep {
@@ -168,6 +183,8 @@ impl StoredLog {
                     filled_before,
                     active_bytes,
                     group_bytes: state.segments.active().map_or(0, WritableSegment::group_bytes),
+                    is_journaled: self.prefers_journal(&state, file_bytes)
+                        && store.journal.borrow().is_ready(),
                     groups_in_flight: state.in_flight.writing(),
                     is_appending: store.env.counters.appends_in_flight.get() > 0
                         || store.env.gate.has_recent_appends(),
@@ -219,6 +236,9 @@ impl StoredLog {
         self.store.env.space.debit(file_bytes);
         let _counted = self.store.allocator.count(file_bytes);
         let header = header(file_bytes);
+        if self.prefers_journal(&self.state.borrow(), file_bytes) {
+            self.store.create_journal_if_wanted();
+        }
         let rest = self.zero_fill_throttle(file_bytes);
         let sync = async |file: &AnyFile| {
             let alone = async || {

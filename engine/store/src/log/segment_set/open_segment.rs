@@ -80,6 +80,11 @@ impl WritableSegment {
         self.file.as_ref().is_some_and(|file| !file.is_prewritten())
     }
 
+    /// Returns whether the file is on a file system that can allocate without zeros.
+    pub(crate) fn can_allocate(&self) -> bool {
+        self.file.as_ref().is_some_and(DiskFile::can_allocate)
+    }
+
     /// The checkpoint's entry for this segment once it is closed.
     pub(crate) fn as_closed(&self) -> ClosedSegment {
         assert!(self.is_durable(), "a segment is closed when all of it is durable");

@@ -4,7 +4,8 @@
 //! Zeros are written one chunk at a time. While there are appends, each chunk is followed by a
 //! pause as long as its write, unless the active segment is filling up faster than the next one is
 //! zeroed. If large groups fill it that fast, zeros would take half of the bandwidth, so the rest
-//! is only allocated. Source: `docs/STORAGE.md#segment-allocation`.
+//! is only allocated. Small groups need no zeros either, if they can go through the journal.
+//! Source: `docs/STORAGE.md#segment-allocation`.
 
 use std::time::Duration;
 
@@ -40,6 +41,8 @@ pub(crate) struct ZeroFill {
     pub(crate) active_bytes: u64,
     /// The average size of the groups in the active segment.
     pub(crate) group_bytes: u64,
+    /// Whether the partition's groups will reach this segment through the journal.
+    pub(crate) is_journaled: bool,
     /// The partition's groups that are being written.
     pub(crate) groups_in_flight: usize,
     /// Whether the shard has had appends recently, as an owner or as a follower.
@@ -63,6 +66,7 @@ pub(crate) fn pause_after_chunk(zero_fill: ZeroFill) -> Duration {
 /// Returns the size of the next chunk, or that the rest is only allocated.
 pub(crate) fn next_zero_fill(zero_fill: ZeroFill) -> FillStep {
     match (zero_fill.is_appending, is_urgent(zero_fill)) {
+        _ if zero_fill.is_journaled => FillStep::Allocated,
         _ if is_streaming(zero_fill.group_bytes, zero_fill.groups_in_flight) => FillStep::Allocated,
         (true, false) => FillStep::Zeros(CHUNK_BYTES_DURING_APPENDS),
         (true, true) if zero_fill.group_bytes >= LARGE_GROUP_BYTES => FillStep::Allocated,
@@ -108,6 +112,7 @@ mod tests {
             filled_before: 16 * MIB,
             active_bytes: 64 * MIB,
             group_bytes: 4096,
+            is_journaled: false,
             groups_in_flight: 1,
             is_appending: true,
             is_awaited: false,

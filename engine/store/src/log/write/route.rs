@@ -63,10 +63,10 @@ pub enum Route {
 
 /// Chooses the route for a partition's write buffer.
 ///
-/// A partition that is alone on its shard writes directly to its segment, because the journal would
-/// add a second write. Small groups of several partitions share one journal write. A partition with
-/// journaled groups keeps using the journal until it has a large group, because a segment is
-/// written in order.
+/// A partition that is alone on its shard writes directly to a pre-written segment, because the
+/// journal would add a second write. Small groups of several partitions share one journal write. A
+/// partition with journaled groups keeps using the journal until it has a large group, because a
+/// segment is written in order.
 ///
 /// Markers, and groups after a marker that is not durable, never use the journal: recovery could
 /// not tell where their epoch began.
