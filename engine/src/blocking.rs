@@ -4,6 +4,8 @@
 //! call, pass its future to [`wait`]. Every call that waits panics inside a Tokio runtime, and so
 //! on a shard, because it would block other tasks. Inside `spawn_blocking` it is allowed.
 //!
+//! A [`LocalEngine`] has no thread of its own, and is the fastest choice for a single writer.
+//!
 //! ```
 //! use palisade_engine::{AppendOptions, IoChoice, Offset, RecordBatch, blocking};
 //!
@@ -24,15 +26,21 @@
 //! # }
 //! ```
 
+mod local_engine;
+mod thread_loop;
+
 use palisade_engine_format::id::{Offset, PartitionName};
 use palisade_engine_format::{RecordBatch, StoredRecord, Watermarks};
 use palisade_engine_protocol::AppendOptions;
 use palisade_engine_store::{ChangeError, ReadError};
 
+pub use self::local_engine::LocalEngine;
+use self::thread_loop::ThreadLoop;
 use crate::handles::{CloseError, CloseReport, CreateError, RecordStream};
 use crate::partition::{AppendError, Appended, Read, ReadAnswer};
 
-/// Blocks the current thread until a future of this crate resolves.
+/// Blocks the current thread until a future of this crate resolves. Meanwhile it runs the thread's
+/// [`LocalEngine`]s.
 ///
 /// # Panics
 ///
@@ -41,7 +49,10 @@ pub fn wait<F: Future>(future: F) -> F::Output {
     // This lock is never contended. It only makes Tokio panic if the caller is about to block a
     // runtime thread.
     drop(tokio::sync::Mutex::const_new(()).blocking_lock());
-    futures_executor::block_on(future)
+    match ThreadLoop::current() {
+        Some(thread_loop) => thread_loop.run_until(future),
+        None => futures_executor::block_on(future),
+    }
 }
 
 /// A blocking [`crate::Engine`].

@@ -18,7 +18,9 @@ use palisade_engine_io::probe::{Finding, probe, probe_storage, raise_open_files}
 use palisade_engine_io::ring::RingRuntime;
 use palisade_engine_io::runtime::LocalFuture;
 use palisade_engine_io::transport::Transport;
-use palisade_engine_io::{Environment, FailedSyncs, ShardMain, SystemClock, ThreadOptions};
+use palisade_engine_io::{
+    Environment, FailedSyncs, ShardMain, StartError, SystemClock, ThreadOptions,
+};
 use palisade_engine_store::{
     FileBudget, FileIo, JournalFault, OpenLogError, ParentSyncs, SetAside, reshard,
 };
@@ -131,14 +133,14 @@ impl Engine {
     }
 
     fn open_here(config: EngineConfig, clock: Arc<dyn Clock>) -> Result<Engine, OpenError> {
-        let mut config = bounded(config);
-        config.data_directory = absolute(&config.data_directory)?;
-        let lock = Arc::new(Lock::take(&config.data_directory)?);
-        let opened_at_once = opened_at_once(raise_open_files(), config.shards);
+        let (config, lock) = lock_directory(config)?;
         let is_ring = choose_io(&config)?;
-        let plan = Plan::new(config, clock, opened_at_once, EnvironmentType::of_threads(is_ring));
+        let plan = Plan::on_real_disk(config, clock, is_ring);
         let mut threads = Vec::new();
-        let opened = plan.start_threads(is_ring, &lock, &mut threads);
+        let opened = futures_executor::block_on(plan.start_shards(|index, shard| {
+            threads.push(plan.start_thread(index, shard, is_ring, lock.clone())?);
+            Ok(())
+        }));
         match opened {
             Ok((identity, opened)) => {
                 let running = Running { threads };
@@ -146,6 +148,43 @@ impl Engine {
             }
             Err(error) => {
                 plan.abandon(threads);
+                Err(error)
+            }
+        }
+    }
+
+    /// Opens an engine whose one shard is a task of the current `LocalSet`. That task unlocks the
+    /// directory when it ends.
+    pub(crate) async fn open_local(
+        config: EngineConfig,
+    ) -> Result<(Engine, tokio::task::JoinHandle<()>), OpenError> {
+        report_rules(&config);
+        let (config, lock) = lock_directory(EngineConfig { shards: 1, ..config })?;
+        report_storage(&config.data_directory);
+        let plan = Plan::on_real_disk(config, Arc::new(SystemClock), false);
+        let mut task = None;
+        let opened = plan.start_shards(|index, shard| {
+            let options = plan.thread_options();
+            let lock = lock.clone();
+            task = Some(tokio::task::spawn_local(async move {
+                let _lock = lock;
+                let _end = EndOnDrop(shard.setup.mailbox.clone());
+                let started = shard.started.clone();
+                let ended = BlockingRuntime::run_for_caller(options, shard).await;
+                report_failed_start(index, ended, &started);
+            }));
+            Ok(())
+        });
+        let opened = opened.await;
+        let task = task.expect("the first shard is always started");
+        match opened {
+            Ok((identity, opened)) => {
+                Ok((plan.finish(identity, opened, false, Running::default()), task))
+            }
+            Err(error) => {
+                plan.abandon(Vec::new());
+                // The task has already reported its own panic.
+                drop(task.await);
                 Err(error)
             }
         }
@@ -208,6 +247,13 @@ impl Engine {
             Ok(plan.finish(identity, opened, false, Running::default()))
         })
     }
+}
+
+fn lock_directory(config: EngineConfig) -> Result<(EngineConfig, Arc<Lock>), OpenError> {
+    let mut config = bounded(config);
+    config.data_directory = absolute(&config.data_directory)?;
+    let lock = Arc::new(Lock::take(&config.data_directory)?);
+    Ok((config, lock))
 }
 
 /// Checks or writes the directory's identity, and divides its tables among this engine's shards.
@@ -355,6 +401,11 @@ impl Plan {
         }
     }
 
+    fn on_real_disk(config: EngineConfig, clock: Arc<dyn Clock>, is_ring: bool) -> Plan {
+        let opened_at_once = opened_at_once(raise_open_files(), config.shards);
+        Plan::new(config, clock, opened_at_once, EnvironmentType::of_threads(is_ring))
+    }
+
     fn new_storage(&self) -> StorageId {
         let drawn = StorageId(fastrand::Rng::with_seed(self.seed ^ 0x5354_4f52).u128(..));
         self.config.storage.unwrap_or(drawn)
@@ -386,83 +437,78 @@ impl Plan {
 
     /// Starts the first shard, waits until it has checked the directory's identity, then starts the
     /// others and waits for all of them to recover.
-    fn start_threads(
+    async fn start_shards(
         &self,
-        is_ring: bool,
-        lock: &Arc<Lock>,
-        threads: &mut Vec<std::thread::JoinHandle<()>>,
+        mut start: impl FnMut(usize, ShardThread) -> Result<(), OpenError>,
     ) -> Result<(Identity, Vec<ShardOpened>), OpenError> {
+        let mut start = |index, identity| {
+            let (started, answer) = oneshot::channel();
+            let started = Arc::new(Mutex::new(Some(started)));
+            let file_budget = Some(FileBudget::for_shards(self.config.shards));
+            let setup = ShardSetup { file_budget, ..self.setup(index) };
+            start(index, ShardThread { setup, identity, started }).map(|()| answer)
+        };
         let (claimed, claim_answer) = oneshot::channel();
         let identification = Identification::Claim {
             config: Box::new(self.config.clone()),
             storage: self.new_storage(),
             claimed,
         };
-        let mut answers = vec![self.start_thread(0, identification, is_ring, lock, threads)?];
-        let identity = match claim_answer.blocking_recv() {
+        let mut answers = vec![start(0, identification)?];
+        let identity = match claim_answer.await {
             Ok(claimed) => claimed?,
             // The shard failed before it read the identity. Its start result has the reason.
             Err(_gone) => {
-                let answer = answers.remove(0).blocking_recv();
-                return Err(match answer {
+                return Err(match answers.remove(0).await {
                     Ok(Err(error)) => error,
                     _ => OpenError::ShardEnded { shard: 0 },
                 });
             }
         };
         for index in 1..self.config.shards {
-            let known = Identification::Known(identity);
-            answers.push(self.start_thread(index, known, is_ring, lock, threads)?);
+            answers.push(start(index, Identification::Known(identity))?);
         }
         let mut opened = Vec::new();
         for (shard, answer) in answers.into_iter().enumerate() {
-            opened.push(answer.blocking_recv().unwrap_or(Err(OpenError::ShardEnded { shard }))?);
+            opened.push(answer.await.unwrap_or(Err(OpenError::ShardEnded { shard }))?);
         }
         Ok((identity, opened))
+    }
+
+    fn thread_options(&self) -> ThreadOptions {
+        ThreadOptions {
+            arena_bytes: self.config.arena_bytes,
+            clock: self.clock.clone(),
+            failed_syncs: self.failed_syncs.clone(),
+        }
     }
 
     fn start_thread(
         &self,
         index: usize,
-        identity: Identification,
+        shard: ShardThread,
         is_ring: bool,
-        lock: &Arc<Lock>,
-        threads: &mut Vec<std::thread::JoinHandle<()>>,
-    ) -> Result<oneshot::Receiver<Opened>, OpenError> {
-        let (started, answer) = oneshot::channel();
-        let started = Arc::new(Mutex::new(Some(started)));
-        let file_budget = Some(FileBudget::for_shards(self.config.shards));
-        let setup = ShardSetup { file_budget, ..self.setup(index) };
-        let main = ShardThread { setup, identity, started: started.clone() };
-        let options = ThreadOptions {
-            arena_bytes: self.config.arena_bytes,
-            clock: self.clock.clone(),
-            failed_syncs: self.failed_syncs.clone(),
-        };
-        let mailbox = self.shards[index].mailbox.clone();
-        let counters = self.counters[index].clone();
-        let directory = self.config.data_directory.clone();
-        let lock = lock.clone();
+        lock: Arc<Lock>,
+    ) -> Result<std::thread::JoinHandle<()>, OpenError> {
+        let options = self.thread_options();
         let is_pinned = self.config.pin_shards;
-        let thread = std::thread::Builder::new()
+        std::thread::Builder::new()
             .name(format!("palisade-{index}"))
             .spawn(move || {
                 // Dropped last, so the directory stays locked until every shard has exited.
                 let _lock = lock;
-                let _end = EndOnDrop(mailbox);
-                counters.note_core(is_pinned.then(|| pin_to_core(index, &directory)).flatten());
+                let ShardSetup { mailbox, counters, directory, .. } = &shard.setup;
+                let _end = EndOnDrop(mailbox.clone());
+                counters.note_core(is_pinned.then(|| pin_to_core(index, directory)).flatten());
+                let started = shard.started.clone();
                 let ended = if is_ring {
-                    RingRuntime::run(options, main)
+                    RingRuntime::run(options, shard)
                 } else {
-                    BlockingRuntime::run(options, main)
+                    BlockingRuntime::run(options, shard)
                 };
-                if let (Err(error), Some(started)) = (ended, take(&started)) {
-                    drop(started.send(Err(OpenError::start(index, error))));
-                }
+                report_failed_start(index, ended, &started);
             })
-            .map_err(|source| OpenError::Thread { shard: index, source: Arc::new(source) })?;
-        threads.push(thread);
-        Ok(answer)
+            .map_err(|source| OpenError::Thread { shard: index, source: Arc::new(source) })
     }
 
     /// Lets each shard remove what is left of the streams that no shard has any more.
@@ -597,6 +643,12 @@ type Started = Arc<Mutex<Option<oneshot::Sender<Opened>>>>;
 
 fn take(started: &Started) -> Option<oneshot::Sender<Opened>> {
     started.lock().unwrap_or_else(PoisonError::into_inner).take()
+}
+
+fn report_failed_start(index: usize, ended: Result<(), StartError>, started: &Started) {
+    if let (Err(error), Some(started)) = (ended, take(started)) {
+        drop(started.send(Err(OpenError::start(index, error))));
+    }
 }
 
 /// How a shard gets the identity of the data directory.

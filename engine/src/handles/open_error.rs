@@ -214,7 +214,7 @@ impl From<DiskError> for OpenError {
 }
 
 impl OpenError {
-    pub(super) fn start(shard: usize, source: StartError) -> OpenError {
+    pub(crate) fn start(shard: usize, source: StartError) -> OpenError {
         OpenError::Start { shard, source: Arc::new(source) }
     }
 }

@@ -39,6 +39,12 @@ pub fn as_other_thread<T>(work: impl FnOnce() -> T) -> T {
     result
 }
 
+/// Says whether this thread's shards are paused. Their tasks cannot be spawned then, so calls go
+/// through the mailboxes.
+pub(crate) fn set_paused(is_paused: bool) {
+    IS_OTHER_THREAD.set(is_paused);
+}
+
 /// Keeps a shard in this thread's registry until dropped.
 #[derive(Debug)]
 pub(crate) struct Registration(ShardKey);

@@ -7,6 +7,7 @@ mod changes;
 mod crash;
 mod faults;
 mod gate;
+mod local_engine;
 mod promises;
 mod reads;
 mod refusals;

@@ -37,6 +37,8 @@ pub enum System {
     PalisadeShard,
     /// Palisade, with one blocking thread per caller.
     PalisadeThreads,
+    /// Palisade as a `LocalEngine`, on the thread of its one caller.
+    PalisadeLocal,
     /// raft-engine: TiKV's log of many Raft groups in one file.
     RaftEngine,
     /// raft-engine from one thread, with the appends of all callers in one write.
@@ -58,6 +60,7 @@ impl System {
             System::Palisade => "palisade",
             System::PalisadeShard => "palisade-shard",
             System::PalisadeThreads => "palisade-threads",
+            System::PalisadeLocal => "palisade-local",
             System::RaftEngine => "raft-engine",
             System::RaftEngineBatched => "raft-engine-batched",
             System::Okaywal => "okaywal",
@@ -69,14 +72,24 @@ impl System {
 
     /// Returns whether this is one of the Palisade variants.
     pub fn is_own(self) -> bool {
-        matches!(self, System::Palisade | System::PalisadeShard | System::PalisadeThreads)
+        matches!(
+            self,
+            System::Palisade
+                | System::PalisadeShard
+                | System::PalisadeThreads
+                | System::PalisadeLocal
+        )
     }
 
     /// Returns whether each caller is a thread.
     pub fn has_thread_per_caller(self) -> bool {
         !matches!(
             self,
-            System::Raw | System::Palisade | System::PalisadeShard | System::RaftEngineBatched
+            System::Raw
+                | System::PalisadeLocal
+                | System::Palisade
+                | System::PalisadeShard
+                | System::RaftEngineBatched
         )
     }
 
@@ -90,10 +103,12 @@ impl System {
     pub fn skip_reason(self, work: &Work) -> Option<&'static str> {
         match (self, work.operation) {
             (System::Okaywal, Operation::AppendUnsynced) => Some("every commit syncs"),
-            (System::PalisadeShard | System::PalisadeThreads, Operation::ReadBack) => {
-                Some("reads as palisade does")
-            }
+            (
+                System::PalisadeShard | System::PalisadeThreads | System::PalisadeLocal,
+                Operation::ReadBack,
+            ) => Some("reads as palisade does"),
             (System::RaftEngineBatched, Operation::ReadBack) => Some("reads as raft-engine does"),
+            (System::PalisadeLocal, _) if work.callers > 1 => Some("it has one caller"),
             _ => None,
         }
     }
@@ -117,6 +132,7 @@ impl System {
             _ if work.operation == Operation::ReadBack => self.read_sample(directory, work, limits),
             System::Palisade => palisade::sample(run, Tasks::OnOneThread),
             System::PalisadeShard => palisade::sample(run, Tasks::OnTheShard),
+            System::PalisadeLocal => palisade::sample_local(run),
             System::RaftEngineBatched => raft_engine::sample_batched(run),
             _ => run.measure(
                 || self.open(directory, work),
@@ -133,9 +149,10 @@ impl System {
     pub fn open(self, directory: &Path, work: &Work) -> Result<Box<dyn Log>> {
         Ok(match self {
             System::Raw => anyhow::bail!("a raw ring keeps no log"),
-            System::Palisade | System::PalisadeShard | System::PalisadeThreads => {
-                Box::new(palisade::PalisadeLog::open(directory, work)?)
-            }
+            System::Palisade
+            | System::PalisadeShard
+            | System::PalisadeThreads
+            | System::PalisadeLocal => Box::new(palisade::PalisadeLog::open(directory, work)?),
             System::RaftEngine | System::RaftEngineBatched => {
                 Box::new(raft_engine::RaftEngineLog::open(directory, work)?)
             }
@@ -155,9 +172,10 @@ impl System {
     pub fn read_back(self, directory: &Path, work: &Work, each: Each<'_>) -> Result<f64> {
         match self {
             System::Raw => anyhow::bail!("a raw ring keeps no log"),
-            System::Palisade | System::PalisadeShard | System::PalisadeThreads => {
-                palisade::read_back(directory, work, each)
-            }
+            System::Palisade
+            | System::PalisadeShard
+            | System::PalisadeThreads
+            | System::PalisadeLocal => palisade::read_back(directory, work, each),
             System::RaftEngine | System::RaftEngineBatched => {
                 raft_engine::read_back(directory, work, each)
             }

@@ -5,7 +5,7 @@
 //! are blocking threads. Each append builds and checksums its batch, as the other logs do.
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use anyhow::Result;
@@ -15,10 +15,12 @@ use palisade_benches::executor::block_on;
 use palisade_benches::load::{on_shard, wait_for};
 use palisade_benches::placement::Placed;
 use palisade_benches::stopwatch::{Stopwatch, pause};
+use palisade_engine::blocking::{self, LocalEngine};
 use palisade_engine::engine::{Engine, Partition};
 use palisade_engine::format::RecordBatch;
 use palisade_engine::id::{Offset, PartitionName};
 use palisade_engine::partition::{AppendError, AppendOptions, Durability, Read};
+use tokio::sync::oneshot;
 
 use super::run::Run;
 use super::{Each, Log};
@@ -51,8 +53,11 @@ pub(super) enum Tasks {
 
 impl PalisadeLog {
     pub(super) fn open(directory: &Path, work: &Work) -> Result<PalisadeLog> {
-        let engine = Engine::builder(directory).shards(1).open()?;
-        let partitions = block_on(open_partitions(&engine, work.partitions))?;
+        PalisadeLog::on(Engine::builder(directory).shards(1).open()?, work)
+    }
+
+    fn on(engine: Engine, work: &Work) -> Result<PalisadeLog> {
+        let partitions = blocking::wait(open_partitions(&engine, work.partitions))?;
         let durability = match work.operation {
             Operation::AppendUnsynced => Durability::Accepted,
             Operation::AppendDurable | Operation::ReadBack => Durability::Committed,
@@ -84,6 +89,21 @@ impl Partitions {
             while let Wake::RetryAfter(wait) = self.append_in_turn(partition, &records).await? {
                 wait_for(&self.all[partition], wait).await;
             }
+            tally.acknowledge(gauge, asked, batch.bytes());
+        }
+        Ok(tally)
+    }
+
+    /// Runs the only caller through the blocking API.
+    fn call_blocking(&self, gauge: &Gauge, work: &Work) -> Result<Tally> {
+        let all: Vec<blocking::Partition> = self.all.iter().cloned().map(Into::into).collect();
+        let options = AppendOptions { durability: self.durability, ..AppendOptions::default() };
+        let mut tally = Tally::default();
+        let mut route = Route::of(work, 0);
+        let batch = Batch::of(work, 0);
+        while !gauge.is_over() {
+            let asked = Stopwatch::start();
+            all[route.next()].append(record_batch(&batch)?, options)?;
             tally.acknowledge(gauge, asked, batch.bytes());
         }
         Ok(tally)
@@ -166,6 +186,38 @@ pub(super) fn sample(run: Run<'_>, tasks: Tasks) -> Result<Sample> {
             let work = work.clone();
             on_shard(&log.engine, move || async move { partitions.call_all(&gauge, &work).await })
         }
+    })
+}
+
+/// Takes a sample with one caller, whose thread runs the engine. That thread also serves the setup,
+/// the retention and the close, which come from other threads as they do for every system.
+pub(super) fn sample_local(run: Run<'_>) -> Result<Sample> {
+    let (opened, log) = mpsc::channel();
+    let (start, gauge) = oneshot::channel::<Arc<Gauge>>();
+    let (finished, tally) = mpsc::channel();
+    let (stop, stopped) = oneshot::channel::<()>();
+    std::thread::scope(|scope| {
+        let caller = scope.spawn(move || {
+            let engine = LocalEngine::open(run.directory)?;
+            let log = PalisadeLog::on(engine.as_async().clone(), run.work)?;
+            let partitions = log.partitions.clone();
+            opened.send(log).map_err(|_| anyhow::anyhow!("the sample has ended"))?;
+            let gauge = blocking::wait(gauge)?;
+            finished.send(partitions.call_blocking(&gauge, run.work))?;
+            // The sender is dropped when the log has been closed.
+            drop(blocking::wait(stopped));
+            anyhow::Ok(())
+        });
+        let sample = run.measure(
+            || Ok(Box::new(log.recv()?)),
+            move |_, gauge| {
+                start.send(gauge.clone()).map_err(|_| anyhow::anyhow!("the caller has ended"))?;
+                Ok(vec![tally.recv()??])
+            },
+        );
+        drop(stop);
+        caller.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+        sample
     })
 }
 

@@ -21,6 +21,7 @@ use crate::in_flight::InFlight;
 pub struct BlockingDisk {
     arena: Arena,
     calls: DiskCalls,
+    inline_bytes_max: usize,
 }
 
 impl BlockingDisk {
@@ -39,7 +40,12 @@ impl BlockingDisk {
     ) -> BlockingDisk {
         // Only the thread pool limits concurrency here, so that a write starts at its first poll.
         let calls = DiskCalls::new(in_flight, failed_syncs, Semaphore::MAX_PERMITS);
-        BlockingDisk { arena, calls }
+        BlockingDisk { arena, calls, inline_bytes_max: 0 }
+    }
+
+    /// Makes durable writes of up to `bytes_max` on the thread that polls them.
+    pub(super) fn writing_inline(self, bytes_max: usize) -> BlockingDisk {
+        BlockingDisk { inline_bytes_max: bytes_max, ..self }
     }
 }
 
@@ -64,7 +70,8 @@ impl Disk for BlockingDisk {
 
     async fn open(&self, path: &Path, mode: OpenMode) -> Result<BlockingFile, DiskError> {
         let file = self.calls.open(path, mode, true).await?;
-        Ok(BlockingFile { file: Arc::new(file), calls: self.calls.clone() })
+        let inline_bytes_max = self.inline_bytes_max;
+        Ok(BlockingFile { file: Arc::new(file), calls: self.calls.clone(), inline_bytes_max })
     }
 
     async fn create_directory(&self, path: &Path) -> Result<(), DiskError> {
@@ -121,6 +128,7 @@ impl Disk for BlockingDisk {
 pub struct BlockingFile {
     file: Arc<OpenedFile>,
     calls: DiskCalls,
+    inline_bytes_max: usize,
 }
 
 impl BlockingFile {
@@ -147,8 +155,15 @@ impl DiskFile for BlockingFile {
         mode: WriteMode,
     ) -> Result<(), DiskError> {
         disk_calls::assert_writable(&bytes, position);
+        let is_inline = mode == WriteMode::Durable && bytes.len() <= self.inline_bytes_max;
         let write = move |file: &OpenedFile| disk_calls::write(file, &bytes, position, mode);
-        let written = self.call(DiskOperation::Write, Some(position), write).await;
+        let written = if is_inline {
+            let path = &self.file.path;
+            let failed = |error| DiskError::new(DiskOperation::Write, path, Some(position), error);
+            write(&self.file).map_err(failed)
+        } else {
+            self.call(DiskOperation::Write, Some(position), write).await
+        };
         written.map_err(|error| self.calls.failed_syncs().note_write(mode, error))
     }
 
@@ -164,6 +179,10 @@ impl DiskFile for BlockingFile {
 
     fn is_prewritten(&self) -> bool {
         self.file.is_prewritten()
+    }
+
+    fn can_allocate(&self) -> bool {
+        self.file.can_allocate()
     }
 
     async fn allocate(&self, length_bytes: u64) -> Result<bool, DiskError> {
@@ -199,7 +218,8 @@ mod tests {
             let disk = BlockingDisk::new(Arena::new(2 << 20));
             conformance::check_disk(&disk, directory.path()).await;
             let directory = conformance::scratch_directory();
-            conformance::check_disk(&crate::AnyDisk::new(disk), directory.path()).await;
+            let inline = crate::AnyDisk::new(disk.writing_inline(64 << 10));
+            conformance::check_disk(&inline, directory.path()).await;
         });
     }
 }

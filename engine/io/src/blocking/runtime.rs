@@ -1,9 +1,10 @@
 //! The runtime without io_uring: tokio, with a few helper threads for blocking calls.
 
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use tokio::task::LocalSet;
 
 use super::disk::BlockingDisk;
@@ -17,6 +18,9 @@ use crate::tasks::Tasks;
 
 /// The maximum number of concurrent disk operations per shard. Further operations are queued.
 const BLOCKING_THREADS_MAX: usize = 16;
+
+/// Up to this size, handing a write to a helper thread costs a large part of its time.
+const INLINE_BYTES_MAX: usize = 64 << 10;
 
 /// A single-threaded runtime on tokio.
 #[derive(Clone, Debug)]
@@ -71,34 +75,53 @@ impl BlockingRuntime {
         options: ThreadOptions,
         main: BoxedMain<'_, BlockingDisk, TokioTransport>,
     ) -> Result<(), StartError> {
-        let arena = Arena::map(options.arena_bytes)
-            .map_err(|source| StartError::Arena { bytes: options.arena_bytes, source })?;
-        let tokio = tokio::runtime::Builder::new_current_thread()
+        LocalSet::new().block_on(&BlockingRuntime::start_tokio()?, host(options, 0, main))
+    }
+
+    /// Like [`run`](Self::run), as a task of a [`LocalSet`] on [`start_tokio`](Self::start_tokio).
+    /// Small durable writes block the thread, which is for a thread that waits for them anyway.
+    #[doc(hidden)]
+    pub async fn run_for_caller<M: ShardMain>(
+        options: ThreadOptions,
+        main: M,
+    ) -> Result<(), StartError> {
+        let main: BoxedMain<'_, _, _> = Box::new(|environment| Box::pin(main.run(environment)));
+        host(options, INLINE_BYTES_MAX, main).await
+    }
+
+    #[doc(hidden)]
+    pub fn start_tokio() -> Result<tokio::runtime::Runtime, StartError> {
+        tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .max_blocking_threads(BLOCKING_THREADS_MAX)
             .build()
-            .map_err(|source| StartError::Runtime { source })?;
-        let local = LocalSet::new();
-        let in_flight = InFlight::default();
-        let tasks = Tasks::default();
-
-        let ended = catch_unwind(AssertUnwindSafe(|| {
-            let environment = Environment {
-                disk: BlockingDisk::counted(arena, in_flight.clone(), options.failed_syncs),
-                transport: TokioTransport::new(),
-                runtime: Rc::new(BlockingRuntime { tasks: tasks.clone() }),
-                clock: options.clock,
-            };
-            local.block_on(&tokio, tasks.run(main(environment)));
-        }));
-        local.block_on(&tokio, async {
-            tasks.stop().await;
-            in_flight.drained().await;
-        });
-
-        if let Err(panic) = ended {
-            resume_unwind(panic);
-        }
-        Ok(())
+            .map_err(|source| StartError::Runtime { source })
     }
+}
+
+async fn host(
+    options: ThreadOptions,
+    inline_bytes_max: usize,
+    main: BoxedMain<'_, BlockingDisk, TokioTransport>,
+) -> Result<(), StartError> {
+    let arena = Arena::map(options.arena_bytes)
+        .map_err(|source| StartError::Arena { bytes: options.arena_bytes, source })?;
+    let in_flight = InFlight::default();
+    let tasks = Tasks::default();
+    let disk = BlockingDisk::counted(arena, in_flight.clone(), options.failed_syncs);
+    let environment = Environment {
+        disk: disk.writing_inline(inline_bytes_max),
+        transport: TokioTransport::new(),
+        runtime: Rc::new(BlockingRuntime { tasks: tasks.clone() }),
+        clock: options.clock,
+    };
+
+    let ended = AssertUnwindSafe(async { tasks.run(main(environment)).await }).catch_unwind().await;
+    tasks.stop().await;
+    in_flight.drained().await;
+
+    if let Err(panic) = ended {
+        resume_unwind(panic);
+    }
+    Ok(())
 }

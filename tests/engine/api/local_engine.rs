@@ -1,0 +1,155 @@
+//! The engine on its caller's thread.
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use palisade_engine::blocking::{self, LocalEngine, Partition};
+use palisade_engine::engine::{IoChoice, OpenError};
+use palisade_engine::partition::Durability;
+use palisade_engine::{AppendOptions, EngineConfig, Offset};
+
+use crate::support::{batch, config, name, scratch};
+
+fn small(directory: &Path) -> EngineConfig {
+    let mut config = config(directory, IoChoice::Auto);
+    config.limits.journal_bytes = 1 << 20;
+    config
+}
+
+fn open(directory: &Path) -> (LocalEngine, Partition) {
+    let engine = LocalEngine::with_config(small(directory)).unwrap();
+    let partition = engine.open_partition(&name("orders/0")).unwrap();
+    (engine, partition)
+}
+
+fn append(partition: &Partition, record: &[u8]) -> Offset {
+    partition.append(batch(&[record]), AppendOptions::default()).unwrap().base_offset
+}
+
+fn values(partition: &Partition) -> Vec<Vec<u8>> {
+    let records = partition.records(partition.watermarks().log_start);
+    records.map(|record| record.unwrap().value().to_vec()).collect()
+}
+
+/// Copies a directory as a crash would leave it. A helper thread may delete a file meanwhile.
+fn copy_directory(from: &Path, to: &Path) {
+    fs::create_dir_all(to).unwrap();
+    for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
+        let target = to.join(entry.file_name());
+        if entry.file_type().unwrap().is_dir() {
+            copy_directory(&entry.path(), &target);
+        } else if let Err(error) = fs::copy(entry.path(), target) {
+            assert_eq!(error.kind(), std::io::ErrorKind::NotFound);
+        }
+    }
+}
+
+fn run_random_calls(seed: u64) {
+    let mut random = fastrand::Rng::with_seed(seed);
+    let scratch = scratch();
+    let mut directory = scratch.path().join("first");
+    let (mut engine, mut partition) = open(&directory);
+    let mut written: Vec<Vec<u8>> = Vec::new();
+    let mut start = 0;
+    for step in 0..300 {
+        let bytes_max = if random.u8(..16) == 0 { 100_000 } else { 2_000 };
+        let record = vec![random.u8(..); random.usize(..bytes_max)];
+        match random.u8(..100) {
+            0 => {
+                engine.close().unwrap();
+                (engine, partition) = open(&directory);
+            }
+            1 => {
+                let crashed = scratch.path().join(step.to_string());
+                copy_directory(&directory, &crashed);
+                directory = crashed;
+                (engine, partition) = open(&directory);
+            }
+            2 => drop(blocking::wait(partition.as_async().roll()).unwrap()),
+            3 => {
+                start = random.usize(start..=written.len());
+                partition.trim(Offset(start as u64)).unwrap();
+            }
+            4..8 => assert!(values(&partition) == written[start..], "seed {seed}, step {step}"),
+            8..16 => {
+                let mut appender = partition.appender();
+                let mut options = AppendOptions::default();
+                if random.bool() {
+                    options.durability = Durability::Accepted;
+                }
+                for _ in 0..random.u8(..20) {
+                    appender.send(batch(&[&record]), options).unwrap();
+                    written.push(record.clone());
+                }
+                appender.flush().unwrap();
+                partition.sync().unwrap();
+            }
+            _ => {
+                assert_eq!(append(&partition, &record).0, written.len() as u64, "seed {seed}");
+                written.push(record);
+            }
+        }
+    }
+    assert!(values(&partition) == written[start..], "seed {seed}");
+}
+
+#[test]
+fn random_calls_and_crashes_keep_every_acknowledged_record() {
+    palisade_tests::simulated::seed_range(0..6).for_each(run_random_calls);
+}
+
+#[test]
+fn engines_of_one_thread_are_locked_and_closed_separately() {
+    let directories = [scratch(), scratch()];
+    let [(first, orders), (_second, others)] = directories.each_ref().map(|it| open(it.path()));
+    append(&orders, b"tea");
+
+    let refused = LocalEngine::open(directories[0].path());
+    drop(first);
+
+    assert!(matches!(refused, Err(OpenError::Locked { .. })), "{refused:?}");
+    assert!(orders.append(batch(&["late"]), AppendOptions::default()).is_err());
+    assert_eq!(append(&others, b"coffee"), Offset(0));
+    assert_eq!(values(&open(directories[0].path()).1), [b"tea"]);
+}
+
+#[test]
+fn calls_from_outside_the_loop_are_served_when_the_thread_waits() {
+    let directory = scratch();
+    let (_engine, orders) = open(directory.path());
+    let early = orders.as_async().append(batch(&["early"]), AppendOptions::default());
+    assert_eq!(early.wait().unwrap().base_offset, Offset(0));
+
+    let other = orders.clone();
+    let writer = std::thread::spawn(move || append(&other, b"other"));
+    let followed = orders.follow(Offset(1)).next().unwrap().unwrap();
+
+    assert_eq!(followed.value(), "other");
+    assert_eq!(writer.join().unwrap(), Offset(1));
+}
+
+#[test]
+fn timers_fire_although_appends_never_let_the_thread_sleep() {
+    let directory = scratch();
+    let (_engine, orders) = open(directory.path());
+    let timer = blocking::wait(async { vec![tokio::spawn(tokio::time::sleep(Duration::ZERO))] });
+
+    while !timer[0].is_finished() {
+        assert!(append(&orders, b"tea") < Offset(10_000), "the timer has not fired");
+    }
+}
+
+#[test]
+fn failed_open_unlocks_the_directory() {
+    let directory = scratch();
+    open(directory.path()).0.close().unwrap();
+    let identity = directory.path().join("identity");
+    let intact = fs::read(&identity).unwrap();
+    fs::write(&identity, "damaged").unwrap();
+
+    assert!(LocalEngine::open(directory.path()).is_err());
+
+    fs::write(&identity, intact).unwrap();
+    open(directory.path());
+}
