@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use palisade_raw_ring::Host;
+use palisade_raw_ring::{Host, MachineTicks, steal_line};
 use serde::{Deserialize, Serialize};
 
 const UNKNOWN: &str = "unknown";
@@ -64,8 +64,7 @@ fn load() -> f64 {
 /// processes were.
 #[derive(Clone, Copy, Debug)]
 pub struct BusyTime {
-    all: u64,
-    busy: u64,
+    machine: MachineTicks,
     own: u64,
 }
 
@@ -73,19 +72,11 @@ impl BusyTime {
     /// Reads the counters.
     #[must_use]
     pub fn now() -> BusyTime {
-        let numbers = |text: &str| -> Vec<u64> {
-            text.split_whitespace().map(|field| field.parse().unwrap_or(0)).collect()
-        };
-        let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
-        let cpu = numbers(stat.lines().next().unwrap_or_default());
-        let own = fs::read_to_string("/proc/self/stat").unwrap_or_default();
-        let own = numbers(own.rsplit(')').next().unwrap_or_default());
-        let at = |fields: &[u64], index: usize| fields.get(index).copied().unwrap_or(0);
-        // The fields after the name are: user nice system idle iowait irq softirq steal. Source:
-        // proc_stat(5).
-        let all = (1..=8).map(|index| at(&cpu, index)).sum();
-        let idle = at(&cpu, 4) + at(&cpu, 5);
-        BusyTime { all, busy: all - idle, own: at(&own, 11) + at(&own, 12) }
+        let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
+        // These are the user and system times. Source: proc_pid_stat(5).
+        let times = stat.rsplit(')').next().unwrap_or_default().split_whitespace().skip(11).take(2);
+        let own = times.filter_map(|ticks| ticks.parse::<u64>().ok()).sum();
+        BusyTime { machine: MachineTicks::now(), own }
     }
 
     /// Returns the fraction of the machine's CPU time that other processes have used since
@@ -93,10 +84,15 @@ impl BusyTime {
     #[must_use]
     #[expect(clippy::cast_precision_loss, reason = "the fraction is only displayed")]
     pub fn used_by_others_since(self, earlier: BusyTime) -> f64 {
-        let all = self.all.saturating_sub(earlier.all).max(1);
-        let busy = self.busy.saturating_sub(earlier.busy);
+        let machine = self.machine.since(earlier.machine);
         let own = self.own.saturating_sub(earlier.own);
-        busy.saturating_sub(own) as f64 / all as f64
+        machine.all.saturating_sub(machine.idle + own) as f64 / machine.all.max(1) as f64
+    }
+
+    /// Returns the line that reports the steal time since this reading.
+    #[must_use]
+    pub fn steal_line(self) -> String {
+        steal_line(MachineTicks::now().since(self.machine).steal_percent())
     }
 }
 

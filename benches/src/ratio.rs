@@ -91,6 +91,7 @@ pub struct Comparison {
 pub struct RatioTable {
     bench: &'static str,
     machine: Machine,
+    began: BusyTime,
     output: PathBuf,
     figures: Vec<Figure>,
     notes: Vec<String>,
@@ -104,7 +105,8 @@ impl RatioTable {
         let machine = Machine::of(Path::new(target_tmpdir));
         println!("\n{bench}\n{machine}\n");
         let output = Path::new(target_tmpdir).with_file_name("palisade-benches");
-        RatioTable { bench, machine, output, figures: Vec::new(), notes: Vec::new() }
+        let began = BusyTime::now();
+        RatioTable { bench, machine, began, output, figures: Vec::new(), notes: Vec::new() }
     }
 
     /// Runs both sides [`rounds`] times in alternation, engine first, after one unmeasured round.
@@ -189,12 +191,13 @@ impl RatioTable {
         self.notes.push(text);
     }
 
-    /// Prints the table and writes the JSON lines.
+    /// Prints the steal time and the table, and writes the JSON lines.
     ///
     /// # Panics
     ///
     /// If either cannot be written.
-    pub fn finish(self) {
+    pub fn finish(mut self) {
+        self.note(format!("`{}`, {}", self.bench, self.began.steal_line()));
         println!();
         write_table(&self.figures, &mut std::io::stdout())
             .expect("the table is written to standard output");

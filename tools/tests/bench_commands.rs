@@ -28,6 +28,7 @@ fn results(directory: &Path, arguments: &[&str]) -> Value {
     assert_eq!(text.lines().count(), 1, "{text}");
     let value: Value = serde_json::from_str(&text).unwrap();
     assert_eq!(value["outcome"], "done");
+    assert!((0.0..=100.0).contains(&number(&value, "steal_percent")), "{value}");
     value
 }
 
@@ -82,6 +83,31 @@ fn every_durability_and_several_partitions_shards_and_threads_work() {
             results(scratch.path(), &[&["append", "--size", "100"], more.as_slice()].concat());
         assert_rates(&value);
     }
+}
+
+#[test]
+fn writers_on_the_shards_work_with_either_kind_of_io() {
+    let scratch = scratch();
+
+    for io in ["auto", "blocking"] {
+        let flags = ["append", "--on-shard", "--shards", "2", "--partitions", "5", "--io", io];
+        assert_rates(&results(scratch.path(), &flags));
+    }
+    assert_empty(scratch.path());
+}
+
+#[test]
+fn on_shard_refuses_an_idle_shard_and_the_flags_of_client_threads() {
+    let scratch = scratch();
+
+    for (flag, value) in [("--shards", "2"), ("--threads", "2"), ("--rate", "100")] {
+        let output = bench(scratch.path(), &["append", "--on-shard", flag, value]);
+
+        assert_eq!(output.status.code(), Some(2), "{output:?}");
+        let text = [output.stdout, output.stderr].concat();
+        assert!(String::from_utf8(text).unwrap().contains(flag));
+    }
+    assert_empty(scratch.path());
 }
 
 #[test]

@@ -15,7 +15,7 @@ use std::process::{Command, ExitCode};
 use anyhow::{Context, ensure};
 use palisade_benches::built_program;
 use palisade_benches::figure::Spread;
-use palisade_benches::machine::Machine;
+use palisade_benches::machine::{BusyTime, Machine};
 use palisade_benches::ratio::{is_measuring, is_trial, is_wanted, rounds_or};
 use palisade_benches::verdict::Verdict;
 
@@ -42,11 +42,12 @@ fn main() -> anyhow::Result<ExitCode> {
     println!("Each cell is the median and range of {} rounds.", rounds_or(ROUNDS));
     println!("A speed above 1 means that this build is faster.\n");
     println!("| load | baseline | this build | speed | verdict |\n|---|---|---|---|---|");
+    let began = BusyTime::now();
     let mut losses = 0;
     for load in loads {
         losses += compare(load, &baseline, &own).context(load.name)?;
     }
-    println!("\nlosses: {losses}");
+    println!("\n{}\nlosses: {losses}", began.steal_line());
     Ok(if losses == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use clap::{Parser, Subcommand};
-use palisade_benches::machine::Machine;
+use palisade_benches::machine::{BusyTime, Machine};
 
 use child::Child;
 use gauge::Limits;
@@ -161,6 +161,7 @@ fn compare(arguments: &Arguments) -> Result<()> {
     let child = Child { program: &program, give_up: Duration::from_secs(arguments.give_up) };
     let mut report = Report::new(Machine::of(&directory), arguments.limits());
     for work in arguments.works()? {
+        let began = BusyTime::now();
         for round in 0..arguments.rounds {
             for system in arguments.systems() {
                 let outcome = match system.skip_reason(&work) {
@@ -172,6 +173,7 @@ fn compare(arguments: &Arguments) -> Result<()> {
             }
         }
         report.print(&work);
+        println!("\n{}", began.steal_line());
     }
     report.print_goals();
     let path = arguments.json.clone().unwrap_or_else(|| beside.join("compare.json"));

@@ -173,6 +173,10 @@ pub struct AppendArgs {
     /// The number of partitions. Batches go to them round-robin.
     #[arg(long, value_name = "N", default_value = "1", value_parser = parse_count)]
     pub partitions: u64,
+    /// Run the writers on the shards instead of on client threads. The shards divide --depth, and
+    /// each writes to its own partitions.
+    #[arg(long, conflicts_with_all = ["threads", "rate"])]
+    pub on_shard: bool,
 }
 
 #[derive(Debug, Args)]

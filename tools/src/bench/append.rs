@@ -8,7 +8,7 @@ use palisade_raw_ring::Host;
 use palisade_raw_ring::stopwatch::Stopwatch;
 
 use super::appender::{Append, Appender, Batch};
-use super::meter::{Measured, Meter, Round};
+use super::meter::{Measured, Meter, Round, Stop};
 use super::pace::Pace;
 use super::raw::{RawRound, RawSide};
 use super::recorder::Recorder;
@@ -16,6 +16,7 @@ use super::report::Report;
 use super::scratch::{
     Scratch, Trimmer, allocate_first_segments, close, create, disk_bytes, settings_of, settle,
 };
+use super::shard_writers::{ShardWriters, by_shard};
 use super::{check, finish};
 use crate::outcome::Outcome;
 
@@ -40,16 +41,31 @@ struct Load<'a> {
     common: &'a CommonArgs,
     write: &'a WriteArgs,
     batch: Batch,
-    recorders: Vec<Recorder>,
+    kind: Kind,
     is_comparison: bool,
 }
 
+/// The variants of this benchmark.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    /// `bench append`.
+    FromThreads,
+    /// `bench append --on-shard`.
+    OnShard,
+    /// `bench partitions`.
+    AgainstOnePartition,
+}
+
 pub(crate) fn run(args: &AppendArgs, json: bool) -> anyhow::Result<Outcome> {
-    measure(&args.common, &args.write, &args.raw, args.partitions, false, json)
+    if args.on_shard {
+        check::writers_for_every_shard(&args.common, args.partitions)?;
+    }
+    let kind = if args.on_shard { Kind::OnShard } else { Kind::FromThreads };
+    measure(&args.common, &args.write, &args.raw, args.partitions, kind, json)
 }
 
 pub(crate) fn run_partitions(args: &PartitionsArgs, json: bool) -> anyhow::Result<Outcome> {
-    measure(&args.common, &args.write, &args.raw, args.partitions, true, json)
+    measure(&args.common, &args.write, &args.raw, args.partitions, Kind::AgainstOnePartition, json)
 }
 
 fn measure(
@@ -57,9 +73,10 @@ fn measure(
     write: &WriteArgs,
     raw: &RawArgs,
     partitions: u64,
-    compares_with_one: bool,
+    kind: Kind,
     json: bool,
 ) -> anyhow::Result<Outcome> {
+    let compares_with_one = kind == Kind::AgainstOnePartition;
     check::common(common)?;
     check::partitions(partitions)?;
     check::rate(write.rate)?;
@@ -84,9 +101,8 @@ fn measure(
         RawSide::writing(scratch.path(), batch_bytes, depth, durability, write.batch, common.size)
     };
     let mut ring = raw.raw.then(raw_side).transpose()?.map(|it| it.paced(pace_of(write, 0, 1)));
-    let recorders = (0..common.threads).map(|_| Recorder::new()).collect();
     let is_comparison = compares_with_one || raw.raw;
-    let load = Load { common, write, batch, recorders, is_comparison };
+    let load = Load { common, write, batch, kind, is_comparison };
     let rounds = if is_comparison { u32::from(raw.rounds) } else { 1 };
     let mut meter =
         Meter::new(scratch.path(), common.runtime * if rounds > 1 { 2 } else { 1 }, common.quiet);
@@ -125,14 +141,28 @@ impl Load<'_> {
         rounds: u32,
         meter: &mut Meter,
     ) -> anyhow::Result<Measured> {
-        let threads = self.recorders.len();
         let depth = usize::try_from(self.common.depth)?;
-        let work = |index: usize, recorder: &Recorder, stop: &super::meter::Stop| {
+        let shards = (self.kind == Kind::OnShard).then(|| by_shard(&target.partitions));
+        let threads = shards.as_ref().map_or(self.common.threads.into(), Vec::len);
+        let durability = self.write.durability.into();
+        let work = |index: usize, recorder: &Recorder, stop: &Stop| {
+            let depth = share_of(depth, index, threads);
+            if let Some(shards) = &shards {
+                let writers = ShardWriters {
+                    partitions: shards[index].clone(),
+                    batch: self.batch.clone(),
+                    durability,
+                    count: depth,
+                    recorder: recorder.clone(),
+                    stop: stop.clone(),
+                };
+                return writers.run(&target.engine);
+            }
             let appender = Appender {
                 partitions: &target.partitions,
                 clock: Stopwatch::start(),
-                durability: self.write.durability.into(),
-                depth: share_of(depth, index, threads),
+                durability,
+                depth,
                 pace: pace_of(self.write, index, threads),
             };
             let mut turn = index;
@@ -143,9 +173,10 @@ impl Load<'_> {
             };
             appender.run(&mut next, recorder, stop);
         };
+        let recorders: Vec<_> = (0..threads).map(|_| Recorder::new()).collect();
         let round = self.round(target.side, rounds);
         let housekeeping = || target.trimmer.trim(&target.partitions);
-        let measured = check::measured(meter.run(round, &self.recorders, work, housekeeping))?;
+        let measured = check::measured(meter.run(round, &recorders, work, housekeeping))?;
         if self.is_comparison {
             settle(&target.engine);
         }

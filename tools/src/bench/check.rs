@@ -40,6 +40,17 @@ pub(crate) fn partitions(count: u64) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Refuses an `--on-shard` run that would leave a shard idle, and so understate what shards do.
+pub(crate) fn writers_for_every_shard(common: &CommonArgs, partitions: u64) -> anyhow::Result<()> {
+    let shards = common.shards;
+    if u64::from(shards) > partitions.min(common.depth.into()) {
+        bail!(UsageError(format!(
+            "with --on-shard, --depth and --partitions must be at least --shards {shards}"
+        )));
+    }
+    Ok(())
+}
+
 pub(crate) fn rate(rate: Option<u64>) -> anyhow::Result<()> {
     if rate == Some(0) {
         bail!(UsageError("--rate must be above 0".into()));

@@ -2,6 +2,7 @@
 //! progress line and keeps the points to plot.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -18,8 +19,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 const POINTS: u32 = 60;
 
 /// Tells the load threads to start no new calls.
-#[derive(Debug, Default)]
-pub(crate) struct Stop(AtomicBool);
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Stop(Arc<AtomicBool>);
 
 impl Stop {
     pub(crate) fn is_set(&self) -> bool {

@@ -4,7 +4,7 @@
 //! - `check` validates the flags, and `scratch` sets up a directory and an engine.
 //! - `append`, `read`, `tail`, `sweep` and `steady` are the benchmarks.
 //! - `network` has `produce` and `consume`, which measure a cluster instead.
-//! - `appender`, `scanner` and `consumer` are the load threads. Each fills a `recorder`.
+//! - `appender`, `shard_writers`, `scanner` and `consumer` make the load. Each fills a `recorder`.
 //! - `meter` runs the threads, and `raw` runs the raw ring for comparison.
 //! - `report` and `html` print the results.
 
@@ -23,6 +23,7 @@ mod recorder;
 mod report;
 mod scanner;
 mod scratch;
+mod shard_writers;
 mod steady;
 mod sweep;
 mod tail;

@@ -1,6 +1,6 @@
 //! Collects the latencies, counts and first error of one load thread.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
@@ -62,13 +62,13 @@ impl Sample {
 }
 
 /// A [`Sample`] that a load thread fills and the meter drains. The lock is contended only while the
-/// meter drains it.
-#[derive(Debug)]
-pub(crate) struct Recorder(Mutex<Sample>);
+/// meter drains it. Clones share the sample.
+#[derive(Clone, Debug)]
+pub(crate) struct Recorder(Arc<Mutex<Sample>>);
 
 impl Recorder {
     pub(crate) fn new() -> Recorder {
-        Recorder(Mutex::new(Sample::new()))
+        Recorder(Arc::new(Mutex::new(Sample::new())))
     }
 
     pub(crate) fn record(&self, latency: Duration, records: u64, record_bytes: u64) {

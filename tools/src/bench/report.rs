@@ -1,7 +1,7 @@
 //! The final report of a benchmark, as text or as JSON with stable keys.
 
 use palisade_cli::bench::CommonArgs;
-use palisade_raw_ring::Host;
+use palisade_raw_ring::{Host, MachineTicks, steal_line};
 use serde::Serialize;
 
 use super::meter::{Measured, quantile_us};
@@ -46,6 +46,7 @@ pub(crate) struct Report {
     mb_per_s: f64,
     ack_us: Quantiles,
     cpu_s_per_gb: f64,
+    steal_percent: f64,
     /// The bytes that the device read and wrote for `records`.
     device_bytes: Option<u64>,
     /// The disk space of the engine's directory after it was closed, unless it is on another
@@ -90,6 +91,7 @@ impl Report {
         let rounds_records_per_s: Vec<f64> = results.iter().map(Measured::records_per_s).collect();
         let records_per_s = median(&rounds_records_per_s);
         let cpu_s: f64 = results.iter().map(|result| result.usage.cpu.as_secs_f64()).sum();
+        let machine: MachineTicks = results.iter().map(|result| result.usage.machine).sum();
         Report {
             outcome: "done",
             bench,
@@ -97,6 +99,7 @@ impl Report {
             mb_per_s: megabytes(records_per_s, common.size),
             ack_us: Quantiles::of(&sample),
             cpu_s_per_gb: cpu_s / (megabytes(1.0, sample.record_bytes) / 1e3),
+            steal_percent: machine.steal_percent(),
             device_bytes: disk_bytes.and(results.iter().map(|result| result.device_bytes).sum()),
             disk_bytes,
             raw: None,
@@ -181,7 +184,7 @@ impl Report {
 
     /// Formats the report as text.
     pub(crate) fn lines(&self) -> Vec<String> {
-        let mut lines = host_lines(&self.host);
+        let mut lines = host_lines(&self.host, self.steal_percent);
         lines.extend([
             format!(
                 "{}: {:.0} records/s, {:.1} MB/s; {}; {:.2} CPU s/GB, {} context switches, {} \
@@ -238,10 +241,11 @@ fn megabytes(records: f64, bytes: u64) -> f64 {
     records * bytes as f64 / 1e6
 }
 
-pub(super) fn host_lines(host: &Host) -> Vec<String> {
+pub(super) fn host_lines(host: &Host, steal_percent: f64) -> Vec<String> {
     vec![
         format!("device: {}; file system: {}", host.device, host.file_system),
         format!("kernel: {}; {}, {} cores", host.kernel, host.cpu, host.cores),
+        steal_line(steal_percent),
     ]
 }
 

@@ -1,23 +1,22 @@
-//! Reads the CPU time and context switches of all threads of this process.
+//! Reads the CPU time and context switches of all threads of this process, and the machine's steal
+//! time.
 
 use std::fs;
 use std::time::Duration;
 
-use rustix::time::{ClockId, clock_gettime};
+use palisade_raw_ring::{MachineTicks, process_cpu_time};
 
-/// Counters since the start of the process.
+/// Counters that only grow.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Usage {
     pub(crate) cpu: Duration,
     pub(crate) switches: u64,
+    pub(crate) machine: MachineTicks,
 }
 
 impl Usage {
     pub(crate) fn now() -> Usage {
-        let time = clock_gettime(ClockId::ProcessCPUTime);
-        let seconds = u64::try_from(time.tv_sec).unwrap_or(0);
-        let nanos = u32::try_from(time.tv_nsec).unwrap_or(0);
-        Usage { cpu: Duration::new(seconds, nanos), switches: switches() }
+        Usage { cpu: process_cpu_time(), switches: switches(), machine: MachineTicks::now() }
     }
 
     /// Returns the usage since `earlier`. Context switches of threads that have exited are not
@@ -26,6 +25,7 @@ impl Usage {
         Usage {
             cpu: self.cpu.saturating_sub(earlier.cpu),
             switches: self.switches.saturating_sub(earlier.switches),
+            machine: self.machine.since(earlier.machine),
         }
     }
 }

@@ -32,6 +32,7 @@ pub(super) struct SteadyReport {
     expired_records: u64,
     /// The CPU time of the engine and its clients, per second.
     cores_used: f64,
+    steal_percent: f64,
     device_bytes: Option<u64>,
     written_bytes_per_byte: Option<f64>,
     seconds: f64,
@@ -59,6 +60,7 @@ impl SteadyReport {
             drain_alone_mb_per_s: results.drain_alone.as_ref().map(Measured::mb_per_s),
             expired_records: results.expired_records,
             cores_used: append.usage.cpu.div_duration_f64(append.elapsed),
+            steal_percent: append.usage.machine.steal_percent(),
             device_bytes: append.device_bytes,
             written_bytes_per_byte: per_byte(append.written_bytes, append.sample.record_bytes),
             seconds: append.elapsed.as_secs_f64(),
@@ -72,7 +74,7 @@ impl SteadyReport {
 
     pub(super) fn lines(&self) -> Vec<String> {
         let SteadyReport { batch_size, partitions, skew, seconds, mb_per_s, .. } = self;
-        let mut lines = host_lines(&self.host);
+        let mut lines = host_lines(&self.host, self.steal_percent);
         lines.extend([
             format!(
                 "steady: batches of {batch_size}; partitions: {partitions} ({skew}); {seconds:.1} s"

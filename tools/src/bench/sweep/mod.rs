@@ -8,8 +8,8 @@ use std::time::Duration;
 use palisade_cli::bench::{AckLevel, BatchSize, Skew, SweepArgs};
 use palisade_engine::partition::PartitionSettings;
 use palisade_engine::{Durability, Partition};
-use palisade_raw_ring::Host;
 use palisade_raw_ring::stopwatch::Stopwatch;
+use palisade_raw_ring::{Host, MachineTicks};
 
 use self::report::{Cell, Rounds, SweepReport};
 use super::append::share_of;
@@ -38,6 +38,7 @@ pub(super) fn run(args: &SweepArgs, json: bool) -> anyhow::Result<Outcome> {
     let batches = args.batch_sizes.iter().map(|size| Batches::new(*size, common.size));
     let batches = batches.collect::<anyhow::Result<Vec<_>>>()?;
     let columns = columns_of(args);
+    let began = MachineTicks::now();
     let mut cells = Vec::new();
     for (size, batches) in args.batch_sizes.iter().zip(batches) {
         let mut row = Row::new(args, *size, batches)?;
@@ -49,7 +50,8 @@ pub(super) fn run(args: &SweepArgs, json: bool) -> anyhow::Result<Outcome> {
             cells.push(cell);
         }
     }
-    let report = SweepReport::new(args, cells, columns.len(), Host::of(&common.data_dir));
+    let machine = MachineTicks::now().since(began);
+    let report = SweepReport::new(args, cells, columns.len(), Host::of(&common.data_dir), machine);
     if let Some(path) = &common.html {
         html::write_page(path, &report.heading(), &report.heat_maps()?, &report)?;
     }

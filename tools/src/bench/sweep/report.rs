@@ -3,7 +3,7 @@
 use std::fmt::{self, Write as _};
 
 use palisade_cli::bench::{BatchSize, Skew, SweepArgs};
-use palisade_raw_ring::Host;
+use palisade_raw_ring::{Host, MachineTicks};
 use serde::Serialize;
 
 use crate::bench::meter::Measured;
@@ -127,12 +127,19 @@ pub(super) struct SweepReport {
     size: u64,
     depth: u32,
     shards: u16,
+    steal_percent: f64,
     #[serde(flatten)]
     host: Host,
 }
 
 impl SweepReport {
-    pub(super) fn new(args: &SweepArgs, cells: Vec<Cell>, columns: usize, host: Host) -> Self {
+    pub(super) fn new(
+        args: &SweepArgs,
+        cells: Vec<Cell>,
+        columns: usize,
+        host: Host,
+        machine: MachineTicks,
+    ) -> Self {
         SweepReport {
             outcome: "done",
             bench: "sweep",
@@ -142,12 +149,13 @@ impl SweepReport {
             size: args.common.size,
             depth: args.common.depth,
             shards: args.common.shards,
+            steal_percent: machine.steal_percent(),
             host,
         }
     }
 
     pub(super) fn heading(&self) -> Vec<String> {
-        let mut lines = host_lines(&self.host);
+        let mut lines = host_lines(&self.host, self.steal_percent);
         lines.push(format!(
             "sweep: batch sizes by partition counts; median (minimum–maximum); rounds: {}; calls \
              in flight: {}",
