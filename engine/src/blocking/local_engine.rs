@@ -34,10 +34,14 @@ use crate::handles::{CloseError, CloseReport, EngineConfig, OpenError};
 /// ```
 ///
 /// Dropping it closes the engine too. Like every call here, that panics inside a Tokio runtime.
+/// Inside [`wait`], the engine closes when that call ends.
+///
+/// Close an engine that is in a thread-local variable before its thread ends. Otherwise the
+/// directory can stay locked until the process ends, and the next open recovers as after a crash.
 #[derive(Debug)]
 pub struct LocalEngine {
     engine: Engine,
-    /// `None` once the shard has ended.
+    /// `None` once the close has begun.
     shard: Option<JoinHandle<()>>,
     thread_loop: Rc<ThreadLoop>,
 }
@@ -52,7 +56,8 @@ impl LocalEngine {
         LocalEngine::with_config(EngineConfig::new(directory))
     }
 
-    /// Like [`open`](Self::open). The settings `shards`, `pin_shards` and `io` do not apply.
+    /// Like [`open`](Self::open). The settings `pin_shards` and `io` do not apply, and `shards` is
+    /// always 1. A directory that had more shards keeps one afterwards.
     ///
     /// # Errors
     ///
@@ -62,6 +67,7 @@ impl LocalEngine {
         wait(async {});
         let thread_loop = ThreadLoop::current_or_new().map_err(|it| OpenError::start(0, it))?;
         let (engine, shard) = thread_loop.run_until(crate::Engine::open_local(config))?;
+        ThreadLoop::watch_for_thread_exit();
         Ok(LocalEngine { engine: engine.into(), shard: Some(shard), thread_loop })
     }
 
@@ -71,13 +77,14 @@ impl LocalEngine {
     ///
     /// As for [`crate::Engine::close`].
     pub fn close(mut self) -> Result<CloseReport, CloseError> {
-        self.end()
+        self.closing().map_or(Err(CloseError::AlreadyClosing), wait)
     }
 
-    fn end(&mut self) -> Result<CloseReport, CloseError> {
-        let shard = self.shard.take().ok_or(CloseError::AlreadyClosing)?;
-        self.thread_loop.run_until(async {
-            let closed = self.engine.as_async().close().await;
+    fn closing(&mut self) -> Option<impl Future<Output = Result<CloseReport, CloseError>> + use<>> {
+        let shard = self.shard.take()?;
+        let engine = self.engine.as_async().clone();
+        Some(async move {
+            let closed = engine.close().await;
             shard.await.map_or(Err(CloseError::ShardEnded), |()| closed)
         })
     }
@@ -93,9 +100,12 @@ impl Deref for LocalEngine {
 
 impl Drop for LocalEngine {
     fn drop(&mut self) {
-        match self.end() {
-            Ok(_) | Err(CloseError::AlreadyClosing) => {}
-            Err(error) => tracing::error!(%error, "the engine has not closed cleanly"),
-        }
+        let Some(closing) = self.closing() else { return };
+        self.thread_loop.finish(Box::pin(async {
+            match closing.await {
+                Ok(_) | Err(CloseError::AlreadyClosing) => {}
+                Err(error) => tracing::error!(%error, "the engine has not closed cleanly"),
+            }
+        }));
     }
 }

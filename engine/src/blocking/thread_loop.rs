@@ -1,23 +1,29 @@
 //! The event loop that the local engines of one thread share. It runs while the thread waits.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::pin::pin;
 use std::rc::{Rc, Weak};
 
 use palisade_engine_io::StartError;
 use palisade_engine_io::blocking::BlockingRuntime;
+use palisade_engine_io::runtime::LocalFuture;
 use tokio::task::LocalSet;
 
 use crate::shard::set_local_paused;
 
 thread_local! {
     static CURRENT: RefCell<Weak<ThreadLoop>> = const { RefCell::new(Weak::new()) };
+    /// An ending thread destroys its variables in the reverse order of their first use. This one is
+    /// first used after a shard has started, so it is destroyed before those that a shard needs.
+    static SENTINEL: Box<()> = Box::new(());
 }
 
-#[derive(Debug)]
 pub(super) struct ThreadLoop {
     tasks: LocalSet,
     tokio: tokio::runtime::Runtime,
+    is_running: Cell<bool>,
+    /// The tasks that [`finish`](Self::finish) got while the loop was running.
+    deferred: RefCell<Vec<LocalFuture<()>>>,
 }
 
 impl ThreadLoop {
@@ -31,14 +37,43 @@ impl ThreadLoop {
             return Ok(current);
         }
         let tokio = BlockingRuntime::start_tokio()?;
-        let new = Rc::new(ThreadLoop { tasks: LocalSet::new(), tokio });
+        let new = Rc::new(ThreadLoop {
+            tasks: LocalSet::new(),
+            tokio,
+            is_running: Cell::new(false),
+            deferred: RefCell::default(),
+        });
         CURRENT.set(Rc::downgrade(&new));
         Ok(new)
     }
 
     pub(super) fn run_until<F: Future>(&self, future: F) -> F::Output {
-        let _running = Running::begin();
+        let _running = Running::begin(self);
         self.tasks.block_on(&self.tokio, pin!(future))
+    }
+
+    /// Must be called when a shard has started.
+    pub(super) fn watch_for_thread_exit() {
+        SENTINEL.with(|_| ());
+    }
+
+    /// Runs `task` for a destructor: at once, or at the end of the wait that is in progress. If the
+    /// thread has ended too far to run anything, the loop and its engines are leaked.
+    pub(super) fn finish(self: &Rc<Self>, task: LocalFuture<()>) {
+        if SENTINEL.try_with(|_| ()).is_err() {
+            // Dropping a shard would unlock its directory while helper threads may still write.
+            std::mem::forget((self.clone(), task));
+        } else if self.is_running.get() {
+            self.deferred.borrow_mut().push(task);
+        } else {
+            self.run_until(task);
+        }
+    }
+}
+
+impl std::fmt::Debug for ThreadLoop {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ThreadLoop").finish_non_exhaustive()
     }
 }
 
@@ -48,18 +83,23 @@ impl Drop for ThreadLoop {
     }
 }
 
-/// Lets calls bypass the mailboxes until it is dropped.
-struct Running;
+/// Lets calls bypass the mailboxes until it is dropped. Then it runs the deferred tasks.
+struct Running<'a>(&'a ThreadLoop);
 
-impl Running {
-    fn begin() -> Running {
+impl Running<'_> {
+    fn begin(thread_loop: &ThreadLoop) -> Running<'_> {
         set_local_paused(false);
-        Running
+        thread_loop.is_running.set(true);
+        Running(thread_loop)
     }
 }
 
-impl Drop for Running {
+impl Drop for Running<'_> {
     fn drop(&mut self) {
         set_local_paused(true);
+        self.0.is_running.set(false);
+        for task in self.0.deferred.take() {
+            self.0.run_until(task);
+        }
     }
 }

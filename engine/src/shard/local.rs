@@ -24,10 +24,13 @@ thread_local! {
 
 /// Returns the shard if it runs on this thread.
 pub(crate) fn find(key: ShardKey) -> Option<Rc<dyn LocalShard>> {
-    SHARDS.with_borrow(|shards| {
+    let found = SHARDS.try_with(|shards| {
+        let shards = shards.borrow();
         let (_, shard) = shards.iter().find(|(other, _)| *other == key)?;
         (!IS_OTHER_THREAD.get()).then(|| shard.clone())
-    })
+    });
+    // A handle in a thread-local variable can be dropped after the registry.
+    found.ok().flatten()
 }
 
 /// Makes the calls of `work` go through the mailboxes. The test kit runs a whole process on the

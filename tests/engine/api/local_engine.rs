@@ -1,5 +1,7 @@
 //! The engine on its caller's thread.
 
+use std::any::Any;
+use std::cell::RefCell;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
@@ -138,6 +140,64 @@ fn timers_fire_although_appends_never_let_the_thread_sleep() {
     while !timer[0].is_finished() {
         assert!(append(&orders, b"tea") < Offset(10_000), "the timer has not fired");
     }
+}
+
+#[test]
+fn engine_that_is_dropped_inside_a_wait_closes_when_the_wait_ends() {
+    let directory = scratch();
+
+    for (earlier, panics) in [false, true].into_iter().enumerate() {
+        let (engine, orders) = open(directory.path());
+        assert_eq!(append(&orders, b"tea"), Offset(earlier as u64));
+        let work = async move {
+            let _engine = engine;
+            assert!(!panics, "a mistake of the caller");
+        };
+        let ended = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| blocking::wait(work)));
+
+        assert_eq!(ended.is_err(), panics);
+    }
+
+    assert_eq!(values(&open(directory.path()).1).len(), 2);
+}
+
+/// Ends a thread whose first thread-local variable holds the result of `make`. That variable is
+/// destroyed after all others, and a panic then aborts the process.
+fn end_thread_with<T: Any>(make: impl FnOnce() -> T + Send) {
+    thread_local! {
+        static KEPT: RefCell<Option<Box<dyn Any>>> = const { RefCell::new(None) };
+    }
+    let keep = || KEPT.with_borrow_mut(|kept| *kept = Some(Box::new(make())));
+    std::thread::scope(|scope| scope.spawn(keep).join().unwrap());
+}
+
+#[test]
+fn thread_can_end_with_an_engine_in_a_thread_local_variable() {
+    let scratch = scratch();
+    let [first, copy] = ["first", "copy"].map(|name| scratch.path().join(name));
+
+    end_thread_with(|| {
+        let (engine, orders) = open(&first);
+        append(&orders, b"tea");
+        (orders, engine)
+    });
+
+    copy_directory(&first, &copy);
+    assert_eq!(values(&open(&copy).1), [b"tea"]);
+}
+
+#[test]
+fn last_handle_of_an_engine_with_threads_can_be_in_a_thread_local_variable() {
+    let directory = scratch();
+
+    end_thread_with(|| {
+        let engine = palisade_engine::Engine::open(small(directory.path())).unwrap();
+        let orders = blocking::Engine::from(engine).open_partition(&name("orders/0")).unwrap();
+        append(&orders, b"tea");
+        orders
+    });
+
+    assert_eq!(values(&open(directory.path()).1), [b"tea"]);
 }
 
 #[test]
