@@ -6,10 +6,13 @@
 //! Headers, footers, files that are replaced whole and recovery's writes then get three attempts in
 //! all. A segment repair or a file of saved records fails at once. A write whose own sync fails is
 //! never repeated.
+//!
+//! Likewise, a failed sync of a directory can drop its new names, and the next sync succeeds.
 
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use super::disk::{DiskError, DiskOperation, WriteMode};
 
@@ -22,6 +25,8 @@ const ATTEMPTS_MAX: usize = 3;
 pub struct FailedSyncs {
     first: OnceLock<Arc<DiskError>>,
     count: AtomicU64,
+    /// Each directory whose sync has failed, with the count just after its last failure.
+    directories: Mutex<BTreeMap<PathBuf, u64>>,
 }
 
 impl FailedSyncs {
@@ -72,6 +77,19 @@ impl FailedSyncs {
         Err(DiskError::new(DiskOperation::Sync, path, None, source))
     }
 
+    /// Fails if a sync of `directory` has failed since [`count`](Self::count) returned `before`.
+    /// Code that has made a name since then calls this after its own sync of the directory.
+    #[doc(hidden)]
+    pub fn check_names_since(&self, before: u64, directory: &Path) -> Result<(), DiskError> {
+        let directories = self.directories.lock().unwrap_or_else(PoisonError::into_inner);
+        if directories.get(directory).is_none_or(|count| *count <= before) {
+            return Ok(());
+        }
+        let source =
+            std::io::Error::other("an earlier sync failed and may have dropped a new file's name");
+        Err(DiskError::new(DiskOperation::SyncDirectory, directory, None, source))
+    }
+
     /// Records `error` if it comes from a sync, and returns it.
     pub(crate) fn note(&self, error: DiskError) -> DiskError {
         use DiskOperation::{Sync, SyncAll, SyncDirectory};
@@ -97,7 +115,11 @@ impl FailedSyncs {
             return;
         }
         self.first.get_or_init(|| Arc::new(error.duplicate()));
-        self.count.fetch_add(1, Ordering::AcqRel);
+        let mut directories = self.directories.lock().unwrap_or_else(PoisonError::into_inner);
+        let count = self.count.fetch_add(1, Ordering::AcqRel) + 1;
+        if error.operation == DiskOperation::SyncDirectory {
+            directories.insert(error.path.clone(), count);
+        }
     }
 }
 
@@ -136,6 +158,19 @@ mod tests {
         };
 
         assert_eq!([0, 1, ATTEMPTS_MAX].map(attempts_with), [Some(1), Some(2), None]);
+    }
+
+    #[test]
+    fn failed_directory_sync_puts_only_its_earlier_names_in_doubt() {
+        let failed = FailedSyncs::default();
+        let before = failed.count();
+
+        let operation = DiskOperation::SyncDirectory;
+        failed.note(DiskError::new(operation, "d".as_ref(), None, Errno::IO.into()));
+
+        assert!(failed.check_names_since(before, "d".as_ref()).is_err());
+        assert!(failed.check_names_since(before, "other".as_ref()).is_ok());
+        assert!(failed.check_names_since(failed.count(), "d".as_ref()).is_ok());
     }
 
     // A thin-provisioned device that is out of space fails write-backs with ENOSPC.

@@ -247,12 +247,14 @@ impl StoredLog {
         if !new.is_packed() {
             let disk = &self.store.env.disk;
             let directory = &self.directory;
+            let failures = disk.failed_syncs().count();
             disk.rename(
                 &recycled_path(directory, new.segment),
                 &segment_path(directory, new.segment),
             )
             .await?;
             disk.sync_directory(directory).await?;
+            disk.failed_syncs().check_names_since(failures, directory)?;
         }
         let intent = CheckpointIntent {
             replacement: Some(replacement.clone()),

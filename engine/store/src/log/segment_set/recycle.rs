@@ -52,6 +52,8 @@ impl StoredLog {
     /// Moves reusable files into the pool, and returns the segments whose files must be deleted
     /// instead. A durable checkpoint has already dropped all of them.
     pub(super) async fn recycle(&self, removed: &[ClosedSegment]) -> Vec<SegmentId> {
+        let disk = &self.store.env.disk;
+        let failures = disk.failed_syncs().count();
         let mut left = Vec::new();
         let mut renamed = Vec::new();
         for closed in removed {
@@ -70,7 +72,9 @@ impl StoredLog {
         }
         // The rename must be durable before the header is overwritten. Under its old name, the file
         // would look foreign.
-        match self.store.env.disk.sync_directory(&self.directory).await {
+        let synced = disk.sync_directory(&self.directory).await;
+        match synced.and_then(|()| disk.failed_syncs().check_names_since(failures, &self.directory))
+        {
             Ok(()) => self.files.recycled.extend(renamed),
             Err(error) => {
                 tracing::warn!(%error,

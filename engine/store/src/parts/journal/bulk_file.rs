@@ -64,6 +64,7 @@ pub(crate) async fn create_bulk_file(
     number: u64,
 ) -> Result<Option<AnyFile>, DiskError> {
     let journal = journal_path(directory, header.journal);
+    let failures = disk.failed_syncs().count();
     let file = disk.open(&bulk_path(&journal, number), OpenMode::CreateNew).await?;
     if !file.allocate(header.file_bytes).await? {
         return Ok(None);
@@ -71,6 +72,7 @@ pub(crate) async fn create_bulk_file(
     write_header(disk, &file, header).await?;
     file.sync().await?;
     disk.sync_directory(&directory.join(JOURNALS)).await?;
+    disk.failed_syncs().check_names_since(failures, &directory.join(JOURNALS))?;
     // The next sync of the directory makes the marker durable. Frames do not depend on it.
     touch(disk, &marker_path(&journal, number)).await?;
     Ok(Some(file))
@@ -99,9 +101,14 @@ pub(crate) async fn recycle_pack(
     drop(file);
     let journal = journal_path(directory, header.journal);
     let path = bulk_path(&journal, wanted.number);
+    let failures = disk.failed_syncs().count();
     disk.rename(&pack.path, &path).await?;
-    disk.sync_directory(&directory.join(JOURNALS)).await?;
-    disk.sync_directory(pack.path.parent().expect("a pack is in a directory")).await?;
+    for changed in
+        [&directory.join(JOURNALS), pack.path.parent().expect("a pack is in a directory")]
+    {
+        disk.sync_directory(changed).await?;
+        disk.failed_syncs().check_names_since(failures, changed)?;
+    }
     touch(disk, &marker_path(&journal, wanted.number)).await?;
     Ok(Some(disk.open(&path, OpenMode::Write).await?).filter(AnyFile::is_prewritten))
 }

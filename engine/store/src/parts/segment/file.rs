@@ -151,12 +151,14 @@ pub(crate) async fn make_segment_throttled<D: Disk>(
     assert!(header.file_bytes.is_multiple_of(BLOCK_BYTES as u64));
     assert!(header.file_bytes >= 2 * BLOCK_BYTES as u64);
     let path = segment_path(directory, header.segment);
+    let failures = disk.failed_syncs().count();
     let file = disk.open(&path, OpenMode::CreateNew).await?;
-    let filled = match fill(disk, &file, header, BLOCK_BYTES as u64, throttle).await {
-        Ok(()) => write_header(disk, &file, header, sync).await,
-        Err(error) => Err(error),
+    let filled = async {
+        fill(disk, &file, header, BLOCK_BYTES as u64, throttle).await?;
+        write_header(disk, &file, header, sync).await?;
+        disk.failed_syncs().check_names_since(failures, directory).map_err(MakeError::Disk)
     };
-    if let Err(error) = filled {
+    if let Err(error) = filled.await {
         // Free the space. A failure here is harmless, because no checkpoint references the file.
         let _ = disk.remove(&path).await;
         return Err(error);
@@ -187,8 +189,10 @@ pub async fn reuse_segment<D: Disk>(
         return Err(error);
     }
     let named = async {
+        let failures = disk.failed_syncs().count();
         disk.rename(from, &path).await?;
         disk.sync_directory(directory).await?;
+        disk.failed_syncs().check_names_since(failures, directory)?;
         disk.open(&path, OpenMode::Write).await
     };
     match named.await {

@@ -7,7 +7,7 @@ use palisade_engine_io::disk::{Disk, DiskFile, DiskOperation, OpenMode};
 use palisade_engine_io::simulated::{Fault, FaultKind, PowerLoss};
 
 use super::closing::{load_footer, load_index, rebuild_footer};
-use super::file::make_segment;
+use super::file::{FillStep, make_segment, make_segment_throttled};
 use super::reader::{PayloadCheck, SegmentCursor, SegmentRead, Sharing};
 use super::scan::{CorruptRange, ScanRange, Tail};
 use super::survey::{DurableClaim, durable_claim};
@@ -536,6 +536,30 @@ fn creation_on_a_full_disk_leaves_no_file() {
     let made = segment.runtime.block_on(make_segment(&segment.disk, directory(), &header));
 
     assert!(matches!(made, Err(MakeError::Disk(error)) if error.is_full()));
+    assert_eq!(segment.storage.files(directory()), [segment.path()]);
+}
+
+#[test]
+fn creation_fails_if_another_sync_of_the_directory_has_failed_meanwhile() {
+    let segment = TestSegment::new(FILE_BYTES);
+    let header = SegmentHeader {
+        partition: PARTITION,
+        segment: SegmentId(2),
+        file_bytes: 2 << 12,
+        created: WallTime(1),
+    };
+    let disk = &segment.disk;
+    segment.storage.inject(Fault::new(DiskOperation::SyncDirectory, FaultKind::Io));
+    let meanwhile = async |_| {
+        disk.sync_directory(directory()).await.expect_err("the fault is injected");
+        FillStep::Allocated
+    };
+
+    let sync = async |_: &_| disk.sync_directory(directory()).await;
+    let making = make_segment_throttled(disk, directory(), &header, meanwhile, sync);
+    let made = segment.runtime.block_on(making);
+
+    assert!(matches!(made, Err(MakeError::Disk(_))));
     assert_eq!(segment.storage.files(directory()), [segment.path()]);
 }
 

@@ -100,12 +100,14 @@ impl TableFiles {
         io: &FileIo,
         directory: &ShardDirectory,
     ) -> Result<TableFiles, DiskError> {
+        let failures = io.disk.failed_syncs().count();
         for (file, path) in self.files.iter_mut().zip(directory.table_paths()) {
             io.disk.rename(file.path(), &path).await?;
             // Errors report the path that a file was opened with.
             *file = io.open(&path, OpenMode::Write).await?;
         }
         io.sync_directory(&directory.path).await?;
+        io.disk.failed_syncs().check_names_since(failures, &directory.path)?;
         Ok(self)
     }
 
