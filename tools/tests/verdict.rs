@@ -66,6 +66,7 @@ fn status_names_a_killed_node_before_its_lease_has_ended() {
     let mut cluster = Cluster::new(1, 3);
     cluster.change_timings("lease=400s,node-silent=150s");
     cluster.start_all();
+    cluster.until_held();
     cluster.until_serving();
     // A stream's health is known only from the reports of its nodes.
     run(&cluster, "stream create s --replicas 3", "");

@@ -10,7 +10,7 @@ use palisade_sidecar::admin::{
 };
 use palisade_sidecar::client::{AppendOptions, ProducerClient};
 use palisade_sidecar::state::NodeId;
-use palisade_sidecar::types::OperationId;
+use palisade_sidecar::types::{Duty, OperationId};
 use palisade_testkit::{Check, Cluster, Fault};
 use palisade_workload::batch_of;
 use palisade_workload::log_workload::read_all;
@@ -33,6 +33,7 @@ const RETAINED_WITHIN: Duration = Duration::from_secs(15);
 pub(crate) async fn jump_clocks(cluster: &Cluster) -> anyhow::Result<()> {
     const STREAM: &str = "aging";
 
+    end_drains(cluster).await?;
     create(cluster, CreateStreamRequest { retention_ms: 3_600_000, ..stream(STREAM, 3) }).await?;
     write(cluster, STREAM).await?;
     cluster.set_clocks_ahead(Duration::from_hours(2));
@@ -59,6 +60,7 @@ pub(crate) async fn restore_metadata(cluster: &Cluster) -> anyhow::Result<()> {
     const MOVED: &str = "moved";
     const LATE: &str = "late";
 
+    end_drains(cluster).await?;
     // Otherwise the replica would leave its new node again, if that has crashed often.
     change(cluster, replace_after("never")).await?;
     create(cluster, CreateStreamRequest { retention_bytes: 1, ..stream(LIMITED, 3) }).await?;
@@ -93,6 +95,15 @@ pub(crate) async fn restore_metadata(cluster: &Cluster) -> anyhow::Result<()> {
     adopt(cluster, LATE).await?;
     for stream in [LIMITED, MOVED, LATE] {
         check_records(cluster, stream, RECORDS).await;
+    }
+    Ok(())
+}
+
+/// The operator's last drain can outlast the faults, and a drained node takes no new replica.
+async fn end_drains(cluster: &Cluster) -> anyhow::Result<()> {
+    for node in node::all(cluster).iter().map(ToString::to_string) {
+        let serve = AdminChange::SetDuty { node, duty: Duty::Serving, expected_version: None };
+        change(cluster, serve).await?;
     }
     Ok(())
 }
