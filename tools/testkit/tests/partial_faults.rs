@@ -81,6 +81,18 @@ fn voter_with_a_hung_disk_is_a_finding() {
     assert_eq!(script.run_seed(1).violations, []);
 }
 
+/// Runs the script until its `LargeFramesDropped` affects only the connections that a node opens.
+fn run_until_large_requests_are_dropped(script: &Simulation) {
+    let is_one_way = |report: &Report| report.events.concat().contains("that it opens");
+
+    let mut reports = (0..20).map(|seed| script.run_seed(seed));
+
+    assert!(reports.any(|report| {
+        assert_eq!(report.violations, []);
+        is_one_way(&report)
+    }));
+}
+
 #[test]
 fn owner_that_cannot_send_large_frames_is_replaced() {
     let script = simulation(Policy::ServeSettled).script(async |cluster| {
@@ -91,14 +103,30 @@ fn owner_that_cannot_send_large_frames_is_replaced() {
         assert_ne!(cluster.owner(), faulty);
         assert_found(cluster, "node_unreachable", faulty).await
     });
-    let is_one_way = |report: &Report| report.events.concat().contains("that it opens");
 
-    let mut reports = (0..20).map(|seed| script.run_seed(seed));
+    run_until_large_requests_are_dropped(&script);
+}
 
-    assert!(reports.any(|report| {
-        assert_eq!(report.violations, []);
-        is_one_way(&report)
-    }));
+#[test]
+fn owner_with_a_different_fault_towards_each_follower_is_replaced() {
+    for has_majority in [true, false] {
+        let script = simulation(Policy::SelfElect).script(async move |cluster| {
+            if !has_majority {
+                cluster.lose_majority().await;
+            }
+            let faulty = cluster.owner();
+            let mut nodes =
+                cluster.members().into_iter().filter(|it| !matches!(it, Member::Voter(_)));
+            cluster.cut(faulty, nodes.find(|it| *it != faulty).ok_or("no follower")?);
+            cluster.inject(Fault::LargeFramesDropped, faulty).await;
+            sleep(WAIT).await;
+            cluster.wait_until_served(WAIT).await?;
+            assert_ne!(cluster.owner(), faulty, "majority: {has_majority}");
+            assert_found(cluster, "node_unreachable", faulty).await
+        });
+
+        run_until_large_requests_are_dropped(&script);
+    }
 }
 
 #[test]

@@ -22,8 +22,22 @@ struct Neighbour {
     complaints: u32,
     /// Whether the neighbour has probed this node since this node's last probe ended.
     has_probed: bool,
+    /// Whether the neighbour probed this node between this node's last two probes.
+    had_probed: bool,
     /// Whether the last probe has failed although the neighbour is running.
     is_running_unreached: bool,
+}
+
+impl Neighbour {
+    /// Returns whether large frames pass only on the connections that this node opens.
+    fn works_only_outwards(&self) -> bool {
+        self.is_reached && self.had_probed && self.complaints >= COMPLAINTS_MIN
+    }
+
+    /// Returns whether large frames pass only on the connections that the neighbour opens.
+    fn works_only_inwards(&self) -> bool {
+        self.is_running_unreached && self.answer.is_some_and(|it| it.reaches_you == Some(true))
+    }
 }
 
 impl Reachability {
@@ -36,8 +50,14 @@ impl Reachability {
         // A neighbour may have stopped just after its last probe, so one failure proves nothing.
         let is_running_unreached =
             !is_reached && !before.is_reached && (before.has_probed || answer.is_some());
-        let now =
-            Neighbour { is_reached, answer, complaints, has_probed: false, is_running_unreached };
+        let now = Neighbour {
+            is_reached,
+            answer,
+            complaints,
+            has_probed: false,
+            had_probed: before.has_probed,
+            is_running_unreached,
+        };
         neighbours.insert(node, now);
         before.is_reached != is_reached
     }
@@ -66,12 +86,20 @@ impl Reachability {
     }
 
     /// Returns whether no neighbour that answers can reach this node, or this node reaches none
-    /// although several are running. With only one, the fault could be that neighbour's.
+    /// although several are running. With only one, the fault could be that neighbour's. But an
+    /// owner opens the connections to its replicas, so of two nodes whose link works from only one
+    /// end, the other end gives way.
     pub(crate) fn is_unreachable(&self) -> bool {
         let neighbours = lock(&self.0);
-        let answering = neighbours.values().filter(|it| it.answer.is_some());
-        answering.map(|it| it.complaints).min() >= Some(COMPLAINTS_MIN)
-            || (neighbours.values().all(|it| !it.is_reached)
+        let answering: Vec<_> = neighbours.values().filter(|it| it.answer.is_some()).collect();
+        let reaches_none = neighbours.values().all(|it| !it.is_reached);
+        match answering[..] {
+            [only] if only.works_only_outwards() => return false,
+            [only] if only.works_only_inwards() => return reaches_none,
+            _ => {}
+        }
+        answering.iter().map(|it| it.complaints).min() >= Some(COMPLAINTS_MIN)
+            || (reaches_none
                 && neighbours.values().filter(|it| it.is_running_unreached).count() > 1)
     }
 
@@ -114,5 +142,21 @@ mod tests {
         assert!(!after_failure(1, true));
         assert!(!after_failure(2, false));
         assert!(after_failure(2, true));
+    }
+
+    #[test]
+    fn of_two_nodes_only_the_one_whose_connections_fail_gives_way() {
+        let gives_way = |is_reached: bool| {
+            let reachability = Reachability::default();
+            let answer = ProbeAnswer { reaches_you: Some(!is_reached), can_write: true };
+            for _ in 0..3 {
+                reachability.record(1, is_reached, Some(answer));
+                reachability.note_probed_by(1);
+            }
+            reachability.is_unreachable()
+        };
+
+        assert!(gives_way(false));
+        assert!(!gives_way(true));
     }
 }

@@ -266,7 +266,7 @@ impl ClusterHealth {
             || self.report(node).is_some_and(|report| !report.is_starting)
     }
 
-    /// Returns whether a node runs, but most probes of it fail, or most of its own probes do.
+    /// Returns whether a node runs, but most probes of it fail, or most of its links are broken.
     #[must_use]
     pub fn is_unreachable(&self, node: NodeId) -> bool {
         self.fails_probes(node) || self.cut_off().contains(&node)
@@ -276,16 +276,17 @@ impl ClusterHealth {
         self.failed_probes.get(&node) > Some(&0) && self.has_started(node)
     }
 
-    /// Only the neighbours' reports count, because the node's own may be too large to arrive. One
-    /// failed probe could be the fault of either end.
+    /// Counts the links on which a probe fails in either direction. Only the neighbours' reports
+    /// count, because the node's own may be too large to arrive. One broken link could be the fault
+    /// of either end.
     fn cut_off(&self) -> &BTreeSet<NodeId> {
         self.cut_off.get_or_init(|| {
             let mut counts: BTreeMap<NodeId, (u32, u32)> = BTreeMap::new();
             let reports = self.reports.iter().chain(&self.restarted);
             for (_, report) in reports.filter(|it| !it.1.is_starting && !self.fails_probes(*it.0)) {
-                for node in report.probes.keys() {
+                for (node, is_reached) in &report.probes {
                     let (failed, all) = counts.entry(NodeId(*node)).or_default();
-                    *failed += u32::from(report.unreached_by.contains(node));
+                    *failed += u32::from(!is_reached || report.unreached_by.contains(node));
                     *all += 1;
                 }
             }
