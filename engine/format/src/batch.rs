@@ -46,7 +46,13 @@ pub(crate) const ENVELOPE: Envelope =
 /// Each batch has the lowest version that knows its encoding, so that older releases can read it.
 const LATEST_ENVELOPE: Envelope = Envelope { version: 3, ..ENVELOPE };
 const VERSION_AT: usize = 4;
+const KIND_AT: usize = 76;
 const ENCODING_AT: usize = 77;
+const RESERVED_AT: usize = 78;
+
+/// The values of the field `kind`.
+const RECORDS: u8 = 1;
+const MARKER: u8 = 2;
 
 /// The kind of content in a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -143,8 +149,8 @@ impl BatchHeader {
         fields.u32(records);
         fields.u32(payload_crc);
         fields.u8(match kind {
-            BatchKind::Records => 1,
-            BatchKind::Marker => 2,
+            BatchKind::Records => RECORDS,
+            BatchKind::Marker => MARKER,
         });
         fields.u8(encoding.to_byte());
         fields.u16(0);
@@ -172,45 +178,51 @@ impl BatchHeader {
     /// # Errors
     ///
     /// [`FormatError`]: the header is invalid, and the bytes cannot be used as a batch.
+    #[inline]
     pub fn decode(bytes: &[u8]) -> Result<BatchHeader, FormatError> {
-        let envelope = envelope_of(bytes);
-        let (fields, header_crc) = envelope.open(bytes)?;
-        BatchHeader::of_fields(fields, header_crc, envelope)
+        validate(bytes)?;
+        BatchHeader::decode_own(bytes)
     }
 
-    /// Like [`decode`](Self::decode), but skips the checksum. Use it only for a header that this
+    /// Like [`decode`](Self::decode), but validates nothing. Use it only for a header that this
     /// process wrote or already validated, never for bytes from a disk or a peer.
     #[doc(hidden)]
+    #[inline]
     pub fn decode_own(bytes: &[u8]) -> Result<BatchHeader, FormatError> {
-        let envelope = envelope_of(bytes);
-        let (fields, header_crc) = envelope.reopen(bytes)?;
-        BatchHeader::of_fields(fields, header_crc, envelope)
+        let Some(header) = BatchHeader::first_of(bytes) else {
+            let needed = BATCH_HEADER_BYTES;
+            return Err(FormatError::Truncated { what: ENVELOPE.what, bytes: bytes.len(), needed });
+        };
+        Ok(header)
     }
 
-    fn of_fields(
-        mut fields: FieldReader<'_>,
-        header_crc: u32,
-        envelope: Envelope,
-    ) -> Result<BatchHeader, FormatError> {
-        // One bounds check instead of one for each field.
-        let rest = fields.raw(BATCH_HEADER_BYTES - ENVELOPE_BYTES)?;
-        let mut fields = FieldReader::at(rest, 0, Structure::Batch);
-        let total_bytes = fields.u32()?;
-        let base_offset = Offset(fields.u64()?);
-        let epoch = Epoch::from_packed(fields.u64()?);
-        let append_time = WallTime(fields.u64()?);
-        let client_time = WallTime(fields.u64()?);
-        let id = fields.u64()?;
-        let sequence = fields.u64()?;
-        let producer_epoch = fields.u32()?;
-        let producer = Producer { id, epoch: producer_epoch, sequence };
-        let records = fields.u32()?;
-        let payload_crc = fields.u32()?;
-        let (kind, encoding) = decode_kind(&mut fields, envelope)?;
-        let stamp = BatchStamp { base_offset, epoch, append_time, client_time, producer };
-        let header = BatchHeader { kind, total_bytes, records, payload_crc, stamp, header_crc };
-        header.check_limits(encoding)?;
-        Ok(header)
+    /// Returns the first header of validated batches, or `None` at their end.
+    #[inline]
+    pub(crate) fn first_of(batches: &[u8]) -> Option<BatchHeader> {
+        let header = batches.first_chunk()?;
+        debug_assert!(validate(header).is_ok());
+        Some(BatchHeader::read(header))
+    }
+
+    /// It has no branch, so the compiler drops the fields that a caller does not use.
+    #[inline]
+    fn read(header: &[u8; BATCH_HEADER_BYTES]) -> BatchHeader {
+        let u32_at = |at: usize| u32::from_le_bytes(field_at(header, at));
+        let u64_at = |at: usize| u64::from_le_bytes(field_at(header, at));
+        BatchHeader {
+            kind: if header[KIND_AT] == MARKER { BatchKind::Marker } else { BatchKind::Records },
+            total_bytes: u32_at(12),
+            records: u32_at(68),
+            payload_crc: u32_at(72),
+            stamp: BatchStamp {
+                base_offset: Offset(u64_at(16)),
+                epoch: Epoch::from_packed(u64_at(24)),
+                append_time: WallTime(u64_at(32)),
+                client_time: WallTime(u64_at(40)),
+                producer: Producer { id: u64_at(48), sequence: u64_at(56), epoch: u32_at(64) },
+            },
+            header_crc: u32_at(8),
+        }
     }
 
     /// Returns the offset after the last record. For a marker, this equals the base offset.
@@ -256,6 +268,7 @@ impl BatchHeader {
         }
     }
 
+    #[inline]
     fn check_limits(&self, encoding: Encoding) -> Result<(), FormatError> {
         let total_bytes = self.total_bytes();
         let records_fit = match self.kind {
@@ -289,23 +302,31 @@ fn envelope_of(batch: &[u8]) -> Envelope {
 /// Returns the encoding of a batch whose header has been validated.
 #[inline]
 pub(crate) fn encoding_of(batch: &[u8]) -> Encoding {
-    Encoding::from_byte(batch[ENCODING_AT]).unwrap_or(Encoding::PLAIN)
+    match batch[ENCODING_AT] {
+        0 => Encoding::PLAIN,
+        byte => Encoding::from_byte(byte).unwrap_or(Encoding::PLAIN),
+    }
 }
 
 #[inline]
-fn decode_kind(
-    fields: &mut FieldReader<'_>,
-    envelope: Envelope,
-) -> Result<(BatchKind, Encoding), FormatError> {
-    let kind = match fields.u8()? {
-        1 => BatchKind::Records,
-        2 => BatchKind::Marker,
-        other => return Err(ENVELOPE.field("kind", u64::from(other))),
-    };
-    match (fields.u8()?, fields.u16()?) {
-        (0, 0) if envelope.version == ENVELOPE.version => Ok((kind, Encoding::PLAIN)),
-        (byte, reserved) => Ok((kind, decode_encoding(kind, envelope, byte, reserved)?)),
+fn field_at<const N: usize>(header: &[u8; BATCH_HEADER_BYTES], at: usize) -> [u8; N] {
+    *header[at..].first_chunk().expect("the field is inside the header")
+}
+
+/// Validates the header at the start of `bytes`.
+fn validate(bytes: &[u8]) -> Result<(), FormatError> {
+    let envelope = envelope_of(bytes);
+    envelope.open(bytes)?;
+    let bytes = bytes.first_chunk().expect("the envelope has checked the size");
+    let header = BatchHeader::read(bytes);
+    if !matches!(bytes[KIND_AT], RECORDS | MARKER) {
+        return Err(ENVELOPE.field("kind", u64::from(bytes[KIND_AT])));
     }
+    let encoding = match (bytes[ENCODING_AT], u16::from_le_bytes(field_at(bytes, RESERVED_AT))) {
+        (0, 0) if envelope.version == ENVELOPE.version => Encoding::PLAIN,
+        (byte, reserved) => decode_encoding(header.kind, envelope, byte, reserved)?,
+    };
+    header.check_limits(encoding)
 }
 
 /// Decodes the end of a header that is not that of a valid plain batch.

@@ -27,9 +27,7 @@ impl Entries {
     pub fn batches(&self) -> impl Iterator<Item = StoredBatch> {
         self.parts.iter().cloned().flat_map(|mut rest| {
             std::iter::from_fn(move || {
-                let header = (!rest.is_empty())
-                    .then(|| BatchHeader::decode_own(&rest))?
-                    .expect("the entries were validated");
+                let header = BatchHeader::first_of(&rest)?;
                 Some(StoredBatch::from_checked(rest.split_to(header.total_bytes()), header))
             })
         })
@@ -82,7 +80,7 @@ impl EntryChunk {
 pub fn position_after(bytes: &[u8], point: LogPoint) -> usize {
     let mut at = 0;
     while at < bytes.len() {
-        let header = BatchHeader::decode(&bytes[at..]).expect("this process wrote these batches");
+        let header = BatchHeader::decode_own(&bytes[at..]).expect("this process wrote these batches");
         if LogPoint::new(header.stamp.epoch, header.next_offset()) > point {
             break;
         }

@@ -46,6 +46,7 @@ impl Envelope {
 
     /// Validates the envelope at the start of `bytes`. Returns a reader over the header's other
     /// fields, and the header's crc.
+    #[inline]
     pub(crate) fn open(self, bytes: &[u8]) -> Result<(FieldReader<'_>, u32), FormatError> {
         let what = self.what;
         let mut fields = FieldReader::at(bytes, 0, what);
@@ -86,15 +87,6 @@ impl Envelope {
     pub(crate) fn or_earlier(self, bytes: &[u8]) -> Envelope {
         let found = FieldReader::at(bytes, self.magic.len(), self.what).u16();
         Envelope { version: found.unwrap_or(1).clamp(1, self.version), ..self }
-    }
-
-    /// Like [`open`](Self::open), but skips validation, for a header that this process wrote or
-    /// already validated.
-    pub(crate) fn reopen(self, bytes: &[u8]) -> Result<(FieldReader<'_>, u32), FormatError> {
-        debug_assert!(self.open(bytes).is_ok());
-        let mut fields = FieldReader::at(bytes, CRC_AT, self.what);
-        let stored = fields.u32()?;
-        Ok((fields, stored))
     }
 
     /// Returns whether `bytes` start with the remains of a group or frame header, however corrupt.

@@ -46,6 +46,8 @@ pub mod row;
 #[doc(hidden)]
 pub mod row_patch;
 pub mod rules;
+#[doc(hidden)]
+pub mod runs;
 pub mod segment_header;
 pub mod stored_batch;
 #[doc(hidden)]

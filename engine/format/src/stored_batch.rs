@@ -54,6 +54,7 @@ impl StoredBatch {
 
     /// Wraps bytes that are exactly one batch and were already checked against `header`.
     #[doc(hidden)]
+    #[inline]
     pub fn from_checked(bytes: Bytes, header: BatchHeader) -> StoredBatch {
         assert!(bytes.len() == header.total_bytes());
         let is_compressed = encoding_of(&bytes).compression != Compression::None;

@@ -255,17 +255,12 @@ impl FeedHandle {
             }
             None => {}
         }
-        let (end, unchecked) = match result {
-            Ok(batches) => batches.decode(),
+        let (end, answer) = match result {
+            Ok(batches) => (batches.end(), batches.decode(self.engine.config.verify_payloads)),
             Err(error) => {
                 self.entries[key] = None;
                 return Some(Delivery { token, result: Err(error) });
             }
-        };
-        let answer = if self.engine.config.verify_payloads {
-            unchecked.check()
-        } else {
-            Some(unchecked.answer)
         };
         entry.start.from = answer.as_ref().map_or(from, |answer| answer.next_offset);
         if entry.start.from < end {

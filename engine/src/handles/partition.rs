@@ -417,7 +417,7 @@ impl Partition {
         // appends.
         let unchecked = received(&mut pending.answer).await?;
         if !read.verification.checks_payloads(self.engine.config.verify_payloads) {
-            return Ok(unchecked.answer);
+            return Ok(unchecked.decode());
         }
         if let Some(answer) = unchecked.check() {
             return Ok(answer);
@@ -426,7 +426,7 @@ impl Partition {
         let again = Read { wait: Wait::No, ..read };
         let mode = ReadMode { payloads: PayloadCheck::Now, ..pending.mode };
         let checked = received(&mut self.submit_read(again, mode)).await?;
-        Ok(checked.answer)
+        Ok(checked.decode())
     }
 
     fn submit_read(&self, read: Read, mode: ReadMode) -> Option<ReadReceiver> {

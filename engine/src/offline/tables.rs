@@ -160,7 +160,8 @@ impl Tables {
         let times = segment.first_time..=segment.last_time;
         let read = PackedRead { segment: segment.segment, times, offsets, bytes_max: READ_BYTES };
         let packs = read.candidates(shard.map_or(&[], |shard| &shard.packs));
-        read.read(&self.reader, &packs, shard.map_or(Path::new(""), |it| &it.directory)).await
+        let directory = shard.map_or(Path::new(""), |it| &it.directory);
+        Ok(read.read(&self.reader, &packs, directory).await?.0.decode())
     }
 }
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures_util::future::{Either, select};
 use palisade_engine_format::id::{Epoch, Offset};
 use palisade_engine_format::rules::Rule;
-use palisade_engine_format::{Policy, StoredBatch, SuspectFlags, WallTime, Watermarks};
+use palisade_engine_format::{Policy, SuspectFlags, WallTime, Watermarks};
 use palisade_engine_protocol::ConfirmationRound;
 use palisade_engine_store::{
     Ended, LIMIT_RETRY_AFTER, MapSource, PayloadCheck, ReadError, StoredRead,
@@ -20,7 +20,7 @@ use palisade_engine_store::{
 use tokio::sync::oneshot;
 
 use super::api::bounds::LogBounds;
-use super::api::read::{EpochEnd, Freshness, Read, ReadAnswer, ReadMode, UncheckedAnswer, Wait};
+use super::api::read::{EpochEnd, Freshness, Read, ReadMode, UncheckedAnswer, Wait};
 use super::log::{LogState, PartitionLog};
 use super::schedule::tail_signal::TailWatch;
 
@@ -85,17 +85,16 @@ impl PartitionLog {
         if read.from >= committed {
             self.context.store.memory.want_tail();
             return match read.wait {
-                Wait::No => Ok(Some(checked_answer(&state, Vec::new(), read.from))),
+                Wait::No => Ok(Some(answer_of(&state, StoredRead::empty_at(read.from)))),
                 Wait::UpTo(_) | Wait::Forever => Ok(None),
             };
         }
-        let Some(batches) = self.stored.read_cached(read.from..committed, read.bytes_max) else {
+        let Some(cached) = self.stored.read_cached(read.from..committed, read.bytes_max) else {
             return Ok(None);
         };
         self.context.store.memory.want_tail();
-        let next = batches.last().map_or(read.from, StoredBatch::next_offset);
         self.context.counters.tail_reads.add(1);
-        Ok(Some(checked_answer(&state, batches, next)))
+        Ok(Some(answer_of(&state, cached)))
     }
 
     /// Returns whether a reader that waits here must move when the ownership ends.
@@ -210,7 +209,7 @@ impl PartitionLog {
             let state = self.state.borrow();
             if state.sequencer.watermarks().committed < read.from {
                 self.check_waiting_read(&state, &read)?;
-                return Ok(checked_answer(&state, Vec::new(), read.from));
+                return Ok(answer_of(&state, StoredRead::empty_at(read.from)));
             }
             drop(state);
             if let Some(answer) = self.read_now(&Read { wait: Wait::No, ..read })? {
@@ -233,12 +232,12 @@ impl PartitionLog {
         read: &Read,
         payloads: PayloadCheck,
     ) -> Result<UncheckedAnswer, ReadError> {
-        let StoredRead { batches, next_offset, unchecked } =
+        let found =
             self.stored.read_from_disk(read.from, read.bytes_max, payloads).await?;
         let state = self.state.borrow();
         // Check the lease again, because the read may have been slow (I5).
         self.check_read(&state, read.from)?;
-        Ok(UncheckedAnswer { unchecked, ..checked_answer(&state, batches, next_offset) })
+        Ok(answer_of(&state, found))
     }
 
     /// Returns the offset of the first record appended at or after `time`.
@@ -489,12 +488,6 @@ impl PartitionLog {
     }
 }
 
-/// Builds a reply from the tail cache, whose payloads need no verification.
-fn checked_answer(
-    state: &LogState,
-    batches: Vec<StoredBatch>,
-    next_offset: Offset,
-) -> UncheckedAnswer {
-    let answer = ReadAnswer { batches, next_offset, watermarks: state.sequencer.watermarks() };
-    UncheckedAnswer { answer, unchecked: 0 }
+fn answer_of(state: &LogState, read: StoredRead) -> UncheckedAnswer {
+    UncheckedAnswer { read, watermarks: state.sequencer.watermarks() }
 }

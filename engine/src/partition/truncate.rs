@@ -368,7 +368,7 @@ impl PartitionLog {
             reply,
         );
         match answer.await.unwrap_or(Err(ReadError::Closed)) {
-            Ok(read) => match read.answer.batches.first() {
+            Ok(read) => match read.decode().batches.first() {
                 Some(batch) if batch.base_offset() < to => Err(ChangeError::OutOfRange {
                     offset: to,
                     start: batch.base_offset(),
@@ -492,7 +492,7 @@ impl PartitionLog {
                     attempts += 1;
                     self.context.store.wait_to_read_again(retry_after).await;
                 }
-                read => return read.map(|unchecked| unchecked.answer),
+                read => return read.map(|unchecked| unchecked.decode()),
             }
         }
     }

@@ -206,11 +206,11 @@ impl Feed {
         let Some(cursor) = current(&mut self.cursors, id) else { return 0 };
         let mut bytes = 0;
         match &result {
-            Ok(UncheckedAnswer { answer, .. }) => {
-                (cursor.from, cursor.payloads) = (answer.next_offset, PayloadCheck::Later);
+            Ok(UncheckedAnswer { read, .. }) => {
+                (cursor.from, cursor.payloads) = (read.next_offset, PayloadCheck::Later);
                 cursor.was_scanned = false;
                 cursor.watch.mark_ready();
-                bytes = answer.batches.iter().map(|batch| batch.bytes().len()).sum();
+                bytes = read.runs.bytes();
             }
             Err(_) => self.cursors[id.key] = None,
         }

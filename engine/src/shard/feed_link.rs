@@ -1,7 +1,6 @@
 //! The messages between a subscription and its feed on one shard. Credits bound the responses, and
 //! the consumer's calls bound the commands.
 
-use std::ops::Range;
 use std::task::{Context, Poll};
 
 use palisade_engine_format::id::Offset;
@@ -10,7 +9,7 @@ use tokio::sync::mpsc;
 
 use super::record::Slot;
 use crate::partition::{ReadAnswer, UncheckedAnswer};
-use crate::{StoredBatch, Watermarks};
+use crate::Watermarks;
 
 /// Names one partition of a feed, from one seek to the next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,24 +38,25 @@ pub(crate) enum Batches {
 }
 
 impl Batches {
-    /// Also returns the offset at which the feed continues. Damage makes the answer end before it.
-    pub(crate) fn decode(self) -> (Offset, UncheckedAnswer) {
+    /// The offset at which the feed continues.
+    pub(crate) fn end(&self) -> Offset {
         match self {
-            Batches::Read(read) => (read.answer.next_offset, read),
+            Batches::Read(answer) => answer.read.next_offset,
+            Batches::Scanned(run, _) => run.offsets().end,
+        }
+    }
+
+    /// Damage makes the answer end early. If the first batch is damaged, there may be no answer.
+    pub(crate) fn decode(self, checks_payloads: bool) -> Option<ReadAnswer> {
+        match self {
+            Batches::Read(answer) if checks_payloads => answer.check(),
+            Batches::Read(answer) => Some(answer.decode()),
             Batches::Scanned(run, watermarks) => {
                 // Most runs are one batch.
-                let Range { start, end } = run.offsets();
                 let mut batches = Vec::with_capacity(1);
-                batches.extend(run);
-                let next_offset = batches.last().map_or(start, StoredBatch::next_offset);
-                let unchecked = batches.len();
-                (
-                    end,
-                    UncheckedAnswer {
-                        answer: ReadAnswer { batches, next_offset, watermarks },
-                        unchecked,
-                    },
-                )
+                batches.extend(run.take_while(|it| !checks_payloads || it.check_payload().is_ok()));
+                let next_offset = batches.last()?.next_offset();
+                Some(ReadAnswer { batches, next_offset, watermarks })
             }
         }
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use palisade_engine_format::id::{Epoch, Offset};
 use palisade_engine_format::{StoredBatch, Watermarks};
-use palisade_engine_store::PayloadCheck;
+use palisade_engine_store::{PayloadCheck, StoredRead};
 
 /// What a read does when it starts at the high watermark, where there are no committed records yet.
 /// A read that waits may also start at a record that is appended but not committed yet.
@@ -127,25 +127,29 @@ pub struct ReadAnswer {
     pub watermarks: Watermarks,
 }
 
-/// A shard's reply to a read. The caller's thread still has to verify the payloads of the first
-/// `unchecked` batches.
-#[derive(Clone, Debug)]
+/// A shard's reply to a read. The caller's thread decodes the batches, and verifies their payloads.
+#[derive(Debug)]
 pub(crate) struct UncheckedAnswer {
-    pub(crate) answer: ReadAnswer,
-    pub(crate) unchecked: usize,
+    pub(crate) read: StoredRead,
+    pub(crate) watermarks: Watermarks,
 }
 
 impl UncheckedAnswer {
+    /// Decodes the batches, and verifies no payload.
+    pub(crate) fn decode(self) -> ReadAnswer {
+        let StoredRead { runs, next_offset, .. } = self.read;
+        ReadAnswer { batches: runs.decode(), next_offset, watermarks: self.watermarks }
+    }
+
     /// Verifies the payloads, and keeps the batches before the first corrupt one. Returns `None` if
     /// the first batch is corrupt.
-    pub(crate) fn check(mut self) -> Option<ReadAnswer> {
-        let unchecked = &self.answer.batches[..self.unchecked];
-        let damaged = unchecked.iter().position(|batch| batch.check_payload().is_err());
-        if let Some(damaged) = damaged {
-            self.answer.next_offset = self.answer.batches[damaged].base_offset();
-            self.answer.batches.truncate(damaged);
-            return (damaged > 0).then_some(self.answer);
+    pub(crate) fn check(self) -> Option<ReadAnswer> {
+        let StoredRead { runs, next_offset, unchecked } = self.read;
+        let (batches, damaged) = runs.decode_intact(unchecked);
+        if damaged.is_some() && batches.is_empty() {
+            return None;
         }
-        Some(self.answer)
+        let next_offset = damaged.unwrap_or(next_offset);
+        Some(ReadAnswer { batches, next_offset, watermarks: self.watermarks })
     }
 }

@@ -151,7 +151,7 @@ impl Log {
             let read = self.stored.read_from_disk(from, 1 << 20, PayloadCheck::Now).await;
             let read = read.expect("the log is readable");
             assert!(read.next_offset > from, "a read at {from} finds nothing");
-            records.extend(read.batches.iter().flatten().map(|(_, record)| record.to_vec()));
+            records.extend(read.runs.decode().iter().flatten().map(|(_, record)| record.to_vec()));
             from = read.next_offset;
         }
         records

@@ -13,7 +13,6 @@ use super::rebuild_segment::RepairError;
 use crate::log::StoredLog;
 use crate::log::journaling::backlog::WRITE_BACK_BYTES;
 use crate::log::read::background::read_in_background;
-use crate::log::read::disk_read::bytes_of;
 use crate::parts::device::gate::ReadPriority;
 use crate::parts::segment::pin::SegmentPin;
 use crate::parts::segment::{
@@ -106,9 +105,9 @@ impl<'a> VerifiedReader<'a> {
                         Err(_) if !log.has_packed(&self.segment, start) => {
                             return Err(RepairError::Trimmed);
                         }
-                        read => read.map(|batches| {
-                            let bytes = bytes_of(&batches) as u64;
-                            (batches, bytes)
+                        read => read.map(|(runs, _)| {
+                            let bytes = runs.bytes() as u64;
+                            (runs.decode(), bytes)
                         }),
                     }
                 }

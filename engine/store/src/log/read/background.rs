@@ -5,6 +5,7 @@ use palisade_engine_io::disk::Disk;
 
 use crate::parts::device::gate::ReadPriority;
 use crate::parts::segment::chunk::ChunkMemory;
+use crate::parts::segment::reader::SegmentRuns;
 use crate::parts::segment::{
     SegmentRead, SegmentReadAnswer, SegmentReadError, SegmentReader, chunk_bytes_for,
 };
@@ -27,7 +28,7 @@ pub(crate) async fn read_in_background(
             {
                 store.memory.wait_for_memory(bytes).await
             }
-            answer => return answer,
+            answer => return answer.map(SegmentRuns::decode),
         }
     }
 }

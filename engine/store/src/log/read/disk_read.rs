@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::entries::EntryChunk;
 use palisade_engine_format::id::{Offset, SegmentId};
+use palisade_engine_format::runs::BatchRuns;
 use palisade_engine_format::{ClosedSegment, IndexEntry, LogPoint, StoredBatch};
 use palisade_engine_io::arena::SharedExtent;
 use palisade_engine_io::disk::{Disk, DiskError, OpenMode};
@@ -26,10 +27,11 @@ use crate::parts::device::gate::ReadPriority;
 use crate::parts::files::resource_wait::DESCRIPTOR_RETRY_AFTER;
 use crate::parts::segment::chunk::ChunkMemory;
 use crate::parts::segment::pin::SegmentPin;
+use crate::parts::segment::reader::SegmentRuns;
 use crate::parts::segment::{
     PayloadCheck, READ_BYTES_MIN, ScanError, SegmentCursor, SegmentEnd, SegmentRead,
-    SegmentReadAnswer, SegmentReadError, SegmentReader, Sharing, SparseIndex, chunk_bytes_for,
-    load_index, segment_path,
+    SegmentReadError, SegmentReader, Sharing, SparseIndex, chunk_bytes_for, load_index,
+    segment_path,
 };
 
 /// The bytes charged to the I/O gate for loading a segment's index.
@@ -87,7 +89,7 @@ pub(crate) struct ReadStep {
 
 /// The result of continuing a scan.
 pub(crate) enum ScanStep {
-    Answered(SegmentReadAnswer),
+    Answered(SegmentRuns),
     /// The next batch exceeds the read's remaining byte limit.
     OverLimit,
     /// No read-ahead is available, so the disk must be read. Holds the scan unless it was
@@ -98,24 +100,26 @@ pub(crate) enum ScanStep {
 /// The batches that a read has found, without gaps.
 #[derive(Debug)]
 pub struct StoredRead {
-    pub batches: Vec<StoredBatch>,
+    pub runs: BatchRuns,
     pub next_offset: Offset,
     /// The payloads of this many batches at the start have not been verified.
     pub unchecked: usize,
 }
 
+impl StoredRead {
+    pub fn empty_at(next_offset: Offset) -> StoredRead {
+        StoredRead { runs: BatchRuns::default(), next_offset, unchecked: 0 }
+    }
+}
+
 impl StoredLog {
     /// Reads the batches of `offsets` from the tail cache, if it has the first one.
-    pub fn read_cached(
-        &self,
-        offsets: Range<Offset>,
-        bytes_max: usize,
-    ) -> Option<Vec<StoredBatch>> {
+    pub fn read_cached(&self, offsets: Range<Offset>, bytes_max: usize) -> Option<StoredRead> {
         let state = self.state.borrow();
         let cache = state.cache(&self.store, self.offsets.end());
         cache.start().filter(|start| *start <= offsets.start)?;
         let sharing = |extent: &SharedExtent| self.store.memory.sharing_of(extent);
-        Some(cache.read(offsets.start, offsets.end, bytes_max, sharing).batches)
+        Some(cache.read(offsets.start, offsets.end, bytes_max, sharing))
     }
 
     /// Returns some entries after `point` for another replica, and none after `until`. Returns
@@ -148,7 +152,7 @@ impl StoredLog {
         payloads: PayloadCheck,
     ) -> LocalBoxFuture<'_, Result<StoredRead, ReadError>> {
         Box::pin(async move {
-            let mut batches: Vec<StoredBatch> = Vec::new();
+            let mut runs = BatchRuns::default();
             let mut unchecked = 0;
             let truncations = self.offsets.truncations();
             let blocking = Blocking::MayWait;
@@ -165,31 +169,28 @@ impl StoredLog {
                 let in_memory = self.read_cached(step.from..committed, step.bytes_max);
                 let has_cached = in_memory.is_some();
                 let (found, after) = match in_memory {
-                    Some(found) => {
-                        let after = found.last().map_or(step.from, StoredBatch::next_offset);
-                        (found, after)
-                    }
+                    Some(found) => (found.runs, found.next_offset),
                     None => match self.read_segment(step).await {
                         Ok(Some(answer)) => {
-                            unchecked += answer.batches.len();
-                            (answer.batches, answer.next_offset)
+                            unchecked += answer.runs.len();
+                            (answer.runs, answer.next_offset)
                         }
                         Ok(None) => break,
-                        Err(_) if !batches.is_empty() => break,
+                        Err(_) if !runs.is_empty() => break,
                         // A concurrent truncation or trim may have deleted the file.
                         Err(_) if self.has_raced(&step) => return Err(self.race_error(from)),
                         Err(error) => return Err(error),
                     },
                 };
-                let bytes = bytes_of(&found);
-                let is_over = !batches.is_empty() && bytes > step.bytes_max;
+                let bytes = found.bytes();
+                let is_over = !runs.is_empty() && bytes > step.bytes_max;
                 if is_over || (after == step.from && found.is_empty()) {
                     break;
                 }
                 if !found.is_empty() {
                     step.blocking = Blocking::ReadyOnly;
                 }
-                batches.extend(found);
+                runs.append(found);
                 step.from = after;
                 step.bytes_max = step.bytes_max.saturating_sub(bytes);
                 if step.bytes_max == 0 || has_cached {
@@ -203,7 +204,7 @@ impl StoredLog {
                 return Err(self.race_error(from));
             }
             let unchecked = if payloads == PayloadCheck::Later { unchecked } else { 0 };
-            Ok(StoredRead { batches, next_offset: step.from, unchecked })
+            Ok(StoredRead { runs, next_offset: step.from, unchecked })
         })
     }
 
@@ -241,19 +242,17 @@ impl StoredLog {
             let blocking = Blocking::MayWait;
             let reach = ReadBound::Durable;
             let step = ReadStep { from, bytes_max, payloads, blocking, reach, truncations };
-            let mut answer = self.read_segment(step).await?;
-            let is_whole = |found: &SegmentReadAnswer| {
-                found.batches.iter().all(|batch| batch.check_payload().is_ok())
-            };
-            if !answer.as_ref().is_none_or(is_whole) {
+            let runs = self.read_segment(step).await?.map(|it| it.runs).unwrap_or_default();
+            let (mut batches, damaged) = runs.decode_intact(usize::MAX);
+            if damaged.is_some() {
                 // Read from the disk again, to confirm and locate the damage.
                 let step = ReadStep { payloads: PayloadCheck::Now, ..step };
-                answer = self.read_segment(step).await?;
+                batches = self.read_segment(step).await?.map_or(Vec::new(), |it| it.runs.decode());
             }
             if self.offsets.truncations() != truncations {
                 return Err(ReadError::Busy { retry_after: LIMIT_RETRY_AFTER });
             }
-            Ok(answer.map(|found| found.batches).unwrap_or_default())
+            Ok(batches)
         })
     }
 
@@ -262,7 +261,7 @@ impl StoredLog {
     async fn read_segment(
         self: &Rc<Self>,
         step: ReadStep,
-    ) -> Result<Option<SegmentReadAnswer>, ReadError> {
+    ) -> Result<Option<SegmentRuns>, ReadError> {
         let packed = self.state.borrow().segments.packed_at(step.from);
         if let Some(segment) = packed {
             return match step.blocking {
@@ -315,7 +314,7 @@ impl StoredLog {
             self.report_damage(source.reader.segment());
         }
         let mut answer = answer?;
-        if answer.batches.is_empty() {
+        if answer.runs.is_empty() {
             // The rest of the segment held only markers. Continue with the next segment.
             answer.next_offset = answer.next_offset.max(source.end.offset);
         }
@@ -348,7 +347,7 @@ impl StoredLog {
         &self,
         source: &SegmentSource,
         mut read: SegmentRead,
-    ) -> Result<SegmentReadAnswer, ReadError> {
+    ) -> Result<SegmentRuns, ReadError> {
         let gate = &self.store.env.gate;
         read.bytes_max = read.bytes_max.min(gate.window_bytes().unwrap_or(usize::MAX));
         let first_bytes = chunk_bytes_for(&read).max(self.group_bytes_at(source, read.cursor));

@@ -6,7 +6,8 @@ use std::rc::Rc;
 
 use palisade_engine_format::id::{BLOCK_BYTES, Offset, Position};
 use palisade_engine_format::pack::Run;
-use palisade_engine_format::{ClosedSegment, StoredBatch, WallTime};
+use palisade_engine_format::runs::BatchRuns;
+use palisade_engine_format::{ClosedSegment, WallTime};
 
 use crate::error::ReadError;
 use crate::log::StoredLog;
@@ -16,7 +17,8 @@ use crate::parts::device::gate::ReadPriority;
 use crate::parts::files::resource_wait::DESCRIPTOR_RETRY_AFTER;
 use crate::parts::pack::Pack;
 use crate::parts::pack::search::PackedRead;
-use crate::parts::segment::{SegmentCursor, SegmentReadAnswer, SegmentReadError};
+use crate::parts::segment::reader::SegmentRuns;
+use crate::parts::segment::{SegmentCursor, SegmentReadError};
 
 /// The most that one read takes from packs.
 const READ_BYTES_MAX: usize = 1 << 20;
@@ -38,14 +40,14 @@ pub(super) fn read_of(
 }
 
 impl StoredLog {
-    /// Reads `offsets` of a packed segment, at least one batch.
+    /// Reads `offsets` of a packed segment, at least one batch. Also returns the offset after them.
     pub(crate) async fn read_packed(
         &self,
         segment: &ClosedSegment,
         offsets: Range<Offset>,
         bytes_max: usize,
         priority: ReadPriority,
-    ) -> Result<Vec<StoredBatch>, SegmentReadError> {
+    ) -> Result<(BatchRuns, Offset), SegmentReadError> {
         let read = read_of(segment, offsets, bytes_max);
         let _permit = self.store.env.gate.acquire(read.bytes_max.max(1), priority).await;
         let packs = self.nearby_packs(&read).await.unwrap_or_else(|| self.all_candidates(&read));
@@ -116,7 +118,7 @@ impl StoredLog {
         self: &Rc<Self>,
         segment: &ClosedSegment,
         step: &ReadStep,
-    ) -> Result<SegmentReadAnswer, ReadError> {
+    ) -> Result<SegmentRuns, ReadError> {
         let offsets = {
             let state = self.state.borrow();
             self.check_quarantine(&state, step.from)?;
@@ -126,13 +128,13 @@ impl StoredLog {
         let bytes_max =
             step.bytes_max.min(self.store.env.gate.window_bytes().unwrap_or(usize::MAX));
         let read = if offsets.is_empty() {
-            Ok(Vec::new())
+            Ok((BatchRuns::default(), step.from))
         } else {
             self.read_packed(segment, offsets, bytes_max, ReadPriority::Demand).await
         };
-        let batches = read.map_err(|error| self.packed_read_failed(segment, step.from, error))?;
-        let next_offset = batches.last().map_or(step.from, StoredBatch::next_offset);
-        Ok(SegmentReadAnswer { batches, next_offset, cursor: SegmentCursor::first(next_offset) })
+        let (runs, next_offset) =
+            read.map_err(|error| self.packed_read_failed(segment, step.from, error))?;
+        Ok(SegmentRuns { runs, next_offset, cursor: SegmentCursor::first(next_offset) })
     }
 
     fn packed_read_failed(
@@ -182,10 +184,12 @@ impl StoredLog {
                 .read_packed(segment, offsets, SEARCH_BYTES, ReadPriority::Demand)
                 .await
             {
-                Ok(batches) => match batches.iter().find(|batch| batch.append_time() >= time) {
-                    Some(found) => return Ok(Some(found.base_offset())),
-                    None => batches.last().map(StoredBatch::next_offset),
-                },
+                Ok((runs, next)) => {
+                    match runs.decode().iter().find(|batch| batch.append_time() >= time) {
+                        Some(found) => return Ok(Some(found.base_offset())),
+                        None => Some(next),
+                    }
+                }
                 Err(SegmentReadError::Corrupt { offsets, .. }) => Some(offsets.end),
                 Err(error) => return Err(self.packed_read_failed(segment, from, error)),
             };

@@ -9,8 +9,7 @@ use palisade_engine_format::id::{Offset, Position};
 use palisade_engine_io::disk::Disk;
 
 use super::disk_read::{
-    Blocking, ReadBound, ReadStep, ScanStep, SegmentLocation, SegmentSource, bytes_of,
-    closed_source,
+    Blocking, ReadBound, ReadStep, ScanStep, SegmentLocation, SegmentSource, closed_source,
 };
 use super::scan_table::Scan;
 use crate::log::StoredLog;
@@ -44,12 +43,12 @@ impl StoredLog {
         let slot = chunk.slot.clone();
         let start = chunk.positions.start;
         let found = match slot.wait().await {
-            Some(extent) => source.reader.read_piece_of(&read, &extent, start),
+            Some(extent) => source.reader.find_runs_in(&read, &extent, start),
             None => None,
         };
         // The chunk was evicted or is invalid. Abandon the scan and its read-ahead.
         let Some(answer) = found else { return ScanStep::NeedsDisk(None) };
-        let is_over = bytes_of(&answer.batches) > step.bytes_max;
+        let is_over = answer.runs.bytes() > step.bytes_max;
         if is_over && step.blocking == Blocking::ReadyOnly {
             self.track_scan(scan, step.truncations);
             return ScanStep::OverLimit;

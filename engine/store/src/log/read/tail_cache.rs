@@ -15,9 +15,11 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use palisade_engine_format::entries::{Entries, EntryChunk, position_after};
 use palisade_engine_format::id::{Epoch, Offset};
-use palisade_engine_format::{BatchHeader, BatchKind, LogPoint, StoredBatch, WallTime};
+use palisade_engine_format::runs::{BatchRanges, BatchRuns};
+use palisade_engine_format::{BatchHeader, BatchKind, LogPoint, WallTime};
 use palisade_engine_io::arena::SharedExtent;
 
+use super::disk_read::StoredRead;
 use crate::parts::segment::Sharing;
 
 /// The batches of one group that was submitted to a segment or to the journal.
@@ -47,6 +49,21 @@ impl CachedGroup {
     fn bytes(&self) -> &Bytes {
         self.bytes.get_or_init(|| self.batches.clone().into_bytes())
     }
+
+    /// Adds some of the batches to a read.
+    fn add_to(
+        &self,
+        runs: &mut BatchRuns,
+        ranges: &BatchRanges,
+        sharing: impl Fn(&SharedExtent) -> Sharing,
+    ) {
+        if self.batches.is_lent() || sharing(&self.batches) == Sharing::Lend {
+            self.batches.mark_lent();
+            runs.share(self.bytes(), ranges);
+        } else {
+            runs.copy(self.batches.as_slice(), ranges);
+        }
+    }
 }
 
 /// One partition's cached groups, oldest first.
@@ -55,13 +72,6 @@ pub(crate) struct TailCache {
     /// The point before the first group.
     start: LogPoint,
     groups: VecDeque<CachedGroup>,
-}
-
-/// The result of a tail cache read.
-#[derive(Debug, Default)]
-pub(crate) struct CachedRead {
-    pub(crate) batches: Vec<StoredBatch>,
-    pub(crate) bytes: usize,
 }
 
 impl TailCache {
@@ -205,7 +215,7 @@ impl TailCache {
         for group in self.groups.range(first..) {
             let mut bytes = group.batches.as_slice();
             while !bytes.is_empty() {
-                let header = BatchHeader::decode(bytes).expect("this process wrote this group");
+                let header = BatchHeader::decode_own(bytes).expect("this process wrote this group");
                 let is_wanted = header.kind == BatchKind::Records
                     && header.next_offset() > from
                     && header.stamp.append_time >= time;
@@ -226,38 +236,35 @@ impl TailCache {
         end: Offset,
         bytes_max: usize,
         sharing: impl Fn(&SharedExtent) -> Sharing,
-    ) -> CachedRead {
-        let mut read = CachedRead::default();
+    ) -> StoredRead {
+        let mut read = StoredRead::empty_at(from);
+        let mut taken = BatchRanges::default();
         let first = self.groups.partition_point(|group| group.next_offset <= from);
-        for group in self.groups.range(first..) {
-            if group.base_offset >= end {
-                break;
-            }
-            let sharing =
-                if group.batches.is_lent() { Sharing::Lend } else { sharing(&group.batches) };
-            let bytes = group.bytes();
+        for group in self.groups.range(first..).take_while(|group| group.base_offset < end) {
             let mut at = 0;
-            while at < bytes.len() {
-                let rest = bytes.slice(at..);
-                let batch =
-                    StoredBatch::decode_trusted(&rest).expect("this process wrote this group");
-                at += batch.bytes().len();
-                if batch.is_marker() || batch.next_offset() <= from {
+            let mut is_done = false;
+            while !is_done && at < group.batches.len() {
+                let header = BatchHeader::decode_own(&group.batches.as_slice()[at..]);
+                let header = header.expect("this process wrote this group");
+                let batch = at..at + header.total_bytes();
+                at = batch.end;
+                if header.kind == BatchKind::Marker || header.next_offset() <= from {
                     continue;
                 }
-                let is_full =
-                    !read.batches.is_empty() && read.bytes + batch.bytes().len() > bytes_max;
-                if is_full || batch.next_offset() > end {
-                    return read;
+                let bytes = read.runs.bytes() + taken.bytes();
+                let is_full = bytes > 0 && bytes + batch.len() > bytes_max;
+                is_done = is_full || header.next_offset() > end;
+                if !is_done {
+                    taken.push(batch);
+                    read.next_offset = header.next_offset();
                 }
-                read.bytes += batch.bytes().len();
-                read.batches.push(match sharing {
-                    Sharing::Lend => batch,
-                    Sharing::Copy => batch.copied(),
-                });
-                if sharing == Sharing::Lend {
-                    group.batches.mark_lent();
-                }
+            }
+            if !taken.is_empty() {
+                group.add_to(&mut read.runs, &taken, &sharing);
+                taken.clear();
+            }
+            if is_done {
+                break;
             }
         }
         read

@@ -15,7 +15,8 @@ use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{self, StreamExt};
 use palisade_engine_format::id::{Offset, Position, SegmentId};
 use palisade_engine_format::pack::{Run, RunKey};
-use palisade_engine_format::{FormatError, StoredBatch, WallTime};
+use palisade_engine_format::runs::{BatchRanges, BatchRuns};
+use palisade_engine_format::{FormatError, WallTime};
 
 use super::Pack;
 use super::packs::Packs;
@@ -117,14 +118,14 @@ impl PackedRead {
         pack.entry.times.start() > self.times.end()
     }
 
-    /// Reads record batches and verifies their checksums. An error about records that no pack has
+    /// Reads record batches and verifies their checksums. Also returns the offset after them. An error about records that no pack has
     /// names `directory`.
     pub fn read<'a>(
         &'a self,
         reader: &'a PackReader,
         packs: &'a [Rc<Pack>],
         directory: &'a Path,
-    ) -> LocalBoxFuture<'a, Result<Vec<StoredBatch>, SegmentReadError>> {
+    ) -> LocalBoxFuture<'a, Result<(BatchRuns, Offset), SegmentReadError>> {
         Box::pin(async move {
             let Range { start: from, end } = self.offsets;
             let Found { runs, failure } = self.find(reader, packs, WallTime::UNKNOWN).await;
@@ -136,8 +137,9 @@ impl PackedRead {
                 (pack.path.clone(), run, reader.run(pack, &run).await)
             };
             let mut loaded = stream::iter(runs).map(read).buffered(READS_AT_ONCE);
-            let mut batches = Vec::new();
-            let mut taken_bytes = 0;
+            let mut batches = BatchRuns::default();
+            let mut taken = BatchRanges::default();
+            let mut next_offset = from;
             while let Some((path, run, bytes)) = loaded.next().await {
                 let bytes = match bytes {
                     Ok(bytes) => bytes,
@@ -152,25 +154,29 @@ impl PackedRead {
                 };
                 let parts = run_parts(&run, &bytes);
                 for part in parts.filter(|it| it.offsets.end > from && !it.offsets.is_empty()) {
+                    let taken_bytes = batches.bytes() + taken.bytes();
                     let is_full = taken_bytes + part.range.len() > self.bytes_max;
                     let is_last = is_full || part.header.is_none() || part.offsets.start >= end;
                     if is_last && taken_bytes > 0 {
-                        return Ok(batches);
+                        batches.share(&bytes, &taken);
+                        return Ok((batches, next_offset));
                     }
-                    let Some(header) = part.header else {
+                    if part.header.is_none() {
                         let offsets = part.offsets.start..part.offsets.end.min(end);
                         let positions = part.positions(&run);
                         return Err(SegmentReadError::Corrupt { path, positions, offsets });
-                    };
-                    taken_bytes += part.range.len();
-                    batches.push(StoredBatch::from_checked(bytes.slice(part.range), header));
+                    }
+                    next_offset = part.offsets.end;
+                    taken.push(part.range);
                 }
+                batches.share(&bytes, &taken);
+                taken.clear();
             }
             if batches.is_empty() {
                 // Only an index that contradicts itself gets here.
                 Err(gap_error(None, directory, from..end))
             } else {
-                Ok(batches)
+                Ok((batches, next_offset))
             }
         })
     }

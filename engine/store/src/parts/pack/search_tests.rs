@@ -70,6 +70,7 @@ fn records_are_found_whichever_packs_are_later_than_their_segment() {
             for offset in 0..RECORDS {
                 let batches =
                     read_from(offset).read(&reader, &packs, Path::new("/")).await.unwrap();
+                let batches = batches.0.decode();
                 assert_eq!(batches[0].base_offset(), Offset(offset), "{late_packs:04b}");
                 bytes += batches[0].bytes().len() as u64;
 

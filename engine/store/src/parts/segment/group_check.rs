@@ -78,6 +78,7 @@ impl<'a> GroupBatches<'a> {
         self.at
     }
 
+    #[inline]
     fn step(&mut self) -> Result<(BatchHeader, Range<usize>), FormatError> {
         let batch = BatchHeader::decode(self.group.get(self.at..).unwrap_or_default())?;
         let end = self.at + batch.total_bytes();
@@ -112,6 +113,7 @@ impl<'a> GroupBatches<'a> {
 impl Iterator for GroupBatches<'_> {
     type Item = Result<(BatchHeader, Range<usize>), FormatError>;
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         if self.left == 0 {
             return None;

@@ -6,8 +6,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use palisade_engine_format::FormatError;
 use palisade_engine_format::id::{BLOCK_BYTES, Offset, Position, SegmentId};
-use palisade_engine_format::{FormatError, StoredBatch};
+use palisade_engine_format::runs::BatchRuns;
 
 use super::group_check::find_group;
 use super::index::SparseIndex;
@@ -76,13 +77,10 @@ impl SegmentMap {
             let planner = ReadPlanner { segment: self.segment, read: &read, chunk, chunk_start };
             let plan = planner.plan(cursor, from);
             if !plan.batches.is_empty() || matches!(plan.stop, PlanStop::Done) {
-                let start = offset_in_map(chunk_start);
-                let batch = |(header, range): (_, Range<usize>)| {
-                    let bytes = self.bytes.slice(start + range.start..start + range.end);
-                    StoredBatch::from_checked(bytes, header)
-                };
+                let mut runs = BatchRuns::default();
+                runs.share(&self.bytes.slice(offset_in_map(chunk_start)..), &plan.batches);
                 return Ok(SegmentReadAnswer {
-                    batches: plan.batches.into_iter().map(batch).collect(),
+                    batches: runs.decode(),
                     next_offset: plan.next_offset,
                     cursor: plan.cursor,
                 });

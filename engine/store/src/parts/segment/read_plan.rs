@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use palisade_engine_format::id::{Offset, Position, SegmentId};
+use palisade_engine_format::runs::BatchRanges;
 use palisade_engine_format::{BatchHeader, BatchKind, FormatError};
 
 use super::group_check::{FoundGroup, GroupBatches, find_group};
@@ -20,10 +21,8 @@ pub(super) struct ReadPlanner<'a> {
 /// The batches selected from a chunk, and where the read continues.
 #[derive(Debug)]
 pub(super) struct ReadPlan {
-    /// The batches to return, with their byte ranges in the chunk.
-    pub(super) batches: Vec<(BatchHeader, Range<usize>)>,
-    /// The total size of those batches.
-    pub(super) bytes: usize,
+    /// The batches to return, as ranges of the chunk.
+    pub(super) batches: BatchRanges,
     /// The offset after the last selected batch, or the read's start offset if there is none.
     pub(super) next_offset: Offset,
     /// The group in which the next read starts.
@@ -51,7 +50,7 @@ impl ReadPlanner<'_> {
     /// Scans the chunk from `cursor`, which must be inside it, for records from `next_offset` on.
     pub(super) fn plan(&self, cursor: SegmentCursor, next_offset: Offset) -> ReadPlan {
         let stop = PlanStop::Done;
-        let mut plan = ReadPlan { batches: Vec::new(), bytes: 0, next_offset, cursor, stop };
+        let mut plan = ReadPlan { batches: BatchRanges::default(), next_offset, cursor, stop };
         loop {
             let cursor = plan.cursor;
             if cursor.position >= self.read.end.position || cursor.offset >= self.read.end.offset {
@@ -59,7 +58,7 @@ impl ReadPlanner<'_> {
             }
             // The size limit never applies before the first batch, because an empty result means
             // the end of the data.
-            if !plan.batches.is_empty() && plan.bytes >= self.read.bytes_max {
+            if !plan.batches.is_empty() && plan.batches.bytes() >= self.read.bytes_max {
                 return plan;
             }
             let group = self.from(cursor.position);
@@ -122,7 +121,7 @@ impl ReadPlanner<'_> {
             if !self.wants(plan, &batch) {
                 continue;
             }
-            let exceeds = plan.bytes + batch.total_bytes() > self.read.bytes_max;
+            let exceeds = plan.batches.bytes() + batch.total_bytes() > self.read.bytes_max;
             if batch.next_offset() > self.read.end.offset || (exceeds && !plan.batches.is_empty()) {
                 return false;
             }
@@ -131,9 +130,8 @@ impl ReadPlanner<'_> {
                 plan.stop = damaged(start.plus(range.end as u64), batch.next_offset());
                 return false;
             }
-            plan.bytes += batch.total_bytes();
             plan.next_offset = batch.next_offset();
-            plan.batches.push((batch, in_chunk + range.start..in_chunk + range.end));
+            plan.batches.push(in_chunk + range.start..in_chunk + range.end);
         }
     }
 

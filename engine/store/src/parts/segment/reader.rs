@@ -8,8 +8,8 @@
 use std::ops::Range;
 use std::path::PathBuf;
 
-use bytes::Bytes;
 use palisade_engine_format::id::{BLOCK_BYTES, Offset, Position, SegmentId};
+use palisade_engine_format::runs::BatchRuns;
 use palisade_engine_format::{
     FIRST_GROUP_POSITION, FormatError, IndexEntry, SegmentPoint, StoredBatch, WallTime,
 };
@@ -111,6 +111,21 @@ pub struct SegmentReadAnswer {
     pub cursor: SegmentCursor,
 }
 
+/// A [`SegmentReadAnswer`] whose batches are not decoded yet.
+#[derive(Debug)]
+pub(crate) struct SegmentRuns {
+    pub(crate) runs: BatchRuns,
+    pub(crate) next_offset: Offset,
+    pub(crate) cursor: SegmentCursor,
+}
+
+impl SegmentRuns {
+    pub(crate) fn decode(self) -> SegmentReadAnswer {
+        let SegmentRuns { runs, next_offset, cursor } = self;
+        SegmentReadAnswer { batches: runs.decode(), next_offset, cursor }
+    }
+}
+
 /// The reason why a segment read failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -183,7 +198,7 @@ impl<D: Disk> SegmentReader<D> {
     ///
     /// [`SegmentReadError`]: nothing was read.
     pub async fn read(&self, read: SegmentRead) -> Result<SegmentReadAnswer, SegmentReadError> {
-        self.read_in_chunks(read, chunk_bytes_for(&read), ChunkMemory::Arena).await
+        Ok(self.read_in_chunks(read, chunk_bytes_for(&read), ChunkMemory::Arena).await?.decode())
     }
 
     /// Like [`read`](Self::read), for a caller who knows that the target is within `first_bytes` of
@@ -193,7 +208,7 @@ impl<D: Disk> SegmentReader<D> {
         read: SegmentRead,
         first_bytes: usize,
         memory: ChunkMemory,
-    ) -> Result<SegmentReadAnswer, SegmentReadError> {
+    ) -> Result<SegmentRuns, SegmentReadError> {
         let mut cursor = read.cursor;
         let mut chunk_bytes = first_bytes;
         loop {
@@ -241,6 +256,16 @@ impl<D: Disk> SegmentReader<D> {
         chunk: &SharedExtent,
         chunk_start: Position,
     ) -> Option<SegmentReadAnswer> {
+        self.find_runs_in(read, chunk, chunk_start).map(SegmentRuns::decode)
+    }
+
+    /// Like [`read_piece_of`](Self::read_piece_of), but does not decode the batches.
+    pub(crate) fn find_runs_in(
+        &self,
+        read: &SegmentRead,
+        chunk: &SharedExtent,
+        chunk_start: Position,
+    ) -> Option<SegmentRuns> {
         let planner =
             ReadPlanner { segment: self.segment, read, chunk: chunk.as_slice(), chunk_start };
         let plan = planner.plan(read.cursor, read.from);
@@ -266,8 +291,8 @@ impl<D: Disk> SegmentReader<D> {
         let mut read =
             SegmentRead { from, cursor, end, bytes_max, markers: false, payloads, sharing };
         loop {
-            match self.read_in_chunks(read, chunk_bytes_for(&read), ChunkMemory::ArenaOrHeap).await
-            {
+            let found = self.read_in_chunks(read, chunk_bytes_for(&read), ChunkMemory::ArenaOrHeap);
+            match found.await.map(SegmentRuns::decode) {
                 Ok(answer) if answer.batches.is_empty() => return Ok(None),
                 Ok(answer) => {
                     let found = answer.batches.iter().find(|batch| batch.append_time() >= time);
@@ -339,32 +364,30 @@ pub(crate) fn chunk_bytes_for(read: &SegmentRead) -> usize {
 }
 
 /// Returns the planned batches, and first frees the part of the chunk after the last one.
-fn answer_from_trimmed(chunk: Chunk, plan: ReadPlan, sharing: Sharing) -> SegmentReadAnswer {
+fn answer_from_trimmed(chunk: Chunk, plan: ReadPlan, sharing: Sharing) -> SegmentRuns {
     let mut extent = match chunk {
         Chunk::Arena(extent) => extent,
         Chunk::Heap(bytes) => return copied_answer(&bytes, plan),
     };
-    if let Some((_, last)) = plan.batches.last() {
-        extent.truncate(last.end);
+    if let Some(end) = plan.batches.end() {
+        extent.truncate(end);
     }
     answer_from(&extent.freeze(), plan, sharing)
 }
 
 /// Returns the planned batches as slices of the chunk or as copies, according to `sharing`.
-fn answer_from(chunk: &SharedExtent, plan: ReadPlan, sharing: Sharing) -> SegmentReadAnswer {
+fn answer_from(chunk: &SharedExtent, plan: ReadPlan, sharing: Sharing) -> SegmentRuns {
     if sharing == Sharing::Copy || chunk.is_in_reserve() || plan.batches.is_empty() {
         return copied_answer(chunk.as_slice(), plan);
     }
-    let ReadPlan { batches, next_offset, cursor, .. } = plan;
     chunk.mark_lent();
-    let bytes = chunk.clone().into_bytes();
-    let batch = |(header, range)| StoredBatch::from_checked(bytes.slice(range), header);
-    SegmentReadAnswer { batches: batches.into_iter().map(batch).collect(), next_offset, cursor }
+    let mut runs = BatchRuns::default();
+    runs.share(&chunk.clone().into_bytes(), &plan.batches);
+    SegmentRuns { runs, next_offset: plan.next_offset, cursor: plan.cursor }
 }
 
-fn copied_answer(chunk: &[u8], plan: ReadPlan) -> SegmentReadAnswer {
-    let ReadPlan { batches, next_offset, cursor, .. } = plan;
-    let copy = |range| Bytes::copy_from_slice(&chunk[range]);
-    let batch = |(header, range)| StoredBatch::from_checked(copy(range), header);
-    SegmentReadAnswer { batches: batches.into_iter().map(batch).collect(), next_offset, cursor }
+fn copied_answer(chunk: &[u8], plan: ReadPlan) -> SegmentRuns {
+    let mut runs = BatchRuns::default();
+    runs.copy(chunk, &plan.batches);
+    SegmentRuns { runs, next_offset: plan.next_offset, cursor: plan.cursor }
 }

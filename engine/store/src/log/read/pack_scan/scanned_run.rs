@@ -41,6 +41,7 @@ impl ScannedRun {
 impl Iterator for ScannedRun {
     type Item = StoredBatch;
 
+    #[inline]
     fn next(&mut self) -> Option<StoredBatch> {
         while !self.wanted.is_empty() {
             let header = BatchHeader::decode(&self.bytes).ok().filter(|header| {
