@@ -127,6 +127,17 @@ impl Partition {
         wait(async { self.0.appender().append(batch, options).await?.await })
     }
 
+    /// Appends to many partitions, and waits for all results. They are those of
+    /// [`crate::Partition::append_many`], so a batch can fail with `Busy`.
+    #[must_use = "each append can fail"]
+    pub fn append_many<'a>(
+        appends: impl IntoIterator<Item = (&'a Partition, RecordBatch, AppendOptions)>,
+    ) -> Vec<Result<Appended, AppendError>> {
+        // The caller's iterator may itself call this module, which is not allowed inside `wait`.
+        let appends = appends.into_iter().map(|(it, batch, options)| (&it.0, batch, options));
+        wait(crate::Partition::append_many(appends))
+    }
+
     /// Returns an appender, which keeps many batches in flight and in order.
     #[must_use]
     pub fn appender(&self) -> Appender {

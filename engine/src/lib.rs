@@ -100,9 +100,9 @@ pub mod transfer;
 
 #[doc(inline)]
 pub use crate::handles::{
-    ARENA_BYTES_MIN, Append, Appender, Delivery, Engine, EngineBuilder, EngineConfig, IoChoice,
-    MappedSegment, OwnershipEvent, OwnershipEvents, Partition, Reader, RecordStream, Reservation,
-    SHARDS_MAX, ShardIndex, Subscription, shard_of,
+    ARENA_BYTES_MIN, Append, AppendMany, AppendQueue, Appender, Delivery, Engine, EngineBuilder,
+    EngineConfig, IoChoice, MappedSegment, OwnershipEvent, OwnershipEvents, Partition, Reader,
+    RecordStream, Reservation, SHARDS_MAX, ShardIndex, Subscription, shard_of,
 };
 #[doc(hidden)]
 pub use compat::{engine, format, segment};

@@ -80,7 +80,8 @@ impl EntryChunk {
 pub fn position_after(bytes: &[u8], point: LogPoint) -> usize {
     let mut at = 0;
     while at < bytes.len() {
-        let header = BatchHeader::decode_own(&bytes[at..]).expect("this process wrote these batches");
+        let header =
+            BatchHeader::decode_own(&bytes[at..]).expect("this process wrote these batches");
         if LogPoint::new(header.stamp.epoch, header.next_offset()) > point {
             break;
         }

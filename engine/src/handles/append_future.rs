@@ -4,7 +4,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use crate::partition::{Answer, AppendError, Appended, UnknownReason};
+use crate::partition::{Answer, AppendError, Appended};
 
 /// A future that resolves when an append is acknowledged or rejected.
 ///
@@ -47,7 +47,7 @@ impl Append {
         match self.state {
             State::Refused(error) => Err(error.unwrap_or(AppendError::Closed)),
             State::Waiting(answer) => {
-                crate::blocking::wait(answer).unwrap_or_else(|| Err(shard_ended()))
+                crate::blocking::wait(answer).unwrap_or_else(|| Err(AppendError::shard_ended()))
             }
         }
     }
@@ -61,11 +61,7 @@ impl Future for Append {
             State::Refused(error) => Poll::Ready(Err(error.take().unwrap_or(AppendError::Closed))),
             State::Waiting(answer) => Pin::new(answer)
                 .poll(context)
-                .map(|answer| answer.unwrap_or_else(|| Err(shard_ended()))),
+                .map(|answer| answer.unwrap_or_else(|| Err(AppendError::shard_ended()))),
         }
     }
-}
-
-fn shard_ended() -> AppendError {
-    AppendError::Unknown { base_offset: None, reason: UnknownReason::ShardEnded }
 }

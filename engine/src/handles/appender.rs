@@ -11,6 +11,7 @@ use palisade_engine_store::AppendBatch;
 
 use super::append_future::Append;
 use super::partition::Partition;
+use super::shards::ShardHandle;
 use crate::partition::{AppendError, AppendReply, AppendWindow};
 use crate::shard::Request;
 
@@ -102,26 +103,35 @@ impl Appender {
         batch: RecordBatch,
         options: AppendOptions,
     ) -> Result<Append, AppendError> {
+        let pair = |shard: &ShardHandle| {
+            let (reply, answer) = shard.appends.pair();
+            (AppendReply::new(reply), answer)
+        };
+        self.submit(batch, options, pair).await.map(Append::waiting)
+    }
+
+    /// Waits for room and submits the batch. `pair` returns a reply channel, and its other end.
+    pub(super) async fn submit<T>(
+        &mut self,
+        batch: RecordBatch,
+        options: AppendOptions,
+        pair: impl Fn(&ShardHandle) -> (AppendReply, T),
+    ) -> Result<T, AppendError> {
         if batch.is_empty() {
             return Err(AppendError::EmptyBatch);
         }
         let cost_bytes = batch.bytes().clamp(COST_BYTES_MIN, COST_BYTES_MAX);
-        #[expect(clippy::missing_panics_doc, reason = "the cost was clamped")]
         let cost_bytes = u32::try_from(cost_bytes).expect("it was clamped");
         self.wait_for_at_most(self.window_bytes.saturating_sub(u64::from(cost_bytes))).await?;
         let shard = &self.partition.shard;
         let mut batch = AppendBatch::CallerOwned(batch);
         loop {
-            let (reply, answer) = shard.appends.pair();
-            let reply = AppendReply::new(reply).in_window(
-                self.window.clone(),
-                self.submitted_bytes,
-                cost_bytes,
-            );
+            let (reply, answer) = pair(shard);
+            let reply = reply.in_window(self.window.clone(), self.submitted_bytes, cost_bytes);
             match shard.offer(self.partition.append_request(batch, options, reply)) {
                 Ok(()) => {
                     self.submitted_bytes += u64::from(cost_bytes);
-                    return Ok(Append::waiting(answer));
+                    return Ok(answer);
                 }
                 Err(Request::Append { batch: returned, reply, .. }) => {
                     reply.withdraw();

@@ -6,6 +6,7 @@
 //! `docs/ARCHITECTURE.md` follows an append and a read from there to the disk.
 
 mod append_future;
+mod append_queue;
 mod appender;
 mod builder;
 mod catalog;
@@ -61,6 +62,7 @@ use crate::shard::{PartitionRecord, Request, Sent, ShardCounters, Task};
 
 pub use crate::shard::{CloseError, CreateError, PartitionOpened};
 pub use append_future::Append;
+pub use append_queue::{AppendMany, AppendQueue};
 pub use appender::Appender;
 pub use builder::EngineBuilder;
 pub use config::{ARENA_BYTES_MIN, Coordinator, EngineConfig, IoChoice, SHARDS_MAX};

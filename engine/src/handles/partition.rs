@@ -19,6 +19,7 @@ use tokio::sync::oneshot;
 
 use super::OpenEngine;
 use super::append_future::Append;
+use super::append_queue::AppendMany;
 use super::appender::Appender;
 use super::mapped::{MappedSegment, map_failed};
 use super::reader::Reader;
@@ -44,7 +45,7 @@ pub(super) const MAILBOX_RETRY_AFTER: Duration = Duration::from_millis(1);
 ///
 /// | task | methods |
 /// |---|---|
-/// | write | [`appender`](Self::appender), [`append`](Self::append), [`reserve`](Self::reserve), [`sync`](Self::sync) |
+/// | write | [`appender`](Self::appender), [`append`](Self::append), [`append_many`](Self::append_many), [`reserve`](Self::reserve), [`sync`](Self::sync) |
 /// | read | [`records`](Self::records), [`reader`](Self::reader), [`read`](Self::read), [`wait_for`](Self::wait_for) |
 /// | fence | [`in_epoch`](Self::in_epoch), [`read_confirmed`](Self::read_confirmed) |
 /// | search by time | [`Self::offset_at`], [`Self::offset_at_timestamp`] |
@@ -233,6 +234,42 @@ impl Partition {
     /// ```
     pub fn append(&self, batch: RecordBatch, options: AppendOptions) -> Append {
         self.append_batch(AppendBatch::CallerOwned(batch), options)
+    }
+
+    /// Appends to many partitions, with one request to each shard and one reply for all.
+    ///
+    /// Each batch is appended as by [`append`](Self::append), and succeeds or fails alone: the call
+    /// is not atomic. The batches of one partition are submitted in their order, but one may fail
+    /// with `Busy` and the next succeed. The future waits for the slowest partition. To take each
+    /// result when it is ready, use an [`AppendQueue`](crate::AppendQueue).
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade_engine::*;
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let directory = tempfile::tempdir_in(".")?;
+    /// # let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open()?;
+    /// let orders = engine.open_partition(&"orders/0".parse()?).await?;
+    /// let payments = engine.open_partition(&"payments/0".parse()?).await?;
+    /// let options = AppendOptions::default();
+    ///
+    /// let appends = Partition::append_many([
+    ///     (&orders, RecordBatch::single(b"tea")?, options),
+    ///     (&payments, RecordBatch::single(b"2.50")?, options),
+    /// ]);
+    ///
+    /// for result in appends.await {
+    ///     assert_eq!(result?.base_offset, Offset(0));
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn append_many<'a>(
+        appends: impl IntoIterator<Item = (&'a Partition, RecordBatch, AppendOptions)>,
+    ) -> AppendMany {
+        AppendMany::submit(appends.into_iter())
     }
 
     /// Reserves `payload_bytes` of the shard's arena for a zero-copy append.

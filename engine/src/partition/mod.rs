@@ -25,6 +25,7 @@ mod truncate;
 
 pub use api::append::{AppendError, Appended, UnknownReason};
 pub(crate) use api::append_reply::{AppendReply, AppendWindow};
+pub(crate) use api::append_results::AppendResults;
 pub(crate) use api::bounds::Bookmark;
 pub use api::bounds::LogBounds;
 pub use api::grant::{Grant, GrantError, GrantOutcome, SelfElectError};

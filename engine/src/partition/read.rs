@@ -232,8 +232,7 @@ impl PartitionLog {
         read: &Read,
         payloads: PayloadCheck,
     ) -> Result<UncheckedAnswer, ReadError> {
-        let found =
-            self.stored.read_from_disk(read.from, read.bytes_max, payloads).await?;
+        let found = self.stored.read_from_disk(read.from, read.bytes_max, payloads).await?;
         let state = self.state.borrow();
         // Check the lease again, because the read may have been slow (I5).
         self.check_read(&state, read.from)?;

@@ -8,8 +8,8 @@ use palisade_engine_store::{PayloadCheck, ReadError, ScannedRun};
 use tokio::sync::mpsc;
 
 use super::record::Slot;
-use crate::partition::{ReadAnswer, UncheckedAnswer};
 use crate::Watermarks;
+use crate::partition::{ReadAnswer, UncheckedAnswer};
 
 /// Names one partition of a feed, from one seek to the next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -79,6 +79,8 @@ pub(crate) enum Request {
         terms: AppendTerms,
         reply: AppendReply,
     },
+    /// Several of `Append`, which take one place in the mailbox.
+    Appends(Vec<Request>),
     Sync {
         slot: Slot,
         reply: AppendReply,
@@ -174,13 +176,23 @@ pub(crate) enum Request {
 }
 
 impl Request {
+    /// Fails an `Append`, or each of `Appends`.
+    pub(crate) fn refuse_appends(self, error: &AppendError) {
+        match self {
+            Request::Append { reply, .. } => reply.send(Err(error.clone())),
+            Request::Appends(all) => all.into_iter().for_each(|it| it.refuse_appends(error)),
+            other => unreachable!("{other:?} is no append"),
+        }
+    }
+
     /// Fails a request because the shard is closed.
     pub(crate) fn refuse_closed(self) {
         // Send errors are ignored: they only mean that the caller is no longer waiting.
         match self {
-            Request::Append { reply, .. } | Request::Sync { reply, .. } => {
-                reply.send(Err(AppendError::Closed))
+            Request::Append { .. } | Request::Appends(_) => {
+                self.refuse_appends(&AppendError::Closed)
             }
+            Request::Sync { reply, .. } => reply.send(Err(AppendError::Closed)),
             Request::Reserve { reply, .. } => reply.send(Err(AppendError::Closed)),
             Request::Read { reply, .. } => drop(reply.send(Err(ReadError::Closed))),
             // The caller sees the dropped reply as `Closed`.
@@ -214,6 +226,7 @@ impl std::fmt::Debug for Request {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
             Request::Append { .. } => "Append",
+            Request::Appends(_) => "Appends",
             Request::Reserve { .. } => "Reserve",
             Request::Read { .. } => "Read",
             Request::Sync { .. } => "Sync",

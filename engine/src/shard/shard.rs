@@ -47,6 +47,9 @@ use crate::replica::environment::ShardEnvironment;
 /// full. With this limit the mailbox fills instead, and refuses the flood on the callers' threads.
 const RECEIVED_BESIDE_FLUSH: usize = 64;
 
+/// How many appends of one request ahead their partitions are loaded into the CPU cache.
+const APPENDS_AHEAD: usize = 3;
+
 /// The number of partitions that close concurrently, so that they share fsyncs.
 const CLOSED_AT_ONCE: usize = 1024;
 
@@ -325,11 +328,38 @@ impl Shard {
         } else {
             self.setup.limits.mailbox_slots
         };
-        let requests = std::iter::from_fn(|| self.setup.mailbox.receive()).take(count);
+        let mut received = 0;
+        let requests = std::iter::from_fn(|| {
+            let request = (received < count).then(|| self.setup.mailbox.receive())??;
+            received += match &request {
+                Request::Appends(appends) if !is_last => appends.len(),
+                _ => 1,
+            };
+            Some(request)
+        });
         let mut requests = requests.inspect(|request| self.prefetch(request)).peekable();
         while let Some(request) = requests.next() {
             requests.peek();
-            self.clone().pass(request);
+            self.clone().pass_any(request);
+        }
+    }
+
+    #[inline]
+    fn pass_any(self: Rc<Self>, request: Request) {
+        match request {
+            Request::Appends(appends) => self.pass_each(appends),
+            request => self.pass(request),
+        }
+    }
+
+    fn pass_each(self: Rc<Self>, appends: Vec<Request>) {
+        appends.iter().take(APPENDS_AHEAD).for_each(|append| self.prefetch(append));
+        let mut appends = appends.into_iter();
+        while let Some(append) = appends.next() {
+            if let Some(ahead) = appends.as_slice().get(APPENDS_AHEAD - 1) {
+                self.prefetch(ahead);
+            }
+            self.clone().pass(append);
         }
     }
 
@@ -445,7 +475,7 @@ impl Shard {
 impl LocalShard for Shard {
     fn dispatch(self: Rc<Self>, request: Request) {
         self.prefetch(&request);
-        self.pass(request);
+        self.pass_any(request);
     }
 }
 
@@ -559,6 +589,7 @@ impl Shard {
                 self.context.runtime.spawn_guest(task);
             }
             Request::Append { .. }
+            | Request::Appends(_)
             | Request::Reserve { .. }
             | Request::Read { .. }
             | Request::Sync { .. }

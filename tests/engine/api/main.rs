@@ -8,6 +8,7 @@ mod crash;
 mod faults;
 mod gate;
 mod local_engine;
+mod many_appends;
 mod promises;
 mod reads;
 mod refusals;

@@ -9,7 +9,7 @@ use fastrand::Rng;
 use futures_util::future::{Either, select};
 use palisade_engine::error::{AppendError, ReadError};
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::{AppendOptions, Freshness, Offset, Producer, Read, Wait};
+use palisade_engine::{AppendOptions, Freshness, Offset, Partition, Producer, Read, Wait};
 
 use super::content;
 use super::history::{BatchName, Event, Log, PlacedBatch, ReadKind, ReadResult};
@@ -100,7 +100,13 @@ impl ProducerTask {
         cluster.note(Event::AppendRequested { log: self.log, of: replica.run, batch });
         cluster.operations.set(cluster.operations.get() + 1);
         let options = self.options(replica, batch);
-        let append = pin!(replica.partition.append(content::batch_of(batch), options));
+        let records = content::batch_of(batch);
+        let append = pin!(if batch.number.is_multiple_of(3) {
+            let results = Partition::append_many([(&replica.partition, records, options)]);
+            Either::Left(async { results.await.remove(0) })
+        } else {
+            Either::Right(replica.partition.append(records, options))
+        });
         let answer = match select(append, cluster.outside.sleep(TIMEOUT)).await {
             Either::Left((answer, _)) => answer,
             Either::Right(_) => return Attempt::Unknown("no answer".to_owned()),

@@ -39,6 +39,8 @@ pub enum System {
     PalisadeThreads,
     /// Palisade as a `LocalEngine`, on the thread of its one caller.
     PalisadeLocal,
+    /// Palisade from one thread, with the appends of all callers in one `append_many`.
+    PalisadeBatched,
     /// raft-engine: TiKV's log of many Raft groups in one file.
     RaftEngine,
     /// raft-engine from one thread, with the appends of all callers in one write.
@@ -61,6 +63,7 @@ impl System {
             System::PalisadeShard => "palisade-shard",
             System::PalisadeThreads => "palisade-threads",
             System::PalisadeLocal => "palisade-local",
+            System::PalisadeBatched => "palisade-batched",
             System::RaftEngine => "raft-engine",
             System::RaftEngineBatched => "raft-engine-batched",
             System::Okaywal => "okaywal",
@@ -78,6 +81,7 @@ impl System {
                 | System::PalisadeShard
                 | System::PalisadeThreads
                 | System::PalisadeLocal
+                | System::PalisadeBatched
         )
     }
 
@@ -89,6 +93,7 @@ impl System {
                 | System::PalisadeLocal
                 | System::Palisade
                 | System::PalisadeShard
+                | System::PalisadeBatched
                 | System::RaftEngineBatched
         )
     }
@@ -104,7 +109,10 @@ impl System {
         match (self, work.operation) {
             (System::Okaywal, Operation::AppendUnsynced) => Some("every commit syncs"),
             (
-                System::PalisadeShard | System::PalisadeThreads | System::PalisadeLocal,
+                System::PalisadeShard
+                | System::PalisadeThreads
+                | System::PalisadeLocal
+                | System::PalisadeBatched,
                 Operation::ReadBack,
             ) => Some("reads as palisade does"),
             (System::RaftEngineBatched, Operation::ReadBack) => Some("reads as raft-engine does"),
@@ -132,6 +140,7 @@ impl System {
             _ if work.operation == Operation::ReadBack => self.read_sample(directory, work, limits),
             System::Palisade => palisade::sample(run, Tasks::OnOneThread),
             System::PalisadeShard => palisade::sample(run, Tasks::OnTheShard),
+            System::PalisadeBatched => palisade::sample(run, Tasks::Batched),
             System::PalisadeLocal => palisade::sample_local(run),
             System::RaftEngineBatched => raft_engine::sample_batched(run),
             _ => run.measure(
@@ -152,6 +161,7 @@ impl System {
             System::Palisade
             | System::PalisadeShard
             | System::PalisadeThreads
+            | System::PalisadeBatched
             | System::PalisadeLocal => Box::new(palisade::PalisadeLog::open(directory, work)?),
             System::RaftEngine | System::RaftEngineBatched => {
                 Box::new(raft_engine::RaftEngineLog::open(directory, work)?)
@@ -175,6 +185,7 @@ impl System {
             System::Palisade
             | System::PalisadeShard
             | System::PalisadeThreads
+            | System::PalisadeBatched
             | System::PalisadeLocal => palisade::read_back(directory, work, each),
             System::RaftEngine | System::RaftEngineBatched => {
                 raft_engine::read_back(directory, work, each)

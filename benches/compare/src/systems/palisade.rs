@@ -49,6 +49,8 @@ struct Partitions {
 pub(super) enum Tasks {
     OnOneThread,
     OnTheShard,
+    /// One task appends for all callers.
+    Batched,
 }
 
 impl PalisadeLog {
@@ -105,6 +107,30 @@ impl Partitions {
             let asked = Stopwatch::start();
             all[route.next()].append(record_batch(&batch)?, options)?;
             tally.acknowledge(gauge, asked, batch.bytes());
+        }
+        Ok(tally)
+    }
+
+    /// Runs all callers as one, with one append of each in every call.
+    async fn call_batched(&self, gauge: &Gauge, work: &Work) -> Result<Tally> {
+        let options = AppendOptions { durability: self.durability, ..AppendOptions::default() };
+        let caller_of = |caller| (Route::of(work, caller), Batch::of(work, caller as u64));
+        let mut callers: Vec<_> = (0..work.callers).map(caller_of).collect();
+        let mut tally = Tally::default();
+        let mut appends = Vec::with_capacity(work.callers);
+        while !gauge.is_over() {
+            let asked = Stopwatch::start();
+            for (route, batch) in &mut callers {
+                appends.push((&self.all[route.next()], record_batch(batch)?, options));
+            }
+            let results = Partition::append_many(appends.drain(..)).await;
+            for (result, (_, batch)) in results.into_iter().zip(&callers) {
+                match result {
+                    Ok(_) => tally.acknowledge(gauge, asked, batch.bytes()),
+                    Err(AppendError::Busy { retry_after }) => pause(retry_after),
+                    Err(error) => return Err(error.into()),
+                }
+            }
         }
         Ok(tally)
     }
@@ -179,6 +205,10 @@ pub(super) fn sample(run: Run<'_>, tasks: Tasks) -> Result<Sample> {
             // A single caller is fastest where the scheduler puts it, on the shard's core.
             let _placed = (work.callers > 1).then(|| Placed::off_the_shards(&log.engine));
             block_on(log.partitions.call_all(gauge, work))
+        }
+        Tasks::Batched => {
+            let _placed = (work.callers > 1).then(|| Placed::off_the_shards(&log.engine));
+            Ok(vec![block_on(log.partitions.call_batched(gauge, work))?])
         }
         Tasks::OnTheShard => {
             let partitions = log.partitions.clone();

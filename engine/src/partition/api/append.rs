@@ -190,6 +190,11 @@ pub enum AppendError {
 }
 
 impl AppendError {
+    /// The result of an append whose shard has dropped the reply.
+    pub(crate) fn shard_ended() -> AppendError {
+        AppendError::Unknown { base_offset: None, reason: UnknownReason::ShardEnded }
+    }
+
     /// Returns whether the batch may be in the log, from this attempt or from an earlier one with
     /// the same producer sequence. Tell a client that its record was refused only if this is false.
     #[must_use]

@@ -6,7 +6,8 @@ use std::task::Waker;
 
 use atomic_waker::AtomicWaker;
 
-use super::append::{AppendError, Appended, UnknownReason};
+use super::append::{AppendError, Appended};
+use super::append_results::{AppendResults, TokenReply};
 use super::reply::Reply;
 
 /// The progress of one appender's batches.
@@ -69,24 +70,35 @@ impl WindowShare {
 impl Drop for WindowShare {
     fn drop(&mut self) {
         if !self.is_answered {
-            let reason = UnknownReason::ShardEnded;
-            self.fail(&AppendError::Unknown { base_offset: None, reason });
+            self.fail(&AppendError::shard_ended());
         }
         self.window.released_bytes.fetch_add(u64::from(self.cost_bytes), Ordering::Release);
         self.window.appender.wake();
     }
 }
 
+/// Where the result of an append goes.
+#[derive(Debug)]
+enum Receiver {
+    Own(Reply<Result<Appended, AppendError>>),
+    Shared(TokenReply),
+}
+
 /// The reply channel of an append.
 #[derive(Debug)]
 pub(crate) struct AppendReply {
-    reply: Reply<Result<Appended, AppendError>>,
+    receiver: Receiver,
     share: Option<WindowShare>,
 }
 
 impl AppendReply {
     pub(crate) fn new(reply: Reply<Result<Appended, AppendError>>) -> AppendReply {
-        AppendReply { reply, share: None }
+        AppendReply { receiver: Receiver::Own(reply), share: None }
+    }
+
+    /// Adds the result to those of other appends.
+    pub(crate) fn shared(results: &Arc<AppendResults>, token: u64) -> AppendReply {
+        AppendReply { receiver: Receiver::Shared(results.reply(token)), share: None }
     }
 
     /// Makes this the reply of an ordered append, which costs `cost_bytes` of `window` after the
@@ -128,13 +140,19 @@ impl AppendReply {
                 Err(error) => share.fail(error),
             }
         }
-        self.reply.send(answer);
+        match self.receiver {
+            Receiver::Own(reply) => reply.send(answer),
+            Receiver::Shared(mut reply) => reply.send(answer),
+        }
     }
 
     /// Discards the reply of an append that was never submitted.
     pub(crate) fn withdraw(mut self) {
         if let Some(share) = &mut self.share {
             (share.cost_bytes, share.is_answered) = (0, true);
+        }
+        if let Receiver::Shared(reply) = &mut self.receiver {
+            reply.withdraw();
         }
     }
 }

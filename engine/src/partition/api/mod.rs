@@ -2,6 +2,7 @@
 
 pub(crate) mod append;
 pub(crate) mod append_reply;
+pub(crate) mod append_results;
 pub(crate) mod bounds;
 pub(crate) mod ended;
 pub(crate) mod grant;

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use palisade_engine::error::BatchError;
 use palisade_engine::io::ByteStream;
 use palisade_engine::io::transport::{Connection, FRAME_BYTES_MAX};
-use palisade_engine::{Append, BATCH_BYTES_MAX, Encoding, Partition, RecordBatch};
+use palisade_engine::{BATCH_BYTES_MAX, Encoding, Partition, RecordBatch};
 use palisade_sidecar_metadata::security::{AUDIT_TARGET, Action, Caller};
 use palisade_sidecar_metadata::state::{GROUPS_SUFFIX, StreamRole};
 use palisade_sidecar_metadata::wire::consumers::{ConsumerCall, ConsumerRequest, QueueCall};
@@ -141,8 +141,9 @@ impl<'a, C: Connection> Requests<'a, C> {
                 {
                     let started =
                         Box::pin(self.receive_append(ticket, &request, encoding, unread_bytes));
-                    let started = started.await?;
-                    self.answer_append(ticket, started);
+                    if let Err(error) = started.await? {
+                        self.responses.respond(ticket, Response::Failed(error));
+                    }
                 }
                 RequestV11::Data { request, encoding } => {
                     self.discard(unread_bytes).await?;
@@ -186,7 +187,7 @@ impl<'a, C: Connection> Requests<'a, C> {
         request: &AppendRequest,
         encoding: u8,
         payload_bytes: usize,
-    ) -> Result<Result<Append, DataError>, ConnectionError> {
+    ) -> Result<Result<(), DataError>, ConnectionError> {
         let checked =
             self.check_append(ticket, request, encoding, payload_bytes).and_then(|checked| {
                 let bytes = payload_bytes;
@@ -206,13 +207,15 @@ impl<'a, C: Connection> Requests<'a, C> {
         };
         let Some(reservation) = reservation else {
             // The append reports any error that has refused the reservation.
-            return Ok(append(&partition, request, encoding, self.read(payload_bytes).await?));
+            let payload = self.read(payload_bytes).await?;
+            return Ok(self.append(ticket, &partition, request, encoding, payload));
         };
         let reservation = self.stream.read_into(reservation).await?;
         let AppendRequest { records, payload_crc, .. } = *request;
         let append =
             reservation.commit_encoded(encoding, records, payload_crc, options_of(request));
-        Ok(append.map_err(batch_refused))
+        let append = append.map_err(batch_refused);
+        Ok(append.map(|append| self.responses.await_later(Pending::Append(ticket, append))))
     }
 
     fn check_append(
@@ -274,11 +277,23 @@ impl<'a, C: Connection> Requests<'a, C> {
         checked.map_err(|error| DataError::Denied { reason: error.to_string() })
     }
 
-    fn answer_append(&self, ticket: Ticket, started: Result<Append, DataError>) {
-        match started {
-            Ok(append) => self.responses.await_later(Pending::Append(ticket, append)),
-            Err(error) => self.responses.respond(ticket, Response::Failed(error)),
-        }
+    fn append(
+        &self,
+        ticket: Ticket,
+        partition: &Partition,
+        request: &AppendRequest,
+        encoding: Encoding,
+        payload: Bytes,
+    ) -> Result<(), DataError> {
+        let AppendRequest { records, payload_crc, .. } = *request;
+        let batch = RecordBatch::from_encoded(encoding, payload, records, payload_crc);
+        self.responses.append(
+            ticket,
+            partition,
+            batch.map_err(batch_refused)?,
+            options_of(request),
+        );
+        Ok(())
     }
 
     /// Starts one request. When this returns, an append's position in the log order is fixed.
@@ -287,9 +302,11 @@ impl<'a, C: Connection> Requests<'a, C> {
             Request::Append(request) => {
                 let checked = self.check_append(ticket, &request, encoding, payload.len());
                 let started = checked.and_then(|(partition, encoding)| {
-                    append(&partition, &request, encoding, payload)
+                    self.append(ticket, &partition, &request, encoding, payload)
                 });
-                self.answer_append(ticket, started);
+                if let Err(error) = started {
+                    self.responses.respond(ticket, Response::Failed(error));
+                }
             }
             Request::Read(request) => {
                 if let Err(error) = self.start_read(ticket, request, Guarantee::Complete) {
@@ -459,16 +476,6 @@ impl<'a, C: Connection> Requests<'a, C> {
         self.responses.await_later(Pending::Other(ticket, Box::pin(work)));
         Ok(())
     }
-}
-
-fn append(
-    partition: &Partition,
-    request: &AppendRequest,
-    encoding: Encoding,
-    payload: Bytes,
-) -> Result<Append, DataError> {
-    let batch = RecordBatch::from_encoded(encoding, payload, request.records, request.payload_crc);
-    Ok(partition.append(batch.map_err(batch_refused)?, options_of(request)))
 }
 
 fn length_of(bytes: &[u8]) -> usize {

@@ -10,9 +10,9 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use palisade_engine::Append;
 use palisade_engine::io::runtime::LocalFuture;
 use palisade_engine::io::transport::Connection;
+use palisade_engine::{Append, AppendOptions, AppendQueue, Partition, RecordBatch};
 use palisade_sidecar_metadata::wire::data::Response;
 use palisade_sidecar_metadata::wire::encoded::Reply;
 use tokio::sync::Notify;
@@ -35,6 +35,7 @@ const STALLED_AFTER: Duration = Duration::from_secs(1);
 
 /// A request in flight.
 pub(super) enum Pending {
+    /// An append from a reservation.
     Append(Ticket, Append),
     Other(Ticket, LocalFuture<(Reply, Batches)>),
 }
@@ -63,6 +64,8 @@ impl Future for Pending {
 pub(super) struct Responses<'a> {
     admitted: &'a Admitted,
     pending: RefCell<FuturesUnordered<Pending>>,
+    /// The appends of the first wire version, and those of later ones. A token is a request's number.
+    appends: RefCell<[AppendQueue; 2]>,
     outbox: RefCell<Outbox>,
     in_flight: Cell<usize>,
     sent: Notify,
@@ -70,8 +73,21 @@ pub(super) struct Responses<'a> {
 
 impl<'a> Responses<'a> {
     pub(super) fn new(admitted: &'a Admitted) -> Responses<'a> {
-        let (pending, outbox, in_flight, sent) = Default::default();
-        Responses { admitted, pending, outbox, in_flight, sent }
+        let (pending, appends, outbox, in_flight, sent) = Default::default();
+        Responses { admitted, pending, appends, outbox, in_flight, sent }
+    }
+
+    /// Submits a batch, and responds when it has its result.
+    pub(super) fn append(
+        &self,
+        ticket: Ticket,
+        partition: &Partition,
+        batch: RecordBatch,
+        options: AppendOptions,
+    ) {
+        self.begin();
+        let queue = &mut self.appends.borrow_mut()[usize::from(ticket.is_v11)];
+        queue.append(ticket.number, partition, batch, options);
     }
 
     pub(super) fn await_later(&self, pending: Pending) {
@@ -134,6 +150,16 @@ impl<'a> Responses<'a> {
             pin!(unconstrained(pending.next())).poll(context)
         {
             outbox.push(ticket, response, batches);
+        }
+        for (queue, is_v11) in self.appends.borrow_mut().iter_mut().zip([false, true]) {
+            while let Poll::Ready(results) = pin!(unconstrained(queue.next())).poll(context)
+                && !results.is_empty()
+            {
+                for (number, result) in results {
+                    let response = result.map_or_else(append_failed, appended);
+                    outbox.push(Ticket { number, is_v11 }, response, Batches::default());
+                }
+            }
         }
         if outbox.frames() > 0 { Poll::Ready(()) } else { Poll::Pending }
     }

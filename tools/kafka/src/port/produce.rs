@@ -4,11 +4,10 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::join_all;
 use palisade_engine::error::AppendError;
 use palisade_engine::{
-    Append, AppendOptions, Appender, Durability, Partition, Producer, RecordBatch, Sequences,
-    ShardIndex, WallTime,
+    AppendOptions, AppendQueue, Appended, Appender, Durability, Partition, Producer, RecordBatch,
+    Sequences, ShardIndex, WallTime,
 };
 use palisade_kafka_records::{Batch, BatchError, Compression, set_append_time};
 use palisade_sidecar::StreamRoute;
@@ -105,7 +104,8 @@ struct Checked {
 
 struct Submitted {
     partition: Partition,
-    append: Append,
+    /// The number of batches that the request has submitted before this one.
+    token: usize,
     log_append_time_ms: i64,
 }
 
@@ -115,6 +115,7 @@ type TopicAppends = (String, Vec<(i32, Result<Submitted, Failure>)>);
 pub(super) struct Produce {
     terms: Terms,
     topics: Vec<TopicAppends>,
+    queue: AppendQueue,
 }
 
 impl Writers {
@@ -129,6 +130,7 @@ impl Writers {
         let terms = Terms { version, acks: request.acks, timeout };
         let cluster = &shard.port.cluster;
         let mut topics = Vec::new();
+        let mut queue = AppendQueue::new();
         let table = cluster.table();
         for data in request.topic_data {
             let stream = topic(&table, &data.name);
@@ -147,7 +149,7 @@ impl Writers {
                         is_leading.then_some(partition).ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)
                     });
                     shard
-                        .within(timeout, writer.submit(served, checked, cluster.now()))
+                        .within(timeout, writer.submit(&mut queue, served, checked, cluster.now()))
                         .await
                         .unwrap_or_else(|| Err(timed_out()))
                 };
@@ -155,7 +157,7 @@ impl Writers {
             }
             topics.push((data.name, appends));
         }
-        Produce { terms, topics }
+        Produce { terms, topics, queue }
     }
 
     fn writer(&mut self, topic: String, index: i32, now: Duration) -> &mut Writer {
@@ -178,6 +180,7 @@ impl Writer {
 
     async fn submit(
         &mut self,
+        queue: &mut AppendQueue,
         served: Result<Partition, ErrorCode>,
         Checked { batch, options, log_append_time_ms }: Checked,
         now: Duration,
@@ -192,11 +195,15 @@ impl Writer {
         if options.durability == Durability::Committed && partition.lacks_quorum() {
             return Err(ErrorCode::NOT_ENOUGH_REPLICAS.because("too few replicas are reachable"));
         }
+        let token = queue.len();
         if let Some((_, mut appender)) = previous.filter(|(it, _)| it.id() == partition.id())
-            && let Ok(append) = appender.append(batch.clone(), options).await
+            && queue
+                .append_in_order(token as u64, &mut appender, batch.clone(), options)
+                .await
+                .is_ok()
         {
             self.appender = Some((partition.clone(), appender));
-            return Ok(Submitted { partition, append, log_append_time_ms });
+            return Ok(Submitted { partition, token, log_append_time_ms });
         }
         // The log lets an unknown producer start at any sequence number. If its first batch has
         // failed, the batches behind it must fail too, or the retry would count as out of order.
@@ -204,9 +211,10 @@ impl Writer {
             return Err(append_failed(AppendError::EarlierFailed));
         }
         let mut appender = partition.clone().with_sequences(Sequences::CountRecords).appender();
-        let append = appender.append(batch, options).await.map_err(append_failed)?;
+        let submitted = queue.append_in_order(token as u64, &mut appender, batch, options).await;
+        submitted.map_err(append_failed)?;
         self.appender = Some((partition.clone(), appender));
-        Ok(Submitted { partition, append, log_append_time_ms })
+        Ok(Submitted { partition, token, log_append_time_ms })
     }
 }
 
@@ -288,13 +296,18 @@ impl Produce {
 
     /// Waits for the appends. With `acks=0` there is no response, and a failure returns `None`.
     pub(super) async fn finish(
-        self,
+        mut self,
         shard: &Shard,
         listener: &Listener,
     ) -> Option<Option<ProduceResponse>> {
-        let timeout = self.terms.timeout;
-        let finish = async |(index, submitted): (i32, Result<Submitted, Failure>)| {
-            let result = async { submitted?.finish(shard, timeout).await }.await;
+        let mut results = vec![None; self.queue.len()];
+        // The appends that have no result by then have timed out.
+        shard.within(self.terms.timeout, self.queue.wait_for_all()).await;
+        for (token, result) in self.queue.take() {
+            results[usize::try_from(token).expect("it was a count")] = Some(result);
+        }
+        let mut respond = |(index, submitted): (i32, Result<Submitted, Failure>)| {
+            let result = submitted.and_then(|it| it.response(results[it.token].take()));
             let (error_code, error_message) = Failure::fields_of(&result);
             PartitionProduceResponse {
                 index,
@@ -303,11 +316,11 @@ impl Produce {
                 ..result.unwrap_or_default()
             }
         };
-        let finish = async |(name, appends): TopicAppends| {
-            let partition_responses = join_all(appends.into_iter().map(&finish)).await;
+        let respond = |(name, appends): TopicAppends| {
+            let partition_responses = appends.into_iter().map(&mut respond).collect();
             TopicProduceResponse { name, partition_responses }
         };
-        let mut responses = join_all(self.topics.into_iter().map(&finish)).await;
+        let mut responses: Vec<_> = self.topics.into_iter().map(respond).collect();
         if self.terms.acks != 0 {
             let mut hints = LeaderHints::new(&shard.port.cluster, listener);
             for TopicProduceResponse { name, partition_responses } in &mut responses {
@@ -325,12 +338,11 @@ impl Produce {
 }
 
 impl Submitted {
-    async fn finish(
-        self,
-        shard: &Shard,
-        timeout: Duration,
+    fn response(
+        &self,
+        result: Option<Result<Appended, AppendError>>,
     ) -> Result<PartitionProduceResponse, Failure> {
-        let appended = shard.within(timeout, self.append).await.ok_or_else(timed_out)?;
+        let appended = result.ok_or_else(timed_out)?;
         Ok(PartitionProduceResponse {
             base_offset: appended.map_err(append_failed)?.base_offset.0.cast_signed(),
             log_append_time_ms: self.log_append_time_ms,
@@ -393,16 +405,17 @@ mod tests {
         let engine = Engine::builder(directory.path()).shards(1).io(IoChoice::Auto).open().unwrap();
         let log = engine.open_partition(&"t/0".parse().unwrap()).await.unwrap();
         let mut writer = Writer::default();
+        let mut queue = AppendQueue::new();
         let now = Duration::ZERO;
         let not_leader = ErrorCode::NOT_LEADER_OR_FOLLOWER;
 
-        assert!(writer.submit(Err(not_leader), batch(0), now).await.is_err());
-        let second = writer.submit(Ok(log.clone()), batch(2), now).await;
+        assert!(writer.submit(&mut queue, Err(not_leader), batch(0), now).await.is_err());
+        let second = writer.submit(&mut queue, Ok(log.clone()), batch(2), now).await;
 
         assert_eq!(second.err().map(|failure| failure.code), Some(not_leader));
         for sequence in [0, 2] {
-            let retry = writer.submit(Ok(log.clone()), batch(sequence), now).await.unwrap();
-            assert_eq!(retry.append.await.unwrap().base_offset, Offset(sequence));
+            writer.submit(&mut queue, Ok(log.clone()), batch(sequence), now).await.unwrap();
+            assert_eq!(queue.next().await.remove(0).1.unwrap().base_offset, Offset(sequence));
         }
         engine.close().await.unwrap();
     }
