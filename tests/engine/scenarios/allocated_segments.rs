@@ -128,6 +128,66 @@ fn lone_log_has_no_journal_while_its_segments_are_small() {
     assert_eq!((metrics.allocated_segments, metrics.journal_file_bytes), (0, 0));
 }
 
+const GROWING_JOURNAL_BYTES: u64 = 1 << 20;
+
+/// Appends to a lone log until its frames have gone round their part of the journal.
+fn serve_from_a_part_of_the_journal(world: &SimulatedWorld) -> Served {
+    let engine = world.open_as(|config| {
+        config.limits.journal_bytes = GROWING_JOURNAL_BYTES;
+        config.settings.first_segment_bytes = 512 << 10;
+        config.settings.segment_bytes = 4 << 20;
+    });
+    let mut served = Served::on(world, engine.expect("the engine opens"));
+    while served.metrics().journal_bytes < GROWING_JOURNAL_BYTES / 3 * 2 {
+        assert!(served.acknowledged.len() < 500, "the log does not use the journal");
+        world.run(served.append(1, 10 * SMALL_BYTES));
+    }
+    served
+}
+
+/// Starts a second partition, and appends to both.
+async fn crowd(served: &mut Served, rounds: usize) {
+    let second = served.engine.open_partition(&name("s/1")).await.expect("the open succeeds");
+    for _ in 0..rounds {
+        let other = second.append(batch(&["other".into()]), AppendOptions::default());
+        served.append(1, SMALL_BYTES).await;
+        other.await.expect("the append succeeds");
+    }
+}
+
+#[test]
+fn lone_log_uses_a_part_of_the_journal_until_a_second_one_starts() {
+    let world = SimulatedWorld::new(1);
+    let mut served = serve_from_a_part_of_the_journal(&world);
+    let files = world.files();
+    let journal = files.iter().find(|path| path.extension().is_some_and(|it| it == "journal"));
+    let has_frames_in_second_half = || {
+        let bytes = world.read_file(journal.expect("it exists"));
+        bytes[bytes.len() / 2..].iter().any(|byte| *byte != 0)
+    };
+    assert!(!has_frames_in_second_half());
+
+    world.run(crowd(&mut served, 400));
+
+    assert!(has_frames_in_second_half());
+    world.crash(Crash::Mixed);
+    assert_kept(&world, &served.acknowledged);
+}
+
+#[test]
+fn crash_while_the_journal_is_extended_loses_nothing() {
+    crash_everywhere(|world, operation, crash| {
+        let mut served = serve_from_a_part_of_the_journal(world);
+        crash_in(world, operation);
+
+        let has_crashed = world.run_to_crash(crowd(&mut served, 4));
+
+        world.crash(crash);
+        assert_kept(world, &served.acknowledged);
+        has_crashed
+    });
+}
+
 /// In an allocated segment, a sync of another file does not make small groups durable. That also
 /// holds after a restart.
 #[test]

@@ -5,13 +5,15 @@ use std::time::Duration;
 
 use futures_util::future::{LocalBoxFuture, join_all};
 use palisade_engine_format::JournalHeader;
-use palisade_engine_format::id::{BLOCK_BYTES, JournalId};
+use palisade_engine_format::id::{BLOCK_BYTES, JournalId, Position};
 use palisade_engine_io::AnyFile;
 use palisade_engine_io::disk::{Disk, DiskError, DiskSpace};
 
 use crate::log::segment_set::orphans::SET_ASIDE;
 use crate::log::write::buffer::GROUP_BUFFER_BYTES_MAX;
-use crate::parts::journal::{create_journal, note_failure, remove_journal, set_journal_aside};
+use crate::parts::journal::{
+    create_journal, fill_with_zeros, note_failure, remove_journal, set_journal_aside,
+};
 use crate::store::Store;
 
 /// How long a shard does without a journal after it found no disk space for one.
@@ -48,8 +50,34 @@ impl Store {
         }
     }
 
-    /// Creates the journal in the background, unless it exists or is being created.
+    /// Creates the whole journal in the background, unless it exists or is being created.
     pub(crate) fn create_journal_if_wanted(self: &Rc<Self>) {
+        self.journal.is_wanted_whole.set(true);
+        self.create_journal_for_lone_log();
+        self.extend_journal_if_wanted();
+    }
+
+    /// Zero-fills the rest of a journal that a lone log has created. Frames go on meanwhile.
+    fn extend_journal_if_wanted(self: &Rc<Self>) {
+        if !self.journal.is_wanted_whole.get() {
+            return;
+        }
+        let Some((file, unfilled)) = self.journal.borrow_mut().take_unfilled() else { return };
+        let store = self.clone();
+        self.env.runtime.spawn(Box::pin(async move {
+            let end = unfilled.end;
+            match fill_with_zeros(&store.env.disk, &file, unfilled).await {
+                Ok(()) => store.journal.borrow_mut().extend_to(end),
+                Err(error) => tracing::warn!(%error,
+                    "cannot extend the journal; it stays smaller until the next open"),
+            }
+            store.run_queue.push_journal();
+        }));
+    }
+
+    /// Like [`create_journal_if_wanted`](Self::create_journal_if_wanted), but zero-fills only a part
+    /// of the file until the shard needs more.
+    pub(crate) fn create_journal_for_lone_log(self: &Rc<Self>) {
         let is_due = self.journal.borrow_mut().begin_create();
         if !is_due {
             return;
@@ -65,6 +93,7 @@ impl Store {
             let is_created = journal_file.is_some();
             store.journal.borrow_mut().finish_create(journal_file);
             store.journal.created.notify_waiters();
+            store.extend_journal_if_wanted();
             if !is_created {
                 store.env.counters.journal_file_bytes.set(0);
                 store.env.runtime.sleep(DISK_SPACE_RETRY_AFTER).await;
@@ -76,7 +105,7 @@ impl Store {
     /// Creates the file, and records that in the rows of the partitions that have already started.
     /// Their recovery then knows that a missing journal is a loss. Returns `None` if the disk is
     /// too full.
-    async fn create_journal(&self) -> Result<Option<AnyFile>, DiskError> {
+    async fn create_journal(&self) -> Result<Option<(AnyFile, Position)>, DiskError> {
         let env = &self.env;
         let wanted_bytes = env.limits.journal_bytes.next_multiple_of(BLOCK_BYTES as u64);
         env.counters.journal_file_bytes.set(wanted_bytes);
@@ -96,7 +125,12 @@ impl Store {
         env.counters.journal_file_bytes.set(file_bytes);
         let journal = self.journal.borrow().id();
         let header = JournalHeader { journal, file_bytes, created: env.clock.wall() };
-        let file = create_journal(&env.disk, &env.directory, &header).await?;
+        let filled_bytes = if self.journal.is_wanted_whole.get() {
+            file_bytes
+        } else {
+            self.journal.borrow().bytes_for_lone_log()
+        };
+        let file = create_journal(&env.disk, &env.directory, &header, filled_bytes).await?;
         self.journal.borrow_mut().note_created();
         // Packed partitions start after this, and must know whether the disk is full.
         env.measure_space().await;

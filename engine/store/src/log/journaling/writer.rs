@@ -29,6 +29,8 @@ pub(crate) struct JournalWriter {
     pub(crate) frame_completed: Signal,
     /// A task waits for memory for the next frame.
     pub(super) awaits_memory: Cell<bool>,
+    /// The shard needs more of the file than a log that is alone.
+    pub(super) is_wanted_whole: Cell<bool>,
 }
 
 impl JournalWriter {
@@ -41,6 +43,7 @@ impl JournalWriter {
             queue: JournalQueue::default(),
             created: Signal::default(),
             frame_completed: Signal::default(),
+            is_wanted_whole: Cell::new(false),
             awaits_memory: Cell::new(false),
         }
     }

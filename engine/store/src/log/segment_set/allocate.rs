@@ -237,7 +237,7 @@ impl StoredLog {
         let _counted = self.store.allocator.count(file_bytes);
         let header = header(file_bytes);
         if self.prefers_journal(&self.state.borrow(), file_bytes) {
-            self.store.create_journal_if_wanted();
+            self.store.create_journal_for_lone_log();
         }
         let rest = self.zero_fill_throttle(file_bytes);
         let sync = async |file: &AnyFile| {

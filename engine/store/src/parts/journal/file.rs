@@ -134,25 +134,29 @@ pub(super) async fn names(disk: &AnyDisk, directory: &Path) -> Result<Vec<String
 
 /// Creates the file, and returns it once its content and name are durable. After an error the file
 /// is either gone or unreferenced, and the next open removes it.
+///
+/// Only `wanted_bytes` are zero-filled, if the file system can allocate the rest. Also returns the
+/// end of the zeros.
 pub(crate) async fn create_journal(
     disk: &AnyDisk,
     directory: &Path,
     header: &JournalHeader,
-) -> Result<AnyFile, DiskError> {
+    wanted_bytes: u64,
+) -> Result<(AnyFile, Position), DiskError> {
     let journals = directory.join(JOURNALS);
     let path = journal_path(directory, header.journal);
     disk.create_directory(&journals).await?;
     disk.sync_directory(directory).await?;
     let unfinished = journals.join(format!("{}{EXTENSION}{UNFINISHED}", header.journal));
     let file = disk.open(&unfinished, OpenMode::CreateNew).await?;
-    let filled = fill(disk, &file, header).await;
+    let filled = fill(disk, &file, header, wanted_bytes).await;
     drop(file);
-    if let Err(error) = filled {
-        if let Err(error) = disk.remove(&unfinished).await {
-            tracing::warn!(%error, "cannot remove an unfinished journal; the next open will");
-        }
-        return Err(error);
+    if filled.is_err()
+        && let Err(error) = disk.remove(&unfinished).await
+    {
+        tracing::warn!(%error, "cannot remove an unfinished journal; the next open will");
     }
+    let filled_end = filled?;
     let failures = disk.failed_syncs().count();
     disk.rename(&unfinished, &path).await?;
     disk.sync_directory(&journals).await?;
@@ -162,7 +166,7 @@ pub(crate) async fn create_journal(
     touch(disk, &marker_path(directory, header.journal)).await?;
     disk.sync_directory(&journals).await?;
     // Reopen the file, because errors report the path that it was opened with.
-    disk.open(&path, OpenMode::Write).await
+    Ok((disk.open(&path, OpenMode::Write).await?, filled_end))
 }
 
 /// Removes a journal's files and markers. Missing files are ignored.
@@ -219,12 +223,20 @@ pub(crate) async fn set_journal_aside(
     Ok(kept)
 }
 
-async fn fill(disk: &AnyDisk, file: &AnyFile, header: &JournalHeader) -> Result<(), DiskError> {
-    fill_with_zeros(disk, file, Position::ZERO..Position(header.file_bytes)).await?;
-    write_header(disk, file, header).await
+async fn fill(
+    disk: &AnyDisk,
+    file: &AnyFile,
+    header: &JournalHeader,
+    wanted_bytes: u64,
+) -> Result<Position, DiskError> {
+    let is_partial = wanted_bytes < header.file_bytes && file.allocate(header.file_bytes).await?;
+    let end = Position(if is_partial { wanted_bytes } else { header.file_bytes });
+    fill_with_zeros(disk, file, Position::ZERO..end).await?;
+    write_header(disk, file, header).await?;
+    Ok(end)
 }
 
-pub(super) async fn fill_with_zeros(
+pub(crate) async fn fill_with_zeros(
     disk: &AnyDisk,
     file: &AnyFile,
     Range { start, end }: Range<Position>,

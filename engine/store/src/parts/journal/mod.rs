@@ -25,7 +25,7 @@ pub(crate) use bulk_file::{create_bulk_file, recycle_pack, remove_bulk_file};
 pub(crate) use entries::{EntryId, EntrySpan};
 pub(crate) use fault::JournalFault;
 pub(crate) use file::{
-    create_journal, has_failed, note_failure, remove_journal, set_journal_aside,
+    create_journal, fill_with_zeros, has_failed, note_failure, remove_journal, set_journal_aside,
 };
 pub(crate) use live_frames::{FrameHold, LiveFrames};
 pub(crate) use recycled_packs::RecycledPack;

@@ -45,6 +45,15 @@ impl Space {
         }
     }
 
+    /// The size of the part of the file that takes frames.
+    pub(super) fn bytes(&self) -> u64 {
+        self.end
+    }
+
+    pub(super) fn extend_to(&mut self, end: Position) {
+        self.end = self.end.max(end.0);
+    }
+
     /// Returns the position for a frame of `bytes`, or `None` if it would overlap a live frame.
     pub(super) fn find_space(&self, bytes: usize) -> Option<Position> {
         self.find_between(self.head, self.live.front().map(|frame| frame.start), bytes)

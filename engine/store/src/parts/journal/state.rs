@@ -34,6 +34,9 @@ const LARGE_JOURNAL_BYTES_MIN: u64 = 1 << 20;
 const GROUP_FILE_SHARE: u64 = 15;
 const GROUP_MEMORY_SHARE: usize = 3;
 
+/// The fraction (1/n) of the file that a log uses while it is alone. The rest would only cost zeros.
+const LONE_LOG_FILE_SHARE: u64 = 4;
+
 /// The most bytes of frames in one bulk file.
 const BULK_BYTES_MAX: u64 = 512 << 20;
 
@@ -90,6 +93,8 @@ pub(crate) struct Journal<O> {
     file: JournalFile<AnyFile>,
     /// Whether the file has ever been durable.
     was_created: bool,
+    /// The part of the file that is only allocated, and takes no frames.
+    unfilled: Option<Range<Position>>,
     pub(crate) bulk: BulkFiles<AnyFile>,
     pub(crate) frames: LiveFrames<O>,
     /// The owners whose write buffers go into the next frame.
@@ -130,6 +135,7 @@ impl<O> Journal<O> {
                 JournalFile::NotCreated
             },
             was_created: false,
+            unfilled: None,
             frames: LiveFrames::new(),
             waiting: VecDeque::new(),
             waiting_bytes: 0,
@@ -174,13 +180,37 @@ impl<O> Journal<O> {
         *self = Journal { file: JournalFile::Creating, was_created: self.was_created, ..resized };
     }
 
-    /// Records the result of creating the file. A failure is `None`.
-    pub(crate) fn finish_create(&mut self, file: Option<AnyFile>) {
-        let space = Space::new(self.file_bytes);
-        self.file = match file {
-            Some(file) => JournalFile::Ready { file, space, is_freezing: false },
+    /// The bytes to zero-fill for a log that is alone. They fit the largest group and the spare
+    /// space after it.
+    pub(crate) fn bytes_for_lone_log(&self) -> u64 {
+        let least_bytes = 3 * frame_for(self.group_bytes_max) + BLOCK_BYTES;
+        let bytes = (self.file_bytes / LONE_LOG_FILE_SHARE).max(least_bytes as u64);
+        bytes.next_multiple_of(BLOCK_BYTES as u64).min(self.file_bytes)
+    }
+
+    /// Records the result of creating the file: the file and the end of its zeros. A failure is
+    /// `None`.
+    pub(crate) fn finish_create(&mut self, created: Option<(AnyFile, Position)>) {
+        self.file = match created {
+            Some((file, end)) => {
+                self.unfilled = Some(end..Position(self.file_bytes)).filter(|it| !it.is_empty());
+                JournalFile::Ready { file, space: Space::new(end.0), is_freezing: false }
+            }
             None => JournalFile::Unavailable,
         };
+    }
+
+    /// Takes the part of the file that has no zeros yet, and that the caller must then fill.
+    pub(crate) fn take_unfilled(&mut self) -> Option<(AnyFile, Range<Position>)> {
+        let JournalFile::Ready { file, .. } = &self.file else { return None };
+        self.unfilled.take().map(|unfilled| (file.clone(), unfilled))
+    }
+
+    /// Lets frames use the file up to `end`, which is durably zero-filled.
+    pub(crate) fn extend_to(&mut self, end: Position) {
+        if let JournalFile::Ready { space, .. } = &mut self.file {
+            space.extend_to(end);
+        }
     }
 
     /// The files that new frames may go to, each with its length.
@@ -482,7 +512,7 @@ impl<O> Journal<O> {
                 let group_bytes =
                     self.waiting_bytes.clamp(self.shared_bytes_max, self.group_bytes_max);
                 let is_blocked = !self.waiting.is_empty() && !self.fits(frame_for(group_bytes));
-                is_blocked || space.occupied_bytes() > self.file_bytes / 2
+                is_blocked || space.occupied_bytes() > space.bytes() / 2
             }
             _ => false,
         };
