@@ -14,6 +14,8 @@
 
 #[doc(hidden)]
 pub use crate::compat::partition::CopyFault;
+#[doc(hidden)]
+pub use crate::handles::PartitionCounts;
 #[doc(inline)]
 pub use crate::handles::{
     CloseReport, EngineMetrics, OpenReport, PackMetrics, PartitionOpened, PartitionStatus,

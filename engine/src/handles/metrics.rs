@@ -49,6 +49,32 @@ pub struct PartitionStatus {
     pub stopped: Option<Arc<DiskError>>,
 }
 
+/// Counts the open partitions in each state of [`PartitionStatus`].
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PartitionCounts {
+    /// The partitions that the caller has selected.
+    pub selected: usize,
+    pub owned: usize,
+    pub stopped: usize,
+    pub disk_full: usize,
+    pub cut_off: usize,
+    pub damaged_segments: u64,
+}
+
+impl PartitionCounts {
+    pub(super) fn add(&mut self, record: &PartitionRecord, is_selected: bool) {
+        let status = &record.status;
+        self.selected += usize::from(is_selected);
+        self.owned += usize::from(status.owned().is_some());
+        self.stopped += usize::from(status.stopped().is_some());
+        self.disk_full += usize::from(status.is_disk_full());
+        self.cut_off += usize::from(status.has_lost_quorum());
+        self.damaged_segments += status.damaged_segments();
+    }
+}
+
 impl PartitionStatus {
     pub(super) fn of(record: &PartitionRecord, shards: usize) -> PartitionStatus {
         let status = &record.status;

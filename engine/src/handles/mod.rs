@@ -71,7 +71,7 @@ pub use directory::LockedFile;
 pub use feed_handle::Delivery;
 pub use gate::{Gate, GateEvents, GateStatus, Lease};
 pub use mapped::MappedSegment;
-pub use metrics::{EngineMetrics, PartitionStatus, ShardMetrics};
+pub use metrics::{EngineMetrics, PartitionCounts, PartitionStatus, ShardMetrics};
 pub use open::OpenReport;
 pub use open_error::OpenError;
 pub use ownership::{OwnershipEvent, OwnershipEvents};
@@ -240,6 +240,17 @@ impl Engine {
             let status = |record: &Arc<PartitionRecord>| PartitionStatus::of(record, shards);
             catalog.records().map(status).collect()
         })
+    }
+
+    /// Sums [`partitions`](Self::partitions) up without listing them. `select` must not call the
+    /// engine.
+    #[doc(hidden)]
+    pub fn count_partitions(&self, select: impl Fn(PartitionId) -> bool) -> PartitionCounts {
+        let mut counts = PartitionCounts::default();
+        self.shared.catalog(|catalog| {
+            catalog.records().for_each(|record| counts.add(record, select(record.id)));
+        });
+        counts
     }
 
     /// Lists the partitions of a stream that this node owns, with their epochs.

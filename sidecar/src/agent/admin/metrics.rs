@@ -3,13 +3,14 @@
 use palisade_engine::engine::{Engine, PackMetrics, ShardMetrics};
 use palisade_sidecar_metadata::wire::session::health::PeerLag;
 
-use super::status::node_status;
-use super::status::{group_commit_bytes, group_commits};
+use super::status::{
+    count_partitions, group_commit_bytes, group_commits, status_without_partitions,
+};
 use crate::admin::{MetricsText, seconds};
 use crate::agent::wiring::Components;
 
 pub(crate) fn write(node: &Components, text: &mut MetricsText) {
-    let status = node_status(node);
+    let status = status_without_partitions(node);
     let lease = status.lease;
     text.gauge("lease_usable", "1 if the lease is valid", u8::from(lease.is_usable));
     text.gauge("lease_left_seconds", "Remaining time of the lease", seconds(lease.left_ms));
@@ -19,24 +20,16 @@ pub(crate) fn write(node: &Components, text: &mut MetricsText) {
     let held_back = node.session.backoffs();
     text.counter("sessions_held_back_total", help, held_back);
     text.counter("pushes_dropped_total", "Stale pushes that were dropped", status.pushes_dropped);
-    let count = |is: fn(&palisade_sidecar_metadata::status::node::NodePartition) -> bool| {
-        status.partitions.iter().filter(|partition| is(partition)).count()
-    };
-    text.gauge("partitions_owned", "Partitions that this node owns", count(|p| p.epoch.is_some()));
-    let kept = count(|partition| !partition.is_granted);
-    text.gauge("partitions_kept", "Partitions on disk that are not granted", kept);
-    let stopped = count(|partition| partition.stopped.is_some());
-    text.gauge("partitions_stopped", "Partitions stopped by a device error", stopped);
-    let full = count(|partition| partition.is_disk_full);
-    text.gauge(
-        "partitions_disk_full",
-        "Partitions that reject appends because the disk is full",
-        full,
-    );
+    let counts = count_partitions(node);
+    text.gauge("partitions_owned", "Partitions that this node owns", counts.owned);
+    text.gauge("partitions_kept", "Partitions on disk that are not granted", counts.selected);
+    text.gauge("partitions_stopped", "Partitions stopped by a device error", counts.stopped);
+    let help = "Partitions that reject appends because the disk is full";
+    text.gauge("partitions_disk_full", help, counts.disk_full);
     let help = "Owned partitions that reach too few replicas to acknowledge";
-    text.gauge("partitions_cut_off", help, count(|partition| partition.is_cut_off));
-    let damaged = status.partitions.iter().map(|partition| partition.damaged_segments).sum::<u64>();
-    text.gauge("segments_damaged", "Segments with records that cannot be read", damaged);
+    text.gauge("partitions_cut_off", help, counts.cut_off);
+    let help = "Segments with records that cannot be read";
+    text.gauge("segments_damaged", help, counts.damaged_segments);
     text.gauge(
         "files_set_aside",
         "Files that the engine could not use at open",

@@ -1,16 +1,24 @@
 //! Builds a [`NodeStatus`] from the node's components.
 
-use palisade_engine::engine::{PartitionStatus, ShardMetrics};
+use std::collections::HashSet;
+
 use palisade_engine::partition::LeaseState;
+use palisade_engine::status::{PartitionCounts, PartitionStatus, ShardMetrics};
+use palisade_engine::{Engine, PartitionId};
 use palisade_sidecar_metadata::millis::millis;
 use palisade_sidecar_metadata::status::node::{
     LeaseStatus, NodePartition, NodeStatus, ShardCounters,
 };
 
+use crate::agent::assignments::apply::partition_id;
 use crate::agent::lifecycle::Phase;
 use crate::agent::wiring::Components;
 
 pub(crate) fn node_status(node: &Components) -> NodeStatus {
+    NodeStatus { partitions: partitions_of(node), ..status_without_partitions(node) }
+}
+
+pub(super) fn status_without_partitions(node: &Components) -> NodeStatus {
     let identity = node.context.directory().identity();
     let membership = identity.membership;
     let phase = node.context.lifecycle().phase();
@@ -22,7 +30,7 @@ pub(crate) fn node_status(node: &Components) -> NodeStatus {
     let voter = node.session.voter();
     // A lock guard inside the struct literal below would be held until the literal's end.
     let pushes_dropped = node.assignments.inbox().dropped();
-    let report = node.context.engine().map(palisade_engine::engine::Engine::report);
+    let report = node.context.engine().map(Engine::report);
     NodeStatus {
         name: identity.name,
         node: membership.map(|membership| membership.node),
@@ -39,7 +47,7 @@ pub(crate) fn node_status(node: &Components) -> NodeStatus {
         applied: node.assignments.applied(),
         pushes_dropped,
         is_ring: report.is_some_and(|report| report.is_ring),
-        partitions: partitions_of(node),
+        partitions: Vec::new(),
         set_aside: report.map_or_else(Vec::new, |report| {
             report.set_aside.iter().map(|found| found.path.display().to_string()).collect()
         }),
@@ -69,16 +77,22 @@ fn lease_of(node: &Components) -> LeaseStatus {
     LeaseStatus { is_usable, left_ms, dropped: gate.dropped, ..known }
 }
 
+fn granted_partitions(node: &Components) -> HashSet<PartitionId> {
+    node.assignments.inbox().held().map(|grant| partition_id(grant.partition)).collect()
+}
+
 fn partitions_of(node: &Components) -> Vec<NodePartition> {
     let Some(engine) = node.context.engine() else { return Vec::new() };
-    let granted: std::collections::HashSet<_> = node
-        .assignments
-        .inbox()
-        .held()
-        .map(|grant| crate::agent::assignments::apply::partition_id(grant.partition))
-        .collect();
+    let granted = granted_partitions(node);
     let partitions = engine.partitions();
     partitions.iter().map(|status| partition_of(status, granted.contains(&status.id))).collect()
+}
+
+/// Counts the node's partitions, and selects those that are not granted.
+pub(super) fn count_partitions(node: &Components) -> PartitionCounts {
+    let granted = granted_partitions(node);
+    let count = |engine: &Engine| engine.count_partitions(|id| !granted.contains(&id));
+    node.context.engine().map(count).unwrap_or_default()
 }
 
 fn partition_of(status: &PartitionStatus, is_granted: bool) -> NodePartition {
