@@ -4,7 +4,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::session::{FromNode, FromVoter, Registered, Registration};
+use super::WireError;
+use super::grant_ranges::GrantRanges;
+use super::session::{
+    FromNode, FromVoter, GrantChange, MetadataPoint, Push, Registered, Registration, Revocation,
+};
 use super::version::Versioned;
 use crate::state::CompactionConfig;
 use crate::state::{DirectoryHistory, Stamp, StorageId};
@@ -42,12 +46,60 @@ pub enum DirectoryAnswer {
     Admitted { registered: Registered, incarnation: u64 },
     /// The new settings of compacted streams, before the push that needs them. Only a node that has
     /// registered with a host gets this.
-    Compaction { at: super::session::MetadataPoint, streams: Vec<(u128, CompactionConfig)> },
+    Compaction { at: MetadataPoint, streams: Vec<(u128, CompactionConfig)> },
     /// All streams that are being restored, before any push with their grants. Only a node of
     /// version 16 gets this.
-    Restoring { at: super::session::MetadataPoint, streams: Vec<u128> },
+    Restoring { at: MetadataPoint, streams: Vec<u128> },
     /// All streams of the node's replicas that the metadata does not know. Only for version 16.
     Unclaimed(Vec<u128>),
+    /// Replaces [`FromVoter::Promise`]. Only for version 16.
+    PromiseRanges(GrantRanges),
+    /// Replaces a [`FromVoter::Push`]. `revoked` is `None` in a full set. Only for version 16.
+    PushRanges {
+        at: MetadataPoint,
+        granted: GrantRanges,
+        revoked: Option<Vec<Revocation>>,
+        more: bool,
+    },
+}
+
+impl VoterMessage {
+    /// Returns `message` with its grants as ranges, for a node of version 16.
+    pub fn with_ranges(message: FromVoter) -> VoterMessage {
+        Versioned::V10(match message {
+            FromVoter::Promise(terms) => DirectoryAnswer::PromiseRanges(GrantRanges::of(terms)),
+            FromVoter::Push(Push { at, change, more }) => {
+                let (granted, revoked) = match change {
+                    GrantChange::Full(granted) => (granted, None),
+                    GrantChange::Delta { granted, revoked } => (granted, Some(revoked)),
+                };
+                DirectoryAnswer::PushRanges { at, granted: GrantRanges::of(granted), revoked, more }
+            }
+            message => return Versioned::V9(message),
+        })
+    }
+
+    /// Undoes [`with_ranges`](Self::with_ranges).
+    ///
+    /// # Errors
+    ///
+    /// [`WireError`]: the ranges are invalid.
+    pub fn without_ranges(self) -> Result<VoterMessage, WireError> {
+        Ok(Versioned::V9(match self {
+            Versioned::V10(DirectoryAnswer::PromiseRanges(terms)) => {
+                FromVoter::Promise(terms.expand()?)
+            }
+            Versioned::V10(DirectoryAnswer::PushRanges { at, granted, revoked, more }) => {
+                let granted = granted.expand()?;
+                let change = match revoked {
+                    None => GrantChange::Full(granted),
+                    Some(revoked) => GrantChange::Delta { granted, revoked },
+                };
+                FromVoter::Push(Push { at, change, more })
+            }
+            message => return Ok(message),
+        }))
+    }
 }
 
 /// The only request on a data port connection on which two nodes compare stamps.

@@ -10,6 +10,7 @@ pub mod directory;
 pub mod discovery;
 pub mod encoded;
 pub mod frame;
+pub mod grant_ranges;
 pub mod hello;
 pub mod port;
 pub mod pre_vote;

@@ -26,7 +26,7 @@ pub const VERSION_13: u8 = 13;
 pub const VERSION_14: u8 = 14;
 /// The version of probes, hosts, and the replicas that are out of sync.
 pub const VERSION_15: u8 = 15;
-/// The version of pre-votes, client ports, and the streams that are being restored or unknown.
+/// The version of pre-votes, client ports, ranges of grants, and the lists of streams.
 pub const VERSION_16: u8 = 16;
 /// The newest version that this build supports.
 pub const NEWEST_VERSION: u8 = VERSION_16;

@@ -405,7 +405,8 @@ async fn read_messages<R: AsyncRead + Unpin>(
     sender: mpsc::Sender<Result<FromVoter, WireError>>,
 ) {
     loop {
-        let message = match VoterMessage::receive(&mut reader, MESSAGE_BYTES_MAX).await {
+        let received = VoterMessage::receive(&mut reader, MESSAGE_BYTES_MAX).await;
+        let message = match received.and_then(VoterMessage::without_ranges) {
             Ok(VoterMessage::V9(message)) => Ok(message),
             Ok(VoterMessage::V10(DirectoryAnswer::Compaction { at, streams })) => {
                 assignments.set_compactions(at, streams);

@@ -279,6 +279,8 @@ async fn push<W: AsyncWrite + Unpin>(
     let mut grants = GrantSet::default();
     let mut grants_index = None;
     let mut compactions = SentCompactions::default();
+    // Lists and ranges came with the same version.
+    let encode = if lists.is_some() { VoterMessage::with_ranges } else { V9 };
     loop {
         changes.borrow_and_update();
         let view = context.role.view();
@@ -294,7 +296,7 @@ async fn push<W: AsyncWrite + Unpin>(
             VoterMessage::V10(message).send(&mut writer).await?;
         }
         for push in next_pushes(&view, run, &mut grants, &mut grants_index) {
-            send(&mut writer, &FromVoter::Push(push)).await?;
+            encode(FromVoter::Push(push)).send(&mut writer).await?;
             context.counters.pushes.fetch_add(1, Ordering::Relaxed);
         }
         tokio::time::sleep(context.push_pause()).await;
@@ -310,7 +312,7 @@ async fn push<W: AsyncWrite + Unpin>(
                 () = tokio::time::sleep(context.timings.lease) => break true,
                 deposed = leading.wait_for(|leading| !leading) => { drop(deposed); break false }
             };
-            send(&mut writer, &request).await?;
+            encode(request).send(&mut writer).await?;
         };
         if !is_leading {
             let answer = FromVoter::NotLeading(NotLeading::default());
