@@ -40,6 +40,7 @@ mod safeguard_tests;
 mod safeguards;
 mod setting;
 mod shared_map;
+mod spare_streams;
 mod stream;
 pub mod version1;
 mod view;

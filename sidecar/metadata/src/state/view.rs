@@ -26,6 +26,7 @@ use super::replication::Declarations;
 use super::safeguards::Safeguards;
 use super::setting::{NEVER, OWNERS_RETURN, REPLACE_AFTER, REPLICAS_REPLACE, RETURN_AFTER};
 use super::shared_map::SharedMap;
+use super::spare_streams::SpareStreams;
 use super::stream::{Descriptor, LogPoint, Partition, Policy, ReplicaSet, Stream, StreamSettings};
 use crate::security::Users;
 
@@ -83,6 +84,8 @@ pub struct View {
     pub(super) safeguards: Option<Safeguards>,
     #[serde(skip)]
     pub(super) derived: Derived,
+    #[serde(skip)]
+    pub(super) spare_streams: SpareStreams,
 }
 
 /// Indexes over the stored fields. They are rebuilt after loading and never stored.

@@ -202,6 +202,7 @@ impl View {
             return Err(Refusal::StreamNotFound { name: uuid.to_string() });
         };
         check_version(expected, stream.version)?;
+        self.spare_streams.forget(&stream);
         if let Some(groups) = self.groups_of(&stream).map(|groups| groups.uuid) {
             self.delete_stream(groups, None)?;
         }

@@ -31,7 +31,8 @@ impl View {
     }
 
     fn replace_partition(&mut self, id: PartitionId, next: Partition) -> Arc<Partition> {
-        let stream = self.streams.get_mut(&id.stream).map(Arc::make_mut).expect("looked up");
+        let stream = self.streams.get_mut(&id.stream).expect("looked up");
+        let stream = self.spare_streams.make_mut(stream);
         let place = stream.partitions.get_mut(id.index as usize).expect("looked up");
         self.derived.remove(id, place);
         self.derived.add(id, &next);
