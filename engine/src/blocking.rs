@@ -29,8 +29,10 @@
 mod local_engine;
 mod thread_loop;
 
+use std::rc::Rc;
+
 use palisade_engine_format::id::{Offset, PartitionName};
-use palisade_engine_format::{RecordBatch, StoredRecord, Watermarks};
+use palisade_engine_format::{RecordBatch, StoredRecord, WallTime, Watermarks};
 use palisade_engine_protocol::AppendOptions;
 use palisade_engine_store::{ChangeError, ReadError};
 
@@ -46,13 +48,33 @@ use crate::partition::{AppendError, Appended, Read, ReadAnswer};
 ///
 /// Panics inside a Tokio runtime.
 pub fn wait<F: Future>(future: F) -> F::Output {
-    // This lock is never contended. It only makes Tokio panic if the caller is about to block a
-    // runtime thread.
-    drop(tokio::sync::Mutex::const_new(()).blocking_lock());
-    match ThreadLoop::current() {
+    match current_loop() {
         Some(thread_loop) => thread_loop.run_until(future),
         None => futures_executor::block_on(future),
     }
+}
+
+/// Like [`wait`], but faster with a [`LocalEngine`].
+fn wait_for_appends<F: Future>(
+    appends: F,
+    time_of: impl FnOnce(&F::Output) -> Option<WallTime>,
+) -> F::Output {
+    match current_loop() {
+        Some(thread_loop) => thread_loop.run_appends(appends, time_of),
+        None => futures_executor::block_on(appends),
+    }
+}
+
+fn append_time_of(result: &Result<Appended, AppendError>) -> Option<WallTime> {
+    result.as_ref().ok().map(|appended| appended.append_time)
+}
+
+/// Returns the loop of this thread's local engines. Panics inside a Tokio runtime.
+fn current_loop() -> Option<Rc<ThreadLoop>> {
+    // This lock is never contended. It only makes Tokio panic if the caller is about to block a
+    // runtime thread.
+    drop(tokio::sync::Mutex::const_new(()).blocking_lock());
+    ThreadLoop::current()
 }
 
 /// A blocking [`crate::Engine`].
@@ -124,7 +146,7 @@ impl Partition {
         batch: RecordBatch,
         options: AppendOptions,
     ) -> Result<Appended, AppendError> {
-        wait(async { self.0.appender().append(batch, options).await?.await })
+        wait_for_appends(self.0.append_when_room(batch, options), append_time_of)
     }
 
     /// Appends to many partitions, and waits for all results. They are those of
@@ -133,9 +155,11 @@ impl Partition {
     pub fn append_many<'a>(
         appends: impl IntoIterator<Item = (&'a Partition, RecordBatch, AppendOptions)>,
     ) -> Vec<Result<Appended, AppendError>> {
-        // The caller's iterator may itself call this module, which is not allowed inside `wait`.
+        // The caller's iterator may itself wait, so it must not run inside the loop.
+        let appends: Vec<_> = appends.into_iter().collect();
         let appends = appends.into_iter().map(|(it, batch, options)| (&it.0, batch, options));
-        wait(crate::Partition::append_many(appends))
+        let results = async { crate::Partition::append_many(appends).await };
+        wait_for_appends(results, |results| results.iter().find_map(append_time_of))
     }
 
     /// Returns an appender, which keeps many batches in flight and in order.

@@ -1,15 +1,20 @@
 //! The event loop that the local engines of one thread share. It runs while the thread waits.
 
 use std::cell::{Cell, RefCell};
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::rc::{Rc, Weak};
+use std::task::{Context, Poll, Waker};
 
 use palisade_engine_io::StartError;
 use palisade_engine_io::blocking::BlockingRuntime;
 use palisade_engine_io::runtime::LocalFuture;
 use tokio::task::LocalSet;
 
-use crate::shard::set_local_paused;
+use crate::WallTime;
+use crate::shard::{run_local_inline, set_local_paused};
+
+/// How often the timers and the background work get a turn between inline appends.
+const TASKS_EVERY_MICROS: u64 = 1_000;
 
 thread_local! {
     static CURRENT: RefCell<Weak<ThreadLoop>> = const { RefCell::new(Weak::new()) };
@@ -22,6 +27,8 @@ pub(super) struct ThreadLoop {
     tasks: LocalSet,
     tokio: tokio::runtime::Runtime,
     is_running: Cell<bool>,
+    /// The time of the last inline append after which the tasks have run.
+    tasks_ran_at: Cell<WallTime>,
     /// The tasks that [`finish`](Self::finish) got while the loop was running.
     deferred: RefCell<Vec<LocalFuture<()>>>,
 }
@@ -41,6 +48,7 @@ impl ThreadLoop {
             tasks: LocalSet::new(),
             tokio,
             is_running: Cell::new(false),
+            tasks_ran_at: Cell::default(),
             deferred: RefCell::default(),
         });
         CURRENT.set(Rc::downgrade(&new));
@@ -50,6 +58,41 @@ impl ThreadLoop {
     pub(super) fn run_until<F: Future>(&self, future: F) -> F::Output {
         let _running = Running::begin(self);
         self.tasks.block_on(&self.tokio, pin!(future))
+    }
+
+    /// Like [`run_until`](Self::run_until), but first tries to complete the appends without Tokio.
+    /// After each wait for the device the CPU's caches are cold, and its scheduler costs about 4 µs.
+    ///
+    /// `time_of` returns the time of an append that has succeeded, which saves reading a clock.
+    pub(super) fn run_appends<F: Future>(
+        &self,
+        appends: F,
+        time_of: impl FnOnce(&F::Output) -> Option<WallTime>,
+    ) -> F::Output {
+        let mut appends = pin!(appends);
+        let Poll::Ready(output) = self.poll_inline(appends.as_mut()) else {
+            return self.run_until(appends);
+        };
+        let now = time_of(&output);
+        let ran_at = self.tasks_ran_at.get();
+        if now.is_none_or(|now| now.0.abs_diff(ran_at.0) >= TASKS_EVERY_MICROS) {
+            self.tasks_ran_at.set(now.unwrap_or(ran_at));
+            self.run_until(tokio::task::yield_now());
+        }
+        output
+    }
+
+    fn poll_inline<F: Future>(&self, mut appends: Pin<&mut F>) -> Poll<F::Output> {
+        let _running = Running::begin(self);
+        let _runtime = self.tokio.enter();
+        let _tasks = self.tasks.enter();
+        let context = &mut Context::from_waker(Waker::noop());
+        let polled = appends.as_mut().poll(context);
+        if polled.is_ready() {
+            return polled;
+        }
+        run_local_inline();
+        appends.poll(context)
     }
 
     /// Must be called when a shard has started.

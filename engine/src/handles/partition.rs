@@ -29,7 +29,7 @@ use super::shards::{ShardHandle, ShardIndex};
 use super::state_claims::{IsOpen, StateClaim};
 use crate::partition::CompactionStatus;
 use crate::partition::{
-    AppendError, AppendReply, EpochEnd, Freshness, LogBounds, Read, ReadAnswer, ReadMode,
+    AppendError, AppendReply, Appended, EpochEnd, Freshness, LogBounds, Read, ReadAnswer, ReadMode,
     UncheckedAnswer, Verification, Wait,
 };
 use crate::shard::{Change, PartitionRecord, Query, Request, Sent, Slot};
@@ -336,6 +336,20 @@ impl Partition {
             Sent::Taken => Append::waiting(answer),
             Sent::Full => busy(),
         }
+    }
+
+    /// Like [`append`](Self::append), for a thread that blocks. It waits instead of failing with
+    /// `Busy`.
+    pub(crate) async fn append_when_room(
+        &self,
+        batch: RecordBatch,
+        options: AppendOptions,
+    ) -> Result<Appended, AppendError> {
+        let (reply, answer) = self.shard.appends.pair();
+        let reply = AppendReply::new(reply).blocking();
+        let request = self.append_request(AppendBatch::CallerOwned(batch), options, reply);
+        self.shard.send_when_room(request).await;
+        Append::waiting(answer).await
     }
 
     #[inline]

@@ -9,6 +9,9 @@ use super::request::Request;
 pub(crate) trait LocalShard {
     /// Handles one request, now or after those deferred to the next loop iteration.
     fn dispatch(self: Rc<Self>, request: Request);
+
+    /// Runs a loop iteration and its write now, for a caller that would only wait for them.
+    fn run_inline(self: Rc<Self>);
 }
 
 /// Identifies a shard across all engines of the process.
@@ -31,6 +34,15 @@ pub(crate) fn find(key: ShardKey) -> Option<Rc<dyn LocalShard>> {
     });
     // A handle in a thread-local variable can be dropped after the registry.
     found.ok().flatten()
+}
+
+/// Calls [`LocalShard::run_inline`] for each shard of this thread.
+pub(crate) fn run_inline() {
+    let shard_at = |index: usize| {
+        let found = SHARDS.try_with(|shards| Some(shards.borrow().get(index)?.1.clone()));
+        found.ok().flatten()
+    };
+    (0..).map_while(shard_at).for_each(LocalShard::run_inline);
 }
 
 /// Makes the calls of `work` go through the mailboxes. The test kit runs a whole process on the

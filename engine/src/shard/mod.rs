@@ -21,7 +21,9 @@ mod watchdog;
 
 pub(crate) use counters::ShardCounters;
 pub use local::as_other_thread;
-pub(crate) use local::{ShardKey, find as find_local, set_paused as set_local_paused};
+pub(crate) use local::{
+    ShardKey, find as find_local, run_inline as run_local_inline, set_paused as set_local_paused,
+};
 pub(crate) use mailbox::{EndOnDrop, Mailbox, Sent};
 pub(crate) use query::Query;
 pub(crate) use record::{PartitionRecord, Slot};

@@ -6,6 +6,7 @@ use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::PathBuf;
 use std::pin::pin;
 use std::rc::Rc;
@@ -390,6 +391,7 @@ impl Shard {
             self.setup.mailbox.register(task.waker());
             let is_idle = !self.has_requests()
                 && !self.context.store.run_queue.has_work()
+                && !self.context.store.run_queue.has_lingering()
                 && !self.context.connections.has_senders()
                 && !self.setup.mailbox.is_close_asked();
             if is_idle { Poll::Pending } else { Poll::Ready(()) }
@@ -476,6 +478,20 @@ impl LocalShard for Shard {
     fn dispatch(self: Rc<Self>, request: Request) {
         self.prefetch(&request);
         self.pass_any(request);
+    }
+
+    fn run_inline(self: Rc<Self>) {
+        // A flush needs a turn with each append, or the journal would fill up.
+        if self.is_closing.get() || self.context.store.is_flushing() {
+            return;
+        }
+        let iteration = || self.context.store.write_inline(|| self.run_iteration(false));
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(iteration)) {
+            // The panic ends the shard, like one in its own task.
+            self.context.runtime.spawn(Box::pin(async move { resume_unwind(panic) }));
+        }
+        // The loop may be parked, and must see what this iteration has left for the next.
+        self.context.store.run_queue.wake();
     }
 }
 

@@ -1,6 +1,6 @@
 //! The storage of one shard: its environment, and what its partitions share.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
@@ -26,6 +26,7 @@ use crate::log::segment_set::allocator::SegmentAllocator;
 use crate::log::write::polling::Polling;
 use crate::log::write::run_queue::RunQueue;
 use crate::log::write::task_pool::TaskPool;
+use crate::log::write::tasks::NextWrite;
 use crate::log::write::work::WriteWork;
 use crate::parts::files::budget::FileBudget;
 use crate::parts::files::cleaner::FileCleaner;
@@ -53,6 +54,7 @@ pub struct Store {
     pub polling: Polling,
     pub(crate) members: Members<StoredLog>,
     pub(crate) tasks: TaskPool<WriteWork>,
+    pub(crate) next_write: RefCell<NextWrite>,
     pub(crate) journal: JournalWriter,
     pub(crate) write_back: WriteBack,
     pub(crate) packs: Rc<Packs>,
@@ -97,6 +99,7 @@ impl Store {
                 polling: Polling::default(),
                 members: Members::default(),
                 tasks: TaskPool::default(),
+                next_write: RefCell::default(),
                 journal: JournalWriter::new(Journal::new(
                     journal,
                     limits.journal_bytes,

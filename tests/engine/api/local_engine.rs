@@ -16,6 +16,8 @@ use crate::support::{batch, config, name, scratch};
 fn small(directory: &Path) -> EngineConfig {
     let mut config = config(directory, IoChoice::Auto);
     config.limits.journal_bytes = 1 << 20;
+    // A smaller segment gets all its zeros at once, and its appends then never use the journal.
+    config.settings.segment_bytes = 1 << 20;
     config
 }
 
@@ -86,6 +88,13 @@ fn run_random_calls(seed: u64) {
                 }
                 appender.flush().unwrap();
                 partition.sync().unwrap();
+            }
+            16..32 => {
+                let append = |_| (&partition, batch(&[&record]), AppendOptions::default());
+                for result in Partition::append_many((0..random.u8(..8)).map(append)) {
+                    assert_eq!(result.unwrap().base_offset.0, written.len() as u64, "seed {seed}");
+                    written.push(record.clone());
+                }
             }
             _ => {
                 assert_eq!(append(&partition, &record).0, written.len() as u64, "seed {seed}");

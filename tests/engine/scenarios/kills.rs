@@ -3,40 +3,62 @@
 
 use std::path::{Path, PathBuf};
 
+use palisade_engine::blocking::{self, LocalEngine};
 use palisade_engine::{AppendOptions, Engine};
-use palisade_tests::real::run_real;
 use palisade_tests::rows::only_row;
 use palisade_tests::world::name;
 use palisade_tests::{Child, RealWorld, Workload, World, batch, read_log};
 
 use crate::TARGET;
 
-/// The child process: appends forever, and reports each acknowledged end offset.
-#[test]
-fn child_appends_until_it_is_killed() {
-    let Some(directory) = Child::directory() else { return };
-    let engine = Engine::open(RealWorld::config(&directory)).expect("the engine opens");
-    let partition = run_real(engine.open_partition(&name("s/0"))).expect("the partition opens");
+/// Appends forever, and reports each acknowledged end offset.
+fn append_forever(engine: &blocking::Engine) {
+    let partition = engine.open_partition(&name("s/0")).expect("the partition opens");
     let mut end = partition.watermarks().log_end.0;
     let mut workload = Workload::new(end);
     loop {
         let records = workload.some();
-        let append = partition.append(batch(&records), AppendOptions::default());
-        let appended = append.wait().expect("no fault occurs");
-        assert_eq!(appended.base_offset.0, end);
+        let appended = partition.append(batch(&records), AppendOptions::default());
+        assert_eq!(appended.expect("no fault occurs").base_offset.0, end);
         end += records.len() as u64;
         Child::report(&end.to_string());
     }
 }
 
 #[test]
+fn child_appends_until_it_is_killed() {
+    let Some(directory) = Child::directory() else { return };
+    append_forever(&Engine::open(RealWorld::config(&directory)).expect("the engine opens").into());
+}
+
+#[test]
+fn child_appends_on_its_own_thread_until_it_is_killed() {
+    let Some(directory) = Child::directory() else { return };
+    let mut config = RealWorld::config(&directory);
+    // The log then soon goes through the journal.
+    config.limits.journal_bytes = 512 << 10;
+    config.settings.first_segment_bytes = 512 << 10;
+    config.settings.segment_bytes = 1 << 20;
+    append_forever(&LocalEngine::with_config(config).expect("the engine opens"));
+}
+
+#[test]
 fn l6_l8_acknowledged_records_survive_a_process_kill() {
+    kill_repeatedly("kills::child_appends_until_it_is_killed");
+}
+
+#[test]
+fn acknowledged_records_of_a_local_engine_survive_a_process_kill() {
+    kill_repeatedly("kills::child_appends_on_its_own_thread_until_it_is_killed");
+}
+
+fn kill_repeatedly(child_test: &str) {
     let world = RealWorld::new(TARGET);
     let mut known = Vec::new();
     // The first child is killed right after its first acknowledgement, when the file and its
     // directory entry are new.
-    for acknowledgements in [1, 40, 150] {
-        let child = Child::start("kills::child_appends_until_it_is_killed", world.directory());
+    for acknowledgements in [1, 40, 150, 400] {
+        let child = Child::start(child_test, world.directory());
         let mut acknowledged = 0;
         for _ in 0..acknowledgements {
             acknowledged = child.next().parse().expect("the child reports an offset");

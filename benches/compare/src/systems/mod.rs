@@ -37,10 +37,8 @@ pub enum System {
     PalisadeShard,
     /// Palisade, with one blocking thread per caller.
     PalisadeThreads,
-    /// Palisade as a `LocalEngine`, on the thread of its one caller.
+    /// Palisade as a `LocalEngine`, with the appends of all callers in one call.
     PalisadeLocal,
-    /// Palisade from one thread, with the appends of all callers in one `append_many`.
-    PalisadeBatched,
     /// raft-engine: TiKV's log of many Raft groups in one file.
     RaftEngine,
     /// raft-engine from one thread, with the appends of all callers in one write.
@@ -63,7 +61,6 @@ impl System {
             System::PalisadeShard => "palisade-shard",
             System::PalisadeThreads => "palisade-threads",
             System::PalisadeLocal => "palisade-local",
-            System::PalisadeBatched => "palisade-batched",
             System::RaftEngine => "raft-engine",
             System::RaftEngineBatched => "raft-engine-batched",
             System::Okaywal => "okaywal",
@@ -81,7 +78,6 @@ impl System {
                 | System::PalisadeShard
                 | System::PalisadeThreads
                 | System::PalisadeLocal
-                | System::PalisadeBatched
         )
     }
 
@@ -93,7 +89,6 @@ impl System {
                 | System::PalisadeLocal
                 | System::Palisade
                 | System::PalisadeShard
-                | System::PalisadeBatched
                 | System::RaftEngineBatched
         )
     }
@@ -109,14 +104,10 @@ impl System {
         match (self, work.operation) {
             (System::Okaywal, Operation::AppendUnsynced) => Some("every commit syncs"),
             (
-                System::PalisadeShard
-                | System::PalisadeThreads
-                | System::PalisadeLocal
-                | System::PalisadeBatched,
+                System::PalisadeShard | System::PalisadeThreads | System::PalisadeLocal,
                 Operation::ReadBack,
             ) => Some("reads as palisade does"),
             (System::RaftEngineBatched, Operation::ReadBack) => Some("reads as raft-engine does"),
-            (System::PalisadeLocal, _) if work.callers > 1 => Some("it has one caller"),
             _ => None,
         }
     }
@@ -140,7 +131,6 @@ impl System {
             _ if work.operation == Operation::ReadBack => self.read_sample(directory, work, limits),
             System::Palisade => palisade::sample(run, Tasks::OnOneThread),
             System::PalisadeShard => palisade::sample(run, Tasks::OnTheShard),
-            System::PalisadeBatched => palisade::sample(run, Tasks::Batched),
             System::PalisadeLocal => palisade::sample_local(run),
             System::RaftEngineBatched => raft_engine::sample_batched(run),
             _ => run.measure(
@@ -161,7 +151,6 @@ impl System {
             System::Palisade
             | System::PalisadeShard
             | System::PalisadeThreads
-            | System::PalisadeBatched
             | System::PalisadeLocal => Box::new(palisade::PalisadeLog::open(directory, work)?),
             System::RaftEngine | System::RaftEngineBatched => {
                 Box::new(raft_engine::RaftEngineLog::open(directory, work)?)
@@ -185,7 +174,6 @@ impl System {
             System::Palisade
             | System::PalisadeShard
             | System::PalisadeThreads
-            | System::PalisadeBatched
             | System::PalisadeLocal => palisade::read_back(directory, work, each),
             System::RaftEngine | System::RaftEngineBatched => {
                 raft_engine::read_back(directory, work, each)

@@ -49,8 +49,6 @@ struct Partitions {
 pub(super) enum Tasks {
     OnOneThread,
     OnTheShard,
-    /// One task appends for all callers.
-    Batched,
 }
 
 impl PalisadeLog {
@@ -96,23 +94,9 @@ impl Partitions {
         Ok(tally)
     }
 
-    /// Runs the only caller through the blocking API.
+    /// Runs all callers through the blocking API, with one append of each in every call.
     fn call_blocking(&self, gauge: &Gauge, work: &Work) -> Result<Tally> {
         let all: Vec<blocking::Partition> = self.all.iter().cloned().map(Into::into).collect();
-        let options = AppendOptions { durability: self.durability, ..AppendOptions::default() };
-        let mut tally = Tally::default();
-        let mut route = Route::of(work, 0);
-        let batch = Batch::of(work, 0);
-        while !gauge.is_over() {
-            let asked = Stopwatch::start();
-            all[route.next()].append(record_batch(&batch)?, options)?;
-            tally.acknowledge(gauge, asked, batch.bytes());
-        }
-        Ok(tally)
-    }
-
-    /// Runs all callers as one, with one append of each in every call.
-    async fn call_batched(&self, gauge: &Gauge, work: &Work) -> Result<Tally> {
         let options = AppendOptions { durability: self.durability, ..AppendOptions::default() };
         let caller_of = |caller| (Route::of(work, caller), Batch::of(work, caller as u64));
         let mut callers: Vec<_> = (0..work.callers).map(caller_of).collect();
@@ -120,14 +104,19 @@ impl Partitions {
         let mut appends = Vec::with_capacity(work.callers);
         while !gauge.is_over() {
             let asked = Stopwatch::start();
-            for (route, batch) in &mut callers {
-                appends.push((&self.all[route.next()], record_batch(batch)?, options));
+            if let [(route, batch)] = &mut callers[..] {
+                all[route.next()].append(record_batch(batch)?, options)?;
+                tally.acknowledge(gauge, asked, batch.bytes());
+                continue;
             }
-            let results = Partition::append_many(appends.drain(..)).await;
+            for (route, batch) in &mut callers {
+                appends.push((&all[route.next()], record_batch(batch)?, options));
+            }
+            let results = blocking::Partition::append_many(appends.drain(..));
             for (result, (_, batch)) in results.into_iter().zip(&callers) {
                 match result {
                     Ok(_) => tally.acknowledge(gauge, asked, batch.bytes()),
-                    Err(AppendError::Busy { retry_after }) => pause(retry_after),
+                    Err(AppendError::Busy { .. }) => {}
                     Err(error) => return Err(error.into()),
                 }
             }
@@ -206,10 +195,6 @@ pub(super) fn sample(run: Run<'_>, tasks: Tasks) -> Result<Sample> {
             let _placed = (work.callers > 1).then(|| Placed::off_the_shards(&log.engine));
             block_on(log.partitions.call_all(gauge, work))
         }
-        Tasks::Batched => {
-            let _placed = (work.callers > 1).then(|| Placed::off_the_shards(&log.engine));
-            Ok(vec![block_on(log.partitions.call_batched(gauge, work))?])
-        }
         Tasks::OnTheShard => {
             let partitions = log.partitions.clone();
             let gauge = gauge.clone();
@@ -219,7 +204,7 @@ pub(super) fn sample(run: Run<'_>, tasks: Tasks) -> Result<Sample> {
     })
 }
 
-/// Takes a sample with one caller, whose thread runs the engine. That thread also serves the setup,
+/// Takes a sample with all callers on the thread that runs the engine. That thread also serves the setup,
 /// the retention and the close, which come from other threads as they do for every system.
 pub(super) fn sample_local(run: Run<'_>) -> Result<Sample> {
     let (opened, log) = mpsc::channel();

@@ -89,16 +89,17 @@ enum Receiver {
 pub(crate) struct AppendReply {
     receiver: Receiver,
     share: Option<WindowShare>,
+    waits: bool,
 }
 
 impl AppendReply {
     pub(crate) fn new(reply: Reply<Result<Appended, AppendError>>) -> AppendReply {
-        AppendReply { receiver: Receiver::Own(reply), share: None }
+        AppendReply { receiver: Receiver::Own(reply), share: None, waits: false }
     }
 
     /// Adds the result to those of other appends.
     pub(crate) fn shared(results: &Arc<AppendResults>, token: u64) -> AppendReply {
-        AppendReply { receiver: Receiver::Shared(results.reply(token)), share: None }
+        AppendReply { receiver: Receiver::Shared(results.reply(token)), share: None, waits: false }
     }
 
     /// Makes this the reply of an ordered append, which costs `cost_bytes` of `window` after the
@@ -110,14 +111,19 @@ impl AppendReply {
         cost_bytes: u32,
     ) -> AppendReply {
         let share = WindowShare { window, position, cost_bytes, is_answered: false };
-        AppendReply { share: Some(share), ..self }
+        AppendReply { share: Some(share), waits: true, ..self }
     }
 
-    /// Returns whether the append waits at a limit, instead of failing with `Busy`. Its window
-    /// bounds how many do.
+    /// Makes this the reply of a caller that blocks, and so has no other append.
+    pub(crate) fn blocking(self) -> AppendReply {
+        AppendReply { waits: true, ..self }
+    }
+
+    /// Returns whether the append waits at a limit, instead of failing with `Busy`. Its window or
+    /// its thread bounds how many do.
     #[inline]
     pub(crate) fn is_ordered(&self) -> bool {
-        self.share.is_some()
+        self.waits
     }
 
     /// Fails if an earlier append of the same appender has failed.
