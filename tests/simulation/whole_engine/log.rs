@@ -405,7 +405,11 @@ async fn append(
 ) -> Result<Appended, AppendError> {
     let attempt = async || {
         if !matches!(action, LogAction::Reserve) {
-            return log.append(batch.clone(), options).await;
+            return if batch.bytes().is_multiple_of(3) {
+                Partition::append_many([(log, batch.clone(), options)]).await.remove(0)
+            } else {
+                log.append(batch.clone(), options).await
+            };
         }
         let mut reservation = log.reserve(batch.payload().len()).await?;
         reservation.as_mut_slice().copy_from_slice(batch.payload());

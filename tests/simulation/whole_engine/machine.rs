@@ -1,11 +1,14 @@
 //! The machine of a run. Only a simulated one crashes, fills its disk and counts its writes.
 
+use std::cell::RefCell;
 use std::time::Duration;
 
+use palisade_engine::blocking::{self, LocalEngine};
 use palisade_engine::error::OpenError;
 use palisade_engine::io::runtime::Runtime;
 use palisade_engine::io::simulated::SimulatedClockKind::{Boottime, MonotonicRaw, Wall};
 use palisade_engine::{Engine, EngineConfig};
+use palisade_tests::real::TIMEOUT;
 use palisade_tests::simulated::{DIRECTORY, open_simulated};
 use palisade_tests::world::small_segments;
 use palisade_tests::{RealWorld, SimulatedWorld, World};
@@ -21,6 +24,8 @@ pub(super) const CLOCK_TRUSTED_AFTER: Duration = Duration::from_hours(1);
 pub(super) enum Machine {
     Simulated(SimulatedWorld),
     Real(RealWorld),
+    /// A real machine whose engine runs on the test's thread. It is dropped before its directory.
+    Local(RefCell<Option<LocalEngine>>, RealWorld),
 }
 
 impl Machine {
@@ -34,10 +39,14 @@ impl Machine {
         Machine::Real(RealWorld::new(env!("CARGO_TARGET_TMPDIR")))
     }
 
+    pub(super) fn local() -> Machine {
+        Machine::Local(RefCell::default(), RealWorld::new(env!("CARGO_TARGET_TMPDIR")))
+    }
+
     pub(super) fn simulation(&self) -> Option<&SimulatedWorld> {
         match self {
             Machine::Simulated(world) => Some(world),
-            Machine::Real(_) => None,
+            Machine::Real(_) | Machine::Local(..) => None,
         }
     }
 
@@ -45,7 +54,11 @@ impl Machine {
     pub(super) fn run<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         let work = Box::pin(work);
         match self {
-            Machine::Real(world) => Some(world.run(work)),
+            Machine::Local(engine, _) if engine.borrow().is_some() => {
+                let in_time = blocking::wait(async { tokio::time::timeout(TIMEOUT, work).await });
+                Some(in_time.expect("the work completes before the timeout"))
+            }
+            Machine::Real(world) | Machine::Local(_, world) => Some(world.run(work)),
             Machine::Simulated(world) => world.run(async {
                 tokio::select! {
                     biased;
@@ -59,6 +72,13 @@ impl Machine {
     pub(super) fn open(&self, limits: Limits, seed: u64) -> Option<Result<Engine, OpenError>> {
         let world = match self {
             Machine::Real(world) => return Some(world.open_as(|config| limits.apply(config))),
+            Machine::Local(engine, world) => {
+                drop(engine.take());
+                let mut config = RealWorld::config(&world.directory());
+                limits.apply(&mut config);
+                let opened = LocalEngine::with_config(config);
+                return Some(opened.map(|it| engine.borrow_mut().insert(it).as_async().clone()));
+            }
             Machine::Simulated(world) => world,
         };
         let mut config = EngineConfig::new(DIRECTORY);
@@ -80,7 +100,9 @@ impl Machine {
     pub(super) async fn pause(&self, duration: Duration) {
         match self {
             Machine::Simulated(world) => world.runtime().sleep(duration).await,
-            Machine::Real(_) => tokio::time::sleep(duration.min(REAL_PAUSE_MAX)).await,
+            Machine::Real(_) | Machine::Local(..) => {
+                tokio::time::sleep(duration.min(REAL_PAUSE_MAX)).await
+            }
         }
     }
 }

@@ -106,6 +106,15 @@ fn engine_matches_its_model_on_a_real_disk() {
     }
 }
 
+#[test]
+fn engine_matches_its_model_on_the_callers_thread() {
+    let count = if seed_range(SEEDS) == SEEDS { 3 } else { usize::MAX };
+    for seed in seed_range(SEEDS).take(count) {
+        let _context = FailureContext::new(format!("seed {seed}"));
+        Run::new(seed, Machine::local(), false).complete();
+    }
+}
+
 /// In this seed, a log starts while the disk and the journal are full, and is then drained.
 #[test]
 fn change_of_a_log_that_started_on_a_full_disk_does_not_hang() {
