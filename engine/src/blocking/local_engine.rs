@@ -14,8 +14,11 @@ use crate::handles::{CloseError, CloseReport, EngineConfig, OpenError};
 /// other thread.
 ///
 /// The engine makes progress only while that thread waits in a call of this module.
-/// That includes retention, the sync of `Accepted` appends, and the calls of other threads. It
-/// uses blocking I/O, and helper threads for its large writes and its reads.
+/// That includes retention, the sync of `Accepted` appends, and the calls of other threads. An
+/// append gives such work only a short turn, so it takes several calls. To finish it at once, wait
+/// for it, for example for [`apply_retention`](crate::Partition::apply_retention).
+///
+/// The engine uses blocking I/O, and helper threads for its large writes and its reads.
 ///
 /// ```
 /// use palisade_engine::blocking::LocalEngine;

@@ -18,9 +18,9 @@ use crate::shard::Request;
 
 /// Collects the results of appends to any partitions, as a server does for one connection.
 ///
-/// Each append has a *token*, which is any number, and its result carries that token. The results
-/// of one group commit wake the caller once, and a slow partition delays no other's result. That
-/// costs less than a future for each append. Dropping the queue cancels no append.
+/// Each append has a *token*, which is any number and may repeat. Its result carries that token.
+/// The results of one group commit wake the caller once, and a slow partition delays no other's
+/// result. That costs less than a future for each append. Dropping the queue cancels no append.
 ///
 /// # Examples
 ///
@@ -84,7 +84,8 @@ impl AppendQueue {
     ///
     /// # Errors
     ///
-    /// As for [`Appender::append`]. The batch was not submitted, and the queue gets no result.
+    /// As for [`Appender::append`]. The batch was not submitted, and the queue gets no result for
+    /// it. The error is usually that of an earlier batch, which the queue reports too.
     pub async fn append_in_order(
         &mut self,
         token: u64,
@@ -98,7 +99,7 @@ impl AppendQueue {
         Ok(())
     }
 
-    /// Waits for a result, and takes all that are ready. It returns none only if the queue is empty.
+    /// Waits for a result, and takes all that are ready. The list is empty only if the queue is.
     /// Dropping the future loses nothing.
     pub async fn next(&mut self) -> Vec<(u64, Result<Appended, AppendError>)> {
         if self.is_empty() {
@@ -108,8 +109,8 @@ impl AppendQueue {
         self.take()
     }
 
-    /// Waits until every append has its result. After a timeout, [`take`](Self::take) returns the
-    /// results that have arrived.
+    /// Waits until every append has its result. If you drop the future, for example at a timeout,
+    /// [`take`](Self::take) still returns the results that have arrived.
     pub async fn wait_for_all(&mut self) {
         poll_fn(|context| self.poll_count(context, self.len)).await;
     }

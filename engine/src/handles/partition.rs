@@ -236,12 +236,15 @@ impl Partition {
         self.append_batch(AppendBatch::CallerOwned(batch), options)
     }
 
-    /// Appends to many partitions, with one request to each shard and one reply for all.
+    /// Appends to many partitions, with one request to each shard, and wakes the caller once.
     ///
     /// Each batch is appended as by [`append`](Self::append), and succeeds or fails alone: the call
     /// is not atomic. The batches of one partition are submitted in their order, but one may fail
-    /// with `Busy` and the next succeed. The future waits for the slowest partition. To take each
-    /// result when it is ready, use an [`AppendQueue`](crate::AppendQueue).
+    /// with `Busy` and the next succeed. That happens even on an idle shard, if the call exceeds its
+    /// arena or its [limits](crate::ShardLimits) `appends_in_flight_max` or `gathered_bytes_max`.
+    ///
+    /// The future waits for the slowest partition. To take each result when it is ready, use an
+    /// [`AppendQueue`](crate::AppendQueue).
     ///
     /// # Examples
     ///

@@ -20,6 +20,9 @@ const REPAIR_EVERY: u64 = 10;
 /// Rounds between two checks of retention and compaction: 10 s.
 const RETENTION_EVERY: u64 = 100;
 
+/// The check is also due after this time, because a local engine has rounds only during calls.
+const RETENTION_OVERDUE_AFTER: Duration = Duration::from_secs(15);
+
 /// The rounds of further checks after a node's restart, because it owns its partitions only once
 /// it has been granted them.
 const ROUNDS_AFTER_RESTART: [u64; 4] = [5, 10, 20, 50];
@@ -31,6 +34,8 @@ pub(super) struct Watchdog {
     round: u64,
     /// When replica lag was last sampled, on CLOCK_BOOTTIME.
     lag_sampled_at: Duration,
+    /// When retention was last checked, on the same clock.
+    retention_checked_at: Duration,
     has_opaque_format: bool,
     awaits_grants: bool,
 }
@@ -47,6 +52,7 @@ impl Watchdog {
             counters,
             round: 0,
             lag_sampled_at: Duration::ZERO,
+            retention_checked_at: Duration::ZERO,
             has_opaque_format: false,
         }
     }
@@ -75,8 +81,8 @@ impl Watchdog {
         context.store.do_duties();
         // The inspection comes first, because it lists partitions for the other duties.
         context.inspect_changed();
+        let now = context.clock.now().boottime;
         if self.round.is_multiple_of(LAG_EVERY) {
-            let now = context.clock.now().boottime;
             context.sample_lag(std::mem::replace(&mut self.lag_sampled_at, now), now);
         }
         if self.round.is_multiple_of(REPAIR_EVERY) {
@@ -84,8 +90,10 @@ impl Watchdog {
         }
         // The first round counts too, or a program with short runs would never get to them.
         let is_due = self.round.is_multiple_of(RETENTION_EVERY)
+            || now.saturating_sub(self.retention_checked_at) >= RETENTION_OVERDUE_AFTER
             || (self.awaits_grants && ROUNDS_AFTER_RESTART.contains(&self.round));
         if is_due {
+            self.retention_checked_at = now;
             context.start_retention();
         }
         // A program can supply the format of its opaque batches only after the open.

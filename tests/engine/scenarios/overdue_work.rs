@@ -12,7 +12,7 @@ use palisade_engine::compaction::{Compaction, OpaqueFormat, RecordKey};
 use palisade_engine::error::AppendError;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::runtime::Runtime;
-use palisade_engine::io::simulated::{Fault, FaultKind};
+use palisade_engine::io::simulated::{Fault, FaultKind, SimulatedClockKind};
 use palisade_engine::{AppendOptions, Engine, Offset, Partition, Record, RecordBatch, Setting};
 use palisade_tests::keyed_log::{Triples, compacted};
 use palisade_tests::{KeyedLog, RealWorld, SimulatedWorld, World};
@@ -74,6 +74,22 @@ fn overdue_retention_and_compaction_start_at_the_open() {
         world.runtime().run_for(Duration::from_secs(1));
 
         assert!(count_records(&world, &partition) < 50, "{setting:?}");
+    }
+}
+
+/// A local engine's shard stands still like this between its caller's calls.
+#[test]
+fn retention_and_compaction_are_due_after_the_shard_has_stood_still() {
+    for setting in [Setting::RetentionBytes(Some(100_000)), compacted(Duration::ZERO)] {
+        let world = SimulatedWorld::new(1);
+        let (_engine, partition) = open(&world, false, &[setting]);
+        append(&world, &partition, [0; 200]).unwrap();
+        assert_eq!(count_records(&world, &partition), 200);
+
+        world.machine().clock().jump(SimulatedClockKind::Boottime, Duration::from_secs(20));
+        world.runtime().run_for(Duration::from_secs(1));
+
+        assert!(count_records(&world, &partition) < 100, "{setting:?}");
     }
 }
 
