@@ -180,8 +180,7 @@ impl BatchHeader {
     /// [`FormatError`]: the header is invalid, and the bytes cannot be used as a batch.
     #[inline]
     pub fn decode(bytes: &[u8]) -> Result<BatchHeader, FormatError> {
-        validate(bytes)?;
-        BatchHeader::decode_own(bytes)
+        Ok(BatchHeader::read(validate(bytes)?))
     }
 
     /// Like [`decode`](Self::decode), but validates nothing. Use it only for a header that this
@@ -313,8 +312,8 @@ fn field_at<const N: usize>(header: &[u8; BATCH_HEADER_BYTES], at: usize) -> [u8
     *header[at..].first_chunk().expect("the field is inside the header")
 }
 
-/// Validates the header at the start of `bytes`.
-fn validate(bytes: &[u8]) -> Result<(), FormatError> {
+/// Validates the header at the start of `bytes`, and returns its bytes.
+fn validate(bytes: &[u8]) -> Result<&[u8; BATCH_HEADER_BYTES], FormatError> {
     let envelope = envelope_of(bytes);
     envelope.open(bytes)?;
     let bytes = bytes.first_chunk().expect("the envelope has checked the size");
@@ -326,7 +325,8 @@ fn validate(bytes: &[u8]) -> Result<(), FormatError> {
         (0, 0) if envelope.version == ENVELOPE.version => Encoding::PLAIN,
         (byte, reserved) => decode_encoding(header.kind, envelope, byte, reserved)?,
     };
-    header.check_limits(encoding)
+    header.check_limits(encoding)?;
+    Ok(bytes)
 }
 
 /// Decodes the end of a header that is not that of a valid plain batch.

@@ -106,8 +106,8 @@ impl BatchRuns {
         self.decode_intact(0).0
     }
 
-    /// Decodes the batches, and verifies the payloads of the first `unchecked` ones. It stops before
-    /// a damaged batch, and then also returns that batch's offset.
+    /// Decodes the batches, and verifies the payloads of the first `unchecked` ones. It stops
+    /// before a damaged batch, and then also returns that batch's offset.
     pub fn decode_intact(self, unchecked: usize) -> (Vec<StoredBatch>, Option<Offset>) {
         let mut batches = Vec::with_capacity(self.batches);
         for mut run in self.runs {
@@ -152,7 +152,8 @@ mod tests {
     #[test]
     fn neighbours_share_a_slice_but_no_copy() {
         let (buffer, ranges) = buffer_with_a_gap();
-        let (mut shared, mut copied) = (BatchRuns::default(), BatchRuns::default());
+        let mut shared = BatchRuns::default();
+        let mut copied = BatchRuns::default();
 
         copied.copy(&buffer, &ranges);
         shared.share(&buffer.into(), &ranges);

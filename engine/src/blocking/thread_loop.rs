@@ -61,7 +61,8 @@ impl ThreadLoop {
     }
 
     /// Like [`run_until`](Self::run_until), but first tries to complete the appends without Tokio.
-    /// After each wait for the device the CPU's caches are cold, and its scheduler costs about 4 µs.
+    /// After each wait for the device the CPU's caches are cold, and Tokio's scheduler then costs
+    /// about 4 µs.
     ///
     /// `time_of` returns the time of an append that has succeeded, which saves reading a clock.
     pub(super) fn run_appends<F: Future>(

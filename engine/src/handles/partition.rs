@@ -240,8 +240,9 @@ impl Partition {
     ///
     /// Each batch is appended as by [`append`](Self::append), and succeeds or fails alone: the call
     /// is not atomic. The batches of one partition are submitted in their order, but one may fail
-    /// with `Busy` and the next succeed. That happens even on an idle shard, if the call exceeds its
-    /// arena or its [limits](crate::ShardLimits) `appends_in_flight_max` or `gathered_bytes_max`.
+    /// with `Busy` and the next succeed. That happens even on an idle shard, if the call exceeds
+    /// its arena or its [limits](crate::ShardLimits) `appends_in_flight_max` or
+    /// `gathered_bytes_max`.
     ///
     /// The future waits for the slowest partition. To take each result when it is ready, use an
     /// [`AppendQueue`](crate::AppendQueue).

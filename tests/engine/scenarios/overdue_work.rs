@@ -77,9 +77,9 @@ fn overdue_retention_and_compaction_start_at_the_open() {
     }
 }
 
-/// A local engine's shard stands still like this between its caller's calls.
+/// A local engine's shard is paused like this between its caller's calls.
 #[test]
-fn retention_and_compaction_are_due_after_the_shard_has_stood_still() {
+fn retention_and_compaction_are_due_after_the_shard_was_paused() {
     for setting in [Setting::RetentionBytes(Some(100_000)), compacted(Duration::ZERO)] {
         let world = SimulatedWorld::new(1);
         let (_engine, partition) = open(&world, false, &[setting]);

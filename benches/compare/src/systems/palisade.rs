@@ -204,8 +204,8 @@ pub(super) fn sample(run: Run<'_>, tasks: Tasks) -> Result<Sample> {
     })
 }
 
-/// Takes a sample with all callers on the thread that runs the engine. That thread also serves the setup,
-/// the retention and the close, which come from other threads as they do for every system.
+/// Takes a sample with all callers on the thread that runs the engine. That thread also serves the
+/// setup, the retention and the close, which come from other threads as they do for every system.
 pub(super) fn sample_local(run: Run<'_>) -> Result<Sample> {
     let (opened, log) = mpsc::channel();
     let (start, gauge) = oneshot::channel::<Arc<Gauge>>();

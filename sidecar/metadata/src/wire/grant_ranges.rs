@@ -1,7 +1,7 @@
 //! Sends the grants or promises of many partitions as ranges of indexes.
 //!
-//! A stream's partitions go round its nodes, so every nth one has the same owner, term and replicas.
-//! Such partitions share one frame, which takes about 200 bytes.
+//! A stream's partitions go round its nodes, so every nth one has the same owner, term and
+//! replicas. Such partitions share one frame, which takes about 200 bytes.
 
 use serde::{Deserialize, Serialize};
 

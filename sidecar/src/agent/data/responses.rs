@@ -64,7 +64,8 @@ impl Future for Pending {
 pub(super) struct Responses<'a> {
     admitted: &'a Admitted,
     pending: RefCell<FuturesUnordered<Pending>>,
-    /// The appends of the first wire version, and those of later ones. A token is a request's number.
+    /// The appends of the first wire version, and those of later ones. A token is a request's
+    /// number.
     appends: RefCell<[AppendQueue; 2]>,
     outbox: RefCell<Outbox>,
     in_flight: Cell<usize>,

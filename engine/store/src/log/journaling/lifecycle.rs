@@ -75,8 +75,8 @@ impl Store {
         }));
     }
 
-    /// Like [`create_journal_if_wanted`](Self::create_journal_if_wanted), but zero-fills only a part
-    /// of the file until the shard needs more.
+    /// Like [`create_journal_if_wanted`](Self::create_journal_if_wanted), but zero-fills only a
+    /// part of the file until the shard needs more.
     pub(crate) fn create_journal_for_lone_log(self: &Rc<Self>) {
         let is_due = self.journal.borrow_mut().begin_create();
         if !is_due {

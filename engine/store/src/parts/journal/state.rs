@@ -34,7 +34,8 @@ const LARGE_JOURNAL_BYTES_MIN: u64 = 1 << 20;
 const GROUP_FILE_SHARE: u64 = 15;
 const GROUP_MEMORY_SHARE: usize = 3;
 
-/// The fraction (1/n) of the file that a log uses while it is alone. The rest would only cost zeros.
+/// The fraction (1/n) of the file that a log uses while it is alone. The rest would only cost
+/// zeros.
 const LONE_LOG_FILE_SHARE: u64 = 4;
 
 /// The most bytes of frames in one bulk file.

@@ -118,8 +118,8 @@ impl PackedRead {
         pack.entry.times.start() > self.times.end()
     }
 
-    /// Reads record batches and verifies their checksums. Also returns the offset after them. An error about records that no pack has
-    /// names `directory`.
+    /// Reads record batches and verifies their checksums. Also returns the offset after them. An
+    /// error about records that no pack has names `directory`.
     pub fn read<'a>(
         &'a self,
         reader: &'a PackReader,
