@@ -5,7 +5,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use palisade_backup::{Archive, RestoreOptions};
+use palisade_backup::{Archive, BackupError, RestoreOptions};
 use palisade_sidecar::admin::{AdminAnswer, ChangeRequest, CreateStreamRequest};
 use palisade_sidecar::client::AppendOptions;
 use palisade_sidecar::types::Policy;
@@ -63,8 +63,12 @@ impl LostStream {
             delete(cluster, &self.deletion).await?;
         }
         until(async || {
-            // This is refused if an earlier restore has finished.
-            let restored = archive.restore(&site(cluster), &options()).await;
+            // The read alone proves nothing: nodes that have missed the deletion may still serve
+            // the original.
+            let restored = match archive.restore(&site(cluster), &options()).await {
+                Err(BackupError::Refused(why)) if why.contains("exists") => None,
+                restored => Some(restored?),
+            };
             let log = read_all(&node::new_client(cluster), STREAM, 0, ADMIN_DEADLINE).await;
             let log = log.with_context(|| format!("{STREAM} cannot be read after {restored:?}"))?;
             ensure!(log.len() == RECORDS, "{STREAM} has {} of {RECORDS} records", log.len());
