@@ -31,6 +31,8 @@ pub fn medium_journal(config: &mut EngineConfig) {
 #[derive(Debug)]
 pub struct SlowPartitions {
     record_bytes: usize,
+    /// The probability that a record has only 100 bytes.
+    short_share: f64,
     /// For each partition, the offsets that must be readable: from the highest trim that was
     /// requested to the last acknowledgement. `None` once its deletion was requested.
     required: Vec<Cell<Option<(u64, u64)>>>,
@@ -40,7 +42,14 @@ impl SlowPartitions {
     /// Describes `count` empty partitions.
     #[must_use]
     pub fn new(count: usize, record_bytes: usize) -> SlowPartitions {
-        SlowPartitions { record_bytes, required: vec![Cell::new(Some((0, 0))); count] }
+        let required = vec![Cell::new(Some((0, 0))); count];
+        SlowPartitions { record_bytes, short_share: 0.0, required }
+    }
+
+    /// Makes about this share of the records 100 bytes long.
+    #[must_use]
+    pub fn with_short_records(self, short_share: f64) -> SlowPartitions {
+        SlowPartitions { short_share, ..self }
     }
 
     /// The name of a partition.
@@ -52,8 +61,10 @@ impl SlowPartitions {
     /// The record that a partition has at `offset`.
     #[must_use]
     pub fn record(&self, index: usize, offset: u64) -> Bytes {
-        let mut record = vec![0; self.record_bytes];
-        fastrand::Rng::with_seed((index as u64) << 40 | offset).fill(&mut record);
+        let seed = (index as u64) << 40 | offset;
+        let is_short = fastrand::Rng::with_seed(!seed).f64() < self.short_share;
+        let mut record = vec![0; if is_short { 100 } else { self.record_bytes }];
+        fastrand::Rng::with_seed(seed).fill(&mut record);
         record.into()
     }
 

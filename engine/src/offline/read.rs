@@ -11,8 +11,8 @@ use palisade_engine_io::AnyDisk;
 use palisade_engine_io::disk::{Disk, DiskFile, OpenMode};
 use palisade_engine_io::runtime::Runtime;
 use palisade_engine_store::{
-    DamagedRange, PayloadCheck, Replay, ReplayItem, SegmentCursor, SegmentRead, SegmentReadError,
-    SegmentReader, Sharing, load_index, open_segment, replay,
+    DamagedRange, FileIo, PayloadCheck, Replay, ReplayItem, SegmentCursor, SegmentRead,
+    SegmentReadError, SegmentReader, Sharing, load_index, open_segment, replay,
 };
 
 use super::contents::{contents_of, find};
@@ -125,10 +125,12 @@ impl<F: FnMut(&StoredBatch) -> ControlFlow<()> + 'static> Task for ReadTask<F> {
             }
         }
         let Some(tail) = tail else { return Ok(ReadOutcome { log_start, end }) };
+        let io = FileIo::new(&disk, &runtime, None);
         for following in &tail.following {
             match following {
-                ReplayItem::Batch(header, batch) => {
-                    let batch = StoredBatch::from_checked(Bytes::copy_from_slice(batch), *header);
+                ReplayItem::Batch(header, source) => {
+                    let batch = source.load(&io, header).await?.into_owned();
+                    let batch = StoredBatch::from_checked(Bytes::from(batch), *header);
                     if !batch.is_marker()
                         && header.next_offset() > from
                         && (self.visit)(&batch).is_break()

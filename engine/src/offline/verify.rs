@@ -384,9 +384,9 @@ impl PartitionVerifier<'_> {
         let tail = journal.tail_of_row(checkpoint, mark.from, stored, gap);
         for following in tail.following {
             match following {
-                ReplayItem::Batch(header, batch) => {
+                ReplayItem::Batch(header, _) => {
                     self.report.records += u64::from(header.records);
-                    self.report.bytes += batch.len() as u64;
+                    self.report.bytes += header.total_bytes() as u64;
                 }
                 ReplayItem::Lost { offsets, place } => {
                     self.fault(place.path, Some(place.positions), FaultKind::Corrupt { offsets });

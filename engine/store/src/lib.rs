@@ -87,7 +87,7 @@ pub use parts::files::streams::{
 };
 pub use parts::journal::fault::{JournalFault, JournalFaultKind};
 pub use parts::journal::file::{list_journals, remove_unfinished_journals};
-pub use parts::journal::replay::{DamagedRange, Replay, ReplayItem, replay};
+pub use parts::journal::replay::{BatchSource, DamagedRange, Replay, ReplayItem, replay};
 pub use parts::journal::scan::ReplayError;
 pub use parts::memory::members::Members;
 pub use parts::pack::Pack;

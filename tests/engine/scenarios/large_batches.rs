@@ -52,6 +52,8 @@ fn large_batches_are_written_once_until_one_partition_has_most_of_the_traffic() 
             world.run(slow.append(partition)).unwrap();
             world.runtime().run_for(Duration::from_millis(20));
         }
+        // The last bulk file becomes a pack when the traffic has ended.
+        world.runtime().run_for(Duration::from_secs(12));
         engine.pack_metrics()[0]
     };
 

@@ -21,6 +21,7 @@ mod device_errors;
 mod directories;
 mod epochs;
 mod erasure;
+mod evicted_frames;
 mod full_disk;
 mod holes;
 mod idle_partitions;

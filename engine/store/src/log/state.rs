@@ -173,7 +173,14 @@ impl StoredState {
 
     /// Evicts cached entries up to `point`, except those that cannot be read from disk yet.
     pub(crate) fn evict_cache(&mut self, point: LogPoint) {
-        self.tail.get_mut().forget_until(point, self.segments_end);
+        let journal_end = self.journaled.durable_end().filter(|_| self.is_packed());
+        self.tail.get_mut().forget_until(point, journal_end.unwrap_or(self.segments_end));
+    }
+
+    /// Returns whether a read that misses the cache finds `offset` in the journal.
+    pub(crate) fn is_read_from_journal(&self, offset: Offset) -> bool {
+        let journal_end = self.journaled.durable_end().filter(|_| self.is_packed());
+        journal_end.is_some_and(|end| (self.segments_end..end).contains(&offset))
     }
 
     /// The closed segments that retention can delete, oldest first, and the bytes in the open

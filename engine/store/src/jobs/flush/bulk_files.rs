@@ -11,6 +11,7 @@ use palisade_engine_io::disk::{Disk, DiskError};
 use tokio::sync::{Mutex, MutexGuard};
 
 use crate::job::Job;
+use crate::parts::files::disk_account::Pressure;
 use crate::parts::journal::{
     RecycledPack, WantedFile, create_bulk_file, recycle_pack, remove_bulk_file,
 };
@@ -63,7 +64,7 @@ impl BulkFileKeeper {
             return true;
         }
         let journal = &store.journal;
-        let wanted = journal.borrow_mut().bulk.take_wanted();
+        let wanted = journal.borrow_mut().bulk.take_wanted(store.env.space.bulk_bytes_max());
         let mut is_created = true;
         if let Some(wanted) = wanted {
             let file = prepare(store, &wanted).await.unwrap_or_else(|error| {
@@ -108,8 +109,16 @@ impl BulkFileKeeper {
         remove_recycled_packs(store, packs).await
     }
 
-    /// Frees the files that the traffic no longer needs. Called once a second.
-    pub(crate) async fn expire(&self, store: &Store) {
+    /// Frees the files that the traffic no longer needs, or that the disk can no longer spare.
+    /// Called once a second.
+    pub(crate) async fn expire(&self, store: &Rc<Store>) {
+        let is_idle = store.journal.borrow().bulk.recycled.is_idle();
+        if is_idle || store.env.space.pressure() != Pressure::None {
+            if store.journal.borrow_mut().bulk.shrink() {
+                store.flusher.flush_if_idle(store);
+            }
+            self.maintain(store);
+        }
         if store.journal.borrow().would_release_bulk_file() {
             store.write_empty_frame_if_idle();
         }
@@ -119,10 +128,12 @@ impl BulkFileKeeper {
 
     /// Gives up all bulk files and recycled packs, which may hold dropped records. No pack is
     /// recycled before the next erasure has ended.
-    pub(crate) async fn abandon(&self, store: &Store) {
+    pub(crate) async fn abandon(&self, store: &Rc<Store>) {
         store.collector.announce_erasure();
         let _lock = self.lock().await;
-        store.journal.borrow_mut().bulk.close_all();
+        if store.journal.borrow_mut().bulk.close_all() {
+            store.flusher.request_flush(store);
+        }
         store.run_queue.push_journal();
         self.release_recycled(store).await;
     }

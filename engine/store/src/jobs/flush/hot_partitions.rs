@@ -1,8 +1,9 @@
 //! Decides which partitions have segment files of their own. A partition starts packed. It is
 //! promoted when it is hot or the shard has very few partitions, and demoted when it is idle.
 //!
-//! Hot means 128 KiB of batches below 4 KiB in one flush, or half of every flush for 32 larger
-//! batches (1/16 without bulk files). It also needs a packed segment of `first_segment_bytes`.
+//! Hot means 128 KiB of batches below 4 KiB in one flush (more in that of a large bulk file), or
+//! half of every flush for 32 larger batches (1/16 without bulk files). It also needs a packed
+//! segment of `first_segment_bytes`.
 
 use std::cell::RefCell;
 use std::rc::{Rc, Weak};
@@ -43,8 +44,8 @@ impl HotPartitions {
         }
     }
 
-    pub(super) fn begin_flush(&self, flush_bytes: u64, has_bulk_files: bool) {
-        self.shares.borrow_mut().begin_flush(flush_bytes, has_bulk_files);
+    pub(super) fn begin_flush(&self, flush_bytes: u64, in_place_bytes: u64, has_bulk_files: bool) {
+        self.shares.borrow_mut().begin_flush(flush_bytes, in_place_bytes, has_bulk_files);
     }
 
     /// Records a partition's part of the flush, and returns whether the partition is hot.

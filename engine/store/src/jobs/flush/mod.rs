@@ -125,11 +125,11 @@ impl Flusher {
         if flush.members.is_empty() {
             return Ok(());
         }
-        let sequence = self.add_pack(store, flush).await?;
+        let (sequence, in_place_bytes) = self.add_pack(store, flush).await?;
         // The journal gives up these bytes before the next measurement shows where they went.
-        store.env.space.debit(flush.bytes);
+        store.env.space.debit(flush.bytes - in_place_bytes);
         let has_bulk_files = store.journal.borrow().bulk.can_allocate();
-        store.hot.begin_flush(flush.bytes, has_bulk_files);
+        store.hot.begin_flush(flush.bytes, in_place_bytes, has_bulk_files);
         let mut pacer = Pacer::new(store.env.runtime.as_ref());
         let mut members = flush.members.drain(..);
         while let Some(member) = members.next() {
@@ -154,8 +154,13 @@ impl Flusher {
         Ok(())
     }
 
-    /// Writes the pack and adds it to the table. Returns its sequence.
-    async fn add_pack(&self, store: &Store, flush: &mut FlushPlan) -> Result<u64, DiskError> {
+    /// Writes the pack and adds it to the table. Returns its sequence, and the bytes that were not
+    /// copied.
+    async fn add_pack(
+        &self,
+        store: &Store,
+        flush: &mut FlushPlan,
+    ) -> Result<(u64, u64), DiskError> {
         let packs = &store.packs;
         // Recovery and garbage collection know a run only by a segment id in a durable row.
         if store.env.keeps(StorageRule::SegmentNamedFirst) {
@@ -172,7 +177,7 @@ impl Flusher {
                     store.env.counters.packs_written.add(1);
                     store.env.counters.pack_bytes_in_place.add(in_place_bytes);
                     packs.publish();
-                    return Ok(pack.sequence);
+                    return Ok((pack.sequence, in_place_bytes));
                 }
                 Err(error) => error,
             };

@@ -13,9 +13,9 @@ use palisade_engine_io::prefetch::prefetch;
 use super::traffic_share::Traffic;
 use crate::log::{AHEAD, StoredLog};
 use crate::parts::files::file_io::FileIo;
-use crate::parts::journal::{BulkFile, EntryId, LONG_ENTRY_BYTES_MIN, LiveFrames};
+use crate::parts::journal::{BatchesInFile, BulkFile, EntryId, LONG_ENTRY_BYTES_MIN, LiveFrames};
 use crate::parts::pack::Pacer;
-use crate::parts::pack::writer::{NewPack, PackWriter, describe_batches};
+use crate::parts::pack::writer::{NewPack, PackWriter, describe_entry};
 
 /// The bytes that are prefetched of each entry's batches.
 const PREFETCHED_BYTES: usize = 192;
@@ -134,17 +134,24 @@ impl FlushPlan {
         for some in self.members.chunks_mut(AHEAD) {
             list_entries(&frames(), some, &mut entries);
             while let Some((at, id)) = entries.pop() {
-                {
+                let evicted = {
                     let frames = frames();
                     let member = &mut some[at];
                     let entry = frames.entry(id);
-                    let batches = frames.batches(entry);
-                    let (first_time, run) = describe_batches(member.segment, batches);
-                    match bulk.as_ref().and_then(|bulk| bulk.position_of(entry)) {
-                        Some(position) => writer.push_in_place(&Run { position, ..run }),
-                        None => writer.push(&run, batches),
-                    }
+                    let (first_time, run) = describe_entry(member.segment, &frames, entry);
                     member.note_packed(first_time, run);
+                    if let Some(position) = bulk.as_ref().and_then(|it| it.position_of(entry)) {
+                        writer.push_in_place(&Run { position, ..run });
+                        None
+                    } else if let Some(BatchesInFile { file, .. }) = entry.in_file() {
+                        Some((file.clone(), run))
+                    } else {
+                        writer.push(&run, frames.batches(entry));
+                        None
+                    }
+                };
+                if let Some((file, run)) = evicted {
+                    writer.push(&run, &read_back(io, &file, &run).await?);
                 }
                 if writer.is_write_due() {
                     writer.write().await?;
@@ -177,6 +184,14 @@ impl FlushPlan {
     }
 }
 
+/// Reads a run from a bulk file. Any damage is copied with it, and a read of the pack reports that.
+async fn read_back(io: &FileIo, file: &AnyFile, run: &Run) -> Result<Vec<u8>, DiskError> {
+    let mut batches = Vec::with_capacity(run.bytes as usize);
+    io.read(file, run.position.0..run.positions().end.0, &mut batches).await?;
+    batches.resize(run.bytes as usize, 0);
+    Ok(batches)
+}
+
 /// Lists the entries of `members`, each with its member's index, so that the first is last.
 fn list_entries<O>(
     frames: &LiveFrames<O>,
@@ -187,7 +202,9 @@ fn list_entries<O>(
     for (at, member) in members.iter_mut().enumerate().rev() {
         (member.packed, member.traffic) = (None, Traffic::default());
         for (id, entry) in frames.chain(member.newest, member.oldest) {
-            prefetch(frames.batches(entry).as_ptr(), PREFETCHED_BYTES);
+            if entry.in_file().is_none() {
+                prefetch(frames.batches(entry).as_ptr(), PREFETCHED_BYTES);
+            }
             entries.push((at, id));
         }
     }

@@ -6,6 +6,9 @@ use palisade_engine_format::id::PartitionId;
 /// records need no merge.
 const HOT_BYTES_MIN: u32 = 128 << 10;
 
+/// The flush of a large bulk file covers a longer time, and needs this fraction (1/n) of its size.
+const HOT_SHARE_OF_BULK_FILE: u64 = 128;
+
 /// A bulk file takes long entries without a second write, so only a partition with this fraction
 /// (1/n) of a flush gains from a file of its own. Without bulk files, many more do.
 const SHARE_WITH_BULK_FILES: u64 = 2;
@@ -28,12 +31,19 @@ pub(super) struct TrafficShares {
     previous: Vec<(PartitionId, u32)>,
     current: Vec<(PartitionId, u32)>,
     share_bytes: u64,
+    hot_bytes: u64,
 }
 
 impl TrafficShares {
-    pub(super) fn begin_flush(&mut self, flush_bytes: u64, has_bulk_files: bool) {
+    pub(super) fn begin_flush(
+        &mut self,
+        flush_bytes: u64,
+        in_place_bytes: u64,
+        has_bulk_files: bool,
+    ) {
         let share = if has_bulk_files { SHARE_WITH_BULK_FILES } else { SHARE_WITHOUT };
         self.share_bytes = (flush_bytes / share).max(HOT_BYTES_MIN.into());
+        self.hot_bytes = (in_place_bytes / HOT_SHARE_OF_BULK_FILE).max(HOT_BYTES_MIN.into());
         self.previous = std::mem::take(&mut self.current);
     }
 
@@ -45,7 +55,7 @@ impl TrafficShares {
             entries = traffic.long_entries.saturating_add(earlier.map_or(0, |(_, count)| *count));
             self.current.push((partition, entries));
         }
-        traffic.short_bytes >= HOT_BYTES_MIN || entries >= ENTRIES_MIN
+        u64::from(traffic.short_bytes) >= self.hot_bytes || entries >= ENTRIES_MIN
     }
 }
 
@@ -60,7 +70,7 @@ mod tests {
         let partition = PartitionId { stream: StreamId(1), index: PartitionIndex(0) };
         let mut shares = TrafficShares::default();
         batches.iter().cycle().take(100).position(|&long_entries| {
-            shares.begin_flush(8 << 20, has_bulk_files);
+            shares.begin_flush(8 << 20, 0, has_bulk_files);
             let long_bytes = long_entries << 20;
             shares.record(partition, Traffic { short_bytes: 0, long_bytes, long_entries })
         })

@@ -6,6 +6,7 @@
 
 use std::rc::Rc;
 
+use futures_util::future::join_all;
 use palisade_engine_format::pack::PackEntry;
 use palisade_engine_format::producers::Producers;
 use palisade_engine_format::{
@@ -20,8 +21,11 @@ use super::replay_journal::{Gap, note_lost};
 use crate::log::recovery_report::{LostRecords, Recovery};
 use crate::parts::journal::{Replay, ReplayItem, ReplayedTail};
 use crate::parts::pack::replay::{PackedTail, replay_packs};
-use crate::parts::pack::writer::{NewPack, PackWriter, describe_batches};
+use crate::parts::pack::writer::{NewPack, PackWriter, describe_batch};
 use crate::store::Store;
+
+/// The batches that are read from bulk files concurrently.
+const LOADED_AT_ONCE: usize = 16;
 
 /// Returns whether a row is unclean and has no segment file to scan.
 pub(super) fn needs_packed_recovery(row: &Checkpoint) -> bool {
@@ -114,25 +118,29 @@ async fn write_pack(
     let mut batches = Vec::new();
     for (tail, replayed) in tails.iter().zip(replayed) {
         batches.extend(replayed.following.iter().filter_map(|item| match item {
-            ReplayItem::Batch(_, batch) => Some((tail.segment.segment, *batch)),
+            ReplayItem::Batch(header, source) => Some((tail.segment.segment, header, *source)),
             ReplayItem::Lost { .. } => None,
         }));
     }
     if batches.is_empty() {
         return Ok(None);
     }
-    batches.sort_by_key(|(segment, _)| *segment);
+    batches.sort_by_key(|(segment, ..)| *segment);
     let items = replayed.iter().flat_map(|replayed| &replayed.following);
     let holes = items.filter(|item| matches!(item, ReplayItem::Lost { .. })).count();
     let stretches = batches.chunk_by(|one, other| one.0 == other.0).count() + holes;
-    let bytes = batches.iter().map(|(_, batch)| batch.len() as u64).sum();
+    let bytes = batches.iter().map(|(_, header, _)| header.total_bytes() as u64).sum();
     let packs = &store.packs;
     let write = async || {
-        let mut writer = PackWriter::create(&packs.reader.io, pack, stretches, bytes).await?;
-        for (segment, batch) in &batches {
-            writer.push(&describe_batches(*segment, batch).1, batch);
-            if writer.is_write_due() {
-                writer.write().await?;
+        let io = &packs.reader.io;
+        let mut writer = PackWriter::create(io, pack, stretches, bytes).await?;
+        for some in batches.chunks(LOADED_AT_ONCE) {
+            let loaded = join_all(some.iter().map(|(_, header, it)| it.load(io, header))).await;
+            for ((segment, header, _), batch) in some.iter().zip(loaded) {
+                writer.push(&describe_batch(*segment, header), &batch?);
+                if writer.is_write_due() {
+                    writer.write().await?;
+                }
             }
         }
         writer.finish(true).await
@@ -171,11 +179,11 @@ impl RecoveredLog<'_> {
         note_lost(replayed, gap, self.row.partition, self.report);
         for item in &replayed.following {
             match item {
-                ReplayItem::Batch(header, batch) => {
-                    let (time, run) = describe_batches(segment.segment, batch);
-                    segment.extend(sequence, time, &run);
+                ReplayItem::Batch(header, _) => {
+                    let run = describe_batch(segment.segment, header);
+                    segment.extend(sequence, run.last_time, &run);
                     self.seen.note(self.row, producers_max, header);
-                    self.report.journal_bytes += batch.len() as u64;
+                    self.report.journal_bytes += u64::from(run.bytes);
                 }
                 ReplayItem::Lost { offsets, place } => holes.push((offsets.clone(), place.clone())),
             }

@@ -151,13 +151,15 @@ pub(crate) async fn append_replayed(
     let mut contents: Vec<Content> = Vec::new();
     let mut epochs: Vec<EpochStart> = Vec::new();
     for following in &tail.following {
-        let (header, batch) = match following {
-            ReplayItem::Batch(header, batch) => (header, *batch),
+        let (header, source) = match following {
+            ReplayItem::Batch(header, source) => (header, *source),
             ReplayItem::Lost { offsets, .. } => {
                 contents.push(Content::LostUntil(offsets.end));
                 continue;
             }
         };
+        let loaded = source.load(&store.packs.reader.io, header).await;
+        let batch = &*loaded.map_err(|error| failed(directory, error))?;
         recovery.journal_bytes += batch.len() as u64;
         let epoch = header.stamp.epoch;
         if epochs.last().is_none_or(|last| last.epoch != epoch) {

@@ -7,13 +7,14 @@
 
 use std::collections::VecDeque;
 use std::num::NonZeroUsize;
+use std::ops::Range;
 
 use palisade_engine_format::id::{BLOCK_BYTES, Epoch, Offset, PartitionId};
 use palisade_engine_format::{BatchHeader, FrameSequence, GROUP_HEADER_BYTES, LogPoint, WallTime};
 
 use crate::log::read::tail_cache::TailCache;
 use crate::log::write::buffer::GROUP_BUFFER_BYTES_MAX;
-use crate::parts::journal::{EntryId, EntrySpan, FrameHold, LiveFrames};
+use crate::parts::journal::{Entry, EntryId, EntrySpan, FrameHold, LiveFrames};
 
 /// The most journaled bytes in one write-back. A partition with this many is written back without
 /// waiting for the journal to fill up.
@@ -137,8 +138,32 @@ impl JournalBacklog {
     /// The append time of the oldest journal-only batch.
     pub(crate) fn first_time<O>(&self, frames: &LiveFrames<O>) -> Option<WallTime> {
         let oldest = frames.entry(self.journal_only.as_ref()?.oldest);
+        if let Some(batches) = oldest.in_file() {
+            return Some(batches.first_time);
+        }
         let header = BatchHeader::decode(frames.batches(oldest));
         Some(header.expect("this process wrote the batch").stamp.append_time)
+    }
+
+    /// The end of the journal-only entries that are in durable frames.
+    pub(crate) fn durable_end(&self) -> Option<Offset> {
+        self.journal_only.as_ref().map(|entries| entries.durable_end.end)
+    }
+
+    /// Lists the journal-only entries with records in `offsets`, oldest first.
+    pub(crate) fn entries_in<'a, O>(
+        &self,
+        frames: &'a LiveFrames<O>,
+        offsets: Range<Offset>,
+    ) -> Vec<&'a Entry<O>> {
+        let chain = self.journal_only.iter().flat_map(|it| frames.chain(it.newest, it.oldest));
+        let mut entries: Vec<_> = chain
+            .map(|(_, entry)| entry)
+            .take_while(|entry| entry.span.next_offset > offsets.start)
+            .filter(|entry| entry.span.base_offset < entry.span.next_offset.min(offsets.end))
+            .collect();
+        entries.reverse();
+        entries
     }
 
     /// Records that the frame of a journal-only entry is durable.

@@ -2,6 +2,7 @@
 
 pub(crate) mod append;
 pub(crate) mod backlog;
+mod eviction;
 pub(crate) mod lifecycle;
 pub(crate) mod submit;
 pub(crate) mod write_back;

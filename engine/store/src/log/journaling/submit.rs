@@ -11,6 +11,7 @@ use palisade_engine_io::disk::DiskError;
 use crate::listener::StoreEvent;
 use crate::log::StoredLog;
 use crate::log::journaling::append::FillOutcome;
+use crate::log::journaling::eviction::evict_durable_frames;
 use crate::log::write::group_commit::GROUP_BYTES_TARGET;
 use crate::log::write::route::DIRECT_BYTES_MIN;
 use crate::log::write::work::WriteWork;
@@ -268,6 +269,7 @@ impl Store {
         let (submitted, bytes) = self.journal.borrow().frames.write_of(sequence);
         self.note_written(bytes, submitted, now);
         self.journal.complete(sequence, now, StoredLog::complete_journal_entry);
+        evict_durable_frames(self);
         self.run_queue.push_journal();
     }
 

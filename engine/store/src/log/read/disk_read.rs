@@ -16,6 +16,7 @@ use palisade_engine_io::arena::SharedExtent;
 use palisade_engine_io::disk::{Disk, DiskError, OpenMode};
 use palisade_engine_io::{AnyDisk, AnyFile};
 
+use super::journaled::read_journaled;
 use super::open_segments::OpenSegment;
 use super::scan_table::Scan;
 use crate::error::ReadError;
@@ -256,12 +257,24 @@ impl StoredLog {
         })
     }
 
-    /// Reads from one segment. Returns `None` if a non-blocking step would have to wait for the
-    /// disk.
+    /// Reads from one segment, or from the journal. Returns `None` if a non-blocking step would
+    /// have to wait for the disk.
     async fn read_segment(
         self: &Rc<Self>,
         step: ReadStep,
     ) -> Result<Option<SegmentRuns>, ReadError> {
+        if self.state.borrow().is_read_from_journal(step.from) {
+            if step.blocking == Blocking::ReadyOnly {
+                return Ok(None);
+            }
+            let offsets = step.from..self.readable_end(step.reach);
+            if let Some((runs, next_offset)) =
+                Box::pin(read_journaled(self, offsets, step.bytes_max)).await?
+            {
+                let cursor = SegmentCursor::first(next_offset);
+                return Ok(Some(SegmentRuns { runs, next_offset, cursor }));
+            }
+        }
         let packed = self.state.borrow().segments.packed_at(step.from);
         if let Some(segment) = packed {
             return match step.blocking {

@@ -2,6 +2,7 @@
 
 pub(crate) mod background;
 pub(crate) mod disk_read;
+mod journaled;
 pub(crate) mod map;
 pub(crate) mod open_segments;
 pub(crate) mod pack_scan;

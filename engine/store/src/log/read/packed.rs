@@ -21,7 +21,7 @@ use crate::parts::segment::reader::SegmentRuns;
 use crate::parts::segment::{SegmentCursor, SegmentReadError};
 
 /// The most that one read takes from packs.
-const READ_BYTES_MAX: usize = 1 << 20;
+pub(super) const READ_BYTES_MAX: usize = 1 << 20;
 
 /// The size of one step of a search by time.
 const SEARCH_BYTES: usize = 16 << 10;

@@ -1,9 +1,9 @@
 //! The tail cache: a partition's newest groups, from which tail readers and followers are served
 //! without a copy.
 //!
-//! It holds a contiguous range of submitted groups. A group is evicted only when it is durable in a
-//! segment, so every offset is always here or on disk (scenario L11). Journal
-//! entries are added only when a reader asks for the cache, so unread partitions do not pay for it.
+//! It holds a contiguous range of submitted groups. A group is evicted only when it can be read
+//! elsewhere (scenario L11). Journal entries are added only when a reader asks for the cache or
+//! their frame is evicted, so the small appends of unread partitions do not pay for it.
 //!
 //! A large cache makes every append copy into memory that has left the CPU cache, and a small one
 //! sends slightly late readers to the disk. So it shrinks to 1 MiB after 10 s without tail readers
@@ -138,10 +138,10 @@ impl TailCache {
         self.groups.back().map_or(self.start, CachedGroup::after)
     }
 
-    /// Makes the cache start at `point`, whether or not it had the entries up to there.
+    /// Makes the cache start at `point` or later, whether or not it had the entries up to there.
     pub(crate) fn start_at(&mut self, point: LogPoint) {
         while self.groups.pop_front_if(|group| group.after() <= point).is_some() {}
-        self.start = point;
+        self.start = self.start.max(point);
     }
 
     /// Adds the batches of a group that was just framed.
@@ -187,11 +187,11 @@ impl TailCache {
         self.groups.truncate(kept);
     }
 
-    /// Evicts the oldest groups up to `point`, but not beyond `segments_end`, the end of what is
-    /// durable in segments.
-    pub(crate) fn forget_until(&mut self, point: LogPoint, segments_end: Offset) {
+    /// Evicts the oldest groups up to `point`, but not beyond `stored_end`, up to which records can
+    /// be read without the cache.
+    pub(crate) fn forget_until(&mut self, point: LogPoint, stored_end: Offset) {
         let goes =
-            |group: &mut CachedGroup| group.after() <= point && group.next_offset <= segments_end;
+            |group: &mut CachedGroup| group.after() <= point && group.next_offset <= stored_end;
         while let Some(group) = self.groups.pop_front_if(goes) {
             self.start = group.after();
         }

@@ -8,6 +8,7 @@ use palisade_engine_format::id::Offset;
 use palisade_engine_format::{ClosedSegment, WallTime};
 
 use super::disk_read::{INDEX_READ_BYTES, MEMORY_ATTEMPTS_MAX, SegmentSource};
+use super::journaled::{TimeSearch, find_journaled_time};
 use crate::error::ReadError;
 use crate::log::StoredLog;
 use crate::parts::device::gate::ReadPriority;
@@ -36,7 +37,6 @@ impl StoredLog {
                     if offset >= committed {
                         return Ok(committed);
                     }
-                    // Journal-only batches are in the tail cache but in no segment.
                     let cache = state.cache(&self.store, self.offsets.end());
                     if cache.start().is_some_and(|start| start <= offset) {
                         let found = cache.find_time(offset, time);
@@ -44,6 +44,14 @@ impl StoredLog {
                             found.map_or(committed, |found| found.max(offset).min(committed))
                         );
                     }
+                }
+                if self.state.borrow().is_read_from_journal(offset) {
+                    let offsets = offset..self.demand().committed;
+                    match Box::pin(find_journaled_time(self, offsets, time)).await? {
+                        TimeSearch::Found(found) => return Ok(self.clamp_found(found.max(offset))),
+                        TimeSearch::ContinueAt(next) => offset = next,
+                    }
+                    continue;
                 }
                 let packed = self.state.borrow().segments.packed_at(offset);
                 if let Some(segment) = packed {

@@ -161,6 +161,13 @@ impl DiskAccount {
         self.needed_for_packing(0)
     }
 
+    /// The size to which a bulk file may grow. The reserve lets a collection rewrite it, and a few
+    /// such files cause no pressure.
+    pub(crate) fn bulk_bytes_max(&self) -> u64 {
+        let spare_bytes = self.available_bytes.get().saturating_sub(2 * self.reserve_bytes());
+        (spare_bytes / 4).min(self.packs_reserve_bytes.get() / 2)
+    }
+
     pub(crate) fn merged_bytes_max(&self, journal_bytes: u64) -> u64 {
         journal_bytes.saturating_mul(MERGED_JOURNALS).min(self.packs_reserve_bytes.get() / 2)
     }

@@ -1,7 +1,8 @@
 //! Decides which frames go to a bulk file instead of the circular journal file. No I/O.
 //!
 //! A bulk file is filled once, and then becomes a pack in which the long entries stay where they
-//! are. Source: `docs/STORAGE.md#shared-storage`.
+//! are. Files grow with the traffic, because each pack costs several syncs. Source:
+//! `docs/STORAGE.md#bulk-files`.
 //!
 //! A flush gives the file a second name. A rename would not do, because recovery needs the frames
 //! until the table names the pack, and while a hot partition has entries in them. Without hard
@@ -11,7 +12,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use palisade_engine_format::FrameSequence;
-use palisade_engine_format::id::Position;
+use palisade_engine_format::id::{BLOCK_BYTES, Position};
 use palisade_engine_format::pack::index_bytes_max;
 
 use super::entries::Entry;
@@ -28,6 +29,16 @@ const FRAME_BYTES_MIN: usize = 32 << 10;
 /// A file has room for an index with one run per this many bytes of frames.
 const BYTES_PER_RUN: u64 = 2 << 10;
 
+/// A new file has room for this many times the frames of the last one.
+const GROWTH: u64 = 4;
+
+/// A frame in a bulk file.
+pub(crate) struct BulkFrame<F> {
+    pub(crate) sequence: FrameSequence,
+    pub(crate) file: F,
+    pub(crate) position: Position,
+}
+
 /// One bulk file, and the frames in it.
 #[derive(Debug)]
 pub(crate) struct BulkFile<F> {
@@ -37,10 +48,20 @@ pub(crate) struct BulkFile<F> {
     space: Range<Position>,
     is_recycled: bool,
     frames: Vec<(FrameSequence, Position)>,
+    /// The number of frames that have been offered for eviction.
+    offered: usize,
     end: Position,
 }
 
 impl<F> BulkFile<F> {
+    fn used_bytes(&self) -> u64 {
+        self.end.0 - self.space.start.0
+    }
+
+    fn capacity_bytes(&self) -> u64 {
+        self.space.end.0 - self.space.start.0
+    }
+
     /// The positions of the frames.
     pub(crate) fn used(&self) -> Range<Position> {
         self.space.start..self.end
@@ -52,7 +73,7 @@ impl<F> BulkFile<F> {
             return None;
         }
         let index = self.frames.binary_search_by_key(&entry.frame, |(frame, _)| *frame).ok()?;
-        Some(self.frames[index].1.plus(u64::from(entry.range.start)))
+        Some(entry.position_in(self.frames[index].1))
     }
 }
 
@@ -69,8 +90,11 @@ pub(crate) struct WantedFile {
 /// The bulk files of one journal.
 #[derive(Debug)]
 pub(crate) struct BulkFiles<F> {
-    /// The positions for frames in a new file. Empty if the journal uses no bulk files.
-    space: Range<Position>,
+    /// The bytes for frames in the smallest new file, the largest one, and the next one. They are
+    /// zero if the journal uses no bulk files.
+    bytes_min: u64,
+    bytes_max: u64,
+    next_bytes: u64,
     can_allocate: bool,
     pub(crate) recycled: RecycledPacks,
     /// The file that takes frames, and the one after it.
@@ -84,13 +108,13 @@ pub(crate) struct BulkFiles<F> {
 }
 
 impl<F: Clone> BulkFiles<F> {
-    /// Each file will hold up to `frame_bytes` of frames. Zero disables bulk files.
-    pub(super) fn new(frame_bytes: u64) -> BulkFiles<F> {
-        let runs_max = usize::try_from(frame_bytes / BYTES_PER_RUN).expect("it fits in memory");
-        let start = Position(index_bytes_max(runs_max));
+    /// A new file will hold between `bytes_min` and `bytes_max` of frames. Zero disables bulk files.
+    pub(super) fn new(bytes_min: u64, bytes_max: u64) -> BulkFiles<F> {
         BulkFiles {
-            space: start..start.plus(frame_bytes),
-            can_allocate: frame_bytes > 0,
+            bytes_min,
+            bytes_max,
+            next_bytes: bytes_min,
+            can_allocate: bytes_min > 0,
             recycled: RecycledPacks::default(),
             ready: VecDeque::new(),
             closed: VecDeque::new(),
@@ -108,7 +132,7 @@ impl<F: Clone> BulkFiles<F> {
     /// Places the open frame, unless it belongs in the circular file.
     pub(super) fn place(&mut self, frame: FrameSequence, bytes: usize) -> Option<(F, Position)> {
         let long_bytes = std::mem::take(&mut self.long_bytes);
-        if long_bytes < bytes / 4 * 3 || self.space.is_empty() {
+        if long_bytes < bytes / 4 * 3 || self.bytes_min == 0 {
             return None;
         }
         let is_large = long_bytes >= FRAME_BYTES_MIN;
@@ -124,14 +148,41 @@ impl<F: Clone> BulkFiles<F> {
         Some((current.file.clone(), position))
     }
 
-    /// How many quarters of a new file's space lie before `end`.
-    fn quarters_before(&self, end: Position) -> u64 {
-        4 * end.0.saturating_sub(self.space.start.0) / (self.space.end.0 - self.space.start.0)
+    /// Returns whether a file has enough frames to become a pack. The flush copies fewer.
+    fn is_worth_a_pack(&self, file: &BulkFile<F>) -> bool {
+        file.used_bytes() >= self.bytes_min / 4
+    }
+
+    /// Takes the current file's next frame below `durable_end`. A file that a flush would copy keeps
+    /// its frames in memory.
+    pub(super) fn take_evictable(&mut self, durable_end: FrameSequence) -> Option<BulkFrame<F>> {
+        let (sequence, position) = self.next_evictable().filter(|(it, _)| *it < durable_end)?;
+        let current = self.ready.front_mut()?;
+        current.offered += 1;
+        Some(BulkFrame { sequence, file: current.file.clone(), position })
+    }
+
+    fn next_evictable(&self) -> Option<(FrameSequence, Position)> {
+        let current = self.ready.front().filter(|current| self.is_worth_a_pack(current))?;
+        current.frames.get(current.offered).copied()
+    }
+
+    /// The size of the frames that will be offered for eviction when they are durable.
+    pub(super) fn evictable_bytes(&self) -> usize {
+        let range = self.next_evictable().zip(self.ready.front());
+        let bytes = range.map_or(0, |((_, start), current)| current.end.0 - start.0);
+        usize::try_from(bytes).expect("the frames are in memory")
     }
 
     /// Returns whether the current file should become a pack, before it is full.
     pub(crate) fn is_flush_due(&self) -> bool {
-        self.ready.front().is_some_and(|current| self.quarters_before(current.end) >= 2)
+        let Some(current) = self.ready.front() else { return false };
+        let Some((_, last)) = current.frames.last() else { return false };
+        // The flush cuts off the unused space, so a recycled file would shrink with each use.
+        let margin_bytes =
+            if current.is_recycled { current.end.0 - last.0 } else { self.bytes_min / 2 };
+        current.used_bytes() >= self.bytes_min / 2
+            && current.end.plus(margin_bytes) >= current.space.end
     }
 
     /// Ends the current file, if it has a frame or keeps small frames from a recycled one. Returns
@@ -141,24 +192,49 @@ impl<F: Clone> BulkFiles<F> {
         if current.frames.is_empty() && (current.is_recycled || self.recycled.is_empty()) {
             return None;
         }
-        self.close_current().filter(|closed| self.quarters_before(closed.end) >= 1)
+        self.next_bytes = (GROWTH * current.used_bytes()).clamp(self.bytes_min, self.bytes_max);
+        self.close_file(0).filter(|closed| self.is_worth_a_pack(closed))
     }
 
-    /// Ends all files. The next flush copies their entries.
-    pub(crate) fn close_all(&mut self) {
-        while self.close_current().is_some() {}
+    /// Ends all files, and the next flush copies their entries. A file whose frames have left
+    /// memory is not ended; returns whether there is one, which a flush should make a pack.
+    pub(crate) fn close_all(&mut self) -> bool {
+        let has_evicted = self.ready.front().is_some_and(|current| current.offered > 0);
+        while self.close_file(usize::from(has_evicted)).is_some() {}
+        has_evicted
     }
 
-    fn close_current(&mut self) -> Option<BulkFile<F>> {
-        let current = self.ready.pop_front()?;
-        let last = current.frames.last().map_or(FrameSequence(0), |(last, _)| *last);
-        self.closed.push_back((current.number, last));
-        Some(current)
+    /// Returns to small files, and ends the large ones that are unused. Returns whether the current
+    /// file is large, so that a flush should end it.
+    pub(crate) fn shrink(&mut self) -> bool {
+        self.next_bytes = self.bytes_min;
+        let bytes_max = self.bytes_min / 4 * 5;
+        let is_large = |file: &BulkFile<F>| file.capacity_bytes() > bytes_max;
+        while let Some(at) = self.ready.iter().position(|it| is_large(it) && it.frames.is_empty()) {
+            self.close_file(at);
+        }
+        self.ready.front().is_some_and(is_large)
+    }
+
+    fn close_file(&mut self, index: usize) -> Option<BulkFile<F>> {
+        let file = self.ready.remove(index)?;
+        let last = file.frames.last().map_or(FrameSequence(0), |(last, _)| *last);
+        self.closed.push_back((file.number, last));
+        Some(file)
     }
 
     /// Returns whether frames are likely to use a deleted pack's file, and it has a useful size.
     pub(crate) fn wants_recycled(&self, pack: &RecycledPack) -> bool {
-        self.recycled.has_room_for(pack) && (1..=4).contains(&self.quarters_before(pack.data.end))
+        let space = self.space_in(pack);
+        let bytes = space.end.0.saturating_sub(space.start.0);
+        self.recycled.has_room_for(pack)
+            && (self.bytes_min / 4..self.bytes_max / 4 * 5).contains(&bytes)
+    }
+
+    /// The positions for frames in the file of a deleted pack.
+    fn space_in(&self, pack: &RecycledPack) -> Range<Position> {
+        let data_bytes = pack.data.end.0 - pack.data.start.0;
+        index_end_for(data_bytes.max(self.bytes_min))..pack.data.end
     }
 
     /// Returns whether a file should be created, or removed now that no frame below `tail` counts.
@@ -175,19 +251,25 @@ impl<F: Clone> BulkFiles<F> {
         self.closed.pop_front_if(|(_, last)| *last < tail).map(|(number, _)| number)
     }
 
-    /// Takes the next file to prepare. A recycled one is not extended: the frames that it has no
-    /// room for are copied to its end by the flush, so it is large enough the next time.
-    pub(crate) fn take_wanted(&mut self) -> Option<WantedFile> {
+    /// Takes the next file to prepare. A new one grows only up to `spare_bytes`. A recycled one is
+    /// not extended: the frames that it has no room for are copied to its end by the flush, so it
+    /// is large enough the next time.
+    pub(crate) fn take_wanted(&mut self, spare_bytes: u64) -> Option<WantedFile> {
         if !std::mem::take(&mut self.is_file_wanted) || self.ready.len() >= 2 {
             return None;
         }
         let recycled = self.recycled.pop();
-        let end = recycled
-            .as_ref()
-            .map(|it| it.data.end)
-            .or(self.can_allocate.then_some(self.space.end))?;
+        let space = match &recycled {
+            Some(pack) => self.space_in(pack),
+            None if self.can_allocate => {
+                let bytes = self.next_bytes.min(spare_bytes).max(self.bytes_min);
+                let start = index_end_for(bytes);
+                start..start.plus(bytes.next_multiple_of(BLOCK_BYTES as u64))
+            }
+            None => return None,
+        };
         self.last_number += 1;
-        Some(WantedFile { number: self.last_number, space: self.space.start..end, recycled })
+        Some(WantedFile { number: self.last_number, space, recycled })
     }
 
     /// Adds a file from [`take_wanted`](Self::take_wanted).
@@ -200,6 +282,7 @@ impl<F: Clone> BulkFiles<F> {
             space,
             is_recycled,
             frames: Vec::new(),
+            offered: 0,
             end,
         });
     }
@@ -219,6 +302,12 @@ impl<F: Clone> BulkFiles<F> {
     }
 }
 
+/// The end of the room for an index, in a file for `frame_bytes` of frames.
+fn index_end_for(frame_bytes: u64) -> Position {
+    let runs_max = usize::try_from(frame_bytes / BYTES_PER_RUN).expect("it fits in memory");
+    Position(index_bytes_max(runs_max))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -231,9 +320,9 @@ mod tests {
     }
 
     fn with_one_file() -> BulkFiles<char> {
-        let mut files = BulkFiles::new(6 * FRAME as u64);
+        let mut files = BulkFiles::new(6 * FRAME as u64, 40 * FRAME as u64);
         assert_eq!(place(&mut files, 1, FRAME), None);
-        let wanted = files.take_wanted().unwrap();
+        let wanted = files.take_wanted(u64::MAX).unwrap();
         files.add(wanted, 'a');
         files
     }
@@ -243,9 +332,9 @@ mod tests {
         let mut files = with_one_file();
 
         assert_eq!(place(&mut files, 2, FRAME / 2), None);
-        assert!(files.take_wanted().is_none());
+        assert!(files.take_wanted(u64::MAX).is_none());
         assert_eq!(place(&mut files, 3, FRAME / 4 * 3), Some('a'));
-        assert!(files.take_wanted().is_some(), "the next file is prepared");
+        assert!(files.take_wanted(u64::MAX).is_some(), "the next file is prepared");
     }
 
     #[test]
@@ -260,6 +349,57 @@ mod tests {
             states[1..],
             [(true, false), (true, true), (true, true), (true, true), (true, true), (false, true)]
         );
+    }
+
+    /// Fills the current file until its flush is due, and replaces it. Returns the frames that the
+    /// new file has room for.
+    fn fill_and_replace(files: &mut BulkFiles<char>, spare_bytes: u64) -> u64 {
+        while !files.is_flush_due() {
+            assert!(place(files, 2, FRAME).is_some());
+        }
+        assert!(files.close().is_some());
+        let wanted = files.take_wanted(spare_bytes).unwrap();
+        files.add(wanted, 'b');
+        files.ready[0].capacity_bytes() / FRAME as u64
+    }
+
+    #[test]
+    fn files_grow_up_to_the_limit_and_the_spare_space() {
+        let mut files = with_one_file();
+
+        let sizes = [u64::MAX, u64::MAX, u64::MAX, 9 * FRAME as u64, 0]
+            .map(|spare_bytes| fill_and_replace(&mut files, spare_bytes));
+
+        assert_eq!(sizes, [12, 36, 40, 9, 6]);
+    }
+
+    #[test]
+    fn shrinking_ends_a_large_file_only_if_it_is_unused() {
+        for frames in [0, 1] {
+            let mut files = with_one_file();
+            fill_and_replace(&mut files, u64::MAX);
+            (0..frames).for_each(|_| assert!(place(&mut files, 3, FRAME).is_some()));
+
+            assert_eq!(files.shrink(), frames > 0);
+
+            assert_eq!(files.ready().count(), frames);
+        }
+    }
+
+    #[test]
+    fn frames_are_evicted_once_they_are_durable_and_worth_a_pack() {
+        let mut files = with_one_file();
+        let evict = |files: &mut BulkFiles<char>, durable_end| {
+            files.take_evictable(FrameSequence(durable_end)).map(|frame| frame.sequence.0)
+        };
+
+        place(&mut files, 2, FRAME);
+        assert_eq!(evict(&mut files, 3), None);
+        place(&mut files, 3, FRAME);
+
+        assert_eq!([evict(&mut files, 3), evict(&mut files, 3)], [Some(2), None]);
+        assert_eq!(files.evictable_bytes(), FRAME);
+        assert_eq!([evict(&mut files, 4), evict(&mut files, 4)], [Some(3), None]);
     }
 
     #[test]
@@ -281,11 +421,12 @@ mod tests {
             files.place(FrameSequence(2), FRAME / 4).map(|(file, _)| file)
         };
         for name in ["b", "c"] {
-            files.recycled.push(RecycledPack { path: name.into(), data: files.space.clone() });
+            let data = files.ready[0].space.clone();
+            files.recycled.push(RecycledPack { path: name.into(), data });
         }
 
         assert_eq!(place_small(&mut files), None);
-        let wanted = files.take_wanted().unwrap();
+        let wanted = files.take_wanted(u64::MAX).unwrap();
         files.add(wanted, 'c');
         assert!(files.close().is_none());
 

@@ -8,8 +8,10 @@ use std::collections::VecDeque;
 use std::num::NonZeroU64;
 use std::ops::Range;
 
-use palisade_engine_format::FrameSequence;
-use palisade_engine_format::id::{Epoch, Offset};
+use palisade_engine_format::id::{Epoch, Offset, Position};
+use palisade_engine_format::pack::Run;
+use palisade_engine_format::{FrameSequence, WallTime};
+use palisade_engine_io::AnyFile;
 
 /// The number of an entry. Later entries have higher numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,6 +22,11 @@ impl EntryId {
 
     pub(crate) fn next(self) -> EntryId {
         EntryId(self.0.saturating_add(1))
+    }
+
+    /// Yields this entry and those after it, up to but not including `end`.
+    pub(crate) fn up_to(self, end: EntryId) -> impl Iterator<Item = EntryId> + Clone {
+        std::iter::successors(Some(self), |id| Some(id.next())).take_while(move |id| *id < end)
     }
 }
 
@@ -32,6 +39,24 @@ pub(crate) struct EntrySpan {
     pub(crate) epoch: Epoch,
 }
 
+/// The batches of an entry that is only in a bulk file.
+#[derive(Clone, Debug)]
+pub(crate) struct BatchesInFile {
+    pub(crate) file: AnyFile,
+    /// The append time of the first batch.
+    pub(crate) first_time: WallTime,
+    /// The batches and their position. The flush decides which segment they belong to.
+    pub(crate) run: Run,
+}
+
+/// Where an entry's batches are once its frame has left memory.
+#[derive(Debug)]
+pub(crate) enum Evicted {
+    /// The entry has short batches, which a flush will sort.
+    Copied(Vec<u8>),
+    InFile(BatchesInFile),
+}
+
 /// One entry. `O` is its owner.
 #[derive(Debug)]
 pub(crate) struct Entry<O> {
@@ -42,12 +67,26 @@ pub(crate) struct Entry<O> {
     pub(super) frame: FrameSequence,
     /// The position of the batches in the frame.
     pub(super) range: Range<u32>,
+    pub(super) evicted: Option<Box<Evicted>>,
 }
 
 impl<O> Entry<O> {
     /// The size of the entry's batches.
     pub(crate) fn bytes(&self) -> usize {
         self.range.len()
+    }
+
+    /// The position of the batches, given that of their frame.
+    pub(crate) fn position_in(&self, frame: Position) -> Position {
+        frame.plus(u64::from(self.range.start))
+    }
+
+    /// Returns the batches' description, unless they are in memory.
+    pub(crate) fn in_file(&self) -> Option<&BatchesInFile> {
+        match self.evicted.as_deref()? {
+            Evicted::InFile(batches) => Some(batches),
+            Evicted::Copied(_) => None,
+        }
     }
 
     pub(super) fn range(&self) -> Range<usize> {
@@ -121,7 +160,7 @@ mod tests {
         let span = EntrySpan { base_offset: Offset(0), next_offset: Offset(1), epoch: Epoch::NONE };
         let owner = Some(owner);
         let frame = FrameSequence(1);
-        entries.push(Entry { owner, previous, span, frame, range: 0..1 })
+        entries.push(Entry { owner, previous, span, frame, range: 0..1, evicted: None })
     }
 
     #[test]

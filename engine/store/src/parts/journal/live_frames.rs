@@ -1,5 +1,5 @@
 //! The frames that a journal still needs, with their entries: the open frame, those in flight, and
-//! the durable ones that have entries to write back. It does no I/O and knows nothing of the file.
+//! the durable ones that have entries to write back. It does no I/O.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -10,20 +10,23 @@ use palisade_engine_format::id::PartitionId;
 use palisade_engine_format::{FrameHeader, FrameSequence};
 use palisade_engine_io::arena::SharedExtent;
 
-use super::entries::{Entries, Entry, EntryId, EntrySpan};
+use super::entries::{Entries, Entry, EntryId, EntrySpan, Evicted};
 use super::frame::OpenFrame;
 
 /// The most released holds that are kept for reuse, so that the steady state does not allocate.
 const SPARE_HOLDS_MAX: usize = 1024;
 
-/// Keeps a frame, and all later ones, in memory and in the file. A partition holds the frame of its
-/// oldest entry that is not durable in a segment.
+/// Keeps a frame, and all later ones, live. A partition holds the frame of its oldest entry that is
+/// not durable in a segment.
 pub(crate) type FrameHold = Rc<FrameSequence>;
 
 #[derive(Debug)]
 struct SealedFrame {
     hold: FrameHold,
-    bytes: SharedExtent,
+    /// `None` once the frame is evicted.
+    bytes: Option<SharedExtent>,
+    /// The size of `bytes`, or else of the entries that were copied out of them.
+    memory_bytes: usize,
     entries_end: EntryId,
     submitted: Duration,
     is_written: bool,
@@ -55,6 +58,8 @@ pub(crate) struct LiveFrames<O> {
     memory_bytes: usize,
     /// The bytes of the entries whose write-back has not started.
     journal_only_bytes: usize,
+    /// The part of `journal_only_bytes` that is only in bulk files.
+    in_file_bytes: usize,
     spare_holds: Vec<FrameHold>,
 }
 
@@ -72,6 +77,7 @@ impl<O> LiveFrames<O> {
             write_back_from: entry,
             memory_bytes: 0,
             journal_only_bytes: 0,
+            in_file_bytes: 0,
             spare_holds: Vec::new(),
         }
     }
@@ -81,7 +87,11 @@ impl<O> LiveFrames<O> {
         *self.open_hold
     }
 
-    /// Returns whether a sealed frame before `end` is still in memory.
+    pub(super) fn has_sealed(&self) -> bool {
+        !self.sealed.is_empty()
+    }
+
+    /// Returns whether a sealed frame before `end` is still live.
     pub(super) fn has_frame_before(&self, end: FrameSequence) -> bool {
         self.sealed.front().is_some_and(|frame| *frame.hold < end)
     }
@@ -106,7 +116,7 @@ impl<O> LiveFrames<O> {
     /// When a frame in flight was submitted, and its size.
     pub(crate) fn write_of(&self, sequence: FrameSequence) -> (Duration, usize) {
         let frame = &self.sealed[self.index_of(sequence)];
-        (frame.submitted, frame.bytes.len())
+        (frame.submitted, frame.memory_bytes)
     }
 
     /// The memory of the sealed frames.
@@ -117,6 +127,11 @@ impl<O> LiveFrames<O> {
     #[inline]
     pub(crate) fn journal_only_bytes(&self) -> usize {
         self.journal_only_bytes
+    }
+
+    /// The part of the journal-only bytes that is in memory.
+    pub(super) fn journal_only_memory_bytes(&self) -> usize {
+        self.journal_only_bytes - self.in_file_bytes
     }
 
     /// Adds an entry of `bytes` to the open frame, and lets `write` fill in its batches. `previous`
@@ -133,7 +148,7 @@ impl<O> LiveFrames<O> {
         self.journal_only_bytes += bytes;
         let owner = Some(owner);
         let frame = self.next_sequence();
-        self.entries.push(Entry { owner, previous, span, frame, range })
+        self.entries.push(Entry { owner, previous, span, frame, range, evicted: None })
     }
 
     pub(crate) fn entry(&self, id: EntryId) -> &Entry<O> {
@@ -155,6 +170,11 @@ impl<O> LiveFrames<O> {
     /// The first entry that is not durable.
     pub(crate) fn durable_end(&self) -> EntryId {
         self.durable.entry
+    }
+
+    /// The first frame that is not durable.
+    pub(super) fn durable_frame_end(&self) -> FrameSequence {
+        self.durable.frame
     }
 
     /// The first entry of the open frame.
@@ -190,14 +210,53 @@ impl<O> LiveFrames<O> {
         id < self.durable.entry
     }
 
-    pub(crate) fn batches(&self, entry: &Entry<O>) -> &[u8] {
-        let frame = self.sealed_frame(entry.frame);
-        &frame.map_or(self.open.as_slice(), |frame| frame.bytes.as_slice())[entry.range()]
+    /// The batches of an entry, which must not be [only in a file](Entry::in_file).
+    pub(crate) fn batches<'a>(&'a self, entry: &'a Entry<O>) -> &'a [u8] {
+        if let Some(Evicted::Copied(batches)) = entry.evicted.as_deref() {
+            return batches;
+        }
+        let frame = match self.sealed_frame(entry.frame) {
+            Some(frame) => frame.bytes.as_ref().expect("the entry is in memory").as_slice(),
+            None => self.open.as_slice(),
+        };
+        &frame[entry.range()]
     }
 
-    /// The batches of an entry, without a copy. Returns `None` while its frame is open.
+    /// The batches of an entry, without a copy. Returns `None` if its frame is open or evicted.
     pub(crate) fn shared_batches(&self, entry: &Entry<O>) -> Option<SharedExtent> {
-        Some(self.sealed_frame(entry.frame)?.bytes.slice(entry.range()))
+        Some(self.sealed_frame(entry.frame)?.bytes.as_ref()?.slice(entry.range()))
+    }
+
+    /// The entries of a sealed frame. Returns `None` if the frame is no longer live.
+    pub(crate) fn entries_of(&self, sequence: FrameSequence) -> Option<Range<EntryId>> {
+        if sequence < *self.sealed.front()?.hold {
+            return None;
+        }
+        let index = self.index_of(sequence);
+        let before = index.checked_sub(1).map(|before| self.sealed[before].entries_end);
+        Some(before.unwrap_or(self.entries.first())..self.sealed[index].entries_end)
+    }
+
+    /// Frees the memory of a durable frame. `places` says where each of its entries is from now on.
+    pub(crate) fn evict(&mut self, sequence: FrameSequence, places: Vec<Evicted>) {
+        assert!(sequence < self.durable.frame, "only a durable frame can be read from its file");
+        let ids = self.entries_of(sequence).expect("the frame is live");
+        assert!(ids.start.up_to(ids.end).count() == places.len(), "every entry has a place");
+        let mut copied_bytes = 0;
+        for (id, place) in ids.start.up_to(ids.end).zip(places) {
+            let entry = self.entries.get_mut(id);
+            assert!(entry.owner.is_some(), "the entry is journal-only");
+            match place {
+                Evicted::Copied(_) => copied_bytes += entry.bytes(),
+                Evicted::InFile(_) => self.in_file_bytes += entry.bytes(),
+            }
+            entry.evicted = Some(Box::new(place));
+        }
+        let index = self.index_of(sequence);
+        let frame = &mut self.sealed[index];
+        self.memory_bytes = self.memory_bytes - frame.memory_bytes + copied_bytes;
+        frame.memory_bytes = copied_bytes;
+        frame.bytes = None;
     }
 
     /// Holds the frame of an entry.
@@ -226,7 +285,8 @@ impl<O> LiveFrames<O> {
         self.memory_bytes += bytes.len();
         self.sealed.push_back(SealedFrame {
             hold: std::mem::replace(&mut self.open_hold, next),
-            bytes: bytes.clone(),
+            bytes: Some(bytes.clone()),
+            memory_bytes: bytes.len(),
             entries_end: self.sealed_end,
             submitted: now,
             is_written: false,
@@ -255,7 +315,7 @@ impl<O> LiveFrames<O> {
         let durable = self.durable.frame;
         let is_free = |it: &mut SealedFrame| Rc::strong_count(&it.hold) == 1 && *it.hold < durable;
         while let Some(frame) = self.sealed.pop_front_if(is_free) {
-            self.memory_bytes -= frame.bytes.len();
+            self.memory_bytes -= frame.memory_bytes;
             self.entries.release(frame.entries_end);
             if self.spare_holds.len() < SPARE_HOLDS_MAX {
                 self.spare_holds.push(frame.hold);
@@ -271,6 +331,9 @@ impl<O> LiveFrames<O> {
             let entry = self.entries.get_mut(id);
             assert!(entry.owner.take().is_some(), "an entry is written back once");
             self.journal_only_bytes -= entry.bytes();
+            if entry.in_file().is_some() {
+                self.in_file_bytes -= entry.bytes();
+            }
             next = entry.previous;
         }
     }

@@ -20,9 +20,9 @@ pub(crate) mod scan;
 pub(crate) mod space;
 pub(crate) mod state;
 
-pub(crate) use bulk::{BulkFile, LONG_ENTRY_BYTES_MIN, WantedFile};
+pub(crate) use bulk::{BulkFile, BulkFrame, LONG_ENTRY_BYTES_MIN, WantedFile};
 pub(crate) use bulk_file::{create_bulk_file, recycle_pack, remove_bulk_file};
-pub(crate) use entries::{EntryId, EntrySpan};
+pub(crate) use entries::{BatchesInFile, Entry, EntryId, EntrySpan, Evicted};
 pub(crate) use fault::JournalFault;
 pub(crate) use file::{
     create_journal, fill_with_zeros, has_failed, note_failure, remove_journal, set_journal_aside,

@@ -1,20 +1,23 @@
 //! Reads a journal after a restart, and reports each partition's recovered and lost records. It
 //! writes nothing.
 
+use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::{JournalId, Offset, PartitionId, Position};
 use palisade_engine_format::{BatchHeader, Checkpoint, FrameSequence};
-use palisade_engine_io::AnyDisk;
-use palisade_engine_io::disk::{Disk, OpenMode};
+use palisade_engine_io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode};
+use palisade_engine_io::{AnyDisk, AnyFile};
 
 use super::bulk_file::{bulk_path, is_marked, list_bulk_files};
 use super::classify::{ClassifiedJournal, classify};
 use super::fault::JournalFault;
 use super::file::{has_marker, journal_path};
 use super::scan::{PartContent, ReplayError, ScannedJournal, bulk_number, bulk_start, scan};
+use crate::parts::files::file_io::FileIo;
 
 /// An unreadable byte range that held, or may have held, records.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,11 +27,43 @@ pub struct DamagedRange {
     pub positions: Range<Position>,
 }
 
+/// Where the bytes of a replayed batch are.
+#[derive(Clone, Copy, Debug)]
+pub enum BatchSource<'a> {
+    Memory(&'a [u8]),
+    BulkFile(&'a AnyFile, Position),
+}
+
+impl<'a> BatchSource<'a> {
+    /// Returns the bytes of the batch that has `header`.
+    ///
+    /// # Errors
+    ///
+    /// The file cannot be read, or no longer has the batch that the scan has verified.
+    pub async fn load(self, io: &FileIo, header: &BatchHeader) -> Result<Cow<'a, [u8]>, DiskError> {
+        let (file, position) = match self {
+            BatchSource::Memory(batch) => return Ok(Cow::Borrowed(batch)),
+            BatchSource::BulkFile(file, position) => (file, position),
+        };
+        let bytes = header.total_bytes();
+        let mut batch = Vec::with_capacity(bytes);
+        io.read(file, position.0..position.0 + bytes as u64, &mut batch).await?;
+        let is_intact = batch.len() == bytes
+            && BatchHeader::decode(&batch).is_ok_and(|found| found == *header)
+            && header.check_payload(&batch).is_ok();
+        if !is_intact {
+            let source = std::io::Error::other("a batch has changed since the file was scanned");
+            return Err(DiskError::new(DiskOperation::Read, file.path(), Some(position), source));
+        }
+        Ok(Cow::Owned(batch))
+    }
+}
+
 /// An item that extends a log during replay.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub enum ReplayItem<'a> {
     /// An intact batch.
-    Batch(BatchHeader, &'a [u8]),
+    Batch(BatchHeader, BatchSource<'a>),
     /// Records that had been durable and cannot be read.
     Lost { offsets: Range<Offset>, place: DamagedRange },
 }
@@ -44,7 +79,14 @@ pub struct ReplayedTail<'a> {
     pub doubt: Option<DamagedRange>,
 }
 
-impl ReplayedTail<'_> {
+impl<'a> ReplayedTail<'a> {
+    fn add_if_next(&mut self, header: BatchHeader, source: BatchSource<'a>) {
+        if header.stamp.base_offset == self.end {
+            self.end = header.next_offset();
+            self.following.push(ReplayItem::Batch(header, source));
+        }
+    }
+
     fn lose(&mut self, until: Offset, place: DamagedRange) {
         if until > self.end {
             self.following.push(ReplayItem::Lost { offsets: self.end..until, place });
@@ -60,6 +102,8 @@ pub struct Replay {
     path: PathBuf,
     /// The files that were read.
     files: Vec<PathBuf>,
+    /// The bulk files that have frames, by number.
+    bulk_files: BTreeMap<u64, AnyFile>,
     /// `None` if the file is missing.
     classified: Option<ClassifiedJournal>,
     /// Whether the file or its creation marker exists. Earlier releases wrote no marker.
@@ -134,6 +178,12 @@ impl Replay {
             doubt = None;
             match &part.content {
                 PartContent::Whole(batches) => take_batches(&mut tail, batches),
+                PartContent::InBulkFile(header, position) => {
+                    let number = bulk_number(*position).expect("the batch is in a bulk file");
+                    let position = Position(position.0 - bulk_start(number).0);
+                    let source = BatchSource::BulkFile(&self.bulk_files[&number], position);
+                    tail.add_if_next(**header, source);
+                }
                 PartContent::Damaged { next_offset: Some(next), positions } => {
                     tail.lose(*next, self.place(positions));
                 }
@@ -186,10 +236,7 @@ fn take_batches<'a>(tail: &mut ReplayedTail<'a>, mut batches: &'a [u8]) {
         let header = BatchHeader::decode(batches).expect("the scan validated this batch");
         let (batch, rest) = batches.split_at(header.total_bytes());
         batches = rest;
-        if header.stamp.base_offset == tail.end {
-            tail.end = header.next_offset();
-            tail.following.push(ReplayItem::Batch(header, batch));
-        }
+        tail.add_if_next(header, BatchSource::Memory(batch));
     }
 }
 
@@ -214,6 +261,7 @@ pub fn replay<'a>(
                     journal,
                     path,
                     files: Vec::new(),
+                    bulk_files: BTreeMap::new(),
                     classified: None,
                     was_created,
                 });
@@ -221,13 +269,18 @@ pub fn replay<'a>(
             Err(error) => return Err(error.into()),
         };
         let mut files = vec![path.clone()];
+        let mut bulk_files = BTreeMap::new();
         for number in list_bulk_files(disk, directory, journal).await? {
             let bulk_path = bulk_path(&path, number);
             let start = bulk_start(number);
             let mut bulk = match disk.open(&bulk_path, OpenMode::Read).await {
                 Ok(file) => {
                     files.push(bulk_path);
-                    scan(disk, file, journal, start).await?
+                    let bulk = scan(disk, file.clone(), journal, start).await?;
+                    if !bulk.frames.is_empty() {
+                        bulk_files.insert(number, file);
+                    }
+                    bulk
                 }
                 Err(error) if error.is_missing() => {
                     ScannedJournal { missing: Some(start..start), ..ScannedJournal::default() }
@@ -240,7 +293,8 @@ pub fn replay<'a>(
             }
             scanned.add_bulk_file(bulk);
         }
-        Ok(Replay { journal, path, files, classified: Some(classify(scanned)), was_created: true })
+        let classified = Some(classify(scanned));
+        Ok(Replay { journal, path, files, bulk_files, classified, was_created: true })
     })
 }
 

@@ -57,6 +57,7 @@ fn tail_after_gap(
         journal,
         path,
         files: Vec::new(),
+        bulk_files: BTreeMap::new(),
         classified: Some(classified),
         was_created: true,
     };
@@ -121,6 +122,7 @@ fn missing_journal_is_a_loss_only_if_it_is_known_to_have_existed() {
             journal: JournalId(7),
             path: "/d".into(),
             files: Vec::new(),
+            bulk_files: BTreeMap::new(),
             classified: None,
             was_created,
         };

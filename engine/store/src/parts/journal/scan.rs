@@ -17,6 +17,8 @@ use palisade_engine_io::arena::Extent;
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile};
 use palisade_engine_io::{AnyDisk, AnyFile};
 
+use super::bulk::LONG_ENTRY_BYTES_MIN;
+
 /// The size of one read.
 const WINDOW_BYTES: usize = 1 << 20;
 
@@ -60,6 +62,8 @@ pub(super) struct Part {
 pub(super) enum PartContent {
     /// Validated batches.
     Whole(Vec<u8>),
+    /// A validated long batch of a bulk file, which may be larger than the shard's memory.
+    InBulkFile(Box<BatchHeader>, Position),
     /// A corrupt batch. `next_offset` is known if its header is intact.
     Damaged { next_offset: Option<Offset>, positions: Range<Position> },
 }
@@ -185,7 +189,7 @@ fn found_frame(bytes: &[u8], header: &FrameHeader, position: Position) -> FoundF
         parts.extend(found.into_iter().map(|part| (entry.partition, part)));
         at += batches.len();
     }
-    let is_whole = parts.iter().all(|(_, part)| matches!(part.content, PartContent::Whole(_)));
+    let is_whole = !parts.iter().any(|(_, it)| matches!(it.content, PartContent::Damaged { .. }));
     FoundFrame { positions, is_whole, parts: Some(parts) }
 }
 
@@ -207,20 +211,21 @@ fn parts_of(
         });
         let bytes = header.map_or(rest.len(), |header| header.total_bytes());
         let next_offset = header.map(|header| header.next_offset());
-        let is_whole = header.is_some_and(|header| header.check_payload(rest).is_ok());
-        match parts.last_mut() {
-            Some(Part { content: PartContent::Whole(whole), .. }) if is_whole => {
+        let position = start.plus(at as u64);
+        let stays_in_file = bytes >= LONG_ENTRY_BYTES_MIN && bulk_number(position).is_some();
+        let part = |content| Part { sequence, base_offset, content };
+        match (header.filter(|header| header.check_payload(rest).is_ok()), parts.last_mut()) {
+            (None, _) => {
+                let positions = position..position.plus(bytes as u64);
+                parts.push(part(PartContent::Damaged { next_offset, positions }));
+            }
+            (Some(header), _) if stays_in_file => {
+                parts.push(part(PartContent::InBulkFile(Box::new(header), position)));
+            }
+            (Some(_), Some(Part { content: PartContent::Whole(whole), .. })) => {
                 whole.extend_from_slice(&rest[..bytes]);
             }
-            _ => {
-                let content = if is_whole {
-                    PartContent::Whole(rest[..bytes].to_vec())
-                } else {
-                    let first = start.plus(at as u64);
-                    PartContent::Damaged { next_offset, positions: first..first.plus(bytes as u64) }
-                };
-                parts.push(Part { sequence, base_offset, content });
-            }
+            (Some(_), _) => parts.push(part(PartContent::Whole(rest[..bytes].to_vec()))),
         }
         base_offset = next_offset.unwrap_or(base_offset);
         at += bytes;

@@ -16,7 +16,7 @@ use palisade_engine_format::{
 use palisade_engine_io::AnyFile;
 use palisade_engine_io::arena::{Extent, SharedExtent};
 
-use super::bulk::BulkFiles;
+use super::bulk::{BulkFiles, BulkFrame};
 use super::bulk_file::bulk_path;
 use super::entries::{EntryId, EntrySpan};
 use super::file::journal_path;
@@ -38,7 +38,8 @@ const GROUP_MEMORY_SHARE: usize = 3;
 /// zeros.
 const LONE_LOG_FILE_SHARE: u64 = 4;
 
-/// The most bytes of frames in one bulk file.
+/// The most bytes of frames in one bulk file: in journals, and absolutely.
+const BULK_JOURNALS_MAX: u64 = 4;
 const BULK_BYTES_MAX: u64 = 512 << 20;
 
 /// With this many bytes pending, a frame is submitted even while others are in flight.
@@ -116,9 +117,9 @@ impl<O> Journal<O> {
         let shared_bytes_max = if is_large { SHARED_BYTES_MAX } else { SHARED_BYTES_MAX_SMALL };
         let share_bytes = usize::try_from(file_bytes / GROUP_FILE_SHARE).unwrap_or(usize::MAX);
         let share_bytes = share_bytes.min(memory_bytes_max / GROUP_MEMORY_SHARE);
-        // Its frames stay in memory until they are flushed, so a file of this size never overflows.
-        let bulk_bytes = (memory_bytes_max as u64).min(file_bytes / 3 * 4).min(BULK_BYTES_MAX);
-        let bulk_bytes = bulk_bytes.next_multiple_of(BLOCK_BYTES as u64);
+        let bulk_bytes_max = file_bytes.saturating_mul(BULK_JOURNALS_MAX).min(BULK_BYTES_MAX);
+        // A file's first frames stay in memory, and their size follows that of the smallest file.
+        let bulk_bytes_min = (memory_bytes_max as u64).min(file_bytes / 3 * 4).min(bulk_bytes_max);
         Journal {
             id,
             file_bytes: file_bytes.next_multiple_of(BLOCK_BYTES as u64),
@@ -129,7 +130,11 @@ impl<O> Journal<O> {
                 shared_bytes_max
             },
             shared_bytes_max,
-            bulk: BulkFiles::new(if is_large { bulk_bytes } else { 0 }),
+            bulk: if is_large {
+                BulkFiles::new(bulk_bytes_min, bulk_bytes_max)
+            } else {
+                BulkFiles::new(0, 0)
+            },
             file: if file_bytes < JOURNAL_BYTES_MIN {
                 JournalFile::Frozen
             } else {
@@ -395,9 +400,10 @@ impl<O> Journal<O> {
         // Space is free only once a durable header has released it, so there must always be room
         // for the frame with that header. Without live frames, this frame is the one.
         let spare_bytes = frame_for(self.group_bytes_max);
-        let has_space = match self.frames.memory_bytes() {
-            0 => space.fits_before_release(frame_bytes, spare_bytes),
-            _ => space.fits_with_spare(frame_bytes, spare_bytes),
+        let has_space = if self.frames.has_sealed() {
+            space.fits_with_spare(frame_bytes, spare_bytes)
+        } else {
+            space.fits_before_release(frame_bytes, spare_bytes)
         };
         has_space && self.frames.memory_bytes() + frame_bytes <= self.memory_bytes_max
     }
@@ -488,6 +494,16 @@ impl<O> Journal<O> {
         durable
     }
 
+    /// Takes the next durable frame that may leave memory, because its bulk file will become a pack.
+    pub(crate) fn take_evictable(&mut self) -> Option<BulkFrame<AnyFile>> {
+        self.bulk.take_evictable(self.frames.durable_frame_end())
+    }
+
+    /// Returns whether a flush would be due if all entries had stayed in memory.
+    pub(crate) fn has_outgrown_memory(&self) -> bool {
+        self.frames.journal_only_bytes() > self.memory_bytes_max / 2
+    }
+
     /// Frees the memory of the oldest frames that no partition holds.
     pub(crate) fn reclaim(&mut self) {
         self.frames.reclaim();
@@ -517,12 +533,15 @@ impl<O> Journal<O> {
             }
             _ => false,
         };
-        let journal_only_bytes = self.frames.journal_only_bytes();
-        journal_only_bytes > 0
+        // Frames that are about to be evicted free their memory without a flush.
+        let exceeds = |bytes: usize, limit: usize| {
+            bytes > limit && bytes > limit + self.bulk.evictable_bytes()
+        };
+        self.frames.journal_only_bytes() > 0
             && (is_occupied
                 || self.frames.has_frame_before(self.unwanted_end)
-                || journal_only_bytes > self.memory_bytes_max / 2
-                || self.frames.memory_bytes() > self.memory_bytes_max / 4 * 3)
+                || exceeds(self.frames.journal_only_memory_bytes(), self.memory_bytes_max / 2)
+                || exceeds(self.frames.memory_bytes(), self.memory_bytes_max / 4 * 3))
     }
 }
 

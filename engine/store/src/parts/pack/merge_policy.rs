@@ -14,7 +14,7 @@ pub(super) const INPUTS_MAX: usize = 32;
 const SMALL_SHARE: u64 = 4;
 
 /// Beyond this many packs, even those that read well are merged, to bound the number of files. With
-/// the default arena, that is 2 TiB.
+/// the default arena, that is at least 2 TiB.
 pub(crate) const UNMERGED_PACKS_MAX: usize = 1 << 18;
 
 /// A pack of this size, whose runs have this mean size, gains too little from a merge.

@@ -13,6 +13,7 @@ pub(crate) mod reader;
 pub(crate) mod replay;
 pub(crate) mod rewrite;
 pub(crate) mod run_parts;
+pub(crate) mod run_reader;
 pub(crate) mod search;
 #[cfg(test)]
 mod search_tests;

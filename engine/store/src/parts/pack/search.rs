@@ -13,21 +13,18 @@ use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{self, StreamExt};
-use palisade_engine_format::id::{Offset, Position, SegmentId};
+use palisade_engine_format::WallTime;
+use palisade_engine_format::id::{Offset, SegmentId};
 use palisade_engine_format::pack::{Run, RunKey};
-use palisade_engine_format::runs::{BatchRanges, BatchRuns};
-use palisade_engine_format::{FormatError, WallTime};
+use palisade_engine_format::runs::BatchRuns;
 
 use super::Pack;
 use super::packs::Packs;
 use super::reader::PackReader;
 use super::run_parts::run_parts;
+use super::run_reader::{READS_AT_ONCE, gap_error, take_batches};
 use crate::parts::files::error::SharedError;
-use crate::parts::journal::DamagedRange;
 use crate::parts::segment::SegmentReadError;
-
-/// The disk reads that one search has in flight.
-const READS_AT_ONCE: usize = 32;
 
 /// A read of one packed segment.
 #[derive(Clone, Debug)]
@@ -136,42 +133,8 @@ impl PackedRead {
             let read = async |(pack, run): (&Pack, Run)| {
                 (pack.path.clone(), run, reader.run(pack, &run).await)
             };
-            let mut loaded = stream::iter(runs).map(read).buffered(READS_AT_ONCE);
-            let mut batches = BatchRuns::default();
-            let mut taken = BatchRanges::default();
-            let mut next_offset = from;
-            while let Some((path, run, bytes)) = loaded.next().await {
-                let bytes = match bytes {
-                    Ok(bytes) => bytes,
-                    Err(_) if !batches.is_empty() => break,
-                    Err(error) => {
-                        return Err(gap_error(
-                            Some(error.into()),
-                            &path,
-                            from..run.next_offset.min(end),
-                        ));
-                    }
-                };
-                let parts = run_parts(&run, &bytes);
-                for part in parts.filter(|it| it.offsets.end > from && !it.offsets.is_empty()) {
-                    let taken_bytes = batches.bytes() + taken.bytes();
-                    let is_full = taken_bytes + part.range.len() > self.bytes_max;
-                    let is_last = is_full || part.header.is_none() || part.offsets.start >= end;
-                    if is_last && taken_bytes > 0 {
-                        batches.share(&bytes, &taken);
-                        return Ok((batches, next_offset));
-                    }
-                    if part.header.is_none() {
-                        let offsets = part.offsets.start..part.offsets.end.min(end);
-                        let positions = part.positions(&run);
-                        return Err(SegmentReadError::Corrupt { path, positions, offsets });
-                    }
-                    next_offset = part.offsets.end;
-                    taken.push(part.range);
-                }
-                batches.share(&bytes, &taken);
-                taken.clear();
-            }
+            let loaded = stream::iter(runs).map(read).buffered(READS_AT_ONCE);
+            let (batches, next_offset) = take_batches(loaded, from..end, self.bytes_max).await?;
             if batches.is_empty() {
                 // Only an index that contradicts itself gets here.
                 Err(gap_error(None, directory, from..end))
@@ -363,23 +326,4 @@ impl PackedRead {
             (true, false) => Probe::Absent,
         })
     }
-}
-
-/// The error for `offsets` that could not be read, because of `failure` if that is known.
-fn gap_error(
-    failure: Option<SharedError>,
-    path: &Path,
-    offsets: Range<Offset>,
-) -> SegmentReadError {
-    let DamagedRange { path, positions } = match failure {
-        Some(SharedError::Disk(error)) if !error.is_missing() => return error.into(),
-        Some(SharedError::Invalid {
-            path,
-            positions,
-            source: source @ FormatError::NewerVersion { .. },
-        }) => return SegmentReadError::NewerVersion { path, position: positions.start, source },
-        Some(damage) => damage.place(),
-        None => DamagedRange { path: path.to_owned(), positions: Position::ZERO..Position::ZERO },
-    };
-    SegmentReadError::Corrupt { path, positions, offsets }
 }

@@ -15,6 +15,7 @@ use palisade_engine_io::disk::{Disk, DiskError, DiskFile, OpenMode};
 use super::Pacer;
 use crate::parts::files::file_io::FileIo;
 use crate::parts::files::layout::ShardDirectory;
+use crate::parts::journal::{Entry, LiveFrames};
 
 /// A run takes no more batches once it has this size. A read fetches whole runs.
 const RUN_BYTES_TARGET: u32 = 64 << 10;
@@ -33,28 +34,55 @@ impl NewPack {
     }
 }
 
+/// Yields the headers of valid, consecutive batches.
+pub(crate) fn headers_of(mut batches: &[u8]) -> impl Iterator<Item = BatchHeader> {
+    std::iter::from_fn(move || {
+        if batches.is_empty() {
+            return None;
+        }
+        let header = BatchHeader::decode_own(batches).expect("the batches were validated");
+        batches = &batches[header.total_bytes()..];
+        Some(header)
+    })
+}
+
+/// Describes one batch as a run without a position.
+pub(crate) fn describe_batch(segment: SegmentId, header: &BatchHeader) -> Run {
+    Run {
+        segment,
+        base_offset: header.stamp.base_offset,
+        next_offset: header.next_offset(),
+        position: Position::ZERO,
+        bytes: u32::try_from(header.total_bytes()).expect("a batch is short"),
+        last_time: header.stamp.append_time,
+        has_state: header.kind == BatchKind::Marker || header.stamp.producer.id != 0,
+    }
+}
+
 /// Describes valid, consecutive batches as a run without a position. Also returns the append time
 /// of the first one.
-pub(crate) fn describe_batches(segment: SegmentId, mut batches: &[u8]) -> (WallTime, Run) {
-    let decode = |bytes| BatchHeader::decode_own(bytes).expect("the batches were validated");
-    let bytes = u32::try_from(batches.len()).expect("a run is short");
-    let first = decode(batches);
-    let mut has_state = false;
-    let mut last = first;
-    loop {
-        has_state |= last.kind == BatchKind::Marker || last.stamp.producer.id != 0;
-        batches = &batches[last.total_bytes()..];
-        if batches.is_empty() {
-            break;
-        }
-        last = decode(batches);
+pub(crate) fn describe_batches(segment: SegmentId, batches: &[u8]) -> (WallTime, Run) {
+    let mut runs = headers_of(batches).map(|header| describe_batch(segment, &header));
+    let first = runs.next().expect("there is a batch");
+    let all = runs.fold(first, |all, run| Run {
+        base_offset: all.base_offset,
+        bytes: all.bytes + run.bytes,
+        has_state: all.has_state || run.has_state,
+        ..run
+    });
+    (first.last_time, all)
+}
+
+/// Like [`describe_batches`], for a journal entry.
+pub(crate) fn describe_entry<O>(
+    segment: SegmentId,
+    frames: &LiveFrames<O>,
+    entry: &Entry<O>,
+) -> (WallTime, Run) {
+    match entry.in_file() {
+        Some(batches) => (batches.first_time, Run { segment, ..batches.run }),
+        None => describe_batches(segment, frames.batches(entry)),
     }
-    let base_offset = first.stamp.base_offset;
-    let next_offset = last.next_offset();
-    let position = Position::ZERO;
-    let last_time = last.stamp.append_time;
-    let run = Run { segment, base_offset, next_offset, position, bytes, last_time, has_state };
-    (first.stamp.append_time, run)
 }
 
 /// A pack that is being written. If that fails, the caller removes its file.

@@ -204,8 +204,9 @@ impl Cursors {
     }
 
     /// Selects the runs of a pack that continue a cursor. Each cursor gets those of one segment.
-    pub(super) fn select(&mut self, matches: &[Match<'_>]) -> Vec<WantedRun> {
-        self.packs += 1;
+    /// The pack counts as `weight` packs for the cursors that get nothing.
+    pub(super) fn select(&mut self, matches: &[Match<'_>], weight: u64) -> Vec<WantedRun> {
+        self.packs += weight;
         let mut wanted = Vec::with_capacity(matches.iter().map(|(_, runs)| runs.len()).sum());
         for &(key, runs) in matches {
             let cursor = self.by_key[key].as_mut().expect("an open cursor exists");

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, ready};
 use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, MaybeDone, maybe_done};
 use palisade_engine_format::WallTime;
-use palisade_engine_format::pack::Run;
+use palisade_engine_format::pack::{PackEntry, Run};
 use tokio::sync::oneshot;
 
 use super::cursors::Cursors;
@@ -28,9 +28,11 @@ pub(super) enum Index {
         pack: Weak<Pack>,
         sequence: u64,
         data_bytes: u64,
+        /// See [`weight_of`].
+        weight: u64,
         runs: Vec<Run>,
     },
-    /// It has this many blocks, which is more than `blocks_max`.
+    /// It has this many blocks for each unit of its weight, which is more than `blocks_max`.
     TooLarge(u64),
     Unavailable,
 }
@@ -136,6 +138,13 @@ fn poll_runs<'a>(index: &'a mut Loading, task: &mut Context<'_>) -> Poll<Option<
     })
 }
 
+/// The number of ordinary flushes that a pack stands for. A bulk file can hold many, and its runs do
+/// not get longer with its size, as those of a merged pack do.
+fn weight_of(pack: &PackEntry, journal_bytes: u64) -> u64 {
+    let flush_bytes = (journal_bytes / 4).max(1);
+    if pack.has_frames { (pack.data_bytes() / flush_bytes).max(1) } else { 1 }
+}
+
 fn load_known(store: &Rc<Store>, pack: &Rc<Pack>, blocks_max: usize) -> Loading {
     load(store, Box::pin(std::future::ready(Some(pack.clone()))), blocks_max)
 }
@@ -149,14 +158,16 @@ fn load(
     let (sender, index) = oneshot::channel();
     let load = async move {
         let pack = pack.await?;
-        if pack.entry.index_blocks() > blocks_max as u64 {
-            return Some(Index::TooLarge(pack.entry.index_blocks()));
+        let weight = weight_of(&pack.entry, owner.env.limits.journal_bytes);
+        let blocks = pack.entry.index_blocks().div_ceil(weight);
+        if blocks > blocks_max as u64 {
+            return Some(Index::TooLarge(blocks));
         }
         let mut runs = Vec::with_capacity(usize::try_from(pack.entry.runs).ok()?);
         owner.packs.reader.for_each_run(&pack, |run| runs.push(run)).await.ok()?;
         let sequence = pack.entry.sequence;
         let data_bytes = pack.entry.data_bytes();
-        Some(Index::Loaded { pack: Rc::downgrade(&pack), sequence, data_bytes, runs })
+        Some(Index::Loaded { pack: Rc::downgrade(&pack), sequence, data_bytes, weight, runs })
     };
     let send = |index: Option<Index>| drop(sender.send(index.unwrap_or(Index::Unavailable)));
     store.env.runtime.spawn(Box::pin(load.map(send)));

@@ -5,8 +5,8 @@
 //! consumer must drop what a scan has read of a log that was truncated below its high watermark.
 //!
 //! A cache of chunks would not do: one read of 1 MiB touches hundreds of packs, and would evict
-//! them before the next partition asks. A partition that has had nothing for 64 packs gets a read
-//! of its own, so that an old backlog does not starve it.
+//! them before the next partition asks. A partition that has had nothing for 64 packs of ordinary
+//! size gets a read of its own, so that an old backlog does not starve it.
 
 mod cursors;
 mod indexes;
@@ -145,14 +145,14 @@ impl PackScan {
         }
         let Poll::Ready(index) = self.indexes.poll_next(task) else { return false };
         match (index, self.target.take()) {
-            (Index::Loaded { pack, sequence, data_bytes, runs }, target) => {
+            (Index::Loaded { pack, sequence, data_bytes, weight, runs }, target) => {
                 let matches = self.cursors.matches(&runs);
                 if let Some(behind) = self.cursors.furthest_behind(&matches)
                     && self.jumps < JUMPS_MAX
                 {
                     self.jumps += 1;
                     self.seek(behind);
-                } else if self.plan(&pack, data_bytes, &matches, target) {
+                } else if self.plan(&pack, data_bytes, weight, &matches, target) {
                     self.indexes.continue_after(&self.store, sequence, self.cursors.open_count());
                 } else {
                     self.indexes.clear();
@@ -186,18 +186,21 @@ impl PackScan {
         &mut self,
         pack: &Weak<Pack>,
         data_bytes: u64,
+        weight: u64,
         matches: &[Match<'_>],
         target: Option<usize>,
     ) -> bool {
         self.jumps = 0;
-        let wanted = self.cursors.select(matches);
+        let wanted = self.cursors.select(matches, weight);
         if wanted.is_empty() {
             target.into_iter().for_each(|key| self.cursors.close(key, usize::MAX));
             return false;
         }
         self.pipeline.push(pack, Plan::new(&wanted, self.store.env.gate.piece_bytes()));
-        if let Some(key) = self.cursors.next_starved() {
-            self.cursors.close(key, STARVED_READ_BYTES);
+        for _ in 0..weight {
+            if let Some(key) = self.cursors.next_starved() {
+                self.cursors.close(key, STARVED_READ_BYTES);
+            }
         }
         let wanted_bytes: u64 = wanted.iter().map(|it| u64::from(it.run.bytes)).sum();
         let is_sparse = wanted_bytes < SPARSE_BYTES_MAX.min(data_bytes / 8);
