@@ -32,7 +32,7 @@ mod thread_loop;
 use std::rc::Rc;
 
 use palisade_engine_format::id::{Offset, PartitionName};
-use palisade_engine_format::{RecordBatch, StoredRecord, WallTime, Watermarks};
+use palisade_engine_format::{RecordBatch, StoredRecord, Watermarks};
 use palisade_engine_protocol::AppendOptions;
 use palisade_engine_store::{ChangeError, ReadError};
 
@@ -55,18 +55,11 @@ pub fn wait<F: Future>(future: F) -> F::Output {
 }
 
 /// Like [`wait`], but faster with a [`LocalEngine`].
-fn wait_for_appends<F: Future>(
-    appends: F,
-    time_of: impl FnOnce(&F::Output) -> Option<WallTime>,
-) -> F::Output {
+fn wait_for_appends<F: Future>(appends: F) -> F::Output {
     match current_loop() {
-        Some(thread_loop) => thread_loop.run_appends(appends, time_of),
+        Some(thread_loop) => thread_loop.run_appends(appends),
         None => futures_executor::block_on(appends),
     }
-}
-
-fn append_time_of(result: &Result<Appended, AppendError>) -> Option<WallTime> {
-    result.as_ref().ok().map(|appended| appended.append_time)
 }
 
 /// Returns the loop of this thread's local engines. Panics inside a Tokio runtime.
@@ -146,7 +139,7 @@ impl Partition {
         batch: RecordBatch,
         options: AppendOptions,
     ) -> Result<Appended, AppendError> {
-        wait_for_appends(self.0.append_when_room(batch, options), append_time_of)
+        wait_for_appends(self.0.append_when_room(batch, options))
     }
 
     /// Appends to many partitions, and waits for all results. They are those of
@@ -158,8 +151,7 @@ impl Partition {
         // The caller's iterator may itself wait, so it must not run inside the loop.
         let appends: Vec<_> = appends.into_iter().collect();
         let appends = appends.into_iter().map(|(it, batch, options)| (&it.0, batch, options));
-        let results = async { crate::Partition::append_many(appends).await };
-        wait_for_appends(results, |results| results.iter().find_map(append_time_of))
+        wait_for_appends(async { crate::Partition::append_many(appends).await })
     }
 
     /// Returns an appender, which keeps many batches in flight and in order.

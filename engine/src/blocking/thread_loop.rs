@@ -4,17 +4,18 @@ use std::cell::{Cell, RefCell};
 use std::pin::{Pin, pin};
 use std::rc::{Rc, Weak};
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
-use palisade_engine_io::StartError;
 use palisade_engine_io::blocking::BlockingRuntime;
+use palisade_engine_io::clock::Clock;
 use palisade_engine_io::runtime::LocalFuture;
+use palisade_engine_io::{StartError, SystemClock};
 use tokio::task::LocalSet;
 
-use crate::WallTime;
 use crate::shard::{run_local_inline, set_local_paused};
 
 /// How often the timers and the background work get a turn between inline appends.
-const TASKS_EVERY_MICROS: u64 = 1_000;
+const TASKS_EVERY: Duration = Duration::from_millis(1);
 
 thread_local! {
     static CURRENT: RefCell<Weak<ThreadLoop>> = const { RefCell::new(Weak::new()) };
@@ -27,8 +28,8 @@ pub(super) struct ThreadLoop {
     tasks: LocalSet,
     tokio: tokio::runtime::Runtime,
     is_running: Cell<bool>,
-    /// The time of the last inline append after which the tasks have run.
-    tasks_ran_at: Cell<WallTime>,
+    /// When the tasks last got a turn after an inline append, on CLOCK_BOOTTIME.
+    tasks_ran_at: Cell<Duration>,
     /// The tasks that [`finish`](Self::finish) got while the loop was running.
     deferred: RefCell<Vec<LocalFuture<()>>>,
 }
@@ -61,23 +62,15 @@ impl ThreadLoop {
     }
 
     /// Like [`run_until`](Self::run_until), but first tries to complete the appends without Tokio.
-    /// After each wait for the device the CPU's caches are cold, and Tokio's scheduler then costs
-    /// about 4 µs.
-    ///
-    /// `time_of` returns the time of an append that has succeeded, which saves reading a clock.
-    pub(super) fn run_appends<F: Future>(
-        &self,
-        appends: F,
-        time_of: impl FnOnce(&F::Output) -> Option<WallTime>,
-    ) -> F::Output {
+    /// Its scheduler is slow after a wait for the device, which leaves the CPU's caches cold.
+    pub(super) fn run_appends<F: Future>(&self, appends: F) -> F::Output {
         let mut appends = pin!(appends);
         let Poll::Ready(output) = self.poll_inline(appends.as_mut()) else {
             return self.run_until(appends);
         };
-        let now = time_of(&output);
-        let ran_at = self.tasks_ran_at.get();
-        if now.is_none_or(|now| now.0.abs_diff(ran_at.0) >= TASKS_EVERY_MICROS) {
-            self.tasks_ran_at.set(now.unwrap_or(ran_at));
+        let now = SystemClock.now().boottime;
+        if now.saturating_sub(self.tasks_ran_at.get()) >= TASKS_EVERY {
+            self.tasks_ran_at.set(now);
             self.run_until(tokio::task::yield_now());
         }
         output
