@@ -58,6 +58,9 @@ use crate::store::Store;
 /// How many logs a loop over all of them prefetches. Hardly any of them is in the CPU cache.
 pub(crate) const AHEAD: usize = 8;
 
+/// The size of the two counts at the start of an `Rc`'s allocation.
+const RC_COUNTS_BYTES: usize = 2 * size_of::<usize>();
+
 /// The storage of one partition. Everything that a journaled append touches is at its start, so
 /// that the shard can load it into the CPU cache in one go.
 #[repr(C)]
@@ -98,8 +101,10 @@ pub struct OpenedLog {
 /// What a caller is about to do with a log.
 #[derive(Clone, Copy, Debug)]
 pub enum Access {
-    /// Append to it, or flush its appends.
+    /// Append to it, or add its appends to a flush.
     Append,
+    /// Record the end of a flush.
+    FinishFlush,
     /// Find a record in it.
     Find,
     /// Check that it is open.
@@ -221,10 +226,21 @@ impl StoredLog {
             Access::Append => {
                 offset_of!(Self, state) + size_of::<usize>() + StoredState::APPEND_BYTES
             }
+            Access::FinishFlush => offset_of!(Self, compaction),
             Access::Find => offset_of!(Self, name),
             Access::Check => offset_of!(Self, offsets),
         };
-        prefetch(log, bytes);
+        // The counts of the `Rc` precede the log, and may be in another cache line.
+        prefetch(log.wrapping_byte_sub(RC_COUNTS_BYTES), RC_COUNTS_BYTES + bytes);
+    }
+
+    /// Starts loading the listener's counts and first fields. This log should be in the CPU cache.
+    #[inline]
+    pub(crate) fn prefetch_listener(&self) {
+        if let Some(listener) = self.listener.get() {
+            let counts = listener.as_ptr().cast::<u8>().wrapping_sub(RC_COUNTS_BYTES);
+            prefetch(counts, 3 * RC_COUNTS_BYTES);
+        }
     }
 
     /// Sets whether the listener gets [`StoreEvent::Cached`].

@@ -19,7 +19,7 @@ use palisade_engine_format::rules::StorageRule;
 use palisade_engine_io::AnyFile;
 use palisade_engine_io::disk::{Disk, DiskError};
 
-use self::plan::FlushPlan;
+use self::plan::{FlushPlan, prefetch_members};
 use crate::environment::ShardEnv;
 use crate::job::Job;
 use crate::log::waits::Wait;
@@ -133,9 +133,7 @@ impl Flusher {
         let mut pacer = Pacer::new(store.env.runtime.as_ref());
         let mut members = flush.members.drain(..);
         while let Some(member) = members.next() {
-            if let Some(ahead) = members.as_slice().get(AHEAD) {
-                StoredLog::prefetch(ahead.log.as_ptr(), Access::Append);
-            }
+            prefetch_members(members.as_slice(), &store.journal.borrow().frames);
             let log = member.log.upgrade();
             let (_, run) = member.packed();
             // The collection after a trim or a deletion may have run before this pack existed.

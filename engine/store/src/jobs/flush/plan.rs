@@ -11,9 +11,11 @@ use palisade_engine_io::disk::DiskError;
 use palisade_engine_io::prefetch::prefetch;
 
 use super::traffic_share::Traffic;
-use crate::log::{AHEAD, StoredLog};
+use crate::log::{AHEAD, Access, StoredLog};
 use crate::parts::files::file_io::FileIo;
-use crate::parts::journal::{BatchesInFile, BulkFile, EntryId, LONG_ENTRY_BYTES_MIN, LiveFrames};
+use crate::parts::journal::{
+    BatchesInFile, BulkFile, Entry, EntryId, LONG_ENTRY_BYTES_MIN, LiveFrames,
+};
 use crate::parts::pack::Pacer;
 use crate::parts::pack::writer::{NewPack, PackWriter, describe_entry};
 
@@ -181,6 +183,18 @@ impl FlushPlan {
             }
         }
         Ok((PackWriter::create(io, pack, self.members.len(), self.bytes).await?, None))
+    }
+}
+
+/// Prepares the end of the flush for the members that come next. A log is loaded first, and a few
+/// members later the memory that it points to.
+pub(super) fn prefetch_members<O>(members: &[Member], frames: &LiveFrames<O>) {
+    if let Some(member) = members.get(AHEAD) {
+        StoredLog::prefetch(member.log.as_ptr(), Access::FinishFlush);
+        prefetch(frames.entry(member.newest), size_of::<Entry<O>>());
+    }
+    if let Some(log) = members.get(AHEAD / 2).and_then(|member| member.log.upgrade()) {
+        log.prefetch_listener();
     }
 }
 
