@@ -76,6 +76,8 @@ pub struct LogCounters {
     pub unfilled_bytes: Counter,
     pub next_segment_bytes: Counter,
     pub journal_file_bytes: Counter,
+    /// The space for more frames in the journal's bulk files.
+    pub unused_bulk_bytes: Counter,
     /// Segments created from recycled files. The next field counts the bytes in the recycling pool.
     pub recycled_segments: Counter,
     pub recycled_bytes: Counter,

@@ -128,6 +128,28 @@ fn evicted_frames_survive_a_crash() {
 }
 
 #[test]
+fn recovery_on_a_full_disk_takes_the_unused_space_of_bulk_files() {
+    for operation in (1..400).step_by(13) {
+        let _name = FailureContext::new(format!("second crash at operation {operation}"));
+        let world = SimulatedWorld::new(operation);
+        let slow = SlowPartitions::new(PARTITIONS, RECORD_BYTES).with_short_records(0.3);
+        let _running = fill_beyond_arena(&world, &slow);
+        world.crash(Crash::LoseUnsynced);
+        let space = world.storage().space();
+        world.storage().set_capacity_bytes(space.total_bytes - space.available_bytes + (1 << 20));
+        crash_in(&world, operation);
+        world.run_to_crash(async { drop(world.run_open().await) });
+        world.crash(Crash::Mixed);
+
+        let engine = world.open_as(configure).expect("the engine opens");
+
+        let faults = &engine.report().journal_faults;
+        assert!(faults.iter().all(|fault| !fault.kind.is_damage()), "{faults:?}");
+        world.run(slow.check(&engine));
+    }
+}
+
+#[test]
 fn real_files_outgrow_the_arena_and_are_read_offline() {
     let world = RealWorld::new(TARGET);
     let slow = SlowPartitions::new(PARTITIONS, RECORD_BYTES).with_short_records(0.1);
@@ -204,6 +226,7 @@ fn large_files_are_given_up_without_traffic_or_when_space_is_short() {
         let world = SimulatedWorld::new(5);
         let slow = SlowPartitions::new(PARTITIONS, RECORD_BYTES);
         let (engine, _) = fill_beyond_arena(&world, &slow);
+        assert!(engine.metrics().shards[0].journal_file_bytes > 2 * ARENA_BYTES as u64);
 
         end(&world);
 

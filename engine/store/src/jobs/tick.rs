@@ -50,7 +50,8 @@ async fn check_space(store: &Store, is_forced: bool) {
     let space = &store.env.space;
     let has_recycled = store.env.counters.recycled_bytes.get() > 0;
     let has_garbage = store.env.counters.pack_garbage_bytes.get() > 0;
-    if is_forced || has_recycled || has_garbage || !space.is_enough() {
+    let has_large_file = store.journal.borrow().bulk.has_large_file();
+    if is_forced || has_recycled || has_garbage || has_large_file || !space.is_enough() {
         store.env.measure_space().await;
     }
     if has_recycled && !space.is_enough() {

@@ -39,6 +39,7 @@ impl BulkFileKeeper {
     pub(crate) fn maintain(&self, store: &Rc<Store>) {
         let (is_flush_due, has_work) = {
             let bulk = &store.journal.borrow().bulk;
+            store.env.counters.unused_bulk_bytes.set(bulk.unused_bytes());
             (bulk.is_flush_due(), bulk.has_work(released_end(store)))
         };
         if is_flush_due {
@@ -112,13 +113,11 @@ impl BulkFileKeeper {
     /// Frees the files that the traffic no longer needs, or that the disk can no longer spare.
     /// Called once a second.
     pub(crate) async fn expire(&self, store: &Rc<Store>) {
-        let is_idle = store.journal.borrow().bulk.recycled.is_idle();
-        if is_idle || store.env.space.pressure() != Pressure::None {
-            if store.journal.borrow_mut().bulk.shrink() {
-                store.flusher.flush_if_idle(store);
-            }
-            self.maintain(store);
+        let is_space_short = store.env.space.pressure() != Pressure::None;
+        if store.journal.borrow_mut().bulk.tick(is_space_short) {
+            store.flusher.flush_if_idle(store);
         }
+        self.maintain(store);
         if store.journal.borrow().would_release_bulk_file() {
             store.write_empty_frame_if_idle();
         }

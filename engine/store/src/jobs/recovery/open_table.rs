@@ -151,8 +151,8 @@ impl Store {
         Ok(())
     }
 
-    /// Runs a write of recovery. If the disk is full, removes the packs that a crash left, and
-    /// tries again.
+    /// Runs a write of recovery. If the disk is full, frees the packs and the unused journal space
+    /// that a crash left, and tries again.
     pub(super) async fn with_room<T>(
         &self,
         write: impl AsyncFn() -> Result<T, DiskError>,
@@ -162,6 +162,7 @@ impl Store {
             Err(error) if error.is_full() && self.env.waits.is_opening() => {
                 packs.table.sync_found().await?;
                 packs.remove_files(packs.take_orphans()).await;
+                self.recoverer.release_unused_space().await?;
                 write().await
             }
             written => written,

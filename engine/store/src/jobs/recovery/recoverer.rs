@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
 use palisade_engine_format::id::JournalId;
-use palisade_engine_io::disk::Disk;
+use palisade_engine_io::disk::{Disk, DiskError};
 use tokio::sync::{Mutex, MutexGuard};
 
 use crate::environment::ShardEnv;
@@ -75,6 +75,14 @@ impl Recoverer {
         }
         drop(first);
         read().await
+    }
+
+    /// Frees the unused disk space of the journals that have been read.
+    pub(super) async fn release_unused_space(&self) -> Result<(), DiskError> {
+        for replay in self.replays.lock().await.values() {
+            replay.release_unused_space(&self.env.disk).await?;
+        }
+        Ok(())
     }
 
     /// Frees the cached journals once all partitions have opened. Returns the damage found in them.

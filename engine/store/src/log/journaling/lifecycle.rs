@@ -169,7 +169,10 @@ impl Store {
             return;
         }
         match remove_journal(&self.env.disk, &self.env.directory, journal).await {
-            Ok(()) => self.env.counters.journal_file_bytes.set(0),
+            Ok(()) => {
+                self.env.counters.journal_file_bytes.set(0);
+                self.env.counters.unused_bulk_bytes.set(0);
+            }
             Err(error) => {
                 tracing::warn!(%error,
                     "cannot delete the unused journal; the next open will retry");

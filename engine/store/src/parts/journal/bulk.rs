@@ -1,8 +1,7 @@
 //! Decides which frames go to a bulk file instead of the circular journal file. No I/O.
 //!
 //! A bulk file is filled once, and then becomes a pack in which the long entries stay where they
-//! are. Files grow with the traffic, because each pack costs several syncs. Source:
-//! `docs/STORAGE.md#bulk-files`.
+//! are. Source: `docs/STORAGE.md#bulk-files`.
 //!
 //! A flush gives the file a second name. A rename would not do, because recovery needs the frames
 //! until the table names the pack, and while a hot partition has entries in them. Without hard
@@ -15,6 +14,7 @@ use palisade_engine_format::FrameSequence;
 use palisade_engine_format::id::{BLOCK_BYTES, Position};
 use palisade_engine_format::pack::index_bytes_max;
 
+use super::bulk_sizes::BulkSizes;
 use super::entries::Entry;
 use super::recycled_packs::{RecycledPack, RecycledPacks};
 
@@ -28,9 +28,6 @@ const FRAME_BYTES_MIN: usize = 32 << 10;
 
 /// A file has room for an index with one run per this many bytes of frames.
 const BYTES_PER_RUN: u64 = 2 << 10;
-
-/// A new file has room for this many times the frames of the last one.
-const GROWTH: u64 = 4;
 
 /// A frame in a bulk file.
 pub(crate) struct BulkFrame<F> {
@@ -90,11 +87,7 @@ pub(crate) struct WantedFile {
 /// The bulk files of one journal.
 #[derive(Debug)]
 pub(crate) struct BulkFiles<F> {
-    /// The bytes for frames in the smallest new file, the largest one, and the next one. They are
-    /// zero if the journal uses no bulk files.
-    bytes_min: u64,
-    bytes_max: u64,
-    next_bytes: u64,
+    sizes: BulkSizes,
     can_allocate: bool,
     pub(crate) recycled: RecycledPacks,
     /// The file that takes frames, and the one after it.
@@ -111,9 +104,7 @@ impl<F: Clone> BulkFiles<F> {
     /// A new file will hold between `bytes_min` and `bytes_max` of frames. Zero disables bulk files.
     pub(super) fn new(bytes_min: u64, bytes_max: u64) -> BulkFiles<F> {
         BulkFiles {
-            bytes_min,
-            bytes_max,
-            next_bytes: bytes_min,
+            sizes: BulkSizes::new(bytes_min, bytes_max),
             can_allocate: bytes_min > 0,
             recycled: RecycledPacks::default(),
             ready: VecDeque::new(),
@@ -132,11 +123,12 @@ impl<F: Clone> BulkFiles<F> {
     /// Places the open frame, unless it belongs in the circular file.
     pub(super) fn place(&mut self, frame: FrameSequence, bytes: usize) -> Option<(F, Position)> {
         let long_bytes = std::mem::take(&mut self.long_bytes);
-        if long_bytes < bytes / 4 * 3 || self.bytes_min == 0 {
+        if long_bytes < bytes / 4 * 3 || self.sizes.bytes_min == 0 {
             return None;
         }
         let is_large = long_bytes >= FRAME_BYTES_MIN;
         self.recycled.note_demand(bytes);
+        self.sizes.note_frame(bytes);
         self.is_file_wanted |=
             self.ready.len() < 2 && ((is_large && self.can_allocate) || !self.recycled.is_empty());
         let current = self.ready.front_mut().filter(|it| {
@@ -150,7 +142,7 @@ impl<F: Clone> BulkFiles<F> {
 
     /// Returns whether a file has enough frames to become a pack. The flush copies fewer.
     fn is_worth_a_pack(&self, file: &BulkFile<F>) -> bool {
-        file.used_bytes() >= self.bytes_min / 4
+        file.used_bytes() >= self.sizes.bytes_min / 4
     }
 
     /// Takes the current file's next frame below `durable_end`. A file that a flush would copy keeps
@@ -180,8 +172,8 @@ impl<F: Clone> BulkFiles<F> {
         let Some((_, last)) = current.frames.last() else { return false };
         // The flush cuts off the unused space, so a recycled file would shrink with each use.
         let margin_bytes =
-            if current.is_recycled { current.end.0 - last.0 } else { self.bytes_min / 2 };
-        current.used_bytes() >= self.bytes_min / 2
+            if current.is_recycled { current.end.0 - last.0 } else { self.sizes.bytes_min / 2 };
+        current.used_bytes() >= self.sizes.bytes_min / 2
             && current.end.plus(margin_bytes) >= current.space.end
     }
 
@@ -192,7 +184,7 @@ impl<F: Clone> BulkFiles<F> {
         if current.frames.is_empty() && (current.is_recycled || self.recycled.is_empty()) {
             return None;
         }
-        self.next_bytes = (GROWTH * current.used_bytes()).clamp(self.bytes_min, self.bytes_max);
+        self.sizes.note_closed(current.used_bytes());
         self.close_file(0).filter(|closed| self.is_worth_a_pack(closed))
     }
 
@@ -204,16 +196,32 @@ impl<F: Clone> BulkFiles<F> {
         has_evicted
     }
 
-    /// Returns to small files, and ends the large ones that are unused. Returns whether the current
-    /// file is large, so that a flush should end it.
-    pub(crate) fn shrink(&mut self) -> bool {
-        self.next_bytes = self.bytes_min;
-        let bytes_max = self.bytes_min / 4 * 5;
-        let is_large = |file: &BulkFile<F>| file.capacity_bytes() > bytes_max;
-        while let Some(at) = self.ready.iter().position(|it| is_large(it) && it.frames.is_empty()) {
-            self.close_file(at);
+    /// Advances the time by a second. With light traffic, or if `is_space_short`, it ends the large
+    /// files that are unused, and returns whether a flush should end the current one.
+    pub(crate) fn tick(&mut self, is_space_short: bool) -> bool {
+        if !(self.sizes.tick() || is_space_short) {
+            return false;
         }
-        self.ready.front().is_some_and(is_large)
+        while let Some(index) =
+            self.ready.iter().position(|file| self.is_large(file) && file.frames.is_empty())
+        {
+            self.close_file(index);
+        }
+        self.ready.front().is_some_and(|current| self.is_large(current))
+    }
+
+    /// A recycled file of the smallest size may have grown a little.
+    fn is_large(&self, file: &BulkFile<F>) -> bool {
+        file.capacity_bytes() > self.sizes.bytes_min / 4 * 5
+    }
+
+    pub(crate) fn has_large_file(&self) -> bool {
+        self.ready.iter().any(|file| self.is_large(file))
+    }
+
+    /// The allocated space that has no frames yet.
+    pub(crate) fn unused_bytes(&self) -> u64 {
+        self.ready.iter().map(|file| file.space.end.0 - file.end.0).sum()
     }
 
     fn close_file(&mut self, index: usize) -> Option<BulkFile<F>> {
@@ -228,13 +236,13 @@ impl<F: Clone> BulkFiles<F> {
         let space = self.space_in(pack);
         let bytes = space.end.0.saturating_sub(space.start.0);
         self.recycled.has_room_for(pack)
-            && (self.bytes_min / 4..self.bytes_max / 4 * 5).contains(&bytes)
+            && (self.sizes.bytes_min / 4..self.sizes.bytes_max / 4 * 5).contains(&bytes)
     }
 
     /// The positions for frames in the file of a deleted pack.
     fn space_in(&self, pack: &RecycledPack) -> Range<Position> {
         let data_bytes = pack.data.end.0 - pack.data.start.0;
-        index_end_for(data_bytes.max(self.bytes_min))..pack.data.end
+        index_end_for(data_bytes.max(self.sizes.bytes_min))..pack.data.end
     }
 
     /// Returns whether a file should be created, or removed now that no frame below `tail` counts.
@@ -262,7 +270,7 @@ impl<F: Clone> BulkFiles<F> {
         let space = match &recycled {
             Some(pack) => self.space_in(pack),
             None if self.can_allocate => {
-                let bytes = self.next_bytes.min(spare_bytes).max(self.bytes_min);
+                let bytes = self.sizes.next_bytes(spare_bytes);
                 let start = index_end_for(bytes);
                 start..start.plus(bytes.next_multiple_of(BLOCK_BYTES as u64))
             }
@@ -351,36 +359,17 @@ mod tests {
         );
     }
 
-    /// Fills the current file until its flush is due, and replaces it. Returns the frames that the
-    /// new file has room for.
-    fn fill_and_replace(files: &mut BulkFiles<char>, spare_bytes: u64) -> u64 {
-        while !files.is_flush_due() {
-            assert!(place(files, 2, FRAME).is_some());
-        }
-        assert!(files.close().is_some());
-        let wanted = files.take_wanted(spare_bytes).unwrap();
-        files.add(wanted, 'b');
-        files.ready[0].capacity_bytes() / FRAME as u64
-    }
-
     #[test]
-    fn files_grow_up_to_the_limit_and_the_spare_space() {
-        let mut files = with_one_file();
-
-        let sizes = [u64::MAX, u64::MAX, u64::MAX, 9 * FRAME as u64, 0]
-            .map(|spare_bytes| fill_and_replace(&mut files, spare_bytes));
-
-        assert_eq!(sizes, [12, 36, 40, 9, 6]);
-    }
-
-    #[test]
-    fn shrinking_ends_a_large_file_only_if_it_is_unused() {
+    fn shortage_ends_a_large_file_at_once_only_if_it_is_unused() {
         for frames in [0, 1] {
             let mut files = with_one_file();
-            fill_and_replace(&mut files, u64::MAX);
-            (0..frames).for_each(|_| assert!(place(&mut files, 3, FRAME).is_some()));
+            (2..5).for_each(|frame| assert!(place(&mut files, frame, FRAME).is_some()));
+            files.close();
+            let wanted = files.take_wanted(u64::MAX).unwrap();
+            files.add(wanted, 'b');
+            (0..frames).for_each(|_| assert!(place(&mut files, 5, FRAME).is_some()));
 
-            assert_eq!(files.shrink(), frames > 0);
+            assert_eq!([files.tick(false), files.tick(true)], [false, frames > 0]);
 
             assert_eq!(files.ready().count(), frames);
         }

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use palisade_engine_format::id::JournalId;
+use palisade_engine_format::id::{JournalId, Position};
 use palisade_engine_format::{FIRST_FRAME_POSITION, JournalHeader};
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile, OpenMode};
 use palisade_engine_io::{AnyDisk, AnyFile};
@@ -111,6 +111,27 @@ pub(crate) async fn recycle_pack(
     }
     touch(disk, &marker_path(&journal, wanted.number)).await?;
     Ok(Some(disk.open(&path, OpenMode::Write).await?).filter(AnyFile::is_prewritten))
+}
+
+/// Cuts a bulk file of an earlier incarnation off at `end`, unless it has become a pack.
+pub(super) async fn shorten_bulk_file(
+    disk: &AnyDisk,
+    journal: &Path,
+    number: u64,
+    end: Position,
+) -> Result<(), DiskError> {
+    let file = disk.open(&bulk_path(journal, number), OpenMode::Write).await?;
+    if !file.has_one_name() || file.length().await? <= end.0 {
+        return Ok(());
+    }
+    // With its marker, a file that is shorter than its header says would count as damaged.
+    let directory = journal.parent().expect("a journal is in a directory");
+    let failures = disk.failed_syncs().count();
+    remove(disk, &marker_path(journal, number)).await?;
+    disk.sync_directory(directory).await?;
+    disk.failed_syncs().check_names_since(failures, directory)?;
+    file.set_length(end.0).await?;
+    file.sync().await
 }
 
 /// Removes a bulk file from its journal. A pack that it has become keeps its own name.

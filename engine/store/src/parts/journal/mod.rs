@@ -7,6 +7,7 @@
 
 pub(crate) mod bulk;
 pub(crate) mod bulk_file;
+mod bulk_sizes;
 pub(crate) mod classify;
 pub(crate) mod entries;
 pub(crate) mod fault;

@@ -53,11 +53,6 @@ impl RecycledPacks {
         self.idle_ticks = 0;
     }
 
-    /// Returns whether no frame has wanted a bulk file for some time.
-    pub(crate) fn is_idle(&self) -> bool {
-        self.idle_ticks >= IDLE_TICKS
-    }
-
     pub(super) fn has_room_for(&self, pack: &RecycledPack) -> bool {
         self.bytes + pack.bytes() <= self.demand_bytes + self.earlier_demand_bytes
     }
@@ -66,7 +61,7 @@ impl RecycledPacks {
     pub(crate) fn tick(&mut self) -> Vec<RecycledPack> {
         self.ticks = (self.ticks + 1) % INTERVAL_TICKS;
         self.idle_ticks = self.idle_ticks.saturating_add(1);
-        if self.is_idle() {
+        if self.idle_ticks >= IDLE_TICKS {
             (self.demand_bytes, self.earlier_demand_bytes) = (0, 0);
         } else if self.ticks == 0 {
             self.earlier_demand_bytes = std::mem::take(&mut self.demand_bytes);

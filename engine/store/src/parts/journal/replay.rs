@@ -12,7 +12,7 @@ use palisade_engine_format::{BatchHeader, Checkpoint, FrameSequence};
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile, DiskOperation, OpenMode};
 use palisade_engine_io::{AnyDisk, AnyFile};
 
-use super::bulk_file::{bulk_path, is_marked, list_bulk_files};
+use super::bulk_file::{bulk_path, is_marked, list_bulk_files, shorten_bulk_file};
 use super::classify::{ClassifiedJournal, classify};
 use super::fault::JournalFault;
 use super::file::{has_marker, journal_path};
@@ -104,6 +104,8 @@ pub struct Replay {
     files: Vec<PathBuf>,
     /// The bulk files that have frames, by number.
     bulk_files: BTreeMap<u64, AnyFile>,
+    /// The numbers of the bulk files that are no packs, each with the end of its needed part.
+    needed_ends: Vec<(u64, Position)>,
     /// `None` if the file is missing.
     classified: Option<ClassifiedJournal>,
     /// Whether the file or its creation marker exists. Earlier releases wrote no marker.
@@ -114,6 +116,19 @@ impl Replay {
     /// The files that were read.
     pub fn files(&self) -> &[PathBuf] {
         &self.files
+    }
+
+    /// Frees the space after the last frame of each bulk file. A recovery copies the frames, and
+    /// needs about as much space as the shard had prepared for the next ones. A damaged journal is
+    /// left as it is.
+    pub(crate) async fn release_unused_space(&self, disk: &AnyDisk) -> Result<(), DiskError> {
+        if self.faults().any(|fault| fault.kind.is_damage()) {
+            return Ok(());
+        }
+        for (number, end) in &self.needed_ends {
+            shorten_bulk_file(disk, &self.path, *number, *end).await?;
+        }
+        Ok(())
     }
 
     fn place(&self, positions: &Range<Position>) -> DamagedRange {
@@ -262,6 +277,7 @@ pub fn replay<'a>(
                     path,
                     files: Vec::new(),
                     bulk_files: BTreeMap::new(),
+                    needed_ends: Vec::new(),
                     classified: None,
                     was_created,
                 });
@@ -270,6 +286,7 @@ pub fn replay<'a>(
         };
         let mut files = vec![path.clone()];
         let mut bulk_files = BTreeMap::new();
+        let mut with_header = Vec::new();
         for number in list_bulk_files(disk, directory, journal).await? {
             let bulk_path = bulk_path(&path, number);
             let start = bulk_start(number);
@@ -291,10 +308,15 @@ pub fn replay<'a>(
             if bulk.missing.is_some() && !is_marked(disk, &path, number).await? {
                 bulk.missing = None;
             }
+            if bulk.has_header {
+                with_header.push(number);
+            }
             scanned.add_bulk_file(bulk);
         }
+        let needed_end = |number| (number, scanned.needed_end_of(number));
+        let needed_ends = with_header.into_iter().map(needed_end).collect();
         let classified = Some(classify(scanned));
-        Ok(Replay { journal, path, files, bulk_files, classified, was_created: true })
+        Ok(Replay { journal, path, files, bulk_files, needed_ends, classified, was_created: true })
     })
 }
 

@@ -58,6 +58,7 @@ fn tail_after_gap(
         path,
         files: Vec::new(),
         bulk_files: BTreeMap::new(),
+        needed_ends: Vec::new(),
         classified: Some(classified),
         was_created: true,
     };
@@ -123,6 +124,7 @@ fn missing_journal_is_a_loss_only_if_it_is_known_to_have_existed() {
             path: "/d".into(),
             files: Vec::new(),
             bulk_files: BTreeMap::new(),
+            needed_ends: Vec::new(),
             classified: None,
             was_created,
         };

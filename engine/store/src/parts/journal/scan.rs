@@ -98,6 +98,14 @@ pub(super) struct ScannedJournal {
 }
 
 impl ScannedJournal {
+    /// The position in a bulk file after which recovery needs nothing of it.
+    pub(super) fn needed_end_of(&self, number: u64) -> Position {
+        let frames = self.frames.range(self.tail..).map(|(_, frame)| frame.positions.end);
+        let corrupt = self.corrupt_headers.iter().map(|header| header.plus(BLOCK_BYTES as u64));
+        let ends = frames.chain(corrupt).filter(|end| bulk_number(*end) == Some(number));
+        ends.max().map_or(FIRST_FRAME_POSITION, |end| Position(end.0 - bulk_start(number).0))
+    }
+
     /// Adds the scan of a bulk file. Its header is not checked, because a pack's index replaces it.
     pub(super) fn add_bulk_file(&mut self, mut bulk: ScannedJournal) {
         self.frames.append(&mut bulk.frames);
