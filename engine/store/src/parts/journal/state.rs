@@ -49,7 +49,8 @@ const FRAME_BYTES_TARGET: usize = 64 << 10;
 /// device's latency when there is enough to write.
 const FRAMES_IN_FLIGHT_MAX: usize = 4;
 
-/// The same for frames of twice the target size, as long as they take a quarter of the memory.
+/// The same for frames of twice the target size, as long as they take a quarter of the memory, or
+/// half of it if they leave memory when they are durable.
 const LARGE_FRAMES_IN_FLIGHT_MAX: usize = 16;
 
 /// The minimum size of a usable journal, which fits a few frames.
@@ -338,13 +339,18 @@ impl<O> Journal<O> {
             0 => 0,
             1..FRAMES_IN_FLIGHT_MAX => FRAME_BYTES_TARGET,
             FRAMES_IN_FLIGHT_MAX..LARGE_FRAMES_IN_FLIGHT_MAX
-                if in_flight * self.last_frame_bytes < self.memory_bytes_max / 4 =>
+                if in_flight * self.last_frame_bytes < self.in_flight_bytes_max() =>
             {
                 2 * FRAME_BYTES_TARGET
             }
             _ => return false,
         };
         self.pending() > 0 && self.pending_bytes() >= bytes_min
+    }
+
+    fn in_flight_bytes_max(&self) -> usize {
+        let share = if self.bulk.evictable_bytes() > 0 { 2 } else { 4 };
+        self.memory_bytes_max / share
     }
 
     /// Returns whether all pending entries and one more batch can be written without freeing any
