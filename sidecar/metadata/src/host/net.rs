@@ -10,6 +10,10 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 use super::{HostFuture, simulated};
 
+/// The connections that may wait to be accepted. All nodes connect to a new leader at once, and one
+/// that finds the queue full waits a second for TCP's retry, which is a quarter of its lease.
+const BACKLOG: i32 = 4096;
+
 pub trait SimulatedSocket: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin {
     /// Is ready if a read would not wait.
     fn poll_input(&self, context: &mut Context<'_>) -> Poll<()>;
@@ -87,7 +91,7 @@ impl Listener {
         if let Some(host) = simulated() {
             return host.listen(address).map(Listener::Simulated);
         }
-        TcpListener::bind(address).await.map(Listener::Tcp)
+        TcpListener::from_std(listen(address)?).map(Listener::Tcp)
     }
 
     pub fn address(&self) -> io::Result<SocketAddr> {
@@ -113,8 +117,7 @@ impl DetachedListener {
         if let Some(host) = simulated() {
             return host.listen(address).map(|it| (it.address(), Listener::Simulated(it)));
         }
-        let listener = std::net::TcpListener::bind(address)?;
-        listener.set_nonblocking(true)?;
+        let listener = listen(address)?;
         Ok((listener.local_addr()?, Listener::Tcp(listener)))
     }
 
@@ -123,6 +126,33 @@ impl DetachedListener {
         match self {
             Listener::Tcp(listener) => TcpListener::from_std(listener).map(Listener::Tcp),
             Listener::Simulated(listener) => Ok(Listener::Simulated(listener)),
+        }
+    }
+}
+
+/// Returns a non-blocking listener.
+fn listen(address: SocketAddr) -> io::Result<std::net::TcpListener> {
+    let listener = std::net::TcpListener::bind(address)?;
+    // A second call changes the standard library's backlog of 128.
+    socket2::SockRef::from(&listener).listen(BACKLOG)?;
+    listener.set_nonblocking(true)?;
+    Ok(listener)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn many_connections_can_wait_to_be_accepted() {
+        let listener = listen(([127, 0, 0, 1], 0).into()).unwrap();
+        let address = listener.local_addr().unwrap();
+
+        // A closed connection stays in the queue, and needs no descriptor.
+        for _ in 0..500 {
+            std::net::TcpStream::connect_timeout(&address, Duration::from_secs(10)).unwrap();
         }
     }
 }
