@@ -101,7 +101,8 @@ pub(crate) struct BulkFiles<F> {
 }
 
 impl<F: Clone> BulkFiles<F> {
-    /// A new file will hold between `bytes_min` and `bytes_max` of frames. Zero disables bulk files.
+    /// A new file will hold between `bytes_min` and `bytes_max` of frames. Zero disables bulk
+    /// files.
     pub(super) fn new(bytes_min: u64, bytes_max: u64) -> BulkFiles<F> {
         BulkFiles {
             sizes: BulkSizes::new(bytes_min, bytes_max),
@@ -145,8 +146,8 @@ impl<F: Clone> BulkFiles<F> {
         file.used_bytes() >= self.sizes.bytes_min / 4
     }
 
-    /// Takes the current file's next frame below `durable_end`. A file that a flush would copy keeps
-    /// its frames in memory.
+    /// Takes the current file's next frame below `durable_end`. A file that a flush would copy
+    /// keeps its frames in memory.
     pub(super) fn take_evictable(&mut self, durable_end: FrameSequence) -> Option<BulkFrame<F>> {
         let (sequence, position) = self.next_evictable().filter(|(it, _)| *it < durable_end)?;
         let current = self.ready.front_mut()?;

@@ -500,7 +500,8 @@ impl<O> Journal<O> {
         durable
     }
 
-    /// Takes the next durable frame that may leave memory, because its bulk file will become a pack.
+    /// Takes the next durable frame that may leave memory, because its bulk file will become a
+    /// pack.
     pub(crate) fn take_evictable(&mut self) -> Option<BulkFrame<AnyFile>> {
         self.bulk.take_evictable(self.frames.durable_frame_end())
     }

@@ -138,8 +138,8 @@ fn poll_runs<'a>(index: &'a mut Loading, task: &mut Context<'_>) -> Poll<Option<
     })
 }
 
-/// The number of ordinary flushes that a pack stands for. A bulk file can hold many, and its runs do
-/// not get longer with its size, as those of a merged pack do.
+/// The number of ordinary flushes that a pack stands for. A bulk file can hold many, and its runs
+/// do not get longer with its size, as those of a merged pack do.
 fn weight_of(pack: &PackEntry, journal_bytes: u64) -> u64 {
     let flush_bytes = (journal_bytes / 4).max(1);
     if pack.has_frames { (pack.data_bytes() / flush_bytes).max(1) } else { 1 }
