@@ -1,5 +1,5 @@
 //! Reads a journal after a restart, and reports each partition's recovered and lost records. It
-//! writes nothing.
+//! changes no frame, but can cut the unused space off the bulk files.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
