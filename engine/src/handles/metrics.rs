@@ -187,7 +187,7 @@ pub struct ShardMetrics {
     pub unfilled_bytes: u64,
     /// Bytes of next segments that are preallocated or being preallocated. Updated every 100 ms.
     pub next_segment_bytes: u64,
-    /// The size of the journal file plus the unused space in its bulk files, or 0 if there is none.
+    /// The size of the journal file, or 0 if there is none.
     pub journal_file_bytes: u64,
     /// Bytes of removed segment files and packs that are kept for reuse.
     pub recycled_bytes: u64,
@@ -204,7 +204,8 @@ pub struct ShardMetrics {
 }
 
 impl ShardMetrics {
-    /// Returns the total disk space that is allocated but holds no segment records yet.
+    /// Returns the disk space that is allocated but holds no segment records yet, apart from
+    /// [`PackMetrics::unused_bulk_bytes`](crate::status::PackMetrics::unused_bulk_bytes).
     #[must_use]
     pub fn preallocated_bytes(&self) -> u64 {
         let ahead = self.unfilled_bytes + self.next_segment_bytes;
@@ -258,7 +259,7 @@ fn metrics_of(counters: &ShardCounters) -> ShardMetrics {
         groups_in_flight: log.groups_in_flight.get(),
         unfilled_bytes: log.unfilled_bytes.get(),
         next_segment_bytes: log.next_segment_bytes.get(),
-        journal_file_bytes: log.journal_file_bytes.get() + log.unused_bulk_bytes.get(),
+        journal_file_bytes: log.journal_file_bytes.get(),
         recycled_bytes: log.recycled_bytes.get(),
         tail_bytes: log.tail_bytes.get(),
         turn_latency: Duration::from_micros(counters.turn_last_us.get()),

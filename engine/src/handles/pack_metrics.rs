@@ -16,6 +16,8 @@ pub struct PackMetrics {
     pub flushes: u64,
     /// Bytes of batches that flushes did not copy, because their frames became part of a pack.
     pub in_place_bytes: u64,
+    /// Bytes that are allocated for the journal's bulk files, and hold no frames yet.
+    pub unused_bulk_bytes: u64,
     /// Bytes that merges and garbage collection have copied.
     pub rewritten_bytes: u64,
     /// Partitions that have moved from the packs to segment files of their own.
@@ -35,6 +37,7 @@ impl Engine {
             reclaimable_bytes: counters.log.pack_garbage_bytes.get(),
             flushes: counters.log.packs_written.get(),
             in_place_bytes: counters.log.pack_bytes_in_place.get(),
+            unused_bulk_bytes: counters.log.unused_bulk_bytes.get(),
             rewritten_bytes: counters.log.pack_bytes_rewritten.get(),
             promotions: counters.log.promotions.get(),
             has_lost_journal: counters.log.lost_journals.get() > 0,

@@ -56,11 +56,12 @@ pub(crate) fn write(node: &Components, text: &mut MetricsText) {
     let read = node.connections.read_bytes();
     text.counter("read_bytes_total", "Bytes of batches sent to clients", read);
     let shards = node.context.engine().map(Engine::metrics).unwrap_or_default().shards;
-    of_shards(&shards, text);
+    let packs = node.context.engine().map(Engine::pack_metrics).unwrap_or_default();
+    of_shards(&shards, &packs, text);
     let refused =
         shards.iter().map(|it| it.disk_full).sum::<u64>() + node.load.queue_reserve.refusals();
     text.counter("appends_disk_full_total", "Appends rejected for lack of disk space", refused);
-    of_packs(&node.context.engine().map(Engine::pack_metrics).unwrap_or_default(), text);
+    of_packs(&packs, text);
     of_health(node, text);
 }
 
@@ -89,7 +90,7 @@ fn of_health(node: &Components, text: &mut MetricsText) {
 type Counter = fn(&ShardMetrics) -> u64;
 
 /// Writes the shards' metrics: the sum for counts, and the maximum for latencies.
-fn of_shards(shards: &[ShardMetrics], text: &mut MetricsText) {
+fn of_shards(shards: &[ShardMetrics], packs: &[PackMetrics], text: &mut MetricsText) {
     let sum = |of: fn(&ShardMetrics) -> u64| shards.iter().map(of).sum::<u64>();
     let counters: [(&str, &str, Counter); 17] = [
         ("append_batches_total", "Batches assigned an offset", |s| s.appends),
@@ -121,7 +122,8 @@ fn of_shards(shards: &[ShardMetrics], text: &mut MetricsText) {
     text.former_counter("segments_damaged_total", "segments_found_damaged_total", damaged);
     let waiting = sum(|shard| shard.appends_in_flight);
     text.gauge("appends_in_flight", "Appends not acknowledged yet", waiting);
-    let preallocated = sum(ShardMetrics::preallocated_bytes);
+    let preallocated = sum(ShardMetrics::preallocated_bytes)
+        + packs.iter().map(|shard| shard.unused_bulk_bytes).sum::<u64>();
     text.gauge("preallocated_bytes", "Allocated bytes that hold no records yet", preallocated);
     let recycled = sum(|shard| shard.recycled_bytes);
     text.gauge("recycled_bytes", "Bytes in recycled segment files", recycled);
