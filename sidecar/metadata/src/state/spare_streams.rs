@@ -5,26 +5,33 @@
 //! An outdated version that no reader holds differs only in the partitions that have changed since.
 //! Splitting the partitions into chunks would do too, but their vector is a released field.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use uuid::Uuid;
 
 use super::stream::Stream;
 
 /// A smaller stream is copied.
 const PARTITIONS_MIN: usize = 1_024;
 
-/// A reader may still hold the latest spare, so a few are kept.
+/// A reader may still hold the latest spare, so a few of each stream are kept.
 const SPARES_MAX: usize = 3;
 
 /// The clones of a view share its spares, which are no part of its value.
 #[derive(Clone, Default)]
-pub(super) struct SpareStreams(Arc<Mutex<Vec<Arc<Stream>>>>);
+pub(super) struct SpareStreams(Arc<Mutex<Spares>>);
+
+/// The outdated versions of each stream, oldest first.
+type Spares = BTreeMap<Uuid, Vec<Arc<Stream>>>;
 
 impl SpareStreams {
     /// Like [`Arc::make_mut`].
     pub(super) fn make_mut<'a>(&self, stream: &'a mut Arc<Stream>) -> &'a mut Stream {
         if stream.partitions.len() >= PARTITIONS_MIN && Arc::strong_count(stream) > 1 {
             let copy = Arc::new(self.copy_of(stream));
-            let mut spares = self.lock();
+            let mut all = self.lock();
+            let spares = all.entry(stream.uuid).or_default();
             spares.push(std::mem::replace(stream, copy));
             if spares.len() > SPARES_MAX {
                 spares.remove(0);
@@ -35,9 +42,7 @@ impl SpareStreams {
 
     /// Frees the spares of a deleted stream.
     pub(super) fn forget(&self, stream: &Stream) {
-        if stream.partitions.len() >= PARTITIONS_MIN {
-            self.lock().retain(|spare| spare.uuid != stream.uuid);
-        }
+        self.lock().remove(&stream.uuid);
     }
 
     fn copy_of(&self, stream: &Stream) -> Stream {
@@ -55,14 +60,14 @@ impl SpareStreams {
     }
 
     fn take_unshared(&self, stream: &Stream) -> Option<Stream> {
-        let mut spares = self.lock();
-        let is_usable = |it: &Arc<Stream>| it.uuid == stream.uuid && Arc::strong_count(it) == 1;
-        let index = spares.iter().rposition(is_usable)?;
+        let mut all = self.lock();
+        let spares = all.get_mut(&stream.uuid)?;
+        let index = spares.iter().rposition(|spare| Arc::strong_count(spare) == 1)?;
         Arc::into_inner(spares.remove(index))
     }
 
-    fn lock(&self) -> MutexGuard<'_, Vec<Arc<Stream>>> {
-        // The list is valid at every step.
+    fn lock(&self) -> MutexGuard<'_, Spares> {
+        // The map is valid at every step.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -114,11 +119,9 @@ mod tests {
         })
     }
 
-    #[test]
-    fn changes_reuse_outdated_versions_and_leave_the_readers_alone() {
-        let spares = SpareStreams::default();
-        let mut expected = Stream {
-            uuid: uuid::Uuid::nil(),
+    fn large_stream(uuid: u128) -> Stream {
+        Stream {
+            uuid: Uuid::from_u128(uuid),
             name: "orders".to_owned(),
             kind: StreamKind::Log,
             replicas: 1,
@@ -128,7 +131,30 @@ mod tests {
             version: 0,
             created_index: 0,
             partitions: (0..PARTITIONS_MIN).map(|_| partition(0)).collect(),
-        };
+        }
+    }
+
+    #[test]
+    fn streams_that_change_in_turn_keep_their_spares() {
+        let spares = SpareStreams::default();
+        let mut streams: Vec<_> = (0..10).map(|uuid| Arc::new(large_stream(uuid))).collect();
+        let first_vectors: Vec<_> = streams.iter().map(|it| it.partitions.as_ptr()).collect();
+
+        for stream in &mut streams {
+            let _published = Arc::clone(stream);
+            spares.make_mut(stream).version += 1;
+        }
+
+        for (stream, first_vector) in streams.iter().zip(first_vectors) {
+            let spare = spares.take_unshared(stream).expect("the next change needs no copy");
+            assert_eq!(spare.partitions.as_ptr(), first_vector);
+        }
+    }
+
+    #[test]
+    fn changes_reuse_outdated_versions_and_leave_the_readers_alone() {
+        let spares = SpareStreams::default();
+        let mut expected = large_stream(0);
         let mut stream = Arc::new(expected.clone());
         let mut readers = VecDeque::new();
 
@@ -145,7 +171,11 @@ mod tests {
             readers.pop_front_if(|(held, _)| held.version + 1 < version);
         }
 
-        assert_eq!(spares.lock().len(), 2, "each change has taken the spare that was free");
+        assert_eq!(
+            spares.lock()[&stream.uuid].len(),
+            2,
+            "each change has taken the spare that was free"
+        );
         spares.forget(&stream);
         assert!(spares.lock().is_empty());
     }
