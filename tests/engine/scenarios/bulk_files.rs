@@ -22,6 +22,15 @@ use crate::packs::files_with;
 /// Source: statfs(2).
 const EXT4_MAGIC: rustix::fs::FsWord = 0xef53;
 
+/// Reports the test as skipped if the file system gets no bulk files.
+pub(crate) fn has_bulk_files(world: &RealWorld) -> bool {
+    let kind = rustix::fs::statfs(world.directory()).expect("the directory exists").f_type;
+    if kind != EXT4_MAGIC {
+        palisade_tests::skipped("bulk files need ext4");
+    }
+    kind == EXT4_MAGIC
+}
+
 fn open(world: &impl World) -> Engine {
     world.open_as(medium_journal).expect("the engine opens")
 }
@@ -93,10 +102,7 @@ fn real_files_become_packs() {
 
         let (engine, _) = fill(&world, &slow, 100);
 
-        let kind = rustix::fs::statfs(world.directory()).expect("the directory exists").f_type;
-        if kind != EXT4_MAGIC {
-            palisade_tests::skipped("bulk files need ext4");
-        } else {
+        if has_bulk_files(&world) {
             assert!(engine.pack_metrics()[0].in_place_bytes > 0, "no bulk file became a pack");
         }
         world.close(engine);

@@ -7,14 +7,16 @@ use std::time::Duration;
 use futures_util::future::join;
 use palisade_engine::io::disk::DiskOperation;
 use palisade_engine::io::simulated::{Fault, FaultKind};
-use palisade_engine::{Engine, EngineConfig, Partition, offline};
+use palisade_engine::{AppendOptions, Engine, EngineConfig, Partition, offline};
 use palisade_tests::log::read_log;
 use palisade_tests::simulated::seed_range;
+use palisade_tests::world::name;
 use palisade_tests::{
-    Crash, FailureContext, RealWorld, SimulatedWorld, SlowPartitions, World, crash_in,
+    Crash, FailureContext, RealWorld, SimulatedWorld, SlowPartitions, World, batch, crash_in,
 };
 
 use crate::TARGET;
+use crate::bulk_files::has_bulk_files;
 use crate::packs::files_with;
 
 const PARTITIONS: usize = 8;
@@ -149,6 +151,36 @@ fn recovery_on_a_full_disk_takes_the_unused_space_of_bulk_files() {
     }
 }
 
+/// The packed partitions need little space here, so the other one meets the full disk first.
+#[test]
+fn replay_into_a_segment_takes_the_unused_space_of_bulk_files() {
+    const RECORDS: u64 = 40;
+    for free_bytes in (0..512 << 10).step_by(64 << 10) {
+        let _name = FailureContext::new(format!("{free_bytes} bytes free"));
+        let world = SimulatedWorld::new(6);
+        let slow = SlowPartitions::new(PARTITIONS, RECORD_BYTES);
+        let (engine, partitions) = fill_beyond_arena(&world, &slow);
+        let flushes = engine.pack_metrics()[0].flushes;
+        while engine.pack_metrics()[0].flushes == flushes {
+            append(&world, &slow, &partitions, 1);
+        }
+        let own_files = world.run(engine.open_partition(&name("empty/0"))).expect("it is open");
+        for _ in 0..RECORDS {
+            let appending =
+                own_files.append(batch(&[vec![7; 2_000].into()]), AppendOptions::default());
+            world.run(appending).expect("the append succeeds");
+        }
+        world.crash(Crash::LoseUnsynced);
+        let space = world.storage().space();
+        world.storage().set_capacity_bytes(space.total_bytes - space.available_bytes + free_bytes);
+
+        let engine = world.open_as(configure).expect("the engine opens");
+
+        let own_files = world.run(engine.open_partition(&name("empty/0"))).expect("it opens");
+        assert_eq!(own_files.watermarks().committed.0, RECORDS);
+    }
+}
+
 #[test]
 fn real_files_outgrow_the_arena_and_are_read_offline() {
     let world = RealWorld::new(TARGET);
@@ -157,8 +189,8 @@ fn real_files_outgrow_the_arena_and_are_read_offline() {
 
     world.run(slow.append_rounds(&partitions, 200));
 
-    if engine.pack_metrics()[0].in_place_bytes == 0 {
-        return palisade_tests::skipped("bulk files need ext4");
+    if !has_bulk_files(&world) {
+        return;
     }
     world.run(slow.check(&engine));
     world.kill(engine);
@@ -226,7 +258,11 @@ fn large_files_are_given_up_without_traffic_or_when_space_is_short() {
         let world = SimulatedWorld::new(5);
         let slow = SlowPartitions::new(PARTITIONS, RECORD_BYTES);
         let (engine, _) = fill_beyond_arena(&world, &slow);
-        assert!(engine.metrics().shards[0].journal_file_bytes > 2 * ARENA_BYTES as u64);
+        assert!(engine.pack_metrics()[0].unused_bulk_bytes > ARENA_BYTES as u64);
+        assert_eq!(
+            engine.metrics().shards[0].journal_file_bytes,
+            bytes_of(&world, "journal")[0] as u64
+        );
 
         end(&world);
 

@@ -181,6 +181,11 @@ pub(crate) async fn append_replayed(
     if written.as_ref().is_err_and(DiskError::is_full) && spare.delete_unused(checkpoint).await {
         written = write().await;
     }
+    if written.as_ref().is_err_and(DiskError::is_full) {
+        store.recoverer.release_unused_space().await.map_err(|error| failed(directory, error))?;
+        spare.delete_unused(checkpoint).await;
+        written = write().await;
+    }
     let (closed, quarantined) = written.map_err(|error| failed(directory, error))?;
     Ok(Some(Replayed { closed, epochs, quarantined }))
 }

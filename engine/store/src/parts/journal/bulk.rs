@@ -237,7 +237,7 @@ impl<F: Clone> BulkFiles<F> {
         let space = self.space_in(pack);
         let bytes = space.end.0.saturating_sub(space.start.0);
         self.recycled.has_room_for(pack)
-            && (self.sizes.bytes_min / 4..self.sizes.bytes_max / 4 * 5).contains(&bytes)
+            && (self.sizes.bytes_min / 4..self.sizes.largest_bytes() / 4 * 5).contains(&bytes)
     }
 
     /// The positions for frames in the file of a deleted pack.
@@ -374,6 +374,21 @@ mod tests {
 
             assert_eq!(files.ready().count(), frames);
         }
+    }
+
+    #[test]
+    fn light_traffic_wants_no_large_recycled_file() {
+        let mut files = with_one_file();
+        let data = Position::ZERO..Position(20 * FRAME as u64);
+        let large = RecycledPack { path: "b".into(), data };
+        files.recycled.note_demand(40 * FRAME);
+        assert!(files.wants_recycled(&large));
+
+        for _ in 0..20 {
+            files.tick(false);
+        }
+
+        assert!(!files.wants_recycled(&large));
     }
 
     #[test]

@@ -13,7 +13,7 @@ const WINDOW_TICKS: u32 = 10;
 #[derive(Debug)]
 pub(super) struct BulkSizes {
     pub(super) bytes_min: u64,
-    pub(super) bytes_max: u64,
+    bytes_max: u64,
     next_bytes: u64,
     window_bytes: u64,
     window_ticks: u32,
@@ -59,13 +59,14 @@ impl BulkSizes {
         self.next_bytes = (GROWTH * used_bytes).min(self.bytes_max);
     }
 
+    /// The size of the largest file that the traffic is worth.
+    pub(super) fn largest_bytes(&self) -> u64 {
+        if self.is_light { self.bytes_min } else { self.bytes_max }
+    }
+
     /// The size of the next file, which grows only up to `spare_bytes`.
     pub(super) fn next_bytes(&self, spare_bytes: u64) -> u64 {
-        if self.is_light {
-            self.bytes_min
-        } else {
-            self.next_bytes.min(spare_bytes).max(self.bytes_min)
-        }
+        self.next_bytes.min(spare_bytes).min(self.largest_bytes()).max(self.bytes_min)
     }
 }
 
