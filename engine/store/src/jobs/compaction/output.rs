@@ -137,6 +137,9 @@ impl<'a> Output<'a> {
                 let (first_time, run) = describe_batches(self.segment, batch.bytes());
                 packed.extend(pack.sequence, first_time, &run);
                 writer.push(&run, batch.bytes());
+                if writer.is_write_due() {
+                    writer.write().await?;
+                }
             }
             // The segment is closed, so recovery has nothing to learn from the pack.
             writer.finish(true).await

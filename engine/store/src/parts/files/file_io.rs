@@ -101,6 +101,14 @@ impl FileIo {
         }
     }
 
+    /// Allocates a chunk that the caller may keep while it waits for other buffers, if the shard
+    /// can spare one.
+    pub(crate) fn spare_chunk(&self) -> Option<Extent> {
+        let bytes = self.chunk_bytes();
+        self.shard().filter(|shard| shard.may_lend(bytes))?;
+        self.disk.arena().allocate_outside_reserve(bytes)
+    }
+
     /// Runs an operation that needs a descriptor. If none is free, frees some and tries once more.
     async fn with_descriptor<T>(
         &self,
@@ -153,6 +161,21 @@ impl FileIo {
             }
             Ok(())
         })
+    }
+
+    /// Like [`write`](Self::write), but lets appends go before each chunk.
+    pub(crate) async fn write_in_background(
+        &self,
+        file: &AnyFile,
+        mut position: Position,
+        bytes: &[u8],
+    ) -> Result<(), DiskError> {
+        for chunk in bytes.chunks(self.chunk_bytes()) {
+            self.yield_to_appends().await;
+            self.write(file, position, chunk).await?;
+            position = position.plus(chunk.len() as u64);
+        }
+        Ok(())
     }
 
     /// Appends the bytes in `positions` to `target`. Appends fewer only if the file ends first.

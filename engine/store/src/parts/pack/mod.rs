@@ -4,6 +4,7 @@
 pub(crate) mod collector;
 #[cfg(test)]
 mod collector_tests;
+mod data_writer;
 pub(crate) mod garbage;
 pub(crate) mod index_cache;
 pub(crate) mod list;

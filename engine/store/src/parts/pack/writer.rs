@@ -13,6 +13,7 @@ use palisade_engine_io::AnyFile;
 use palisade_engine_io::disk::{Disk, DiskError, DiskFile, OpenMode};
 
 use super::Pacer;
+use super::data_writer::DataWriter;
 use crate::parts::files::file_io::FileIo;
 use crate::parts::files::layout::ShardDirectory;
 use crate::parts::journal::{Entry, LiveFrames};
@@ -92,9 +93,7 @@ pub(crate) struct PackWriter<'a> {
     file: AnyFile,
     runs: Vec<Run>,
     data_start: Position,
-    /// The bytes that belong at `written_end`.
-    pending: Vec<u8>,
-    written_end: Position,
+    data: DataWriter<'a>,
     /// The count of failed syncs before the first write.
     failed_syncs: u64,
     has_frames: bool,
@@ -149,8 +148,7 @@ impl<'a> PackWriter<'a> {
             file,
             runs: Vec::with_capacity(runs_max),
             data_start: frames.start,
-            pending: Vec::new(),
-            written_end: frames.end,
+            data: DataWriter::new(io, frames.end),
             failed_syncs: io.disk.failed_syncs().count(),
             has_frames: !frames.is_empty(),
             io,
@@ -161,8 +159,8 @@ impl<'a> PackWriter<'a> {
     /// Adds the batches of `run`, whose position is ignored.
     pub(crate) fn push(&mut self, run: &Run, batches: &[u8]) {
         assert!(batches.len() == run.bytes as usize);
-        let position = self.written_end.plus(self.pending.len() as u64);
-        self.pending.extend_from_slice(batches);
+        let position = self.data.end();
+        self.data.push(batches);
         self.push_in_place(&Run { position, ..*run });
     }
 
@@ -184,16 +182,12 @@ impl<'a> PackWriter<'a> {
 
     /// Returns whether enough has been pushed for one write.
     pub(crate) fn is_write_due(&self) -> bool {
-        self.pending.len() >= self.io.chunk_bytes()
+        self.data.is_write_due()
     }
 
-    /// Writes the whole chunks that have been pushed.
+    /// Writes the whole chunks that have been pushed. A write must be due.
     pub(crate) async fn write(&mut self) -> Result<(), DiskError> {
-        let bytes = self.pending.len() - self.pending.len() % self.io.chunk_bytes();
-        write_in_background(self.io, &self.file, self.written_end, &self.pending[..bytes]).await?;
-        self.pending.drain(..bytes);
-        self.written_end = self.written_end.plus(bytes as u64);
-        Ok(())
+        self.data.write_chunks(&self.file).await
     }
 
     /// Writes the index, and makes the file and its name durable. The pack must have a run.
@@ -202,8 +196,8 @@ impl<'a> PackWriter<'a> {
         is_covered: bool,
     ) -> LocalBoxFuture<'a, Result<PackEntry, DiskError>> {
         Box::pin(async move {
-            let PackWriter { io, pack, file, runs, data_start, pending, written_end, .. } = self;
-            write_in_background(io, &file, written_end, &pending).await?;
+            let PackWriter { io, pack, file, runs, data_start, data, .. } = self;
+            let data_end = data.finish(&file).await?;
             let mut index = PackSummary::of(&runs).encode(pack.id);
             let summary_bytes = index.len() as u64;
             let mut pacer = Pacer::new(io.runtime.as_ref());
@@ -219,13 +213,13 @@ impl<'a> PackWriter<'a> {
                 sequence: pack.sequence,
                 runs: runs.len() as u64,
                 summary_bytes,
-                data: data_start..written_end.plus(pending.len() as u64),
+                data: data_start..data_end,
                 times: first..=last,
                 is_covered,
                 has_frames: self.has_frames,
             };
             for position in entry.index_copies() {
-                write_in_background(io, &file, position, &index).await?;
+                io.write_in_background(&file, position, &index).await?;
             }
             io.yield_to_appends().await;
             file.sync().await?;
@@ -240,19 +234,4 @@ impl<'a> PackWriter<'a> {
             Ok(entry)
         })
     }
-}
-
-/// Writes `bytes` a chunk at a time, and lets appends go before each.
-async fn write_in_background(
-    io: &FileIo,
-    file: &AnyFile,
-    mut position: Position,
-    bytes: &[u8],
-) -> Result<(), DiskError> {
-    for chunk in bytes.chunks(io.chunk_bytes()) {
-        io.yield_to_appends().await;
-        io.write(file, position, chunk).await?;
-        position = position.plus(chunk.len() as u64);
-    }
-    Ok(())
 }
