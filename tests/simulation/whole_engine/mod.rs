@@ -131,6 +131,13 @@ fn idle_queue_frees_the_log_behind_its_delayed_jobs() {
     }
 }
 
+/// In this seed, several packs hold little else than the truncated ends of active segments.
+#[test]
+fn truncated_end_of_an_active_packed_segment_is_collected() {
+    const SEED: u64 = 793_000_955;
+    Run::new(SEED, Machine::simulated(SEED), false).complete();
+}
+
 /// In this seed, an erasure replaces a segment file while a reader opens it.
 #[test]
 fn read_continues_in_a_replaced_segment() {

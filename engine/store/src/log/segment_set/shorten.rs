@@ -54,6 +54,10 @@ impl StoredLog {
             let kept = self.find_truncated_segment(to).await?;
             let plan = DropPlan::Truncate { to, kept, at: last, producers: producers.to_vec() };
             self.persist_plan(&plan).await?;
+            // If the previous row had this segment as the active one, the table sees only a roll.
+            if let Some(kept) = kept.filter(ClosedSegment::is_packed) {
+                self.store.packs.table.state_mut().note_garbage_in(kept.segment);
+            }
             let mut dropped = self.drop_suffix(&plan, self.offsets.start(), end);
             kept.iter().for_each(|kept| self.files.read_segments.forget(kept.segment));
             dropped.extend(unused);
