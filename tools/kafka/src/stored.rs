@@ -5,7 +5,7 @@ use std::error::Error;
 use bytes::Bytes;
 use palisade_engine::compaction::{OpaqueFormat, RecordKey, TOMBSTONE_HEADER};
 use palisade_engine::error::ReadError;
-use palisade_engine::{RecordLayout, StoredBatch};
+use palisade_engine::{Offset, Partition, Read, RecordLayout, StoredBatch};
 use palisade_kafka_records::{Batch, BatchBuilder};
 
 use crate::wire::ErrorCode;
@@ -39,6 +39,19 @@ pub(crate) fn as_kafka(stored: &StoredBatch) -> Result<Option<(u64, Bytes)>, Err
         builder.push((time.0 / 1000).cast_signed(), record.key(), value, headers);
     }
     Ok(Some((served_at, builder.finish().into())))
+}
+
+/// Reads the batch that has an offset.
+pub(crate) async fn batch_at(
+    partition: &Partition,
+    from: Offset,
+) -> Result<Option<StoredBatch>, ErrorCode> {
+    let batch = match partition.read(Read { bytes_max: 1, ..Read::from(from) }).await {
+        // A reader waits for the shard, but reads far more.
+        Err(ReadError::Busy { .. }) => partition.reader(from).next().await.transpose(),
+        answer => answer.map(|answer| answer.batches.into_iter().next()),
+    };
+    batch.map_err(read_failed)
 }
 
 /// Lets the engine compact Kafka's batches. A null value is a tombstone.

@@ -1,11 +1,10 @@
 //! Finds a partition's records by their timestamps.
 
-use palisade_engine::error::ReadError;
-use palisade_engine::{Offset, Partition, Read, RecordLayout, StoredBatch, WallTime};
+use palisade_engine::{Offset, Partition, RecordLayout, StoredBatch, WallTime};
 use palisade_kafka_records::Batch;
 
 use crate::decompressor::Decompressor;
-use crate::stored::{as_kafka, read_failed};
+use crate::stored::{as_kafka, batch_at, read_failed};
 use crate::wire::ErrorCode;
 
 /// The offset and the timestamp of a record.
@@ -88,13 +87,4 @@ impl<'a> TimeSearch<'a> {
         };
         self.decompressor.run(search).await.unwrap_or(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER))
     }
-}
-
-async fn batch_at(partition: &Partition, from: Offset) -> Result<Option<StoredBatch>, ErrorCode> {
-    let batch = match partition.read(Read { bytes_max: 1, ..Read::from(from) }).await {
-        // A reader waits for the shard, but reads far more.
-        Err(ReadError::Busy { .. }) => partition.reader(from).next().await.transpose(),
-        answer => answer.map(|answer| answer.batches.into_iter().next()),
-    };
-    batch.map_err(read_failed)
 }

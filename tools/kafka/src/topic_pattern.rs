@@ -40,6 +40,10 @@ impl TopicPattern {
         &self.text
     }
 
+    pub(crate) fn matches(&self, name: &str) -> bool {
+        self.regex.is_match(name)
+    }
+
     pub(crate) async fn search<'a>(
         &mut self,
         cluster: &Cluster,
@@ -52,7 +56,7 @@ impl TopicPattern {
             if self.tried.contains_key(&topic.id) {
                 continue;
             }
-            self.tried.insert(topic.id, self.regex.is_match(&topic.name));
+            self.tried.insert(topic.id, self.matches(&topic.name));
             tokio::task::yield_now().await;
             if cluster.now() > deadline {
                 return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);

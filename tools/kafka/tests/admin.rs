@@ -7,7 +7,8 @@ use std::process::Command;
 
 use palisade_kafka::protocol::{
     AlterConfigsRequest, ChangedConfigs, ConfigChange, ConfigResource, CreatableTopic,
-    CreatePartitionsRequest, CreateTopicsRequest, DescribeConfigsRequest, ErrorCode, GrowableTopic,
+    CreatePartitionsRequest, CreateTopicsRequest, DeleteRecordsPartition, DeleteRecordsRequest,
+    DeleteRecordsTopic, DescribeConfigsRequest, ErrorCode, GrowableTopic,
     IncrementalAlterConfigsRequest, MetadataRequest, MetadataRequestTopic, ReplacedConfigs,
     ReplicaAssignment,
 };
@@ -19,6 +20,10 @@ const TOPIC: i8 = 2;
 
 /// Returns the configs of the topic `t` that were set.
 fn overrides(client: &mut Client) -> BTreeMap<String, String> {
+    described(client, |source| source == 1)
+}
+
+fn described(client: &mut Client, has_source: fn(i8) -> bool) -> BTreeMap<String, String> {
     let resources = vec![ConfigResource {
         resource_type: TOPIC,
         resource_name: "t".into(),
@@ -26,7 +31,10 @@ fn overrides(client: &mut Client) -> BTreeMap<String, String> {
     }];
     let mut response = client.call(&DescribeConfigsRequest { resources, ..Default::default() });
     let configs = response.results.remove(0).configs.into_iter();
-    configs.filter(|it| it.config_source == 1).map(|it| (it.name, it.value.unwrap())).collect()
+    configs
+        .filter(|it| has_source(it.config_source))
+        .map(|it| (it.name, it.value.unwrap()))
+        .collect()
 }
 
 /// Returns the request that sets these configs of the topic `t`.
@@ -151,17 +159,65 @@ fn value_out_of_range_is_adjusted_at_creation_and_refused_as_a_change() {
     let in_force = overrides(&mut client);
     assert_eq!(Vec::from_iter(in_force.values()), ["4193280", "65536"]);
 
-    for config in created.into_iter().chain([("min.insync.replicas", "2")]) {
-        let response = client.call(&setting(&[("retention.ms", "5"), config]));
+    for config in [("segment.bytes", "9000000000"), ("min.insync.replicas", "2")] {
+        let response = client.call(&setting(&[("retention.ms", "5"), config])).responses.remove(0);
 
-        assert_eq!(response.responses[0].error_code, ErrorCode::INVALID_CONFIG, "{config:?}");
+        assert_eq!(response.error_code, ErrorCode::INVALID_CONFIG, "{config:?}");
+        let message = response.error_message.unwrap();
+        assert!(message.starts_with(config.0) && message.contains("expected"), "{message}");
         assert_eq!(overrides(&mut client), in_force);
     }
+    assert_eq!(client.call(&setting(&created)).responses[0].error_message, None);
     let configs = creatable("t", 1, &created).configs;
     let resources =
         vec![ReplacedConfigs { resource_type: TOPIC, resource_name: "t".into(), configs }];
     let repeated = client.call(&AlterConfigsRequest { resources, validate_only: false });
     assert_eq!(repeated.responses[0].error_message, None);
+}
+
+#[test]
+fn every_reported_value_can_be_repeated() {
+    let broker = Broker::start(&[]);
+    let mut client = broker.connect();
+    let created = [
+        ("cleanup.policy", "compact"),
+        ("max.message.bytes", "99000000"),
+        ("message.timestamp.difference.max.ms", "70"),
+        ("min.compaction.lag.ms", "900000000"),
+        ("retention.ms", "0"),
+    ];
+    client.create("t", 1, &created);
+    let reported = described(&mut client, |_| true);
+    let configs: Vec<_> = reported.iter().map(|(name, value)| (&**name, &**value)).collect();
+
+    let incremental = client.call(&setting(&configs));
+    let configs = creatable("t", 1, &configs).configs;
+    let resources =
+        vec![ReplacedConfigs { resource_type: TOPIC, resource_name: "t".into(), configs }];
+    let replacing = client.call(&AlterConfigsRequest { resources, validate_only: false });
+
+    assert_eq!(incremental.responses[0].error_message, None);
+    assert_eq!(replacing.responses[0].error_message, None);
+    assert_eq!((reported.len(), described(&mut client, |_| true)), (39, reported));
+}
+
+#[test]
+fn only_a_policy_with_compact_alone_refuses_a_trim() {
+    let broker = Broker::start(&[]);
+    let mut client = broker.connect();
+    client.create("t", 1, &[]);
+    let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: -1 }];
+    let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions }];
+    let trim = DeleteRecordsRequest { topics, timeout_ms: 60_000 };
+
+    let codes = ["delete", "", "compact", "compact,delete"].map(|policy| {
+        let changed = client.call(&setting(&[("cleanup.policy", policy)]));
+        assert_eq!(changed.responses[0].error_message, None);
+        assert_eq!(overrides(&mut client)["cleanup.policy"], policy);
+        client.call(&trim).topics[0].partitions[0].error_code.0
+    });
+
+    assert_eq!(codes, [0, 0, ErrorCode::POLICY_VIOLATION.0, 0]);
 }
 
 #[test]

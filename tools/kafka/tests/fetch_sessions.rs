@@ -1,6 +1,9 @@
 //! Fetch sessions, and the positions that a connection keeps without one.
 
-use palisade_kafka::protocol::{ErrorCode, FetchRequest, FetchResponse, ForgottenTopic};
+use palisade_kafka::protocol::{
+    DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic, ErrorCode, FetchRequest,
+    FetchResponse, ForgottenTopic,
+};
 
 use crate::broker::Broker;
 use crate::client::{base_offsets, batch, fetch};
@@ -43,6 +46,26 @@ fn session_is_told_only_what_has_changed() {
 
     assert_eq!(client.call(&next(6, &[])).error_code, ErrorCode::INVALID_FETCH_SESSION_EPOCH);
     assert_eq!(producer.call(&next(7, &[])).error_code, ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
+}
+
+#[test]
+fn session_is_told_of_a_new_log_start() {
+    let broker = Broker::start(&[]);
+    let mut client = broker.connect();
+    client.create("t", 1, &[]);
+    client.produce("t", 0, batch(None, &[1, 2], 10));
+    let first = client.call(&FetchRequest { session_epoch: 0, ..fetch("t", &[2], 1 << 20) });
+    let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: 2 }];
+    let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions }];
+
+    client.call(&DeleteRecordsRequest { topics, timeout_ms: 60_000 });
+
+    let told = (1..100).find_map(|session_epoch| {
+        let idle = FetchRequest { min_bytes: 1, max_wait_ms: 300, ..fetch("t", &[], 1 << 20) };
+        let request = FetchRequest { session_id: first.session_id, session_epoch, ..idle };
+        client.call(&request).responses.pop()
+    });
+    assert_eq!(told.unwrap().partitions[0].log_start_offset, 2);
 }
 
 #[test]

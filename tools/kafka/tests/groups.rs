@@ -10,6 +10,8 @@ use palisade_kafka::protocol::{
     OffsetCommitRequest, OffsetDeletePartition, OffsetDeleteRequest, OffsetDeleteTopic,
     OffsetFetchRequest, SyncGroupRequest,
 };
+use palisade_sidecar::client::GroupClient;
+use tokio::runtime::Runtime;
 
 use crate::broker::Broker;
 use crate::client::Client;
@@ -69,6 +71,37 @@ fn offsets_keep_their_metadata_until_they_are_deleted() {
     let delete = DeleteGroupsRequest { groups_names: vec![GROUP.into()] };
     assert_eq!([(); 2].map(|()| client.call(&delete).results[0].error_code.0), [0, 69]);
     assert_eq!(committed(&mut client), []);
+}
+
+#[test]
+fn offsets_that_a_palisade_client_stores_are_listed_at_once() {
+    for retention in ["7d", "never"] {
+        let broker = Broker::start(&["--kafka-offsets-retention", retention]);
+        let mut client = broker.connect();
+        client.create("t", 1, &[]);
+        client.create("u", 2, &[]);
+        let listed = |client: &mut Client, group: &str| {
+            let request = OffsetFetchRequest { group_id: group.into(), ..Default::default() };
+            let (_, topics) = client.until(|client| {
+                let response = client.call(&request);
+                (response.error_code, response.topics)
+            });
+            topics.into_iter().map(|topic| topic.name).collect::<Vec<_>>()
+        };
+        let reset = |topic| {
+            let resetting =
+                async { GroupClient::new(broker.data_client(), topic).reset("g", &[(0, 0)]).await };
+            Runtime::new().unwrap().block_on(resetting)
+        };
+        reset("t").unwrap();
+        assert_eq!(listed(&mut client, "g"), ["t"]);
+
+        reset("u").unwrap();
+        commit(&mut client, &[(0, 1, "")]);
+
+        assert_eq!(listed(&mut client, "g"), ["t", "u"]);
+        assert_eq!(listed(&mut client, GROUP), ["t"]);
+    }
 }
 
 #[test]
@@ -135,6 +168,10 @@ fn member_cannot_carry_its_offsets_into_a_topic_that_is_created_again() {
     client.create("t", 1, &[]);
 
     assert_eq!(client.until(commit).0, ErrorCode::ILLEGAL_GENERATION);
+    let member_id = request.member_id.clone();
+    let heartbeat =
+        HeartbeatRequest { group_id: GROUP.into(), generation_id, member_id, ..Default::default() };
+    assert_eq!(client.call(&heartbeat).error_code, ErrorCode::ILLEGAL_GENERATION);
     assert_eq!(committed(&mut client), []);
     assert_eq!(client.until(commit).0, ErrorCode::NONE);
 }

@@ -246,6 +246,45 @@ fn patterns_offsets_and_cluster_apis_follow_the_rights() {
 }
 
 #[test]
+fn acls_show_the_rights_and_cannot_be_changed() {
+    let secured = Secured::start();
+    let mut user = secured.user("app", json!({"produce": ["mi"], "consume": ["*"]}));
+    let mut member = secured.connect(Some("local"));
+    // The numbers are those of the resource type, the pattern type and the operation.
+    let filter = |resource_type, name: Option<&'static str>, pattern_type, operation| {
+        m::DescribeAclsRequest::default()
+            .with_resource_type_filter(resource_type)
+            .with_resource_name_filter(name.map(Into::into))
+            .with_pattern_type_filter(pattern_type)
+            .with_principal_filter(Some("User:app".into()))
+            .with_host_filter(None)
+            .with_operation(operation)
+            .with_permission_type(1)
+    };
+    let mut found = |request: m::DescribeAclsRequest| {
+        let resources = member.call_in(3, &request).resources.into_iter();
+        let all = resources.map(|it| {
+            let operations: Vec<_> = it.acls.iter().map(|acl| acl.operation).collect();
+            format!("{} {} {} {operations:?}", it.resource_type, it.resource_name, it.pattern_type)
+        });
+        all.collect::<Vec<_>>()
+    };
+
+    assert_eq!(found(filter(1, None, 1, 1)), ["2 * 3 [3, 10]", "2 mi 4 [4, 10]", "3 * 3 [3]"]);
+    assert_eq!(found(filter(2, Some("mine"), 2, 4)), ["2 mi 4 [4]"]);
+    assert_eq!(found(filter(2, Some("other"), 2, 1)), ["2 * 3 [3, 10]"]);
+    assert_eq!(found(filter(2, Some("mine"), 3, 1)), [""; 0]);
+    assert_eq!(user.call_in(3, &filter(1, None, 1, 1)).error_code, 31);
+    let create = m::CreateAclsRequest::default().with_creations(vec![Default::default()]);
+    let delete = m::DeleteAclsRequest::default().with_filters(vec![Default::default()]);
+    let messages = [
+        member.call_in(3, &create).results.remove(0).error_message,
+        member.call_in(3, &delete).filter_results.remove(0).error_message,
+    ];
+    assert!(messages.into_iter().all(|it| it.unwrap().contains("`palisade user`")));
+}
+
+#[test]
 fn further_listener_requires_tls_and_doctor_reports_its_expired_certificate() {
     let pki = Pki::new();
     let address = palisade_cluster::free_address().unwrap().to_string();

@@ -183,6 +183,16 @@ impl<'a> Batch<'a> {
         Ok(batch)
     }
 
+    /// Returns the batch with at least `span` offsets. The further ones have no records.
+    #[must_use]
+    pub fn stretched(&self, span: i32) -> Vec<u8> {
+        let last_delta = i32::from_be_bytes(self.field(LAST_DELTA_AT)).max(span.saturating_sub(1));
+        let mut batch = self.bytes.to_vec();
+        batch[LAST_DELTA_AT..][..4].copy_from_slice(&last_delta.to_be_bytes());
+        set_crc(&mut batch);
+        batch
+    }
+
     /// Returns the number of offsets, which exceeds that of the records only after compaction.
     #[must_use]
     pub fn span(&self) -> u32 {
@@ -251,8 +261,19 @@ pub fn set_append_time(batch: &mut [u8], time_ms: i64) {
     set_crc(batch);
 }
 
-/// Returns a batch that takes one offset, and that no consumer shows. It is the commit marker of a
-/// transaction without records.
+/// Returns a batch that takes one offset and has no record, as Kafka's compaction leaves one.
+/// [`Batch`] does not parse it.
+#[must_use]
+pub fn empty_batch(offset: u64, leader_epoch: i32) -> Vec<u8> {
+    let mut batch = BatchBuilder::default().finish_unchecked();
+    batch[..8].copy_from_slice(&offset.to_be_bytes());
+    batch[LENGTH_END..MAGIC_AT].copy_from_slice(&leader_epoch.to_be_bytes());
+    batch
+}
+
+/// Returns the commit marker of a transaction without records. Some consumers deliver it as a
+/// record, so use [`empty_batch`] instead.
+#[doc(hidden)]
 #[must_use]
 pub fn placeholder() -> Vec<u8> {
     let mut builder = BatchBuilder::default();

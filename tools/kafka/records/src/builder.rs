@@ -80,8 +80,12 @@ impl BatchBuilder {
     ///
     /// If it has no record, or exceeds 2 GiB.
     #[must_use]
-    pub fn finish(mut self) -> Vec<u8> {
+    pub fn finish(self) -> Vec<u8> {
         assert!(self.count > 0);
+        self.finish_unchecked()
+    }
+
+    pub(crate) fn finish_unchecked(mut self) -> Vec<u8> {
         let length = i32::try_from(self.bytes.len() - LENGTH_END).expect("a batch is below 2 GiB");
         let mut header = &mut self.bytes[..HEADER_BYTES];
         header.put_i64(0);
@@ -90,7 +94,7 @@ impl BatchBuilder {
         header.put_u8(MAGIC);
         // The CRC and the attributes.
         header.put_bytes(0, 6);
-        header.put_i32(self.next_delta - 1);
+        header.put_i32(self.next_delta.max(1) - 1);
         header.put_i64(self.base_timestamp);
         header.put_i64(self.timestamp_max);
         header.put_i64(self.producer.id);

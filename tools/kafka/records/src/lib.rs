@@ -24,7 +24,9 @@ mod record;
 #[cfg(test)]
 mod tests;
 
-pub use batch::{Batch, HEADER_BYTES, Producer, REWRITTEN_BYTES, placeholder, set_append_time};
+pub use batch::{
+    Batch, HEADER_BYTES, Producer, REWRITTEN_BYTES, empty_batch, placeholder, set_append_time,
+};
 pub use builder::BatchBuilder;
 pub use compression::{Compression, RECORDS_BYTES_MAX};
 pub use record::{Body, Headers, Record};

@@ -37,6 +37,14 @@ pub struct Record<'a> {
     pub(crate) encoded: &'a [u8],
 }
 
+impl Record<'_> {
+    /// Returns the record's size in an uncompressed batch.
+    #[must_use]
+    pub fn encoded_bytes(&self) -> usize {
+        self.encoded.len()
+    }
+}
+
 /// Iterates over the names and the nullable values of a record's headers.
 #[derive(Clone, Debug)]
 pub struct Headers<'a>(Cursor<'a>);

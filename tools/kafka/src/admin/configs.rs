@@ -3,6 +3,7 @@
 use palisade_sidecar::RoutingTable;
 use palisade_sidecar::admin::ConfigureRequest;
 
+use super::definitions::invalid;
 use super::topic_config::TopicConfig;
 use super::{VISIBLE_WAIT, configure, stream_entry, unknown_topic};
 use crate::cluster::{Cluster, has_leaders, topic};
@@ -31,9 +32,11 @@ pub(crate) async fn alter(
     let mut config = before.clone();
     let mut request = edit(name, &mut config)?;
     if before.cleanup.compacts && !config.cleanup.compacts {
-        return Err(
-            ErrorCode::INVALID_CONFIG.because("cleanup.policy: compaction cannot be turned off")
-        );
+        let rule = "expected compact or compact,delete, because compaction cannot be turned off";
+        return Err(invalid("cleanup.policy", rule));
+    }
+    if config.cleanup != before.cleanup {
+        config.check()?;
     }
     request.dry_run = dry_run;
     configure(cluster, name, &request).await?;

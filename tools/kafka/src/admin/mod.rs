@@ -2,6 +2,7 @@
 
 mod cleanup;
 pub(crate) mod configs;
+pub(crate) mod definitions;
 pub(crate) mod topic_config;
 pub(crate) mod topics;
 

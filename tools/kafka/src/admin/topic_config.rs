@@ -5,24 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use palisade_engine::{BATCH_BYTES_MAX, PartitionSettings, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 use palisade_sidecar::StreamRoute;
 use palisade_sidecar::admin::{AdminChange, ConfigureRequest, CreateStreamRequest, StreamHealth};
-use palisade_sidecar::types::CompactionConfig;
 use palisade_sidecar::types::Policy;
 
 use super::cleanup::{COMPACTION_CONFIGS, Cleanup, POLICY};
-use crate::wire::{ErrorCode, Failure};
+use super::definitions::{DEFINITIONS, Definition, invalid, items};
+use crate::wire::Failure;
 
 /// Each config that was set is stored as a label with this prefix. If the stream has a setting for
 /// it, that setting has the current value, and the label only tells it from a default.
 const LABEL_PREFIX: &str = "kafka.";
-const BATCH_BYTES_LABEL: &str = "kafka.max.message.bytes";
-const AHEAD_CONFIG: &str = "message.timestamp.after.max.ms";
-const AHEAD_LABEL: &str = "kafka.message.timestamp.after.max.ms";
-const TIMESTAMP_LABEL: &str = "kafka.message.timestamp.type";
+const MIN_IN_SYNC: &str = "min.insync.replicas";
 
 /// The largest batch. The engine's limit includes its own header.
 pub(crate) const MESSAGE_BYTES_MAX: usize = BATCH_BYTES_MAX - 1024;
-
-const VALUE_BYTES_MAX: usize = 64;
 
 const POLICIES: [(&str, Policy); 3] = [
     ("fail-closed", Policy::FailClosed),
@@ -30,42 +25,8 @@ const POLICIES: [(&str, Policy); 3] = [
     ("self-elect", Policy::SelfElect),
 ];
 
-/// These tune parts of Kafka's storage that Palisade lacks. Tools set them routinely, so they are
-/// stored and reported, as is `compression.type`. They have no effect.
-const WITHOUT_EFFECT: [&str; 13] = [
-    "compression.gzip.level",
-    "compression.lz4.level",
-    "compression.zstd.level",
-    "file.delete.delay.ms",
-    "flush.messages",
-    "flush.ms",
-    "index.interval.bytes",
-    "message.downconversion.enable",
-    "message.format.version",
-    "preallocate",
-    "segment.index.bytes",
-    "segment.jitter.ms",
-    "segment.ms",
-];
-
-/// These turn on features that Palisade lacks, so only Kafka's default is accepted.
-const ONLY_DEFAULT: &[(&str, &str)] = &[
-    ("errors.deadletterqueue.group.enable", "false"),
-    ("follower.replication.throttled.replicas", ""),
-    ("leader.replication.throttled.replicas", ""),
-    ("local.retention.bytes", "-2"),
-    ("local.retention.ms", "-2"),
-    ("max.decompressed.message.bytes", "2147483639"),
-    ("message.timestamp.before.max.ms", "9223372036854775807"),
-    ("message.timestamp.difference.max.ms", "9223372036854775807"),
-    ("remote.copy.lag.bytes", "-1"),
-    ("remote.copy.lag.ms", "0"),
-    ("remote.log.copy.disable", "false"),
-    ("remote.log.delete.on.disable", "false"),
-    ("remote.storage.enable", "false"),
-];
 /// The configs whose range is narrower than in Kafka.
-const BOUNDED: [&str; 3] = ["max.message.bytes", "min.insync.replicas", "segment.bytes"];
+const BOUNDED: [&str; 3] = ["max.message.bytes", MIN_IN_SYNC, "segment.bytes"];
 
 /// The configs of one topic. As in a stream, 0 means no limit or the default.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,7 +52,7 @@ impl TopicConfig {
             retention_bytes: 0,
             retention_ms: 0,
             cleanup: Cleanup::default(),
-            min_in_sync: majority_of(replicas),
+            min_in_sync: least_in_sync(replicas),
             has_minimum: false,
             replicas,
             labels: BTreeMap::new(),
@@ -126,16 +87,20 @@ impl TopicConfig {
             labels: own_labels(route),
         };
         config.restore(&COMPACTION_CONFIGS);
+        // A policy without `delete` keeps the limits out of the stream.
+        let has_limit = entry.retention_bytes > 0 || entry.retention_ms > 0;
+        let is_compacted = stream.compaction.is_some();
+        let asks_to_delete = |policy: &String| {
+            let has = |wanted| items(policy).any(|item| item == wanted);
+            has("delete") && (has("compact") || !is_compacted)
+        };
+        config.cleanup.deletes =
+            has_limit || config.asked(POLICY).map_or(!is_compacted, asks_to_delete);
+        if !config.cleanup.deletes {
+            config.restore(&["retention.bytes", "retention.ms"]);
+        }
         if let Some(compaction) = stream.compaction {
-            let deletes = entry.retention_bytes > 0
-                || entry.retention_ms > 0
-                || config
-                    .asked(POLICY)
-                    .is_some_and(|it| it.contains("compact") && it.contains("delete"));
-            config.cleanup = Cleanup { compacts: true, deletes, config: compaction };
-            if !deletes {
-                config.restore(&["retention.bytes", "retention.ms"]);
-            }
+            config.cleanup.adopt(compaction);
         }
         config
     }
@@ -149,86 +114,88 @@ impl TopicConfig {
         }
     }
 
+    /// Returns whether every key must keep its latest record.
+    pub(crate) fn only_compacts(&self) -> bool {
+        self.cleanup.compacts && !self.cleanup.deletes
+    }
+
     /// A retention limit as the stream gets it.
     fn in_force(&self, limit: u64) -> u64 {
         if self.cleanup.deletes { limit } else { 0 }
     }
 
-    /// Sets a config, or restores its default for `None`. A number that is out of range becomes the
-    /// nearest one in range.
+    /// Sets a config, or restores its default for `None`. A number that Kafka allows and Palisade
+    /// does not becomes the nearest valid one.
     pub(crate) fn set(&mut self, name: &str, value: Option<&str>) -> Result<(), Failure> {
-        let invalid = |rule: &str| ErrorCode::INVALID_CONFIG.because(format!("{name}: {rule}"));
         let value = value.map(str::trim);
-        let number = |least: i64| {
-            let parse = |text: &str| text.parse().ok().filter(|number: &i64| *number >= least);
-            let refuse = || invalid(&format!("expected a whole number of at least {least}"));
-            value.map(|text| parse(text).ok_or_else(refuse)).transpose()
-        };
+        if let Some(value) = value {
+            let unknown = || invalid(name, "there is no such config; DescribeConfigs lists them");
+            Definition::of(name).ok_or_else(unknown)?.check(value)?;
+        }
+        let number = value.and_then(|it| it.parse::<u64>().ok());
         // Kafka has -1 for no limit, so its 0 becomes the smallest limit.
-        let limit = || {
-            Ok::<_, Failure>(
-                number(-1)?.and_then(|it| u64::try_from(it).ok()).map_or(0, |it| it.max(1)),
-            )
-        };
-        let one_of = |allowed: &[&str], rule: &str| match value {
-            Some(value) if !allowed.contains(&value) => Err(invalid(rule)),
-            _ => Ok(()),
-        };
+        let limit = number.map_or(0, |it| it.max(1));
         match name {
-            "retention.ms" => self.retention_ms = limit()?,
-            "retention.bytes" => self.retention_bytes = limit()?,
+            "retention.ms" => self.retention_ms = limit,
+            "retention.bytes" => self.retention_bytes = limit,
             "segment.bytes" => {
-                let clamp = |it: i64| it.unsigned_abs().clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX);
-                self.segment_bytes = number(1)?.map_or(0, clamp);
+                self.segment_bytes =
+                    number.map_or(0, |it| it.clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX));
             }
-            "min.insync.replicas" => {
+            MIN_IN_SYNC => {
                 let replicas = self.replicas;
-                let majority = majority_of(self.replicas);
-                let asked = number(1)?.map_or(majority, |it| it.try_into().unwrap_or(u8::MAX));
+                let asked = number.map_or(1, |it| it.try_into().unwrap_or(u8::MAX));
                 if asked > replicas {
-                    return Err(invalid(&format!("it exceeds the replication factor, {replicas}")));
+                    let rule = format!("expected at most the replication factor, {replicas}");
+                    return Err(invalid(name, rule));
                 }
-                // A smaller quorum needs more replicas for an election, so it tolerates no more
-                // failures. Only a pair gains: either member can go on alone.
-                self.min_in_sync = if replicas == 2 { asked } else { asked.max(majority) };
+                self.min_in_sync = asked.max(least_in_sync(replicas));
             }
             "palisade.majority.policy" => {
-                let policy = POLICIES.iter().find(|it| it.0 == value.unwrap_or("serve-settled"));
-                let rule = "expected fail-closed, serve-settled or self-elect";
-                self.policy = policy.ok_or_else(|| invalid(rule))?.1;
+                let policy = POLICIES.iter().find(|it| Some(it.0) == value);
+                self.policy = policy.map_or(Policy::ServeSettled, |it| it.1);
             }
             _ if name == POLICY || COMPACTION_CONFIGS.contains(&name) => {
-                self.cleanup.set(name, value).map_err(invalid)?
+                self.cleanup.set(name, value);
             }
-            "unclean.leader.election.enable" => {
-                one_of(&["false"], "only an operator can accept a loss of records")?;
-            }
-            "max.message.bytes" | AHEAD_CONFIG => drop(number(0)?),
-            "message.timestamp.type" => {
-                one_of(&["CreateTime", "LogAppendTime"], "expected CreateTime or LogAppendTime")?;
-            }
-            "compression.type" => {
-                let codecs = ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"];
-                one_of(&codecs, "expected producer, uncompressed or a codec")?;
-            }
-            _ if WITHOUT_EFFECT.contains(&name) => {
-                if value.is_some_and(|value| !has_type_of(name, value)) {
-                    return Err(invalid("the value has the wrong type"));
-                }
-            }
-            _ => {
-                let known = ONLY_DEFAULT.iter().find(|it| it.0 == name);
-                let (_, default) = known.ok_or_else(|| invalid("this is not supported"))?;
-                one_of(&[default], &format!("only the default, {default:?}, is supported"))?;
-            }
+            _ => {}
         }
         let key = format!("{LABEL_PREFIX}{name}");
         match value {
-            Some(value) if value.len() > VALUE_BYTES_MAX => return Err(invalid("it is too long")),
             Some(value) => self.labels.insert(key, value.to_owned()),
             None => self.labels.remove(&key),
         };
         Ok(())
+    }
+
+    /// Like [`set`](Self::set), for a topic that has had the configs `before`. It returns whether
+    /// the config must be stored.
+    ///
+    /// A number that is out of range is refused, unless the topic has accepted such a number and
+    /// nothing changes. MirrorMaker repeats all configs of the source whenever one of them changes.
+    pub(crate) fn change(
+        &mut self,
+        name: &str,
+        value: Option<&str>,
+        before: &TopicConfig,
+    ) -> Result<bool, Failure> {
+        let previous = before.values().remove(name);
+        let is_repeated = value.is_some() && value.map(str::trim) == previous.as_deref();
+        // `palisade stream` can combine an ack quorum and a minimum that no config describes.
+        if is_repeated && name == MIN_IN_SYNC && before.min_in_sync < least_in_sync(self.replicas) {
+            return Ok(false);
+        }
+        match self.set(name, value) {
+            // An earlier release has accepted the value.
+            Err(_) if is_repeated => return Ok(false),
+            result => result?,
+        }
+        match self.adjusted(name) {
+            Some(nearest) if before.adjusted(name).as_ref() != Some(&nearest) => {
+                Err(invalid(name, self.range_of(name)))
+            }
+            _ => Ok(Definition::of(name).is_some()),
+        }
     }
 
     /// Returns the value that a client has asked for, if the config was set.
@@ -236,23 +203,24 @@ impl TopicConfig {
         self.labels.get(&format!("{LABEL_PREFIX}{name}"))
     }
 
-    /// Fails if a config has another value than the client has asked for.
-    pub(crate) fn check_in_force(&self, name: &str) -> Result<(), Failure> {
-        let Some(asked) = self.asked(name).filter(|_| BOUNDED.contains(&name)) else {
-            return Ok(());
-        };
-        let nearest = &self.values()[name];
-        if asked.parse::<i64>() == nearest.parse() {
-            return Ok(());
-        }
-        let rule = format!("{name}: {asked} is out of range; the nearest value is {nearest}");
-        Err(ErrorCode::INVALID_CONFIG.because(rule))
+    /// Returns the value of a config, if the client has asked for another.
+    fn adjusted(&self, name: &str) -> Option<String> {
+        let asked = self.asked(name).filter(|_| BOUNDED.contains(&name))?;
+        self.values().remove(name).filter(|value| value.parse::<i64>() != asked.parse())
     }
 
-    /// Returns the names of all supported configs.
-    pub(crate) fn names(&self) -> BTreeSet<&str> {
-        let others = ONLY_DEFAULT.iter().map(|it| it.0).chain(WITHOUT_EFFECT).chain([AHEAD_CONFIG]);
-        self.values().into_keys().chain(others).chain(COMPACTION_CONFIGS).collect()
+    fn range_of(&self, name: &str) -> String {
+        let (least, most) = match name {
+            MIN_IN_SYNC => (least_in_sync(self.replicas).into(), self.replicas.into()),
+            "segment.bytes" => (SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX),
+            _ => (0, MESSAGE_BYTES_MAX as u64),
+        };
+        format!("the value is out of range; expected a whole number from {least} to {most}")
+    }
+
+    /// Checks the rules between several configs.
+    pub(crate) fn check(&self) -> Result<(), Failure> {
+        self.cleanup.check()
     }
 
     /// Returns the request that creates a topic with these configs.
@@ -278,7 +246,7 @@ impl TopicConfig {
     /// Returns the request that stores exactly the configs in `names`. It does not depend on their
     /// previous values, which another client may be changing.
     pub(crate) fn alteration(&self, topic: &str, names: &BTreeSet<&str>) -> ConfigureRequest {
-        let switches = self.cleanup.compacts && names.contains(POLICY);
+        let switches = names.contains(POLICY);
         let limit = |name, limit| (switches || names.contains(name)).then(|| self.in_force(limit));
         let mut request = ConfigureRequest::new(AdminChange::AlterStream {
             name: topic.to_owned(),
@@ -289,7 +257,7 @@ impl TopicConfig {
             retention_ms: limit("retention.ms", self.retention_ms),
         });
         request.compaction = self.cleanup.change(|name| names.contains(name));
-        if names.contains("min.insync.replicas") {
+        if names.contains(MIN_IN_SYNC) {
             request.ack_quorum = Some(self.ack_quorum());
             request.min_replicas = self.min_replicas().or(self.has_minimum.then_some(0));
         }
@@ -298,7 +266,7 @@ impl TopicConfig {
         request
     }
 
-    /// Returns the value of each config that has an effect or was set.
+    /// Returns the value of each config. Those that Kafka 4 has dropped appear only if they are set.
     pub(crate) fn values(&self) -> BTreeMap<&str, String> {
         let limit = |limit: u64| if limit == 0 { "-1".to_owned() } else { limit.to_string() };
         let segment_bytes = match self.segment_bytes {
@@ -306,15 +274,16 @@ impl TopicConfig {
             bytes => bytes,
         };
         let policy = POLICIES.iter().filter(|it| it.1 == self.policy).map(|it| it.0).collect();
-        let mut values = BTreeMap::from([
-            ("compression.type", "producer".to_owned()),
-            ("message.timestamp.type", "CreateTime".to_owned()),
-            ("unclean.leader.election.enable", "false".to_owned()),
-        ]);
+        let defaults = DEFINITIONS.iter().filter_map(|it| Some((it.name, it.default?.to_owned())));
+        let mut values: BTreeMap<_, _> = defaults.collect();
+        if let Some(both) = self.asked("message.timestamp.difference.max.ms") {
+            values.insert("message.timestamp.after.max.ms", both.clone());
+            values.insert("message.timestamp.before.max.ms", both.clone());
+        }
         values.extend(self.labels.iter().map(|(key, it)| (&key[LABEL_PREFIX.len()..], it.clone())));
         values.extend([
-            ("max.message.bytes", batch_bytes_max(self.labels.get(BATCH_BYTES_LABEL)).to_string()),
-            ("min.insync.replicas", self.min_in_sync.to_string()),
+            ("max.message.bytes", batch_bytes_max(self.asked("max.message.bytes")).to_string()),
+            (MIN_IN_SYNC, self.min_in_sync.to_string()),
             ("palisade.majority.policy", policy),
             ("retention.bytes", limit(self.retention_bytes)),
             ("retention.ms", limit(self.retention_ms)),
@@ -323,17 +292,6 @@ impl TopicConfig {
         let cleanup = COMPACTION_CONFIGS.into_iter().chain([POLICY]);
         values.extend(cleanup.map(|name| (name, self.cleanup.value(name, self.asked(name)))));
         values
-    }
-}
-
-/// Checks the value of a config without effect.
-fn has_type_of(name: &str, value: &str) -> bool {
-    match name {
-        "message.downconversion.enable" | "preallocate" => {
-            value.to_lowercase().parse::<bool>().is_ok()
-        }
-        "message.format.version" => true,
-        _ => value.parse::<f64>().is_ok(),
     }
 }
 
@@ -346,28 +304,13 @@ fn majority_of(replicas: u8) -> u8 {
     replicas / 2 + 1
 }
 
-fn batch_bytes_max(label: Option<&String>) -> usize {
+/// A smaller quorum than a majority needs more replicas for an election, so it tolerates no more
+/// failures. Only a pair gains: either member can go on alone.
+fn least_in_sync(replicas: u8) -> u8 {
+    if replicas == 2 { 1 } else { majority_of(replicas) }
+}
+
+/// Returns the largest batch of a topic, given the value that was asked for.
+pub(crate) fn batch_bytes_max(label: Option<&String>) -> usize {
     label.and_then(|bytes| bytes.parse().ok()).unwrap_or(usize::MAX).min(MESSAGE_BYTES_MAX)
-}
-
-/// The configs that Produce applies.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ProduceRules {
-    pub(crate) batch_bytes_max: usize,
-    pub(crate) sets_append_time: bool,
-    pub(crate) needs_keys: bool,
-    /// How far a record's timestamp may be ahead of the cluster's time.
-    pub(crate) ahead_ms_max: Option<i64>,
-}
-
-impl ProduceRules {
-    pub(crate) fn of(topic: Option<&StreamRoute>) -> ProduceRules {
-        let label = |key| topic?.labels.get(key);
-        ProduceRules {
-            batch_bytes_max: batch_bytes_max(label(BATCH_BYTES_LABEL)),
-            needs_keys: topic.is_some_and(|it| CompactionConfig::of_labels(&it.labels).is_some()),
-            sets_append_time: label(TIMESTAMP_LABEL).is_some_and(|it| it == "LogAppendTime"),
-            ahead_ms_max: label(AHEAD_LABEL).and_then(|it| it.parse().ok()),
-        }
-    }
 }

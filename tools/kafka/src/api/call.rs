@@ -1,5 +1,6 @@
 //! What a handler works with: the broker's parts, and the client with its rights.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -9,7 +10,8 @@ use crate::cluster::Cluster;
 use crate::cluster::listener::Listener;
 use crate::consumer_session::ConsumerSession;
 use crate::decompressor::Decompressor;
-use crate::groups::{Client, Groups};
+use crate::groups::consumer::Subscription;
+use crate::groups::{Client, Groups, find_topics};
 use crate::lists::each;
 use crate::provisioner::Provisioner;
 use crate::wire::{ErrorCode, Header};
@@ -39,7 +41,18 @@ impl Call<'_> {
     pub(super) fn client(&self) -> Client {
         let id = self.header.client_id.clone();
         let host = format!("/{}", self.peer.address);
-        Client { id, host, takes_member_id: false }
+        Client { id, host, ..Client::default() }
+    }
+
+    /// Returns a lookup of the topics that the caller may consume, for use in a coordinator.
+    pub(super) fn topic_finder(&self) -> impl Fn(BTreeSet<String>) -> Subscription + use<> {
+        let table = self.cluster.table();
+        let permissions = self.peer.permissions.clone();
+        move |names| {
+            let mut found = find_topics(&table, names, Vec::new());
+            found.topics.retain(|name, _| permissions.check(Action::Consume(name)).is_ok());
+            found
+        }
     }
 
     pub(super) fn may(&self, action: Action<'_>) -> bool {

@@ -1,6 +1,7 @@
 //! The APIs that the broker serves. Each has one file with its versions, messages, rights and
 //! handler, and one line in the list below. Fields have the names of Kafka's specification.
 
+mod acls;
 mod call;
 mod cluster;
 mod groups;
@@ -10,6 +11,7 @@ mod topics;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
+use self::acls::{create_acls, delete_acls, describe_acls};
 pub(crate) use self::call::{Call, Peer};
 pub(crate) use self::cluster::api_versions;
 use self::cluster::{describe_cluster, describe_log_dirs, describe_quorum, metadata};
@@ -104,11 +106,14 @@ serve! {
         alter_partition_reassignments::AlterPartitionReassignmentsRequest,
         consumer_group_describe::ConsumerGroupDescribeRequest,
         consumer_group_heartbeat::ConsumerGroupHeartbeatRequest,
+        create_acls::CreateAclsRequest,
         create_partitions::CreatePartitionsRequest,
         create_topics::CreateTopicsRequest,
+        delete_acls::DeleteAclsRequest,
         delete_groups::DeleteGroupsRequest,
         delete_records::DeleteRecordsRequest,
         delete_topics::DeleteTopicsRequest,
+        describe_acls::DescribeAclsRequest,
         describe_cluster::DescribeClusterRequest,
         describe_configs::DescribeConfigsRequest,
         describe_groups::DescribeGroupsRequest,

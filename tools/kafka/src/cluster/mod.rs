@@ -148,6 +148,13 @@ impl Cluster {
         self.endpoint(node, listener).filter(|_| self.is_live(node))
     }
 
+    /// Returns the broker to which clients send changes. Every broker forwards them, so all name
+    /// the first live one. Without a majority, only this broker is known to be up.
+    pub(crate) fn controller(&self, table: &RoutingTable, listener: &Listener) -> i32 {
+        let first = table.nodes().find_map(|node| self.broker(node, listener));
+        first.filter(|_| self.node.majority().held).map_or(self.id.cast_signed(), |it| it.node_id)
+    }
+
     /// Like [`broker`](Self::broker), also for a node that is gone.
     pub(crate) fn endpoint(&self, node: &NodeRoute, listener: &Listener) -> Option<Endpoint> {
         let address = if node.id == self.id {

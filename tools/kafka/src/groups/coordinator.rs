@@ -10,7 +10,7 @@ use palisade_engine::keyed::StateError;
 use palisade_engine::{Epoch, OwnershipEvent, Partition};
 use palisade_sidecar::NodeAgent;
 use palisade_sidecar::types::Finding;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
@@ -39,7 +39,10 @@ enum Call {
 type Inboxes = BTreeMap<u32, (mpsc::Sender<Call>, Partition)>;
 
 #[derive(Debug, Default)]
-pub(crate) struct Coordinators(Mutex<Inboxes>);
+pub(crate) struct Coordinators {
+    inboxes: Mutex<Inboxes>,
+    started: Notify,
+}
 
 impl Coordinators {
     /// Runs `work` on a group, and returns once its changes are stored.
@@ -65,6 +68,21 @@ impl Coordinators {
             Call::Group(name.clone(), Box::new(work))
         };
         self.send(name.partition(PARTITIONS), call).await?
+    }
+
+    pub(super) fn has(&self, partition: u32) -> bool {
+        self.inboxes().contains_key(&partition)
+    }
+
+    /// Waits until this broker has the coordinator of a partition.
+    pub(super) async fn wait_for(&self, partition: u32) {
+        loop {
+            let started = self.started.notified();
+            if self.has(partition) {
+                return;
+            }
+            started.await;
+        }
     }
 
     pub(super) fn partitions(&self) -> Vec<u32> {
@@ -98,7 +116,7 @@ impl Coordinators {
     }
 
     fn inboxes(&self) -> MutexGuard<'_, Inboxes> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inboxes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Follows the node's ownerships until its engine closes.
@@ -113,6 +131,7 @@ impl Coordinators {
                     if let Some(partition) = cluster.engine.partition(&id).filter(is_ours) {
                         let (inbox, calls) = mpsc::channel(CALLS_QUEUED_MAX);
                         self.inboxes().insert(id.index.0, (inbox, partition.clone()));
+                        self.started.notify_waiters();
                         running.insert(
                             id,
                             tasks.spawn(coordinate(cluster.clone(), partition, epoch, calls)),

@@ -3,25 +3,30 @@
 
 mod classic;
 pub(crate) mod consumer;
+mod consumer_protocol;
 mod coordinator;
+mod directory;
 mod expiry;
 mod group;
 mod name;
+mod offset_cache;
 pub(crate) mod positions;
 pub(crate) mod record;
 mod store;
 mod table;
 mod usage;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use palisade_sidecar::RoutingTable;
 use palisade_sidecar::admin::{AdminChange, CreateStreamRequest};
 use palisade_sidecar::types::Policy;
+use palisade_sidecar::{RoutingTable, StreamRoute};
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
+use self::consumer::Subscription;
 use self::coordinator::Coordinators;
 pub(crate) use self::coordinator::PARTITIONS;
 pub(crate) use self::group::{Group, Summary};
@@ -38,6 +43,9 @@ pub(crate) const CONSUMER: &str = "consumer";
 const MEMBERS_MAX: usize = 2_000;
 /// How long a group without members is remembered. Its committed offsets stay.
 const EMPTY_RETENTION: Duration = Duration::from_secs(600);
+/// How long a request waits for a coordinator that is about to start. The admin client of
+/// librdkafka 2.16 crashes if OffsetFetch gets `NOT_COORDINATOR`.
+const START_WAIT: Duration = Duration::from_secs(1);
 
 /// The client that joins a group.
 #[derive(Clone, Debug, Default)]
@@ -46,6 +54,8 @@ pub(crate) struct Client {
     pub(crate) host: String,
     /// Whether it joins again when it is first only told its member id.
     pub(crate) takes_member_id: bool,
+    /// Whether it can lead a group without computing a new assignment (KIP-814).
+    pub(crate) can_skip_assignment: bool,
 }
 
 /// The sender of a request, as it describes itself.
@@ -54,6 +64,19 @@ pub(crate) struct Caller<'a> {
     pub(crate) member_id: &'a str,
     pub(crate) instance_id: Option<&'a str>,
     pub(crate) generation: i32,
+}
+
+/// Returns the subscription to `names`, with those that exist and with the `matched` topics.
+pub(crate) fn find_topics(
+    table: &RoutingTable,
+    names: BTreeSet<String>,
+    matched: Vec<&StreamRoute>,
+) -> Subscription {
+    let found = names.iter().filter_map(|name| topic(table, name)).chain(matched);
+    let count = |it: &StreamRoute| it.partitions.len().try_into().expect("an index is a u32");
+    let topics = found.map(|it| (it.name.clone(), (it.id, count(it)))).collect();
+    let found_at = (table.at().lineage, table.at().index);
+    Subscription { names, pattern: String::new(), topics, found_at }
 }
 
 /// This broker's coordinators, and its client for committed offsets.
@@ -120,12 +143,34 @@ impl Groups {
         group_id: &str,
         work: impl FnOnce(&mut Group, Duration) -> Result<T, ErrorCode> + Send + 'static,
     ) -> Result<T, ErrorCode> {
-        self.coordinators.call(&GroupName::of(group_id)?, work).await
+        let name = GroupName::of(group_id)?;
+        let partition = name.partition(PARTITIONS);
+        if !self.coordinators.has(partition) && self.may_become_coordinator(partition) {
+            // After the wait, the call is refused as usual.
+            drop(timeout(START_WAIT, self.coordinators.wait_for(partition)).await);
+        }
+        self.coordinators.call(&name, work).await
+    }
+
+    /// Another broker may name this one as the coordinator before the grant arrives here.
+    fn may_become_coordinator(&self, partition: u32) -> bool {
+        let table = self.cluster.table();
+        let owner = table.owner(COORDINATOR_STREAM, partition);
+        self.cluster.node.majority().held && owner.is_none_or(|it| it.id == self.cluster.id)
     }
 
     pub(crate) async fn has_offsets(&self, group_id: &str) -> Result<bool, ErrorCode> {
-        let name = GroupName::of(group_id)?;
-        Ok(!self.positions.load(&name, self.positions.all_topics()).await?.is_empty())
+        let topics = self.topics_of(group_id).await?;
+        Ok(!self.positions.load_cached(&GroupName::of(group_id)?, topics).await?.is_empty())
+    }
+
+    /// Returns the topics in which a group may have offsets.
+    pub(crate) async fn topics_of(&self, group_id: &str) -> Result<Vec<String>, ErrorCode> {
+        // These include the last commits through the previous coordinator.
+        let used = |group: &mut Group, _| Ok(group.usage().map(|usage| usage.topics.clone()));
+        let mut topics = self.call(group_id, used).await?.unwrap_or_default();
+        topics.extend(self.positions.topics_of(&GroupName::of(group_id)?).await);
+        Ok(Vec::from_iter(topics))
     }
 
     /// Lists the groups that this broker coordinates. One that has only offsets counts as empty.
@@ -136,11 +181,12 @@ impl Groups {
         }
         let partitions = self.coordinators.partitions();
         let own = with_offsets.iter().filter(|it| partitions.contains(&it.partition(PARTITIONS)));
-        let empty = || Summary { protocol: CLASSIC, protocol_type: String::new(), state: "Empty" };
-        let mut groups: BTreeMap<_, _> = own.map(|name| (name.id(), empty())).collect();
+        let mut groups: BTreeMap<_, _> = own.map(|it| (it.id(), Summary::dormant(""))).collect();
         for partition in partitions {
             let listed = self.coordinators.list(partition).await;
-            groups.extend(listed.or(Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS))?);
+            let mut listed = listed.or(Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS))?;
+            listed.retain(|(id, summary)| !summary.is_dormant || groups.contains_key(id));
+            groups.extend(listed);
         }
         Ok(groups)
     }

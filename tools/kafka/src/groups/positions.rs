@@ -2,15 +2,17 @@
 //! topic with its policy, and with three replicas or more if the cluster has the hosts.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
-use futures_util::stream::{self, StreamExt, TryStreamExt};
+use futures_util::stream::{self, Stream, StreamExt, TryStreamExt};
 use palisade_sidecar::client::{
     ClientError, CommitOrder, DataClient, DataError, GroupClient, StoredOffset,
 };
 use palisade_sidecar::types::GROUPS_SUFFIX;
 use palisade_sidecar::{RoutingTable, StreamRoute};
 
+use super::directory::Directory;
 use super::name::GroupName;
 use crate::admin::VISIBLE_WAIT;
 use crate::cluster::{Cluster, is_topic, partition_of, topic};
@@ -19,6 +21,12 @@ use crate::wire::ErrorCode;
 
 /// The most topics that one request works on at a time.
 pub(crate) const TOPICS_AT_ONCE: usize = 32;
+
+/// The groups of a busy topic are listed again after this many times the duration of the last
+/// listing, within these limits.
+const LISTING_PAUSE_FACTOR: u32 = 10;
+const LISTING_PAUSE_MIN: Duration = Duration::from_secs(1);
+const LISTING_PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// The committed offsets of one group in one topic, by partition.
 pub(crate) type Offsets = BTreeMap<u32, StoredOffset>;
@@ -31,15 +39,31 @@ pub(crate) struct Positions {
     cluster: Arc<Cluster>,
     /// A client, and the id of each stream that it was used for.
     client: Mutex<(DataClient, HashMap<String, u128>)>,
+    directory: Mutex<Directory>,
+    /// How long the last listing took. It is locked during a listing.
+    listing_time: tokio::sync::Mutex<Duration>,
+}
+
+pub(super) fn storage_of<'a>(table: &'a RoutingTable, topic: &str) -> Option<&'a StreamRoute> {
+    table.stream(&format!("{topic}{GROUPS_SUFFIX}"))
 }
 
 pub(crate) fn has_storage(table: &RoutingTable, topic: &str) -> bool {
-    table.stream(&format!("{topic}{GROUPS_SUFFIX}")).is_some()
+    storage_of(table, topic).is_some()
 }
 
 impl Positions {
     pub(crate) fn new(cluster: Arc<Cluster>) -> Positions {
-        Positions { client: Mutex::new((cluster.new_data_client(), HashMap::new())), cluster }
+        Positions {
+            client: Mutex::new((cluster.new_data_client(), HashMap::new())),
+            directory: Mutex::default(),
+            listing_time: tokio::sync::Mutex::default(),
+            cluster,
+        }
+    }
+
+    fn directory(&self) -> MutexGuard<'_, Directory> {
+        self.directory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn client(&self, topic: &StreamRoute) -> GroupClient {
@@ -104,13 +128,16 @@ impl Positions {
         if member.is_some_and(|session| session.has_offsets_of_predecessor(topic)) {
             return Err(ErrorCode::ILLEGAL_GENERATION);
         }
+        let removes = offsets.iter().any(|(_, offset)| offset.is_none());
         let storing = async {
             self.prepare(topic).await?;
             in_session(self.client(topic).in_order(order), member)
                 .store(group.as_str(), offsets)
                 .await
         };
-        storing.await.map_err(|error| match error {
+        let stored = storing.await;
+        self.directory().note_change(&topic.name, group, removes, self.cluster.now());
+        stored.map_err(|error| match error {
             ClientError::Data(DataError::Invalid { .. }) => {
                 failed(&error, ErrorCode::INVALID_COMMIT_OFFSET_SIZE)
             }
@@ -158,11 +185,78 @@ impl Positions {
         Ok(all)
     }
 
+    /// Like [`load`](Self::load), but an unchanged storage is not read again.
+    pub(crate) async fn load_cached(
+        &self,
+        group: &GroupName,
+        topics: Vec<String>,
+    ) -> Result<BTreeMap<String, Offsets>, ErrorCode> {
+        let mut all = BTreeMap::new();
+        let mut missing = BTreeMap::new();
+        for name in topics {
+            let directory = self.directory();
+            let reading = directory.reading(&name, self.cluster.now());
+            match directory.cache.get(&name, group, reading) {
+                Some(offsets) => drop(all.insert(name, offsets)),
+                None => drop(missing.insert(name, reading)),
+            }
+        }
+        let mut loaded = self.load(group, missing.keys().cloned().collect()).await?;
+        for (name, before) in missing {
+            let offsets = loaded.remove(&name).unwrap_or_default();
+            self.directory().cache.insert(
+                &name,
+                group,
+                offsets.clone(),
+                before,
+                self.cluster.now(),
+            );
+            all.insert(name, offsets);
+        }
+        all.retain(|_, offsets| !offsets.is_empty());
+        Ok(all)
+    }
+
     /// Returns the groups that have offsets in any topic.
     pub(crate) async fn groups(&self) -> Result<BTreeSet<GroupName>, ErrorCode> {
-        let list = |client: GroupClient| async move { client.positions(None).await };
-        let all = self.for_each(self.all_topics(), list).await?;
-        Ok(all.into_values().flatten().map(|it| GroupName::from_stored(it.group)).collect())
+        self.list_outdated(|_| Duration::ZERO).await;
+        self.directory().groups().ok_or(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
+    }
+
+    /// Returns the topics in which a group may have offsets.
+    pub(super) async fn topics_of(&self, group: &GroupName) -> BTreeSet<String> {
+        let pause = |took: Duration| {
+            (LISTING_PAUSE_FACTOR * took).clamp(LISTING_PAUSE_MIN, LISTING_PAUSE_MAX)
+        };
+        if self.directory().is_survey_due(&self.cluster) {
+            self.list_outdated(pause).await;
+            self.directory().survey(&self.cluster);
+        }
+        self.directory().topics_of(group)
+    }
+
+    /// Lists the groups of the topics that may have changed. `pause` gives the age up to which a
+    /// listing is kept anyway, from the duration of the last one.
+    async fn list_outdated(&self, pause: impl Fn(Duration) -> Duration) {
+        let mut listing_time = self.listing_time.lock().await;
+        let now = self.cluster.now();
+        let readings = {
+            let mut directory = self.directory();
+            directory.update(&self.cluster);
+            directory.outdated(now.saturating_sub(pause(*listing_time)), now)
+        };
+        if readings.is_empty() {
+            return;
+        }
+        let list = |client: GroupClient| async move {
+            let positions = client.positions(None).await?;
+            Ok(positions.into_iter().map(|it| GroupName::from_stored(it.group)).collect())
+        };
+        let mut results = self.calls(readings.keys().cloned().collect(), list);
+        while let Some((topic, groups)) = results.next().await {
+            self.directory().set(&topic, groups.ok(), readings[&topic]);
+        }
+        *listing_time = self.cluster.now() - now;
     }
 
     /// Deletes a group's offsets in all topics, and returns whether it had any.
@@ -173,30 +267,55 @@ impl Positions {
                 deleted => deleted.map(|()| true),
             }
         };
-        Ok(self.for_each(self.all_topics(), delete).await?.into_values().any(|had| had))
+        let mut results = self.for_each(self.all_topics(), delete).await?;
+        results.retain(|_, had_offsets| *had_offsets);
+        for topic in results.keys() {
+            self.directory().note_change(topic, group, true, self.cluster.now());
+        }
+        Ok(!results.is_empty())
     }
 
-    pub(crate) fn all_topics(&self) -> Vec<String> {
+    fn all_topics(&self) -> Vec<String> {
         let table = self.cluster.table();
         table.streams().filter(|stream| is_topic(stream)).map(|it| it.name.clone()).collect()
     }
 
     /// Calls `work` for each of the topics that stores offsets.
-    async fn for_each<T, F: Future<Output = Result<T, ClientError>>>(
+    async fn for_each<T: Default, F: Future<Output = Result<T, ClientError>>>(
         &self,
         topics: Vec<String>,
         work: impl Fn(GroupClient) -> F,
     ) -> Result<BTreeMap<String, T>, ErrorCode> {
+        self.calls(topics, work).map(|(name, result)| Ok((name, result?))).try_collect().await
+    }
+
+    /// Yields the result for each of the topics that stores offsets. One that is deleted meanwhile
+    /// has the default result.
+    fn calls<T: Default, F: Future<Output = Result<T, ClientError>>>(
+        &self,
+        topics: Vec<String>,
+        work: impl Fn(GroupClient) -> F,
+    ) -> impl Stream<Item = (String, Result<T, ErrorCode>)> {
         let table = self.cluster.table();
         let mut calls = Vec::new();
         for name in topics {
-            if let Some(topic) = topic(&table, &name).filter(|_| has_storage(&table, &name)) {
-                let call = work(self.client(topic));
-                calls.push(async move { Ok((name, call.await?)) });
-            }
+            let Some((topic, storage)) = topic(&table, &name).zip(storage_of(&table, &name)) else {
+                continue;
+            };
+            let call = work(self.client(topic));
+            let ids = [topic.id, storage.id];
+            calls.push(async move {
+                let result = call.await.or_else(|error| {
+                    let table = self.cluster.table();
+                    if ids.iter().any(|id| table.stream_by_id(*id).is_none()) {
+                        return Ok(T::default());
+                    }
+                    Err(failed(&error, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS))
+                });
+                (name, result)
+            });
         }
-        let results = stream::iter(calls).buffer_unordered(TOPICS_AT_ONCE).try_collect().await;
-        results.map_err(|error| failed(&error, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS))
+        stream::iter(calls).buffer_unordered(TOPICS_AT_ONCE)
     }
 }
 

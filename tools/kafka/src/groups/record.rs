@@ -4,8 +4,10 @@
 //! |---|---|---|
 //! | `NAME` | 0 | a classic group: a [`StoredGroup`] in Kafka's classic encoding |
 //! | `/NAME/e` | 1 | the epoch of a group of KIP-848, in postcard |
-//! | `/NAME/m/MEMBER` | 1 | one of its members: a [`StoredConsumer`] in postcard |
-//! | `/NAME/u` | 1 | the [`Usage`] of a group of either kind, in postcard |
+//! | `/NAME/m/MEMBER` | 1 | one of its members: a [`StoredConsumer`] in postcard, and then the settings of a classic member |
+//! | `/NAME/u` | 1 | the [`Usage`] of a group of either kind in postcard, and then any protocol type |
+//!
+//! Release 0.3.0 neither writes nor reads the second part of a body.
 //!
 //! A value is its length as an `i32`, the version as an `i16`, and the body. Release 0.2.0 takes
 //! all keys with a leading slash for one group that it cannot decode, and leaves them alone.
@@ -58,9 +60,17 @@ impl Record {
         let name = name.as_str();
         let (key, value) = match self {
             Record::Classic(it) => (name.to_owned(), it.as_ref().map(encode)),
-            Record::Epoch(it) => (format!("/{name}/e"), it.as_ref().map(to_postcard)),
-            Record::Consumer(id, it) => (format!("/{name}/m/{id}"), it.as_ref().map(to_postcard)),
-            Record::Usage(it) => (format!("/{name}/u"), it.as_ref().map(to_postcard)),
+            Record::Epoch(it) => (format!("/{name}/e"), it.map(|it| to_postcard(&it, None::<()>))),
+            Record::Consumer(id, it) => {
+                let value = it.as_ref().map(|it| to_postcard(it, it.classic.as_ref()));
+                (format!("/{name}/m/{id}"), value)
+            }
+            Record::Usage(it) => {
+                let encode = |it: &Usage| {
+                    to_postcard(it, Some(&it.protocol_type).filter(|text| !text.is_empty()))
+                };
+                (format!("/{name}/u"), it.as_ref().map(encode))
+            }
         };
         (key, value.unwrap_or_default())
     }
@@ -68,27 +78,39 @@ impl Record {
     pub(crate) fn decode(key: &str, value: Bytes) -> Option<(GroupName, Record)> {
         let (name, record) = match key.splitn(4, '/').collect::<Vec<_>>()[..] {
             [name] => (name, Record::Classic(Some(decode(value)?))),
-            ["", name, "e"] => (name, Record::Epoch(Some(from_postcard(&value)?))),
+            ["", name, "e"] => (name, Record::Epoch(Some(from_postcard::<_, ()>(&value)?.0))),
             ["", name, "m", id] => {
-                (name, Record::Consumer(id.to_owned(), Some(from_postcard(&value)?)))
+                let (mut member, classic): (Box<StoredConsumer>, _) = from_postcard(&value)?;
+                member.classic = classic;
+                (name, Record::Consumer(id.to_owned(), Some(member)))
             }
-            ["", name, "u"] => (name, Record::Usage(Some(from_postcard(&value)?))),
+            ["", name, "u"] => {
+                let (mut usage, protocol_type): (Usage, _) = from_postcard(&value)?;
+                usage.protocol_type = protocol_type.unwrap_or_default();
+                (name, Record::Usage(Some(usage)))
+            }
             _ => return None,
         };
         Some((GroupName::from_stored(name.to_owned()), record))
     }
 }
 
-fn to_postcard(body: &impl Serialize) -> Vec<u8> {
+fn to_postcard(body: &impl Serialize, second: Option<impl Serialize>) -> Vec<u8> {
     let mut encoder = Encoder::new(0);
     encoder.write(&POSTCARD_VERSION);
     encoder.write_raw(&postcard::to_extend(body, Vec::new()).expect("a vector grows"));
+    if let Some(second) = second {
+        encoder.write_raw(&postcard::to_extend(&second, Vec::new()).expect("a vector grows"));
+    }
     encoder.finish().concat()
 }
 
-fn from_postcard<T: DeserializeOwned>(value: &[u8]) -> Option<T> {
+fn from_postcard<T: DeserializeOwned, S: DeserializeOwned>(value: &[u8]) -> Option<(T, Option<S>)> {
     let body = value.get(size_of::<i32>()..)?.strip_prefix(&POSTCARD_VERSION.to_be_bytes())?;
-    postcard::from_bytes(body).ok()
+    match postcard::take_from_bytes(body).ok()? {
+        (first, []) => Some((first, None)),
+        (first, second) => Some((first, Some(postcard::from_bytes(second).ok()?))),
+    }
 }
 
 fn encode(group: &StoredGroup) -> Vec<u8> {

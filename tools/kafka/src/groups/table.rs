@@ -66,7 +66,10 @@ impl<'a> GroupTable<'a> {
     }
 
     pub(super) fn list(&self) -> Vec<(String, Summary)> {
-        each(&self.groups, |(name, group)| (name.id(), group.summary()))
+        let dormant =
+            self.dormant.iter().map(|(name, it)| (name, Summary::dormant(&it.protocol_type)));
+        let recent = self.groups.iter().map(|(name, group)| (name, group.summary()));
+        each(recent.chain(dormant), |(name, summary)| (name.id(), summary))
     }
 
     /// Returns the groups whose expiry has a step to take.

@@ -124,6 +124,7 @@ pub(super) async fn fetch<'a>(
         }
         session.receive(deliveries, &mut room);
     }
+    session.pass_gaps(&mut room).await;
     while room.bytes.get() < size(request.min_bytes)
         && session.backlog_bytes() == 0
         && !session.has_failure()

@@ -6,10 +6,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use palisade_engine::error::ReadError;
 use palisade_engine::{Epoch, Offset, Partition, ReadAnswer, StoredBatch, Subscription};
-use palisade_kafka_records::{Batch, Compression, REWRITTEN_BYTES, placeholder};
+use palisade_kafka_records::{Batch, Compression, REWRITTEN_BYTES};
 
 use super::fetch::FetchedPartition;
 use super::shard::FetchedBytes;
+use super::trailing_gap::batch_over_gap;
 use crate::cluster::topic_key::TopicKey;
 use crate::cluster::{confirm, leader_epoch};
 use crate::stored::{as_kafka, read_failed};
@@ -51,6 +52,12 @@ pub(super) struct Cursor {
     confirmed_at: Option<Duration>,
     /// The offset after the batches that were sent or are in `parts`.
     next: Offset,
+    /// The offset at which the backlog begins. Compaction has removed all records from `next` to it.
+    backlog_start: Offset,
+    /// The epoch of the offset before `backlog_start`.
+    last_epoch: Epoch,
+    /// The log start that the client was last told.
+    told_start: Option<Offset>,
     backlog: VecDeque<StoredBatch>,
     backlog_bytes: usize,
     source: Source,
@@ -69,6 +76,9 @@ impl Cursor {
             served: Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
             confirmed_at: None,
             next: Offset::ZERO,
+            backlog_start: Offset::ZERO,
+            last_epoch: Epoch::NONE,
+            told_start: None,
             backlog: VecDeque::new(),
             backlog_bytes: 0,
             source: Source::Paused,
@@ -106,6 +116,7 @@ impl Cursor {
         self.source == Source::Subscribed
             && self.served.is_ok()
             && self.backlog.is_empty()
+            && self.next == self.backlog_start
             && self.asked.0 == self.next.0.cast_signed()
     }
 
@@ -142,7 +153,9 @@ impl Cursor {
                     from,
                     self.asked.1.clamp(1, READ_BYTES_MAX),
                 );
-                (self.next, self.source) = (from, Source::Subscribed);
+                self.next = from;
+                self.backlog_start = from;
+                self.source = Source::Subscribed;
             }
             Ok(_) => {}
             Err(code) => self.source = Source::Failed(code),
@@ -213,58 +226,78 @@ impl Cursor {
         if self.next < partition.ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?.watermarks().log_start {
             return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
         }
-        let mut served_end = self.next.0;
-        let mut epoch = Epoch::NONE;
         while let Some(stored) = self.backlog.front() {
             let next = stored.next_offset();
             let bytes = stored.bytes().len();
-            let stored_epoch = stored.epoch();
+            let epoch = stored.epoch();
             if let Some((base, batch)) = as_kafka(stored)? {
                 let parsed = Batch::parse_compacted(&batch).expect("it is valid");
                 if parsed.compression() == Compression::Zstd && !room.allows_zstd {
                     return Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE);
                 }
-                let room_bytes = room
-                    .bytes
-                    .room(room.bytes_max)
-                    .min(self.asked.1.saturating_sub(self.parts_bytes));
-                // The first batch is sent whatever its size, or the client would be stuck.
-                if room.bytes.get() > 0 && batch.len() > room_bytes {
+                if !self.has_room(room, batch.len()) {
                     break;
                 }
-                let end = base + u64::from(parsed.span());
-                if end > served_end {
-                    self.serve(&batch, base, stored_epoch, room);
-                    served_end = end;
+                let end = Offset(base + u64::from(parsed.span()));
+                if end > self.next {
+                    // The batch gets a new prefix with its offset. Its records are not copied.
+                    let prefix = parsed.prefix_in_epoch(base, leader_epoch::of(epoch));
+                    self.serve(Bytes::copy_from_slice(&prefix), room);
+                    self.serve(batch.slice(REWRITTEN_BYTES..), room);
+                    self.next = end;
                 }
             }
             self.backlog_bytes -= bytes;
-            (self.next, epoch) = (next, stored_epoch);
+            self.backlog_start = next;
+            self.last_epoch = epoch;
             self.backlog.pop_front();
-        }
-        // Compaction has removed the last records. A consumer must still get past their offsets.
-        if served_end < self.next.0 {
-            self.serve(&placeholder().into(), self.next.0 - 1, epoch, room);
         }
         Ok(())
     }
 
-    /// The batch gets a new prefix with its offset. Its records are not copied.
-    fn serve(&mut self, batch: &Bytes, base: u64, epoch: Epoch, room: &mut Room<'_>) {
-        let prefix = Batch::parse_compacted(batch)
-            .expect("it is valid")
-            .prefix_in_epoch(base, leader_epoch::of(epoch));
-        self.parts.extend([Bytes::copy_from_slice(&prefix), batch.slice(REWRITTEN_BYTES..)]);
-        room.bytes.add(batch.len());
-        self.parts_bytes += batch.len();
+    /// The first batch of a response is sent whatever its size, or the client would be stuck.
+    fn has_room(&self, room: &Room<'_>, bytes: usize) -> bool {
+        let own_bytes = self.asked.1.saturating_sub(self.parts_bytes);
+        room.bytes.get() == 0 || bytes <= room.bytes.room(room.bytes_max).min(own_bytes)
     }
 
-    /// Returns the cursor's token if this broker turns out not to lead the partition.
+    fn serve(&mut self, part: Bytes, room: &mut Room<'_>) {
+        room.bytes.add(part.len());
+        self.parts_bytes += part.len();
+        self.parts.push(part);
+    }
+
+    /// Returns whether all that was read for this response are offsets without records.
+    pub(super) fn is_at_gap(&self) -> bool {
+        self.next < self.backlog_start
+            && self.parts.is_empty()
+            && self.backlog.is_empty()
+            && !self.has_failed()
+    }
+
+    /// Gives the client a batch that moves it past those offsets.
+    pub(super) async fn pass_gap(&mut self, room: &mut Room<'_>) {
+        let Some(partition) = self.partition() else { return };
+        let epoch = leader_epoch::of(self.last_epoch);
+        let end = self.backlog_start;
+        match batch_over_gap(partition, self.next, end, epoch, room.allows_zstd).await {
+            Ok(batch) if self.has_room(room, batch.len()) => {
+                self.serve(batch, room);
+                self.next = end;
+            }
+            Ok(_) => {}
+            Err(code) => self.drop_backlog(Source::Failed(code)),
+        }
+    }
+
+    /// Returns the cursor's token if the client must be told something: that this broker does not
+    /// lead the partition, or that its log starts later.
     pub(super) async fn confirm(&mut self, now: Duration) -> Option<usize> {
         let (partition, epoch) = self.served.as_ref().ok()?;
         let Err(code) = confirm(partition, *epoch, self.asked_epoch).await else {
             self.confirmed_at = Some(now);
-            return None;
+            let start = partition.watermarks().log_start;
+            return self.told_start.is_some_and(|told| told != start).then_some(self.token);
         };
         self.parts.clear();
         self.forget_partition();
@@ -283,6 +316,7 @@ impl Cursor {
             return FetchedPartition { error_code, ..response };
         }
         let watermarks = self.partition().expect("it has not failed").watermarks();
+        self.told_start = Some(watermarks.log_start);
         FetchedPartition {
             high_watermark: watermarks.committed.0.cast_signed(),
             last_stable_offset: watermarks.committed.0.cast_signed(),

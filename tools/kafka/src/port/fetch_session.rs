@@ -231,6 +231,17 @@ impl FetchSession {
         }
     }
 
+    /// Moves the client on in each partition where it has found only removed records.
+    pub(super) async fn pass_gaps(&mut self, room: &mut Room<'_>) {
+        for token in &self.answered {
+            let cursor = &mut self.entries[*token].cursor;
+            if cursor.is_at_gap() {
+                Box::pin(cursor.pass_gap(room)).await;
+                self.has_failure |= cursor.has_failed();
+            }
+        }
+    }
+
     /// Confirms the leadership of every partition whose last confirmation is not after `since`.
     pub(super) async fn confirm(&mut self, since: Duration, now: Duration) {
         let answered = self.answered.iter().map(|it| self.entries[*it].cursor.confirmed_at());
@@ -243,9 +254,10 @@ impl FetchSession {
             wanted.map(|it| &mut it.cursor).partition(|it| it.confirmed_at() <= Some(since));
         self.confirmed_at = recent.iter().map(|it| it.confirmed_at()).fold(Some(now), Option::min);
         let rounds = stream::iter(due).map(|cursor| cursor.confirm(now));
-        let failed: Vec<_> = rounds.buffer_unordered(CONFIRMATIONS_MAX).collect().await;
-        for token in failed.into_iter().flatten() {
-            self.has_failure |= self.answer_if_wanted(token);
+        let changed: Vec<_> = rounds.buffer_unordered(CONFIRMATIONS_MAX).collect().await;
+        for token in changed.into_iter().flatten() {
+            self.has_failure |=
+                self.answer_if_wanted(token) && self.entries[token].cursor.has_failed();
         }
     }
 

@@ -9,8 +9,10 @@ mod handshake;
 mod leader_hints;
 pub(crate) mod login;
 pub(crate) mod produce;
+mod produce_rules;
 mod request_buffers;
 mod shard;
+mod trailing_gap;
 
 use std::io::ErrorKind;
 use std::rc::Rc;

@@ -9,16 +9,16 @@ use palisade_engine::{
     AppendOptions, AppendQueue, Appended, Appender, Durability, Partition, Producer, RecordBatch,
     Sequences, ShardIndex, WallTime,
 };
-use palisade_kafka_records::{Batch, BatchError, Compression, set_append_time};
-use palisade_sidecar::StreamRoute;
+use palisade_kafka_records::{Batch, Compression, set_append_time};
 use palisade_sidecar::security::{Action, Caller};
 
 use super::connection::only_shard;
 use super::leader_hints::LeaderHints;
+use super::produce_rules::{ProduceRules, Refusal, invalid};
 use super::shard::Shard;
-use crate::admin::topic_config::ProduceRules;
 use crate::cluster::listener::Listener;
 use crate::cluster::{Endpoint, Leader, millis, topic};
+use crate::lists::each;
 use crate::wire::{ErrorCode, Failure, Records, api, messages};
 
 // Older librdkafka compresses only if version 0 is advertised. Its message format is refused.
@@ -73,6 +73,9 @@ const ZSTD_SINCE: i16 = 7;
 
 const TIMEOUT_MIN: Duration = Duration::from_millis(100);
 
+/// The most bad records that one response names. A small compressed batch may have millions.
+const NAMED_RECORDS_MAX: usize = 16_384;
+
 /// How long after a producer's first batch the others may still have been sent behind it.
 const PIPELINE_TIME: Duration = Duration::from_secs(1);
 
@@ -109,7 +112,7 @@ struct Submitted {
     log_append_time_ms: i64,
 }
 
-type TopicAppends = (String, Vec<(i32, Result<Submitted, Failure>)>);
+type TopicAppends = (String, Vec<(i32, Result<Submitted, Refusal>)>);
 
 /// A request whose appends are in flight.
 pub(super) struct Produce {
@@ -132,8 +135,10 @@ impl Writers {
         let mut topics = Vec::new();
         let mut queue = AppendQueue::new();
         let table = cluster.table();
+        let mut named_max = NAMED_RECORDS_MAX;
         for data in request.topic_data {
             let stream = topic(&table, &data.name);
+            let rules = ProduceRules::of(stream, now_ms(shard));
             let mut appends = Vec::new();
             let allowed = caller.check(Action::Produce(&data.name));
             for PartitionProduceData { index, mut records } in data.partition_data {
@@ -141,19 +146,19 @@ impl Writers {
                     allowed
                         .as_ref()
                         .map_err(|error| ErrorCode::TOPIC_AUTHORIZATION_FAILED.because(error))?;
-                    let checked =
-                        check(shard, stream, records.0.pop().unwrap_or_default(), terms).await?;
+                    let bytes = records.0.pop().unwrap_or_default();
+                    let checked = check(shard, &rules, bytes, terms, named_max).await?;
                     let writer = self.writer(data.name.clone(), index, cluster.now());
                     let served = cluster.served(stream, index).and_then(|(partition, _)| {
                         let is_leading = !cluster.is_unconfirmed(&partition);
                         is_leading.then_some(partition).ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)
                     });
-                    shard
-                        .within(timeout, writer.submit(&mut queue, served, checked, cluster.now()))
-                        .await
-                        .unwrap_or_else(|| Err(timed_out()))
+                    let submitting = writer.submit(&mut queue, served, checked, cluster.now());
+                    Ok(shard.within(timeout, submitting).await.ok_or_else(timed_out)??)
                 };
-                appends.push((index, submitting.await));
+                let result: Result<_, Refusal> = submitting.await;
+                named_max -= result.as_ref().err().map_or(0, |refusal| refusal.records.len());
+                appends.push((index, result));
             }
             topics.push((data.name, appends));
         }
@@ -218,55 +223,56 @@ impl Writer {
     }
 }
 
+fn now_ms(shard: &Shard) -> i64 {
+    (shard.port.cluster.engine.clock().wall().0 / 1000).cast_signed()
+}
+
 async fn check(
     shard: &Shard,
-    topic: Option<&StreamRoute>,
+    rules: &ProduceRules,
     mut bytes: Bytes,
     terms: Terms,
-) -> Result<Checked, Failure> {
-    let rules = ProduceRules::of(topic);
+    named_max: usize,
+) -> Result<Checked, Refusal> {
     let durability = match terms.acks {
         0 | 1 => Durability::Local,
         -1 => Durability::Committed,
-        _ => return Err(ErrorCode::INVALID_REQUIRED_ACKS.because("acks must be 0, 1 or all")),
+        _ => Err(ErrorCode::INVALID_REQUIRED_ACKS.because("acks must be 0, 1 or all"))?,
     };
     if terms.version < FORMAT_2_SINCE {
-        return Err(ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT.because("the client is too old"));
+        return Err(ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT
+            .because("the client is too old")
+            .into());
     }
     if bytes.len() > rules.batch_bytes_max {
         let bytes = bytes.len();
         let bytes_max = rules.batch_bytes_max;
-        return Err(append_failed(AppendError::BatchTooLarge { bytes, bytes_max }));
+        return Err(append_failed(AppendError::BatchTooLarge { bytes, bytes_max }).into());
     }
     let batch = Batch::parse(&bytes).map_err(invalid)?;
     let count = batch.count();
     let producer = producer_of(&batch)?;
-    let validate = move |batch: Batch<'_>| {
-        if rules.needs_keys { batch.validate_keyed() } else { batch.validate() }
-    };
-    let validated = match batch.compression() {
-        Compression::None => validate(batch),
+    let mut timestamp = match batch.compression() {
+        Compression::None => rules.validate(&batch, named_max)?,
         Compression::Zstd if terms.version < ZSTD_SINCE => {
-            return Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE.because("zstd needs version 7"));
+            let failure = ErrorCode::UNSUPPORTED_COMPRESSION_TYPE.because("zstd needs version 7");
+            return Err(failure.into());
         }
         _ => {
             let bytes = bytes.clone();
-            let validating =
-                shard.port.control.decompressor.run(move || validate(Batch::parse(&bytes)?));
-            validating.await.ok_or_else(|| append_failed(AppendError::Closed))?
+            let rules = rules.clone();
+            let validate =
+                move || rules.validate(&Batch::parse(&bytes).map_err(invalid)?, named_max);
+            let validated = shard.port.control.decompressor.run(validate).await;
+            validated.ok_or_else(|| append_failed(AppendError::Closed))??
         }
     };
-    let mut timestamp = validated.map_err(invalid)?;
     let mut log_append_time_ms = -1;
-    let now_ms = || (shard.port.cluster.engine.clock().wall().0 / 1000).cast_signed();
     if rules.sets_append_time {
-        timestamp = now_ms();
+        timestamp = now_ms(shard);
         let mut copy = bytes.to_vec();
         set_append_time(&mut copy, timestamp);
         (bytes, log_append_time_ms) = (copy.into(), timestamp);
-    } else if rules.ahead_ms_max.is_some_and(|most| timestamp.saturating_sub(now_ms()) > most) {
-        let rule = "a timestamp is further ahead than message.timestamp.after.max.ms allows";
-        return Err(ErrorCode::INVALID_TIMESTAMP.because(rule));
     }
     let client_time = WallTime(timestamp.max(0).unsigned_abs().saturating_mul(1000));
     let options = AppendOptions { durability, producer, client_time, ..AppendOptions::default() };
@@ -306,15 +312,9 @@ impl Produce {
         for (token, result) in self.queue.take() {
             results[usize::try_from(token).expect("it was a count")] = Some(result);
         }
-        let mut respond = |(index, submitted): (i32, Result<Submitted, Failure>)| {
-            let result = submitted.and_then(|it| it.response(results[it.token].take()));
-            let (error_code, error_message) = Failure::fields_of(&result);
-            PartitionProduceResponse {
-                index,
-                error_code,
-                error_message,
-                ..result.unwrap_or_default()
-            }
+        let mut respond = |(index, submitted): (i32, Result<Submitted, Refusal>)| {
+            let result = submitted.and_then(|it| Ok(it.response(results[it.token].take())?));
+            PartitionProduceResponse { index, ..result.unwrap_or_else(refused) }
         };
         let respond = |(name, appends): TopicAppends| {
             let partition_responses = appends.into_iter().map(&mut respond).collect();
@@ -356,16 +356,17 @@ fn timed_out() -> Failure {
     ErrorCode::REQUEST_TIMED_OUT.because("too few replicas have acknowledged the batch in time")
 }
 
-fn invalid(error: BatchError) -> Failure {
-    let code = match error {
-        BatchError::Truncated | BatchError::Crc | BatchError::Decompression => {
-            ErrorCode::CORRUPT_MESSAGE
-        }
-        BatchError::Codec(_) => ErrorCode::UNSUPPORTED_COMPRESSION_TYPE,
-        BatchError::TooLarge => ErrorCode::MESSAGE_TOO_LARGE,
-        _ => ErrorCode::INVALID_RECORD,
-    };
-    code.because(error)
+fn refused(Refusal { failure, records }: Refusal) -> PartitionProduceResponse {
+    let record_errors = each(records, |(batch_index, rule)| RecordError {
+        batch_index,
+        batch_index_error_message: Some(rule.to_string()),
+    });
+    PartitionProduceResponse {
+        error_code: failure.code,
+        error_message: failure.text(),
+        record_errors,
+        ..Default::default()
+    }
 }
 
 fn append_failed(error: AppendError) -> Failure {

@@ -77,7 +77,7 @@ impl Handler for DescribeClusterRequest {
         let brokers = table.nodes().filter_map(describe);
         Ok(DescribeClusterResponse {
             cluster_id: cluster.cluster_id.clone().unwrap_or_default(),
-            controller_id: cluster.id.cast_signed(),
+            controller_id: cluster.controller(&table, &call.peer.listener),
             brokers: brokers.filter(|it| self.include_fenced_brokers || !it.is_fenced).collect(),
             ..Default::default()
         })

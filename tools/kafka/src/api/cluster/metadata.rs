@@ -126,8 +126,7 @@ impl Handler for MetadataRequest {
             topics,
             brokers,
             cluster_id: cluster.cluster_id.clone(),
-            // Every broker forwards changes, and this one is certainly up.
-            controller_id: cluster.id.cast_signed(),
+            controller_id: cluster.controller(&table, &call.peer.listener),
             ..Default::default()
         })
     }

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use palisade_sidecar::RoutingTable;
 use palisade_sidecar::security::Action;
 
-use super::consumer_group_heartbeat::by_topic;
 use crate::api::{Call, Handler};
 use crate::groups::Group;
-use crate::groups::consumer::Member;
+use crate::groups::consumer::{Member, by_topic};
 use crate::lists::{distinct, each};
 use crate::wire::{ErrorCode, Failure, api, messages};
 
+const CLASSIC_MEMBER: i8 = 0;
 const CONSUMER_MEMBER: i8 = 1;
 
 api! {
@@ -137,6 +137,6 @@ fn describe_member(table: &RoutingTable, id: &str, member: &Member) -> Described
         subscribed_topic_regex: Some(stored.subscription.pattern),
         assignment: assignment(by_topic(member.held())),
         target_assignment: assignment(by_topic(&member.target)),
-        member_type: CONSUMER_MEMBER,
+        member_type: if member.is_classic() { CLASSIC_MEMBER } else { CONSUMER_MEMBER },
     }
 }

@@ -1,18 +1,18 @@
 //! ConsumerGroupHeartbeat: the one request with which a member of a group of KIP-848 joins, gets
 //! and releases partitions, and leaves.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use palisade_sidecar::StreamRoute;
 use palisade_sidecar::security::Action;
 
 use crate::api::{Call, Handler};
-use crate::cluster::{millis, topic};
-use crate::groups::Group;
+use crate::cluster::millis;
 use crate::groups::consumer::{
-    Assignor, Heartbeat, JOINING, LEAVING, Partitions, RESTARTING, Subscription, TopicPartition,
+    Assignor, Heartbeat, JOINING, LEAVING, Partitions, PatternMatches, RESTARTING, Subscription,
+    TopicPartition, by_topic,
 };
+use crate::groups::{Group, find_topics};
 use crate::lists::each;
 use crate::topic_pattern::TopicPattern;
 use crate::wire::{ErrorCode, Failure, Nullable, api, messages};
@@ -21,6 +21,10 @@ use crate::wire::{ErrorCode, Failure, Nullable, api, messages};
 const OWN_MEMBER_ID_SINCE: i16 = 1;
 const ID_BYTES_MAX: usize = 255;
 const NAMES_BYTES_MAX: usize = 256 << 10;
+/// The most regular expressions of a group, and new topics, that one heartbeat matches. The other
+/// members find the further topics in their own heartbeats.
+const SHARED_PATTERNS_MAX: usize = 16;
+const SHARED_TOPICS_MAX: usize = 256;
 /// Source: the classic protocol's `heartbeat.interval.ms`.
 const INTERVAL: Duration = Duration::from_secs(3);
 /// A partition that moves is not read until the next heartbeat of its new holder.
@@ -91,6 +95,9 @@ impl Handler for ConsumerGroupHeartbeatRequest {
             || ErrorCode::UNSUPPORTED_ASSIGNOR.because("the assignors are uniform and range");
         let assignor =
             self.server_assignor.as_deref().map(|it| Assignor::named(it).ok_or_else(unsupported));
+        let assignor = assignor.transpose()?;
+        let stored = self.stored_subscription(call).await?;
+        let subscription = self.subscription(call, &stored).await?;
         let heartbeat = Heartbeat {
             member_id: member_id.clone(),
             epoch: self.member_epoch,
@@ -99,11 +106,16 @@ impl Handler for ConsumerGroupHeartbeatRequest {
             client: call.client(),
             rebalance_timeout: (self.rebalance_timeout_ms >= 0)
                 .then(|| millis(self.rebalance_timeout_ms)),
-            assignor: assignor.transpose()?,
-            subscription: self.subscription(call).await?,
+            assignor,
+            matches: self.match_new_topics(call, &stored, &subscription).await?,
+            subscription,
+            classic: None,
             owned: self.topic_partitions.as_deref().map(partitions_of),
         };
-        let apply = move |group: &mut Group, now| Ok(group.consumer_heartbeat(&heartbeat, now));
+        let table = call.cluster.table();
+        let find = move |names| find_topics(&table, names, Vec::new());
+        let apply =
+            move |group: &mut Group, now| Ok(group.consumer_heartbeat(&heartbeat, &find, now));
         let standing = call.groups.call(&self.group_id, apply).await??;
 
         let interval = if standing.is_reconciling { RECONCILING_INTERVAL } else { INTERVAL };
@@ -156,38 +168,73 @@ impl ConsumerGroupHeartbeatRequest {
         }
     }
 
-    /// Finds the member's topics again, with the rights that it has now. That may take a while, so
-    /// it happens outside the coordinator.
-    async fn subscription(&self, call: &Call<'_>) -> Result<Subscription, Failure> {
+    async fn stored_subscription(&self, call: &Call<'_>) -> Result<Subscription, ErrorCode> {
+        if self.member_epoch <= JOINING {
+            return Ok(Subscription::default());
+        }
         let id = self.member_id.clone();
         let stored = move |group: &mut Group, _| {
             let member = group.consumer().and_then(|group| group.members().get(&id));
             Ok(member.map(|it| it.stored.subscription.clone()).unwrap_or_default())
         };
-        let Subscription { names, pattern, .. } = match self.member_epoch {
-            ..JOINING => return Ok(Subscription::default()),
-            JOINING => Subscription::default(),
-            _ => call.groups.call(&self.group_id, stored).await?,
-        };
-        let names = self.subscribed_topic_names.clone().map_or(names, BTreeSet::from_iter);
-        let pattern = self.subscribed_topic_regex.clone().unwrap_or(pattern);
+        call.groups.call(&self.group_id, stored).await
+    }
+
+    /// Finds the member's topics again, with the rights that it has now. That may take a while, so
+    /// it happens outside the coordinator.
+    async fn subscription(
+        &self,
+        call: &Call<'_>,
+        stored: &Subscription,
+    ) -> Result<Subscription, Failure> {
+        if self.member_epoch < JOINING {
+            return Ok(Subscription::default());
+        }
+        let names = self.subscribed_topic_names.clone();
+        let names = names.map_or_else(|| stored.names.clone(), BTreeSet::from_iter);
+        let pattern = self.subscribed_topic_regex.as_ref().unwrap_or(&stored.pattern).clone();
         let table = call.cluster.table();
-        let mut found: Vec<_> = names.iter().filter_map(|name| topic(&table, name)).collect();
+        let mut matched = Vec::new();
         if !pattern.is_empty() {
             let mut cached = call.peer.session.pattern.lock().await;
             let compiled = cached.take().filter(|it| it.text() == pattern);
             let compiled = cached.insert(compiled.map_or_else(|| TopicPattern::new(&pattern), Ok)?);
-            found.extend(compiled.search(call.cluster, &table).await?);
+            matched = compiled.search(call.cluster, &table).await?;
         }
-        found.retain(|topic| call.may(Action::Consume(&topic.name)));
-        let count = |it: &StreamRoute| it.partitions.len().try_into().expect("an index is a u32");
-        let topics = found.into_iter().map(|it| (it.name.clone(), (it.id, count(it)))).collect();
-        Ok(Subscription {
-            names,
-            pattern,
-            topics,
-            found_at: (table.at().lineage, table.at().index),
-        })
+        let mut found = Subscription { pattern, ..find_topics(&table, names, matched) };
+        found.topics.retain(|name, _| call.may(Action::Consume(name)));
+        Ok(found)
+    }
+
+    /// Tries the group's regular expressions on the topics that this member is the first to find.
+    async fn match_new_topics(
+        &self,
+        call: &Call<'_>,
+        stored: &Subscription,
+        found: &Subscription,
+    ) -> Result<PatternMatches, Failure> {
+        let mut matches = PatternMatches::new();
+        if found.topics == stored.topics {
+            return Ok(matches);
+        }
+        let mut topics = found.topics.clone();
+        let inspect = move |group: &mut Group, _| {
+            let Some(group) = group.consumer() else { return Ok(Default::default()) };
+            topics.retain(|name, (id, _)| !group.knows_topic(name, *id));
+            let patterns = group.members().values().map(|it| &it.stored.subscription.pattern);
+            let patterns = patterns.filter(|it| !it.is_empty() && !topics.is_empty());
+            Ok((patterns.cloned().collect::<BTreeSet<_>>(), topics))
+        };
+        let (patterns, topics) = call.groups.call(&self.group_id, inspect).await?;
+        for text in patterns.into_iter().take(SHARED_PATTERNS_MAX) {
+            let pattern = TopicPattern::new(&text)?;
+            let matched = matches.entry(text).or_default();
+            for name in topics.keys().take(SHARED_TOPICS_MAX) {
+                matched.extend(pattern.matches(name).then(|| name.clone()));
+                tokio::task::yield_now().await;
+            }
+        }
+        Ok(matches)
     }
 }
 
@@ -197,14 +244,4 @@ fn partitions_of(topics: &[AssignedTopic]) -> Partitions {
         .iter()
         .flat_map(|it| each(&it.partitions, |index| partition(it.topic_id, index)))
         .collect()
-}
-
-pub(super) fn by_topic<'a>(
-    partitions: impl IntoIterator<Item = &'a TopicPartition>,
-) -> BTreeMap<u128, Vec<i32>> {
-    let mut topics = BTreeMap::<_, Vec<_>>::new();
-    for partition in partitions {
-        topics.entry(partition.topic).or_default().push(partition.index.cast_signed());
-    }
-    topics
 }

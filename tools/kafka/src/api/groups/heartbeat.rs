@@ -36,10 +36,11 @@ impl Handler for HeartbeatRequest {
     async fn answer(&self, call: &Call<'_>) -> Result<HeartbeatResponse, Failure> {
         let HeartbeatRequest { group_id, generation_id: generation, member_id, group_instance_id } =
             self.clone();
+        let find = call.topic_finder();
         let heartbeat = move |group: &mut Group, now| {
             let member_id = &member_id;
             let instance_id = group_instance_id.as_deref();
-            group.classic().heartbeat(Caller { member_id, instance_id, generation }, now)
+            group.classic_heartbeat(Caller { member_id, instance_id, generation }, &find, now)
         };
         call.groups.call(&group_id, heartbeat).await?;
         Ok(HeartbeatResponse::default())

@@ -9,6 +9,7 @@ use crate::wire::{ErrorCode, Failure, api, messages};
 
 /// From this version on, a new member first only gets its id.
 const MEMBER_ID_FIRST_SINCE: i16 = 4;
+const SKIP_ASSIGNMENT_SINCE: i16 = 9;
 
 api! {
     JoinGroup = 11, versions 0..=9, flexible since 6;
@@ -68,7 +69,9 @@ impl Handler for JoinGroupRequest {
         let request = self.clone();
         let mut client = call.client();
         client.takes_member_id = call.header.version >= MEMBER_ID_FIRST_SINCE;
-        let join = |group: &mut Group, now| group.join_classic(request, client, now);
+        client.can_skip_assignment = call.header.version >= SKIP_ASSIGNMENT_SINCE;
+        let find = call.topic_finder();
+        let join = move |group: &mut Group, now| group.join_classic(request, client, &find, now);
         let waiting = call.groups.call(&self.group_id, join).await?;
         // A coordinator that loses its partition drops the requests that wait for it.
         Ok(waiting.await.or(Err(ErrorCode::NOT_COORDINATOR))?)

@@ -1,5 +1,7 @@
 //! OffsetCommit: the coordinator checks the member, and each topic then stores the group's offsets.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use palisade_engine::groups::{CommitOrder, METADATA_BYTES_MAX};
 use palisade_sidecar::client::StoredOffset;
 use palisade_sidecar::security::Action;
@@ -73,6 +75,7 @@ impl Handler for OffsetCommitRequest {
         let order = self.check(call, name).await?;
         // A commit without a generation may be an operator's reset, which always applies.
         let member = (self.generation_id_or_member_epoch >= 0).then_some(&*call.peer.session);
+        call.peer.session.has_committed.fetch_or(member.is_some(), Relaxed);
         let storing = in_parallel(&self.topics, TOPICS_AT_ONCE, |asked| async move {
             let changes = each(&asked.partitions, change);
             let results = call.groups.positions.change(name, &asked.name, changes, order, member);
@@ -110,9 +113,8 @@ impl OffsetCommitRequest {
         let generation = self.generation_id_or_member_epoch;
         let version = call.header.version;
         let check = move |group: &mut Group, now| {
-            let is_consumer =
-                group.consumer().is_some_and(|it| it.members().contains_key(&member_id));
-            if is_consumer && version < MEMBER_EPOCH_SINCE {
+            let member = group.consumer().and_then(|it| it.members().get(&member_id));
+            if member.is_some_and(|it| !it.is_classic()) && version < MEMBER_EPOCH_SINCE {
                 return Err(ErrorCode::UNSUPPORTED_VERSION);
             }
             let caller =

@@ -3,6 +3,7 @@
 //! records after that error.
 
 use std::collections::{BTreeMap, HashSet};
+use std::sync::atomic::Ordering::Relaxed;
 
 use palisade_sidecar::security::Action;
 
@@ -99,15 +100,23 @@ fn may_see(call: &Call<'_>, topic: &str) -> Result<(), ErrorCode> {
 
 /// Without `topics`, it returns the offsets in all topics that the caller may see.
 async fn fetch(call: &Call<'_>, id: &str, topics: Option<&[OffsetFetchTopic]>) -> CommittedGroup {
-    let positions = &call.groups.positions;
-    let mut names = match topics {
-        Some(topics) => distinct(topics.iter().map(|it| it.name.clone())),
-        None => positions.all_topics(),
-    };
-    names.retain(|name| may_see(call, name).is_ok());
+    let session = &call.peer.session;
     let loading = async {
-        call.groups.call(id, |_, _| Ok(())).await?;
-        positions.load_for(Some(&call.peer.session), &GroupName::of(id)?, names).await
+        let mut names = if let Some(topics) = topics {
+            call.groups.call(id, |_, _| Ok(())).await?;
+            distinct(topics.iter().map(|it| it.name.clone()))
+        } else {
+            session.note_all_offsets_fetched(&call.cluster.table());
+            call.groups.topics_of(id).await?
+        };
+        names.retain(|name| may_see(call, name).is_ok());
+        let positions = &call.groups.positions;
+        let group = GroupName::of(id)?;
+        // A consumer's load must reach the storage, which ends a fence after lost records.
+        if topics.is_none() && !session.has_committed.load(Relaxed) {
+            return positions.load_cached(&group, names).await;
+        }
+        positions.load_for(Some(session), &group, names).await
     };
     result(id, topics, loading.await)
 }

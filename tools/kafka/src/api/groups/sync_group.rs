@@ -4,7 +4,7 @@ use bytes::Bytes;
 use palisade_sidecar::security::Action;
 
 use crate::api::{Call, Handler};
-use crate::groups::Group;
+use crate::groups::{Caller, Group};
 use crate::wire::{ErrorCode, Failure, api, messages};
 
 api! {
@@ -35,6 +35,13 @@ messages! {
     }
 }
 
+impl SyncGroupRequest {
+    pub(crate) fn caller(&self) -> Caller<'_> {
+        let instance_id = self.group_instance_id.as_deref();
+        Caller { member_id: &self.member_id, instance_id, generation: self.generation_id }
+    }
+}
+
 impl Handler for SyncGroupRequest {
     fn authorize(&self, call: &Call<'_>) -> Result<(), ErrorCode> {
         call.require(Action::JoinGroup)
@@ -46,7 +53,7 @@ impl Handler for SyncGroupRequest {
 
     async fn answer(&self, call: &Call<'_>) -> Result<SyncGroupResponse, Failure> {
         let request = self.clone();
-        let sync = |group: &mut Group, now| group.classic().sync(request, now);
+        let sync = |group: &mut Group, now| group.sync_classic(request, now);
         let waiting = call.groups.call(&self.group_id, sync).await?;
         // A coordinator that loses its partition drops the requests that wait for it.
         Ok(waiting.await.or(Err(ErrorCode::NOT_COORDINATOR))?)

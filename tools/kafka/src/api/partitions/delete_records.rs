@@ -3,7 +3,9 @@
 use palisade_engine::Offset;
 use palisade_engine::error::ChangeError;
 use palisade_sidecar::StreamRoute;
+use palisade_sidecar::types::CompactionConfig;
 
+use crate::admin::configs;
 use crate::api::{Call, Handler};
 use crate::cluster::{Cluster, topic};
 use crate::lists::{each, in_parallel};
@@ -67,8 +69,9 @@ impl Handler for DeleteRecordsRequest {
         let mut topics = Vec::new();
         for DeleteRecordsTopic { name, partitions } in &self.topics {
             let stream = topic(&table, name);
+            let policy = check_policy(call.cluster, stream).await;
             let trimming = in_parallel(partitions, TRIMS_MAX, |asked| async move {
-                result(asked, trim(call.cluster, stream, asked).await)
+                result(asked, trim(call.cluster, stream, policy, asked).await)
             });
             topics.push(TrimmedTopic { name: name.clone(), partitions: trimming.await });
         }
@@ -82,12 +85,22 @@ fn result(asked: &DeleteRecordsPartition, start: Result<i64, ErrorCode>) -> Trim
     TrimmedPartition { partition_index: asked.partition_index, low_watermark, error_code }
 }
 
+/// A topic that is only compacted holds state, which a trim would destroy.
+async fn check_policy(cluster: &Cluster, topic: Option<&StreamRoute>) -> Result<(), ErrorCode> {
+    let compacted = topic.filter(|it| CompactionConfig::of_labels(&it.labels).is_some());
+    let Some(topic) = compacted else { return Ok(()) };
+    let config = configs::load(cluster, &topic.name).await.map_err(|failure| failure.code)?;
+    if config.only_compacts() { Err(ErrorCode::POLICY_VIOLATION) } else { Ok(()) }
+}
+
 async fn trim(
     cluster: &Cluster,
     topic: Option<&StreamRoute>,
+    policy: Result<(), ErrorCode>,
     &DeleteRecordsPartition { partition_index, offset }: &DeleteRecordsPartition,
 ) -> Result<i64, ErrorCode> {
     let (partition, _) = cluster.served(topic, partition_index)?;
+    policy?;
     let to = match offset {
         LATEST => partition.watermarks().committed,
         _ => Offset(u64::try_from(offset).or(Err(ErrorCode::OFFSET_OUT_OF_RANGE))?),

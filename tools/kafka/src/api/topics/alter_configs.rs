@@ -1,7 +1,10 @@
 //! AlterConfigs: replaces all configs of topics. The configs that it omits return to their
 //! defaults.
 
+use std::collections::BTreeSet;
+
 use crate::admin::configs::alter;
+use crate::admin::definitions::DEFINITIONS;
 use crate::admin::topic_config::TopicConfig;
 use crate::api::{Call, Handler};
 use crate::lists::each;
@@ -59,15 +62,12 @@ impl Handler for AlterConfigsRequest {
             let resource = (asked.resource_type, asked.resource_name.as_str());
             let edit = |topic: &str, config: &mut TopicConfig| {
                 let before = std::mem::replace(config, config.defaults());
+                let mut names: BTreeSet<_> = DEFINITIONS.iter().map(|it| it.name).collect();
                 for ConfigValue { name, value } in &asked.configs {
-                    config.set(name, value.as_deref())?;
-                    // Clients must repeat the configs that they keep, as they gave them at
-                    // creation.
-                    if config.asked(name) != before.asked(name) {
-                        config.check_in_force(name)?;
+                    if !config.change(name, value.as_deref(), &before)? {
+                        names.remove(name.as_str());
                     }
                 }
-                let mut names = config.names();
                 let quorum = "min.insync.replicas";
                 // An omission must not weaken the ack quorum that `palisade stream create` has
                 // chosen.

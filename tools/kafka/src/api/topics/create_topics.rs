@@ -195,6 +195,7 @@ impl<'a> Creation<'a> {
         let (partitions, replicas) = self.size(asked, &placement).await?;
         let mut config = TopicConfig::new(replicas);
         asked.configs.iter().try_for_each(|it| config.set(&it.name, it.value.as_deref()))?;
+        config.check()?;
         Ok(Plan { name: &asked.name, partitions, replicas, placement, config })
     }
 

@@ -6,6 +6,7 @@ use palisade_sidecar::security::Action;
 
 use crate::admin::CHANGES_AT_ONCE;
 use crate::admin::configs::{BROKER, TOPIC, load};
+use crate::admin::definitions::Definition;
 use crate::admin::topic_config::{MESSAGE_BYTES_MAX, TopicConfig};
 use crate::api::{Call, Handler};
 use crate::cluster::Cluster;
@@ -121,9 +122,14 @@ pub(super) fn describe_topic(config: &TopicConfig) -> Vec<DescribedConfig> {
     let describe = |(name, value): (&str, String)| {
         let is_default = defaults.get(name) == Some(&value) && config.asked(name).is_none();
         let config_source = if is_default { FROM_DEFAULT } else { FROM_TOPIC };
-        let name = name.to_owned();
-        let value = Some(value);
-        DescribedConfig { name, value, is_default, config_source, ..Default::default() }
+        DescribedConfig {
+            name: name.to_owned(),
+            value: Some(value),
+            is_default,
+            config_source,
+            config_type: Definition::of(name).map_or(0, Definition::type_code),
+            ..Default::default()
+        }
     };
     config.values().into_iter().map(describe).collect()
 }

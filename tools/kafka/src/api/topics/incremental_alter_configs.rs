@@ -1,10 +1,13 @@
 //! IncrementalAlterConfigs: changes only the configs that it names.
 
+use std::collections::BTreeSet;
+
 use super::alter_configs::{AlterConfigsResponse, altered};
 use crate::admin::configs::{BROKER, alter};
+use crate::admin::definitions::{Definition, invalid, items};
 use crate::admin::topic_config::TopicConfig;
 use crate::api::{Call, Handler};
-use crate::lists::{Repeats, each};
+use crate::lists::{Repeats, distinct, each};
 use crate::wire::{ErrorCode, Failure, api, messages};
 
 /// The operations on a value.
@@ -63,11 +66,16 @@ impl Handler for IncrementalAlterConfigsRequest {
             }
             let edit = |topic: &str, config: &mut TopicConfig| {
                 let repeats = Repeats::among(asked.configs.iter().map(|it| &it.name));
+                let before = config.clone();
+                let mut names = BTreeSet::new();
                 for change in &asked.configs {
                     repeats.check(&change.name)?;
-                    apply(change, config)?;
+                    let value = new_value(change, &before)?;
+                    if config.change(&change.name, value.as_deref(), &before)? {
+                        names.insert(change.name.as_str());
+                    }
                 }
-                Ok(config.alteration(topic, &asked.configs.iter().map(|it| &*it.name).collect()))
+                Ok(config.alteration(topic, &names))
             };
             let result = alter(call.cluster, resource, edit, self.validate_only).await;
             responses.push(altered(resource, &result));
@@ -76,24 +84,24 @@ impl Handler for IncrementalAlterConfigsRequest {
     }
 }
 
-fn apply(change: &ConfigChange, config: &mut TopicConfig) -> Result<(), Failure> {
+/// Returns `None` for the default.
+fn new_value(change: &ConfigChange, config: &TopicConfig) -> Result<Option<String>, Failure> {
     let name = change.name.as_str();
-    let value = change.value.as_deref();
     match change.config_operation {
-        SET => config.set(name, value),
-        DELETE => config.set(name, None),
-        operation @ (APPEND | SUBTRACT) if name == "cleanup.policy" => {
-            let current = config.values()[name].clone();
-            let given = value.unwrap_or_default();
-            let mut items: Vec<_> = current
-                .split(',')
-                .map(str::trim)
-                .filter(|item| given.split(',').all(|it| it.trim() != *item))
-                .collect();
-            items.extend((operation == APPEND).then_some(given));
-            config.set(name, Some(&items.join(",")))
+        SET => Ok(change.value.clone()),
+        DELETE => Ok(None),
+        operation @ (APPEND | SUBTRACT)
+            if Definition::of(name).is_some_and(Definition::is_list) =>
+        {
+            let current = &config.values()[name];
+            let given = Vec::from_iter(items(change.value.as_deref().unwrap_or_default()));
+            let mut list: Vec<_> = items(current).collect();
+            match operation {
+                APPEND => list = distinct(list.into_iter().chain(given)),
+                _ => list.retain(|item| !given.contains(item)),
+            }
+            Ok(Some(list.join(",")))
         }
-        _ => Err(ErrorCode::INVALID_CONFIG.because(format!("{name} can only be set or deleted"))),
-    }?;
-    config.check_in_force(name)
+        _ => Err(invalid(name, "it can only be set or deleted")),
+    }
 }

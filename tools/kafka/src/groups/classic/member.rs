@@ -14,10 +14,25 @@ use crate::groups::record::StoredMember;
 /// The most bytes of a client's own text in a member id.
 const ID_PREFIX_BYTES_MAX: usize = 200;
 
+pub(crate) fn new_member_id(request: &JoinGroupRequest, client: &Client) -> String {
+    let prefix = request.group_instance_id.as_ref().unwrap_or(&client.id);
+    let prefix = &prefix[..prefix.floor_char_boundary(ID_PREFIX_BYTES_MAX)];
+    format!("{prefix}-{}", palisade_sidecar::random_uuid())
+}
+
+/// Version 0 has only one timeout.
+pub(crate) fn rebalance_timeout_ms(request: &JoinGroupRequest) -> i32 {
+    match request.rebalance_timeout_ms {
+        ..0 => request.session_timeout_ms,
+        timeout => timeout,
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Member {
     pub(super) stored: StoredMember,
     pub(super) heard_at: Duration,
+    pub(super) must_rejoin: bool,
     /// The JoinGroup request that waits for the other members.
     pub(super) joining: Option<oneshot::Sender<JoinGroupResponse>>,
     /// The SyncGroup request that waits for the leader.
@@ -26,27 +41,18 @@ pub(super) struct Member {
 
 impl Member {
     pub(super) fn new(stored: StoredMember, now: Duration) -> Member {
-        Member { stored, heard_at: now, joining: None, syncing: None }
-    }
-
-    pub(super) fn new_id(request: &JoinGroupRequest, client: &Client) -> String {
-        let prefix = request.group_instance_id.as_ref().unwrap_or(&client.id);
-        let prefix = &prefix[..prefix.floor_char_boundary(ID_PREFIX_BYTES_MAX)];
-        format!("{prefix}-{}", palisade_sidecar::random_uuid())
+        Member { stored, heard_at: now, must_rejoin: false, joining: None, syncing: None }
     }
 
     /// Takes over the settings of a JoinGroup request.
     pub(super) fn update(&mut self, request: JoinGroupRequest, client: Client, now: Duration) {
         let stored = &mut self.stored;
+        stored.rebalance_timeout_ms = rebalance_timeout_ms(&request);
         (stored.client_id, stored.client_host) = (client.id, client.host);
         (stored.instance_id, stored.protocols) = (request.group_instance_id, request.protocols);
         stored.session_timeout_ms = request.session_timeout_ms;
-        // Version 0 has only one timeout.
-        stored.rebalance_timeout_ms = match request.rebalance_timeout_ms {
-            ..0 => request.session_timeout_ms,
-            timeout => timeout,
-        };
         self.heard_at = now;
+        self.must_rejoin = false;
     }
 
     pub(super) fn metadata(&self, protocol: &str) -> Option<Bytes> {

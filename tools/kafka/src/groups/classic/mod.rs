@@ -12,6 +12,8 @@ use std::time::Duration;
 use tokio::sync::oneshot::{self, Receiver, Sender};
 
 use self::member::Member;
+pub(super) use self::member::{new_member_id, rebalance_timeout_ms};
+use super::consumer_protocol::PROTOCOL_TYPE;
 use super::record::{StoredGroup, StoredMember};
 use super::{Caller, Client, EMPTY_RETENTION, MEMBERS_MAX};
 use crate::api::describe_groups::{DescribedGroup, DescribedMember};
@@ -133,7 +135,7 @@ impl ClassicGroup {
         for protocol in self.members.values().flat_map(|member| &member.stored.protocols) {
             let mut decoder = Decoder::new(protocol.metadata.clone(), 0);
             let listed = decoder.read::<i16>().and_then(|_version| decoder.read::<Vec<String>>());
-            let listed = listed.ok().filter(|_| self.protocol_type == "consumer");
+            let listed = listed.ok().filter(|_| self.protocol_type == PROTOCOL_TYPE);
             topics.extend(listed.ok_or(ErrorCode::NON_EMPTY_GROUP)?);
         }
         Ok(topics)
@@ -149,9 +151,10 @@ impl ClassicGroup {
         let (sender, receiver) = oneshot::channel();
         let mut id = request.member_id.clone();
         let leader = self.leader.clone();
+        let can_skip_assignment = client.can_skip_assignment;
         let mut is_replacement = false;
         if id.is_empty() {
-            id = Member::new_id(&request, &client);
+            id = new_member_id(&request, &client);
             let previous = self.static_member(request.group_instance_id.as_deref());
             let previous = previous.map(str::to_owned);
             if let Some(previous) = previous {
@@ -183,9 +186,11 @@ impl ClassicGroup {
         let superseded = member.joining.replace(sender);
         self.effects.respond(superseded, refused_join(ErrorCode::REBALANCE_IN_PROGRESS));
         match self.state {
-            // A static member has restarted. It keeps its assignment, so it must not act as leader.
+            // A static member has restarted, and keeps its assignment. Only a leader watches for new
+            // partitions, but an old client would compute an assignment if it learned that it leads.
             State::Stable if is_replacement && self.choose_protocol() == self.protocol => {
                 self.effects.must_store = true;
+                let leader = if can_skip_assignment { self.leader.clone() } else { leader };
                 self.answer_join(&id, &leader, now);
             }
             // The leader joins again to ask for a rebalance. Any other member has lost a response.
@@ -203,15 +208,9 @@ impl ClassicGroup {
     }
 
     fn check_join(&self, request: &JoinGroupRequest) -> Result<(), ErrorCode> {
-        let protocols = &request.protocols;
-        let bytes: usize = protocols.iter().map(|it| it.name.len() + it.metadata.len()).sum();
-        if !SESSION_TIMEOUTS_MS.contains(&request.session_timeout_ms) {
-            return Err(ErrorCode::INVALID_SESSION_TIMEOUT);
-        } else if protocols.len() > PROTOCOLS_MAX || bytes > PROTOCOL_BYTES_MAX {
-            return Err(ErrorCode::INVALID_REQUEST);
-        }
+        check_limits(request)?;
         let is_same_type = self.members.is_empty() || request.protocol_type == self.protocol_type;
-        let is_shared = protocols.iter().any(|protocol| self.is_supported(&protocol.name));
+        let is_shared = request.protocols.iter().any(|protocol| self.is_supported(&protocol.name));
         let is_valid = is_same_type && is_shared && !request.protocol_type.is_empty();
         if is_valid { Ok(()) } else { Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL) }
     }
@@ -222,8 +221,7 @@ impl ClassicGroup {
         now: Duration,
     ) -> Result<Receiver<SyncGroupResponse>, ErrorCode> {
         let member_id = &request.member_id;
-        let instance_id = request.group_instance_id.as_deref();
-        self.heartbeat(Caller { member_id, instance_id, generation: request.generation_id }, now)?;
+        self.heartbeat(request.caller(), now)?;
         if request.protocol_type.is_some_and(|it| it != self.protocol_type)
             || request.protocol_name.is_some_and(|it| it != self.protocol)
         {
@@ -258,11 +256,40 @@ impl ClassicGroup {
     }
 
     pub(crate) fn heartbeat(&mut self, caller: Caller<'_>, now: Duration) -> Result<(), ErrorCode> {
+        if self.member(caller.member_id, caller.instance_id)?.must_rejoin {
+            return Err(ErrorCode::ILLEGAL_GENERATION);
+        }
         self.hear(caller, now)?;
         match self.state {
             State::PreparingRebalance { .. } => Err(ErrorCode::REBALANCE_IN_PROGRESS),
             _ => Ok(()),
         }
+    }
+
+    /// Makes a member give up its partitions and join again, so that it reloads their offsets. Some
+    /// clients do that only when a heartbeat fails.
+    pub(crate) fn fence(&mut self, id: &str) {
+        if let Some(member) = self.members.get_mut(id) {
+            member.must_rejoin = member.joining.is_none();
+        }
+    }
+
+    /// Ends the group, because its members move to a group of KIP-848.
+    pub(crate) fn dissolve(&mut self) {
+        for member in std::mem::take(&mut self.members).into_values() {
+            self.effects.respond(member.joining, refused_join(ErrorCode::REBALANCE_IN_PROGRESS));
+            self.effects.respond(member.syncing, refused_sync(ErrorCode::REBALANCE_IN_PROGRESS));
+        }
+        self.effects.must_store |= self.exists();
+        self.state = State::Dead;
+    }
+
+    /// Takes over the members of a group of KIP-848. They rebalance, so that one becomes the leader.
+    pub(crate) fn adopt(&mut self, stored: StoredGroup, now: Duration) {
+        let effects = Effects { must_store: true, ..std::mem::take(&mut self.effects) };
+        *self =
+            ClassicGroup { effects, ..ClassicGroup::new(Some(stored), self.initial_delay, now) };
+        self.rebalance(now);
     }
 
     /// A member may still commit while the others join. A client that is no member may commit only
@@ -484,6 +511,7 @@ impl ClassicGroup {
             protocol_type: Some(self.protocol_type.clone()),
             protocol_name: self.protocol.clone(),
             leader: leader.to_owned(),
+            skip_assignment: id == leader && self.state == State::Stable,
             member_id: id.to_owned(),
             members: members.unwrap_or_default(),
             ..Default::default()
@@ -491,6 +519,18 @@ impl ClassicGroup {
         let member = self.members.get_mut(id).expect("only a member joins");
         member.heard_at = now;
         self.effects.respond(member.joining.take(), response);
+    }
+}
+
+pub(super) fn check_limits(request: &JoinGroupRequest) -> Result<(), ErrorCode> {
+    let protocols = &request.protocols;
+    let bytes: usize = protocols.iter().map(|it| it.name.len() + it.metadata.len()).sum();
+    if !SESSION_TIMEOUTS_MS.contains(&request.session_timeout_ms) {
+        Err(ErrorCode::INVALID_SESSION_TIMEOUT)
+    } else if protocols.len() > PROTOCOLS_MAX || bytes > PROTOCOL_BYTES_MAX {
+        Err(ErrorCode::INVALID_REQUEST)
+    } else {
+        Ok(())
     }
 }
 

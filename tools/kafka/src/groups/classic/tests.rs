@@ -149,6 +149,20 @@ fn static_member_restarts_without_a_rebalance_and_fences_its_predecessor() {
 }
 
 #[test]
+fn restarted_static_leader_leads_again_if_it_can_skip_the_assignment() {
+    let (mut group, leader, _) = stable([Some("a"), Some("b")]);
+    let own = leader.members.iter().find(|it| it.member_id == leader.member_id).unwrap();
+    let request = request("", own.group_instance_id.as_deref(), &["range"]);
+    let client = Client { can_skip_assignment: true, ..Client::default() };
+
+    let mut joining = group.join(request, client, at(2)).unwrap();
+
+    let joined = response(&mut group, &mut joining).unwrap();
+    assert_eq!((&joined.leader, joined.members.len()), (&joined.member_id, 2));
+    assert!(joined.skip_assignment && joined.generation_id == leader.generation_id);
+}
+
+#[test]
 fn restored_group_needs_no_rebalance() {
     let (group, _, other) = stable([None; 2]);
 

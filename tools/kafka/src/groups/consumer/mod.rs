@@ -5,6 +5,8 @@
 //! targets are not stored: a new coordinator computes them from the assigned partitions.
 
 mod assignor;
+mod classic_members;
+pub(super) mod conversion;
 mod member;
 mod subscription;
 
@@ -14,8 +16,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::assignor::Assignor;
-pub(crate) use self::member::{Member, StoredConsumer};
-pub(crate) use self::subscription::Subscription;
+pub(super) use self::classic_members::ClassicMembers;
+pub(crate) use self::member::{ClassicSettings, Member, StoredConsumer};
+pub(crate) use self::subscription::{FindTopics, Subscription};
 use super::record::Record;
 use super::{Caller, Client, EMPTY_RETENTION, MEMBERS_MAX};
 use crate::lists::each;
@@ -36,6 +39,19 @@ pub(crate) struct TopicPartition {
 
 pub(crate) type Partitions = BTreeSet<TopicPartition>;
 
+pub(crate) fn by_topic<'a>(
+    partitions: impl IntoIterator<Item = &'a TopicPartition>,
+) -> BTreeMap<u128, Vec<i32>> {
+    let mut topics = BTreeMap::<_, Vec<_>>::new();
+    for partition in partitions {
+        topics.entry(partition.topic).or_default().push(partition.index.cast_signed());
+    }
+    topics
+}
+
+/// For each regular expression in a group, the names of the new topics that it matches.
+pub(crate) type PatternMatches = BTreeMap<String, BTreeSet<String>>;
+
 /// `None` means that a value has not changed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Heartbeat {
@@ -48,6 +64,9 @@ pub(crate) struct Heartbeat {
     pub(crate) assignor: Option<Assignor>,
     pub(crate) subscription: Subscription,
     pub(crate) owned: Option<Partitions>,
+    pub(crate) matches: PatternMatches,
+    /// Only the join of a classic member has these.
+    pub(crate) classic: Option<ClassicSettings>,
 }
 
 /// The answer to a heartbeat.
@@ -107,13 +126,44 @@ impl ConsumerGroup {
         &self.members
     }
 
+    /// Takes over the members of a classic group.
+    pub(super) fn adopt(
+        &mut self,
+        epoch: i32,
+        members: Vec<(String, StoredConsumer)>,
+        now: Duration,
+    ) {
+        self.clear();
+        self.epoch = epoch.max(1);
+        self.last_removal = now;
+        for (id, stored) in members {
+            self.changed_members.insert(id.clone());
+            self.members.insert(id, Member::new(stored, now));
+        }
+    }
+
+    /// Returns whether any member has found this topic.
+    pub(crate) fn knows_topic(&self, name: &str, id: u128) -> bool {
+        let mut found =
+            self.members.values().filter_map(|it| it.stored.subscription.topics.get(name));
+        found.any(|(known, _)| *known == id)
+    }
+
+    fn all_classic_support(&self, protocol: &str) -> bool {
+        let mut classic = self.members.values().filter_map(|it| it.stored.classic.as_ref());
+        classic.all(|it| it.protocols.iter().any(|(name, _)| name == protocol))
+    }
+
+    fn is_stable(&self) -> bool {
+        self.members.values().all(|it| it.stored.epoch == self.epoch && it.has_reached_target())
+    }
+
     pub(crate) fn state_name(&self) -> &'static str {
-        let is_settled = |it: &Member| it.stored.epoch == self.epoch && it.has_reached_target();
         if self.members.is_empty() {
             "Empty"
         } else if self.target_epoch() < self.epoch {
             "Assigning"
-        } else if self.members.values().all(is_settled) {
+        } else if self.is_stable() {
             "Stable"
         } else {
             "Reconciling"
@@ -162,16 +212,15 @@ impl ConsumerGroup {
                 is_reconciling: false,
             });
         }
-        let is_new = heartbeat.epoch == JOINING && self.admit(id, instance_id, now)?;
+        let is_new = heartbeat.epoch == JOINING && self.admit(heartbeat, now)?;
         let member = self.member(id, instance_id.filter(|_| heartbeat.epoch != JOINING))?;
         member.check_epoch(heartbeat)?;
         let before = member.stored.clone();
-        if member.update(heartbeat, now) || is_new {
+        self.share_new_topics(id, &heartbeat.subscription, &heartbeat.matches);
+        if self.member(id, None)?.update(heartbeat, now) || is_new {
             self.start_epoch();
         }
-        if self.target_epoch != Some(self.epoch) {
-            self.assign();
-        }
+        self.assign();
         let epoch = self.epoch;
         let free = self.free_for(id);
         let member = self.member(id, None)?;
@@ -193,18 +242,49 @@ impl ConsumerGroup {
         Ok(standing)
     }
 
+    /// Updates the topics of a classic member, whose heartbeats carry no settings.
+    fn resubscribe(&mut self, id: &str, found: Subscription) {
+        self.share_new_topics(id, &found, &PatternMatches::new());
+        if self.members.get_mut(id).is_some_and(|it| it.stored.subscription.update(found)) {
+            self.changed_members.insert(id.to_owned());
+            self.start_epoch();
+        }
+        self.assign();
+    }
+
+    /// Gives the topics that a member is the first to find to their other subscribers too. The
+    /// finder would otherwise get all partitions, and lose most of them again. A member gets nothing
+    /// before its own heartbeat, which checks its rights.
+    fn share_new_topics(&mut self, finder: &str, found: &Subscription, matches: &PatternMatches) {
+        let own = &self.members[finder].stored.subscription;
+        if found.topics == own.topics || found.found_at < own.found_at {
+            return;
+        }
+        let new = found.topics.iter().filter(|(name, (id, _))| !self.knows_topic(name, *id));
+        for (name, topic) in Vec::from_iter(new) {
+            for (id, member) in self.members.iter_mut().filter(|(id, _)| *id != finder) {
+                let other = &mut member.stored.subscription;
+                let is_matched = matches.get(&other.pattern).is_some_and(|it| it.contains(name));
+                if (is_matched || other.names.contains(name)) && other.found_at <= found.found_at {
+                    other.topics.insert(name.clone(), *topic);
+                    other.found_at = found.found_at;
+                    self.changed_members.insert(id.clone());
+                }
+            }
+        }
+    }
+
     /// Returns whether the member is new. A static member inherits from its predecessor.
-    fn admit(
-        &mut self,
-        id: &str,
-        instance_id: Option<&str>,
-        now: Duration,
-    ) -> Result<bool, ErrorCode> {
-        match self.static_member(instance_id).filter(|previous| previous != id) {
+    fn admit(&mut self, heartbeat: &Heartbeat, now: Duration) -> Result<bool, ErrorCode> {
+        let id = heartbeat.member_id.as_str();
+        let previous = self.static_member(heartbeat.instance_id.as_deref());
+        match previous.filter(|previous| previous != id) {
             Some(previous) => {
-                if self.members[&previous].stored.epoch != RESTARTING
-                    || self.members.contains_key(id)
-                {
+                // In the classic protocol, a static member restarts without leaving.
+                let is_released = self.members[&previous].stored.epoch == RESTARTING
+                    || self.members[&previous].is_classic()
+                    || heartbeat.classic.is_some();
+                if !is_released || self.members.contains_key(id) {
                     return Err(ErrorCode::UNRELEASED_INSTANCE_ID);
                 }
                 let member = self.members.remove(&previous).expect("it was just found");
@@ -265,12 +345,17 @@ impl ConsumerGroup {
         if caller.generation < 0 && self.members.is_empty() {
             return Ok(());
         }
-        let member = self.member(caller.member_id, None)?;
+        let is_classic = self.members.get(caller.member_id).is_none_or(Member::is_classic);
+        let member = self.member(caller.member_id, caller.instance_id.filter(|_| is_classic))?;
         let epoch = caller.generation;
         let is_kept = |partition| member.held_since(partition).is_some_and(|since| since <= epoch);
         let is_valid = epoch == member.stored.epoch
             || (epoch < member.stored.epoch && partitions.iter().all(is_kept));
-        if is_valid { Ok(()) } else { Err(ErrorCode::STALE_MEMBER_EPOCH) }
+        match (is_valid, member.is_classic()) {
+            (true, _) => Ok(()),
+            (false, true) => Err(ErrorCode::ILLEGAL_GENERATION),
+            (false, false) => Err(ErrorCode::STALE_MEMBER_EPOCH),
+        }
     }
 
     /// Deletes the group with any members.
@@ -302,7 +387,11 @@ impl ConsumerGroup {
         self.epoch = self.epoch.wrapping_add(1).max(1);
     }
 
+    /// Computes the targets, unless they are current.
     fn assign(&mut self) {
+        if self.target_epoch == Some(self.epoch) {
+            return;
+        }
         let assignor = self.assignor();
         let mut members: Vec<_> = self.members.values_mut().collect();
         // A static member keeps its range when it comes back with another id.

@@ -4,6 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::{Partitions, TopicPartition, by_topic};
+use crate::groups::consumer_protocol::NamedPartitions;
+
+/// Returns the subscription to these topics, with those that exist.
+pub(crate) type FindTopics<'a> = &'a dyn Fn(BTreeSet<String>) -> Subscription;
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Subscription {
     pub(crate) names: BTreeSet<String>,
@@ -16,6 +22,27 @@ pub(crate) struct Subscription {
 }
 
 impl Subscription {
+    /// Returns those of the named partitions whose topics were found.
+    pub(super) fn partitions_of(&self, named: &[NamedPartitions]) -> Partitions {
+        let found = named.iter().filter_map(|it| Some((self.topics.get(&it.topic)?.0, it)));
+        let all = found.flat_map(|(topic, named)| {
+            let indexes = named.partitions.iter();
+            indexes.map(move |index| TopicPartition { index: index.cast_unsigned(), topic })
+        });
+        all.collect()
+    }
+
+    pub(super) fn name_partitions<'a>(
+        &self,
+        partitions: impl IntoIterator<Item = &'a TopicPartition>,
+    ) -> Vec<NamedPartitions> {
+        let mut indexes = by_topic(partitions);
+        let named = self.topics.iter().filter_map(|(name, (id, _))| {
+            Some(NamedPartitions { topic: name.clone(), partitions: indexes.remove(id)? })
+        });
+        named.collect()
+    }
+
     /// Returns whether anything has changed. A new coordinator may have an older routing table than
     /// its predecessor, which must not take a topic or a partition away.
     pub(super) fn update(&mut self, mut new: Subscription) -> bool {

@@ -146,6 +146,23 @@ fn new_member_moves_only_its_own_share_and_old_epochs_commit_the_rest() {
 }
 
 #[test]
+fn first_assignment_of_a_new_topic_includes_every_subscriber() {
+    let mut world = World::new(&[2]);
+    let mut clients = ["a", "b", "c"].map(|id| client(id, &[0, 1]));
+    clients[2].subscription.names.clear();
+    clients[2].subscription.pattern = "1".to_owned();
+    world.settle(&mut clients);
+
+    world.topics.push(6);
+    world.table_index += 1;
+    clients[0].matches = [("1".to_owned(), ["1".to_owned()].into())].into();
+    world.beat(&mut clients[0]).unwrap();
+
+    let shares = each(world.group.members().values(), |member| member.target.len());
+    assert!(shares.iter().all(|share| (2..=3).contains(share)), "{shares:?}");
+}
+
+#[test]
 fn successor_with_an_older_routing_table_changes_and_writes_nothing() {
     let mut world = World::new(&[4, 2]);
     let mut clients = ["a", "b"].map(|id| client(id, &[0, 1]));

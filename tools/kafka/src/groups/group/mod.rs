@@ -1,17 +1,23 @@
-//! One group id, under either protocol. It changes its protocol only while it has no members. No
-//! I/O.
+//! One group id, under either protocol. It is a group of KIP-848 while any member uses that
+//! protocol, and then also serves classic members. No I/O.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use tokio::sync::oneshot::{Receiver, Sender};
+use tokio::sync::oneshot::{self, Receiver, Sender};
 
 use super::classic::ClassicGroup;
-use super::consumer::{ConsumerGroup, Heartbeat, JOINING, Standing, TopicPartition};
+use super::consumer::{
+    ClassicMembers, ConsumerGroup, FindTopics, Heartbeat, JOINING, Member, Standing,
+    TopicPartition, conversion,
+};
+use super::consumer_protocol::PROTOCOL_TYPE;
 use super::record::Record;
 use super::usage::{Retention, Usage};
 use super::{CLASSIC, CONSUMER, Caller, Client};
+use crate::api::describe_groups::DescribedGroup;
 use crate::api::join_group::{JoinGroupRequest, JoinGroupResponse};
+use crate::api::sync_group::{SyncGroupRequest, SyncGroupResponse};
 use crate::broker::BrokerConfig;
 use crate::wire::{ErrorCode, Failure};
 
@@ -42,6 +48,15 @@ pub(crate) struct Summary {
     pub(crate) protocol: &'static str,
     pub(crate) protocol_type: String,
     pub(crate) state: &'static str,
+    /// Whether the coordinator has only the group's usage.
+    pub(super) is_dormant: bool,
+}
+
+impl Summary {
+    pub(super) fn dormant(protocol_type: &str) -> Summary {
+        let protocol_type = protocol_type.to_owned();
+        Summary { protocol: CLASSIC, protocol_type, state: "Empty", is_dormant: true }
+    }
 }
 
 impl Group {
@@ -86,42 +101,101 @@ impl Group {
         self.classic.has_members() || !self.consumer.members().is_empty()
     }
 
-    pub(crate) fn classic(&mut self) -> &mut ClassicGroup {
-        &mut self.classic
+    /// A group that has only offsets keeps the protocol type of its last members.
+    pub(crate) fn describe_classic(&self) -> DescribedGroup {
+        let mut described = self.classic.describe();
+        if !self.classic.exists() {
+            let usage = self.usage.as_ref().filter(|_| !self.exists());
+            described.protocol_type = usage.map(|it| it.protocol_type.clone()).unwrap_or_default();
+        }
+        described
     }
 
     pub(crate) fn consumer(&self) -> Option<&ConsumerGroup> {
         Some(&self.consumer).filter(|group| group.exists())
     }
 
+    fn protocol_type(&self) -> &str {
+        if self.consumer.exists() { PROTOCOL_TYPE } else { self.classic.protocol_type() }
+    }
+
     pub(super) fn summary(&self) -> Summary {
-        let (protocol, protocol_type, state) = match self.consumer() {
-            Some(group) => (CONSUMER, "consumer", group.state_name()),
-            None => (CLASSIC, self.classic.protocol_type(), self.classic.state_name()),
+        let (protocol, state) = match self.consumer() {
+            Some(group) => (CONSUMER, group.state_name()),
+            None => (CLASSIC, self.classic.state_name()),
         };
-        Summary { protocol, protocol_type: protocol_type.to_owned(), state }
+        Summary {
+            protocol,
+            protocol_type: self.protocol_type().to_owned(),
+            state,
+            is_dormant: false,
+        }
     }
 
     pub(crate) fn join_classic(
         &mut self,
         request: JoinGroupRequest,
         client: Client,
+        find: FindTopics<'_>,
         now: Duration,
     ) -> Result<Receiver<JoinGroupResponse>, ErrorCode> {
-        if !self.consumer.members().is_empty() {
-            return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+        if self.consumer.members().is_empty() {
+            return self.classic.join(request, client, now).inspect(|_| self.consumer.clear());
         }
-        self.classic.join(request, client, now).inspect(|_| self.consumer.clear())
+        let response = ClassicMembers(&mut self.consumer).join(&request, client, find, now)?;
+        Ok(self.respond_confirmed(response))
     }
 
+    pub(crate) fn sync_classic(
+        &mut self,
+        request: SyncGroupRequest,
+        now: Duration,
+    ) -> Result<Receiver<SyncGroupResponse>, ErrorCode> {
+        if !self.consumer.exists() {
+            return self.classic.sync(request, now);
+        }
+        let response = ClassicMembers(&mut self.consumer).sync(&request, now)?;
+        Ok(self.respond_confirmed(response))
+    }
+
+    pub(crate) fn classic_heartbeat(
+        &mut self,
+        caller: Caller<'_>,
+        find: FindTopics<'_>,
+        now: Duration,
+    ) -> Result<(), ErrorCode> {
+        if self.consumer.exists() {
+            ClassicMembers(&mut self.consumer).heartbeat(caller, find, now)
+        } else {
+            self.classic.heartbeat(caller, now)
+        }
+    }
+
+    fn respond_confirmed<T: Send + 'static>(&mut self, response: T) -> Receiver<T> {
+        let (sender, receiver) = oneshot::channel();
+        self.must_confirm = true;
+        self.respond(sender, response);
+        receiver
+    }
+
+    /// `find` looks up the topics of the classic members, if the heartbeat converts their group.
     pub(crate) fn consumer_heartbeat(
         &mut self,
         heartbeat: &Heartbeat,
+        find: FindTopics<'_>,
         now: Duration,
     ) -> Result<Standing, Failure> {
-        if heartbeat.epoch == JOINING && self.classic.delete().is_err() {
-            let rule = "the group has members with group.protocol=classic; stop them all first";
-            return Err(ErrorCode::GROUP_ID_NOT_FOUND.because(rule));
+        if heartbeat.epoch == JOINING {
+            if let Some(stored) = self.classic.stored().filter(|it| !it.members.is_empty()) {
+                let generation = stored.generation;
+                let members = conversion::from_classic(stored, find).map_err(|reason| {
+                    ErrorCode::GROUP_ID_NOT_FOUND.because(format!(
+                        "the running classic group cannot be converted, because {reason}"
+                    ))
+                })?;
+                self.consumer.adopt(generation, members, now);
+            }
+            self.classic.dissolve();
         }
         let standing = self.consumer.heartbeat(heartbeat, now)?;
         self.must_confirm |= standing.assignment.is_some();
@@ -143,8 +217,10 @@ impl Group {
 
     /// Returns the answer to a commit after which its sender must join again and fetch its offsets.
     pub(crate) fn fence(&mut self, member_id: &str) -> ErrorCode {
+        self.classic.fence(member_id);
         self.consumer.fence(member_id);
-        if self.consumer.exists() {
+        let is_classic = self.consumer.members().get(member_id).is_some_and(Member::is_classic);
+        if self.consumer.exists() && !is_classic {
             ErrorCode::UNKNOWN_MEMBER_ID
         } else {
             ErrorCode::ILLEGAL_GENERATION
@@ -190,6 +266,10 @@ impl Group {
     pub(super) fn tick(&mut self, now: Duration) {
         self.classic.tick(now);
         self.consumer.tick(now);
+        if let Some(stored) = conversion::to_classic(&self.consumer) {
+            self.consumer.clear();
+            self.classic.adopt(stored, now);
+        }
     }
 
     pub(super) fn usage(&self) -> Option<&Usage> {
@@ -210,8 +290,13 @@ impl Group {
         let topics = std::mem::take(&mut self.committed);
         let Some(retention) = retention else { return self.set_usage(None) };
         if !topics.is_empty() || (self.usage.is_some() && self.has_members()) {
-            self.is_usage_changed |=
-                self.usage.get_or_insert_default().renew(topics, retention, wall);
+            let protocol_type = self.has_members().then(|| self.protocol_type().to_owned());
+            let usage = self.usage.get_or_insert_default();
+            self.is_usage_changed |= usage.renew(topics, retention, wall);
+            if let Some(new) = protocol_type.filter(|it| *it != usage.protocol_type) {
+                usage.protocol_type = new;
+                self.is_usage_changed = true;
+            }
         }
     }
 
@@ -237,3 +322,6 @@ impl Group {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;
