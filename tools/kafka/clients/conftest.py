@@ -58,7 +58,13 @@ def topic(broker: Cluster, name: str) -> str:
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Starts the longest tests first, so that the other tests run beside them."""
-    longest = ("test_failover.py", "test_streams.py", "test_connect.py", "test_backup.py")
+    longest = (
+        "test_failover.py",
+        "test_streams.py",
+        "test_connect.py",
+        "test_backup.py",
+        "test_migration.py",
+    )
     items.sort(key=lambda item: item.path.name not in longest)
 
 

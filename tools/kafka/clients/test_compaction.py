@@ -2,6 +2,7 @@
 
 import json
 import subprocess
+from contextlib import ExitStack
 from functools import partial
 
 import pytest
@@ -9,7 +10,7 @@ from confluent_kafka import KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
 
 from cluster import Cluster
-from drivers import aio_kafka, confluent, franz, java, kafka_python, kafkajs, kcat
+from drivers import aio_kafka, confluent, franz, java, kafka_go, kafka_python, kafkajs, kcat, sarama
 from member import Member
 from records import Record
 from waiting import DEADLINE_S, wait_until
@@ -21,6 +22,8 @@ EAGER = {"cleanup.policy": "compact", "max.compaction.lag.ms": "1", "delete.rete
 BATCHES = ["x", "xaxbx", "xx", "c", "X"]
 END = len("".join(BATCHES))
 SURVIVORS = {2: "a", 4: "b", 8: "c"}
+# These clients commit only the records that they have delivered.
+COMMIT_ONLY_RECORDS = kafkajs, kcat, confluent, franz, sarama, kafka_go
 
 
 def write_and_clean(broker: Cluster, topic: str, codecs: list[str]) -> None:
@@ -50,31 +53,49 @@ def test_every_client_reads_to_the_end_from_every_offset(broker: Cluster, name: 
     expected = [record for start in range(END) for record in survivors(start, start)]
     admin = confluent.open_admin(broker.bootstrap)
 
-    for client in kafkajs, kcat, confluent, kafka_python, aio_kafka, java, franz:
+    for client in *COMMIT_ONLY_RECORDS, kafka_python, aio_kafka, java:
         member = Member(client.consume, broker.bootstrap, name)
         member.group = f"{name}-{client.__name__}"
         with confluent.open_consumer(broker.bootstrap, member.group) as consumer:
             starts = [TopicPartition(name, start, start) for start in range(END)]
             consumer.commit(offsets=starts, asynchronous=False)
         with member:
-            assert member.wait_for_records(len(expected)) == expected, client
-            # These two commit only the records that they have delivered.
-            if client not in (kafkajs, franz):
+            member.wait_for_records(len(expected))
+            if client not in COMMIT_ONLY_RECORDS:
                 wait_until(f"{client} is at the end", partial(is_at_end, member.group))
+        assert member.wait_for_records(0) == expected, client
 
     later = [Record(partition, END, "z", "later") for partition in range(END)]
     confluent.produce(broker.bootstrap, name, later)
-    for client in kafkajs, franz:
+    for client in COMMIT_ONLY_RECORDS:
         member = Member(client.consume, broker.bootstrap, name)
         member.group = f"{name}-{client.__name__}"
         with member:
             assert member.wait_for_records(END) == later, client
 
 
+def test_no_client_goes_back_after_the_removed_end(broker: Cluster, name: str) -> None:
+    write_and_clean(broker, name, ["none"])
+    later = Record(0, END, "z", "later")
+
+    with ExitStack() as running:
+        members = []
+        for client in COMMIT_ONLY_RECORDS:
+            member = Member(client.consume, broker.bootstrap, name)
+            member.group = f"{name}-{client.__name__}"
+            members.append(running.enter_context(member))
+        for member in members:
+            member.wait_for_records(len(SURVIVORS))
+        confluent.produce(broker.bootstrap, name, [later])
+
+        for member in members:
+            assert member.wait_for_records(len(SURVIVORS) + 1) == [*survivors(0), later]
+
+
 def test_batches_keep_their_codec(broker: Cluster, name: str) -> None:
     write_and_clean(broker, name, ["gzip", "snappy", "lz4", "zstd"])
 
-    for client in confluent, java, franz:
+    for client in confluent, java, franz, sarama, kafka_go:
         member = Member(client.consume, broker.bootstrap, name)
         member.group = f"{name}-{client.__name__}"
         with member:

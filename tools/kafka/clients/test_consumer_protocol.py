@@ -7,9 +7,10 @@ from types import ModuleType
 import pytest
 
 from cluster import Cluster
-from drivers import confluent, franz, java, program
+from drivers import confluent, franz, java, kafka_go, program, sarama
 from member import Member, wait_until_shared
 from records import numbered
+from waiting import wait_until
 
 CONSUMER = {"group.protocol": "consumer"}
 
@@ -36,6 +37,40 @@ def test_group_changes_its_protocol_and_a_new_member_takes_only_its_share(
         assert [len(held) for held in first.assignments] == [0, 4, 2, 4]
 
     assert confluent.committed_offsets(admin, topic) == dict.fromkeys(range(4), 5)
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [(java, confluent), (confluent, franz), (franz, java), (sarama, java), (kafka_go, java)],
+)
+def test_running_group_changes_its_protocol_and_back(
+    old: ModuleType, new: ModuleType, broker: Cluster, topic: str
+) -> None:
+    def wait_for_type(kind: str) -> None:
+        def has_type() -> bool:
+            group = confluent.result(admin.describe_consumer_groups([topic]))
+            return (group.type.name, group.state.name) == (kind, "STABLE")
+
+        wait_until(f"the group is {kind}", has_type)
+
+    bootstrap, admin = broker.bootstrap, confluent.open_admin(broker.bootstrap)
+    with Member(old.consume, bootstrap, topic) as classic:
+        wait_until_shared(classic)
+
+        with Member(new.consume, bootstrap, topic, CONSUMER) as consumer:
+            wait_until_shared(classic, consumer)
+            wait_for_type("CONSUMER")
+            confluent.produce(bootstrap, topic, numbered(range(3)))
+            for member in classic, consumer:
+                assert member.wait_for_records(6) == numbered(range(3), sorted(member.partitions))
+
+        wait_for_type("CLASSIC")
+        wait_until_shared(classic)
+        confluent.produce(bootstrap, topic, numbered([3]))
+        assert [r for r in classic.wait_for_records(10) if r.offset == 3] == numbered([3])
+
+    assert len(classic.records) == 10
+    assert confluent.committed_offsets(admin, topic) == dict.fromkeys(range(4), 4)
 
 
 def test_member_joins_after_the_majority_and_the_coordinator_are_lost(cluster: Cluster) -> None:

@@ -12,15 +12,15 @@ from cluster import Cluster
 from drivers import confluent, program
 
 SEEDS = os.environ.get("PALISADE_DIFFERENTIAL", "0 4").split()
+HISTORIES = os.environ.get("PALISADE_DIFFERENTIAL", "0 12").split()
+FLAGS = "--kafka-auto-create-topics false --kafka-initial-rebalance-delay-ms 0"
 
 
 @pytest.mark.timeout(300 + 30 * int(SEEDS[1]))
 def test_answers_match_and_all_default_configs_are_accepted(
     unstarted: Cluster, tmp_path: Path
 ) -> None:
-    unstarted.start_single_broker(
-        "--kafka-auto-create-topics false --kafka-initial-rebalance-delay-ms 0"
-    )
+    unstarted.start_single_broker(FLAGS)
     with apache_kafka(tmp_path) as kafka:
         command = [str(program.BUILT / "bin/differential"), kafka, unstarted.bootstrap, *SEEDS]
         subprocess.run(command, check=True)
@@ -33,3 +33,15 @@ def test_answers_match_and_all_default_configs_are_accepted(
     defaults = {name: each.value for name, each in configs.items() if each.value is not None}
     assert len(defaults) > 30
     confluent.create_topic(unstarted.bootstrap, "defaults", config=defaults)
+    confluent.create_topic(unstarted.bootstrap, "plain")
+    admin = confluent.open_admin(unstarted.bootstrap)
+    own = confluent.result(admin.describe_configs([ConfigResource(ResourceType.TOPIC, "plain")]))
+    assert own.keys() == defaults.keys() | {"palisade.majority.policy"}
+
+
+@pytest.mark.timeout(300 + 10 * int(HISTORIES[1]))
+def test_outcomes_of_histories_match(unstarted: Cluster, tmp_path: Path) -> None:
+    unstarted.start_single_broker(FLAGS)
+    with apache_kafka(tmp_path) as kafka:
+        command = [str(program.BUILT / "bin/outcomes"), kafka, unstarted.bootstrap, *HISTORIES]
+        subprocess.run(command, check=True)

@@ -5,13 +5,13 @@ from types import ModuleType
 import pytest
 
 from cluster import Cluster
-from drivers import aio_kafka, confluent, franz, java, kafka_python, kafkajs, kcat
+from drivers import aio_kafka, confluent, franz, java, kafka_go, kafka_python, kafkajs, kcat, sarama
 from member import Member, wait_until_shared
 from records import Record, numbered
 from waiting import wait_until
 
 pytestmark = pytest.mark.parametrize(
-    "client", [kafkajs, kcat, confluent, kafka_python, aio_kafka, java, franz]
+    "client", [kafkajs, kcat, confluent, kafka_python, aio_kafka, java, franz, sarama, kafka_go]
 )
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from checker import find_violations
 from cluster import BINARIES, Cluster
-from drivers import aio_kafka, confluent, franz, java, kafka_python
+from drivers import aio_kafka, confluent, franz, java, kafka_go, kafka_python, sarama
 from member import Member
 from steady_producer import SteadyProducer
 from waiting import wait_until
@@ -34,7 +34,7 @@ def test_clients_lose_nothing_in_a_rolling_upgrade(tmp_path: Path) -> None:
         counter = clients.enter_context(Member(java.count, cluster.bootstrap, "t"))
         producer = clients.enter_context(SteadyProducer(cluster.bootstrap, [("t", 1)]))
         members: list[Member] = []
-        for client in java, franz, confluent, kafka_python, aio_kafka:
+        for client in java, franz, confluent, kafka_python, aio_kafka, sarama, kafka_go:
             member = Member(client.consume, cluster.bootstrap, "t")
             member.group = client.__name__
             members.append(clients.enter_context(member))

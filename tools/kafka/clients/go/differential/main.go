@@ -5,21 +5,15 @@ package main
 
 import (
 	"fmt"
-	"log"
 	"math/rand/v2"
 	"os"
 	"slices"
 	"strconv"
+
+	"palisade/clients/internal/wire"
 )
 
 const stepsPerSeed = 150
-
-func must[T any](value T, err error) T {
-	if err != nil {
-		log.Fatal(err)
-	}
-	return value
-}
 
 // agree stops at the first difference, because the brokers' states may differ after it.
 func agree(kafka, palisade *broker, seed uint64) bool {
@@ -48,7 +42,7 @@ func agree(kafka, palisade *broker, seed uint64) bool {
 func main() {
 	kafka, palisade := connect(os.Args[1]), connect(os.Args[2])
 	shareVersions(kafka, palisade)
-	first, count, failed := must(strconv.Atoi(os.Args[3])), must(strconv.Atoi(os.Args[4])), 0
+	first, count, failed := wire.Must(strconv.Atoi(os.Args[3])), wire.Must(strconv.Atoi(os.Args[4])), 0
 	for seed := first; seed < first+count; seed++ {
 		if !agree(kafka, palisade, uint64(seed)) {
 			failed++

@@ -3,10 +3,9 @@
 package main
 
 import (
-	"encoding/binary"
-	"hash/crc32"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"palisade/clients/internal/wire"
 )
 
 var recordSteps = []step{produce, produce, produceInSequence, fetch, listOffsets, epochEnd, trim}
@@ -25,13 +24,6 @@ func (s *script) batch() kmsg.RecordBatch {
 	return batch
 }
 
-func seal(batch kmsg.RecordBatch) []byte {
-	bytes, table := batch.AppendTo(nil), crc32.MakeTable(crc32.Castagnoli)
-	binary.BigEndian.PutUint32(bytes[8:], uint32(len(bytes)-12))
-	binary.BigEndian.PutUint32(bytes[17:], crc32.Checksum(bytes[21:], table))
-	return bytes
-}
-
 func (s *script) append(topic string, partition int32, acks int16, batch []byte) {
 	partitions := []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: batch}}
 	s.send(&kmsg.ProduceRequest{
@@ -42,12 +34,12 @@ func (s *script) append(topic string, partition int32, acks int16, batch []byte)
 
 func produce(s *script) {
 	batch := s.batch()
-	good, damaged := seal(batch), seal(batch)
+	good, damaged := wire.Seal(batch), wire.Seal(batch)
 	damaged[len(damaged)-2]++
 	batch.NumRecords++
 	switch s.IntN(6) {
 	case 0:
-		s.append(s.name("a"), 0, -1, pick(s, damaged, seal(batch), append(good, good...)))
+		s.append(s.name("a"), 0, -1, pick(s, damaged, wire.Seal(batch), append(good, good...)))
 	case 1:
 		s.append(s.name("a"), 0, 2, good)
 	default:
@@ -61,10 +53,10 @@ func produceInSequence(s *script) {
 	batch := s.batch()
 	batch.ProducerID, batch.ProducerEpoch = s.Int64N(1<<40), response.ProducerEpoch+1
 	batch.FirstSequence = 0
-	s.append(s.name("a"), 0, -1, seal(batch))
+	s.append(s.name("a"), 0, -1, wire.Seal(batch))
 	batch.FirstSequence = pick(s, 0, batch.NumRecords, 9)
 	batch.ProducerEpoch += pick[int16](s, 0, 0, -1, 1)
-	s.append(s.name("a"), 0, -1, seal(batch))
+	s.append(s.name("a"), 0, -1, wire.Seal(batch))
 }
 
 func fetch(s *script) {

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"palisade/clients/internal/wire"
 )
 
 // A leader or a coordinator is still starting.
@@ -72,11 +74,11 @@ func (s *script) send(request kmsg.Request, without ...string) kmsg.Response {
 	first := max(shared.first, request.GetVersion())
 	request.SetVersion(pick(s, shared.last, first+int16(s.IntN(int(shared.last-first+1)))))
 	name := fmt.Sprint(kmsg.NameForKey(request.Key()), " ", request.GetVersion())
-	sent := fmt.Sprintf("%.500s", must(json.Marshal(request)))
+	sent := fmt.Sprintf("%.500s", wire.Must(json.Marshal(request)))
 	var response kmsg.Response
 	var summary string
 	waitUntil(name+" is served", func() bool {
-		response = s.broker.call(request)
+		response = s.broker.Call(request)
 		summary = summarize(reflect.ValueOf(response), without)
 		return !transient.MatchString(summary)
 	})

@@ -18,7 +18,7 @@ func (s *script) settle(name string, partitions int32) {
 	request := &kmsg.MetadataRequest{Version: 12}
 	request.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}}
 	waitUntil(name+" has changed", func() bool {
-		topic := s.broker.call(request).(*kmsg.MetadataResponse).Topics[0]
+		topic := s.broker.Call(request).(*kmsg.MetadataResponse).Topics[0]
 		if topic.ErrorCode == 0 {
 			s.topicIDs[name] = topic.TopicID
 		}
@@ -26,7 +26,7 @@ func (s *script) settle(name string, partitions int32) {
 	})
 	for index := range max(partitions, 1) {
 		waitUntil(name+" has its logs", func() bool {
-			response := s.broker.call(listRequest(name, index, -1)).(*kmsg.ListOffsetsResponse)
+			response := s.broker.Call(listRequest(name, index, -1)).(*kmsg.ListOffsetsResponse)
 			return (response.Topics[0].Partitions[0].ErrorCode == 0) == (partitions > 0)
 		})
 	}
@@ -38,6 +38,9 @@ func (s *script) config() (string, *string) {
 		{"cleanup.policy", "delete"}, {"cleanup.policy", "none"}, {"no.such.config", "1"},
 		{"min.insync.replicas", "0"}, {"max.message.bytes", "-1"}, {"segment.ms", "often"},
 		{"preallocate", "perhaps"}, {"local.retention.ms", "-2"}, {"compression.type", "zip"},
+		{"local.retention.ms", "-3"}, {"flush.messages", "0"}, {"segment.index.bytes", "3"},
+		{"message.timestamp.before.max.ms", "9000000000000"}, {"remote.storage.enable", "true"},
+		{"compression.lz4.level", "18"}, {"min.cleanable.dirty.ratio", "1.5"}, {"flush.ms", "0.5"},
 	}...)
 	return pair[0], &pair[1]
 }
@@ -115,7 +118,8 @@ func metadata(s *script) {
 // Only the verdict is compared, because Kafka shows a new value some time later.
 func alterConfig(s *script) {
 	name, value := s.config()
-	operation := mostly(s, kmsg.IncrementalAlterConfigOpSet, kmsg.IncrementalAlterConfigOpAppend)
+	operation := mostly(s, kmsg.IncrementalAlterConfigOpSet,
+		kmsg.IncrementalAlterConfigOpAppend, kmsg.IncrementalAlterConfigOpDelete)
 	change := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: value}
 	change.Op = operation
 	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceName: s.name("a")}
@@ -132,8 +136,8 @@ func describeConfig(s *script) {
 	s.send(&kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeTopic,
 		ResourceName: s.topic(),
-		ConfigNames:  []string{pick(s, "cleanup.policy", "retention.bytes", "no.such.config")},
-	}}}, "ConfigType")
+		ConfigNames:  []string{pick(s, "cleanup.policy", "retention.bytes", "segment.ms", "preallocate", "no.such.config")},
+	}}})
 }
 
 func describeCluster(s *script) {

@@ -1,116 +1,74 @@
-// The franz-go side of the tests: `franz produce|consume BOOTSTRAP TOPIC [GROUP PROTOCOL]`.
-// A record is the JSON array [partition, offset, key, value, headers].
+// The franz-go side of the tests.
 package main
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
-	"log"
-	"os"
-	"os/signal"
 	"slices"
-	"strings"
-	"syscall"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"palisade/clients/internal/driver"
 )
 
-func check(err error) {
-	if err != nil {
-		log.Fatal(err)
-	}
-}
-
-func open(options ...kgo.Opt) *kgo.Client {
-	seeds := kgo.SeedBrokers(strings.Split(os.Args[2], ",")...)
-	client, err := kgo.NewClient(append(options, seeds)...)
-	check(err)
+func open(brokers []string, options ...kgo.Opt) *kgo.Client {
+	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(brokers...))...)
+	driver.Check(err)
 	return client
 }
 
-func bytesOf(text any) []byte {
-	if text == nil {
-		return nil
-	}
-	return []byte(text.(string))
-}
-
-func textOf(bytes []byte) any {
-	if bytes == nil {
-		return nil
-	}
-	return string(bytes)
-}
-
-func report(kind string, content any) {
-	line, err := json.Marshal(content)
-	check(err)
-	fmt.Println(kind, string(line))
-}
-
-func produce(topic string) {
-	var rows [][]any
-	check(json.NewDecoder(os.Stdin).Decode(&rows))
+func produce(brokers []string, topic string, given []driver.Record) {
 	var records []*kgo.Record
-	for _, row := range rows {
-		record := kgo.KeySliceRecord(bytesOf(row[2]), bytesOf(row[3]))
-		record.Topic, record.Partition = topic, int32(row[0].(float64))
-		for _, pair := range row[4].([]any) {
-			name, value := pair.([]any)[0].(string), bytesOf(pair.([]any)[1])
-			record.Headers = append(record.Headers, kgo.RecordHeader{Key: name, Value: value})
+	for _, r := range given {
+		record := &kgo.Record{Topic: topic, Partition: r.Partition, Key: r.Key, Value: r.Value}
+		for _, h := range r.Headers {
+			record.Headers = append(record.Headers, kgo.RecordHeader{Key: h.Name, Value: h.Value})
 		}
 		records = append(records, record)
 	}
-	client := open(kgo.AllowAutoTopicCreation(), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	partitioner := kgo.RecordPartitioner(kgo.ManualPartitioner())
+	client := open(brokers, kgo.AllowAutoTopicCreation(), partitioner)
 	defer client.Close()
-	check(client.ProduceSync(context.Background(), records...).FirstErr())
+	driver.Check(client.ProduceSync(context.Background(), records...).FirstErr())
 }
 
-func consume(topic, group, protocol string) {
-	held := []int32{}
+func consume(running context.Context, brokers []string, topic, group, protocol string) {
+	var held []int32
 	options := []kgo.Opt{
 		kgo.ConsumerGroup(group),
 		kgo.ConsumeTopics(topic),
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, added map[string][]int32) {
 			held = append(held, added[topic]...)
-			report("assigned", held)
+			driver.ReportAssigned(held)
 		}),
 		kgo.OnPartitionsRevoked(func(_ context.Context, c *kgo.Client, gone map[string][]int32) {
-			check(c.CommitUncommittedOffsets(context.Background()))
+			driver.Check(c.CommitUncommittedOffsets(context.Background()))
 			held = slices.DeleteFunc(held, func(p int32) bool {
 				return slices.Contains(gone[topic], p)
 			})
-			report("assigned", held)
+			driver.ReportAssigned(held)
 		}),
 	}
 	if protocol == "consumer" {
 		options = append(options, kgo.ServerSideBalancer())
 	}
-	running, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
-	defer stop()
-	client := open(options...)
+	client := open(brokers, options...)
 	defer client.Close()
 	for {
 		fetches := client.PollFetches(running)
 		if running.Err() != nil {
 			return
 		}
-		check(fetches.Err())
+		driver.Check(fetches.Err())
 		for _, r := range fetches.Records() {
-			headers := [][]any{}
-			for _, header := range r.Headers {
-				headers = append(headers, []any{header.Key, textOf(header.Value)})
+			record := driver.Record{Partition: r.Partition, Offset: r.Offset, Key: r.Key, Value: r.Value}
+			for _, h := range r.Headers {
+				record.Headers = append(record.Headers, driver.Header{Name: h.Key, Value: h.Value})
 			}
-			report("record", []any{r.Partition, r.Offset, textOf(r.Key), textOf(r.Value), headers})
+			record.Report()
 		}
 	}
 }
 
 func main() {
-	if os.Args[1] == "produce" {
-		produce(os.Args[3])
-	} else {
-		consume(os.Args[3], os.Args[4], os.Args[5])
-	}
+	driver.Run(produce, consume)
 }

@@ -1,0 +1,19 @@
+"""IBM/sarama, through the program in `go/sarama`."""
+
+import json
+
+from drivers import program
+from member import Member
+from records import Record
+
+PROGRAM = [str(program.BUILT / "bin/sarama")]
+
+
+def produce(bootstrap: str, topic: str, records: list[Record]) -> None:
+    program.run([*PROGRAM, "produce", bootstrap, topic], json.dumps(records))
+
+
+def consume(member: Member) -> None:
+    program.follow_json(
+        [*PROGRAM, "consume", member.bootstrap, member.topic, member.group, "classic"], member
+    )

@@ -1,0 +1,75 @@
+// The segmentio/kafka-go side of the tests.
+package main
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/segmentio/kafka-go"
+
+	"palisade/clients/internal/driver"
+)
+
+func produce(brokers []string, topic string, records []driver.Record) {
+	var messages []kafka.Message
+	for _, r := range records {
+		message := kafka.Message{Key: r.Key, Value: r.Value, WriterData: int(r.Partition)}
+		for _, h := range r.Headers {
+			message.Headers = append(message.Headers, kafka.Header{Key: h.Name, Value: h.Value})
+		}
+		messages = append(messages, message)
+	}
+	writer := kafka.Writer{
+		Addr: kafka.TCP(brokers...), Topic: topic, AllowAutoTopicCreation: true,
+		// By default, this writer waits for no acknowledgement.
+		RequiredAcks: kafka.RequireAll,
+		Balancer: kafka.BalancerFunc(func(message kafka.Message, _ ...int) int {
+			return message.WriterData.(int)
+		}),
+	}
+	driver.Check(writer.WriteMessages(context.Background(), messages...))
+	driver.Check(writer.Close())
+}
+
+var partitionInLog = regexp.MustCompile(`partition:(\d+)`)
+
+// A reader shows its partitions only in its log.
+func noteAssignment(format string, arguments ...any) {
+	if !strings.HasPrefix(format, "subscribed to topics and partitions") {
+		return
+	}
+	var held []int32
+	for _, match := range partitionInLog.FindAllStringSubmatch(fmt.Sprintf(format, arguments...), -1) {
+		index, err := strconv.ParseInt(match[1], 10, 32)
+		driver.Check(err)
+		held = append(held, int32(index))
+	}
+	driver.ReportAssigned(held)
+}
+
+func consume(running context.Context, brokers []string, topic, group, _ string) {
+	reader := kafka.NewReader(kafka.ReaderConfig{
+		Brokers: brokers, Topic: topic, GroupID: group, Logger: kafka.LoggerFunc(noteAssignment),
+	})
+	for running.Err() == nil {
+		m, err := reader.ReadMessage(running)
+		if err != nil {
+			log.Print(err)
+			continue
+		}
+		record := driver.Record{Partition: int32(m.Partition), Offset: m.Offset, Key: m.Key, Value: m.Value}
+		for _, h := range m.Headers {
+			record.Headers = append(record.Headers, driver.Header{Name: h.Key, Value: h.Value})
+		}
+		record.Report()
+	}
+	driver.Check(reader.Close())
+}
+
+func main() {
+	driver.Run(produce, consume)
+}
